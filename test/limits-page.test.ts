@@ -131,6 +131,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "memory for pieces of large values that are sent or requested ahead": bytes(
     core.PIECES_AHEAD_MAX * core.PIECE_BYTES,
   ),
+  "uploads that wait for this memory": count(core.UPLOADS_WAITING_MAX),
   "large values that a node receives during their uploads": count(core.PUSHED_VALUES_MAX),
   "wait for the next piece of such a value, or its record": time(core.PUSHED_VALUE_KEPT_MS),
   "a TLS handshake of a client": time(constantIn(listener, "HANDSHAKE_MS")),

@@ -12,6 +12,7 @@ import { createResponder } from "./respond-bun.ts";
 interface BunServer {
   readonly port: number;
   requestIP(request: Request): { readonly address: string } | null;
+  timeout(request: Request, idleSeconds: number): void;
   stop(closeActiveConnections?: boolean): Promise<void>;
 }
 interface BunApi {
@@ -43,7 +44,7 @@ export function listenClient(options: ClientListenOptions): Promise<Listener> {
     const response = options.fetch(request, info);
     return "then" in response ? response.then(finish) : finish(response);
   };
-  const server = serve(options, (request) => {
+  const server: BunServer = serve(options, (request) => {
     const { method, headers } = request;
     if (method === "GET" || method === "HEAD") return handle(request);
     const expected = headers.get("expect");
@@ -51,7 +52,10 @@ export function listenClient(options: ClientListenOptions): Promise<Listener> {
       return asLast(problemResponse(UNMET));
     const length = headers.get("content-length");
     const isShort = length !== null && Number(length) <= BODY_TIMES.untimedBytes;
-    return isShort ? handle(request) : respondToLong(request, handle);
+    if (isShort) return handle(request);
+    // An upload is idle while it queues. The application times a client that stalls.
+    server.timeout(request, 0);
+    return respondToLong(request, handle).finally(() => server.timeout(request, IDLE_SECONDS));
   });
   return listenerOf(options.host, server, (graceMs) =>
     drain.run(graceMs, () => server.stop(false)),

@@ -6,7 +6,6 @@ import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { Sibling } from "../core/records/version.ts";
 import type { ByteStream } from "../env/byte-stream.ts";
 import { within } from "../env/worker.ts";
-import type { ValueWriter } from "../storage/contract/large-values.ts";
 import { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
 import { bulkPath, type RequestPath, singlePath } from "./bulk/bulk-path.ts";
@@ -32,6 +31,7 @@ import type {
   PutOutcome,
   PutRequest,
   ReplicatedStore,
+  UploadWriter,
   ValueReader,
 } from "./replica/requests.ts";
 import type { PutPlan } from "./routing/plan.ts";
@@ -243,7 +243,7 @@ export class Coordinator implements ReplicatedStore {
     return loadEntries({ ...this.#bulk, atomic: this.atomic }, this.#slices, restoreId, stream);
   }
 
-  beginValue(key: Key): ValueWriter {
+  beginValue(key: Key): UploadWriter {
     return beginUpload(this.#r, key);
   }
 

@@ -1,4 +1,5 @@
 /** What each operation asks of admission control. */
+import { LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import type { AdmissionDemand } from "./admission/admission.ts";
 import {
   batchCost,
@@ -22,6 +23,8 @@ export function admissionDemandOf(
     namespace,
     tokenId: permit.id,
     isContinuation,
+    isUpload:
+      operation.kind === "put" && operation.valueBytes > LARGE_VALUE_BYTES && !isContinuation,
     client,
   };
 }

@@ -70,6 +70,8 @@ export interface PutInput extends KeyInput, ValueFields, Sender {
    * `announcedBytes` included. `bytesMax` is the namespace's limit for a value.
    */
   buffer?(bytesMax: number): Promise<void>;
+  /** The length of what `buffer` reads, if it is known in advance. */
+  readonly bufferBytes?: number | undefined;
   /** Feeds the value into the intake. */
   receive(intake: ValueIntake): ReceivedValue | Promise<ReceivedValue>;
 }

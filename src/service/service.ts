@@ -181,7 +181,10 @@ export class Service {
   }
 
   #put(permit: Permit, input: PutInput, parent: Running | null): Promise<WriteOutcome> {
-    const valueBytes = input.buffer === undefined ? (input.announcedBytes ?? 0) : LARGE_VALUE_BYTES;
+    const valueBytes =
+      input.buffer === undefined
+        ? (input.announcedBytes ?? 0)
+        : (input.bufferBytes ?? LARGE_VALUE_BYTES);
     const operation = keyOperation("put", permit, input, valueBytes);
     const outcome = this.#parts.entry.run(operation, parent, (running) =>
       input.buffer === undefined
@@ -245,11 +248,13 @@ export class Service {
         }
         running.receiving();
         const received = put.receive(running.hold(intake));
-        content = draft.complete(received instanceof Promise ? await received : received);
+        const whole = received instanceof Promise ? await received : received;
+        if (!(whole.value instanceof Uint8Array)) {
+          await intake.deliver(terms.consistency);
+          timeoutMs = timeoutForBytesMs(parts.requestTimeoutMs, whole.value.valueBytes);
+        }
+        content = draft.complete(whole);
         running.received();
-        const { value } = content;
-        if (!(value instanceof Uint8Array))
-          timeoutMs = timeoutForBytesMs(timeoutMs, value.valueBytes);
       }
       const head = keyRequest(target, terms, timeoutMs);
       const plain = putRequest(head, { context, ifMatch, ifNoneMatch, content });

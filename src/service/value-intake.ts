@@ -10,15 +10,18 @@ import {
   REQUEST_TIMEOUT_MAX_MS,
   VALUE_BYTES_MAX,
 } from "../core/base/limits.ts";
+import type { Consistency } from "../core/layout/consistency.ts";
 import type { Env } from "../env/env.ts";
 import { within } from "../env/worker.ts";
-import type { PutContent, ReplicatedStore } from "../replication/replica/requests.ts";
+import type { PutContent, UploadWriter } from "../replication/replica/requests.ts";
 import { callerOf, type KeyOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
-import { overloaded, Refusal } from "./refusal.ts";
+import { invalid, overloaded, Refusal } from "./refusal.ts";
 
 export type ReceivedValue = Pick<PutContent, "value" | "bodyDigest">;
-type ValueWriter = ReturnType<ReplicatedStore["beginValue"]>;
+
+/** How often a waiting upload looks for a stalled disk and a client that has gone. */
+const CHECK_MS = 500;
 
 interface Target {
   readonly key: Key;
@@ -48,7 +51,9 @@ export class ValueIntake {
   #buffer: ValueBuffer | null = null;
   #onLarge: (() => Promise<unknown>) | undefined;
   #bytes = 0;
-  #writer: ValueWriter | null = null;
+  #writer: UploadWriter | null = null;
+  /** The writer of a large value that is complete. */
+  #ended: UploadWriter | null = null;
   #release: (() => void) | null = null;
   #sha256: ReturnType<Env["crypto"]["sha256InParts"]> | null = null;
 
@@ -90,6 +95,7 @@ export class ValueIntake {
       this.#buffer?.add(bytes);
       if (this.#buffer !== null && this.#bytes <= LARGE_VALUE_BYTES) return;
       await this.#onLarge?.();
+      this.#checkClient();
       this.#writer = this.#parts.store.beginValue(this.#target.key);
       if (this.#needsDigest) this.#sha256 = this.#parts.env.crypto.sha256InParts();
       next = this.#buffer?.take() ?? bytes;
@@ -98,32 +104,44 @@ export class ValueIntake {
   }
 
   /** Splits the bytes, because Bun delivers chunks that would block the event loop for too long. */
-  async #write(writer: ValueWriter, bytes: Uint8Array): Promise<void> {
+  async #write(writer: UploadWriter, bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
       const piece = bytes.subarray(at, at + PIECE_BYTES);
       this.#sha256?.add(piece);
-      await this.#inTime(writer.write(piece));
+      await this.#watch(writer, writer.write(piece));
     }
   }
 
-  /** A disk that hangs must not hold the request. `close` then abandons the file. @throws Refusal */
-  async #inTime<T>(work: Promise<T>): Promise<T> {
+  /** Waits for as long as the work or the queue ahead of it moves. `close` abandons a refused file. @throws Refusal */
+  async #watch<T>(writer: UploadWriter, work: Promise<T>): Promise<T> {
     const { env, requestTimeoutMs } = this.#parts;
-    const timeoutMs = timeoutForBytesMs(requestTimeoutMs, this.#bytes);
-    const done = await within(
-      env.clock,
-      timeoutMs,
-      work.then((result) => ({ result })),
-    );
-    if (done !== undefined) return done.result;
+    const wrapped = work.then((result) => ({ result }));
+    do {
+      const done = await within(env.clock, CHECK_MS, wrapped);
+      if (done !== undefined) return done.result;
+      this.#checkClient();
+    } while (writer.stalledMs() < timeoutForBytesMs(requestTimeoutMs, this.#bytes));
     throw overloaded(
-      "This node's disk did not store the value in time. Nothing was stored; use another node",
+      "This node's disk has stalled, and did not store the value. Nothing was stored; use another node",
     );
+  }
+
+  /** After a long wait, the put could hide what its client has written since it gave up. @throws Refusal */
+  #checkClient(): void {
+    if (this.#target.operation.client.isGone?.() !== true) return;
+    throw invalid("The client has disconnected: nothing was stored");
+  }
+
+  /** After `end`: waits until a large value has reached enough owners for its put. @throws Refusal */
+  async deliver(consistency: Consistency): Promise<void> {
+    if (this.#ended !== null) await this.#watch(this.#ended, this.#ended.deliver(consistency));
+    this.#checkClient();
   }
 
   async end(): Promise<ReceivedValue> {
     if (this.#writer === null) return this.whole(this.#buffer?.take() ?? new Uint8Array(0));
-    const value = await this.#inTime(this.#writer.end());
+    const value = await this.#watch(this.#writer, this.#writer.end());
+    this.#ended = this.#writer;
     this.#writer = null;
     this.#release = value.release;
     return { value, bodyDigest: this.#sha256 === null ? "" : halfOf(this.#sha256.end()) };

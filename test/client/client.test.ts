@@ -129,6 +129,15 @@ describe("several servers", () => {
     expect(net.calls).toEqual([EU, EU]);
   });
 
+  test("a large put may queue for minutes by default", async () => {
+    net.servers.set(EU, (_target, init) => {
+      net.pass(240_000);
+      return init.signal?.aborted === true ? Promise.reject(init.signal.reason) : stored();
+    });
+    await client.put("k", new Uint8Array(300_000));
+    expect(net.calls).toEqual([EU]);
+  });
+
   test("after the cool-down one request probes the server while others go elsewhere", async () => {
     net.servers.set(US, value);
     await client.get("k");

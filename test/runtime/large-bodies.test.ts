@@ -152,7 +152,7 @@ test("an upload that breaks off leaves no file", async () => {
   store.beginValue = () => {
     const writer = store.values.begin();
     began();
-    return { ...writer, abandon: abandoned };
+    return { ...writer, abandon: abandoned, deliver: () => Promise.resolve() };
   };
   const socket = open(`PUT ${PATH} HTTP/1.1\r\ncontent-length: ${VALUE.length}`);
   socket.write(VALUE.subarray(0, PIECE_BYTES));

@@ -267,6 +267,8 @@ describe("a request ends at its deadline", () => {
     world.store.beginValue = () => ({
       write: () => Promise.resolve(),
       end: never,
+      deliver: never,
+      stalledMs: () => Number.POSITIVE_INFINITY,
       abandon: () => {
         isAbandoned = true;
       },
@@ -279,4 +281,20 @@ describe("a request ends at its deadline", () => {
     const outcome = await afterTimeout(put({ receive }));
     expect([codeOf(outcome), isAbandoned, world.store.puts]).toEqual(["overloaded", true, []]);
   });
+});
+
+test("a large put whose client has gone while it waited is not stored", async () => {
+  const { store } = world;
+  let isGone = false;
+  const deliver = async (): Promise<void> => {
+    isGone = true;
+  };
+  store.beginValue = () => ({ ...store.values.begin(), deliver });
+  const receive: PutInput["receive"] = async (intake) => {
+    intake.begin(null);
+    await intake.add(new Uint8Array(LARGE_VALUE_BYTES + 1));
+    return intake.end();
+  };
+  expect(codeOf(await put({ receive, isGone: () => isGone }))).toBe("bad_request");
+  expect([store.puts, [...store.values.held.values()]]).toEqual([[], [0]]);
 });

@@ -458,3 +458,23 @@ describe("an inline large value", () => {
     expect(await readsBack("k")).toBe(true);
   });
 });
+
+test("a write stalls if it hangs itself or its queue stands still, but not behind others that move", async () => {
+  const calls: (() => void)[] = [];
+  const valueFiles = files.open(() => new Promise((resolve) => calls.push(resolve)));
+  const { store, clock, key } = storeOver(hasher, new SimDisk().open(), { valueFiles, random });
+  let nowMs = 0;
+  clock.monotonicMs = () => nowMs;
+  const writers = Array.from({ length: 8 }, () => store.values.begin(key("k")));
+  for (const writer of writers) void writer.write(VALUE.subarray(0, PIECE_BYTES));
+  const stalls = () => [0, 1, 7].map((i) => writers[i]?.stalledMs());
+  nowMs = 9_000;
+  expect(stalls()).toEqual([9_000, 9_000, 9_000]);
+  // The second writer creates its file, and appends.
+  for (let call = 0; call < 2; call++) {
+    calls.pop()?.();
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  nowMs = 9_500;
+  expect(stalls()).toEqual([9_500, 0, 500]);
+});

@@ -35,9 +35,9 @@ import type {
   PutOutcome,
   PutRequest,
   ReplicatedStore,
+  UploadWriter,
   ValueReader,
 } from "../../src/replication/replica/requests.ts";
-import type { ValueWriter } from "../../src/storage/contract/large-values.ts";
 import { actorOf } from "./arbitraries.ts";
 import { MemoryValues } from "./memory-values.ts";
 
@@ -126,8 +126,8 @@ export class FakeReplicatedStore implements ReplicatedStore {
     return this.#respond(() => this.#page(request));
   }
 
-  beginValue(): ValueWriter {
-    return this.values.begin();
+  beginValue(): UploadWriter {
+    return { ...this.values.begin(), deliver: () => Promise.resolve() };
   }
 
   openValue(_key: Key, _namespace: unknown, sibling: Sibling): ValueReader {

@@ -54,7 +54,9 @@ export class LargeCluster extends HintCluster {
     for (let at = 0; at < value.length; at += PIECE_BYTES) {
       await writer.write(value.subarray(at, at + PIECE_BYTES));
     }
-    return this.#put(node, text, await writer.end(), options);
+    const taken = await writer.end();
+    await writer.deliver(this.putRequest(text, "", options).consistency);
+    return this.#put(node, text, taken, options);
   }
 
   async #put(

@@ -40,6 +40,7 @@ export class MemoryValues implements LargeValues {
         this.files.set(value.name, buffer.subarray(0, length));
       },
       end: async () => this.#taken(value, written(), release),
+      stalledMs: () => 0,
       abandon: () => {
         this.files.delete(value.name);
         release();

@@ -50,7 +50,7 @@ import { HELD_ROWS, MANY_HELD_ROWS } from "../../src/replication/transfer/held-r
 import { TREE_PULL, TREE_PUSH } from "../../src/replication/transfer/record-messages.ts";
 import { SHARD_ROWS } from "../../src/replication/transfer/shard-rows.ts";
 import { PIECE } from "../../src/replication/values/piece-messages.ts";
-import { PUSH, PUSH_ABORT } from "../../src/replication/values/push-messages.ts";
+import { PUSH, PUSH_ABORT, PUSH_END } from "../../src/replication/values/push-messages.ts";
 import { CHANGES } from "../../src/replication/watch/changes-message.ts";
 import { CONFIRM } from "../../src/replication/watch/confirm-message.ts";
 
@@ -99,6 +99,7 @@ export const MESSAGES = kindsOnly({
   writeSlice: WRITE_SLICE,
   push: PUSH,
   pushAbort: PUSH_ABORT,
+  pushEnd: PUSH_END,
   manyHeldRows: MANY_HELD_ROWS,
   vote: VOTE,
   pass: PASS,

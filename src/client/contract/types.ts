@@ -23,7 +23,7 @@ export interface ClientOptions {
    */
   readonly atomic?: boolean | undefined;
   /**
-   * Timeout in ms, retries included. Default: 10 s, more for large values. That exceeds the server's own 5 s, whose
+   * Timeout in ms, retries included. Default: 10 s, 300 s for large puts. That exceeds the server's own 5 s, whose
    * error is more informative.
    */
   readonly timeoutMs?: number;

@@ -8,11 +8,12 @@ import { type Outgoing, Upload } from "../transport/upload.ts";
 import { withInherited } from "./inherited.ts";
 
 export const DEFAULT_TIMEOUT_MS = 10_000;
-/** The server allows a large put one extra second per MiB. The client allows two, to cover the upload. */
-const BODY_BYTES_PER_MS = 512;
+/**
+ * A large put may queue behind others, and fetch shows no progress. The server ends one that stalls. Node's fetch waits
+ * no longer than this for a response.
+ */
+const UPLOAD_TIMEOUT_MS = 300_000;
 const SHORT_BODY_BYTES = 256 * 1024;
-/** A stream gets the time of the largest value. */
-const STREAM_BYTES = 25 * 1024 * 1024;
 /** Whole milliseconds from 2001 to 2286, which rules out seconds and microseconds. */
 const ISSUED_MS = /^\d{13}$/;
 
@@ -27,8 +28,7 @@ export type ChangeQuery =
 
 /** The default timeout of a large put. Undefined for other writes. */
 export function longTimeoutMs(body: Outgoing["body"]): number | undefined {
-  const bytes = body instanceof Upload ? STREAM_BYTES : sizeOf(body);
-  return bytes > SHORT_BODY_BYTES ? DEFAULT_TIMEOUT_MS + bytes / BODY_BYTES_PER_MS : undefined;
+  return body instanceof Upload || sizeOf(body) > SHORT_BODY_BYTES ? UPLOAD_TIMEOUT_MS : undefined;
 }
 
 type Conditions = Pick<WriteOptions, "ifMatch" | "ifNoneMatch" | "idempotencyKey" | "issuedMs">;

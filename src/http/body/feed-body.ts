@@ -22,6 +22,7 @@ export async function feedBody(
   caller: Caller,
   parser: Parser,
   bytesMax: number,
+  waitMaxMs: number | null = req.bodies.timeoutMs,
 ): Promise<number> {
   const announced = announcedBytes(req, bytesMax);
   if (announced !== null && announced <= LARGE_VALUE_BYTES) {
@@ -31,13 +32,13 @@ export async function feedBody(
   }
   // A chunked body may grow to the maximum.
   const reservedBytes = Math.min(announced ?? bytesMax, BATCH_BYTES_MAX);
-  if (announced !== null) await reserveUpload(req, caller, reservedBytes);
+  if (announced !== null) await reserveUpload(req, caller, reservedBytes, waitMaxMs);
   const stream = new BodyStream(req, announced, bytesMax);
   const timeSlice = new TimeSlice(req.env.clock);
   try {
     for (let part = await stream.next(); part !== null; part = await stream.next()) {
       const isLong = stream.bytes > LARGE_VALUE_BYTES;
-      if (req.lease === null && isLong) await reserveUpload(req, caller, reservedBytes);
+      if (req.lease === null && isLong) await reserveUpload(req, caller, reservedBytes, waitMaxMs);
       if (req.lease === null || stream.bytes > reservedBytes) holdBytes(req, part.length);
       await pushInPieces(parser, part, timeSlice);
     }

@@ -13,8 +13,8 @@ import type { HttpRequest } from "../message/http-request.ts";
 import { GatheredBody, readBody, takeArrivedBody } from "./body.ts";
 import { announcedBytes, BodyStream } from "./body-stream.ts";
 
-/** A client counts as slow if one piece takes longer than this. */
-const SLOW_PIECE_MS = 1_000;
+/** A client counts as slow if one piece takes longer than this. A full budget of faster ones keeps a node busy. */
+const SLOW_PIECE_MS = 100;
 
 /** Returns a promise only if it must wait. @throws HttpProblem 400, 408, 413, 415; Refusal 503; DiskFullError */
 export function readValue(
@@ -34,7 +34,7 @@ async function streamValue(
   intake: ValueIntake,
   announced: number | null,
 ): Promise<ReceivedValue> {
-  const reserve = () => reserveUpload(req, intake.caller, UPLOAD_BYTES);
+  const reserve = () => reserveUpload(req, intake.caller, UPLOAD_BYTES, null);
   // A chunked body reserves memory only once it turns out to be large.
   if (announced === null) intake.begin(new GatheredBody(req, LARGE_VALUE_BYTES), reserve);
   else {
@@ -52,6 +52,8 @@ async function streamValue(
       await intake.add(piece);
       if (req.isBodyOurs) freeBytes(piece);
     }
+    // From here on it waits for the cluster, which must hold back further uploads.
+    req.lease?.hold(UPLOAD_BYTES);
     return await intake.end();
   } finally {
     stream.end();
@@ -93,7 +95,7 @@ export async function reserveUpload(
   req: HttpRequest,
   caller: Caller,
   bytes: number,
+  timeoutMs: number | null = req.bodies.timeoutMs,
 ): Promise<void> {
-  const { uploads, timeoutMs } = req.bodies;
-  req.lease = await uploads.enter(caller, bytes, timeoutMs, req.raw);
+  req.lease = await req.bodies.uploads.enter(caller, bytes, timeoutMs, req.raw);
 }

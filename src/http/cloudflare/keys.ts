@@ -20,6 +20,7 @@ import { readValue } from "../body/value-body.ts";
 import {
   type HeaderRecord,
   isGone,
+  lengthOf,
   mayPredatePause,
   plainHeaders,
   remoteOf,
@@ -118,9 +119,16 @@ export async function putForm(call: Call, boundary: string): Promise<void> {
   const input: PutInput = {
     ...keyInput(call),
     expiry: expiryAsked(call),
+    bufferBytes: lengthOf(call.req),
     buffer: async (bytesMax) => {
       const parser = new MultipartParser(boundary);
-      await feedBody(call.req, callerOf(call), parser, bytesMax + CLOUDFLARE_FORM_EXTRA_BYTES);
+      await feedBody(
+        call.req,
+        callerOf(call),
+        parser,
+        bytesMax + CLOUDFLARE_FORM_EXTRA_BYTES,
+        null,
+      );
       form = parser.end();
       checkSize("Value", form.valueBytes, bytesMax);
     },

@@ -1,4 +1,5 @@
 import { type Caller, FairShares, QueueingTenant } from "../../core/access/fair-shares.ts";
+import { UPLOADS_WAITING_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { overloaded } from "../../service/refusal.ts";
 
@@ -30,6 +31,7 @@ export class UploadBudget {
   readonly #bytesMax: number;
   readonly #shares = new FairShares(QueueingTenant<Waiter>);
   #takenBytes = 0;
+  #waiters = 0;
 
   constructor(clock: Clock, bytesMax: number) {
     this.#clock = clock;
@@ -38,18 +40,24 @@ export class UploadBudget {
 
   /**
    * Resolves when the memory is available. REQUIRES: `bytes` is at most the whole budget.
-   * @throws Refusal 503 on timeout, or when the client disconnects.
+   * Without a timeout, the wait still ends, because each holder makes progress or is ended.
+   * @throws Refusal 503 if too many wait, on timeout, or when the client disconnects.
    */
   async enter(
     caller: Caller,
     bytes: number,
-    timeoutMs: number,
+    timeoutMs: number | null,
     client: Client,
   ): Promise<UploadLease> {
     const tenant = this.#shares.tenantOf(caller);
     const isFree = this.#shares.next() === null && this.#fits(bytes);
     if (isFree || (tenant.queue.size === 0 && this.#isLight(tenant, bytes))) {
       this.#take(tenant, bytes);
+    } else if (this.#isQueueFull(tenant)) {
+      this.#shares.forgetIfIdle(tenant);
+      throw overloaded(
+        `${this.#waiters} large uploads already wait at this node. Nothing was done; retry after the time in Retry-After, or use another node`,
+      );
     } else await this.#wait(tenant, bytes, timeoutMs, client.signal);
     let heldBytes = bytes;
     let isHeld = true;
@@ -86,10 +94,22 @@ export class UploadBudget {
     return isWithinShare && isNamespaceLight && this.#takenBytes + bytes <= 2 * this.#bytesMax;
   }
 
-  #wait(tenant: Tenant, bytes: number, timeoutMs: number, signal: AbortSignal): Promise<void> {
+  #isQueueFull(tenant: Tenant): boolean {
+    if (this.#waiters < UPLOADS_WAITING_MAX) return false;
+    const { ofTenant } = this.#shares.amongAll(tenant, UPLOADS_WAITING_MAX);
+    return tenant.queue.size >= ofTenant || this.#waiters >= 2 * UPLOADS_WAITING_MAX;
+  }
+
+  #wait(
+    tenant: Tenant,
+    bytes: number,
+    timeoutMs: number | null,
+    signal: AbortSignal,
+  ): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (wasServed: boolean): void => {
-        timer.cancel();
+        timer?.cancel();
+        this.#waiters--;
         signal.removeEventListener("abort", giveUp);
         tenant.queue.delete(waiter);
         this.#shares.requeue(tenant, tenant.queue.size > 0, wasServed);
@@ -112,7 +132,8 @@ export class UploadBudget {
         // Later waiters may fit although this one did not.
         this.#admitWaiters();
       };
-      const timer = this.#clock.after(timeoutMs, giveUp);
+      const timer = timeoutMs === null ? null : this.#clock.after(timeoutMs, giveUp);
+      this.#waiters++;
       tenant.queue.add(waiter);
       this.#shares.wait(tenant);
       signal.addEventListener("abort", giveUp);

@@ -132,7 +132,7 @@ const digest: WireField<string> = {
   },
 };
 
-const consistency: WireField<PutRequest["consistency"]> = {
+export const consistency: WireField<PutRequest["consistency"]> = {
   write: (asked) => ("count" in asked ? asked.count : asked.level),
   read: (fields, at, name) =>
     typeof fields[at] === "number"

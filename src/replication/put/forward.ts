@@ -112,7 +112,7 @@ export async function forwardPut(
   for (let attempt = 0; attempt < MEMBERS_MAX; attempt++) {
     // A fallback is no help when owners are overloaded or all their disks are full: its hints would only add to that.
     const isFull = route.owners.reads.every((owner) => full.has(owner));
-    const node = nextCoordinator(r, route, tried, sloppy && !overloaded && !isFull);
+    const node = nextCoordinator(r, request, route, tried, sloppy && !overloaded && !isFull);
     const timeoutMs = deadlineMs - r.env.clock.monotonicMs();
     if (node === null || timeoutMs <= 0) break;
     tried.add(node);
@@ -164,12 +164,18 @@ export async function forwardPut(
  */
 function nextCoordinator(
   r: Deps,
+  { content: { value: given } }: PutRequest,
   route: Route,
   tried: ReadonlySet<NodeId>,
   sloppy: boolean,
 ): NodeId | null {
   const { layout, policy, partition, owners } = route;
   const untried = nearestFirst(r, layout, owners.reads).filter((owner) => !tried.has(owner));
+  // The owner that has received the upload may no longer be the nearest.
+  if (!(given instanceof Uint8Array)) {
+    const holder = untried.find((owner) => r.underWay.pushedTo(owner, given.value) !== undefined);
+    if (holder !== undefined && isResponsive(r, holder)) return holder;
+  }
   const responsive = untried.find((owner) => isResponsive(r, owner));
   if (responsive !== undefined) return responsive;
   const [nearest] = untried;

@@ -254,7 +254,7 @@ export interface ReplicatedStore {
   /** A client has sent a single get, put or delete. Slices stay small for a while, to keep the next ones fast. */
   noteSingleRequest(): void;
   /** Stores a large value ahead of its put, and starts to send it to the owners. */
-  beginValue(key: Key): ValueWriter;
+  beginValue(key: Key): UploadWriter;
   /** REQUIRES: a get has returned the sibling in this event-loop turn. `pieceTimeoutMs` applies to each read. */
   openValue(
     key: Key,
@@ -263,4 +263,12 @@ export interface ReplicatedStore {
     pieceTimeoutMs: number,
   ): ValueReader;
   explain(key: Key, timeoutMs: number): Promise<Explanation>;
+}
+
+export interface UploadWriter extends ValueWriter {
+  /**
+   * Call once, between `end` and the put, so that its deadline does not run while the value queues for links and disks.
+   * Resolves when enough owners for the put have the value, the others have stalled, or the value is released.
+   */
+  deliver(consistency: Consistency): Promise<void>;
 }

@@ -8,6 +8,7 @@ import { PIECES_FROM_PEER_MAX, PUSHED_VALUES_MAX } from "../../core/base/limits.
 import { BoundedMap } from "../../core/collections/bounded-map.ts";
 import { NO_POSITION } from "../../core/collections/roster.ts";
 import { Semaphore } from "../../core/collections/semaphore.ts";
+import type { Consistency } from "../../core/layout/consistency.ts";
 import { largeNamesIn, largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, Dot, LargeValue } from "../../core/records/version.ts";
 import type { TakenValue } from "../../storage/contract/large-values.ts";
@@ -58,6 +59,11 @@ export interface Receiving extends Waiting {
    * `waitMs`. @throws PeerError if the piece is not accepted.
    */
   push(number: number, bytes: Uint8Array, waitMs: number): boolean | Promise<boolean>;
+  /**
+   * Fetches the missing pieces without a deadline. True once the value is durable and, if it is relayed, delivered.
+   * False if that takes longer than `waitMs`. @throws PeerError if it has failed or stalled.
+   */
+  complete(valueBytes: number, consistency: Consistency, waitMs: number): Promise<boolean>;
   /** Fetches the missing pieces until `endMs` (monotonic). REQUIRES: isClaimable. @throws PeerError, DiskFullError */
   claim(valueBytes: number, endMs: number): Promise<TakenValue>;
   /** Removes the file, unless the value was claimed. */
@@ -69,6 +75,12 @@ interface PeerLink {
   readonly window: PieceWindow;
   /** Nothing is pushed to it before this time, monotonic. */
   pushFromMs: number;
+  /** Pushed pieces in flight to it, over all values. */
+  pushes: number;
+  /** Uploads that wait for it to fetch their values. */
+  awaited: number;
+  /** When a piece of a replica was last fetched from it, monotonic. */
+  gaveMs: number;
   readonly pieces: Semaphore;
   readonly backgroundPieces: Semaphore;
   /** Whole values in memory, for a peer that cannot fetch pieces. */
@@ -187,6 +199,9 @@ export class ValuesUnderWay implements Waiting {
       link = {
         window: new PieceWindow(),
         pushFromMs: NEVER,
+        pushes: 0,
+        awaited: 0,
+        gaveMs: NEVER,
         pieces: new Semaphore(PIECES_FROM_PEER_MAX),
         backgroundPieces: new Semaphore(BACKGROUND_PIECES_MAX),
         wholes: new Semaphore(1),
@@ -222,9 +237,13 @@ export class ValuesUnderWay implements Waiting {
     return this.#receiving.get(sentName(from, name));
   }
 
-  /** Whether a push may begin this value. */
-  acceptsPush(from: NodeId, name: string): boolean {
-    return this.#receiving.size < PUSHED_VALUES_MAX && !this.#aborted.has(sentName(from, name));
+  /** Whether a push may begin another value. */
+  get acceptsPushes(): boolean {
+    return this.#receiving.size < PUSHED_VALUES_MAX;
+  }
+
+  isAborted(from: NodeId, name: string): boolean {
+    return this.#aborted.has(sentName(from, name));
   }
 
   beginReceiving(from: NodeId, name: string, value: Receiving): void {

@@ -7,11 +7,15 @@ import {
   PUSHED_VALUE_KEPT_MS,
 } from "../../core/base/limits.ts";
 import { NO_POSITION } from "../../core/collections/roster.ts";
+import type { Consistency } from "../../core/layout/consistency.ts";
 import type { LargeValue } from "../../core/records/version.ts";
 import { freeBytes } from "../../env/free-bytes.ts";
+import { within } from "../../env/worker.ts";
 import type { TakenValue, ValueWriter } from "../../storage/contract/large-values.ts";
+import { timeoutForBytes } from "../messages/travel-time.ts";
 import type { Needs } from "../replica/context.ts";
 import type { PieceLease } from "../replica/piece-window.ts";
+import type { UploadWriter } from "../replica/requests.ts";
 import type { Receiving } from "../replica/values-under-way.ts";
 import { askPiece, askUnlessPushed, pieceTimeoutMs, windowOf } from "./piece-messages.ts";
 import { pushRefused } from "./push-messages.ts";
@@ -20,25 +24,31 @@ type Deps = Needs<"channel" | "env" | "membership" | "store" | "underWay">;
 
 /** Attempts for one piece. */
 const PIECE_TRIES = 3;
+/** For a piece that an upload waits for: a link of 4 Mbit/s needs nearly this long for all that can be in flight. */
+const AWAITED_PIECE_MS = 30_000;
 
 /** A piece that is not written yet. */
 interface Slot {
   /** Null while it is being fetched. */
   bytes: Uint8Array | null;
+  /** When its fetch began, monotonic. */
+  askedMs?: number;
   /** Responds to the push that brought it. */
   respond: ((keepsUp: boolean) => void) | null;
 }
 
-/** The size and deadline that come with the value's record. */
-interface Claim {
+/** What is known once the sender has the whole value. */
+interface Fetch {
   readonly valueBytes: number;
-  /** Monotonic. */
+  /** Monotonic. Infinity until a record claims the value. */
   readonly endMs: number;
+  /** 0 for a claimed value, which goes first. The others go oldest first. */
+  readonly rank: number;
 }
 
 /**
- * Copies a peer's large value into a local file. Pieces arrive in any order, and are written in order. Until a record
- * claims the value they come only by push; after that the missing ones are fetched in a sliding window.
+ * Copies a peer's large value into a local file. Pieces arrive in any order, and are written in order. Until the
+ * upload ends they come only by push; after that the missing ones are fetched in a sliding window.
  */
 export class IncomingValue implements Receiving {
   position = NO_POSITION;
@@ -52,7 +62,10 @@ export class IncomingValue implements Receiving {
   readonly #slots = new Map<number, Slot>();
   /** The number of the piece to write next. */
   #next = 0;
-  #claim: Claim | null = null;
+  #fetching: Fetch | null = null;
+  #isClaimed = false;
+  #delivered: Promise<boolean> | null = null;
+  readonly #writer: ValueWriter | UploadWriter;
   #failure: { readonly error: unknown } | null = null;
   #isComplete = false;
   #wake: (() => void) | null = null;
@@ -60,6 +73,7 @@ export class IncomingValue implements Receiving {
 
   /** `name`: of the file at `node`. */
   constructor(r: Deps, node: NodeId, name: string, writer: ValueWriter, isBackground = false) {
+    this.#writer = writer;
     this.#r = r;
     this.#node = node;
     this.#value = { name, node };
@@ -72,7 +86,7 @@ export class IncomingValue implements Receiving {
   }
 
   get isClaimable(): boolean {
-    return this.#claim === null && this.#failure === null;
+    return !this.#isClaimed && this.#failure === null;
   }
 
   push(number: number, bytes: Uint8Array, waitMs: number): boolean | Promise<boolean> {
@@ -84,7 +98,7 @@ export class IncomingValue implements Receiving {
     if (slot === null) throw pushRefused("no memory is free");
     slot.bytes = bytes;
     this.#wake?.();
-    if (this.#claim !== null) return true;
+    if (this.#fetching !== null) return true;
     const { clock } = this.#r.env;
     this.dueMs = clock.monotonicMs() + PUSHED_VALUE_KEPT_MS;
     return new Promise((resolve) => {
@@ -96,18 +110,46 @@ export class IncomingValue implements Receiving {
     });
   }
 
+  async complete(valueBytes: number, consistency: Consistency, waitMs: number): Promise<boolean> {
+    if (!this.isClaimable) throw pushRefused("its value was discarded or claimed");
+    const { clock } = this.#r.env;
+    const writer = this.#writer;
+    this.dueMs = clock.monotonicMs() + PUSHED_VALUE_KEPT_MS;
+    if (this.#delivered === null) {
+      this.#beginFetch({ valueBytes, endMs: Number.POSITIVE_INFINITY, rank: this.dueMs });
+      const relay = async (): Promise<boolean> => {
+        if ("deliver" in writer) await writer.deliver(consistency);
+        return true;
+      };
+      this.#delivered = this.#taken.then(relay, () => false);
+    }
+    if (await within(clock, waitMs, this.#delivered)) return true;
+    if (this.#failure !== null) throw pushRefused(String(this.#failure.error));
+    if (writer.stalledMs() >= timeoutForBytes(valueBytes))
+      throw pushRefused("the disk has stalled");
+    const next = this.#slots.get(this.#next);
+    const movedMs = Math.max(next?.askedMs ?? 0, this.#r.underWay.linkTo(this.#node).gaveMs);
+    if (next?.bytes !== null || clock.monotonicMs() - movedMs < AWAITED_PIECE_MS) return false;
+    throw pushRefused("no piece arrives from the sender");
+  }
+
   claim(valueBytes: number, endMs: number): Promise<TakenValue> {
-    this.#claim = { valueBytes, endMs };
+    this.#isClaimed = true;
     this.dueMs = Number.POSITIVE_INFINITY;
+    this.#beginFetch({ valueBytes, endMs, rank: 0 });
+    return this.#taken;
+  }
+
+  #beginFetch(fetch: Fetch): void {
+    this.#fetching = fetch;
     // The sender has stopped pushing, and a fetch must not wait there for these responses.
     for (const { respond } of this.#slots.values()) respond?.(true);
     this.#fillWindow();
     this.#wake?.();
-    return this.#taken;
   }
 
   discard(): void {
-    if (this.#claim !== null || this.#failure !== null) return;
+    if (!this.isClaimable) return;
     this.#fail(new Error("No record has claimed the value"));
     this.#taken.then(
       ({ release }) => release(),
@@ -150,15 +192,15 @@ export class IncomingValue implements Receiving {
     this.#hold(this.#slots.size);
   }
 
-  /** Infinity until the value is claimed. */
+  /** Infinity until the size is known. */
   #pieceCount(): number {
-    return Math.ceil((this.#claim?.valueBytes ?? Number.POSITIVE_INFINITY) / PIECE_BYTES);
+    return Math.ceil((this.#fetching?.valueBytes ?? Number.POSITIVE_INFINITY) / PIECE_BYTES);
   }
 
   /** Null if the budget is used up. */
   #open(number: number): Slot | null {
-    // A claimed value always gets its next pieces, or it might never finish.
-    const isNeeded = this.#claim !== null && number < this.#next + PIECE_WINDOW_MIN;
+    // A fetch always gets its next pieces, or it might never finish.
+    const isNeeded = this.#fetching !== null && number < this.#next + PIECE_WINDOW_MIN;
     if (!this.#hold(this.#slots.size + 1) && !isNeeded) return null;
     const slot = { bytes: null, respond: null };
     this.#slots.set(number, slot);
@@ -166,35 +208,39 @@ export class IncomingValue implements Receiving {
   }
 
   #hold(slots: number): boolean {
-    return this.#lease.hold(this.#claim === null ? slots : slots - PIECE_WINDOW_MIN - 1);
+    return this.#lease.hold(this.#fetching === null ? slots : slots - PIECE_WINDOW_MIN - 1);
   }
 
   #fillWindow(): void {
-    const claim = this.#claim;
-    if (claim === null || this.#failure !== null || this.#isComplete) return;
+    const fetch = this.#fetching;
+    if (fetch === null || this.#failure !== null || this.#isComplete) return;
     const end = Math.min(this.#pieceCount(), this.#next + windowOf(this.#r, this.#node));
     for (let number = this.#next; number < end; number++) {
       if (this.#slots.has(number)) continue;
       const slot = this.#open(number);
       if (slot === null) return;
-      void this.#fetch(number, slot, claim);
+      void this.#fetch(number, slot, fetch);
     }
   }
 
   /** Retries, so that one lost or late response does not waste all that has arrived. Never rejects. */
-  async #fetch(number: number, slot: Slot, { valueBytes, endMs }: Claim): Promise<void> {
+  async #fetch(number: number, slot: Slot, { valueBytes, endMs, rank }: Fetch): Promise<void> {
     const at = number * PIECE_BYTES;
     const length = Math.min(PIECE_BYTES, valueBytes - at);
     // The holder keeps the value long enough for all tries of the next piece.
     const keepMs = (PIECE_TRIES + 1) * pieceTimeoutMs(this.#r, this.#node);
     const isBackground = this.#isBackground;
-    const piece = { node: this.#node, value: this.#value, at, length, keepMs, isBackground };
+    const timeoutMs = rank === 0 ? undefined : AWAITED_PIECE_MS;
+    const node = this.#node;
+    const piece = { node, value: this.#value, at, length, keepMs, isBackground, rank, timeoutMs };
+    slot.askedMs = this.#r.env.clock.monotonicMs();
     const isWanted = (): boolean => slot.bytes === null && this.#slots.get(number) === slot;
     for (let tries = 1; isWanted(); tries++) {
       try {
         // After a push that has not arrived here, the second request gets the bytes.
         const bytes = await (tries === 1 ? askUnlessPushed : askPiece)(this.#r, piece, endMs);
         slot.bytes ??= bytes;
+        this.#r.underWay.linkTo(node).gaveMs = this.#r.env.clock.monotonicMs();
         this.#wake?.();
       } catch (error) {
         if (!isWanted()) return;

@@ -37,7 +37,7 @@ type Deps = Needs<"channel" | "env" | "membership" | "store" | "underWay">;
 /** The file is gone or damaged. Another node may have the value. */
 const VALUE_GONE = "value_gone";
 /** The transfers that usually share a link: those to the other two owners. */
-const TRANSFERS_PER_LINK = 2;
+export const TRANSFERS_PER_LINK = 2;
 
 export interface Piece {
   /** The node that holds the value. */
@@ -50,9 +50,13 @@ export interface Piece {
   readonly keepMs: number;
   /** No request of a client waits for it. */
   readonly isBackground?: boolean | undefined;
+  /** Its place in the queue for the link, lowest first. Default: 0. */
+  readonly rank?: number;
+  /** From when it leaves that queue. Default: pieceTimeoutMs. */
+  readonly timeoutMs?: number | undefined;
 }
 
-interface PieceRequest extends Omit<Piece, "node" | "value"> {
+interface PieceRequest extends Pick<Piece, "at" | "length" | "keepMs" | "isBackground"> {
   readonly name: string;
   /** Asks for null instead if the holder has pushed the piece. */
   readonly unlessPushed: boolean;
@@ -102,13 +106,15 @@ function ask(r: Deps, piece: Piece, endMs: number, unlessPushed: boolean): Promi
   const { node, value, at, length, keepMs, isBackground } = piece;
   const { pieces, backgroundPieces } = r.underWay.linkTo(node);
   const send = async (): Promise<WireFields> => {
-    const timeoutMs = Math.min(pieceTimeoutMs(r, node), endMs - r.env.clock.monotonicMs());
+    const allowedMs = piece.timeoutMs ?? pieceTimeoutMs(r, node);
+    const timeoutMs = Math.min(allowedMs, endMs - r.env.clock.monotonicMs());
     if (timeoutMs <= 0)
       throw new PeerError("unreachable", "expired", "No time is left to fetch it");
     const request = { name: value.name, at, length, keepMs, unlessPushed, isBackground };
     return await sendInWindow(r, node, PIECE, PIECE.request.encode(request), timeoutMs);
   };
-  return isBackground === true ? backgroundPieces.take(() => pieces.take(send)) : pieces.take(send);
+  if (isBackground === true) return backgroundPieces.take(() => pieces.take(send));
+  return pieces.take(send, piece.rank);
 }
 
 function bytesUnlessPushed(response: WireFields, piece: Pick<Piece, "length">): Uint8Array | null {

@@ -8,12 +8,23 @@ import type { Guard } from "../messages/declaration.ts";
 import type { Receiving } from "../replica/values-under-way.ts";
 import { routeOf } from "../routing/route.ts";
 import { IncomingValue } from "./incoming-value.ts";
-import { PUSH, PUSH_ABORT, type Push, pushRefused } from "./push-messages.ts";
+import {
+  PUSH,
+  PUSH_ABORT,
+  PUSH_END,
+  type Push,
+  type PushStart,
+  pushRefused,
+} from "./push-messages.ts";
 import { beginRelay, type PushDeps } from "./pushing-writer.ts";
 
 export function pushHandlers(r: PushDeps, guard: Guard): MessageHandlers {
   return [
     guard.serve(PUSH, (push, context) => takePush(r, push, context)),
+    guard.serve(PUSH_END, (end, { from, timeoutMs }) => {
+      const incoming = r.underWay.receiving(from, end.name) ?? begin(r, from, end, null);
+      return incoming.complete(end.valueBytes, end.consistency, timeoutMs / 4);
+    }),
     serve(PUSH_ABORT, (name, { from }) => r.underWay.abortReceiving(from, name)),
   ];
 }
@@ -23,21 +34,23 @@ async function takePush(
   push: Push,
   { from, timeoutMs }: MessageContext,
 ): Promise<boolean> {
-  const incoming = r.underWay.receiving(from, push.name) ?? begin(r, from, push);
+  const incoming = r.underWay.receiving(from, push.name) ?? begin(r, from, push, push.number);
   // A push is the only message in its request, so the piece may keep the request's bytes, and free them.
   return await incoming.push(push.number, push.bytes, timeoutMs / 2);
 }
 
-/** Any piece of the first window may arrive first. */
-function begin(r: PushDeps, from: NodeId, { name, key, relays, number }: Push): Receiving {
+/** Any piece of the first window may arrive first. `number` is null for a value that is to be fetched. */
+function begin(r: PushDeps, from: NodeId, start: PushStart, number: number | null): Receiving {
+  const { name, key, relays } = start;
   const { membership, underWay, store } = r;
   const layout = membership.layout();
   const owners = layout === undefined ? [] : (routeOf(layout, key)?.owners.all ?? []);
   if (!owners.includes(r.self) || membership.refusesWrites()) {
     throw pushRefused("this node does not store the key");
   }
-  if (number >= PIECE_WINDOW_MAX) throw pushRefused("the start of its value is missing");
-  if (!underWay.acceptsPush(from, name)) throw pushRefused("its value is not expected");
+  if ((number ?? 0) >= PIECE_WINDOW_MAX) throw pushRefused("the start of its value is missing");
+  const isExcess = number !== null && !underWay.acceptsPushes;
+  if (isExcess || underWay.isAborted(from, name)) throw pushRefused("its value is not expected");
   const writer = relays ? beginRelay(r, key) : store.values.begin(key, "replica");
   const incoming = new IncomingValue(r, from, name, writer);
   underWay.beginReceiving(from, name, incoming);

@@ -1,28 +1,46 @@
 /**
- * Writes the value of a put, and meanwhile pushes its pieces to the nodes that will need them. Pushing only saves time:
- * a node fetches whatever it lacks when the record arrives, so no failure here fails the put.
+ * Writes the value of a put, and meanwhile pushes its pieces to the nodes that will need them. A node fetches whatever
+ * it lacks when the upload ends or the record arrives, so no failure here fails the put.
  */
 
 import { call } from "../../cluster/peers/wire/control-message.ts";
 import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { PIECE_BYTES, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
-import type { NamedWriter, TakenValue, ValueWriter } from "../../storage/contract/large-values.ts";
+import {
+  PIECE_BYTES,
+  PIECE_WINDOW_MIN,
+  PUSHED_VALUE_KEPT_MS,
+  REQUEST_TIMEOUT_DEFAULT_MS,
+} from "../../core/base/limits.ts";
+import type { Consistency } from "../../core/layout/consistency.ts";
+import { within } from "../../env/worker.ts";
+import type { NamedWriter, TakenValue } from "../../storage/contract/large-values.ts";
 import type { Needs, RecordSend } from "../replica/context.ts";
 import type { PieceLease } from "../replica/piece-window.ts";
+import type { UploadWriter } from "../replica/requests.ts";
 import type { Pushed } from "../replica/values-under-way.ts";
+import { countsTo, putPlanOf } from "../routing/plan.ts";
 import { nearestFirst, routeOf } from "../routing/route.ts";
-import { sendInWindow, windowOf } from "./piece-messages.ts";
-import { encodePush, PUSH, PUSH_ABORT, PUSH_RESPONSE } from "./push-messages.ts";
+import { pieceTimeoutMs, sendInWindow, TRANSFERS_PER_LINK, windowOf } from "./piece-messages.ts";
+import {
+  encodePush,
+  PUSH,
+  PUSH_ABORT,
+  PUSH_END,
+  PUSH_END_RESPONSE,
+  PUSH_RESPONSE,
+} from "./push-messages.ts";
 
 export type PushDeps = RecordSend & Needs<"counters" | "isSilent" | "lag" | "region" | "self">;
 
 /** Earlier releases do not support pushes. Such a node is tried again after this long, in case of an upgrade. */
 const UNKNOWN_PAUSE_MS = 60_000;
+/** Pushes in flight to a nearby peer, over all values. More could time out on a thin link, so the rest is fetched. */
+const LINK_PUSHES_MIN = 8;
 
 /** For a client's upload. An owner pushes to the other owners; any other node to the owner that it will forward to. */
-export function beginUpload(r: PushDeps, key: Key): ValueWriter {
+export function beginUpload(r: PushDeps, key: Key): UploadWriter {
   const owners = ownersOf(r, key);
   const writer = r.store.values.begin(key);
   if (owners.reads.includes(r.self)) return new PushingWriter(r, key, writer, owners.all, false);
@@ -31,7 +49,7 @@ export function beginUpload(r: PushDeps, key: Key): ValueWriter {
 }
 
 /** For the value of a put that is forwarded to this node. */
-export function beginRelay(r: PushDeps, key: Key): ValueWriter {
+export function beginRelay(r: PushDeps, key: Key): UploadWriter {
   const writer = r.store.values.begin(key, "replica");
   return new PushingWriter(r, key, writer, ownersOf(r, key).all, false);
 }
@@ -49,8 +67,7 @@ function isResponsive(r: PushDeps, node: NodeId): boolean {
 }
 
 function takesPushes(r: PushDeps, node: NodeId): boolean {
-  if (node === r.self || !isResponsive(r, node) || !r.membership.takesPieces(node)) return false;
-  return r.env.clock.monotonicMs() >= r.underWay.linkTo(node).pushFromMs;
+  return isResponsive(r, node) && r.env.clock.monotonicMs() >= r.underWay.linkTo(node).pushFromMs;
 }
 
 interface Target {
@@ -59,10 +76,12 @@ interface Target {
   readonly lease: PieceLease;
   inFlight: number;
   isStopped: boolean;
+  /** It was asked to fetch the rest. */
+  isAsked: boolean;
 }
 
 /** Pieces are read back from the file, so that a slow or silent peer never delays the upload. */
-class PushingWriter implements ValueWriter {
+class PushingWriter implements UploadWriter {
   readonly #r: PushDeps;
   readonly #key: Key;
   readonly #writer: NamedWriter;
@@ -72,6 +91,9 @@ class PushingWriter implements ValueWriter {
   #bytes = 0;
   /** How many pieces can be read from the file. */
   #pieces = 0;
+  /** False while a record may be on its way: from then on the receiver sets the rate. */
+  #isPushing = true;
+  #endDelivery: (() => void) | null = null;
   #isClosed = false;
   /** A record of the value was on its way to the targets when it was closed. */
   #isWanted = false;
@@ -88,13 +110,14 @@ class PushingWriter implements ValueWriter {
     this.#writer = writer;
     this.#relays = relays;
     this.#targets = nodes
-      .filter((node) => takesPushes(r, node))
+      .filter((node) => node !== r.self && r.membership.takesPieces(node))
       .map((node) => ({
         node,
         pushed: r.underWay.beginPush(writer.value, node),
         lease: r.underWay.budget.lease(),
         inFlight: 0,
-        isStopped: false,
+        isStopped: !takesPushes(r, node),
+        isAsked: false,
       }));
   }
 
@@ -108,16 +131,92 @@ class PushingWriter implements ValueWriter {
   async end(): Promise<TakenValue> {
     const taken = await this.#writer.end();
     this.#pieces = Math.ceil(this.#bytes / PIECE_BYTES);
-    for (const target of this.#targets) {
-      this.#fillWindow(target);
-      // The record follows, and from then on the receiver sets the rate.
-      target.isStopped = true;
-    }
+    for (const target of this.#targets) this.#fillWindow(target);
+    this.#isPushing = false;
     const release = (): void => {
       this.#close();
       this.#afterReads(() => taken.release());
     };
     return { ...taken, release };
+  }
+
+  stalledMs(): number {
+    return this.#writer.stalledMs();
+  }
+
+  async deliver(consistency: Consistency): Promise<void> {
+    const plan = putPlanOf(this.#r, { key: this.#key, consistency, sloppy: false });
+    if ("status" in plan || this.#isClosed) return;
+    const groups = plan.requirements.flatMap((requirement) => requirement.groups);
+    const holders = new Set([this.#r.self]);
+    const pending = new Set(
+      this.#targets.filter(({ node }) => this.#relays || countsTo(plan, node)),
+    );
+    const isOver = (): boolean =>
+      pending.size === 0 ||
+      groups.every(({ owners, needed }) => owners.filter((o) => holders.has(o)).length >= needed);
+    if (isOver()) return;
+    const ended = new Promise<void>((resolve) => (this.#endDelivery = resolve));
+    const follow = async (target: Target): Promise<void> => {
+      const hasValue = (await this.#pushRest(target)) || (await this.#ask(target, consistency));
+      if (hasValue) holders.add(target.node);
+      pending.delete(target);
+      if (isOver()) this.#stopPushing();
+      // Its copy must not expire while a slower owner catches up.
+      while (hasValue && this.#isPushing) {
+        await within(this.#r.env.clock, PUSHED_VALUE_KEPT_MS / 3, ended);
+        await this.#ask(target, consistency);
+      }
+    };
+    this.#isPushing = true;
+    await Promise.race([ended, Promise.all([...pending].map(follow))]);
+  }
+
+  /** Pushes for as long as the target keeps up. True if that has delivered the value. */
+  async #pushRest(target: Target): Promise<boolean> {
+    const { node, pushed } = target;
+    const link = this.#r.underWay.linkTo(node);
+    this.#fillWindow(target);
+    for (const accepted of pushed.pieces) {
+      // On a long link without a queue, the record follows the last piece at once, which saves a round trip.
+      const isClear = windowOf(this.#r, node) > PIECE_WINDOW_MIN && link.awaited === 0;
+      if (isClear && pushed.pieces.length === this.#pieces) break;
+      // The read from this disk has no timeout of its own.
+      if (!(await within(this.#r.env.clock, pieceTimeoutMs(this.#r, node), accepted))) return false;
+    }
+    return pushed.pieces.length === this.#pieces && !target.isStopped && !this.#relays;
+  }
+
+  /** Has the target fetch the rest, and waits while it makes progress. True if it then has the value. */
+  async #ask(target: Target, consistency: Consistency): Promise<boolean> {
+    const { channel, membership, underWay, env } = this.#r;
+    const { node } = target;
+    const start = { name: this.#writer.value.name, key: this.#key, relays: this.#relays };
+    const end = { ...start, valueBytes: this.#bytes, consistency };
+    target.isStopped = true;
+    underWay.linkTo(node).awaited++;
+    try {
+      while (this.#isPushing && membership.liveness(node) !== "down") {
+        target.isAsked = true;
+        const options = { timeoutMs: pieceTimeoutMs(this.#r, node), lane: "direct" } as const;
+        const response = await channel.send(node, PUSH_END, PUSH_END.request.encode(end), options);
+        if (!PUSH_END_RESPONSE.decode(response)) continue;
+        target.pushed.acceptedMs = env.clock.monotonicMs();
+        return true;
+      }
+    } catch (error) {
+      if (!(error instanceof PeerError)) throw error;
+      const level = this.#isPushing && error.code !== "unknown_kind" ? "warn" : "debug";
+      env.logger[level]("value-not-delivered", { node, error: String(error) });
+    } finally {
+      underWay.linkTo(node).awaited--;
+    }
+    return false;
+  }
+
+  #stopPushing(): void {
+    this.#isPushing = false;
+    this.#endDelivery?.();
   }
 
   abandon(): void {
@@ -135,13 +234,13 @@ class PushingWriter implements ValueWriter {
   #close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#stopPushing();
     const { channel, underWay } = this.#r;
     const { value } = this.#writer;
     this.#isWanted = underWay.endPush(value);
     const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "batch" } as const;
     for (const target of this.#targets) {
-      target.isStopped = true;
-      if (this.#isWanted || target.pushed.pieces.length === 0) continue;
+      if (this.#isWanted || (target.pushed.pieces.length === 0 && !target.isAsked)) continue;
       // If this is lost, the copy expires.
       call(channel, target.node, PUSH_ABORT, value.name, options).catch(() => null);
     }
@@ -149,10 +248,14 @@ class PushingWriter implements ValueWriter {
 
   #fillWindow(target: Target): void {
     const { pieces } = target.pushed;
-    while (!target.isStopped && pieces.length < this.#pieces) {
-      if (target.inFlight >= windowOf(this.#r, target.node)) return;
+    const link = this.#r.underWay.linkTo(target.node);
+    while (this.#isPushing && !target.isStopped && pieces.length < this.#pieces) {
+      const window = windowOf(this.#r, target.node);
+      const pushesMax = Math.max(LINK_PUSHES_MIN, TRANSFERS_PER_LINK * window);
+      if (target.inFlight >= window || link.pushes >= pushesMax) return;
       if (!target.lease.hold(target.inFlight + 1)) return;
       target.inFlight++;
+      link.pushes++;
       pieces.push(this.#push(target, pieces.length));
     }
   }
@@ -179,6 +282,7 @@ class PushingWriter implements ValueWriter {
       return false;
     } finally {
       piece.release();
+      underWay.linkTo(target.node).pushes--;
       target.lease.hold(--target.inFlight);
       this.#fillWindow(target);
     }

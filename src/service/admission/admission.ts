@@ -8,7 +8,7 @@ import {
 import type { Metric } from "../../core/base/metrics.ts";
 import type { DeadlineClock } from "../../env/clock.ts";
 import { AdmissionMetrics, OTHER } from "./admission-metrics.ts";
-import { ConcurrencyLimit, type Ticket } from "./concurrency-limit.ts";
+import { ConcurrencyLimit, Ticket } from "./concurrency-limit.ts";
 import type { Client, Tenant, Work } from "./tenant.ts";
 import { WORK_CLASSES, type WorkClass } from "./work-classes.ts";
 
@@ -42,6 +42,8 @@ export interface AdmissionDemand extends Caller, Work {
   readonly workClass: WorkClass;
   /** It continues work that has started. */
   readonly isContinuation: boolean;
+  /** It queues for upload memory instead, which has no deadline. It counts here once its value is received. */
+  readonly isUpload?: boolean;
   readonly client: Patience;
 }
 
@@ -66,6 +68,7 @@ export class Admission {
     const { workClass, client, isContinuation } = demand;
     const limit = this.#limits[workClass];
     const tenant = limit.shares.find(demand) ?? this.#addTenant(limit, demand);
+    if (demand.isUpload === true) return new Ticket(limit, tenant, demand.cost, 0, false);
     const ticket = limit.tryStart(tenant, demand);
     if (ticket !== null) return ticket;
     const waitMaxMs = client.waitMaxMs?.() ?? this.#waitMaxMs(workClass);

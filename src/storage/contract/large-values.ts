@@ -39,6 +39,8 @@ export interface ValueWriter {
   end(): Promise<TakenValue>;
   /** Call instead of `end`, or after any error. Never throws. */
   abandon(): void;
+  /** How long the pending `write` or `end` has seen no progress, of its own or of the queue ahead of it. Else 0. */
+  stalledMs(): number;
 }
 
 export interface NamedWriter extends ValueWriter {

@@ -1,8 +1,13 @@
 import { assert } from "../../core/base/assert.ts";
 import { hexToBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
-import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";
+import {
+  LARGE_VALUE_BYTES,
+  LARGE_VALUE_BYTES_PER_SECOND,
+  PIECE_BYTES,
+} from "../../core/base/limits.ts";
 import type { LargeValue } from "../../core/records/version.ts";
+import type { Clock } from "../../env/clock.ts";
 import { freeBytes } from "../../env/free-bytes.ts";
 import type { ValueFile, ValueFiles } from "../../env/value-files.ts";
 import type { NamedWriter, TakenValue } from "../contract/large-values.ts";
@@ -17,6 +22,9 @@ interface WriterParts {
   readonly files: ValueFiles;
   readonly hasher: Hasher;
   readonly inTurn: InTurn;
+  readonly clock: Clock;
+  /** Shared by all writers: from when their queue counts as standing still, monotonic. */
+  readonly progress: { movedMs: number };
   readonly name: string;
   readonly row: RowName;
   /** Releases the hold that the file has from the start. Called once. */
@@ -39,6 +47,8 @@ export class PieceWriter implements NamedWriter {
   #file: ValueFile | null = null;
   /** The write under way, or the last one. */
   #busy: Promise<void> = Promise.resolve();
+  /** When the running operation began, monotonic. */
+  #activity: number | "queued" | "idle" = "idle";
   #isAbandoned = false;
 
   constructor(parts: WriterParts) {
@@ -65,12 +75,19 @@ export class PieceWriter implements NamedWriter {
     const file = this.#file;
     assert(file !== null, "a value has a file once a piece was written");
     assert(this.#valueBytes > LARGE_VALUE_BYTES, "a value that fits into its row has no file");
-    const { inTurn, release } = this.#parts;
-    await this.#alone(() => inTurn(() => file.end()));
+    const { release } = this.#parts;
+    await this.#alone(() => file.end(), (1000 * this.#valueBytes) / LARGE_VALUE_BYTES_PER_SECOND);
     if (this.#buffer !== null) freeBytes(this.#buffer);
     this.#buffer = null;
     const valueHash = this.#hash.end();
     return { value: this.value, valueBytes: this.#valueBytes, valueHash, release };
+  }
+
+  stalledMs(): number {
+    if (this.#activity === "idle") return 0;
+    const { clock, progress } = this.#parts;
+    const sinceMs = this.#activity === "queued" ? progress.movedMs : this.#activity;
+    return Math.max(0, clock.monotonicMs() - sinceMs);
   }
 
   abandon(): void {
@@ -86,28 +103,32 @@ export class PieceWriter implements NamedWriter {
   }
 
   async #writePiece(): Promise<void> {
-    const { files, hasher, inTurn, name, row } = this.#parts;
-    await this.#alone(() =>
-      inTurn(async () => {
-        if (this.#isAbandoned) throw new Error("This value was abandoned while it was written");
-        this.#file ??= await files.create(name);
-        const buffer = this.#buffer ?? new Uint8Array(DATA_AT);
-        const end = DATA_AT + this.#filled;
-        this.#hash.add(buffer.subarray(DATA_AT, end));
-        const piece = { name: this.#name, number: this.#number, bytes: this.#filled };
-        const sealed = sealPiece(hasher, buffer.subarray(HEADER_BYTES), piece);
-        if (piece.number === 0) buffer.set(encodeFileHeader(hasher, name, row));
-        await this.#file.append(piece.number === 0 ? buffer.subarray(0, end) : sealed);
-        this.#valueBytes += this.#filled;
-        this.#number++;
-        this.#filled = 0;
-      }),
-    );
+    const { files, hasher, name, row } = this.#parts;
+    await this.#alone(async () => {
+      if (this.#isAbandoned) throw new Error("This value was abandoned while it was written");
+      this.#file ??= await files.create(name);
+      const buffer = this.#buffer ?? new Uint8Array(DATA_AT);
+      const end = DATA_AT + this.#filled;
+      this.#hash.add(buffer.subarray(DATA_AT, end));
+      const piece = { name: this.#name, number: this.#number, bytes: this.#filled };
+      const sealed = sealPiece(hasher, buffer.subarray(HEADER_BYTES), piece);
+      if (piece.number === 0) buffer.set(encodeFileHeader(hasher, name, row));
+      await this.#file.append(piece.number === 0 ? buffer.subarray(0, end) : sealed);
+      this.#valueBytes += this.#filled;
+      this.#number++;
+      this.#filled = 0;
+    });
   }
 
-  /** Records the operation, so that `abandon` can wait for it. */
-  #alone(act: () => Promise<void>): Promise<void> {
-    this.#busy = act();
+  /** Queues the operation, and records it for `abandon`. For `allowedMs`, those behind it take it for progress. */
+  #alone(act: () => Promise<void>, allowedMs = 0): Promise<void> {
+    const { inTurn, clock, progress } = this.#parts;
+    this.#activity = "queued";
+    this.#busy = inTurn(() => {
+      this.#activity = clock.monotonicMs();
+      progress.movedMs = this.#activity + allowedMs;
+      return act().finally(() => (this.#activity = "idle"));
+    });
     this.#busy.catch(this.#parts.onFailure);
     return this.#busy;
   }

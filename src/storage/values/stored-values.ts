@@ -32,6 +32,7 @@ export class StoredValues implements LargeValues {
   readonly #logger: Logger;
   readonly #queue: PieceQueue;
   readonly #clock: Clock;
+  readonly #progress = { movedMs: 0 };
   #refused = 0;
   #refusalLoggedMs = Number.NEGATIVE_INFINITY;
   /** Hold counts by file name. */
@@ -76,6 +77,8 @@ export class StoredValues implements LargeValues {
       files: this.#files,
       hasher: this.#hasher,
       inTurn: this.#queue.join("write", priority),
+      clock: this.#clock,
+      progress: this.#progress,
       name,
       row: key,
       release,

@@ -6,6 +6,7 @@ import {
   REQUEST_TIMEOUT_MAX_MS,
   UPLOAD_BYTES,
   UPLOADS_BYTES_MAX,
+  UPLOADS_WAITING_MAX,
   VALUE_BYTES_MAX,
 } from "../../../src/core/base/limits.ts";
 import { digest128 } from "../../../src/service/value-intake.ts";
@@ -110,8 +111,9 @@ describe("a large value", () => {
   test("is read no faster than it is written", async () => {
     const { store } = world;
     const waiting: (() => void)[] = [];
+    const begin = store.beginValue.bind(store);
     store.beginValue = () => {
-      const writer = store.values.begin();
+      const writer = begin();
       const write = async (bytes: Uint8Array) => {
         expect(bytes.length <= PIECE_BYTES).toBe(true);
         await new Promise<void>((resolve) => waiting.push(resolve));
@@ -159,13 +161,20 @@ describe("a large value", () => {
   });
 
   /** Each write of a piece lasts until the returned function is called. */
-  function holdWrites(): () => void {
+  function holdWrites(isQueueMoving = () => false): () => void {
     const { store } = world;
     let written = (): void => undefined;
-    store.beginValue = () => {
-      const writer = store.values.begin();
-      return { ...writer, write: () => new Promise((resolve) => (written = resolve)) };
-    };
+    let sinceMs = 0;
+    const { clock } = world.env;
+    const begin = store.beginValue.bind(store);
+    store.beginValue = () => ({
+      ...begin(),
+      write: () => {
+        sinceMs = clock.monotonicMs();
+        return new Promise((resolve) => (written = resolve));
+      },
+      stalledMs: () => (isQueueMoving() ? 0 : clock.monotonicMs() - sinceMs),
+    });
     return () => written();
   }
 
@@ -196,6 +205,20 @@ describe("a large value", () => {
     world.advance(6_000);
     expect((await problemOf(await put.response))["code"]).toBe("overloaded");
     expect(filesLeft()).toBe(0);
+  });
+
+  test("waits for the disk as long as the queue moves", async () => {
+    const finishWrite = holdWrites(() => true);
+    const put = upload(LONG);
+    put.send(bytesOf(LONG));
+    put.end();
+    for (let piece = 0; piece < 2; piece++) {
+      await turn();
+      world.advance(600_000);
+      await turn();
+      finishWrite();
+    }
+    expect((await put.response).status).toBe(204);
   });
 
   test("is released whatever becomes of its put", async () => {
@@ -244,7 +267,7 @@ describe("uploads of large values", () => {
     const next = upload(LONG);
     await turn();
     expect(next.asked()).toBe(0);
-    world.advance(1_100);
+    world.advance(150);
     for (const each of slow.slice(0, 2)) each.send(bytesOf(30_000));
     await turn();
     expect(next.asked()).toBe(1);
@@ -281,23 +304,26 @@ describe("uploads of large values", () => {
     for (let i = 0; i < 3; i++) expect((await batch()).status).toBe(400);
   });
 
-  test("are 503 with Retry-After when none ends within the time of a request", async () => {
-    const uploads = fill();
-    const next = upload(LONG);
-    await turn();
-    // Those inside go on sending.
-    const piece = new Uint8Array(PIECE_BYTES);
-    for (let second = 0; second < 5; second++) {
-      world.advance(1_000);
-      for (const each of uploads) each.send(piece);
-      await turn();
+  test("wait for as long as those ahead of them, and are 503 with Retry-After beyond the limit", async () => {
+    const { store } = world;
+    const delivery = Promise.withResolvers<void>();
+    store.beginValue = () => ({ ...store.values.begin(), deliver: () => delivery.promise });
+    const uploads = Array.from({ length: PLACES + UPLOADS_WAITING_MAX }, () => upload(LONG));
+    const whole = [...uploads.splice(0, PLACES), ...uploads.splice(-1)];
+    for (const each of whole) {
+      each.send(new Uint8Array(LONG));
+      each.end();
     }
-    const refused = await next.response;
+    await turn();
+    const refused = await upload(LONG).response;
     expect(refused.headers.get("retry-after")).toBe("1");
     expect(await problemOf(refused)).toMatchObject({ code: "overloaded", indeterminate: false });
-    expect(next.asked()).toBe(0);
+    world.advance(600_000);
+    await turn();
+    expect(store.puts).toEqual([]);
     for (const each of uploads) each.breakOff();
-    await Promise.all(uploads.map((each) => each.response));
-    expect(filesLeft()).toBe(0);
+    delivery.resolve();
+    for (const { response } of whole) expect((await response).status).toBe(204);
+    expect(new Set(store.puts.map((put) => put.timeoutMs))).toEqual(new Set([5_251]));
   });
 });

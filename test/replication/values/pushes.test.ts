@@ -118,6 +118,8 @@ test("a failed condition leaves nothing at a node that forwarded the put, and wa
     const entry = world.positions("k")[at][0] as FakeNode;
     // An owner whose clock is off forwards its puts too.
     world.clocksOff.add(entry.id);
+    let pushes = 0;
+    world.also = (_from, _to, kind) => (kind === "push" && ++pushes > 4 ? "refuse" : "deliver");
     const outcome = await world.settle(world.upload(entry, "k", VALUE, { ifMatch: { any: true } }));
     expect(outcome.status).toBe("precondition-failed");
     expect(sentOf(world, "piece")).toBeGreaterThan(0);

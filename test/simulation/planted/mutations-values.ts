@@ -5,8 +5,8 @@ export const VALUE_MUTATIONS: readonly Mutation[] = [
   {
     name: "a row is committed before its large value is synced",
     file: "src/storage/values/piece-writer.ts",
-    find: "await this.#alone(() => inTurn(() => file.end()));",
-    replace: "void this.#alone(() => inTurn(() => file.end()));",
+    find: "await this.#alone(() => file.end(),",
+    replace: "void this.#alone(() => file.end(),",
   },
   {
     name: "the sweep of large values ignores hints",
