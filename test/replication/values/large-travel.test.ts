@@ -210,7 +210,7 @@ test.each(["handoff", "pull"])(
   "a %s whose pieces queue for longer than a record lives fetches its value once",
   async (way) => {
     const world = new LargeCluster(["eu", "us", "ap", "sa"]);
-    world.separateRegions(20);
+    world.separateRegions(2);
     const [, has, away] = world.positions("k").owners as [FakeNode, FakeNode, FakeNode];
     world.leave(away);
     done(await world.putLarge(has, "k", VALUE));
