@@ -111,6 +111,7 @@ export interface GyreNode {
   readonly counters: Readonly<Counters>;
   /** The figures of anti-entropy and its Merkle trees. */
   readonly repair: Pick<DataPlane, "antiEntropy" | "trees">;
+  readonly scheduler: Scheduler;
   /** The operator's interface to rebalancing. */
   readonly rebalancer: RebalanceControl;
   /** Takes every sample of a peer's clock. */
@@ -189,6 +190,7 @@ export function createNode(options: NodeOptions): GyreNode {
     nodeId: data.nodeId,
     removed,
     repair: plane,
+    scheduler: base.scheduler,
     rebalancer: cluster.rebalancer,
     clocks: cluster.clocks,
     counters: plane.replication.counters,

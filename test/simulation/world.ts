@@ -40,6 +40,7 @@ import type { SimDiskHandle } from "./sim-disk.ts";
 import { peerUrlOf, SimNetwork } from "./sim-network.ts";
 import { SimNode } from "./sim-node.ts";
 import { type CrashPoint, ProcessExit, SimProcess } from "./sim-process.ts";
+import { slowSomeSlices } from "./slow-slices.ts";
 import { syncTimeOf } from "./sync-times.ts";
 import { Trace } from "./trace.ts";
 import { WeakOwners } from "./weak-owners.ts";
@@ -294,6 +295,7 @@ export class World {
       if (options.durability === "process" && disk.uncleanStop) forgetActor(disk);
       process.node = this.#createNode(process, disk, forgotten);
       this.clocks.booted(node, process.node);
+      slowSomeSlices(process.node.scheduler, process.clock, this.#fileTimes);
       process.node.start();
       void process.node.removed.then(() => this.#removed(process));
     } catch (error) {
