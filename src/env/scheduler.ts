@@ -111,7 +111,7 @@ export class Scheduler {
 
   /** For a slice that has to wait for the disk after its turn has come, and then uses `runNow`. */
   turn(work: Work): Promise<void> {
-    return this.run(work, () => undefined, "turn");
+    return this.run(work, () => undefined, "fixed");
   }
 
   /** Runs a slice without waiting. Later slices of its class wait for the time that it takes. */
@@ -133,6 +133,11 @@ export class Scheduler {
       if (tookMs > EMPTY_MS) this.#rowMs.set(kind, estimateMs);
       this.charge(work, tookMs);
     }
+  }
+
+  /** `runNow` for work of a given size, such as a message from a peer. */
+  timed<Result>(work: Work, act: () => Result): Result {
+    return this.runNow(work, act, "fixed");
   }
 
   /** Counts thread time that no slice has measured. */

@@ -115,10 +115,12 @@ class Handoff {
     if (!(await this.#areDurable(hints))) return RETRY_MS;
     sideTable.cursor = next;
     if (this.#r.store.mayCommit) this.#dropUnreadable(name, sideTable, rows);
-    const verdicts = await this.#deliver(layout, sideTable, hints);
+    const verdicts = await this.#r.scheduler.timed("handoff", () =>
+      this.#deliver(layout, sideTable, hints),
+    );
     if (this.#isStopping()) return IDLE_MS;
     const drop = (): void => this.#drop(layout, name, sideTable, verdicts);
-    await this.#r.store.whenMayCommit(() => this.#r.scheduler.runNow("handoff", drop, "hints"));
+    await this.#r.store.whenMayCommit(() => this.#r.scheduler.timed("handoff", drop));
     this.#schedule(sideTable, verdicts, this.#r.env.clock.monotonicMs());
     return 0;
   }
@@ -143,11 +145,8 @@ class Handoff {
 
   /** A hint is never sent before its commit: if a full disk rolls it back, later writes reuse its dots. */
   async #areDurable(hints: readonly { readonly sequence: number }[]): Promise<boolean> {
-    const { store } = this.#r;
-    const newest = hints.reduce((most, { sequence }) => Math.max(most, sequence), 0);
-    if (store.isDurable(newest)) return true;
     try {
-      await store.whenDurable(newest);
+      await this.#r.store.whenAllDurable(hints.map(({ sequence }) => sequence));
       return true;
     } catch (error) {
       if (error instanceof DiskFullError) return false;

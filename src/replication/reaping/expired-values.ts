@@ -51,6 +51,8 @@ interface DueRow extends ExpiredRow {
 interface Cursor {
   readonly namespace: NamespaceId;
   readonly start: Uint8Array;
+  /** When the scan should have ended. */
+  readonly dueMs: number;
 }
 
 export class ExpiredValues implements Worker {
@@ -73,7 +75,7 @@ export class ExpiredValues implements Worker {
         rows.map((row) => this.#agreed(checkedLayout(r), namespace, row) !== null),
       ),
       guard.serve(FREE_DO, async (message) => {
-        await this.#freeHere(checkedLayout(r), message);
+        await r.scheduler.timed("reaper", () => this.#freeHere(checkedLayout(r), message));
       }),
     ];
   }
@@ -89,13 +91,15 @@ export class ExpiredValues implements Worker {
     }
     const cursor = this.#cursors.shift();
     if (cursor === undefined) return Math.max(1, this.#nextPassMs - beganMs);
+    if (beganMs > cursor.dueMs) r.scheduler.noteBehind();
     try {
       const due = await r.scheduler.run(
         "reaper",
         (rows) => this.#scan(layout, cursor, rows),
         this.name,
       );
-      if (due.length > 0) await this.#round(layout, cursor.namespace, due);
+      if (due.length > 0)
+        await r.scheduler.timed("reaper", () => this.#round(layout, cursor.namespace, due));
     } catch (error) {
       // The next pass finds these rows again.
       if (!(error instanceof DiskFullError || isDamage(error))) throw error;
@@ -108,12 +112,12 @@ export class ExpiredValues implements Worker {
       // A counter has no value, and its reversals are no tombstones.
       if (kind === "counters" || !this.#parts.isOverQuota(namespace)) continue;
       if (this.#cursors.some((cursor) => cursor.namespace === namespace)) continue;
-      this.#cursors.push({ namespace, start: START });
+      this.#cursors.push({ namespace, start: START, dueMs: this.#nextPassMs });
     }
   }
 
   /** Returns at most one round's worth of rows, and queues the rest of the namespace. */
-  #scan(layout: ActiveLayout, { namespace, start }: Cursor, limit: number): DueRow[] {
+  #scan(layout: ActiveLayout, { namespace, start, dueMs }: Cursor, limit: number): DueRow[] {
     const { r, keptMs } = this.#parts;
     const request = { namespace, start, end: null, reverse: false, limit };
     const nowMs = r.clock.nowForExpiryMs();
@@ -130,7 +134,7 @@ export class ExpiredValues implements Worker {
         }
       }
       if (at + 1 < limit && due.length < REAP_KEYS_MAX && bytes < REMOVED_BYTES_MAX) continue;
-      this.#cursors.push({ namespace, start: keyAfter(row.keyBytes) });
+      this.#cursors.push({ namespace, start: keyAfter(row.keyBytes), dueMs });
       break;
     }
     return due;
@@ -166,10 +170,11 @@ export class ExpiredValues implements Worker {
       r.counters.expiredFreed += done.filter(Boolean).length;
       return;
     }
+    const free = (): Promise<number> => this.#freeHere(layout, messageOf(rows));
     // An owner that misses this gets the tombstones by anti-entropy.
     await Promise.all([
       ...this.#byPeer(rows).map(([peer, own]) => ask(r, peer, FREE_DO, messageOf(own), options)),
-      this.#freeHere(layout, messageOf(rows)).then((count) => {
+      r.scheduler.timed("reaper", free).then((count) => {
         r.counters.expiredFreed += count;
       }),
     ]);

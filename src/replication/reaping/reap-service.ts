@@ -10,11 +10,13 @@ export function reapHandlers(reaping: Reaping, guard: Guard): MessageHandlers {
   const { r, horizons } = reaping;
   return [
     guard.serve(REAP_ASK, ({ items }) =>
-      items.map((item) => judge(reaping, checkedLayout(r), item)),
+      r.scheduler.timed("reaper", () =>
+        items.map((item) => judge(reaping, checkedLayout(r), item)),
+      ),
     ),
     guard.serve(REAP_DO, ({ items, actors }) => {
       const reap = () => reapHere(reaping, checkedLayout(r), items, actors);
-      const { done, sequences } = r.scheduler.runNow("reaper", reap, "round");
+      const { done, sequences } = r.scheduler.timed("reaper", reap);
       if (sequences.every((sequence) => r.store.isDurable(sequence))) return done;
       return r.store.whenAllDurable(sequences).then(() => done);
     }),

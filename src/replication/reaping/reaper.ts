@@ -262,7 +262,9 @@ export class Reaper implements Worker {
     const known = actorsInUse(r, layout);
     const actors = known ?? NO_ACTORS;
     const doable = known === null ? asked.filter(({ act }) => act === "reap") : asked;
-    let items = doable.filter((item) => this.#note(judge(this.#reaping, layout, item)));
+    let items = r.scheduler.timed("reaper", () =>
+      doable.filter((item) => this.#note(judge(this.#reaping, layout, item))),
+    );
     if (items.length === 0) return null;
     const message: ReapMessage = { layoutVersion: layout.version, actors, items };
     const members = membersOf(layout, r.self);
@@ -284,7 +286,7 @@ export class Reaper implements Worker {
     await r.store.whenMayCommit(async () => {
       if (isVoid()) return;
       const reap = () => reapHere(this.#reaping, layout, items, actors);
-      await r.store.whenAllDurable(r.scheduler.runNow("reaper", reap, "round").sequences);
+      await r.store.whenAllDurable(r.scheduler.timed("reaper", reap).sequences);
     });
     return null;
   }

@@ -5,7 +5,11 @@
 import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { ANTI_ENTROPY_MESSAGE_BYTES, ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
+import {
+  ANTI_ENTROPY_MESSAGE_BYTES,
+  COMMIT_BATCH_RECORDS_MAX,
+  ORPHANED_ROWS_AT_ONCE,
+} from "../../core/base/limits.ts";
 import { atOnce, eachInSteps, type Steps } from "../../core/base/steps.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
@@ -62,6 +66,7 @@ export class OrphanedRows implements Worker {
   #rows = 0;
   /** Rows that the current pass had to keep. */
   #kept = 0;
+  #hasPushed = false;
   /** The layout under which there were no orphaned rows, and when that result expires. */
   #cleanUnder: ActiveLayout | null = null;
   #cleanUntilMs = 0;
@@ -206,7 +211,7 @@ export class OrphanedRows implements Worker {
   }
 
   async #handOverSome(layout: ActiveLayout, rows: readonly OrphanedRow[]): Promise<void> {
-    const { r, rowsThrottle } = this.#parts;
+    const { r, figures, rowsThrottle } = this.#parts;
     if (rows.length === 0) return;
     await rowsThrottle.wait();
     rowsThrottle.used(rows.length);
@@ -222,17 +227,21 @@ export class OrphanedRows implements Worker {
         byOwner.set(owner, owned);
       }
     }
+    const { rowsSent } = figures;
     await Promise.all([...byOwner].map(([owner, owned]) => this.#give(layout, owner, owned)));
+    this.#hasPushed = figures.rowsSent > rowsSent;
     this.#kept += rows.length;
     for (const left = [...rows]; left.length > 0; ) {
-      const drop = (count: number): void => this.#drop(layout, left.splice(0, count));
+      const drop = (count: number): void =>
+        this.#drop(layout, left.splice(0, Math.min(count, COMMIT_BATCH_RECORDS_MAX)));
       await r.scheduler.turn(this.#work);
       await r.store.whenMayCommit(() => r.scheduler.runNow(this.#work, drop, "drop"));
     }
   }
 
-  /** An operator waits for a node that is leaving. */
+  /** Urgent while owners lack rows, or an operator waits for this node to leave. */
   get #work(): Work {
+    if (this.#hasPushed) return "handoff";
     const { membership, self } = this.#parts.r;
     const isLeaving = membership.layout()?.document.change?.leaving.some(({ id }) => id === self);
     return isLeaving ? "drain" : "orphaned-rows";

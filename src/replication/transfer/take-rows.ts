@@ -29,12 +29,20 @@ export async function takeRows(
   const { r, figures, rowsThrottle } = parts;
   const lacking = new Map<ShardRow, Key>();
   let changed = 0;
-  await r.scheduler.inSlices("receive-rows", rows, async (slice, from) => {
-    const merged = await takeSlice(parts, peer, slice, diesMs, lacking);
+  let taken = 0;
+  function* next(limit: number, isOver: () => boolean): Generator<ShardRow> {
+    const end = Math.min(rows.length, taken + limit);
+    do yield rows[taken++] as ShardRow;
+    while (taken < end && !isOver());
+  }
+  while (taken < rows.length) {
+    const merged = await r.scheduler.run("receive-rows", (limit, isOver) =>
+      takeSlice(parts, peer, next(limit, isOver), diesMs, lacking),
+    );
     changed += merged;
     figures.rowsReceived += merged;
-    onProgress((from + slice.length - lacking.size) / rows.length);
-  });
+    onProgress((taken - lacking.size) / rows.length);
+  }
   const keys = [...lacking.values()];
   const sized = expecting(peer, lacking.keys());
   for (let at = 0; at < keys.length; ) {

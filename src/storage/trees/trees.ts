@@ -212,8 +212,9 @@ export class Trees implements RowObserver {
     this.#onWork();
   }
 
+  /** Only a scrub waits for the next step. */
   get isScrubbing(): boolean {
-    return this.#build?.compares === true;
+    return this.#build?.compares === true && this.#broken.size === 0;
   }
 
   get isBuilding(): boolean {

@@ -153,7 +153,7 @@ describe("a new owner", () => {
       const counted = { slices: 0 };
       scheduler.run = (work, slice) => {
         counted.slices++;
-        return run(work, (rows) => slice(work === "send-rows" ? rows : 1, () => true));
+        return run(work, (rows) => slice(rows, () => true));
       };
       return counted;
     });
