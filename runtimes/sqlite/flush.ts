@@ -1,5 +1,5 @@
 import { type FileHandle, open } from "node:fs/promises";
-import { spareThreads } from "../../src/env/spare-threads.ts";
+import { onWriteThread } from "../../src/env/spare-threads.ts";
 
 /** Pages per backup slice, better-sqlite3's default: 400 KiB. */
 const SLICE_PAGES = 100;
@@ -43,7 +43,7 @@ export class Flush {
 
   async #sync(): Promise<void> {
     try {
-      await spareThreads.take(() => this.#file.datasync());
+      await onWriteThread(() => this.#file.datasync());
     } catch (error) {
       // A later fsync may succeed, although these pages are lost.
       this.#failure = { error };

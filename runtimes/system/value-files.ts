@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { DiskFullError } from "../../src/env/disk.ts";
-import { spareThreads } from "../../src/env/spare-threads.ts";
+import { onWriteThread, spareThreads } from "../../src/env/spare-threads.ts";
 import type { ValueFile, ValueFiles } from "../../src/env/value-files.ts";
 import { FileSyncs } from "./file-syncs.ts";
 import { lackOfSpace } from "./free-space.ts";
@@ -44,7 +44,7 @@ export function openValueFiles(directory: string, isSynced: boolean): ValueFiles
     remove: (name) => withNamedErrors("remove", pathOf(name), () => removeInParts(pathOf(name))),
     markDamaged: async (name) => {
       try {
-        await spareThreads.take(() => rename(pathOf(name), `${pathOf(name)}.damaged`));
+        await onWriteThread(() => rename(pathOf(name), `${pathOf(name)}.damaged`));
       } catch (error) {
         if (!isMissing(error)) throw error;
       }
@@ -163,8 +163,10 @@ async function* namesIn(directory: string): AsyncIterable<string> {
   for await (const { name } of entries) if (NAME.test(name)) yield name;
 }
 
-function onSpareThread<T>(act: string, path: string, run: () => Promise<T>): Promise<T> {
-  return withNamedErrors(act, path, () => spareThreads.take(run));
+function onSpareThread<T>(act: "read" | "write", path: string, run: () => Promise<T>): Promise<T> {
+  return withNamedErrors(act, path, () =>
+    act === "read" ? spareThreads.take(run) : onWriteThread(run),
+  );
 }
 
 /** @throws DiskFullError if the disk is full, or OpenFilesError; rethrows other errors. */
@@ -192,15 +194,15 @@ let last: Promise<void> = Promise.resolve();
  */
 async function removeInParts(path: string, opened?: FileHandle): Promise<void> {
   // A file that cannot be opened is removed in one step.
-  const file = opened ?? (await spareThreads.take(() => open(path, "r+")).catch(() => null));
+  const file = opened ?? (await onWriteThread(() => open(path, "r+")).catch(() => null));
   try {
-    await spareThreads.take(() => rm(path, { force: true }));
+    await onWriteThread(() => rm(path, { force: true }));
     if (file === null) return;
     const freeNext = (): Promise<void> => freeInParts(file);
     last = last.then(freeNext, freeNext);
     await last;
   } finally {
-    if (file !== null) await spareThreads.take(() => file.close());
+    if (file !== null) await onWriteThread(() => file.close());
   }
 }
 
@@ -209,9 +211,9 @@ async function freeInParts(file: FileHandle): Promise<void> {
   // A backup has a hard link to it.
   if (nlink > 0) return;
   for (let left = size - PART_BYTES; left > 0; left -= PART_BYTES) {
-    await spareThreads.take(() => file.truncate(left));
+    await onWriteThread(() => file.truncate(left));
     // Otherwise the file system defers all parts to its next commit.
-    await spareThreads.take(() => file.datasync());
+    await onWriteThread(() => file.datasync());
     await pause(PAUSE_MS);
   }
 }

@@ -4,7 +4,7 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { openValueFiles } from "../../runtimes/system/value-files.ts";
 import { equalBytes } from "../../src/core/base/bytes.ts";
-import { spareThreads } from "../../src/env/spare-threads.ts";
+import { onWriteThread, spareThreads } from "../../src/env/spare-threads.ts";
 import type { ValueFiles } from "../../src/env/value-files.ts";
 import { SimValueFiles } from "../simulation/sim-value-files.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";
@@ -163,4 +163,13 @@ test("value files wait for a spare thread, and leave the fourth to the log", asy
   await appended.end();
   directory.remove();
   expect(early).toBe(0);
+});
+
+test("a read finds a thread however many fsyncs hang", async () => {
+  const directory = temporaryDirectory();
+  const busy = Promise.withResolvers<void>();
+  for (let i = 0; i < 3; i++) void onWriteThread(() => busy.promise);
+  expect(await openValueFiles(directory.path, true).read(A, 0, 1)).toBeUndefined();
+  busy.resolve();
+  directory.remove();
 });

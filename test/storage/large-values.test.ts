@@ -478,3 +478,22 @@ test("a write stalls if it hangs itself or its queue stands still, but not behin
   nowMs = 9_500;
   expect(stalls()).toEqual([9_500, 0, 500]);
 });
+
+test("a value's last fsync counts as progress for a while, although another write begins", async () => {
+  const opened = files.open();
+  const hang = () => new Promise<never>(() => undefined);
+  const file = { append: () => Promise.resolve(), end: hang, abandon: hang };
+  let created = 0;
+  opened.create = () => (created++ === 0 ? Promise.resolve(file) : hang());
+  const parts = { valueFiles: opened, random };
+  const { store, clock, key } = storeOver(hasher, new SimDisk().open(), parts);
+  clock.monotonicMs = () => 0;
+  const begin = () => store.values.begin(key("k"));
+  const [syncing, second, queued] = [begin(), begin(), begin()];
+  await syncing.write(new Uint8Array(4 * PIECE_BYTES));
+  void syncing.end();
+  await new Promise((resolve) => setImmediate(resolve));
+  for (const writer of [second, queued]) void writer.write(new Uint8Array(PIECE_BYTES));
+  clock.monotonicMs = () => 1_500;
+  expect(queued.stalledMs()).toBe(500);
+});

@@ -89,7 +89,7 @@ export const UPLOADS_BYTES_MAX = 96 * MIB;
 /** The cost of one large upload in that budget: the pieces between socket and disk. Bun reads 1 or 2 MiB ahead. */
 export const UPLOAD_BYTES = 2 * MIB;
 /** Uploads that wait for that budget. More: 503 at once, unless the caller is within its share of them. */
-export const UPLOADS_WAITING_MAX = 1_024;
+export const UPLOADS_WAITING_MAX = 256;
 /** The cost for a client slower than 2.5 MiB/s: only the piece that is being filled. */
 export const SLOW_UPLOAD_BYTES = PIECE_BYTES;
 /** A put's timeout grows by a second per this many bytes: each replica must fetch and write them, under load. */

@@ -72,9 +72,12 @@ class ClientSpeed {
   }
 
   async time<T>(pending: Promise<T>): Promise<T> {
-    const beganMs = this.#clock.monotonicMs();
+    const clock = this.#clock;
+    let beganMs = Number.POSITIVE_INFINITY;
+    // Until the event loop has made a whole turn, the bytes may be waiting in the socket for this node.
+    clock.endOfTurn(() => clock.endOfTurn(() => (beganMs = clock.monotonicMs())));
     const result = await pending;
-    this.#waitedMs += this.#clock.monotonicMs() - beganMs;
+    this.#waitedMs += Math.max(0, clock.monotonicMs() - beganMs);
     return result;
   }
 

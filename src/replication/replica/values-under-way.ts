@@ -159,7 +159,8 @@ export class ValuesUnderWay implements Waiting {
       for (const [holder, untilMs] of kept.pins) if (isOver(untilMs)) kept.pins.delete(holder);
       if (kept.pins.size > 0) continue;
       this.#kept.delete(name);
-      this.#pushed.delete(name);
+      // Without a record the upload may still wait for its quorum, and `endPush` follows.
+      if (kept.isInRecord) this.#pushed.delete(name);
       kept.release();
     }
     for (const [dot, { untilMs, taken }] of this.#arriving) {

@@ -117,24 +117,29 @@ async function pullSome(
       await r.store.whenAllDurable(slice.map(({ key, record }) => merge(key, record)));
     });
     left = left.slice(records.length);
-    for (const incoming of foreign) {
-      await pullLarge(parts, incoming, merge);
-      if (r.env.clock.monotonicMs() <= diesMs || askedAgain.has(incoming.key)) continue;
-      // The record has expired while its values queued. A new one finds them here.
+    for (const [i, incoming] of foreign.entries()) {
+      const isOver = await pullLarge(parts, incoming, merge, askedAgain.has(incoming.key));
+      if (isOver && r.env.clock.monotonicMs() <= diesMs) continue;
+      // The records have expired while values queued. New ones find here what was fetched.
       askedAgain.add(incoming.key);
-      left = [incoming.key, ...left];
+      left = [...foreign.slice(isOver ? i + 1 : i).map(({ key }) => key), ...left];
+      break;
     }
   }
   figures.rowsReceived += pulled;
   return pulled;
 }
 
-/** If the record's large values do not arrive, it is left to the next round and blocks no other record. */
+/**
+ * If the record's large values do not arrive, it is left to the next round and blocks no other record. False if it has
+ * expired and is to be pulled again. That try is charged for the bytes: a pause before it could outlast the values.
+ */
 async function pullLarge(
   { r, figures, bytesThrottle }: TransferParts,
   incoming: Incoming,
   merge: (key: Key, theirs: CausalRecord) => number,
-): Promise<void> {
+  isLastTry: boolean,
+): Promise<boolean> {
   const { key, record } = incoming;
   const bytes = largeBytesOf(record);
   await bytesThrottle.wait();
@@ -142,12 +147,15 @@ async function pullLarge(
     await withOwnValues(r, incoming, "transfer-values", (own) =>
       stillOwns(r, key) ? r.store.whenDurable(merge(key, own)) : undefined,
     );
-    bytesThrottle.used(bytes);
-    figures.bytesReceived += bytes;
   } catch (error) {
     if (!(error instanceof PeerError)) throw error;
     r.env.logger.debug("large-record-left", { namespace: key.namespace, error: error.message });
+    if (r.env.clock.monotonicMs() < incoming.diesMs) return true;
+    if (!isLastTry) return false;
   }
+  bytesThrottle.used(bytes);
+  figures.bytesReceived += bytes;
+  return true;
 }
 
 /** Fetches the peer's records for as many of the first keys as fit in one response. */

@@ -1,4 +1,3 @@
-import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import {
   PIECE_BYTES,
@@ -17,13 +16,18 @@ import type { Needs } from "../replica/context.ts";
 import type { PieceLease } from "../replica/piece-window.ts";
 import type { UploadWriter } from "../replica/requests.ts";
 import type { Receiving } from "../replica/values-under-way.ts";
-import { askPiece, askUnlessPushed, pieceTimeoutMs, windowOf } from "./piece-messages.ts";
+import {
+  askPiece,
+  askUnlessPushed,
+  isTransient,
+  PIECE_TRIES,
+  pieceTimeoutMs,
+  windowOf,
+} from "./piece-messages.ts";
 import { pushRefused } from "./push-messages.ts";
 
 type Deps = Needs<"channel" | "env" | "membership" | "store" | "underWay">;
 
-/** Attempts for one piece. */
-const PIECE_TRIES = 3;
 /** For a piece that an upload waits for: a link of 4 Mbit/s needs nearly this long for all that can be in flight. */
 const AWAITED_PIECE_MS = 30_000;
 
@@ -240,7 +244,7 @@ export class IncomingValue implements Receiving {
         // After a push that has not arrived here, the second request gets the bytes.
         const bytes = await (tries === 1 ? askUnlessPushed : askPiece)(this.#r, piece, endMs);
         slot.bytes ??= bytes;
-        this.#r.underWay.linkTo(node).gaveMs = this.#r.env.clock.monotonicMs();
+        if (!isBackground) this.#r.underWay.linkTo(node).gaveMs = this.#r.env.clock.monotonicMs();
         this.#wake?.();
       } catch (error) {
         if (!isWanted()) return;
@@ -262,8 +266,4 @@ export class IncomingValue implements Receiving {
     this.#slots.clear();
     this.#lease.hold(0);
   }
-}
-
-function isTransient(error: unknown): boolean {
-  return error instanceof PeerError && (error.outcome !== "refused" || error.code === "overloaded");
 }

@@ -23,6 +23,7 @@ import {
   REQUEST_TIMEOUT_DEFAULT_MS,
   VALUE_BYTES_MAX,
 } from "../../core/base/limits.ts";
+import { LAST_RANK } from "../../core/collections/semaphore.ts";
 import { LARGE_NAME_BYTES } from "../../core/records/large-value.ts";
 import type { LargeValue } from "../../core/records/version.ts";
 import { OpenFilesError } from "../../env/files.ts";
@@ -38,6 +39,8 @@ type Deps = Needs<"channel" | "env" | "membership" | "store" | "underWay">;
 const VALUE_GONE = "value_gone";
 /** The transfers that usually share a link: those to the other two owners. */
 export const TRANSFERS_PER_LINK = 2;
+/** Attempts for one piece, or one poll. */
+export const PIECE_TRIES = 3;
 
 export interface Piece {
   /** The node that holds the value. */
@@ -113,7 +116,7 @@ function ask(r: Deps, piece: Piece, endMs: number, unlessPushed: boolean): Promi
     const request = { name: value.name, at, length, keepMs, unlessPushed, isBackground };
     return await sendInWindow(r, node, PIECE, PIECE.request.encode(request), timeoutMs);
   };
-  if (isBackground === true) return backgroundPieces.take(() => pieces.take(send));
+  if (isBackground === true) return backgroundPieces.take(() => pieces.take(send, LAST_RANK));
   return pieces.take(send, piece.rank);
 }
 
@@ -189,4 +192,8 @@ export function asGone(outcome: "refused" | "unreachable", error: unknown): unkn
   if (!(error instanceof DamagedValueError)) return error;
   const message = `${error.message}: another owner may have it`;
   return new PeerError(outcome, VALUE_GONE, message, { cause: error });
+}
+
+export function isTransient(error: unknown): boolean {
+  return error instanceof PeerError && (error.outcome !== "refused" || error.code === "overloaded");
 }

@@ -22,7 +22,14 @@ import type { UploadWriter } from "../replica/requests.ts";
 import type { Pushed } from "../replica/values-under-way.ts";
 import { countsTo, putPlanOf } from "../routing/plan.ts";
 import { nearestFirst, routeOf } from "../routing/route.ts";
-import { pieceTimeoutMs, sendInWindow, TRANSFERS_PER_LINK, windowOf } from "./piece-messages.ts";
+import {
+  isTransient,
+  PIECE_TRIES,
+  pieceTimeoutMs,
+  sendInWindow,
+  TRANSFERS_PER_LINK,
+  windowOf,
+} from "./piece-messages.ts";
 import {
   encodePush,
   PUSH,
@@ -38,6 +45,8 @@ export type PushDeps = RecordSend & Needs<"counters" | "isSilent" | "lag" | "reg
 const UNKNOWN_PAUSE_MS = 60_000;
 /** Pushes in flight to a nearby peer, over all values. More could time out on a thin link, so the rest is fetched. */
 const LINK_PUSHES_MIN = 8;
+/** This many pieces cross even a thin link within a put's deadline. */
+const UNCONFIRMED_PIECES_MAX = 4;
 
 /** For a client's upload. An owner pushes to the other owners; any other node to the owner that it will forward to. */
 export function beginUpload(r: PushDeps, key: Key): UploadWriter {
@@ -178,9 +187,10 @@ class PushingWriter implements UploadWriter {
     const link = this.#r.underWay.linkTo(node);
     this.#fillWindow(target);
     for (const accepted of pushed.pieces) {
-      // On a long link without a queue, the record follows the last piece at once, which saves a round trip.
+      // On a long link without a queue, the record follows a short value at once, which saves a round trip.
+      const isShort = Math.max(this.#pieces, link.pushes) <= UNCONFIRMED_PIECES_MAX;
       const isClear = windowOf(this.#r, node) > PIECE_WINDOW_MIN && link.awaited === 0;
-      if (isClear && pushed.pieces.length === this.#pieces) break;
+      if (isShort && isClear && pushed.pieces.length === this.#pieces) break;
       // The read from this disk has no timeout of its own.
       if (!(await within(this.#r.env.clock, pieceTimeoutMs(this.#r, node), accepted))) return false;
     }
@@ -195,13 +205,26 @@ class PushingWriter implements UploadWriter {
     const end = { ...start, valueBytes: this.#bytes, consistency };
     target.isStopped = true;
     underWay.linkTo(node).awaited++;
+    let heardMs = target.pushed.acceptedMs;
+    // On a congested link, requests time out although the target is at work.
+    const isActive = (): boolean =>
+      env.clock.monotonicMs() - Math.max(heardMs, underWay.fetchedAnyMs(node)) <
+      2 * pieceTimeoutMs(this.#r, node);
     try {
-      while (this.#isPushing && membership.liveness(node) !== "down") {
+      for (let failures = 0; this.#isPushing && membership.liveness(node) !== "down"; ) {
+        if (this.#r.isSilent(node) && !isActive()) break;
         target.isAsked = true;
         const options = { timeoutMs: pieceTimeoutMs(this.#r, node), lane: "direct" } as const;
-        const response = await channel.send(node, PUSH_END, PUSH_END.request.encode(end), options);
+        const sent = channel.send(node, PUSH_END, PUSH_END.request.encode(end), options);
+        const response = await sent.catch((error: unknown) => {
+          if (++failures === PIECE_TRIES || !isTransient(error) || !isActive()) throw error;
+          return null;
+        });
+        if (response === null) continue;
+        failures = 0;
+        heardMs = env.clock.monotonicMs();
         if (!PUSH_END_RESPONSE.decode(response)) continue;
-        target.pushed.acceptedMs = env.clock.monotonicMs();
+        target.pushed.acceptedMs = heardMs;
         return true;
       }
     } catch (error) {

@@ -23,8 +23,8 @@ interface WriterParts {
   readonly hasher: Hasher;
   readonly inTurn: InTurn;
   readonly clock: Clock;
-  /** Shared by all writers: from when their queue counts as standing still, monotonic. */
-  readonly progress: { movedMs: number };
+  /** Shared by all writers: when their queue last moved, and until when each running operation counts as moving. */
+  readonly progress: { movedMs: number; readonly allowedUntilMs: Map<string, number> };
   readonly name: string;
   readonly row: RowName;
   /** Releases the hold that the file has from the start. Called once. */
@@ -86,7 +86,8 @@ export class PieceWriter implements NamedWriter {
   stalledMs(): number {
     if (this.#activity === "idle") return 0;
     const { clock, progress } = this.#parts;
-    const sinceMs = this.#activity === "queued" ? progress.movedMs : this.#activity;
+    const movedMs = Math.max(progress.movedMs, ...progress.allowedUntilMs.values());
+    const sinceMs = this.#activity === "queued" ? movedMs : this.#activity;
     return Math.max(0, clock.monotonicMs() - sinceMs);
   }
 
@@ -122,12 +123,16 @@ export class PieceWriter implements NamedWriter {
 
   /** Queues the operation, and records it for `abandon`. For `allowedMs`, those behind it take it for progress. */
   #alone(act: () => Promise<void>, allowedMs = 0): Promise<void> {
-    const { inTurn, clock, progress } = this.#parts;
+    const { inTurn, clock, progress, name } = this.#parts;
     this.#activity = "queued";
     this.#busy = inTurn(() => {
       this.#activity = clock.monotonicMs();
-      progress.movedMs = this.#activity + allowedMs;
-      return act().finally(() => (this.#activity = "idle"));
+      progress.movedMs = this.#activity;
+      progress.allowedUntilMs.set(name, this.#activity + allowedMs);
+      return act().finally(() => {
+        this.#activity = "idle";
+        progress.allowedUntilMs.delete(name);
+      });
     });
     this.#busy.catch(this.#parts.onFailure);
     return this.#busy;

@@ -32,7 +32,7 @@ export class StoredValues implements LargeValues {
   readonly #logger: Logger;
   readonly #queue: PieceQueue;
   readonly #clock: Clock;
-  readonly #progress = { movedMs: 0 };
+  readonly #progress = { movedMs: 0, allowedUntilMs: new Map<string, number>() };
   #refused = 0;
   #refusalLoggedMs = Number.NEGATIVE_INFINITY;
   /** Hold counts by file name. */

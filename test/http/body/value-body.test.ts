@@ -283,6 +283,31 @@ describe("uploads of large values", () => {
     await Promise.all([...slow, late].map((each) => each.response));
   });
 
+  test("do not count as slow because a turn of the event loop is long", async () => {
+    world.env.clock.endOfTurn = (act) => void world.env.clock.after(1, act);
+    const all = [...fill(), upload(LONG)];
+    await turn();
+    world.advance(150);
+    for (const each of all.slice(0, 2)) each.send(bytesOf(30_000));
+    await turn();
+    expect(all.at(-1)?.asked()).toBe(0);
+    for (const each of all) each.breakOff();
+    await Promise.all(all.map((each) => each.response));
+  });
+
+  test("without a length leave memory for other bodies while they wait", async () => {
+    const all = fill();
+    for (let i = 0; i < UPLOADS_WAITING_MAX; i++) {
+      all.push(upload(null));
+      all.at(-1)?.send(new Uint8Array(LONG));
+      await turn();
+    }
+    const body = new Uint8Array(LARGE_VALUE_BYTES);
+    expect((await world.call("PUT", K, { body })).status).toBe(204);
+    for (const each of all) each.breakOff();
+    for (const { response } of all) expect((await response).status).toBe(400);
+  });
+
   test("and long batches wait for the same memory, which each gives back however it ends", async () => {
     const uploads = fill();
     const headers = {

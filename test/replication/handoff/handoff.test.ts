@@ -6,6 +6,7 @@ import { compileLayout } from "../../../src/core/layout/active-layout.ts";
 import { withMembers } from "../../../src/core/layout/layout-rules.ts";
 import { stableOwners } from "../../../src/core/layout/shard-owners.ts";
 import type { Clock } from "../../../src/env/clock.ts";
+import { DiskFullError } from "../../../src/env/disk.ts";
 import { handoffWorker } from "../../../src/replication/handoff/handoff.ts";
 import { hintSideTable } from "../../../src/replication/replica/hint-rows.ts";
 import { done, HintCluster, held, valuesOf } from "../../support/hint-cluster.ts";
@@ -42,6 +43,22 @@ describe("a hint whose target comes back", () => {
     expect(world.hints("k")).toEqual([]);
     expect(f.replication.hints.usage()).toEqual({ count: 0, bytes: 0 });
     expect(f.replication.counters).toMatchObject({ hintsDelivered: 1, custodiesEnded: 1 });
+  });
+
+  test("is not sent if it was rolled back during the scan, although a newer one is durable", async () => {
+    const { world, c, f } = await withHint();
+    const hint = world.hint(f, "k", c);
+    if (hint === undefined) throw new Error("no hint");
+    f.store.setSideRow(hint.sideTable, world.key("newer"), hint.record, hint.minted, hint.note);
+    world.comeBack(c);
+    const { scheduler } = f.replication;
+    const run = scheduler.run.bind(scheduler);
+    scheduler.run = (work, slice) => run(work, (_rows, isOver) => slice(1, isOver));
+    f.store.whenDurable = (sequence) =>
+      sequence === hint.sequence ? Promise.reject(new DiskFullError("full")) : Promise.resolve();
+    const sentBefore = f.sent.length;
+    expect(await world.settle(handoffWorker(f.replication).step())).toBeGreaterThan(0);
+    expect(f.sent).toHaveLength(sentBefore);
   });
 
   test("is not sent before its commit: its dot may be reused by another write", async () => {

@@ -66,6 +66,31 @@ describe("orphaned rows", () => {
     expect([1, 2, 3].every((i) => holds(i, one))).toBe(true);
   });
 
+  test.each([
+    ["orphaned-rows", "their owners hold them"],
+    ["handoff", "owners lack them"],
+    ["drain", "the node leaves"],
+  ] as const)("are charged as %s while %s", async (work) => {
+    await c.put(0, "k", "v");
+    await move();
+    const { scheduler, membership, self } = c.node(0).replication;
+    if (work === "handoff") c.node(3).store.rows.clear();
+    const layout = membership.layout();
+    if (work === "drain" && layout !== undefined) {
+      const change = { leaving: [{ id: self }] };
+      Object.assign(layout, { document: { ...layout.document, change } });
+    }
+    const { store } = c.node(0);
+    const remove = store.remove.bind(store);
+    store.remove = (rows) => {
+      scheduler.spentMs.clear();
+      return remove(rows);
+    };
+    await run(c.node(0), "left-overs");
+    expect(holds(0, c.key("k"))).toBe(false);
+    expect([...scheduler.spentMs.keys()]).toEqual([work]);
+  });
+
   test("stay while fewer than a majority are reachable", async () => {
     await c.put(0, "k", "v");
     await move();

@@ -1,7 +1,12 @@
 /** An upload waits for links and disks before its put's deadline begins, and only while they make progress. */
 import { expect, test } from "bun:test";
-import { PIECE_BYTES, PIECES_AHEAD_MAX } from "../../../src/core/base/limits.ts";
+import {
+  PIECE_BYTES,
+  PIECES_AHEAD_MAX,
+  PIECES_FROM_PEER_MAX,
+} from "../../../src/core/base/limits.ts";
 import { sleep } from "../../../src/env/worker.ts";
+import { askPiece } from "../../../src/replication/values/piece-messages.ts";
 import { done } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes, sweep } from "../../support/large-cluster.ts";
 import type { FakeNode } from "../../support/replication-cluster.ts";
@@ -9,12 +14,14 @@ import type { FakeNode } from "../../support/replication-cluster.ts";
 const VALUE = largeBytes(1);
 const ALL = { consistency: { level: "all" } } as const;
 const ENTRIES = ["owners", "others"] as const;
+/** With the round trip between regions, in ms. */
+const LINKS = ENTRIES.flatMap((at) => [2, 50].map((ms): [typeof at, number] => [at, ms]));
 const HOUR_MS = 3_600_000;
 
 /** The entry, and two owners that it does not forward to. */
-function scene(at: (typeof ENTRIES)[number]) {
+function scene(at: (typeof ENTRIES)[number], roundTripMs = 2) {
   const world = new LargeCluster();
-  world.separateRegions(2);
+  world.separateRegions(roundTripMs);
   const positions = world.positions("k");
   const entry = positions[at][0] as FakeNode;
   const { region } = entry.replication;
@@ -43,11 +50,11 @@ async function endsIn<T>({ clock }: LargeCluster, ms: number, work: Promise<T>):
   return Promise.race([work, Promise.reject(new Error(`It did not end within ${ms} ms`))]);
 }
 
-test.each([...ENTRIES])(
-  "a burst at one of the %s outlasts its timeout on a thin link",
-  async (at) => {
-    const { world, entry } = scene(at);
-    world.separateRegions(2, 200);
+test.each(LINKS)(
+  "a burst at one of the %s (%i ms) outlasts its timeout on a thin link",
+  async (at, ms) => {
+    const { world, entry } = scene(at, ms);
+    world.separateRegions(ms, 200);
     const keys = Array.from({ length: 60 }, (_, i) => `k${i}`)
       .filter((key) => world.positions(key)[at].includes(entry))
       .slice(0, 8);
@@ -57,10 +64,10 @@ test.each([...ENTRIES])(
   },
 );
 
-test.each([...ENTRIES])(
-  "an upload at one of the %s waits for its own quorum, and no more",
-  async (at) => {
-    const { world, entry, far } = scene(at);
+test.each(LINKS)(
+  "an upload at one of the %s (%i ms) waits for its own quorum, and no more",
+  async (at, ms) => {
+    const { world, entry, far } = scene(at, ms);
     slowDisk(world, far[0], 20_000);
     // The other copies would expire meanwhile, and one could not be fetched again in time.
     slowDisk(world, far[1], 2_000);
@@ -71,20 +78,26 @@ test.each([...ENTRIES])(
   },
 );
 
-test.each([...ENTRIES])("an upload at one of the %s ends if a needed owner stalls", async (at) => {
-  for (const fault of ["disk", "link"]) {
-    const { world, entry, far } = scene(at);
-    if (fault === "disk") slowDisk(world, far[0], HOUR_MS, true);
-    else world.also = (_from, to) => (to === far[0].id ? "silence" : "deliver");
-    const put = world.upload(entry, "k", VALUE, { ...ALL, sloppy: false });
-    expect((await endsIn(world, 20_000, put)).status).toBe("quorum-not-reached");
-  }
-});
+test.each(LINKS)(
+  "an upload at one of the %s (%i ms) ends if a needed owner stalls",
+  async (at, ms) => {
+    for (const fault of ["disk", "link"]) {
+      const { world, entry, far } = scene(at, ms);
+      if (fault === "disk") slowDisk(world, far[0], HOUR_MS, true);
+      else world.also = (_from, to) => (to === far[0].id ? "silence" : "deliver");
+      const put = world.upload(entry, "k", VALUE, { ...ALL, sloppy: false });
+      // The wider window of a long link gives each piece more time.
+      expect((await endsIn(world, ms === 2 ? 20_000 : 25_000, put)).status).toBe(
+        "quorum-not-reached",
+      );
+    }
+  },
+);
 
-test.each([...ENTRIES])(
-  "an upload that is given up while it waits at one of the %s leaves nothing",
-  async (at) => {
-    const { world, entry, far } = scene(at);
+test.each(LINKS)(
+  "an upload that is given up while it waits at one of the %s (%i ms) leaves nothing",
+  async (at, ms) => {
+    const { world, entry, far } = scene(at, ms);
     for (const owner of far) slowDisk(world, owner, 5_000);
     const writer = entry.coordinator.beginValue(world.key("k"));
     await writer.write(VALUE);
@@ -114,13 +127,57 @@ test("a put is forwarded to the owner that has its value, although another has b
   done(await endsIn(world, 1_000, world.upload(entry, "k", VALUE, {}, writer)));
 });
 
-test.each([...ENTRIES])(
-  "nodes of 0.4.0 get an upload at one of the %s with its record",
-  async (at) => {
-    const { world, entry } = scene(at);
+test.each(LINKS)(
+  "nodes of 0.4.0 get an upload at one of the %s (%i ms) with its record",
+  async (at, ms) => {
+    const { world, entry } = scene(at, ms);
     for (const { handlers } of world.nodes) delete handlers.pushEnd;
     world.also = (_from, _to, kind) => (kind === "push" ? "refuse" : "deliver");
     const value = VALUE.subarray(0, 2 * PIECE_BYTES);
     done(await endsIn(world, 1_000, world.upload(entry, "k", value, ALL)));
   },
 );
+
+test("an upload does not wait for an owner that is known to be silent", async () => {
+  const { world, entry, far } = scene("owners");
+  world.also = (_from, to) => (to === far[0].id ? "silence" : "deliver");
+  Object.assign(entry.replication, { isSilent: (node: string) => node === far[0].id });
+  done(await endsIn(world, 3_000, world.upload(entry, "k", VALUE, { consistency: { count: 3 } })));
+});
+
+test("an upload goes on waiting after a lost poll", async () => {
+  const { world, entry, far } = scene("owners");
+  slowDisk(world, far[0], 10_000);
+  let polls = 0;
+  world.also = (_from, to, kind) =>
+    kind === "pushEnd" && to === far[0].id && ++polls % 3 === 0 ? "silence" : "deliver";
+  done(await endsIn(world, 80_000, world.upload(entry, "k", VALUE, ALL)));
+});
+
+test("an upload's pushes are remembered until it ends, although a fetch's pin expires", () => {
+  const { entry, far } = scene("owners");
+  const { underWay } = entry.replication;
+  const { value } = entry.store.values.put(VALUE);
+  const pushed = underWay.beginPush(value, far[0].id);
+  underWay.noteFetch(far[0].id, value, 0, 1, true);
+  underWay.tick(2);
+  expect(underWay.pushedTo(far[0].id, value)).toBe(pushed);
+  underWay.endPush(value);
+  expect(underWay.pushedTo(far[0].id, value)).toBeUndefined();
+});
+
+test("an upload's piece gets the link before a background piece", async () => {
+  const { world, entry, far } = scene("owners");
+  const r = entry.replication;
+  const { value } = far[0].store.values.put(VALUE);
+  const piece = { node: far[0].id, value, at: 0, length: 1, keepMs: 0 };
+  for (let i = 1; i <= PIECES_FROM_PEER_MAX; i++)
+    void r.underWay.linkTo(piece.node).pieces.take(() => sleep(world.clock, 10 * i));
+  const first = Promise.race([
+    askPiece(r, { ...piece, isBackground: true }, Number.POSITIVE_INFINITY).then(
+      () => "background",
+    ),
+    askPiece(r, { ...piece, rank: 30_000 }, Number.POSITIVE_INFINITY).then(() => "upload"),
+  ]);
+  expect(await endsIn(world, 1_000, first)).toBe("upload");
+});

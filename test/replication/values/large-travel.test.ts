@@ -1,6 +1,7 @@
 /** Large values reach every node that needs them, however their record arrives, and no message carries one. */
 import { expect, test } from "bun:test";
 import { estimateWireBytes } from "../../../src/cluster/peers/wire/peer-codec.ts";
+import { partitionOf } from "../../../src/core/base/key.ts";
 import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import { sleep } from "../../../src/env/worker.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
@@ -218,6 +219,11 @@ test.each(["handoff", "pull"])(
     world.comeBack(away);
     const { values } = away.store;
     const begin = values.begin.bind(values);
+    const { write } = away.handlers;
+    if (write === undefined) throw new Error("no handler");
+    // The messages of this cluster never expire by themselves.
+    away.handlers.write = (fields, context) =>
+      write(fields, { ...context, diesMs: world.clock.monotonicMs() + away.replication.lifeMs });
     let begun = 0;
     values.begin = () => {
       begun++;
@@ -229,3 +235,29 @@ test.each(["handoff", "pull"])(
     expect([same(world.ownFile(away, "k"), VALUE), begun]).toEqual([true, 1]);
   },
 );
+
+test("a pull whose records expire merges each value before it fetches the next", async () => {
+  const world = new LargeCluster(["eu", "us", "ap"]);
+  const [has, away] = [world.node(0), world.node(1)];
+  const layout = has.replication.membership.layout();
+  const partition = (key: string) => partitionOf(world.key(key).hash, layout?.partitions ?? 1);
+  const keys = Array.from({ length: 5_000 }, (_, i) => `k${i}`)
+    .filter((key) => partition(key) === partition("k"))
+    .slice(0, 3);
+  world.leave(away);
+  // Short enough for their records to share a response.
+  const value = VALUE.subarray(0, PIECE_BYTES + 1);
+  for (const key of keys) done(await world.putLarge(has, key, value));
+  world.comeBack(away);
+  const { values, rows } = away.store;
+  const begin = values.begin.bind(values);
+  const mergedBefore: number[] = [];
+  values.begin = () => {
+    mergedBefore.push(rows.size);
+    const writer = begin();
+    const queued = () => sleep(world.clock, 1.1 * away.replication.lifeMs);
+    return { ...writer, end: () => queued().then(() => writer.end()) };
+  };
+  await round(world, away, has);
+  expect([...mergedBefore, rows.size]).toEqual([0, 1, 2, 3]);
+});

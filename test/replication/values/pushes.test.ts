@@ -79,9 +79,9 @@ test("a piece that its record overtakes is not sent twice", async () => {
     responses.push(response[0]);
     return response;
   };
-  done(await world.settle(world.upload(owner, "k", VALUE, ALL)));
+  done(await world.settle(world.upload(owner, "k", VALUE.subarray(0, START_BYTES), ALL)));
   await pass(world, 1_000);
-  expect(sentOf(world, "push")).toBe(6 * others.length);
+  expect(sentOf(world, "push")).toBe(4 * others.length);
   expect(new Set(responses)).toEqual(new Set([null]));
 });
 
