@@ -148,12 +148,12 @@ export class Entry {
     const usage = parts.limiter.enter(given, parent !== null);
     if (usage instanceof Refusal) return usage;
     const ticket = parts.admission.enter(admissionDemandOf(given, parent !== null));
+    if (ticket === null) return notAdmitted(given, usage);
     if (!(ticket instanceof Promise))
       return begin(new Running(parts, operation, ticket, usage), work);
     const later = ticket.then((late) => {
       if (late !== null) return begin(new Running(parts, operation, late, usage), work);
-      usage?.count(given.kind, "overloaded");
-      return NOT_ADMITTED;
+      return notAdmitted(given, usage);
     });
     return later as Promise<Awaited<Result> | Refusal>;
   }
@@ -182,6 +182,11 @@ export class Entry {
       ticket?.release();
     }
   }
+}
+
+function notAdmitted({ kind }: Operation, usage: Usage | null): Refusal {
+  usage?.count(kind, "overloaded");
+  return NOT_ADMITTED;
 }
 
 function begin<Op extends Operation, Result>(

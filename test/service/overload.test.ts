@@ -1,9 +1,11 @@
 /** Every interface passes admission control. */
 import { describe, expect, test } from "bun:test";
+import { parseNamespaceId } from "../../src/core/base/ids.ts";
 import { LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
 import { CLOUDFLARE_NAMESPACES } from "../../src/http/message/paths.ts";
 import { problemOf as translated } from "../../src/http/message/problem.ts";
 import { NOT_ADMITTED } from "../../src/service/refusal.ts";
+import { addToken, bearer } from "../support/access-tokens.ts";
 import { createHttpWorld, type HttpWorld, problemOf } from "../support/http-world.ts";
 
 const CLOUDFLARE = `${CLOUDFLARE_NAMESPACES.replace(/\{\w+\}/, "account")}/default`;
@@ -60,6 +62,73 @@ describe("a node that admits nothing", () => {
     world.advance(20);
     expect(await problemOf(await pending)).toMatchObject({ indeterminate: false });
     expect(world.store.puts).toEqual([]);
+  });
+});
+
+describe("a flood of clients that give up", () => {
+  const PAGE = "https://app.example";
+  const GRANTS = [{ namespace: "*", prefix: "", allow: ["read", "write"] }] as const;
+  const KEY = "/v1/kv/default/k";
+
+  /** `sent` turns the loud tenant's token into the one that the flood presents. */
+  async function flooded(sent: (token: string) => string) {
+    const limit = { units: 0 };
+    const world = await createHttpWorld({ limitUnits: () => limit.units, corsOrigins: [PAGE] });
+    const loud = addToken(world.access, GRANTS);
+    const init = { method: "DELETE", headers: bearer(sent(loud)) };
+    let period = 0;
+    while (period < 5) {
+      const lastPeriod = period + 3;
+      const info = { isGone: () => period >= lastPeriod };
+      for (let n = 0; n < 130; n++)
+        void world.app.fetch(new Request(`http://localhost${KEY}`, init), info);
+      await turn();
+      if (++period < 5) world.advance(200);
+      await turn();
+    }
+    const put = (token: string): Promise<Response> =>
+      world.call("PUT", KEY, { headers: { ...bearer(token), origin: PAGE }, body: "value" });
+    return { world, limit, loud, put };
+  }
+
+  test("is refused on arrival, with the usual response and counts", async () => {
+    const { world, loud, put } = await flooded((token) => token);
+    const { admission, metrics, limiter } = world.service;
+    const sum = (wanted: string): number =>
+      [...admission.collect(), ...metrics.collect()]
+        .filter(({ name }) => name === wanted)
+        .reduce((total, { value }) => total + value, 0);
+    const counts = (): number[] => [
+      sum("gyre_admission_refused_total"),
+      sum("gyre_http_requests_total"),
+      limiter.totals(parseNamespaceId(1)).overloaded,
+    ];
+    const before = counts();
+    const response = await put(loud);
+    const { status, headers } = response;
+    expect([status, headers.get("retry-after")]).toEqual([503, "1"]);
+    expect(headers.get("access-control-allow-origin")).toBe(PAGE);
+    expect(await problemOf(response)).toMatchObject({
+      code: "overloaded",
+      indeterminate: false,
+      requestId: headers.get("x-request-id"),
+    });
+    expect(counts()).toEqual(before.map((count) => count + 1));
+    expect(world.store.puts).toEqual([]);
+  });
+
+  test("affects neither health checks, administration nor another token", async () => {
+    const { world, limit, loud, put } = await flooded((token) => token);
+    for (const path of ["/readyz", "/v1/namespaces"])
+      expect((await world.call("GET", path, { headers: bearer(loud) })).status).toBe(200);
+    limit.units = 8;
+    expect((await put(addToken(world.access, GRANTS))).ok).toBe(true);
+  });
+
+  test("with a wrong secret does not get the token's owner refused", async () => {
+    const { limit, loud, put } = await flooded((token) => `${token.slice(0, -8)}00000000`);
+    limit.units = 8;
+    expect((await put(loud)).ok).toBe(true);
   });
 });
 

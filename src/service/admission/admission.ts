@@ -64,18 +64,22 @@ export class Admission {
   }
 
   /** A promise only if the work must wait. Null refuses it. The caller must release the ticket. */
-  enter(demand: AdmissionDemand): Ticket | Promise<Ticket | null> {
+  enter(demand: AdmissionDemand): Ticket | null | Promise<Ticket | null> {
     const { workClass, client, isContinuation } = demand;
     const limit = this.#limits[workClass];
     const tenant = limit.shares.find(demand) ?? this.#addTenant(limit, demand);
     if (demand.isUpload === true) return new Ticket(limit, tenant, demand.cost, 0, false);
     const ticket = limit.tryStart(tenant, demand);
     if (ticket !== null) return ticket;
+    if (!isContinuation && tenant.queue.shed(this.#options.clock.monotonicMs())) {
+      this.noteRefused(tenant.namespace.name);
+      return null;
+    }
     const waitMaxMs = client.waitMaxMs?.() ?? this.#waitMaxMs(workClass);
     return limit.wait(tenant, demand, { client, isContinuation, waitMaxMs });
   }
 
-  /** Counts an operation that was refused as overloaded after its admission. REQUIRES: the namespace exists. */
+  /** Counts a refusal for overload outside a queue. REQUIRES: the namespace exists, or is OTHER. */
   noteRefused(namespace: string): void {
     this.#metrics.note(namespace, "expired", 0);
   }

@@ -9,9 +9,11 @@ const ABANDONED_IN_A_ROW = 64;
 const TIMEOUT_MIN_MS = 250;
 /** Refused clients do not show how long they would have waited, so the estimate is dropped and learned again. */
 const VALID_MS = 2_000;
-/** A flood queues this many more requests than start, in every period. A burst beside light load does not. */
+/** A flood brings this many more requests than start, in every period. A burst beside light load does not. */
 const FLOOD_EXCESS = 64;
 const PERIOD_MS = 200;
+/** A flood this long is sustained. It outlasts one quiet period, in which a busy node may have read no socket. */
+const SUSTAINED_PERIODS = 3;
 
 export class ClientTimeout {
   #inARow = 0;
@@ -19,8 +21,12 @@ export class ClientTimeout {
   #estimateMs = 0;
   #validUntilMs = Number.NEGATIVE_INFINITY;
   #periodEndMs = Number.NEGATIVE_INFINITY;
-  #excess = 0;
-  #isFlooded = false;
+  #arrivals = 0;
+  #starts = 0;
+  #emptySinceMs = Number.POSITIVE_INFINITY;
+  #floodedPeriods = 0;
+  /** The most requests that have started in one period of this flood. */
+  startsPerPeriod = 0;
 
   /** Infinite while there is no estimate. */
   estimateMs(nowMs: number): number {
@@ -28,20 +34,23 @@ export class ClientTimeout {
     return nowMs < this.#validUntilMs ? this.#estimateMs : Number.POSITIVE_INFINITY;
   }
 
-  noteQueued(nowMs: number): void {
+  /** A request could not start at once. */
+  noteArrival(nowMs: number): void {
+    if (nowMs - this.#emptySinceMs >= PERIOD_MS) this.#endFlood();
+    this.#emptySinceMs = Number.POSITIVE_INFINITY;
     this.#advance(nowMs);
-    this.#excess++;
+    this.#arrivals++;
   }
 
   noteStarted(): void {
-    this.#excess--;
+    this.#starts++;
   }
 
   /** The client of the oldest request has gone. */
   noteAbandoned(waitedMs: number, nowMs: number): void {
     this.#longestMs = Math.max(this.#longestMs, waitedMs);
     if (++this.#inARow < ABANDONED_IN_A_ROW) return;
-    if (this.#isFlooded && this.#longestMs >= TIMEOUT_MIN_MS) {
+    if (this.#floodedPeriods > 0 && this.#longestMs >= TIMEOUT_MIN_MS) {
       this.#estimateMs = this.#longestMs;
       this.#validUntilMs = nowMs + VALID_MS;
     }
@@ -54,18 +63,29 @@ export class ClientTimeout {
     this.#longestMs = 0;
   }
 
+  /** A sustained flood ends only if the queue stays empty: after a long turn, all that waited may have been refused. */
+  noteEmpty(nowMs: number): void {
+    if (this.#floodedPeriods < SUSTAINED_PERIODS) this.#endFlood();
+    else this.#emptySinceMs = nowMs;
+  }
+
   /** The clients that come next may be patient. */
-  endFlood(): void {
-    this.#isFlooded = false;
-    this.#excess = 0;
+  #endFlood(): void {
+    this.#floodedPeriods = 0;
+    this.startsPerPeriod = 0;
+    this.#arrivals = 0;
+    this.#starts = 0;
     this.#validUntilMs = Number.NEGATIVE_INFINITY;
   }
 
   #advance(nowMs: number): void {
     if (nowMs < this.#periodEndMs) return;
     this.#periodEndMs = nowMs + PERIOD_MS;
-    if (this.#excess < FLOOD_EXCESS) this.endFlood();
-    else this.#isFlooded = true;
-    this.#excess = 0;
+    this.startsPerPeriod = Math.max(this.startsPerPeriod, this.#starts);
+    if (this.#arrivals - this.#starts >= FLOOD_EXCESS) this.#floodedPeriods++;
+    else if (this.#floodedPeriods < SUSTAINED_PERIODS) this.#endFlood();
+    else this.#floodedPeriods = SUSTAINED_PERIODS - 1;
+    this.#arrivals = 0;
+    this.#starts = 0;
   }
 }

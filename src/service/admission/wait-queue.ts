@@ -2,7 +2,7 @@
  * The order in which the waiting operations of one tenant start: adaptive LIFO (Maurer, "Fail at Scale", ACM Queue,
  * 2015). In a standing queue, first in, first out would serve every client just after it has given up.
  */
-import { ADMISSION_FIFO_MS } from "../../core/base/limits.ts";
+import { ADMISSION_FIFO_MS, ADMISSION_LIMIT_UNITS } from "../../core/base/limits.ts";
 import { ClientTimeout } from "./client-timeout.ts";
 import { type Linked, LinkedList } from "./linked-list.ts";
 
@@ -45,7 +45,19 @@ export class WaitQueue<Item extends Queued<Item>> {
     this.length++;
     if (item.isContinuation) return;
     this.#requestsWaiting++;
-    this.#clientTimeout.noteQueued(item.arrivedMs);
+    this.#clientTimeout.noteArrival(item.arrivedMs);
+  }
+
+  /**
+   * Whether to refuse a request as it arrives, which then counts as part of the flood. That frees the connection
+   * for its client's next request.
+   */
+  shed(nowMs: number): boolean {
+    const timeout = this.#clientTimeout;
+    if (this.#requestsWaiting < this.#floodedLengthMax) return false;
+    if (timeout.estimateMs(nowMs) === Number.POSITIVE_INFINITY) return false;
+    timeout.noteArrival(nowMs);
+    return true;
   }
 
   /** The one to start next; null if there is none. */
@@ -71,6 +83,8 @@ export class WaitQueue<Item extends Queued<Item>> {
     if (item !== this.requests.oldest) return false;
     const waitedMs = nowMs - item.arrivedMs;
     const leftMs = CLIENT_TIMEOUT_SHARE * this.#clientTimeout.estimateMs(nowMs) - waitedMs;
+    // After one long turn none has started, which says nothing about the rate. Refusing all would leave no work.
+    if (this.#requestsWaiting <= this.#floodedLengthMax) return leftMs <= 0;
     return waitedMs >= ADMISSION_FIFO_MS && this.#drainMs(item, nowMs) > leftMs;
   }
 
@@ -94,7 +108,12 @@ export class WaitQueue<Item extends Queued<Item>> {
       timeout.noteStarted();
     }
     if (outcome === "expired") this.#refusingUntilMs = nowMs + (item.expiresMs - item.arrivedMs);
-    if (--this.#requestsWaiting === 0) timeout.endFlood();
+    if (--this.#requestsWaiting === 0) timeout.noteEmpty(nowMs);
+  }
+
+  /** Enough for the next two turns, and for the gap between two waves of requests. */
+  get #floodedLengthMax(): number {
+    return Math.max(2 * ADMISSION_LIMIT_UNITS, this.#clientTimeout.startsPerPeriod);
   }
 
   /** How long it takes to start all that wait, at the rate since the oldest arrived. Infinite if none has started. */

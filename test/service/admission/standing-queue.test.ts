@@ -76,6 +76,85 @@ test.each([2, 3])(
   },
 );
 
+describe("in a flood of clients that have begun to give up", () => {
+  async function flooded(): Promise<Clients> {
+    const clients = new Clients();
+    await clients.flood(1_300, 3, 1_000);
+    return clients;
+  }
+  /** What the node starts in 200 ms. */
+  const WAVE = 10 * LIMIT;
+
+  test("most of the excess is refused without queueing, and the node stays busy", async () => {
+    const clients = await flooded();
+    let atOnce = 0;
+    const { started } = await clients.run(1_000, () => {
+      atOnce += refused(clients.send(3 * LIMIT, 1_000)).length;
+    });
+    expect(started).toBeGreaterThanOrEqual(5 * WAVE);
+    expect(atOnce).toBeGreaterThan(1.5 * started);
+  });
+
+  test("the queue takes enough for the gaps between waves", async () => {
+    const clients = await flooded();
+    // The backlog of the first second ends here.
+    await clients.run(200);
+    clients.send(3 * WAVE, 1_000);
+    await clients.run(200);
+    for (let wave = 0; wave < 4; wave++) {
+      clients.send(3 * WAVE, 1_000);
+      expect((await clients.run(200)).started).toBeGreaterThanOrEqual(WAVE);
+    }
+  });
+
+  test("what a long turn has queued starts at its end", async () => {
+    const clients = await flooded();
+    clients.isStalled = true;
+    clients.scene.admission.clear();
+    clients.send(LIMIT, 1_000);
+    await clients.run(200);
+    clients.isStalled = false;
+    expect((await clients.run(TURN_MS)).started).toBe(LIMIT);
+  });
+
+  test("other tenants, other kinds of work and the items of a running batch still queue", async () => {
+    const { scene } = await flooded();
+    const others: Partial<Job["demand"]>[] = [
+      { namespace: "quiet" },
+      { tokenId: "quiet" },
+      { workClass: "read" },
+      { isContinuation: true },
+    ];
+    expect(refused(scene.addMany(WAVE))).not.toHaveLength(0);
+    for (const other of others) expect(refused(scene.addMany(2 * WAVE, other))).toHaveLength(0);
+  });
+
+  // Regression: a long turn on Bun emptied the queue, and the node forgot the flood when it was worst.
+  test.each([
+    [0, true],
+    [200, false],
+  ])("after the queue has been empty for %d ms, refusals go on: %j", async (emptyMs, goOn) => {
+    const { scene } = await flooded();
+    scene.admission.clear();
+    await scene.pass(emptyMs);
+    expect(refused(scene.addMany(2 * WAVE)).length > 0).toBe(goOn);
+  });
+
+  test.each([
+    [1, true],
+    [2, false],
+  ])("after %d periods without arrivals, refusals go on: %j", async (periods, goOn) => {
+    const clients = await flooded();
+    clients.isStalled = true;
+    clients.scene.admission.clear();
+    for (let period = 0; period <= periods; period++) {
+      clients.send(1, PATIENT);
+      await clients.scene.pass(200, 200);
+    }
+    expect(refused(clients.send(2 * WAVE, PATIENT)).length > 0).toBe(goOn);
+  });
+});
+
 describe("a burst beside light load is served whole", () => {
   async function refusedOf(clients: Clients, burst: readonly Job[]): Promise<number> {
     await clients.run(4_000, () => clients.send(1, PATIENT));

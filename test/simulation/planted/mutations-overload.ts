@@ -11,8 +11,8 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     rule: "A refusal means that nothing was done",
     seed: 9,
     file: "src/service/entry.ts",
-    find: 'usage?.count(given.kind, "overloaded");',
-    replace: "begin(new Running(parts, operation, null, usage), work);",
+    find: "  return notAdmitted(given, usage);",
+    replace: "begin(new Running(parts, operation, null, usage), work); return NOT_ADMITTED;",
   },
   {
     name: "overload: a client that has gone is served",
