@@ -1,4 +1,5 @@
 import { LRUCache } from "lru-cache";
+import { BoundedMap } from "../../core/collections/bounded-map.ts";
 import { largeBytesOf, largeNamesIn } from "../../core/records/large-value.ts";
 import { recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -30,10 +31,12 @@ const ENCODED_HITS = 32;
 /** A larger record is kept decoded from the start: its object overhead is small, and copying it is expensive. */
 const COPIED_BYTES_MAX = 4096;
 /**
- * A full cache admits a longer record only on one in ENCODED_HITS disk reads. Otherwise each would grow old there, and
- * need a full collection. For values of 16 KB the lost hits cost more than that.
+ * A full cache admits a longer record only if it is read soon after its last use. Otherwise each would grow old there,
+ * and need a full collection. For values of 16 KB the lost hits cost more than that.
  */
 const LONG_BYTES = 32_768;
+/** How many of the long records that were not admitted are remembered: about as many as would fit. */
+const PASSED_MAX = 256;
 
 /**
  * Caches recently used records by key id, and keeps those that the open transaction replaced for a rollback. Records
@@ -43,6 +46,7 @@ export class RecordCache {
   readonly #records: LRUCache<string, FoundRecord>;
   readonly #encoded: EncodedRecords;
   readonly #decodedBytesMax: number;
+  readonly #passed = new BoundedMap<string, true>(PASSED_MAX);
   #encodedHits = 0;
   #misses = 0;
   /** The last record accessed outside the decoded cache. A write looks up the record that it replaces twice. */
@@ -101,11 +105,10 @@ export class RecordCache {
   /** Offers a record that was just read from disk. REQUIRES: it is not cached. */
   offer(id: string, found: FoundRecord, row: RowBytes): void {
     const isLarge = found.encodedBytes > COPIED_BYTES_MAX;
-    const isFull = isLarge ? this.#isFullFor(row) : this.#encoded.isFull;
-    const missesForOne = isLarge ? ENCODED_HITS : MISSES_FOR_ONE;
-    if (isFull && ++this.#misses % missesForOne !== 0) this.#noteLast(id, found);
-    else if (isLarge) this.#keepDecoded(id, found);
-    else this.add(id, found, row);
+    if (isLarge && this.#passed.has(id)) this.#keepDecoded(id, found);
+    else if (isLarge || !this.#encoded.isFull || ++this.#misses % MISSES_FOR_ONE === 0)
+      this.add(id, found, row);
+    else this.#noteLast(id, found);
   }
 
   #isFullFor({ body: { length } }: RowBytes): boolean {
@@ -126,6 +129,7 @@ export class RecordCache {
       this.#noteLast(id, found);
     } else if (this.#isFullFor(row) && !this.#records.has(id)) {
       this.#encoded.delete(id);
+      this.#passed.set(id, true);
       this.#noteLast(id, found);
     } else this.#keepDecoded(id, found);
   }

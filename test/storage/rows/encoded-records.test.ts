@@ -159,7 +159,7 @@ describe("the cache of records", () => {
     expect(kept(2_000, 2_080)).toBe(10);
   });
 
-  test("when full, admits a long value on one read in 32, and forgets the version that a write replaces", () => {
+  test("when full, admits a long value at its second use, and forgets the version that a write replaces", () => {
     const cache = new RecordCache(1_000_000);
     add(cache, "1/replaced", found(1));
     for (let n = 2; n < 20; n++) add(cache, `1/k${n}`, found(n, 40_000));
@@ -171,8 +171,10 @@ describe("the cache of records", () => {
     const one = found(23, 40_000);
     const row = { head: encodeHead(one.record), body: encodeBody(one.record) };
     const ids = Array.from({ length: 64 }, (_, i) => `1/read${i}`);
-    for (const id of ids) cache.offer(id, one, row);
-    expect(ids.filter((id) => cache.peek(id) !== undefined)).toHaveLength(2);
+    for (const id of ["1/read0", ...Array.from({ length: 256 }, (_, i) => `1/other${i}`)])
+      cache.offer(id, one, row);
+    for (const id of [...ids, "1/read7"]) cache.offer(id, one, row);
+    expect(ids.filter((id) => cache.peek(id) !== undefined)).toEqual(["1/read7"]);
   });
 
   test("keeps several times as many as it has decoded", () => {
