@@ -7,6 +7,7 @@ import { respondToLong } from "./long-body-bun.ts";
 import { toNative } from "./native-response.ts";
 import { FAILED, problemResponse, UNMET } from "./refusals.ts";
 import { createResponder } from "./respond-bun.ts";
+import { deferExcess } from "./short-turns-bun.ts";
 
 /** The parts of Bun used here, declared so that this file compiles without Bun's types. */
 interface BunServer {
@@ -76,7 +77,7 @@ function serve(
     idleTimeout: IDLE_SECONDS,
     // The application rejects oversized bodies. Bun would close the connection before the client read the response.
     maxRequestBodySize: Number.MAX_SAFE_INTEGER,
-    fetch,
+    fetch: deferExcess(fetch),
     error: () => problemResponse(FAILED),
   });
 }

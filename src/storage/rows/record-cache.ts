@@ -1,5 +1,4 @@
 import { LRUCache } from "lru-cache";
-import { BoundedMap } from "../../core/collections/bounded-map.ts";
 import { largeBytesOf, largeNamesIn } from "../../core/records/large-value.ts";
 import { recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -30,13 +29,6 @@ const MISSES_FOR_ONE = 8;
 const ENCODED_HITS = 32;
 /** A larger record is kept decoded from the start: its object overhead is small, and copying it is expensive. */
 const COPIED_BYTES_MAX = 4096;
-/**
- * A full cache admits a longer record only if it is read soon after its last use. Otherwise each would grow old there,
- * and need a full collection. For values of 16 KB the lost hits cost more than that.
- */
-const LONG_BYTES = 32_768;
-/** How many of the long records that were not admitted are remembered: about as many as would fit. */
-const PASSED_MAX = 256;
 
 /**
  * Caches recently used records by key id, and keeps those that the open transaction replaced for a rollback. Records
@@ -46,7 +38,6 @@ export class RecordCache {
   readonly #records: LRUCache<string, FoundRecord>;
   readonly #encoded: EncodedRecords;
   readonly #decodedBytesMax: number;
-  readonly #passed = new BoundedMap<string, true>(PASSED_MAX);
   #encodedHits = 0;
   #misses = 0;
   /** The last record accessed outside the decoded cache. A write looks up the record that it replaces twice. */
@@ -105,17 +96,10 @@ export class RecordCache {
   /** Offers a record that was just read from disk. REQUIRES: it is not cached. */
   offer(id: string, found: FoundRecord, row: RowBytes): void {
     const isLarge = found.encodedBytes > COPIED_BYTES_MAX;
-    if (isLarge && this.#passed.has(id)) this.#keepDecoded(id, found);
-    else if (isLarge || !this.#encoded.isFull || ++this.#misses % MISSES_FOR_ONE === 0)
+    if (isLarge || !this.#encoded.isFull || ++this.#misses % MISSES_FOR_ONE === 0) {
       this.add(id, found, row);
-    else this.#noteLast(id, found);
-  }
-
-  #isFullFor({ body: { length } }: RowBytes): boolean {
-    return length > LONG_BYTES && this.#records.calculatedSize + 2 * length > this.#decodedBytesMax;
-  }
-
-  #noteLast(id: string, found: FoundRecord): void {
+      return;
+    }
     this.#isLastHot = false;
     this.#lastId = id;
     this.#last = found;
@@ -123,15 +107,15 @@ export class RecordCache {
 
   /** Caches a record that was just written. */
   add(id: string, found: FoundRecord, row: RowBytes): void {
-    if (found.encodedBytes <= COPIED_BYTES_MAX) {
-      this.#records.delete(id);
-      this.#encoded.set(id, found, row);
-      this.#noteLast(id, found);
-    } else if (this.#isFullFor(row) && !this.#records.has(id)) {
-      this.#encoded.delete(id);
-      this.#passed.set(id, true);
-      this.#noteLast(id, found);
-    } else this.#keepDecoded(id, found);
+    if (found.encodedBytes > COPIED_BYTES_MAX) {
+      this.#keepDecoded(id, found);
+      return;
+    }
+    this.#records.delete(id);
+    this.#isLastHot = false;
+    this.#encoded.set(id, found, row);
+    this.#lastId = id;
+    this.#last = found;
   }
 
   #decode(id: string): FoundRecord | undefined {
