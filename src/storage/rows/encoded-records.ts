@@ -175,12 +175,14 @@ export class EncodedRecords {
     const fits = newest !== undefined && newest.used + length <= newest.bytes.length;
     const segmentBytes = fits ? 0 : Math.max(this.#segmentBytes, length);
     const wanted = segmentBytes + ENTRY_BYTES;
+    let dropped: Uint8Array | undefined;
     while (this.#bytes + wanted > this.#bytesMax || this.#positions.size >= ENTRIES_MAX) {
-      this.#dropOldest();
+      dropped = this.#dropOldest();
     }
     if (fits) return newest;
     const slot = this.#freeSlots.pop() ?? this.#slots.length;
-    const bytes = new Uint8Array(segmentBytes);
+    // Only a full garbage collection would free the old array.
+    const bytes = dropped?.length === segmentBytes ? dropped : new Uint8Array(segmentBytes);
     const segment = { bytes, slot, number: ++this.#number, ids: [], used: 0 };
     this.#slots[slot] = segment;
     this.#segments.push(segment);
@@ -188,7 +190,7 @@ export class EncodedRecords {
     return segment;
   }
 
-  #dropOldest(): void {
+  #dropOldest(): Uint8Array {
     const segment = this.#segments.shift();
     assert(segment !== undefined, "a full cache has a segment");
     for (const id of segment.ids) {
@@ -199,6 +201,7 @@ export class EncodedRecords {
     this.#slots[segment.slot] = undefined;
     this.#freeSlots.push(segment.slot);
     this.#bytes -= segment.bytes.length + segment.ids.length * ENTRY_BYTES;
+    return segment.bytes;
   }
 }
 

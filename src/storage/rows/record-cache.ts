@@ -29,6 +29,8 @@ const MISSES_FOR_ONE = 8;
 const ENCODED_HITS = 32;
 /** A larger record is kept decoded from the start: its object overhead is small, and copying it is expensive. */
 const COPIED_BYTES_MAX = 4096;
+/** A longer record is copied all the same once the decoded cache is full, where evictions cause full collections. */
+const LONG_BYTES = 32_768;
 
 /**
  * Caches recently used records by key id, and keeps those that the open transaction replaced for a rollback. Records
@@ -83,7 +85,7 @@ export class RecordCache {
     if (decoded !== undefined) return decoded;
     const found = this.#decode(id);
     if (found === undefined || this.#encoded.hit(id) < HOT_HITS) return found;
-    const isFull = this.#records.calculatedSize + COPIED_BYTES_MAX > this.#decodedBytesMax;
+    const isFull = !this.#fits(Math.max(COPIED_BYTES_MAX, found.encodedBytes));
     this.#isLastHot = !isFull || ++this.#encodedHits % ENCODED_HITS === 0;
     return found;
   }
@@ -95,7 +97,7 @@ export class RecordCache {
 
   /** Offers a record that was just read from disk. REQUIRES: it is not cached. */
   offer(id: string, found: FoundRecord, row: RowBytes): void {
-    const isLarge = found.encodedBytes > COPIED_BYTES_MAX;
+    const isLarge = this.#entersDecoded(found, row);
     if (isLarge || !this.#encoded.isFull || ++this.#misses % MISSES_FOR_ONE === 0) {
       this.add(id, found, row);
       return;
@@ -107,7 +109,7 @@ export class RecordCache {
 
   /** Caches a record that was just written. */
   add(id: string, found: FoundRecord, row: RowBytes): void {
-    if (found.encodedBytes > COPIED_BYTES_MAX) {
+    if (this.#entersDecoded(found, row)) {
       this.#keepDecoded(id, found);
       return;
     }
@@ -116,6 +118,14 @@ export class RecordCache {
     this.#encoded.set(id, found, row);
     this.#lastId = id;
     this.#last = found;
+  }
+
+  #entersDecoded({ encodedBytes }: FoundRecord, { body: { length } }: RowBytes): boolean {
+    return encodedBytes > COPIED_BYTES_MAX && (length <= LONG_BYTES || this.#fits(2 * length));
+  }
+
+  #fits(bytes: number): boolean {
+    return this.#records.calculatedSize + bytes <= this.#decodedBytesMax;
   }
 
   #decode(id: string): FoundRecord | undefined {

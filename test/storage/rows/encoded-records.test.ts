@@ -159,22 +159,17 @@ describe("the cache of records", () => {
     expect(kept(2_000, 2_080)).toBe(10);
   });
 
-  test("when full, admits a long value at its second use, and forgets the version that a write replaces", () => {
+  test("when full, copies long values instead of evicting decoded ones, and its copies stay intact", () => {
     const cache = new RecordCache(1_000_000);
-    add(cache, "1/replaced", found(1));
-    for (let n = 2; n < 20; n++) add(cache, `1/k${n}`, found(n, 40_000));
-    add(cache, "1/replaced", found(20, 40_000));
-    add(cache, "1/k2", found(21, 40_000));
-    add(cache, "1/shorter", found(22, 16_000));
-    const sequences = ["k2", "replaced", "shorter"].map((key) => cache.peek(`1/${key}`)?.sequence);
-    expect(sequences).toEqual([21, undefined, 22]);
-    const one = found(23, 40_000);
-    const row = { head: encodeHead(one.record), body: encodeBody(one.record) };
-    const ids = Array.from({ length: 64 }, (_, i) => `1/read${i}`);
-    for (const id of ["1/read0", ...Array.from({ length: 256 }, (_, i) => `1/other${i}`)])
-      cache.offer(id, one, row);
-    for (const id of [...ids, "1/read7"]) cache.offer(id, one, row);
-    expect(ids.filter((id) => cache.peek(id) !== undefined)).toEqual(["1/read7"]);
+    const [first, later] = [found(1, 40_000), found(20, 40_000)];
+    add(cache, "1/first", first);
+    for (let n = 2; n < 22; n++) add(cache, `1/k${n}`, n === 20 ? later : found(n, 40_000));
+    const copy = cache.peek("1/k20");
+    for (let n = 22; n < 60; n++) add(cache, `1/k${n}`, found(n, 40_000));
+    expect(cache.peek("1/first")).toBe(first);
+    expect(cache.peek("1/k20")).toBeUndefined();
+    expect(copy).not.toBe(later);
+    expect(copy).toEqual(later);
   });
 
   test("keeps several times as many as it has decoded", () => {
