@@ -110,7 +110,7 @@ export class Reaper implements Worker {
     quiet.sample();
     retention.sample();
     const nowMs = r.env.clock.monotonicMs();
-    if (nowMs < this.#restUntilMs) return Math.min(this.#restUntilMs - nowMs, quiet.sampleMs);
+    if (nowMs < this.#restUntilMs) return Math.min(this.#restUntilMs - nowMs, this.#pollMs);
     const layout = r.membership.layout();
     if (layout?.member(r.self)?.role !== "storage") return this.#rest(this.#walkPauseMs);
     // A removed member can no longer report that it recently held a row, and that row may still be in flight.
@@ -177,9 +177,13 @@ export class Reaper implements Worker {
   }
 
   #rest(forMs: number): number {
-    const { quiet, r } = this.#reaping;
-    this.#restUntilMs = r.env.clock.monotonicMs() + forMs;
-    return Math.min(forMs, quiet.sampleMs);
+    this.#restUntilMs = this.#reaping.r.env.clock.monotonicMs() + forMs;
+    return Math.min(forMs, this.#pollMs);
+  }
+
+  /** Sampling goes on during a rest. */
+  get #pollMs(): number {
+    return Math.min(this.#reaping.quiet.sampleMs, this.#walkPauseMs);
   }
 
   #postpone(by: NodeId, reason: string): number {
