@@ -44,6 +44,8 @@ interface WorkClass {
   readonly waiting: ((untilMs: number) => void)[];
   /** A token bucket of thread time, which fills at the share of the class. */
   creditMs: number;
+  /** Until then, a new slice of a saturated node still belongs to the current turn. */
+  openUntilMs?: number;
   /** A stall of the machine during a slice must not stop the class for long. */
   readonly debtMaxMs: number;
 }
@@ -104,8 +106,14 @@ export class Scheduler {
     return new Promise((resolve) => {
       const start = async (untilMs: number): Promise<Awaited<Result>> =>
         await this.runNow(work, slice, kind, untilMs);
-      this.#classOf(work).waiting.push((untilMs) => resolve(start(untilMs)));
-      this.#schedule();
+      const { waiting, creditMs, openUntilMs = 0 } = this.#classOf(work);
+      const fits = this.#clock.monotonicMs() + SLICE_MS.withClients / 2 < openUntilMs;
+      if (fits && creditMs >= 0 && waiting.length === 0)
+        resolve(Promise.resolve(openUntilMs).then(start));
+      else {
+        waiting.push((untilMs) => resolve(start(untilMs)));
+        this.#schedule();
+      }
     });
   }
 
@@ -218,6 +226,7 @@ export class Scheduler {
     // Beside long turns, short slices would not add up to the share.
     const sliceMs = Math.max(this.#sliceMs(), Math.min(own.creditMs, turnMs));
     const beganMs = this.#clock.monotonicMs();
+    if (turnMs > SLICE_MS.withClients) own.openUntilMs = beganMs + sliceMs;
     do own.waiting.shift()?.(beganMs + sliceMs);
     while (
       own.waiting.length > 0 &&

@@ -35,7 +35,10 @@ class Loop implements Clock {
       this.timers = this.timers.filter((timer) => !due.includes(timer));
       for (const { act } of due) act();
       for (const act of this.ends.splice(0)) act();
-      for (let job = 0; job < 20; job++) await undefined;
+      for (let beforeMs = -1; beforeMs !== this.nowMs; ) {
+        beforeMs = this.nowMs;
+        for (let job = 0; job < 20; job++) await undefined;
+      }
     }
   }
 }
@@ -99,6 +102,18 @@ test.each([
   expectShare(["scrub"], 5);
   expectShare(["scrub", "reaper"], 10);
   expect(loop.turns).toBeLessThan(2 * RUN_MS);
+});
+
+test("slices that find only a few rows each still add up to a fifth beside long turns", async () => {
+  const shards = async (): Promise<void> => {
+    for (;;)
+      await scheduler.run("send-rows", () => {
+        loop.nowMs += 0.25;
+      });
+  };
+  void shards();
+  await loop.run(RUN_MS, 0, 20);
+  expectShare(["send-rows"], 20);
 });
 
 test("both classes keep their shares under saturation", async () => {

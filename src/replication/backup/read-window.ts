@@ -5,7 +5,6 @@ import { positionOf, RING_POSITIONS } from "../../core/base/key.ts";
 import {
   BACKUP_PAGE_BYTES,
   BACKUP_SLICE_HINTS,
-  BACKUP_SLICE_ROWS,
   READ_VALUE_KEPT_MAX_MS,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -131,7 +130,7 @@ async function readTable(
   for (let next = after; ; ) {
     const from = next;
     const slice = await backupSlice(r, (fitting) =>
-      sliceAfter(from, Math.min(fitting, BACKUP_SLICE_ROWS)),
+      sliceAfter(from, Math.min(fitting, rowsMax - count)),
     );
     isDamaged ||= slice.isDamaged === true;
     for (const { record, ...cursor } of slice.rows) {

@@ -26,6 +26,32 @@ export async function committed<T>(r: Needs<"store">, read: () => T): Promise<T>
   }
 }
 
+export type Read = <T>(read: () => T) => T | Promise<T>;
+
+/**
+ * `committed` for a scan of many reads, which waits for the disk only at its end. After a rollback the scan runs again,
+ * and then waits after each read, or it might never end on a full disk.
+ */
+export async function committedScan<T>(
+  r: Needs<"store">,
+  scan: (read: Read) => Promise<T>,
+): Promise<T> {
+  const commits: Promise<void>[] = [];
+  let isRolledBack = false;
+  const noteRollback = (): void => {
+    isRolledBack = true;
+  };
+  const result = await scan((read) => {
+    const found = read();
+    const sequence = r.store.lastSequence();
+    if (!r.store.isDurable(sequence))
+      commits.push(r.store.whenDurable(sequence).catch(noteRollback));
+    return found;
+  });
+  await Promise.all(commits);
+  return isRolledBack ? scan((read) => committed(r, read)) : result;
+}
+
 /** True if this node's own row covers the record and is durable. */
 export function holdsDurably(r: Needs<"store">, key: Key, record: CausalRecord): boolean {
   const stored = r.store.peek(key);

@@ -17,7 +17,7 @@ import type { PlacedRow, PositionScanRequest } from "../../storage/contract/reco
 import { LOW_BYTES } from "../../storage/trees/shard-tree.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs } from "../replica/context.ts";
-import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
+import { committedScan, keyOf, noteUnreadable, type Read } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
 import {
   NAMESPACE_MAX,
@@ -40,10 +40,19 @@ interface Span {
  * Returns pages for the first shards, at least one, until the response is full. REQUIRES: this node holds the
  * requester's layout. @throws PeerError refused `not_home`
  */
-export async function shardPages(
+export function shardPages(
   parts: TransferParts,
   request: ShardsRequest,
   layout: ActiveLayout,
+): Promise<readonly ShardPage[]> {
+  return committedScan(parts.r, (read) => readPages(parts, request, layout, read));
+}
+
+async function readPages(
+  parts: TransferParts,
+  request: ShardsRequest,
+  layout: ActiveLayout,
+  read: Read,
 ): Promise<readonly ShardPage[]> {
   const { r, keyId } = parts;
   const pages: ShardPage[] = [];
@@ -63,7 +72,9 @@ export async function shardPages(
     }
     const counts = () => r.may.showAsAll && r.may.countForShard({ layout, policy, partition });
     const isSure = counts();
-    const page = isSure ? await readPage(parts, asked, request.keyId === keyId, budget) : UNSURE;
+    const page = isSure
+      ? await readPage(parts, asked, request.keyId === keyId, budget, read)
+      : UNSURE;
     // Check again, because this node may have lost rows during the scan.
     pages.push(isSure && counts() ? page : UNSURE);
     if (isSpent(budget)) break;
@@ -103,11 +114,12 @@ async function readPage(
   request: ShardRequest,
   areSumsComparable: boolean,
   budget: Budget,
+  read: Read,
 ): Promise<ShardPage> {
   const { policy, after } = request;
   const rows: ShardRow[] = [];
   const sums = areSumsComparable ? request.sums : NO_SUMS;
-  const spans = await committed(r, () => differingSpans(r, trees, { ...request, sums }));
+  const spans = await read(() => differingSpans(r, trees, { ...request, sums }));
   const wantsBody = bodyRule(trees, request);
   for (const { from, to } of spans) {
     if (after !== null && after.position >= to) continue;
@@ -116,7 +128,7 @@ async function readPage(
       const slice: Slice = await r.scheduler.run("send-rows", (limit, isOver) => {
         refuseIfStopping({ isStopping });
         const scan = { from, to, after: at, limit };
-        return committed(r, () => readSlice(r, policy, scan, wantsBody, budget, isOver));
+        return read(() => readSlice(r, policy, scan, wantsBody, budget, isOver));
       });
       rows.push(...slice.rows);
       at = slice.next;
