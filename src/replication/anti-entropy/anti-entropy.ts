@@ -122,19 +122,20 @@ export class AntiEntropy {
 
   /**
    * Fetches all shards that this node shares with the peer, for a rebuild. After a failure it starts over as long as
-   * rows arrive: a change of the layout must not end a transfer that takes hours. @throws DiskFullError
+   * rows arrive: a change of the layout must not end a transfer that takes hours. False if it gave up.
+   * @throws DiskFullError
    */
-  async pullAll(peer: NodeId): Promise<void> {
+  async pullAll(peer: NodeId): Promise<boolean> {
     const { r, busy, figures } = this.#parts;
     busy.isPullingAll = true;
     try {
       for (;;) {
         const layout = r.membership.layout();
-        if (layout === undefined) return;
+        if (layout === undefined) return false;
         const before = figures.rowsReceived;
         const shards = ownShards(layout, r.self);
         const { isCutShort } = await pullShards(this.#parts, layout, shards, peer);
-        if (!isCutShort || figures.rowsReceived === before) return;
+        if (!isCutShort || figures.rowsReceived === before) return !isCutShort;
       }
     } finally {
       busy.isPullingAll = false;

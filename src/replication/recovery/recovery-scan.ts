@@ -31,6 +31,8 @@ import { mergeShown } from "../values/merge-shown.ts";
 type Deps = RecordMerge & Needs<"refreshLayout" | "scheduler">;
 
 const FETCHES_AT_ONCE = 16;
+/** If a page lacks more rows, the bulk transfer has probably failed, and is tried again. */
+const FETCHES_PER_PAGE_MAX = 64;
 /** The most rows to retry one by one. Beyond that, a full rescan of the peer takes fewer messages. */
 const LACKING_MAX = 1_000;
 
@@ -96,6 +98,7 @@ export async function mergeRanges(
   ranges: readonly KeyRange[],
   rebuilding: ShardSet,
   isStopping: () => boolean,
+  pullInBulk: () => Promise<void>,
 ): Promise<readonly KeyRange[]> {
   const lacking: KeyRange[] = [];
   for (const [at, { namespace, start: from, end }] of ranges.entries()) {
@@ -109,6 +112,7 @@ export async function mergeRanges(
       if (page.holdsApart) return left;
       const wanted = await notHeld(r, namespace, page.rows);
       if (isStopping()) return left;
+      if (wanted.length > FETCHES_PER_PAGE_MAX) await pullInBulk();
       for (let i = 0; i < wanted.length; i += FETCHES_AT_ONCE) {
         if (isStopping()) return left;
         const rows = wanted.slice(i, i + FETCHES_AT_ONCE);

@@ -39,15 +39,15 @@ interface ScanParts {
   readonly pullAll: PullAll;
 }
 
-/** Fetches the shards that this node shares with the peer in bulk, as far as it can. @throws DiskFullError */
-type PullAll = (peer: NodeId) => Promise<void>;
+/** Fetches the shards that this node shares with the peer in bulk. False if it gave up. @throws DiskFullError */
+type PullAll = (peer: NodeId) => Promise<boolean>;
 
 /** A step may last as long as full scans of all peers. Once `isStopping` is true, it ends at the next response. */
 export function recoveryWorker(
   r: Deps,
   isStopping: () => boolean = () => false,
   syncHorizons: SyncHorizons = async () => true,
-  pullAll: PullAll = async () => undefined,
+  pullAll: PullAll = async () => true,
 ): Worker {
   let firstRow = 0;
   /** The losses that the current generation accounts for. -1 at first, since rows may have been lost before startup. */
@@ -100,8 +100,12 @@ async function scanPeer(
     hasOwnersOf(layout, before.layout);
   const ranges = resumes ? before.left : allOf(layout);
   // The bulk transfer brings nearly all rows. The scan is the proof, and fetches what is still missing row by row.
-  if (!resumes) await pullAll(peer);
-  const left = await mergeRanges(r, layout, peer, ranges, rebuilding, isStopping);
+  let isPulled = false;
+  const pull = async (): Promise<void> => {
+    isPulled ||= await pullAll(peer);
+  };
+  if (!resumes) await pull();
+  const left = await mergeRanges(r, layout, peer, ranges, rebuilding, isStopping, pull);
   unfinished.set(peer, { left, rebuilding, generation, layout });
   if (left.length > 0) return;
   // Without the peer's horizons, this node would report a restored row as never reaped.

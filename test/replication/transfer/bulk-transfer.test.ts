@@ -243,17 +243,25 @@ function rowsAt(node: number, counter: number): number {
   return rows.filter(({ record }) => record.context[0]?.counter === counter).length;
 }
 
-test("a node that has lost its disk fetches whole shards, and reads no key", async () => {
-  fill([1, 2]);
-  const { replication, antiEntropy, store } = c.node(0);
-  replication.rebuild.begin();
-  const worker = recoveryWorker(replication, undefined, undefined, (peer) =>
-    antiEntropy.pullAll(peer),
-  );
-  await c.settle(worker.step());
-  expect([replication.rebuild.any, store.rows.size]).toEqual([false, ROWS]);
-  expect(sent(0, "read") + sent(0, "treePull")).toBe(0);
-});
+// The vote of such a node changes the layout, which can fail its first request.
+test.each([0, 1])(
+  "a node that has lost its disk fetches whole shards after %d failures, and reads no key",
+  async (failures) => {
+    let tries = 0;
+    fill([1, 2]);
+    const { replication, antiEntropy, store } = c.node(0);
+    replication.rebuild.begin();
+    const worker = recoveryWorker(
+      replication,
+      undefined,
+      undefined,
+      async (peer) => tries++ >= failures && antiEntropy.pullAll(peer),
+    );
+    await c.settle(worker.step());
+    expect([replication.rebuild.any, store.rows.size]).toEqual([false, ROWS]);
+    expect(sent(0, "read") + sent(0, "treePull")).toBe(0);
+  },
+);
 
 describe("after an absence", () => {
   const round = (from: number, to: number) =>
