@@ -16,7 +16,7 @@ import { within } from "../env/worker.ts";
 import type { PutContent, UploadWriter } from "../replication/replica/requests.ts";
 import { callerOf, type KeyOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
-import { invalid, overloaded, Refusal } from "./refusal.ts";
+import { overloaded, Refusal } from "./refusal.ts";
 
 export type ReceivedValue = Pick<PutContent, "value" | "bodyDigest">;
 
@@ -129,7 +129,7 @@ export class ValueIntake {
   /** After a long wait, the put could hide what its client has written since it gave up. @throws Refusal */
   #checkClient(): void {
     if (this.#target.operation.client.isGone?.() !== true) return;
-    throw invalid("The client has disconnected: nothing was stored");
+    throw overloaded("The client has disconnected: nothing was stored");
   }
 
   /** After `end`: waits until a large value has reached enough owners for its put. @throws Refusal */
