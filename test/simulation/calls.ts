@@ -14,6 +14,8 @@ type Judge = (response: Response, body: string) => () => void;
 
 interface Attempt {
   readonly at?: number;
+  /** It puts a large value. */
+  readonly isUpload?: boolean;
   readonly onSilence?: () => boolean;
 }
 
@@ -21,6 +23,8 @@ interface Attempt {
 const GRACE_MS = 1_000;
 /** In request timeouts. A large value waits in a queue, and then has a deadline for each piece. */
 const PIECES_GRACE = 8;
+/** An upload's deadline begins when its value is delivered, or has stalled: 30 s, after a lost push and a lost poll. */
+const DELIVERY_MS = 45_000;
 
 export class Calls {
   readonly #world: World;
@@ -116,7 +120,8 @@ export class Calls {
     const first = ops[0] as Op;
     const { repeats } = first;
     const world = this.#world;
-    world.clock.after(this.#limitMs, () => {
+    const limitMs = this.#limitMs + (attempt.isUpload === true ? DELIVERY_MS : 0);
+    world.clock.after(limitMs, () => {
       if (first.status !== "pending" || first.repeats !== repeats) return;
       if (attempt.onSilence?.() !== true) this.giveUp(ops);
     });
@@ -125,7 +130,7 @@ export class Calls {
       if (process === null) return;
       const taken = { process };
       this.#underWay.add(taken);
-      process.afterRunning(this.#limitMs, () => {
+      process.afterRunning(limitMs, () => {
         if (!this.#underWay.delete(taken)) return;
         const what = `${first.kind} ${first.id} (${first.terms})`;
         world.violate("honest-responses", `${what} got no response in time`);

@@ -105,7 +105,7 @@ async function run(world: World): Promise<void> {
   await lateness.afterFaults();
   workload.stop();
   const isDone = (): boolean => workload.open === 0;
-  await clock.runUntil(isDone, 60_000, "every operation has ended");
+  await clock.runUntil(isDone, 120_000, "every operation has ended");
   if (world.violations.length > 0) return;
   await heal(world, workload, faults);
   if (world.violations.length === 0) await lateness.afterHealing();

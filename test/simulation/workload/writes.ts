@@ -1,4 +1,5 @@
 /** Puts and deletes: blind, with a context, under a condition, and repeated under their Idempotency-Key. */
+import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
 import {
   judgeAcks,
   judgeCreation,
@@ -83,7 +84,7 @@ export function write(desk: Desk, call: WriteCall): void {
           call.onResponse?.(reply);
         };
       },
-      { at, onSilence: () => repeats && again() },
+      { at, isUpload: options.bytes > LARGE_VALUE_BYTES, onSilence: () => repeats && again() },
     );
   };
   /** Retries at a random node. Returns false if the client gives up. */
