@@ -20,7 +20,7 @@ import { HighWater } from "./high-water.ts";
 import type { DatabaseState } from "./identity.ts";
 import { IdentityFile } from "./identity-file.ts";
 import type { Manifest } from "./manifest.ts";
-import { KeptValues, pathOfValues, reportMissingValues } from "./values-directory.ts";
+import { KeptValues, MissingValuesSearch, pathOfValues } from "./values-directory.ts";
 
 /** How often a backup tries to end the open transaction while the log is waiting for an fsync. */
 const COMMIT_RETRY_MS = 5;
@@ -142,9 +142,9 @@ function openLocked(
     "Make it readable and writable.",
     () => new HighWater(files, options.logger, `${path}/high-water`),
   );
-  const { disk, state } = reportMissingValues(options, valuesPath, (asked) =>
-    openDisk(options, file, highWater, { ...space, ...asked }),
-  );
+  const search = new MissingValuesSearch(options, valuesPath);
+  const { disk, state } = openDisk(options, file, highWater, { ...space, ...search.diskOptions });
+  search.start();
   const valueFiles = files.valueFiles(valuesPath, options.durability === "power");
   const values = new KeptValues(valueFiles, () => disk.isTight || isNearlyFull(options, space));
   let closed = false;
@@ -152,6 +152,7 @@ function openLocked(
   const close = (closeDisk: () => void): void => {
     if (closed) return;
     closed = true;
+    search.stop();
     try {
       closeDisk();
     } catch (error) {

@@ -1,13 +1,19 @@
 /** The directory beside the database that holds a node's large values. */
+import { utf8Encode } from "../../core/base/bytes.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Files } from "../../env/files.ts";
 import type { ValueFile, ValueFiles } from "../../env/value-files.ts";
-import type { LargeBodyCount } from "../repair/sqlite-count.ts";
+import { startWorker } from "../../env/worker.ts";
+import type { LargeBodyCounter } from "../repair/sqlite-count.ts";
 import type { SqliteDiskOptions } from "../sqlite/sqlite-disk-options.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
 
 export const VALUES_DIRECTORY = "values";
+/** The search for references to a missing directory reads about one page for each body. */
+const BODIES_AT_START = 1_024;
+const BODIES_PER_STEP = 32;
+const STEP_PAUSE_MS = 10;
 
 /** The directory's path. It may not exist yet. @throws DataDirectoryError */
 export function pathOfValues(data: string, files: Files): string {
@@ -24,41 +30,88 @@ export function pathOfValues(data: string, files: Files): string {
 }
 
 /**
- * Logs once if the directory is missing although rows reference files in it, as when gyre.db was copied alone. `open`
- * must open the database with the given options, and may do so more than once.
+ * Logs once if the directory is missing although rows reference files in it, as when gyre.db was copied alone. Only
+ * the newest rows are searched before the node serves.
  */
-export function reportMissingValues<T>(
-  { files, logger }: Pick<DataDirectoryOptions, "files" | "logger">,
-  path: string,
-  open: (options: Pick<SqliteDiskOptions, "onLargeBodies">) => T,
-): T {
-  const make = (): void => {
+export class MissingValuesSearch {
+  /** The database must be opened with these before `start`. */
+  readonly diskOptions: Pick<SqliteDiskOptions, "onLargeBodies"> = {};
+  readonly #options: DataDirectoryOptions;
+  readonly #path: string;
+  /** Holds where an unfinished search resumes, because a put may create the directory before a restart. */
+  readonly #marker: string;
+  #before = Number.MAX_SAFE_INTEGER;
+  #count: LargeBodyCounter | undefined;
+  #worker: ReturnType<typeof startWorker> | undefined;
+
+  constructor(options: DataDirectoryOptions, path: string) {
+    this.#options = options;
+    this.#path = path;
+    this.#marker = `${path}.unchecked`;
+    if (options.files.exists(path)) {
+      // The existing entry may not be a directory.
+      this.#makeDirectory();
+      const saved = options.files.read(this.#marker);
+      if (saved === undefined) return;
+      this.#before = Number(String.fromCharCode(...saved)) || this.#before;
+    }
+    this.diskOptions = {
+      onLargeBodies: (count) => {
+        this.#count = count;
+      },
+    };
+  }
+
+  start(): void {
+    if (!this.#search(BODIES_AT_START)) return;
+    const { files, clock, logger } = this.#options;
+    try {
+      files.write(this.#marker, utf8Encode(String(this.#before)));
+    } catch {
+      // A full disk must not prevent the start, so finish the search now.
+      this.#search(Number.MAX_SAFE_INTEGER);
+      return;
+    }
+    const step = (): Promise<number> => {
+      if (!this.#search(BODIES_PER_STEP)) this.stop();
+      return Promise.resolve(STEP_PAUSE_MS);
+    };
+    this.#worker = startWorker(clock, logger, { name: "missing-values", step }, STEP_PAUSE_MS);
+  }
+
+  stop(): void {
+    this.#count = undefined;
+    void this.#worker?.stop();
+  }
+
+  /** Returns true if the search must go on. */
+  #search(limit: number): boolean {
+    if (this.#count === undefined) return false;
+    const { files, logger } = this.#options;
+    const { bodies, naming, oldest } = this.#count(this.#before, limit);
+    if (naming > 0) {
+      logger.error("values-missing", {
+        directory: this.#path,
+        rows: naming,
+        consequence:
+          "at least these rows' values above 256 KiB are unavailable until they are repaired from other owners",
+        advice: "if gyre.db was copied alone, stop the node and put `values` beside it",
+      });
+    } else if (bodies === limit) {
+      this.#before = oldest;
+      return true;
+    }
+    const isMarked = files.exists(this.#marker);
+    // Create it, so that later starts need not search again.
+    if (bodies > 0 || isMarked) this.#makeDirectory();
+    if (isMarked) files.remove(this.#marker);
+    return false;
+  }
+
+  #makeDirectory(): void {
     const remedy = "Make the data directory writable, and move any file of that name away.";
-    attempt(`create ${path}`, remedy, () => files.makeDirectory(path));
-  };
-  if (files.exists(path)) {
-    // The existing entry may not be a directory.
-    make();
-    return open({});
+    attempt(`create ${this.#path}`, remedy, () => this.#options.files.makeDirectory(this.#path));
   }
-  let found: LargeBodyCount = { bodies: 0, naming: 0 };
-  const opened = open({
-    onLargeBodies: (count) => {
-      found = count;
-    },
-  });
-  if (found.naming > 0) {
-    logger.error("values-missing", {
-      directory: path,
-      rows: found.naming,
-      consequence:
-        "these rows' values above 256 KiB are unavailable until they are repaired from other owners",
-      advice: "if gyre.db was copied alone, stop the node and put `values` beside it",
-    });
-  }
-  // Create it, so that later starts need not count again.
-  if (found.bodies > 0) make();
-  return opened;
 }
 
 /** Value files whose removal is deferred while a backup that may reference them is running. */

@@ -1,5 +1,5 @@
 /** Checks and counts a whole database that may have lost commits, or parts of them. */
-import type { SqliteDatabase } from "../../env/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../env/sqlite.ts";
 import type { Counters } from "../tables/counter-row.ts";
 import { bodyBytesIn } from "../tables/large-bodies.ts";
 import { LOCAL_BYTES } from "../tables/row-bytes.ts";
@@ -73,21 +73,31 @@ function countRecords(database: SqliteDatabase): Pick<Counters, "rows" | "bytes"
 }
 
 /**
- * Counts the bodies in `large_body`, and those that reference value files. Scans the table without reading bodies. A
- * corrupt page is no reason to discard the database here: a read that needs the page will find it.
+ * Counts the bodies in a part of `large_body`, and those that reference value files. A corrupt page ends the count,
+ * and is no reason to discard the database here: a read that needs the page will find it.
  */
-export function countLargeBodies(database: SqliteDatabase): LargeBodyCount {
-  const sql = "SELECT count(*) AS bodies, count(bytes) AS naming FROM large_body";
-  try {
-    const row = database.prepare(sql).get();
-    return { bodies: Number(row?.["bodies"] ?? 0), naming: Number(row?.["naming"] ?? 0) };
-  } catch (error) {
-    if (isDamage(error)) return { bodies: 0, naming: 0 };
-    throw error;
-  }
+export function largeBodyCounter(database: SqliteDatabase): LargeBodyCounter {
+  const sql = `SELECT count(*) AS bodies, total(names) AS naming, min(sequence) AS oldest FROM (SELECT sequence,
+       typeof(bytes) != 'null' AS names FROM large_body WHERE sequence < ? ORDER BY sequence DESC LIMIT ?)`;
+  let statement: SqliteStatement | undefined;
+  return (before, limit) => {
+    try {
+      statement ??= database.prepare(sql);
+      const row = statement.get(before, limit);
+      const column = (name: string): number => Number(row?.[name] ?? 0);
+      return { bodies: column("bodies"), naming: column("naming"), oldest: column("oldest") };
+    } catch (error) {
+      if (isDamage(error)) return { bodies: 0, naming: 0, oldest: 0 };
+      throw error;
+    }
+  };
 }
 
-export interface LargeBodyCount {
+/** Covers the newest `limit` bodies whose sequence is below `before`. */
+export type LargeBodyCounter = (before: number, limit: number) => LargeBodyCount;
+
+interface LargeBodyCount {
   readonly bodies: number;
   readonly naming: number;
+  readonly oldest: number;
 }

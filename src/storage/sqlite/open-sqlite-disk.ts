@@ -1,7 +1,7 @@
 import type { SqliteDatabase, SqliteDriver } from "../../env/sqlite.ts";
 import { restoreOrder } from "../repair/key-order.ts";
 import { checkMeta } from "../repair/meta-damage.ts";
-import { countLargeBodies } from "../repair/sqlite-count.ts";
+import { largeBodyCounter } from "../repair/sqlite-count.ts";
 import { DatabaseRenewal } from "../space/database-renewal.ts";
 import { DatabaseSpace } from "../space/database-space.ts";
 import { RenewableDatabase } from "../space/renewable-database.ts";
@@ -39,7 +39,7 @@ export function openSqliteDisk(
     const isComplete = isMetaComplete(database);
     if (options.onOrdered !== undefined) restoreOrder(database, options.hasher, options.onOrdered);
     prepareRestoredTables(database, options.hasher, isComplete);
-    options.onLargeBodies?.(countLargeBodies(database));
+    options.onLargeBodies?.(largeBodyCounter(database));
     const parts = options.renewal;
     const renewal = parts && new DatabaseRenewal(database, parts, path, open);
     const space = new DatabaseSpace(database, options.reserve, renewal);

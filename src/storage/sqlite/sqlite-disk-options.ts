@@ -1,6 +1,6 @@
 import type { SyncedFile } from "../../env/files.ts";
 import type { MetaCheck } from "../repair/meta-damage.ts";
-import type { LargeBodyCount } from "../repair/sqlite-count.ts";
+import type { LargeBodyCounter } from "../repair/sqlite-count.ts";
 import type { RenewalParts } from "../space/database-renewal.ts";
 import type { Reserve } from "../space/reserve.ts";
 import type { Durability } from "../tables/schema.ts";
@@ -17,8 +17,8 @@ export interface SqliteDiskOptions extends MetaCheck {
   readonly reserve?: Reserve;
   /** Without this, a file that cannot release free pages never shrinks. */
   readonly renewal?: RenewalParts;
-  /** Called at open. Pass it only when needed, because counting scans the whole table. */
-  readonly onLargeBodies?: (count: LargeBodyCount) => void;
+  /** Called at open. The counter works until the disk closes. */
+  readonly onLargeBodies?: (count: LargeBodyCounter) => void;
   /**
    * Called with a commit's number once it is as durable as `durability` promises. `isFull`: it was fsynced although
    * commits normally are not.

@@ -10,8 +10,12 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { createSystemEnv } from "../../../runtimes/system/system-env.ts";
+import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import type { ValueFiles } from "../../../src/env/value-files.ts";
+import { openData } from "../../../src/offline/open-data.ts";
 import { KeptValues } from "../../../src/storage/directory/values-directory.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
@@ -21,7 +25,7 @@ import {
   type TemporaryDirectory,
   temporaryDirectory,
 } from "../../support/sqlite-drivers.ts";
-import { storeOver } from "../../support/store-bench.ts";
+import { recordingLogger, storeOver } from "../../support/store-bench.ts";
 
 const hasher = await createTestHasher();
 
@@ -125,6 +129,35 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       // Else each start would count the rows.
       expect(existsSync(values)).toBe(true);
     });
+
+    test.each([0, 2])(
+      "is searched for in the background, across restarts: %d old references",
+      async (references) => {
+        if (references > 0) await used();
+        const directory = openTestDirectory(driver, path);
+        const bench = storeOver(hasher, directory.disk, { valueFiles: directory.values });
+        for (let i = 0; i < 2_100; i++) bench.write(`key-${i}`, "v".repeat(1_000));
+        bench.clock.endTurn();
+        bench.store.close();
+        directory.close();
+        rmSync(values, { recursive: true, force: true });
+        expect(told()).toEqual([]);
+        expect(existsSync(values)).toBe(false);
+        // As a put would.
+        mkdirSync(values);
+        const logger = recordingLogger();
+        const env = await createSystemEnv(logger);
+        const files = createSystemFiles(driver);
+        const running = openData({ ...env, path, files, driver, durability: "process" });
+        while (existsSync(`${values}.unchecked`)) await sleep(5);
+        running.close();
+        const lines = logger.lines.filter(({ event }) => event === "values-missing");
+        expect(lines.map(({ fields }) => fields["rows"])).toEqual(
+          references > 0 ? [references] : [],
+        );
+        expect(told()).toEqual([]);
+      },
+    );
 
     test("is refused as a symbolic link before anything is changed", async () => {
       await used();
