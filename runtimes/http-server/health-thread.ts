@@ -6,7 +6,7 @@ export const HEALTH_THREAD = `
 "use strict";
 const { parentPort, workerData } = require("node:worker_threads");
 const { createServer } = require("node:http");
-const { host, port, silenceMaxMs, readyMaxMs, metricsMaxMs } = workerData;
+const { host, port, phases, silenceMaxMs, readyMaxMs, metricsMaxMs } = workerData;
 const signs = new Int32Array(workerData.signsOfLife);
 
 let signsSeen = -1;
@@ -55,8 +55,11 @@ async function respondTo(method, path, authorization) {
   if (path !== "/livez" && path !== "/readyz" && path !== "/metrics") {
     return problem(404, "not_found", "There is nothing here", "Want /livez, /readyz or /metrics");
   }
+  // A start blocks the event loop for as long as the database requires, and a restart would only repeat it.
+  const phase = phases[Atomics.load(signs, 1)];
+  if (phase !== "serving" && path !== "/livez") return notReady("The node is " + phase + " its database");
   const silent = silenceMs();
-  if (path !== "/metrics" && silent > silenceMaxMs) {
+  if (phase === "serving" && path !== "/metrics" && silent > silenceMaxMs) {
     return notReady("The node has been unresponsive for " + Math.round(silent / 1000) + " s");
   }
   if (path === "/livez") return { status: 200, contentType: "text/plain; charset=utf-8", text: "ok\\n" };
@@ -88,8 +91,9 @@ if ("Deno" in globalThis) setInterval(() => server._handle?.listen?.(511), 1000)
 export interface HealthThreadData {
   readonly host: string;
   readonly port: number;
-  /** A 32-bit counter that changes whenever the node makes progress. */
+  /** A 32-bit counter that changes whenever the node makes progress, then an index into `phases`. */
   readonly signsOfLife: SharedArrayBuffer;
+  readonly phases: readonly string[];
   readonly silenceMaxMs: number;
   readonly readyMaxMs: number;
   readonly metricsMaxMs: number;

@@ -21,14 +21,21 @@ const READY_MAX_MS = 500;
 const METRICS_MAX_MS = 9_000;
 /** The thread needs almost no memory, but V8 would give it as much as the node. */
 const MEMORY = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 64 } as const;
+const PHASES = ["serving", "opening", "checking", "repairing"] as const;
 
 /** A heartbeat that shows the thread that the node is making progress. */
 export class SignsOfLife {
-  readonly shared = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT);
+  readonly shared = new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT);
   readonly #signs = new Int32Array(this.shared);
 
   give(): void {
     this.#signs[0] = ((this.#signs[0] ?? 0) + 1) | 0;
+  }
+
+  /** In every phase but `serving`, the node is alive without heartbeats, and not ready. */
+  enter(phase: (typeof PHASES)[number]): void {
+    this.give();
+    Atomics.store(this.#signs, 1, PHASES.indexOf(phase));
   }
 
   /** Wraps `fetch` to count each request as a heartbeat. */
@@ -58,6 +65,7 @@ export async function listenHealth(options: HealthListenOptions): Promise<Listen
     host,
     port,
     signsOfLife: signs.shared,
+    phases: PHASES,
     silenceMaxMs,
     readyMaxMs: READY_MAX_MS,
     metricsMaxMs: METRICS_MAX_MS,

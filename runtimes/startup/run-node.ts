@@ -83,6 +83,7 @@ export async function runNode(
   const opened: Opened[] = [];
   try {
     const { https, url } = await openHttps(config, env, opened);
+    const health = await openHealth(config, logger, opened);
     const data = openData({
       path: dataDirectory,
       files,
@@ -90,10 +91,10 @@ export async function runNode(
       durability: config.node.durability,
       freeSpace: () => freeSpaceAt(dataDirectory),
       ...(backupDirectory !== null && { backupDirectory: resolve(backupDirectory) }),
+      onLongStep: health.onLongStep,
       ...env,
     });
-    const abandon = (): void => data.abandon();
-    const closeData = { stop: () => data.close(), abandon };
+    const closeData = { stop: data.close, abandon: data.abandon };
     opened.push(closeData, monitorPath(env, data.checkPath));
     const secrets = readSecrets(config, files, data.ownSecret);
     const tls =
@@ -117,13 +118,14 @@ export async function runNode(
       ...(https !== null && { https }),
     });
     // From here on the node closes the data itself.
-    opened[opened.indexOf(closeData)] = { stop: () => node.stop(), abandon };
+    opened[opened.indexOf(closeData)] = { stop: () => node.stop(), abandon: data.abandon };
     opened.push({ stop: monitorOpenFiles((error) => logLackOfFiles(logger, config, error)) });
     const fetch = world.wrap?.(node.fetch) ?? node.fetch;
     const clientFetch = world.wrapListener?.(node.fetch) ?? node.fetch;
-    const served = { node, fetch, clientFetch, logger, tls, https };
+    const served = { node, signs: health.signs, clientFetch, logger, tls, https };
     for await (const each of listeners(parts, config, served)) opened.push(each);
     node.start();
+    health.serve(fetch);
     const warmUp = (isStopping: () => boolean): Promise<void> =>
       warmUpWhileWaiting({ parts, sqlite, env, isStopping }, config, node);
     opened.push(inBackground(warmUp));
@@ -143,7 +145,7 @@ export async function runNode(
       nodeId: node.nodeId,
       fetch,
       removed: node.removed,
-      ...endings(opened, abandon, logger),
+      ...endings(opened, data.abandon, logger),
     };
   } catch (error) {
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
@@ -166,6 +168,41 @@ function endings(
       // First, so that code that runs while the listeners close cannot write either.
       abandonData();
       await takeDown(opened, "abandon");
+    },
+  };
+}
+
+interface Health {
+  readonly signs: SignsOfLife;
+  onLongStep(step: "checking" | "repairing"): void;
+  /** Ends the start: the node responds from now on, and must show progress. */
+  serve(fetch: ClientFetch): void;
+}
+
+/** Listens before the data is opened, so that no supervisor kills the node during a long check or repair. */
+async function openHealth(
+  { healthListen }: ServeConfig,
+  logger: Env["logger"],
+  opened: Opened[],
+): Promise<Health> {
+  const signs = new SignsOfLife();
+  signs.enter("opening");
+  let served: ClientFetch;
+  const fetch: ClientFetch = (request, info) => served(request, info);
+  const how = { listen: listenHealth, options: { fetch, signs } };
+  const listener = healthListen && (await listening("health checks", healthListen, how));
+  if (listener !== null) opened.push(listener);
+  return {
+    signs,
+    onLongStep: (step) => {
+      signs.enter(step);
+      logger.info("start-delayed", { reason: `${step} the whole database` });
+    },
+    serve: (nodeFetch) => {
+      served = nodeFetch;
+      signs.enter("serving");
+      // It closes before the other listeners, so that a load balancer learns of the stop at once.
+      if (listener !== null) opened.push(...opened.splice(opened.indexOf(listener), 1));
     },
   };
 }
@@ -216,25 +253,24 @@ function limitsOfMachine(dataDirectory: string) {
 
 interface Served {
   readonly node: GyreNode;
-  readonly fetch: ClientFetch;
+  readonly signs: SignsOfLife;
   readonly clientFetch: ClientFetch;
   readonly logger: Env["logger"];
   readonly tls: PeerTls | null;
   readonly https: HttpsCertificate | null;
 }
 
-/** Listeners close in reverse order, health checks first, so that a load balancer learns of the stop at once. */
+/** Listeners close in reverse order. */
 async function* listeners(
   parts: RuntimeParts,
   config: ServeConfig,
-  { node, fetch, clientFetch, logger, tls, https }: Served,
+  { node, signs, clientFetch, logger, tls, https }: Served,
 ): AsyncGenerator<Opened, void, void> {
   yield await listening("peers", config.peerListen, {
     listen: parts.listenPeer,
     options: { handler: node.peer, admit: node.admitPeer, tls, ...PEER_LISTENER_LIMITS },
   });
   yield { stop: () => announceStop(node), abandon: () => undefined };
-  const signs = new SignsOfLife();
   const options = {
     fetch: config.healthListen === null ? clientFetch : signs.of(clientFetch),
     logger,
@@ -253,12 +289,6 @@ async function* listeners(
   }
   // A stream never ends by itself, so the listener would wait for its whole grace period.
   yield { stop: () => node.endWatches() };
-  if (config.healthListen !== null) {
-    yield await listening("health checks", config.healthListen, {
-      listen: listenHealth,
-      options: { fetch, signs },
-    });
-  }
 }
 
 /** Closes all at once, so that their grace periods do not add up. */

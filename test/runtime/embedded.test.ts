@@ -1,6 +1,13 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, renameSync, symlinkSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import type { AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
 import { serve } from "@hono/node-server";
@@ -45,6 +52,27 @@ async function started(options: NodeOptions = {}): Promise<EmbeddedNode> {
   await node.ready();
   return node;
 }
+
+test("health checks get responses while a check of the database blocks the start", async () => {
+  const data = newDirectory();
+  await (await started({ data })).close();
+  writeFileSync(join(data, "gyre.db.suspect"), "");
+  const [peerPort, healthPort] = await freePorts(2);
+  const healthListen = `127.0.0.1:${healthPort}`;
+  const probe = (path: string): string => {
+    const code = `fetch("http://${healthListen}${path}").then(async (r) => console.log(r.status + await r.text()))`;
+    return execFileSync(process.execPath, ["-e", code], { encoding: "utf8", timeout: 30_000 });
+  };
+  const seen: string[] = [];
+  const log = (event: string): void => {
+    if (event === "start-delayed") seen.push(probe("/livez"), probe("/readyz"));
+  };
+  const logger = { debug: log, info: log, warn: log, error: log };
+  await started({ data, peerListen: `127.0.0.1:${peerPort}`, healthListen, logger });
+  expect(seen[0]).toContain("200ok");
+  expect(seen[1]).toMatch(/^503.*is checking its database/);
+  expect(await (await fetch(`http://${healthListen}/readyz`)).text()).not.toContain("its database");
+});
 
 test("an idle node stops when another directory takes its path, and keeps its data", async () => {
   const data = newDirectory();

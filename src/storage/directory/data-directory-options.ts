@@ -21,6 +21,8 @@ export interface DataDirectoryOptions {
   readonly hasher: Hasher;
   /** Called once if `path` no longer leads to the locked directory. File operations throw from then on. */
   readonly failStop?: Env["failStop"];
+  /** Called before a step of the start that blocks while it reads the whole database. */
+  readonly onLongStep?: (step: "checking" | "repairing") => void;
   /** Meta rows that are needed to interpret the records. The others may be dropped if damaged. */
   readonly vitalMeta?: readonly string[];
   /** Meta rows that assert that no promise was lost. They are removed when one may have been. */

@@ -120,6 +120,7 @@ export class DatabaseFile {
       if (lost > 0) saveDropped();
       logger.warn("rows-put-in-order", { file: this.#file, lost });
     };
+    if (isDisordered) this.#options.onLongStep?.("repairing");
     let order: RowOrder = isDisordered ? "restored" : "kept";
     let disk = this.#tryOpen(true, onDropped, isDisordered ? onOrdered : undefined);
     if (typeof disk === "string" && isDisordered && this.#owner.onlyCopy === true) {
@@ -161,6 +162,7 @@ export class DatabaseFile {
     const isTrusted = !isRebuilding(state) && order !== "restored" && suspicion === null;
     // A database that is rebuilding drops its indexes.
     const check = isRebuilding(state) ? "quick_check" : "integrity_check";
+    if (!isTrusted) this.#options.onLongStep?.("checking");
     const isSound = isTrusted || this.#write(() => disk.verify(this.#highWater.found, check));
     if (suspicion !== null) {
       this.#options.logger.warn("database-checked", { reason: suspicion, isWhole: isSound });

@@ -133,7 +133,7 @@ spec:
           lifecycle:
             preStop:
               exec: { command: [sleep, "5"] }
-          # Reading a large database after a crash takes a while.
+          # /livez also responds during a long check or repair of the database.
           startupProbe:
             httpGet: { path: /livez, port: health }
             periodSeconds: 5
