@@ -1,5 +1,5 @@
 import { compareBytes } from "../../core/base/bytes.ts";
-import type { SqliteDatabase, SqlRow, SqlValue } from "../../env/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement, SqlRow, SqlValue } from "../../env/sqlite.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { bodyIn, bodyLengthIn } from "../tables/large-bodies.ts";
 
@@ -14,6 +14,8 @@ export class TableWalk {
   /** The primary key's columns. */
   readonly #names: readonly string[];
   readonly #columns: string;
+  /** By SQL text. On Bun a statement holds memory until its connection closes. */
+  readonly #statements = new Map<string, SqliteStatement>();
   /** The key to resume after; empty at the start. */
   #after: readonly SqlValue[] = [];
   /** Out-of-order keys seen since `#after`. Resuming from a corrupt key could lead back to the first row. */
@@ -89,7 +91,9 @@ export class TableWalk {
     const where = this.#after.length === 0 ? "" : `WHERE (${names}) > (${marks})`;
     const sql = `SELECT ${what} FROM ${this.#table} ${where} ORDER BY ${names} LIMIT ?`;
     const strays = this.#strays;
-    const rows = this.#database.prepare(sql).all(...this.#after, limit + strays.length);
+    const statement = this.#statements.get(sql) ?? this.#database.prepare(sql);
+    this.#statements.set(sql, statement);
+    const rows = statement.all(...this.#after, limit + strays.length);
     if (strays.length === 0) return rows;
     const isStray = (row: SqlRow): boolean =>
       strays.some((stray) => compareKeys(stray, this.#keyOf(row)) === 0);

@@ -9,6 +9,7 @@ import { type SqliteDatabase, SqliteError, type SqlRow, type SqlValue } from "..
 import { RowChecksum } from "../tables/checksum.ts";
 import { bytesOf, numberOf, unpackHead } from "../tables/row-bytes.ts";
 import { rollBack } from "../tables/statements.ts";
+import { whileSpilling } from "./spill.ts";
 
 /** Each damaged key costs two table scans. More than this many indicates a different kind of damage. */
 const DAMAGED_MAX = 100;
@@ -56,6 +57,14 @@ interface DamagedRow {
  * survive only in the index. @throws SqliteError
  */
 export function restoreOrder(
+  database: SqliteDatabase,
+  hasher: Hasher,
+  onOrdered: (lost: number) => void,
+): void {
+  whileSpilling(database, () => reorder(database, hasher, onOrdered));
+}
+
+function reorder(
   database: SqliteDatabase,
   hasher: Hasher,
   onOrdered: (lost: number) => void,

@@ -5,6 +5,7 @@ import { type SqliteDatabase, SqliteError, type SqlRow } from "../../env/sqlite.
 import type { LargeBodies } from "../tables/large-bodies.ts";
 import { scanKeys } from "../tables/sqlite-scan.ts";
 import type { Statements } from "../tables/statements.ts";
+import { setSpilling } from "./spill.ts";
 
 const INDEX = "SELECT sql FROM sqlite_schema WHERE name = 'record_place'";
 const NO_BYTES = new Uint8Array(0);
@@ -29,11 +30,21 @@ export class MalformedRows {
   readonly #statements: Statements;
   readonly #large: LargeBodies;
   readonly #rows = new Map<string, MalformedRow>();
+  #isSpilling = false;
 
   constructor(database: SqliteDatabase, statements: Statements, large: LargeBodies) {
     this.#database = database;
     this.#statements = statements;
     this.#large = large;
+  }
+
+  /** Call before each transaction. One that may rebuild the index must spill from its beginning. */
+  beforeTransaction(): void {
+    this.hasReadDamage = false;
+    const mayRebuild = this.#rows.size > 0 && [...this.#rows.values()].some((row) => row.isStuck);
+    if (mayRebuild !== this.#isSpilling && setSpilling(this.#database, mayRebuild)) {
+      this.#isSpilling = mayRebuild;
+    }
   }
 
   /** The bytes counted for a malformed row; undefined for any other row. */

@@ -96,10 +96,10 @@ export class SqliteDisk implements Disk {
   #begin(mode: Parameters<LogSync["use"]>[0], mayUseReserve: boolean): void {
     if (this.#space.isTight) this.#space.limit(mayUseReserve);
     this.#sync.use(mode);
+    this.#malformed.beforeTransaction();
     this.#statements.begin.run();
     this.#inTransaction = true;
     this.#log.begin();
-    this.#malformed.hasReadDamage = false;
   }
 
   commit(): void {

@@ -4,6 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { RING_POSITIONS } from "../../../src/core/base/key.ts";
+import { SqliteError } from "../../../src/env/sqlite.ts";
 import { RangeScan, TableScan } from "../../../src/storage/trees/tree-scan.ts";
 import { builtOnce, openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
@@ -101,6 +102,26 @@ for (const driver of await sqliteDrivers()) {
   }
 
   describe(`a key that is corrupt, with ${driver.name}`, () => {
+    test.each([
+      ["full", "database or disk is full"],
+      ["other", "unable to open database file"],
+    ] as const)("loses nothing if its repair cannot spill: %s, %s", (kind, message) => {
+      fill(path);
+      rot(name(704), 0x80);
+      expect(() => run(scrub)).toThrow(FailStop);
+      const open: typeof driver.open = (file, options) => {
+        const database = driver.open(file, options);
+        const exec = database.exec.bind(database);
+        database.exec = (sql): void => {
+          if (sql.startsWith("CREATE INDEX record_place")) throw new SqliteError(kind, message);
+          exec(sql);
+        };
+        return database;
+      };
+      expect(() => openTestDirectory({ ...driver, open }, path)).toThrow(message);
+      run(expectAll);
+    });
+
     for (const [at, bit] of [
       [0, 0x80],
       [7, 0x10],

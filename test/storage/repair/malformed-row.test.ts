@@ -2,7 +2,9 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
+import { pragmaNumber } from "../../../src/storage/tables/schema.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -114,6 +116,38 @@ for (const driver of await sqliteDrivers()) {
         after.write(KEY, "new");
       });
       run((after) => expect(after.values(KEY)).toEqual(["new"]));
+    });
+
+    test("spills to files only while the index is rebuilt", () => {
+      run((bench) => bench.write(KEY, "ok"));
+      damage(POSITION_TYPE, (byte) => byte ^ 0x80);
+      const stores: number[] = [];
+      let tempStore = (): number => 0;
+      const open: typeof driver.open = (file, options) => {
+        const database = driver.open(file, options);
+        const exec = database.exec.bind(database);
+        database.exec = (sql): void => {
+          if (sql.startsWith("CREATE INDEX record_place")) {
+            tempStore = (): number => pragmaNumber(database, "temp_store");
+            stores.push(tempStore());
+          }
+          exec(sql);
+        };
+        return database;
+      };
+      const directory = openTestDirectory({ ...driver, open }, path());
+      const { disk } = directory;
+      disk.begin();
+      expect(() => disk.delete(1, utf8Encode(KEY))).toThrow("damaged");
+      disk.rollback();
+      disk.begin();
+      disk.delete(1, utf8Encode(KEY));
+      disk.commit();
+      disk.begin();
+      disk.commit();
+      const [file, memory] = [1, 2];
+      expect([...stores, tempStore()]).toEqual([file, memory]);
+      directory.close();
     });
 
     test("is read among writes: their batch fails once, and the database is kept", async () => {

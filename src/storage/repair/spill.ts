@@ -1,0 +1,38 @@
+/**
+ * Rebuilding an index sorts all keys and journals every page that it reuses. A connection normally keeps such data in
+ * memory, so that it works on a full disk. A repair spills it beside the database, because the system's temporary
+ * directory may be small or read-only. SQLite unlinks these files as it opens them, so a crash leaves none.
+ */
+import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
+
+/**
+ * Returns false, changing nothing, while there are temporary tables (database-copy.ts): SQLite would drop them.
+ * The directory is a setting of the whole process. REQUIRES no open transaction. @throws SqliteError
+ */
+export function setSpilling(database: SqliteDatabase, isOn: boolean): boolean {
+  if (database.prepare("SELECT 1 FROM temp.sqlite_schema").all().length > 0) return false;
+  const file = isOn ? String(database.prepare("PRAGMA database_list").all()[0]?.["file"]) : "";
+  const directory = file.replace(/[^/\\]*$/, "").replaceAll("'", "''");
+  database.exec(`PRAGMA temp_store_directory='${directory}'`);
+  database.exec(`PRAGMA temp_store=${isOn ? "FILE" : "MEMORY"}`);
+  return true;
+}
+
+/** REQUIRES no open transaction, before or after `repair`. @throws SqliteError */
+export function whileSpilling(database: SqliteDatabase, repair: () => void): void {
+  try {
+    setSpilling(database, true);
+    repair();
+  } catch (error) {
+    throw classified(error);
+  } finally {
+    setSpilling(database, false);
+  }
+}
+
+/** A file that cannot be created must not count as damage, for which the start would discard the database. */
+function classified(cause: unknown): unknown {
+  return cause instanceof SqliteError && /unable to open|not a writable/.test(cause.message)
+    ? new SqliteError("io", `cannot create a temporary file: ${cause.message}`, { cause })
+    : cause;
+}
