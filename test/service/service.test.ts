@@ -295,6 +295,6 @@ test("a large put whose client has gone while it waited is not stored", async ()
     await intake.add(new Uint8Array(LARGE_VALUE_BYTES + 1));
     return intake.end();
   };
-  expect(codeOf(await put({ receive, isGone: () => isGone }))).toBe("bad_request");
+  expect(codeOf(await put({ receive, isGone: () => isGone }))).toBe("overloaded");
   expect([store.puts, [...store.values.held.values()]]).toEqual([[], [0]]);
 });

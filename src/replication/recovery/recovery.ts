@@ -102,7 +102,7 @@ async function scanPeer(
   // The bulk transfer brings nearly all rows. The scan is the proof, and fetches what is still missing row by row.
   let isPulled = false;
   const pull = async (): Promise<void> => {
-    isPulled ||= await pullAll(peer);
+    if (!isPulled) isPulled = await pullAll(peer);
   };
   if (!resumes) await pull();
   const left = await mergeRanges(r, layout, peer, ranges, rebuilding, isStopping, pull);
