@@ -66,12 +66,13 @@ export function scrubWorker(options: ScrubOptions): Worker {
         trees.startScrub();
       } else unchecked = [...rows];
     }
-    for (let row = unchecked[0]; row !== undefined; row = isOver() ? undefined : unchecked[0]) {
+    for (let row = unchecked[0]; row !== undefined; row = unchecked[0]) {
       const key = keyOf(r, row.namespace, row.keyBytes);
       const state = key === null ? "unknown" : r.store.checkRow(key);
       const found = key !== null && state === "sound" ? r.store.peek(key) : null;
       if (found?.state === "record" && largeBytesOf(found.record) > 0) return key;
       checked(state);
+      if (isOver()) break;
     }
     return null;
   };
