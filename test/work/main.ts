@@ -53,7 +53,7 @@ async function measure(directory: string): Promise<Budgets> {
     return { totals: { calls, ...Object.fromEntries(each) }, functions };
   };
   // The gets begin only when the checkpoints and repairs after the puts have ended.
-  return { put: await workOf("PUT", 1), get: await workOf("GET", 4) };
+  return { put: await workOf("PUT", 1), get: await workOf("GET", 3) };
 }
 
 function fileBytes(): { fileBytes?: number } {

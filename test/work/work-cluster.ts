@@ -21,8 +21,11 @@ const REGIONS = ["eu", "us", "ap"];
 const FSYNC_MS = 1;
 const HOP_MS = 0.25;
 const THINK_MAX_MS = 4;
-/** By then the cluster has formed, and the one-time work of a start is over. */
-const SETTLED_MS = 20_000;
+/**
+ * By then the cluster has formed, and the one-time work of a start is over. The space worker's poll, every two seconds,
+ * must not fall among the counted gets.
+ */
+const SETTLED_MS = 19_800;
 const VALUE = new Uint8Array(100).fill(120);
 const HOST = "127.0.0.1:1";
 
