@@ -338,6 +338,8 @@ export class DatabaseFile {
       disk?.abandon();
       if (isDamage(error)) return error.message;
       if (error instanceof SqliteError && error.kind === "busy") throw inUseError(path, error);
+      if (error instanceof SqliteError && error.kind === "full")
+        throw failure(`open database ${this.#file}`, "Free some disk space.", error);
       const remedy =
         error instanceof NewerSchemaError
           ? ""

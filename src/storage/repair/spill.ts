@@ -24,15 +24,14 @@ export function whileSpilling(database: SqliteDatabase, repair: () => void): voi
     setSpilling(database, true);
     repair();
   } catch (error) {
-    throw classified(error);
+    if (!isSpillFailure(error)) throw error;
+    throw new SqliteError("io", `cannot create a temporary file: ${error}`, { cause: error });
   } finally {
     setSpilling(database, false);
   }
 }
 
 /** A file that cannot be created must not count as damage, for which the start would discard the database. */
-function classified(cause: unknown): unknown {
-  return cause instanceof SqliteError && /unable to open|not a writable/.test(cause.message)
-    ? new SqliteError("io", `cannot create a temporary file: ${cause.message}`, { cause })
-    : cause;
+export function isSpillFailure(error: unknown): boolean {
+  return error instanceof SqliteError && /unable to open|not a writable/.test(error.message);
 }

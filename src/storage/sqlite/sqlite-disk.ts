@@ -9,6 +9,7 @@ import {
 } from "../../env/disk.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { isDamage, MalformedRows } from "../repair/malformed-rows.ts";
+import { isSpillFailure } from "../repair/spill.ts";
 import { countIfSound, type StructureCheck } from "../repair/sqlite-count.ts";
 import type { DatabaseSpace } from "../space/database-space.ts";
 import type { RenewableDatabase } from "../space/renewable-database.ts";
@@ -371,7 +372,7 @@ export class SqliteDisk implements Disk {
   /** The error to throw for a failed write. */
   #failedWrite(error: unknown): unknown {
     if (!(error instanceof SqliteError)) return error;
-    if (error.kind === "full") {
+    if (error.kind === "full" || isSpillFailure(error)) {
       this.#isFull = true;
       return new DiskFullError(`${this.#options.path}: ${error.message}`, { cause: error });
     }

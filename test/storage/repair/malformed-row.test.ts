@@ -1,9 +1,11 @@
 /** One flipped bit in the length of a column: a read of the row fails, and with it all later writes of the same transaction. */
+
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
+import { SqliteError } from "../../../src/env/sqlite.ts";
 import { pragmaNumber } from "../../../src/storage/tables/schema.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
@@ -118,7 +120,7 @@ for (const driver of await sqliteDrivers()) {
       run((after) => expect(after.values(KEY)).toEqual(["new"]));
     });
 
-    test("spills to files only while the index is rebuilt", () => {
+    test("spills to files only while the index is rebuilt, and survives a failure to create one", () => {
       run((bench) => bench.write(KEY, "ok"));
       damage(POSITION_TYPE, (byte) => byte ^ 0x80);
       const stores: number[] = [];
@@ -129,7 +131,8 @@ for (const driver of await sqliteDrivers()) {
         database.exec = (sql): void => {
           if (sql.startsWith("CREATE INDEX record_place")) {
             tempStore = (): number => pragmaNumber(database, "temp_store");
-            stores.push(tempStore());
+            if (stores.push(tempStore()) === 1)
+              throw new SqliteError("other", "unable to open database file");
           }
           exec(sql);
         };
@@ -141,12 +144,15 @@ for (const driver of await sqliteDrivers()) {
       expect(() => disk.delete(1, utf8Encode(KEY))).toThrow("damaged");
       disk.rollback();
       disk.begin();
+      expect(() => disk.delete(1, utf8Encode(KEY))).toThrow(DiskFullError);
+      disk.rollback();
+      disk.begin();
       disk.delete(1, utf8Encode(KEY));
       disk.commit();
       disk.begin();
       disk.commit();
       const [file, memory] = [1, 2];
-      expect([...stores, tempStore()]).toEqual([file, memory]);
+      expect([...stores, tempStore()]).toEqual([file, file, memory]);
       directory.close();
     });
 
