@@ -8,6 +8,8 @@ const { parentPort, workerData } = require("node:worker_threads");
 const { createServer } = require("node:http");
 const { host, port, phases, silenceMaxMs, readyMaxMs, metricsMaxMs } = workerData;
 const signs = new Int32Array(workerData.signsOfLife);
+// An ordinary start that takes ten minutes hangs, perhaps on a dead disk.
+const OPENING_FACTOR = 40;
 
 let signsSeen = -1;
 let signMs = 0;
@@ -55,11 +57,12 @@ async function respondTo(method, path, authorization) {
   if (path !== "/livez" && path !== "/readyz" && path !== "/metrics") {
     return problem(404, "not_found", "There is nothing here", "Want /livez, /readyz or /metrics");
   }
-  // A start blocks the event loop for as long as the database requires, and a restart would only repeat it.
+  // A check or repair blocks the event loop for as long as the database requires, and a restart would only repeat it.
   const phase = phases[Atomics.load(signs, 1)];
   if (phase !== "serving" && path !== "/livez") return notReady("The node is " + phase + " its database");
   const silent = silenceMs();
-  if (phase === "serving" && path !== "/metrics" && silent > silenceMaxMs) {
+  const limitMs = { serving: silenceMaxMs, opening: OPENING_FACTOR * silenceMaxMs }[phase] ?? Infinity;
+  if (path !== "/metrics" && silent > limitMs) {
     return notReady("The node has been unresponsive for " + Math.round(silent / 1000) + " s");
   }
   if (path === "/livez") return { status: 200, contentType: "text/plain; charset=utf-8", text: "ok\\n" };

@@ -32,7 +32,7 @@ export class SignsOfLife {
     this.#signs[0] = ((this.#signs[0] ?? 0) + 1) | 0;
   }
 
-  /** In every phase but `serving`, the node is alive without heartbeats, and not ready. */
+  /** Only a serving node is ready. One that checks or repairs is alive without heartbeats. */
   enter(phase: (typeof PHASES)[number]): void {
     this.give();
     Atomics.store(this.#signs, 1, PHASES.indexOf(phase));

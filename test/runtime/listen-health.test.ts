@@ -71,10 +71,12 @@ test("a node that makes no progress is not alive", async () => {
   expect(await response.text()).toContain("for 0 s");
 });
 
-test("a starting node is alive without progress, until it serves", async () => {
+test("a node is alive without progress only while it checks its database", async () => {
   const signs = new SignsOfLife();
   const options = { host: "127.0.0.1", port: 0, signs, silenceMaxMs: -1 };
   listener = await listenHealth({ ...options, fetch: () => problem(503) });
+  signs.enter("opening");
+  expect((await fetch(`${listener.url}/livez`)).status).toBe(503);
   signs.enter("checking");
   expect((await fetch(`${listener.url}/livez`)).status).toBe(200);
   signs.enter("serving");
