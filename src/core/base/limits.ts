@@ -443,7 +443,7 @@ export const BACKUP_PAGE_BYTES = 8 * MIB;
 export const BACKUP_NODE_ROWS_MIN = 64;
 /** The same in bytes. */
 export const BACKUP_NODE_BYTES_MIN = 256 * KIB;
-/** Rows that a node reads for a page before yielding to the event loop: a millisecond or two. */
+/** Rows that a node reads in one slice of an incremental backup: a millisecond or two. */
 export const BACKUP_SLICE_ROWS = 64;
 /** The same for hints, which are read with their values. */
 export const BACKUP_SLICE_HINTS = 16;

@@ -101,8 +101,14 @@ async function scanPeer(
   const ranges = resumes ? before.left : allOf(layout);
   // The bulk transfer brings nearly all rows. The scan is the proof, and fetches what is still missing row by row.
   let isPulled = false;
+  let asked = 0;
+  let triedAt = 0;
   const pull = async (): Promise<void> => {
-    if (!isPulled) isPulled = await pullAll(peer);
+    // Each try may wait for a timeout, so back off exponentially.
+    if (!isPulled && 2 * triedAt <= ++asked) {
+      triedAt = asked;
+      isPulled = await pullAll(peer);
+    }
   };
   if (!resumes) await pull();
   const left = await mergeRanges(r, layout, peer, ranges, rebuilding, isStopping, pull);
