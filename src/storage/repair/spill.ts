@@ -24,8 +24,9 @@ export function whileSpilling(database: SqliteDatabase, repair: () => void): voi
     setSpilling(database, true);
     repair();
   } catch (error) {
-    if (!isSpillFailure(error)) throw error;
-    throw new SqliteError("io", `cannot create a temporary file: ${error}`, { cause: error });
+    throw isSpillFailure(error)
+      ? new SqliteError("io", `cannot create a temporary file: ${error}`, { cause: error })
+      : error;
   } finally {
     setSpilling(database, false);
   }
