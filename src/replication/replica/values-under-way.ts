@@ -21,7 +21,7 @@ const NEVER = Number.NEGATIVE_INFINITY;
 /** The rest of PIECES_FROM_PEER_MAX is kept for clients. */
 const BACKGROUND_PIECES_MAX = 12;
 
-/** Who has pinned a value: a put, a message, or a peer that copies it. Null for all whose pins only expire. */
+/** The owner of a pin: a put, a message, or a peer that fetches the value. Null for a pin that is left to expire. */
 type Holder = object | NodeId | null;
 
 interface Kept {

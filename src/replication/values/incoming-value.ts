@@ -41,7 +41,7 @@ interface Slot {
   respond: ((keepsUp: boolean) => void) | null;
 }
 
-/** What is known once the sender has the whole value. */
+/** The size, deadline and priority for fetching the missing pieces of a complete value. */
 interface Fetch {
   readonly valueBytes: number;
   /** Monotonic. Infinity until a record claims the value. */

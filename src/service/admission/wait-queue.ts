@@ -111,7 +111,7 @@ export class WaitQueue<Item extends Queued<Item>> {
     if (--this.#requestsWaiting === 0) timeout.noteEmpty(nowMs);
   }
 
-  /** Enough for the next two turns, and for the gap between two waves of requests. */
+  /** The queue's limit in a flood: enough requests to keep the node busy for 200 ms, and for at least two turns. */
   get #floodedLengthMax(): number {
     return Math.max(2 * ADMISSION_LIMIT_UNITS, this.#clientTimeout.startsPerPeriod);
   }
