@@ -27,7 +27,7 @@ import { Scheduler } from "./env/scheduler.ts";
 import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
 import type { ValueFiles } from "./env/value-files.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
-import { type RunningWorker, startWorker } from "./env/worker.ts";
+import { type RunningWorker, startWorker, type Worker } from "./env/worker.ts";
 import { createApp, type HttpApp } from "./http/app.ts";
 import { KV_PREFIX, WATCH_PREFIX } from "./http/message/paths.ts";
 import { FsyncTimes } from "./node/fsync-times.ts";
@@ -91,6 +91,7 @@ export interface NodeData extends OnlyCopyData {
   /** Absent where the free space is unknown. */
   readonly freeSpace?: () => DiskSpace;
   readonly values: ValueFiles;
+  readonly missingValues?: { workers(scheduler: Scheduler): Worker[] };
   /** How often this node was started, counted durably. */
   readonly incarnation: number;
   /** Undefined where there are no files. */
@@ -205,6 +206,7 @@ export function createNode(options: NodeOptions): GyreNode {
       const workers = [
         ...plane.workers(),
         ...markWorkers,
+        data.missingValues?.workers(base.scheduler) ?? [],
         app.worker,
         usage,
         base.service.get().audit.worker,

@@ -8,6 +8,7 @@ import {
   createReadStream,
   existsSync,
   lstatSync,
+  opendirSync,
   openSync,
   readdirSync,
   readFileSync,
@@ -57,6 +58,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
       }),
     openMark,
     list: (path) => (existsSync(path) ? readdirSync(path).sort() : []),
+    entries,
     sync: syncFile,
     rewrite: rewriteFile,
     syncAsync,
@@ -105,6 +107,16 @@ function withNamedErrors(files: Files): Files {
     };
   const wrapped = Object.entries(files).map(([name, act]) => [name, wrap(act)]);
   return Object.fromEntries(wrapped) as Files;
+}
+
+function* entries(path: string): Iterable<string> {
+  if (!existsSync(path)) return;
+  const directory = opendirSync(path);
+  try {
+    for (let entry = directory.readSync(); entry; entry = directory.readSync()) yield entry.name;
+  } finally {
+    directory.closeSync();
+  }
 }
 
 function closeToOthers(path: string): void {

@@ -42,6 +42,8 @@ export interface Files {
   copySync(from: string, to: string): void;
   /** The sorted names in a directory; empty if it does not exist. */
   list(path: string): string[];
+  /** Like `list`, for a directory of any size: streams the names, unordered. Bun buffers them all itself. */
+  entries(path: string): Iterable<string>;
   /** Fsyncs a file. */
   sync(path: string): void;
   /** Writes a file's contents over themselves, and fsyncs it. That needs no free space unless writes are copied. */

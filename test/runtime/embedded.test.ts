@@ -53,10 +53,13 @@ async function started(options: NodeOptions = {}): Promise<EmbeddedNode> {
   return node;
 }
 
-test("health checks get responses while a check of the database blocks the start", async () => {
+test.each([
+  ["checking", "gyre.db.suspect"],
+  ["repairing", "gyre.db.disordered"],
+])("health checks get responses while %s the database blocks the start", async (step, marker) => {
   const data = newDirectory();
   await (await started({ data })).close();
-  writeFileSync(join(data, "gyre.db.suspect"), "");
+  writeFileSync(join(data, marker), "");
   const [peerPort, healthPort] = await freePorts(2);
   const healthListen = `127.0.0.1:${healthPort}`;
   const probe = (path: string): string => {
@@ -64,13 +67,15 @@ test("health checks get responses while a check of the database blocks the start
     return execFileSync(process.execPath, ["-e", code], { encoding: "utf8", timeout: 30_000 });
   };
   const seen: string[] = [];
-  const log = (event: string): void => {
-    if (event === "start-delayed") seen.push(probe("/livez"), probe("/readyz"));
+  const log = (event: string, fields?: object): void => {
+    if (event === "start-delayed")
+      seen.push(probe("/livez"), probe("/readyz"), JSON.stringify(fields));
   };
   const logger = { debug: log, info: log, warn: log, error: log };
   await started({ data, peerListen: `127.0.0.1:${peerPort}`, healthListen, logger });
   expect(seen[0]).toContain("200ok");
-  expect(seen[1]).toMatch(/^503.*is checking its database/);
+  expect(seen[1]).toMatch(new RegExp(`^503.*is ${step} its database`));
+  expect(seen[2]).toContain(`${step} the whole database`);
   expect(await (await fetch(`http://${healthListen}/readyz`)).text()).not.toContain("its database");
 });
 

@@ -38,6 +38,7 @@ export interface DataDirectory {
   readonly freeSpace?: () => DiskSpace;
   /** The files of large values. Removals during a backup are deferred until it ends. */
   readonly values: ValueFiles;
+  readonly missingValues: Pick<MissingValuesSearch, "workers">;
   /** How many times this directory has been opened, including this time. */
   readonly incarnation: number;
   /**
@@ -174,6 +175,7 @@ function openLocked(
     },
     disk,
     values,
+    missingValues: search,
     incarnation: file.identity.boots,
     forgotten: state === "behind" ? "rows" : mayHaveForgotten(state),
     ...(options.freeSpace !== undefined && { freeSpace: options.freeSpace }),

@@ -325,6 +325,7 @@ export class DatabaseFile {
         hasher,
         expectData,
         vitalMeta,
+        onLongStep: this.#options.onLongStep,
         ...(mayDrop ? { onDroppedMeta: onDropped } : {}),
         ...(onOrdered === undefined ? {} : { onOrdered }),
         ...this.#options.space,
@@ -415,7 +416,8 @@ class Evidence {
   moveAside(): void {
     const aside = this.unusedName;
     const values = `${this.#data}/${VALUES_DIRECTORY}`;
-    if (this.#files.list(values).length > 0) this.#files.rename(values, aside + VALUES_SUFFIX);
+    const [anyValue] = this.#files.entries(values);
+    if (anyValue !== undefined) this.#files.rename(values, aside + VALUES_SUFFIX);
     for (const suffix of EVIDENCE_SUFFIXES) {
       const file = `${this.#data}/gyre.db${suffix}`;
       if (this.#files.exists(file)) this.#files.rename(file, aside + suffix);

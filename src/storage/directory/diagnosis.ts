@@ -14,7 +14,7 @@ import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import { HEADER_BYTES, hasUnknownVersions } from "./file-header.ts";
 import { TableWalk } from "./table-walk.ts";
 
-type Parts = Pick<DataDirectoryOptions, "path" | "files" | "driver" | "hasher">;
+type Parts = Pick<DataDirectoryOptions, "path" | "files" | "driver" | "hasher" | "onLongStep">;
 
 /**
  * Describes the first damage in the file, or returns null if there is none or the file cannot be examined. A bug or a
@@ -24,6 +24,7 @@ type Parts = Pick<DataDirectoryOptions, "path" | "files" | "driver" | "hasher">;
 export function findDamage(parts: Parts): string | null {
   const header = parts.files.readPart(`${parts.path}/gyre.db`, 0, HEADER_BYTES);
   if (hasUnknownVersions(header)) return "its header is damaged";
+  parts.onLongStep?.("checking");
   try {
     return reading(parts, (database) => damageIn(database, parts));
   } catch (error) {

@@ -2,8 +2,9 @@
 import { utf8Encode } from "../../core/base/bytes.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Files } from "../../env/files.ts";
+import type { Scheduler } from "../../env/scheduler.ts";
 import type { ValueFile, ValueFiles } from "../../env/value-files.ts";
-import { startWorker } from "../../env/worker.ts";
+import type { Worker } from "../../env/worker.ts";
 import type { LargeBodyCounter } from "../repair/sqlite-count.ts";
 import type { SqliteDiskOptions } from "../sqlite/sqlite-disk-options.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
@@ -12,8 +13,7 @@ import type { DataDirectoryOptions } from "./data-directory-options.ts";
 export const VALUES_DIRECTORY = "values";
 /** The search for references to a missing directory reads about one page for each body. */
 const BODIES_AT_START = 1_024;
-const BODIES_PER_STEP = 32;
-const STEP_PAUSE_MS = 10;
+const FINISHED_REST_MS = 24 * 3_600_000;
 
 /** The directory's path. It may not exist yet. @throws DataDirectoryError */
 export function pathOfValues(data: string, files: Files): string {
@@ -42,7 +42,6 @@ export class MissingValuesSearch {
   readonly #marker: string;
   #before = Number.MAX_SAFE_INTEGER;
   #count: LargeBodyCounter | undefined;
-  #worker: ReturnType<typeof startWorker> | undefined;
 
   constructor(options: DataDirectoryOptions, path: string) {
     this.#options = options;
@@ -64,24 +63,26 @@ export class MissingValuesSearch {
 
   start(): void {
     if (!this.#search(BODIES_AT_START)) return;
-    const { files, clock, logger } = this.#options;
     try {
-      files.write(this.#marker, utf8Encode(String(this.#before)));
+      this.#options.files.write(this.#marker, utf8Encode(String(this.#before)));
     } catch {
       // A full disk must not prevent the start, so finish the search now.
+      this.#options.onLongStep?.("checking");
       this.#search(Number.MAX_SAFE_INTEGER);
-      return;
     }
-    const step = (): Promise<number> => {
-      if (!this.#search(BODIES_PER_STEP)) this.stop();
-      return Promise.resolve(STEP_PAUSE_MS);
-    };
-    this.#worker = startWorker(clock, logger, { name: "missing-values", step }, STEP_PAUSE_MS);
+  }
+
+  /** None if `start` has finished the search. */
+  workers(scheduler: Scheduler): Worker[] {
+    const step = async (): Promise<number> =>
+      (await scheduler.run("value-files", (rows) => this.#search(rows), "missing-values"))
+        ? 0
+        : FINISHED_REST_MS;
+    return this.#count === undefined ? [] : [{ name: "missing-values", step }];
   }
 
   stop(): void {
     this.#count = undefined;
-    void this.#worker?.stop();
   }
 
   /** Returns true if the search must go on. */
@@ -105,6 +106,7 @@ export class MissingValuesSearch {
     // Create it, so that later starts need not search again.
     if (bodies > 0 || isMarked) this.#makeDirectory();
     if (isMarked) files.remove(this.#marker);
+    this.stop();
     return false;
   }
 

@@ -3,10 +3,17 @@ import type { Hasher } from "../../core/base/hasher.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import { type Files, LockedError } from "../../env/files.ts";
-import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../env/sqlite.ts";
+import {
+  IN_MEMORY,
+  type SqliteDatabase,
+  type SqliteDriver,
+  SqliteError,
+  type SqliteStatement,
+} from "../../env/sqlite.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
 import { NODE_META } from "../contract/meta-names.ts";
-import { DataDirectoryError } from "./data-directory-error.ts";
+import { setSpilling } from "../repair/spill.ts";
+import { attempt, DataDirectoryError } from "./data-directory-error.ts";
 import { DirectoryLock, type LockedAccess } from "./directory-lock.ts";
 import { setAsideAdvice } from "./foreign-database.ts";
 import { decodeHighWater } from "./high-water.ts";
@@ -41,6 +48,8 @@ export interface VerifyParts {
 const SECRET_BYTES = 32;
 /** The suffix that ValueFiles gives to a file that it moves aside. */
 const DAMAGED_SUFFIX = ".damaged";
+/** At most this many such files are reported individually. */
+const DAMAGED_NAMED_MAX = 100;
 
 /** What an interrupted start was doing, by the database state in the identity file. */
 const UNFINISHED: Partial<Record<DatabaseState, string>> = {
@@ -86,11 +95,16 @@ export async function verifyDirectory(parts: VerifyParts): Promise<DirectoryRepo
   const identity = verifyIdentity(parts, findings);
   verifyLog(parts, findings);
   const { path, files } = parts;
-  const values = new NamedValues(parts.hasher, files, path);
-  const database = await verifyTables(parts, identity, values, findings);
-  // Without a readable database it is unknown which files are referenced.
-  if (database !== null)
-    for (const note of await values.unreferenced(database.damagedRows > 0)) findings.push(note);
+  const values = new NamedValues(parts);
+  let database: DatabaseFigures | null;
+  try {
+    database = await verifyTables(parts, identity, values, findings);
+    // Without a readable database it is unknown which files are referenced.
+    if (database !== null)
+      findings.push(...movedAside(parts), ...(await values.unreferenced(database.damagedRows > 0)));
+  } finally {
+    values.close();
+  }
   verifyHighWater(parts, database, findings);
   verifySecret(parts, findings);
   for (const name of files.list(path)) {
@@ -251,31 +265,63 @@ function verifyOwner(
   findings.push({ kind: "damage", where: "gyre.db", what });
 }
 
+function movedAside({ path, files }: VerifyParts): Finding[] {
+  const names: string[] = [];
+  let count = 0;
+  for (const name of files.entries(`${path}/${VALUES_DIRECTORY}`)) {
+    if (name.endsWith(DAMAGED_SUFFIX) && ++count <= DAMAGED_NAMED_MAX) names.push(name);
+  }
+  names.sort();
+  if (count > names.length) names.push(`*${DAMAGED_SUFFIX} (${count - names.length} more)`);
+  const what = "a running node moved it aside: the value is damaged, or its row was lost";
+  return names.map((name) => ({ kind: "note", where: `${VALUES_DIRECTORY}/${name}`, what }));
+}
+
 /** Compares the value files of a stopped node with the rows that reference them. */
 class NamedValues {
-  readonly #hasher: Hasher;
-  /** Files that were moved aside because they were damaged or their row was lost. */
-  readonly #damaged: readonly string[];
+  readonly #parts: VerifyParts;
   readonly #files: ValueFiles;
-  readonly #named = new Set<string>();
+  /** Holds the names seen so far. Beyond 32 MiB, about a million, they spill into the data directory. */
+  readonly #seen: SqliteDatabase;
+  #insert: SqliteStatement | undefined;
   count = 0;
   bytes = 0;
 
-  constructor(hasher: Hasher, files: Files, data: string) {
-    this.#hasher = hasher;
-    this.#damaged = files
-      .list(`${data}/${VALUES_DIRECTORY}`)
-      .filter((name) => name.endsWith(DAMAGED_SUFFIX));
-    this.#files = files.valueFiles(`${data}/${VALUES_DIRECTORY}`, true);
+  constructor(parts: VerifyParts) {
+    this.#parts = parts;
+    this.#files = parts.files.valueFiles(`${parts.path}/${VALUES_DIRECTORY}`, true);
+    this.#seen = parts.driver.open(IN_MEMORY);
+  }
+
+  close(): void {
+    this.#seen.exec("PRAGMA temp_store_directory=''");
+    this.#seen.close();
+  }
+
+  /** Returns false if the name was seen before. @throws DataDirectoryError, since a SqliteError would mean damage. */
+  #add(name: string): boolean {
+    const { path } = this.#parts;
+    return attempt(
+      `write a temporary file in ${path}`,
+      "It must be writable, and have free space.",
+      () => {
+        if (this.#insert === undefined) {
+          setSpilling(this.#seen, true, `${path}/gyre.db`);
+          this.#seen.exec("CREATE TEMP TABLE seen (name PRIMARY KEY) WITHOUT ROWID");
+          this.#seen.exec("PRAGMA temp.cache_size=-32768");
+          this.#insert = this.#seen.prepare("INSERT OR IGNORE INTO seen VALUES (?) RETURNING 1");
+        }
+        return this.#insert.all(name).length > 0;
+      },
+    );
   }
 
   /** Returns the value's fault, or null. REQUIRES: a large value. */
   async faultOf(sibling: Sibling): Promise<string | null> {
     const name = largeValueOf(sibling)?.name ?? "";
-    const fault = await valueFault(this.#hasher, this.#files, sibling);
+    const fault = await valueFault(this.#parts.hasher, this.#files, sibling);
     // Several rows may reference one file.
-    if (!this.#named.has(name)) {
-      this.#named.add(name);
+    if (this.#add(name)) {
       this.count++;
       this.bytes += this.#files.sizeBytes(name) ?? 0;
     }
@@ -284,22 +330,18 @@ class NamedValues {
 
   /** Reports the files that no row references. REQUIRES: all rows have been checked. */
   async unreferenced(mayBeOfDamagedRows: boolean): Promise<readonly Finding[]> {
-    const evidence = this.#damaged.map((name): Finding => {
-      const what = "a running node moved it aside: the value is damaged, or its row was lost";
-      return { kind: "note", where: `${VALUES_DIRECTORY}/${name}`, what };
-    });
     let count = 0;
     let bytes = 0;
     for await (const name of this.#files.names()) {
-      if (this.#named.has(name)) continue;
+      if (!this.#add(name)) continue;
       count++;
       bytes += this.#files.sizeBytes(name) ?? 0;
     }
-    if (count === 0) return evidence;
+    if (count === 0) return [];
     const next = mayBeOfDamagedRows
       ? "they may belong to the damaged rows"
       : "interrupted writes left them, and the next start removes them";
     const what = `${count} of its files (${bytes} bytes) are unreferenced: ${next}`;
-    return [...evidence, { kind: "note", where: VALUES_DIRECTORY, what }];
+    return [{ kind: "note", where: VALUES_DIRECTORY, what }];
   }
 }

@@ -12,6 +12,9 @@ const NO_BYTES = new Uint8Array(0);
 /** At most this many rows are remembered. Others are detected again on each read. */
 const ROWS_MAX = 1000;
 
+/** `number` changes when a renewal replaces the connection, which loses its settings. */
+type Connection = SqliteDatabase & { readonly number: number };
+
 interface MalformedRow {
   /** The bytes that the usage counter includes for the row. */
   readonly bytes: number;
@@ -26,13 +29,13 @@ interface MalformedRow {
 export class MalformedRows {
   /** The open transaction has read damage, so a failed write does not imply that its target is damaged. */
   hasReadDamage = false;
-  readonly #database: SqliteDatabase;
+  readonly #database: Connection;
   readonly #statements: Statements;
   readonly #large: LargeBodies;
   readonly #rows = new Map<string, MalformedRow>();
-  #isSpilling = false;
+  #spillingConnection: number | null = null;
 
-  constructor(database: SqliteDatabase, statements: Statements, large: LargeBodies) {
+  constructor(database: Connection, statements: Statements, large: LargeBodies) {
     this.#database = database;
     this.#statements = statements;
     this.#large = large;
@@ -42,9 +45,9 @@ export class MalformedRows {
   beforeTransaction(): void {
     this.hasReadDamage = false;
     const mayRebuild = this.#rows.size > 0 && [...this.#rows.values()].some((row) => row.isStuck);
-    if (mayRebuild !== this.#isSpilling && setSpilling(this.#database, mayRebuild)) {
-      this.#isSpilling = mayRebuild;
-    }
+    const wanted = mayRebuild ? this.#database.number : null;
+    if (wanted !== this.#spillingConnection) setSpilling(this.#database, mayRebuild);
+    this.#spillingConnection = wanted;
   }
 
   /** The bytes counted for a malformed row; undefined for any other row. */

@@ -6,13 +6,14 @@
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 
 /**
- * Returns false, changing nothing, while there are temporary tables (database-copy.ts): SQLite would drop them.
- * The directory is a setting of the whole process. REQUIRES no open transaction. @throws SqliteError
+ * Returns false, changing nothing, while there are temporary tables: SQLite would drop them. A renewal has some, and so
+ * spills throughout. The directory, that of the file `beside`, is a setting of the whole process.
+ * REQUIRES no open transaction. @throws SqliteError
  */
-export function setSpilling(database: SqliteDatabase, isOn: boolean): boolean {
+export function setSpilling(database: SqliteDatabase, isOn: boolean, beside?: string): boolean {
   if (database.prepare("SELECT 1 FROM temp.sqlite_schema").all().length > 0) return false;
-  const file = isOn ? String(database.prepare("PRAGMA database_list").all()[0]?.["file"]) : "";
-  const directory = file.replace(/[^/\\]*$/, "").replaceAll("'", "''");
+  const file = beside ?? String(database.prepare("PRAGMA database_list").all()[0]?.["file"]);
+  const directory = isOn ? file.replace(/[^/\\]*$/, "").replaceAll("'", "''") : "";
   database.exec(`PRAGMA temp_store_directory='${directory}'`);
   database.exec(`PRAGMA temp_store=${isOn ? "FILE" : "MEMORY"}`);
   return true;

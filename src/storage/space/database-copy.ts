@@ -34,7 +34,7 @@ const COUNTED: Partial<Record<Table, string>> = {
 const ROW_BYTES = 4096;
 /** Changes applied per step at least (a few ms). Otherwise the copy of a busy node would never finish. */
 const CHANGES_MIN = 128;
-/** Pending changes are held in memory: some 100 MB at this limit. */
+/** Pending changes are held in temporary tables: some 100 MB at this limit. */
 const CHANGES_MAX = 1_000_000;
 
 /** Creates the tables in the attached file, and starts tracking changed rows. REQUIRES no open transaction. */

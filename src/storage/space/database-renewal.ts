@@ -5,6 +5,7 @@
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
 import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../env/sqlite.ts";
+import { setSpilling } from "../repair/spill.ts";
 import { beginCopy, COPY, DatabaseCopy, endCopy } from "./database-copy.ts";
 import type { RenewableDatabase } from "./renewable-database.ts";
 
@@ -159,6 +160,7 @@ export class DatabaseRenewal {
       const value = Object.values(database.prepare(`PRAGMA main.${name}`).get() ?? {})[0];
       database.exec(`PRAGMA ${COPY}.${name}=${value}`);
     }
+    setSpilling(database, true);
     beginCopy(database);
     this.#copy = new DatabaseCopy(database);
     this.#isSynced = "no";
@@ -192,6 +194,7 @@ export class DatabaseRenewal {
       this.#removeCopy();
       return this.#reopen();
     });
+    setSpilling(this.#database, false);
     if (isRenewed) logger.info("database-renewed", { file: this.#path });
     else if (isWhole) this.#isGivenUp = true;
     return isRenewed;

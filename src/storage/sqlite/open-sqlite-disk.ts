@@ -11,6 +11,9 @@ import { isMetaComplete } from "../tables/sqlite-meta.ts";
 import { SqliteDisk } from "./sqlite-disk.ts";
 import type { SqliteDiskOptions } from "./sqlite-disk-options.ts";
 
+/** Each open counts the side rows. After a restore, most rows may be among them. */
+const MANY_SIDE_ROWS = "SELECT 1 FROM aside LIMIT 1 OFFSET 20000";
+
 /** Opens or creates a database file. @throws SqliteError, or NewerSchemaError for a file of a newer Gyre. */
 export function openSqliteDisk(
   driver: SqliteDriver,
@@ -38,7 +41,10 @@ export function openSqliteDisk(
     checkMeta(database, options);
     const isComplete = isMetaComplete(database);
     if (options.onOrdered !== undefined) restoreOrder(database, options.hasher, options.onOrdered);
-    prepareRestoredTables(database, options.hasher, isComplete);
+    prepareRestoredTables(database, options.hasher, isComplete, () =>
+      options.onLongStep?.("repairing"),
+    );
+    if (database.prepare(MANY_SIDE_ROWS).get() !== undefined) options.onLongStep?.("checking");
     options.onLargeBodies?.(largeBodyCounter(database));
     const parts = options.renewal;
     const renewal = parts && new DatabaseRenewal(database, parts, path, open);

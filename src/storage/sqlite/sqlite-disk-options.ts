@@ -34,4 +34,6 @@ export interface SqliteDiskOptions extends MetaCheck {
   readonly onSuspect?: () => void;
   /** If given, the open reorders the rows (key-order.ts). REQUIRES: `verify` is called afterwards. */
   readonly onOrdered?: (lost: number) => void;
+  /** Called before the open reads a whole index or a large table. */
+  readonly onLongStep?: ((step: "checking" | "repairing") => void) | undefined;
 }

@@ -26,10 +26,12 @@ export function prepareRestoredTables(
   database: SqliteDatabase,
   hasher: Hasher,
   isMetaComplete: boolean,
+  beforeRename?: () => void,
 ): void {
   const mark = markOf(database);
   const held = TABLES.flatMap((table) => heldTables(database, table));
   if (mark === RESTORED_MARK) {
+    beforeRename?.();
     // Reset the meta checksum: after lost commits the rows may mix two points in time. The new actor makes that safe.
     const apart = new Uint8Array([RENAMED_MARK]);
     const sum = metaSum(hasher, RESTORED_META, apart);

@@ -9,6 +9,8 @@ import { REPAIR_MEMORY_MS, REPAIR_PROBATION_MS } from "../../../src/core/base/li
 import type { Disk } from "../../../src/env/disk.ts";
 import { SqliteError } from "../../../src/env/sqlite.ts";
 import { openData } from "../../../src/offline/open-data.ts";
+import { RESTORED_MARK, RESTORED_META } from "../../../src/storage/contract/meta-names.ts";
+import { findDamage } from "../../../src/storage/directory/diagnosis.ts";
 import { builtOnce } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -65,9 +67,9 @@ function change(act: (bytes: Buffer) => void): void {
 
 for (const driver of await sqliteDrivers()) {
   /** One process. Returns what its start logged. */
-  function run(use: Use): LogLine[] {
+  function run(use: Use, onLongStep: (step: string) => void = () => undefined): LogLine[] {
     const logger = recordingLogger();
-    const parts = { path, driver, hasher, clock, logger, random: createSystemRandom() };
+    const parts = { path, driver, hasher, clock, logger, onLongStep, random: createSystemRandom() };
     const directory = openData({ ...parts, files: createSystemFiles(driver), durability: "power" });
     try {
       directory.setOnlyCopy(isOnlyCopy);
@@ -101,6 +103,35 @@ for (const driver of await sqliteDrivers()) {
     fill(path);
     update("key-7", "sequence = sequence + 1");
   }
+
+  describe(`a long step of a start is announced, with ${driver.name}`, () => {
+    let steps: string[];
+    const onLongStep = (step: string): void => void steps.push(step);
+    beforeEach(() => {
+      steps = [];
+      fill(path);
+    });
+
+    test("the search for damage", () => {
+      findDamage({ path, files: createSystemFiles(driver), driver, hasher, onLongStep });
+      expect(steps).toEqual(["checking"]);
+    });
+
+    test("dropping the indexes of a restored database", () => {
+      run(({ store }) => store.meta.set(RESTORED_META, Uint8Array.of(RESTORED_MARK)), onLongStep);
+      run(nothing, onLongStep);
+      expect(steps).toEqual(["repairing"]);
+    });
+
+    test("counting many side rows", () => {
+      const database = driver.open(file("gyre.db"));
+      database.exec(`WITH RECURSIVE n(i) AS (SELECT 2 UNION ALL SELECT i + 1 FROM n LIMIT 20000)
+        INSERT INTO aside SELECT i, key, shelf, place, sequence, note, head, body FROM n, aside`);
+      database.close();
+      run(nothing, onLongStep);
+      expect(steps).toEqual(["checking"]);
+    });
+  });
 
   describe(`a row that is wrong in the index too, with ${driver.name}`, () => {
     // Regression: the repair looked only for rows that the index lacked, so every process ended.

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { readFileSync, renameSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
+import { SqliteError } from "../../../src/env/sqlite.ts";
 import {
   type DirectoryReport,
   verifyDirectory,
@@ -90,17 +91,32 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       ]);
     });
 
-    test("reports more damaged files than a call can take arguments", async () => {
+    test("names a hundred damaged files, and counts the others", async () => {
       await stopped();
       const names = Array.from(
         { length: 200_000 },
         (_, at) => `${`${at}`.padStart(24, "0")}.damaged`,
       );
-      const list = (folder: string) =>
-        files.list(folder).concat(folder.endsWith("values") ? names : []);
-      const parts = { path, files: { ...files, list }, driver, hasher };
+      const parts = { path, files: { ...files, entries: () => names }, driver, hasher };
       const { findings } = await verifyDirectory({ ...parts, onProgress: () => Promise.resolve() });
-      expect(findings.length).toBe(names.length);
+      expect(findings.length).toBe(101);
+      expect(findings.at(-1)?.where).toContain("199900 more");
+    });
+
+    test("lets the names of files spill, and takes a failure of that for no damage", async () => {
+      await stopped();
+      const open: typeof driver.open = (file, options) => {
+        const database = driver.open(file, options);
+        const exec = database.exec.bind(database);
+        database.exec = (sql): void => {
+          if (sql === "PRAGMA temp_store=FILE") throw new SqliteError("full", "disk is full");
+          exec(sql);
+        };
+        return database;
+      };
+      const parts = { path, files, driver: { ...driver, open }, hasher };
+      const verifying = verifyDirectory({ ...parts, onProgress: () => Promise.resolve() });
+      await expect(verifying).rejects.toThrow("Cannot write a temporary file");
     });
 
     test("reports unreferenced files as a note, not as damage", async () => {

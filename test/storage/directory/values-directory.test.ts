@@ -10,10 +10,10 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { createSystemEnv } from "../../../runtimes/system/system-env.ts";
 import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
+import { Scheduler } from "../../../src/env/scheduler.ts";
 import type { ValueFiles } from "../../../src/env/value-files.ts";
 import { openData } from "../../../src/offline/open-data.ts";
 import { KeptValues } from "../../../src/storage/directory/values-directory.ts";
@@ -149,7 +149,13 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
         const env = await createSystemEnv(logger);
         const files = createSystemFiles(driver);
         const running = openData({ ...env, path, files, driver, durability: "process" });
-        while (existsSync(`${values}.unchecked`)) await sleep(5);
+        // A clock that stands still gives every slice the same size.
+        const scheduler = new Scheduler({ ...env.clock, monotonicMs: () => 0 }, () => 0);
+        const [worker] = running.missingValues.workers(scheduler);
+        while ((await worker?.step()) === 0) expect(existsSync(`${values}.unchecked`)).toBe(true);
+        expect(existsSync(`${values}.unchecked`)).toBe(false);
+        expect([...scheduler.spentMs.keys()]).toEqual(["value-files"]);
+        expect(running.missingValues.workers(scheduler)).toEqual([]);
         running.close();
         const lines = logger.lines.filter(({ event }) => event === "values-missing");
         expect(lines.map(({ fields }) => fields["rows"])).toEqual(

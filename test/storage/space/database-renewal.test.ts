@@ -10,6 +10,7 @@ import { encodeHead } from "../../../src/core/records/record-codec.ts";
 import type { BackgroundSync } from "../../../src/env/disk.ts";
 import type { Files, SyncedFile } from "../../../src/env/files.ts";
 import { HAS_PARTITION_KEYS_META } from "../../../src/env/meta-store.ts";
+import type { SqliteDatabase } from "../../../src/env/sqlite.ts";
 import { beginCopy, DatabaseCopy } from "../../../src/storage/space/database-copy.ts";
 import { openSqliteDisk } from "../../../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../../../src/storage/sqlite/sqlite-disk.ts";
@@ -39,6 +40,7 @@ let mayFail: (step: "sync" | "rename" | "sync of the name") => void;
 let logger: ReturnType<typeof recordingLogger>;
 /** The process dies after this many more crash points. */
 let livesFor: number;
+let connection: SqliteDatabase;
 let sequence: number;
 let isSuspected: boolean;
 /** What the disk must hold: the bytes of each row's body. */
@@ -95,7 +97,11 @@ function open(more: Partial<SqliteDiskOptions> = {}): void {
   const onSuspect = (): void => {
     isSuspected = true;
   };
-  disk = openSqliteDisk(driver, path, {
+  const connect = (file: string): SqliteDatabase => {
+    connection = driver.open(file);
+    return connection;
+  };
+  disk = openSqliteDisk({ ...driver, open: connect }, path, {
     durability: "process",
     hasher,
     renewal,
@@ -187,6 +193,17 @@ test("its rows go over to a smaller one while they change, which then gives page
   open();
   expect(disk.uncleanStop).toBe(false);
   expectWhole();
+});
+
+test("a repair during a renewal would sort in files, and later transactions use memory again", async () => {
+  while (disk.tidy(16)) {
+    put("new", 1);
+    expect(connection.prepare("PRAGMA temp_store").get()).toEqual({ temp_store: 1 });
+    await DONE;
+  }
+  expect(events()).toContain("database-renewed");
+  expect(connection.prepare("PRAGMA temp_store").get()).toEqual({ temp_store: 2 });
+  expect(connection.prepare("PRAGMA temp_store_directory").all()).toEqual([]);
 });
 
 test("a copy starts again if the format is raised meanwhile, and has the new one", async () => {
