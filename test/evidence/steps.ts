@@ -361,6 +361,7 @@ const BENCHMARKS = [
   "bench:atomic --stores gyre --seconds 1 --rounds 1 --warmup 1",
   "bench:backup-memory --keys 2000",
   "bench:bulk --seconds 1 --rounds 1 --keys 10000",
+  "bench:cold --setups one --keys 30000 --seconds 1",
   "bench:disk --stores node --only all-slow --seconds 1",
   "bench:gray --stores node --only frozen --seconds 1",
   "bench:half-load-kill --seconds 1",
@@ -391,8 +392,8 @@ function benchmarkStep(size: Size): Step {
   return {
     name: "benchmarks",
     what: size("each benchmark at full size", "a second of each benchmark"),
-    minutes: 100,
-    needs: ["history", "etcd", "strace"],
+    minutes: 105,
+    needs: ["history", "cc", "etcd", "strace"],
     isFirst: true,
     runs: BENCHMARKS.map((small) => {
       const [script = ""] = small.split(" ");
