@@ -27,7 +27,7 @@ import { Scheduler } from "./env/scheduler.ts";
 import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
 import type { ValueFiles } from "./env/value-files.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
-import { type RunningWorker, startWorker, type Worker } from "./env/worker.ts";
+import { type RunningWorker, startWorker } from "./env/worker.ts";
 import { createApp, type HttpApp } from "./http/app.ts";
 import { KV_PREFIX, WATCH_PREFIX } from "./http/message/paths.ts";
 import { FsyncTimes } from "./node/fsync-times.ts";
@@ -61,6 +61,7 @@ import { isHeldElsewhere } from "./replication/routing/held-elsewhere.ts";
 import type { AdmissionSignals } from "./service/admission/admission.ts";
 import type { ServiceDeps } from "./service/deps.ts";
 import { Service } from "./service/service.ts";
+import type { DataDirectory } from "./storage/directory/data-directory.ts";
 import { Store } from "./storage/store.ts";
 
 /** The path prefix of key requests. They need only a Request's method and URL, if the listener supplies the rest. */
@@ -91,7 +92,7 @@ export interface NodeData extends OnlyCopyData {
   /** Absent where the free space is unknown. */
   readonly freeSpace?: () => DiskSpace;
   readonly values: ValueFiles;
-  readonly missingValues?: { workers(scheduler: Scheduler): Worker[] };
+  readonly missingValues?: DataDirectory["missingValues"];
   /** How often this node was started, counted durably. */
   readonly incarnation: number;
   /** Undefined where there are no files. */
@@ -206,7 +207,6 @@ export function createNode(options: NodeOptions): GyreNode {
       const workers = [
         ...plane.workers(),
         ...markWorkers,
-        data.missingValues?.workers(base.scheduler) ?? [],
         app.worker,
         usage,
         base.service.get().audit.worker,

@@ -32,6 +32,7 @@ import { Hub } from "../replication/watch/hub.ts";
 import { WATCH_LIMITS } from "../replication/watch/hub-parts.ts";
 import { WatchService } from "../replication/watch-service.ts";
 import { RowDigester } from "../storage/contract/row-digest.ts";
+import type { DataDirectory } from "../storage/directory/data-directory.ts";
 import { spaceWorker } from "../storage/space-worker.ts";
 import { Trees } from "../storage/trees/trees.ts";
 import { Late } from "./late.ts";
@@ -54,6 +55,7 @@ export interface DataPlane {
 }
 
 interface DataPlaneParts extends Omit<ReplicationParts, "mayBeCopy" | "reapHorizon"> {
+  readonly data: ReplicationParts["data"] & Partial<Pick<DataDirectory, "missingValues">>;
   readonly keyring: Keyring;
   /** Stands still while the machine sleeps, unlike `env.clock`. It measures what has lasted at least so long. */
   readonly awakeClock: Clock;
@@ -118,8 +120,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...reaping.workers,
     expired,
     copyCheck,
-    spaceWorker(r.scheduler, store),
-    ...store.workers,
+    ...storageWorkers(parts),
     ...repairWorkers,
     ...transfer.workers,
     // Only a restore leaves anything to check.
@@ -139,6 +140,11 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     handlers,
     workers,
   };
+}
+
+function storageWorkers({ scheduler, store, data }: DataPlaneParts): Worker[] {
+  const searches = data.missingValues?.workers(scheduler) ?? [];
+  return [spaceWorker(scheduler, store), ...store.workers, ...searches];
 }
 
 function createExpiredValues(
