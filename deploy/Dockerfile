@@ -19,6 +19,7 @@ RUN node scripts/build-image.mjs
 
 FROM node:${NODE_VERSION}-bookworm-slim
 ENV NODE_ENV=production \
+    UV_THREADPOOL_SIZE=32 \
     NODE_COMPILE_CACHE=/tmp/node-compile-cache \
     GYRE_DATA=/data \
     GYRE_LOG_FORMAT=json

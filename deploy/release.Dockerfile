@@ -8,6 +8,7 @@ RUN chmod 0755 /gyre
 
 FROM debian:bookworm-slim
 ENV GYRE_DATA=/data \
+    UV_THREADPOOL_SIZE=32 \
     GYRE_LOG_FORMAT=json
 COPY --from=executable /gyre /usr/local/bin/gyre
 COPY LICENSES.txt sbom.cdx.json /usr/share/doc/gyre/

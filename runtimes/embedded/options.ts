@@ -70,6 +70,8 @@ export interface NodeOptions {
   readonly copyBytesPerSecond?: number | string | undefined;
   /** What an acknowledged write survives: a `power` cut (the default), or only a crash of the `process`. */
   readonly durability?: "power" | "process" | undefined;
+  /** When to fetch database pages on the process's thread pool. Default: `auto`, which is while reads are slow. */
+  readonly readAhead?: "auto" | "always" | "never" | undefined;
   /**
    * After a restart, serve nothing until every co-owner has confirmed that this database was not rolled back. `ready`
    * then waits as long as one of them is down. Default: false.

@@ -79,7 +79,6 @@ export async function runNode(
   const files = createSystemFiles(sqlite);
   // Absolute, because messages and backup responses show it to people in other working directories.
   const dataDirectory = resolve(config.dataDirectory);
-  const { backupDirectory } = config;
   const opened: Opened[] = [];
   try {
     const { https, url } = await openHttps(config, env, opened);
@@ -89,8 +88,9 @@ export async function runNode(
       files,
       driver: sqlite,
       durability: config.node.durability,
+      readAhead: config.readAhead,
       freeSpace: () => freeSpaceAt(dataDirectory),
-      ...(backupDirectory !== null && { backupDirectory: resolve(backupDirectory) }),
+      ...(config.backupDirectory !== null && { backupDirectory: resolve(config.backupDirectory) }),
       onLongStep: health.onLongStep,
       ...env,
     });

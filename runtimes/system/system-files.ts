@@ -27,6 +27,7 @@ import { destinationFault } from "./destination-fault.ts";
 import { idOf, isDatabaseOpen, takeLock } from "./file-lock.ts";
 import { makeDirectory, syncDirectory, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
+import { CAN_READ_AHEAD, openPageFile } from "./page-file.ts";
 import { userSuffix } from "./process-user.ts";
 import { replaceDurably, syncFile } from "./replace-file.ts";
 import { isFdatasyncDurable, openSyncedFile, rewriteFile } from "./synced-file.ts";
@@ -63,6 +64,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
     rewrite: rewriteFile,
     syncAsync,
     ...(isFdatasyncDurable() && { openSynced: openSyncedFile }),
+    ...(CAN_READ_AHEAD && { openPages: openPageFile }),
     closeToOthers,
     destinationFault,
     sha256: sha256Of,

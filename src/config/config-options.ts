@@ -209,6 +209,13 @@ export const SERVE_OPTIONS = {
     help: "power: an acknowledged write survives a power cut; process: it survives only a process crash",
     fallback: "power",
   }),
+  readAhead: option({
+    schema: oneOf("auto", "always", "never"),
+    want: "auto, always or never",
+    hint: "WHEN",
+    help: "When to fetch database pages on other threads; auto: while reads are slow",
+    fallback: "auto",
+  }),
   waitForCoOwners: option({
     schema: yesOrNo,
     want: "true or false",

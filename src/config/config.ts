@@ -25,6 +25,7 @@ import { encodingFault } from "./text-encoding.ts";
 export interface ServeConfig {
   readonly node: Omit<NodeConfig, "secrets">;
   readonly dataDirectory: string;
+  readonly readAhead: "auto" | "always" | "never";
   /** Null: in the data directory. */
   readonly backupDirectory: string | null;
   /** Null: the embedding application passes client requests to the node. */
@@ -117,6 +118,7 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
       ...(https?.choosesUrl === true && listen !== null && { checksHost: isLoopback(listen.host) }),
     },
     dataDirectory: values.data,
+    readAhead: values.readAhead,
     backupDirectory: values.backups ?? null,
     listen,
     https,

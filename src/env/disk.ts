@@ -116,7 +116,31 @@ export interface BackgroundSync {
   syncNow(): void;
 }
 
+/** `auto`: while reads are slow. */
+export type ReadAheadMode = "auto" | "always" | "never";
+
+/** What an operation does with a row. `head` reads no large body, and `side-row` reads the key's side rows instead. */
+export type RowUse = "head" | "read" | "write" | "remove" | "side-row";
+
+/** Heads in key order, or rows in ring order. */
+export type RowRange =
+  | Pick<DiskScan, "namespace" | "start" | "end" | "reverse">
+  | (Omit<PositionScan, "limit"> & { readonly use: RowUse });
+
+/** Brings the pages of rows into the page cache, off the event loop. A read may fail, or never end. */
+export interface DiskPages {
+  /** Whether to read ahead now, and how long the event loop has waited for reads in all. */
+  readonly times: { readonly isOn: boolean; readonly waitMs: number };
+  readonly pagesRead: number;
+  /** The sum of the reads' durations, including their wait for a thread and for the event loop. */
+  readonly readMs: number;
+  readRow(row: PositionCursor, use: RowUse, isBackground: boolean): Promise<void>;
+  readRange(range: RowRange, limit: number, isBackground: boolean): Promise<void>;
+}
+
 export interface Disk {
+  /** Absent for a database in memory. */
+  readonly pages?: DiskPages | undefined;
   /** The previous process did not close the database: it was killed, or the power failed. */
   readonly uncleanStop?: boolean;
   /** `durability=process`: a power cut may lose the newest commits, back to the last `full` one. */

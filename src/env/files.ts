@@ -9,6 +9,16 @@ export interface SyncedFile {
   close(): void;
 }
 
+/** A descriptor for reading the pages of a database that SQLite has open. */
+export interface PageFile {
+  /** Reads on another thread, background work last. Returns fewer bytes at the end of the file. */
+  read(at: number, length: number, isBackground: boolean): Promise<Uint8Array>;
+  /** Reads one byte on this thread, and returns how many ms that took. */
+  timeRead(at: number): number;
+  /** REQUIRES: no connection has the file open, because closing any descriptor drops its lock. */
+  close(): void;
+}
+
 /** The file operations that a data directory needs. Those that run only at start and stop are synchronous. */
 export interface Files {
   /**
@@ -55,6 +65,8 @@ export interface Files {
    * REQUIRES: this process holds no lock on the file, because closing any descriptor drops it.
    */
   readonly openSynced?: (path: string) => SyncedFile;
+  /** Absent if the runtime's asynchronous reads would drop SQLite's lock. */
+  readonly openPages?: (path: string) => PageFile;
   /**
    * Restricts a world-readable file or directory to its owner. Skips one that is shared with a group or is not ours.
    */

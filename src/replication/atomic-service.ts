@@ -47,7 +47,7 @@ export class AtomicService {
     const { key, proposal } = message;
     const route = this.#guard.owner(key);
     if (proposal !== null && r.membership.refusesWrites()) throw notFormed();
-    if (mustNotWait && isUnsynced(r, key)) throw wouldWait();
+    if (mustNotWait && (r.store.readAhead.isFetching(key) || isUnsynced(r, key))) throw wouldWait();
     r.counters[proposal === null ? "replicaReads" : "replicaWrites"]++;
     const vote =
       proposal === null

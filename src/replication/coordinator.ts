@@ -5,6 +5,7 @@ import { COORDINATED_MAX } from "../core/base/limits.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { Sibling } from "../core/records/version.ts";
 import type { ByteStream } from "../env/byte-stream.ts";
+import type { RowUse } from "../env/disk.ts";
 import { within } from "../env/worker.ts";
 import { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
@@ -16,6 +17,7 @@ import { explainKey } from "./get/explain.ts";
 import { isMissedQuorum, withGaps } from "./get/gap-failure.ts";
 import { readHere } from "./get/read-here.ts";
 import { listKeys } from "./list/list.ts";
+import { READ_AHEAD_SHARE } from "./messages/travel-time.ts";
 import { forwardPut } from "./put/forward.ts";
 import type { Replication } from "./replica/context.ts";
 import type {
@@ -35,6 +37,7 @@ import type {
   ValueReader,
 } from "./replica/requests.ts";
 import type { PutPlan } from "./routing/plan.ts";
+import { stillOwns } from "./routing/still-owns.ts";
 import { OwnersReader } from "./values/owners-reader.ts";
 import { beginUpload } from "./values/pushing-writer.ts";
 
@@ -77,8 +80,10 @@ export class Coordinator implements ReplicatedStore {
     return isBulk === true ? this.#bulk : this.#single;
   }
 
-  get(request: GetRequest): GetOutcome | Promise<GetOutcome> {
+  get(request: GetRequest, isFetched = false): GetOutcome | Promise<GetOutcome> {
     if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
+    if (!isFetched && this.#r.store.readAhead.isActive)
+      return this.#afterReadAhead(request, "read", (rest) => this.get(rest, true));
     this.#r.counters.gets++;
     if (request.namespace.kind === "atomic")
       return this.#onAtomic(request, (one) => this.atomic.get(one));
@@ -101,8 +106,10 @@ export class Coordinator implements ReplicatedStore {
     }
   }
 
-  async put(request: PutRequest): Promise<PutOutcome> {
+  async put(request: PutRequest, isFetched = false): Promise<PutOutcome> {
     if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
+    if (!isFetched && this.#r.store.readAhead.isActive)
+      return this.#afterReadAhead(request, "write", (rest) => this.put(rest, true));
     this.#r.counters.puts++;
     if (request.namespace.kind === "atomic")
       return this.#onAtomic(request, (one) => this.atomic.put(one));
@@ -128,7 +135,37 @@ export class Coordinator implements ReplicatedStore {
     if (request.namespace.kind === "counters") return addToCounter(request, (put) => this.put(put));
     if (request.namespace.kind !== "atomic") return { status: "namespace-not-found" };
     this.#r.counters.puts++;
-    return await this.#onAtomic(request, (one) => this.atomic.change(one));
+    const change = (rest: ChangeRequest) => this.#onAtomic(rest, (one) => this.atomic.change(one));
+    if (!this.#r.store.readAhead.isActive) return await change(request);
+    return await this.#afterReadAhead(request, "write", change);
+  }
+
+  /** Starts the request once this node's row is in memory, with the time that is left. */
+  #afterReadAhead<Request extends GetRequest, Done>(
+    request: Request,
+    use: RowUse,
+    start: (request: Request) => Done | Promise<Done>,
+  ): Done | Failure | Promise<Done | Failure> {
+    const {
+      env,
+      store: { readAhead },
+    } = this.#r;
+    const { key } = request;
+    const waits = readAhead.isFetching(key) || (readAhead.isCold(key) && stillOwns(this.#r, key));
+    if (!waits) return start(request);
+    const deadlineMs = env.clock.monotonicMs() + request.timeoutMs;
+    this.#running++;
+    return readAhead.before<Done | Failure>(
+      [key],
+      use,
+      request.timeoutMs * READ_AHEAD_SHARE,
+      () => {
+        this.#running--;
+        const timeoutMs = deadlineMs - env.clock.monotonicMs();
+        // After the deadline the client may write again, and this request would hide that write.
+        return timeoutMs > 0 ? start({ ...request, timeoutMs }) : { status: "overloaded" };
+      },
+    );
   }
 
   async #onAtomic<Request extends GetRequest, Done extends { readonly status: string }>(

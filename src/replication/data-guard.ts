@@ -14,6 +14,7 @@ import type { NamespaceId, NodeId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { firstOwnerFor } from "../core/layout/fallbacks.ts";
+import type { RowUse } from "../env/disk.ts";
 import type { Checks, DataMessage, Guard } from "./messages/declaration.ts";
 import {
   diskStalled,
@@ -22,12 +23,16 @@ import {
   notReady,
   tooOld,
 } from "./messages/refusals.ts";
+import { READ_AHEAD_SHARE } from "./messages/travel-time.ts";
 import type { Needs } from "./replica/context.ts";
 import { type Route, routeOf } from "./routing/route.ts";
 
 type Deps = Needs<"env" | "hints" | "may" | "membership" | "refreshLayout" | "self" | "store">;
 
 type Act = () => WireFields | Promise<WireFields>;
+
+/** The longest wait for cold keys. The cached keys of the same peer request wait with them. */
+const READ_AHEAD_WAIT_MS = { bypass: 20, message: 100, key: 2 };
 
 export class DataGuard implements Guard {
   readonly #r: Deps;
@@ -57,6 +62,17 @@ export class DataGuard implements Guard {
     const { layout, request: codec } = message;
     const { hasher } = this.#r.env;
     const { store } = this.#r;
+    const run = (
+      request: Request,
+      fields: WireFields,
+      context: MessageContext,
+    ): ReturnType<Act> => {
+      if (layout === "none" || layout === "in-handler") return handle(request, context);
+      const act = () => handle(request, context);
+      return layout === "key-owners"
+        ? this.checkKeys(message, versionOf(fields), namespaceOf(fields), context, act)
+        : this.#checkShards(message, versionOf(fields), namespaceOf(fields), context, act);
+    };
     const handler: MessageHandler = (fields, context) => {
       if (message.expires && store.isFlooded) throw diskStalled();
       if (layout === "same-version" || layout === "own-version") {
@@ -65,14 +81,37 @@ export class DataGuard implements Guard {
         return this.#checkShards(message, versionOf(fields), undefined, context, act);
       }
       const request = codec.decode(fields, hasher, context.from);
-      if (layout === "none" || layout === "in-handler") return handle(request, context);
-      const act = () => handle(request, context);
-      return layout === "key-owners"
-        ? this.checkKeys(message, versionOf(fields), namespaceOf(fields), context, act)
-        : this.#checkShards(message, versionOf(fields), namespaceOf(fields), context, act);
+      if (message.keysIn === undefined || !store.readAhead.isActive)
+        return run(request, fields, context);
+      const keys = message.keysIn(request, hasher);
+      const use = message.isRead?.(fields) ? "read" : "write";
+      return this.#afterReadAhead(keys, use, context, (later) => {
+        if (message.expires) this.#refuseIfExpired(later);
+        return run(request, fields, later);
+      });
     };
     if (!message.removesRows) return [message, handler];
     return [message, (fields, context) => store.whenMayCommit(() => handler(fields, context))];
+  }
+
+  /** To the checks and the handler, the wait is like a delay in the network. */
+  #afterReadAhead(
+    keys: readonly Key[],
+    use: RowUse,
+    context: MessageContext,
+    act: (context: MessageContext) => ReturnType<Act>,
+  ): ReturnType<Act> {
+    const { env, store } = this.#r;
+    const deadlineMs = env.clock.monotonicMs() + context.timeoutMs;
+    const { bypass, message, key } = READ_AHEAD_WAIT_MS;
+    const waitMs = context.mustNotWait ? bypass : message + key * keys.length;
+    return store.readAhead.before(
+      keys,
+      use,
+      Math.min(waitMs, context.timeoutMs * READ_AHEAD_SHARE),
+      () => act({ ...context, timeoutMs: deadlineMs - env.clock.monotonicMs() }),
+      context.mustNotWait,
+    );
   }
 
   /** The checks of a `key-owners` message. Nothing runs between them and `act`. */

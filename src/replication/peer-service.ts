@@ -97,7 +97,7 @@ export class PeerService {
       ...pieceHandlers(r, guard),
       ...pushHandlers(r, guard),
       guard.serveEncoded(FORWARD, (message, context) => this.#forward(message, context)),
-      guard.serve(SCAN, (message) => scanLocal(r, message)),
+      guard.serve(SCAN, (message, { timeoutMs }) => scanLocal(r, message, timeoutMs)),
       guard.serve(INTRODUCE, (message, { from }) => handleIntroduction(r, message, from)),
       ...this.#coordinator.singles.handlers(),
       ...new AtomicService(r, this.#coordinator.atomic, guard).handlers(),
@@ -185,7 +185,11 @@ export class PeerService {
     { from, timeoutMs, mustNotWait }: MessageContext,
   ): WireFields | Promise<WireFields> {
     const { owners } = this.#guard.route(message.key);
-    if (mustNotWait && isUnsynced(this.#r, message.key)) throw wouldWait();
+    if (
+      mustNotWait &&
+      (this.#r.store.readAhead.isFetching(message.key) || isUnsynced(this.#r, message.key))
+    )
+      throw wouldWait();
     this.#r.counters.replicaReads++;
     const isOwner = owners.all.includes(this.#r.self);
     const read = isOwner ? localRead : fallbackRead;

@@ -30,7 +30,7 @@ export interface StoreOptions {
   readonly maxBatchBytes?: number;
 }
 
-/** Figures for metrics. The last two are gauges, and the others are counters. */
+/** Figures for metrics. The last three are gauges, and the others are counters. */
 export interface StoreCounters {
   readonly cacheHits: number;
   readonly cacheMisses: number;
@@ -44,6 +44,13 @@ export interface StoreCounters {
   readonly bytesWritten: number;
   /** Reads that found a damaged row. */
   readonly unknownReads: number;
+  /** The time by which statements took longer than they do in memory. A busy processor adds to it too. */
+  readonly readWaitMs: number;
+  /** See DiskPages. */
+  readonly readAheadPages: number;
+  readonly readAheadMs: number;
+  /** On a busy processor it is also true for moments, until probes have shown that reads are fast. */
+  readonly isReadingAhead: boolean;
   readonly cachedRecords: number;
   readonly cachedBytes: number;
 }

@@ -17,6 +17,7 @@ import type { LargeValues } from "./contract/large-values.ts";
 import { EPOCH_LEASE_META } from "./contract/meta-names.ts";
 import type { RecordStore, StoredRecord } from "./contract/record-store.ts";
 import { digestToBytes, RowDigester } from "./contract/row-digest.ts";
+import { RowReadAhead } from "./read-ahead/row-read-ahead.ts";
 import { BrokenPages } from "./repair/broken-pages.ts";
 import { CommitBatch } from "./rows/commit-batch.ts";
 import { LiveCount } from "./rows/live-count.ts";
@@ -35,6 +36,7 @@ import { ValueMover } from "./value-mover.ts";
 
 /** The records of one node: a write-through cache over a disk, with group commit, checksums and epochs. */
 export class Store implements RecordStore {
+  readonly readAhead: RowReadAhead;
   readonly meta: MetaRows;
   readonly sizes: NamespaceSizes;
 
@@ -68,6 +70,11 @@ export class Store implements RecordStore {
   private constructor(options: StoreOptions) {
     this.#disk = options.disk;
     this.#cache = new RecordCache(options.cacheBytes);
+    this.readAhead = new RowReadAhead(
+      options.disk,
+      options.clock,
+      ({ id }) => this.#cache.peek(id) !== undefined,
+    );
     this.#checksum = new RowChecksum(options.hasher);
     const pages = new BrokenPages(options);
     const areHere = (record: CausalRecord): boolean => this.#keeper.values.areHere(record);
@@ -164,6 +171,10 @@ export class Store implements RecordStore {
       rowsWritten: this.#rowsWritten,
       bytesWritten: this.#bytesWritten,
       unknownReads: this.#reader.unknownReads,
+      readWaitMs: this.#disk.pages?.times.waitMs ?? 0,
+      readAheadPages: this.#disk.pages?.pagesRead ?? 0,
+      readAheadMs: this.#disk.pages?.readMs ?? 0,
+      isReadingAhead: this.#disk.pages?.times.isOn ?? false,
       cachedRecords: this.#cache.size,
       cachedBytes: this.#cache.bytes,
     };
@@ -391,6 +402,7 @@ export class Store implements RecordStore {
   /** Commits the open batch and closes the disk. Idempotent. */
   close(): void {
     if (this.#closed) return;
+    this.readAhead.close();
     this.#closed = true;
     this.#keeper.close(!this.#mover.isDue);
     this.#batch.close();

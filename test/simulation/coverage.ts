@@ -27,6 +27,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "partition pair": "partition: two nodes from each other",
       "partition one way": "partition in one direction",
       "flapping link": "flapping link",
+      "read-ahead": "read-ahead that may be late, fail or hang",
       "slow node": "slow node",
       "NAT forgot all connections": "NAT forgot all connections of a node",
       "NAT forgot idle connections": "NAT forgot the idle connections of a node",

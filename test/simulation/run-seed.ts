@@ -82,6 +82,8 @@ async function run(world: World): Promise<void> {
   if (options.partitionKeys !== undefined) world.count("partition keys");
   const token = options.watch?.hasToken ? await Token.create(world) : null;
   await checkLatency(world, workload);
+  // A fault like the others, so it begins after that check. A larger record cache would hold all keys.
+  world.hasSlowDisks = world.options.cacheBytes < 2 ** 20;
   if (options.hasQuotas) {
     await strictOperationsSucceed(world, workload);
     await setQuotas(world, 1);

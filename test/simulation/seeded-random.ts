@@ -11,6 +11,7 @@ const SALTS = {
   "pages of lists": 0xa0761d65,
   "owners out of reach": 0x5bd1e995,
   "values in files": 0x2545f491,
+  "read-ahead": 0x7ead_a4ed,
   "time of file calls": 0xe7037ed1,
   "files that rot": 0x94d049bb,
   "failed fsyncs": 0x3c6ef372,

@@ -39,6 +39,7 @@ import { simCrypto } from "./sim-crypto.ts";
 import type { SimDiskHandle } from "./sim-disk.ts";
 import { peerUrlOf, SimNetwork } from "./sim-network.ts";
 import { SimNode } from "./sim-node.ts";
+import { simPages } from "./sim-pages.ts";
 import { type CrashPoint, ProcessExit, SimProcess } from "./sim-process.ts";
 import { slowSomeSlices } from "./slow-slices.ts";
 import { syncTimeOf } from "./sync-times.ts";
@@ -56,6 +57,8 @@ export const SECRET = utf8Encode("a secret of the simulator: 32 bytes or more");
 
 export class World {
   readonly options: SimOptions;
+  /** The nodes read ahead. */
+  hasSlowDisks = false;
   readonly clock = new VirtualClock({ isSealed: true });
   readonly trace: Trace;
   readonly nodes: SimNode[] = [];
@@ -82,6 +85,7 @@ export class World {
   readonly #random: SeededRandom;
   readonly #turns: SeededRandom;
   readonly #fileTimes: SeededRandom;
+  readonly #pageTimes: SeededRandom;
   readonly #syncs: SeededRandom;
 
   constructor(options: SimOptions, hasher: Hasher, keepTrace: boolean) {
@@ -90,6 +94,7 @@ export class World {
     this.trace = new Trace(keepTrace);
     this.#random = new SeededRandom(Math.imul(options.seed + 7, 0x85ebca6b));
     this.#turns = this.#random.fork();
+    this.#pageTimes = streamOf(options.seed, "read-ahead");
     this.#fileTimes = streamOf(options.seed, "time of file calls");
     this.#syncs = streamOf(options.seed, "fsyncs");
     const count = (event: string): void => this.count(event);
@@ -313,6 +318,7 @@ export class World {
   #createNode(process: SimProcess, disk: SimDiskHandle, forgotten: boolean): GyreNode {
     const { index } = process;
     const node = this.node(index);
+    Object.assign(disk, { pages: simPages(process.clock, this.#pageTimes, this) });
     return createNode({
       config: this.#configOf(index),
       env: this.#envOf(process),

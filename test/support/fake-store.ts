@@ -28,6 +28,7 @@ import {
   type RowDigest,
   RowDigester,
 } from "../../src/storage/contract/row-digest.ts";
+import { RowReadAhead } from "../../src/storage/read-ahead/row-read-ahead.ts";
 import { comparePositions, cursorOf, FakeSideTables } from "./fake-side-tables.ts";
 import { createTestHasher } from "./hasher.ts";
 import { MemoryValues } from "./memory-values.ts";
@@ -56,6 +57,7 @@ function digestOfRow({ key, record }: Row): RowDigest {
 export class FakeStore implements RecordStore {
   actorId;
   epochEnd = 1;
+  readAhead: RowReadAhead;
   databaseId;
   autoCommit = true;
   readonly unreadable = new Set<string>();
@@ -76,6 +78,7 @@ export class FakeStore implements RecordStore {
 
   constructor(clock: VirtualClock, number: number) {
     this.#clock = clock;
+    this.readAhead = new RowReadAhead(this, clock, () => false);
     this.actorId = actorIdFromBytes(new Uint8Array(16).fill(number));
     this.databaseId = this.actorId;
   }

@@ -217,8 +217,8 @@ export class ExchangeResponder {
   }
 
   async #pull({ keys }: PullMessage, from: NodeId): Promise<WireFields> {
-    const { env } = this.#r;
-
+    const { env, store } = this.#r;
+    await store.readAhead.rows(keys, "read", (key) => key);
     const records: (CausalRecord | null)[] = [];
     let bytes = 0;
     while (records.length < keys.length && bytes <= ANTI_ENTROPY_MESSAGE_BYTES) {
@@ -265,6 +265,7 @@ export class ExchangeResponder {
     const foreign = records.filter(({ record }) => hasForeignValue(record));
     const others = foreign.length === 0 ? records : records.filter((one) => !foreign.includes(one));
     let stored = 0;
+    await this.#r.store.readAhead.rows(others, "write", ({ key }) => key);
     try {
       await this.#r.scheduler.inSlices("receive-rows", others, async (slice, before) => {
         if (stored < before) return;

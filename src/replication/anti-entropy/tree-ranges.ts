@@ -44,9 +44,11 @@ export async function rowsOfRange(
   const rows: RangeRow[] = [];
   const to = range.from + powerOfTwo(POSITION_BITS - range.bits);
   let after: PositionCursor | null = null;
+  const ahead = r.store.readAhead.window();
   for (;;) {
+    await ahead.fill({ from: range.from, to, after, use: "head" }, limit);
     const slice: PositionScanResponse = await r.scheduler.run("anti-entropy", (fitting) => {
-      const scan = { from: range.from, to, after, limit: Math.min(limit, fitting) };
+      const scan = { from: range.from, to, after, limit: ahead.take(Math.min(limit, fitting)) };
       return committed(r, () => r.store.scanPositions(scan));
     });
     for (const row of slice.rows) {

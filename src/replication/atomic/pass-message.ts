@@ -192,4 +192,5 @@ export const PASS = dataMessage({
   showsRows: true,
   request: { encode: encodePass, decode: (fields, hasher) => decodePass(hasher, fields) },
   response: PASS_OUTCOME,
+  keysIn: ({ key }) => [key],
 });

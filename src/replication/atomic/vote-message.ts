@@ -41,6 +41,7 @@ export const VOTE = dataMessage({
     decode: (fields, { owners }: OwnerCount, hasher, from) =>
       decodeVote(hasher, fields, from, owners),
   },
+  keysIn: ({ key }) => [key],
 });
 
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER;

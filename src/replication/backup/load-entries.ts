@@ -28,6 +28,7 @@ import type { RequestPath } from "../bulk/bulk-path.ts";
 import type { SliceScheduler } from "../bulk/slice-scheduler.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
+import { stillOwns } from "../routing/still-owns.ts";
 import { type EntryToLoad, loadEntry } from "./load-entry.ts";
 
 type LoadPath = RequestPath & { readonly atomic: AtomicKeys };
@@ -68,6 +69,7 @@ async function loadGroup(
   group: readonly EntryToLoad[],
 ): Promise<Failure | null> {
   let failure: Failure | null = null;
+  await r.store.readAhead.rows(group, "write", ({ key }) => (stillOwns(r, key) ? key : null));
   await slices.run({
     caller: ADMINISTRATION,
     count: group.length,

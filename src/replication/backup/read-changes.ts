@@ -144,6 +144,9 @@ async function scanRows(
       const from: KeyName = { namespace, keyBytes: start };
       // Even an empty namespace takes a turn. No key is empty, so this ends the page before the namespace.
       if (start === NO_BYTES && ++namespaces > CHANGES_SCAN_SLICES_MAX) return from;
+      await store.readAhead
+        .window()
+        .fill({ namespace, start, end: null, reverse: false }, CHANGES_SCAN_SLICE_ROWS);
       const { rows, last } = await backupSlice(r, () => slice(r, from, afterSequence));
       for (const row of rows) addRow(r, layout, owned, row, found);
       // The rows of the other pass count too, so that both passes end at about the same key.
@@ -202,6 +205,7 @@ export async function readKeyRows(
   let bytes = 0;
   for (let at = 0; at < request.names.length && end === null; at += BACKUP_SLICE_ROWS) {
     const names = request.names.slice(at, at + BACKUP_SLICE_ROWS);
+    await r.store.readAhead.rows(names, "read", (name) => keyOf(r, name.namespace, name.keyBytes));
     const found = await backupSlice(r, () =>
       rowsOfKeys(r, layout, { ...request, names, bytesMax: request.bytesMax - bytes }),
     );

@@ -70,17 +70,27 @@ export async function readWindow(
   const hintTables = [...r.store.sideTableUsage().keys()].filter(
     (name) => hintTarget(name) !== null,
   );
+  const ahead = r.store.readAhead.window();
   const tables = [
     ...(request.owned ? [] : hintTables).map(
-      (name) => (after: PositionCursor) => hintSlice(r, name, after, request.to),
+      (name) => (after: PositionCursor) =>
+        backupSlice(r, () => hintSlice(r, name, after, request.to)),
     ),
-    (after: PositionCursor, limit: number) => rowSlice(r, layout, request, after, limit),
+    async (after: PositionCursor, limit: number) => {
+      await ahead.fill(
+        { from: after.position, to: request.to, after, use: request.owned ? "read" : "head" },
+        limit,
+      );
+      return backupSlice(r, (fitting) =>
+        rowSlice(r, layout, request, after, ahead.take(Math.min(fitting, limit))),
+      );
+    },
   ];
   const rows: WindowRow[] = [];
   let end: PositionCursor | null = null;
   let used = 0;
   for (const table of tables) {
-    const read = await readTable(r, table, request, request.bytesMax / tables.length, rows);
+    const read = await readTable(table, request, request.bytesMax / tables.length, rows);
     end = earlier(end, read.end, compareCursors);
     used = Math.max(used, read.used);
     rebuilding ||= read.isDamaged;
@@ -118,8 +128,7 @@ export function lackingShards(
 
 /** Appends to `rows` until the window or a limit ends. */
 async function readTable(
-  r: WindowDeps,
-  sliceAfter: (after: PositionCursor, limit: number) => Slice,
+  sliceAfter: (after: PositionCursor, limit: number) => Promise<Slice>,
   { after, rowsMax }: WindowRequest,
   bytesMax: number,
   rows: WindowRow[],
@@ -128,10 +137,7 @@ async function readTable(
   let bytes = 0;
   let isDamaged = false;
   for (let next = after; ; ) {
-    const from = next;
-    const slice = await backupSlice(r, (fitting) =>
-      sliceAfter(from, Math.min(fitting, rowsMax - count)),
-    );
+    const slice = await sliceAfter(next, rowsMax - count);
     isDamaged ||= slice.isDamaged === true;
     for (const { record, ...cursor } of slice.rows) {
       if (record !== undefined) rows.push({ ...cursor, record });

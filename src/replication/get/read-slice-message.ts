@@ -61,6 +61,10 @@ export const READ_SLICE = dataMessage({
       from,
     ) => decodeReadSliceResponse(hasher, fields, from, reads),
   },
+  keysIn: ({ namespace, flat }, hasher) =>
+    Array.from({ length: flat.length / 2 }, (_, at) =>
+      decodeKeyText(hasher, namespace, flat, 2 * at),
+    ),
 });
 
 /** Keys in one message. */
@@ -174,6 +178,7 @@ export function handleReadSlice(
     const key = decodeKeyText(r.env.hasher, namespace, flat, 2 * at);
     encoded.push(null);
     if (bytes > RESPONSE_BYTES_MAX || !guard.route(key).owners.all.includes(r.self)) continue;
+    if (mustNotWait && r.store.readAhead.isFetching(key)) continue;
     const response = readOrNull(r, key, bodyBytesMax ? timeoutMs : 0, mayWait);
     if (!(response instanceof Promise)) put(at, response);
     else pending.push(response.then((late) => put(at, late)).catch(() => undefined));

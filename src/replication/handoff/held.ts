@@ -41,4 +41,5 @@ export const HELD = dataMessage({
       generations: fields[0] === null ? null : decodeAck(fields, owners),
     }),
   },
+  keysIn: ({ key }) => [key],
 });

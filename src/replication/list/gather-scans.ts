@@ -196,7 +196,8 @@ async function scanNode(
 /** An unreadable page on the local disk counts as a missing response, like a peer's failure. */
 async function scanSelf(r: Deps, request: TimedScan): Promise<ScanResponse | null> {
   try {
-    const response = await r.sweeper.until(request.deadlineMs, scanLocal(r, request));
+    const scan = scanLocal(r, request, request.deadlineMs - r.env.clock.monotonicMs());
+    const response = await r.sweeper.until(request.deadlineMs, scan);
     return response === LATE ? null : response;
   } catch (error) {
     if (!(error instanceof SqliteError) || error.kind === "other") throw error;

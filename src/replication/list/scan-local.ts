@@ -3,13 +3,21 @@ import { SCAN_RESPONSE_BYTES_MAX, SCAN_SLICE_ROWS } from "../../core/base/limits
 import { DiskFullError } from "../../env/disk.ts";
 import { nextTurn } from "../../env/worker.ts";
 import type { ScanMessage, ScanResponse, ScanRow } from "../messages/data-messages.ts";
+import { READ_AHEAD_SHARE } from "../messages/travel-time.ts";
 import type { Needs } from "../replica/context.ts";
 import { keyOf, noteUnreadable } from "../replica/rows.ts";
 
 type Deps = Needs<"env" | "may" | "rebuild" | "store">;
 
 /** This node's next rows in key order, tombstones included. Yields between slices, so that puts are not held up. */
-export async function scanLocal(r: Deps, message: ScanMessage): Promise<ScanResponse> {
+export async function scanLocal(
+  r: Deps,
+  message: ScanMessage,
+  timeoutMs = Number.POSITIVE_INFINITY,
+): Promise<ScanResponse> {
+  const { readAhead } = r.store;
+  if (readAhead.isActive)
+    await readAhead.range(message, message.limit, timeoutMs * READ_AHEAD_SHARE);
   const rows: ScanRow[] = [];
   const { namespace } = message;
   let { start, end } = message;

@@ -123,6 +123,7 @@ export const WRITE = dataMessage({
     decode: (fields, hasher, from) => decodeWrite(hasher, fields, from),
   },
   response: ACK,
+  keysIn: ({ key }) => [key],
 });
 
 /** Encoded once for all owners. REQUIRES: all values are present, and `head`, if given, is the record's. */
@@ -226,6 +227,7 @@ export const READ = dataMessage({
     decode: (fields, { knownRecord }: Known, hasher, from) =>
       decodeReadResponse(hasher, fields, from, knownRecord),
   },
+  keysIn: ({ key }) => [key],
 });
 
 /**

@@ -9,6 +9,7 @@ import type {
 import { assert } from "../../core/base/assert.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
+import type { Key } from "../../core/base/key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Needs } from "../replica/context.ts";
 
@@ -44,7 +45,7 @@ export interface Checks {
   /**
    * Refuses with `expired` if the message has outlived MESSAGE_LIFE_MS, as it may while a layout is fetched. A
    * message that changes rows needs this, because its keys may have been reaped since. With `key-owners` it is checked
-   * only after such a fetch, and with `in-handler` the handler checks it. It is also refused with `overloaded` while
+   * only after such a wait, and with `in-handler` the handler checks it. It is also refused with `overloaded` while
    * a stalled disk is flooded with writes.
    */
   readonly expires?: true;
@@ -62,6 +63,8 @@ export interface RequestCodec<Request> {
 export interface DataMessage<Request, Response, Asked = unknown, Name extends string = string>
   extends MessageKind<Name>,
     Checks {
+  /** The keys whose rows are read ahead, before the checks. Only with `key-owners` and `in-handler`. */
+  keysIn?(request: NoInfer<Request>, hasher: Hasher): readonly Key[];
   readonly request: RequestCodec<Request>;
   readonly response: {
     encode(response: Response, request: NoInfer<Request>): WireFields;

@@ -57,6 +57,7 @@ export const FORWARD = dataMessage({
     decode: (fields, hasher, from) => decodeForward(hasher, fields, from),
   },
   response: { encode: encodeOutcome, decode: decodeOutcome },
+  keysIn: ({ request }) => [request.key],
 });
 
 const CONTEXT_ENTRIES_MAX = 4096;

@@ -12,6 +12,8 @@ const PATIENCE_BYTES_PER_MS = 10_000;
 
 /** A node that runs a request for another gets this share of the time, so that the sender still waits for it. */
 export const HOP_SHARE = 0.9;
+/** A request waits for read-ahead for at most this share of its time, so that it can still succeed without. */
+export const READ_AHEAD_SHARE = 0.25;
 /** Clock drift can make a message seem this much older than it is. See PEER_SESSION_LIFE_MS. */
 const AGE_ERROR_MS = 2_000;
 

@@ -57,6 +57,7 @@ export const WRITE_SLICE = dataMessage({
     encode: ({ generations, skipped }: SliceAck) => [generations, skipped],
     decode: (fields, { owners }: OwnerCount) => decodeSliceAck(fields, owners),
   },
+  keysIn: ({ rows }) => rows.map(({ key }) => key),
 });
 
 /** Appends the owners that `all` lacks. Both sides do that for each row in turn, and so get the same list. */

@@ -163,9 +163,11 @@ export class OrphanedRows implements Worker {
     const range = trees.shape?.partitionRange(shard.partition);
     const sets = layout.owners(shard.policy, shard.partition).writes;
     let after: PositionCursor | null = null;
+    const ahead = r.store.readAhead.window();
     while (range !== undefined) {
+      await ahead.fill({ ...range, after, use: "remove" });
       const slice: PositionScanResponse = await r.scheduler.run(this.#work, (limit) =>
-        committed(r, () => r.store.scanPositions({ ...range, after, limit })),
+        committed(r, () => r.store.scanPositions({ ...range, after, limit: ahead.take(limit) })),
       );
       if (this.#isOver(layout)) return;
       const rowsMax = Math.max(HELD_ROWS_MAX, rowsThrottle.burst(ORPHANED_ROWS_AT_ONCE));

@@ -153,6 +153,7 @@ async function notHeld(
     return head === null || !holdsDurably(r, key, decodeHead(head));
   };
   const wanted: ScanRow[] = [];
+  await r.store.readAhead.rows(rows, "read", (row) => keyOf(r, namespace, row.key));
   await r.scheduler.inSlices("recovery", rows, (slice) => {
     wanted.push(...slice.filter(isWanted));
   });

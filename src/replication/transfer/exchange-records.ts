@@ -102,6 +102,7 @@ async function pullSome(
     return sequence;
   };
   const askedAgain = new Set<Key>();
+  await r.store.readAhead.rows(keys, "write", (key) => key);
   while (left.length > 0) {
     const diesMs = r.env.clock.monotonicMs() + r.lifeMs;
     const records = await pullFirst(r, peer, left);
@@ -186,6 +187,7 @@ async function pushSome(
 ): Promise<number> {
   let pushed = 0;
   let at = 0;
+  await r.store.readAhead.rows(keys, "read", (key) => key);
   while (at < keys.length) {
     // Throttle before reading the rows: during a long wait, a record held in memory may be reaped everywhere else.
     await bytesThrottle.wait();

@@ -105,6 +105,7 @@ export async function handleHeldRows(
 ): Promise<readonly number[]> {
   const indexes = Array.from({ length: Math.ceil(flat.length / 3) }, (_, index) => index);
   const lacking: number[] = [];
+  await r.store.readAhead.rows(indexes, "read", (at) => decodeKey(r.env.hasher, flat, 3 * at));
   await r.scheduler.inSlices("handoff", indexes, (slice) => {
     refuseIfStopping({ isStopping });
     // If shards have moved while the slice waited, this node may be about to drop the rows itself.

@@ -248,6 +248,7 @@ const ROWS_OF_LARGE_SHARD = 2_048;
 async function checkRows({ r }: TransferParts, rows: readonly ShardRow[]): Promise<void> {
   const keys = rows.flatMap(({ namespace, keyBytes }) => keyOf(r, namespace, keyBytes) ?? []);
   const large: Key[] = [];
+  await r.store.readAhead.rows(keys, "read", (key) => key);
   await r.scheduler.inSlices("receive-rows", keys, (slice) => {
     for (const key of slice) {
       const found = r.store.checkRow(key) === "sound" ? r.store.peek(key) : null;

@@ -124,10 +124,12 @@ async function readPage(
   for (const { from, to } of spans) {
     if (after !== null && after.position >= to) continue;
     let at: PositionCursor | null = after !== null && after.position >= from ? after : null;
+    const ahead = r.store.readAhead.window();
     do {
-      const slice: Slice = await r.scheduler.run("send-rows", (limit, isOver) => {
+      await ahead.fill({ from, to, after: at, use: request.wantsBodies ? "read" : "head" });
+      const slice: Slice = await r.scheduler.run("send-rows", (fitting, isOver) => {
         refuseIfStopping({ isStopping });
-        const scan = { from, to, after: at, limit };
+        const scan = { from, to, after: at, limit: ahead.take(fitting) };
         return read(() => readSlice(r, policy, scan, wantsBody, budget, isOver));
       });
       rows.push(...slice.rows);

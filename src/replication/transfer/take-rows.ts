@@ -35,6 +35,7 @@ export async function takeRows(
     do yield rows[taken++] as ShardRow;
     while (taken < end && !isOver());
   }
+  await r.store.readAhead.rows(rows, "write", (row) => keyOf(r, row.namespace, row.keyBytes));
   while (taken < rows.length) {
     const merged = await r.scheduler.run("receive-rows", (limit, isOver) =>
       takeSlice(parts, peer, next(limit, isOver), diesMs, lacking),

@@ -67,6 +67,11 @@ export class PageRows {
           slices++;
           await pause();
         }
+        const rowsMax =
+          this.#question.interval === null ? CHANGES_SCAN_SLICE_ROWS : SCAN_SLICE_ROWS;
+        await this.#r.store.readAhead
+          .window()
+          .fill({ namespace, start, end, reverse: false }, rowsMax);
         const slice = await committed(this.#r, () => this.#slice(namespace, start, end, after));
         for (const row of slice.rows) {
           this.#addScanned(namespace, row);

@@ -8,6 +8,7 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import type { Minted, PositionCursor, SideTableUsage } from "../../env/disk.ts";
 import type { MetaStore, MetaValues } from "../../env/meta-store.ts";
 import type { LargeValues } from "./large-values.ts";
+import type { ReadAhead } from "./read-ahead.ts";
 import type { RowDigest } from "./row-digest.ts";
 
 /** `unknown`: the row exists but is unreadable (checksum, I/O). It never counts towards R, and peers repair it. */
@@ -132,6 +133,7 @@ export interface RecordStore {
   renewActor(): void;
   /** The files of values that are too large for a row. */
   readonly values: LargeValues;
+  readonly readAhead: ReadAhead;
   read(key: Key): StoredRecord;
   /** Like `read`, but leaves the cache unchanged. For work that visits many rows once. */
   peek(key: Key): StoredRecord;

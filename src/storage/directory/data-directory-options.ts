@@ -1,6 +1,6 @@
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Clock } from "../../env/clock.ts";
-import type { DiskSpace } from "../../env/disk.ts";
+import type { DiskSpace, ReadAheadMode } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
@@ -18,6 +18,8 @@ export interface DataDirectoryOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly durability: Durability;
+  /** Defaults to `auto`. */
+  readonly readAhead?: ReadAheadMode;
   readonly hasher: Hasher;
   /** Called once if `path` no longer leads to the locked directory. File operations throw from then on. */
   readonly failStop?: Env["failStop"];

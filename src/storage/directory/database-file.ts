@@ -315,7 +315,8 @@ export class DatabaseFile {
     onOrdered?: (lost: number) => void,
   ): SqliteDisk | string {
     const { path, driver, durability, hasher, logger, vitalMeta = [] } = this.#options;
-    const { openSynced } = this.#options.files;
+    const { clock, readAhead: mode = "auto" } = this.#options;
+    const { openSynced, openPages } = this.#options.files;
     const mayDrop = this.#owner.onlyCopy === true && onDropped !== undefined;
     let disk: SqliteDisk | null = null;
     let owner: Uint8Array | undefined;
@@ -331,6 +332,7 @@ export class DatabaseFile {
         ...this.#options.space,
         logBytes: () => this.#options.files.sizeBytes(`${this.#file}-wal`) ?? 0,
         openLog: () => openSynced && openLogFile(() => openSynced(`${this.#file}-wal`)),
+        readAhead: { clock, mode, open: openPages && (() => openPages(this.#file)) },
         onCommit: (commit, isFull) => this.#highWater.write(commit, isFull),
         ...this.#nextStart.reports,
       });
@@ -353,6 +355,9 @@ export class DatabaseFile {
       if (owner === undefined || !disk.isMetaComplete) return "its node id is missing or stale";
       // On a full disk, `settleOwner` cannot read the database.
       throw foreignError(path, utf8Decode(owner), nodeId);
+    }
+    if (mode === "always" && openPages === undefined) {
+      logger.warn("read-ahead-unavailable", { advice: "run this node on Node or Bun" });
     }
     if (hasWalResetDefect(disk.sqliteVersion)) {
       logger.warn("sqlite-version-old", {

@@ -6,12 +6,12 @@ import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
 import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../env/sqlite.ts";
 import { setSpilling } from "../repair/spill.ts";
+import { PAGE_BYTES } from "../tables/schema.ts";
 import { beginCopy, COPY, DatabaseCopy, endCopy } from "./database-copy.ts";
 import type { RenewableDatabase } from "./renewable-database.ts";
 
 /** Free space required beyond the copy, so that the node does not run out meanwhile. */
 const SPACE_BYTES = 64 * 1024 * 1024;
-const PAGE_BYTES = 4096;
 /** The tables that are copied. */
 const TABLE_NAMES = "'record', 'aside', 'meta', 'large_body', 'counter'";
 

@@ -6,6 +6,8 @@ export class RenewableDatabase implements SqliteDatabase {
   #copies = 0;
   /** How many times the connection was replaced. */
   number = 0;
+  /** Called whenever a connection has been closed, before the next one opens. */
+  onClosed: (() => void) | undefined;
 
   constructor(database: SqliteDatabase) {
     this.#database = database;
@@ -18,7 +20,7 @@ export class RenewableDatabase implements SqliteDatabase {
 
   /** Closes the connection and continues with `open()`. REQUIRES no open transaction and no backup in progress. */
   renew(open: () => SqliteDatabase): void {
-    this.#database.close();
+    this.close();
     this.#database = open();
     this.number++;
   }
@@ -42,6 +44,7 @@ export class RenewableDatabase implements SqliteDatabase {
 
   close(): void {
     this.#database.close();
+    this.onClosed?.();
   }
 }
 

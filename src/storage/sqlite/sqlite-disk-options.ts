@@ -1,4 +1,5 @@
 import type { SyncedFile } from "../../env/files.ts";
+import type { PagesOptions } from "../read-ahead/sqlite-pages.ts";
 import type { MetaCheck } from "../repair/meta-damage.ts";
 import type { LargeBodyCounter } from "../repair/sqlite-count.ts";
 import type { RenewalParts } from "../space/database-renewal.ts";
@@ -13,6 +14,7 @@ export interface SqliteDiskOptions extends MetaCheck {
   readonly logBytes?: () => number;
   /** Opens the log of the current connection. Without this, SQLite syncs each commit itself. */
   readonly openLog?: () => SyncedFile | undefined;
+  readonly readAhead?: PagesOptions;
   /** Space reserved for deletes on a full disk. */
   readonly reserve?: Reserve;
   /** Without this, a file that cannot release free pages never shrinks. */

@@ -4,10 +4,12 @@ import {
   type Disk,
   DiskFullError,
   type DiskRow,
+  type DiskRowHead,
   type RestoredName,
   type SideRow,
 } from "../../env/disk.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
+import { SqlitePages } from "../read-ahead/sqlite-pages.ts";
 import { isDamage, MalformedRows } from "../repair/malformed-rows.ts";
 import { isSpillFailure } from "../repair/spill.ts";
 import { countIfSound, type StructureCheck } from "../repair/sqlite-count.ts";
@@ -34,6 +36,7 @@ export class SqliteDisk implements Disk {
   /** The last process did not close this database: it was killed, or the power was cut. */
   readonly uncleanStop: boolean;
   readonly background: BackgroundSync | undefined;
+  readonly pages: SqlitePages | undefined;
 
   readonly #database: SqliteDatabase;
   readonly #options: SqliteDiskOptions & { readonly path: string };
@@ -83,6 +86,8 @@ export class SqliteDisk implements Disk {
       syncNow: () => sync.syncNow(),
     };
     this.background = sync.canSyncInBackground ? background : undefined;
+    this.pages = options.readAhead && new SqlitePages(database, options.readAhead);
+    database.onClosed = () => this.pages?.connectionClosed();
   }
 
   /** False if the counter row failed its checksum at open. `verify` then recounts. */
@@ -129,7 +134,13 @@ export class SqliteDisk implements Disk {
   }
 
   get(namespace: number, key: Uint8Array): DiskRow | undefined {
+    const beganMs = this.#options.readAhead?.clock.monotonicMs() ?? 0;
     const row = this.#malformed.get(namespace, key);
+    this.pages?.times.noteStatement(
+      beganMs,
+      1,
+      (row?.["body"] as Uint8Array | undefined)?.length ?? 0,
+    );
     if (row === undefined) return undefined;
     const { headSum, minted, head } = unpackHead(row["head"]);
     const position = numberOf(row["place"]);
@@ -150,7 +161,10 @@ export class SqliteDisk implements Disk {
       const old = replacedBytes === undefined ? this.#rowBytes(namespace, key) : replacedBytes;
       this.#large.deleteOf(old, namespace, key);
       const inline = this.#large.put(row);
+      // The row was just read. Only an insert needs other pages.
+      const beganMs = old === null ? this.#options.readAhead?.clock.monotonicMs() : undefined;
       this.#statements.put.run(namespace, key, row.position, row.sequence, packHead(row), inline);
+      if (beganMs !== undefined) this.pages?.times.noteStatement(beganMs, 1, inline.length);
       this.#account(old, head.length + bodyBytesOf(row), head.length + row.body.length);
       if (old === null) this.#counter.rows++;
       this.#numbered(row.sequence);
@@ -176,13 +190,21 @@ export class SqliteDisk implements Disk {
     }
   }
 
-  scan: Disk["scan"] = (range) => this.#malformed.read(() => scanKeys(this.#statements, range));
+  scan: Disk["scan"] = (range) =>
+    this.#timedScan(() => scanKeys(this.#statements, range), range.skip);
 
   namespaceAfter: Disk["namespaceAfter"] = (namespace) =>
     this.#malformed.read(() => namespaceAfter(this.#statements, namespace));
 
   scanPositions: Disk["scanPositions"] = (scan) =>
-    this.#malformed.read(() => scanPositions(this.#statements, scan));
+    this.#timedScan(() => scanPositions(this.#statements, scan));
+
+  #timedScan(scan: () => DiskRowHead[], skipped = 0): DiskRowHead[] {
+    const beganMs = this.#options.readAhead?.clock.monotonicMs() ?? 0;
+    const rows = this.#malformed.read(scan);
+    this.pages?.times.noteStatement(beganMs, rows.length + skipped, 0);
+    return rows;
+  }
 
   putSideRow(row: SideRow): void {
     try {

@@ -10,7 +10,7 @@ export type Durability = "power" | "process";
 export const APPLICATION_ID = 0x4759_5245;
 
 /** A commit of one small row writes one page, and file systems use the same block size. */
-const PAGE_BYTES = 4096;
+export const PAGE_BYTES = 4096;
 
 /** SQLite's page cache: the inner pages for a million small rows, and a working set of leaves. */
 const PAGE_CACHE_KIB = 32 * 1024;

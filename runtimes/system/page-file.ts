@@ -1,0 +1,50 @@
+import { Buffer } from "node:buffer";
+import { closeSync, openSync, read, readSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import process from "node:process";
+import type { PageFile } from "../../src/env/files.ts";
+import { LIBUV_THREADS, readAheadThreads } from "../../src/env/spare-threads.ts";
+
+/** Deno reads through a duplicate of the descriptor, and closing that drops SQLite's lock on the file. */
+export const CAN_READ_AHEAD = process.versions["deno"] === undefined;
+
+function poolSize(): number {
+  const usual = process.versions["bun"] === undefined ? LIBUV_THREADS : availableParallelism();
+  return Number(process.env["UV_THREADPOOL_SIZE"]) || usual;
+}
+
+/** Implements Files.openPages. */
+export function openPageFile(path: string): PageFile {
+  const onThread = readAheadThreads(poolSize());
+  const probed = new Uint8Array(1);
+  let file: number | null = openSync(path, "r");
+  const descriptor = (): number => {
+    if (file === null) throw new Error(`Cannot read ${path}: it was closed`);
+    return file;
+  };
+  const readNow = (at: number, length: number): Promise<Uint8Array> =>
+    new Promise((resolve, reject) => {
+      const { buffer } = Buffer.allocUnsafeSlow(length);
+      const bytes = new Uint8Array(buffer);
+      read(descriptor(), bytes, 0, length, at, (error, count) => {
+        if (error) reject(error);
+        else resolve(count === length ? bytes : bytes.subarray(0, count));
+      });
+    });
+  return {
+    read: (at, length, isBackground) => onThread(() => readNow(at, length), isBackground),
+    timeRead: (at) => {
+      // The first read warms the code and the processor's caches, whose cost would pass for that of a fast disk.
+      readSync(descriptor(), probed, 0, 1, 0);
+      const beganMs = performance.now();
+      readSync(descriptor(), probed, 0, 1, at);
+      return performance.now() - beganMs;
+    },
+    // It cannot wait for reads: a new connection may hold the lock by then. A late read of a reused descriptor names
+    // its position, so it changes nothing.
+    close: () => {
+      closeSync(descriptor());
+      file = null;
+    },
+  };
+}

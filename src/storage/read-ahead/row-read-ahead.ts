@@ -1,0 +1,202 @@
+/**
+ * Makes operations wait while their pages are fetched off the event loop (docs/internals/read-ahead.md). A fetch is
+ * only a hint: if it fails or takes too long, the operation runs anyway.
+ */
+import { type Key, positionOf } from "../../core/base/key.ts";
+import { READ_AHEAD_KEYS_MAX, READ_AHEAD_WAIT_MAX_MS } from "../../core/base/limits.ts";
+import { Semaphore } from "../../core/collections/semaphore.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { Disk, DiskPages, RowRange, RowUse } from "../../env/disk.ts";
+import { within } from "../../env/worker.ts";
+import type { ReadAhead, ScanWindow } from "../contract/read-ahead.ts";
+
+/** More would make all of them late, instead of ending them in order. */
+const LOOKUPS_AT_ONCE = { requests: 64, background: 16 };
+/** The rows that background work fetches in one go. In key order, several share a page. */
+const WINDOW_ROWS = { lookups: 256, keyOrder: 1_024 };
+
+const ignore = (): void => undefined;
+
+export class RowReadAhead implements ReadAhead {
+  readonly #disk: Pick<Disk, "pages" | "sideTableUsage">;
+  readonly #times: { readonly isOn: boolean };
+  readonly #clock: Clock;
+  readonly #isCached: (key: Key) => boolean;
+  /** By key id, the operations that wait for its row, in order of arrival. */
+  readonly #waiting = new Map<string, (() => void)[]>();
+  readonly #lookups = new Semaphore(LOOKUPS_AT_ONCE.requests);
+  /** Fetches that have not ended, although their operations may have. */
+  #fetches = 0;
+  /** Operations start together at the end of the turn, so that they share messages and a commit. */
+  #ready: (() => void)[] = [];
+  #isClosed = false;
+
+  constructor(
+    disk: Pick<Disk, "pages" | "sideTableUsage">,
+    clock: Clock,
+    isCached: (key: Key) => boolean,
+  ) {
+    this.#disk = disk;
+    this.#times = disk.pages?.times ?? { isOn: false };
+    this.#clock = clock;
+    this.#isCached = isCached;
+  }
+
+  get isActive(): boolean {
+    return this.#times.isOn || this.#waiting.size > 0;
+  }
+
+  isFetching(key: Key): boolean {
+    return this.#waiting.has(key.id);
+  }
+
+  isCold(key: Key): boolean {
+    return this.isFetching(key) || (this.#mayFetch && !this.#isCached(key));
+  }
+
+  before<Result>(
+    keys: readonly Key[],
+    use: RowUse,
+    waitMaxMs: number,
+    act: () => Result | Promise<Result>,
+    skipsLate = false,
+  ): Result | Promise<Result> {
+    const cold = keys.filter((key) => this.isCold(key));
+    if (cold.length === 0) return act();
+    return new Promise((resolve, reject) => {
+      let left = cold.length;
+      const arrive = (): void => {
+        if (--left !== 0) return;
+        timer.cancel();
+        try {
+          resolve(act());
+        } catch (error) {
+          reject(error);
+        }
+      };
+      const timer = this.#clock.after(Math.min(waitMaxMs, READ_AHEAD_WAIT_MAX_MS), () => {
+        // The other operations of these keys run too, which keeps their order.
+        if (!skipsLate) for (const key of cold) this.#release(key.id);
+        if (left === 0) return;
+        left = 1;
+        arrive();
+      });
+      for (const key of cold) (this.#waiting.get(key.id) ?? this.#fetch(key, use)).push(arrive);
+    });
+  }
+
+  async rows<Item>(
+    items: readonly Item[],
+    use: RowUse,
+    keyOf: (item: Item) => Key | null,
+  ): Promise<void> {
+    for (let at = 0; at < items.length && this.#mayFetch; at += WINDOW_ROWS.lookups) {
+      const lookups = new Semaphore(LOOKUPS_AT_ONCE.background);
+      const lookUp = async (item: Item): Promise<void> => {
+        const key = keyOf(item);
+        if (key === null || !this.#times.isOn || (use !== "remove" && this.#isCached(key))) return;
+        await this.#readRow(key, use, true);
+      };
+      const some = items.slice(at, at + WINDOW_ROWS.lookups);
+      const all = Promise.allSettled(some.map((item) => lookups.take(() => lookUp(item))));
+      if (!(await this.#waitFor(all, some.length, READ_AHEAD_WAIT_MAX_MS))) return;
+    }
+  }
+
+  async range(range: RowRange, limit: number, waitMaxMs: number): Promise<void> {
+    if (this.#mayFetch)
+      await this.#waitFor(this.#pages.readRange(range, limit, false), 1, waitMaxMs);
+  }
+
+  window(): ScanWindow {
+    const { keyOrder, lookups } = WINDOW_ROWS;
+    let left = 0;
+    let namespace = 0;
+    return {
+      fill: async (range, rows) => {
+        const isKeyOrder = "namespace" in range;
+        if (isKeyOrder && range.namespace !== namespace) [namespace, left] = [range.namespace, 0];
+        if (left > 0 || !this.#mayFetch) return;
+        left = isKeyOrder ? (rows ?? keyOrder) : Math.min(rows ?? lookups, lookups);
+        await this.#waitFor(
+          this.#pages.readRange(range, left, true),
+          lookups,
+          READ_AHEAD_WAIT_MAX_MS,
+        );
+      },
+      take: (rows) => {
+        if (left === 0) return rows;
+        const taken = Math.min(rows, left);
+        left -= taken;
+        return taken;
+      },
+    };
+  }
+
+  /** Runs the waiting operations, while the store still takes them. */
+  close(): void {
+    this.#isClosed = true;
+    for (const id of this.#waiting.keys()) this.#release(id);
+  }
+
+  get #mayFetch(): boolean {
+    return this.#times.isOn && this.#fetches < READ_AHEAD_KEYS_MAX && !this.#isClosed;
+  }
+
+  get #pages(): DiskPages {
+    return this.#disk.pages as DiskPages;
+  }
+
+  /** False if the fetches are late. */
+  async #waitFor(fetching: Promise<unknown>, fetches: number, waitMaxMs: number): Promise<boolean> {
+    this.#fetches += fetches;
+    const ended = fetching.catch(ignore).then(() => {
+      this.#fetches -= fetches;
+      return true;
+    });
+    const hasEnded = await within(this.#clock, Math.min(waitMaxMs, READ_AHEAD_WAIT_MAX_MS), ended);
+    if (this.#isClosed) throw new Error("Cannot read rows: the store was closed");
+    return hasEnded === true;
+  }
+
+  /** Returns the key's new queue. */
+  #fetch(key: Key, use: RowUse): (() => void)[] {
+    const queue: (() => void)[] = [];
+    this.#waiting.set(key.id, queue);
+    this.#fetches++;
+    const ended = (): void => {
+      this.#fetches--;
+      if (this.#ready.length === 0) this.#clock.endOfTurn(this.#startReady);
+      this.#ready.push(() => this.#waiting.get(key.id) === queue && this.#release(key.id));
+    };
+    const lookUp = (): Promise<unknown> => {
+      // Its operations have given up waiting, and read the row themselves.
+      if (!this.isFetching(key)) return Promise.resolve();
+      const row = this.#readRow(key, use, false);
+      if (this.#disk.sideTableUsage().size === 0) return row;
+      return Promise.allSettled([row, this.#readRow(key, "side-row", false)]);
+    };
+    this.#lookups.take(lookUp).then(ended, ended);
+    return queue;
+  }
+
+  #readRow({ hash, namespace, bytes }: Key, use: RowUse, isBackground: boolean): Promise<void> {
+    return this.#pages.readRow(
+      { position: positionOf(hash), namespace, keyBytes: bytes },
+      use,
+      isBackground,
+    );
+  }
+
+  readonly #startReady = (): void => {
+    const ready = this.#ready;
+    this.#ready = [];
+    for (const start of ready) start();
+  };
+
+  #release(id: string): void {
+    const queue = this.#waiting.get(id) ?? [];
+    this.#waiting.delete(id);
+    for (const arrive of queue) arrive();
+  }
+}
