@@ -47,6 +47,7 @@ import { keysWhileWaiting, readiness } from "./node/node-readiness.ts";
 import { NodeUsage } from "./node/node-usage.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { ProcessMetrics } from "./node/process-metrics.ts";
+import { ReadMonitor } from "./node/read-monitor.ts";
 import { SpaceMonitor } from "./node/space-monitor.ts";
 import { antiEntropyMetrics } from "./replication/anti-entropy/anti-entropy-figures.ts";
 import { backupPage } from "./replication/backup/backup-page.ts";
@@ -245,6 +246,7 @@ interface Base extends NodeOptions {
   readonly keyring: Keyring;
   readonly scheduler: Scheduler;
   readonly fsyncs: FsyncTimes;
+  readonly reads: ReadMonitor;
   readonly space: SpaceMonitor;
   readonly process: ProcessMetrics | undefined;
   readonly cluster: Late<Cluster>;
@@ -264,6 +266,7 @@ function createBase(options: NodeOptions): Base {
     keyring: new Keyring(env.crypto, config.secrets),
     scheduler: new Scheduler(env.clock, () => requestsOf(dataPlane.get().replication.counters)),
     fsyncs: new FsyncTimes(env.clock),
+    reads: new ReadMonitor(env.clock),
     space: new SpaceMonitor(env.clock, options.data.freeSpace),
     process: options.processStats && new ProcessMetrics(env.clock, options.processStats),
     cluster: new Late(),
@@ -340,6 +343,10 @@ function createMembership(
       processReport: () => processReport(base),
       spaceReport: () =>
         base.space.report(refusedWrites(dataPlane.get().replication.counters, store)),
+      readsReport: () => {
+        const isServing = base.scheduler.hasClients && dataPlane.get().trees.state === "built";
+        return base.reads.sample(store.counters, isServing);
+      },
       isReady: () =>
         readiness(base.cluster.get(), data.nodeId, dataPlane.get().copyCheck, base.tls).ready,
       hasRows: () => store.usage().rows > 0,
@@ -464,7 +471,7 @@ function createHttpApp(
       () => options.process?.collect() ?? [],
       () => options.logged?.collect() ?? [],
       nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance }),
-      () => diskMetrics(options.fsyncs, cluster.disk),
+      () => diskMetrics(options.fsyncs, cluster.disk, options.reads.report),
       () => options.space.collect(),
       () => antiEntropyMetrics(antiEntropy.figures, trees),
       () => peerTlsMetrics(options.tls),

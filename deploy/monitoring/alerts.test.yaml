@@ -311,6 +311,16 @@ tests:
         eval_time: 6m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+  - name: GyreReadBound
+    interval: 1m
+    input_series:
+      - { series: 'gyre_read_bound{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_read_bound{job="gyre",instance="b"}', values: 0x20 1x20 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreReadBound",alertstate="firing"})
+        eval_time: 31m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
   - name: GyreDiskStalls
     interval: 1m
     input_series:

@@ -167,6 +167,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is slow"
           runbook_url: docs/operations/alerts.md#gyrediskslow
+      - alert: GyreReadBound
+        expr: gyre_read_bound == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} needs more memory or a faster disk"
+          runbook_url: docs/operations/alerts.md#gyrereadbound
       - alert: GyreDiskStalls
         expr: histogram_quantile(0.99, rate(gyre_fsync_duration_seconds_bucket[5m])) > 0.5
         for: 10m

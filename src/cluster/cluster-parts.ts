@@ -82,7 +82,7 @@ export class ClusterParts {
   leaving = false;
   addressesChanged = false;
   readonly #decisions = new Serial();
-  #report: Pick<MemberReport, "process" | "serving"> | undefined;
+  #report: Pick<MemberReport, "process" | "serving" | "reads"> | undefined;
 
   constructor(options: ClusterOptions, worker: RebalanceWorker) {
     const { env, meta, channel, self, config, hasRows } = options;
@@ -217,12 +217,13 @@ export class ClusterParts {
   }
 
   /** As of the latest gossip round: entries are built far more often. */
-  get report(): Pick<MemberReport, "process" | "serving"> {
+  get report(): Pick<MemberReport, "process" | "serving" | "reads"> {
     const { processReport, spaceReport, isReady } = this.options;
     const { sequence } = this.disk.report;
     this.#report ??= {
       process: processReport(),
       serving: { sequence, isReady: isReady(), links: this.links.report(), space: spaceReport() },
+      reads: this.options.readsReport?.(),
     };
     return this.#report;
   }
@@ -415,7 +416,7 @@ interface OwnState {
   readonly clocks: ClockMonitor;
   readonly disk: DiskMonitor;
   readonly lastBackup: LastBackup;
-  readonly report: Pick<MemberReport, "process" | "serving">;
+  readonly report: Pick<MemberReport, "process" | "serving" | "reads">;
   readonly leaving: boolean;
 }
 

@@ -1,6 +1,6 @@
 /** The figures of one node, as `/metrics` shows them. */
 
-import type { DiskReport } from "../cluster/members/member-report.ts";
+import type { DiskReport, ReadsReport } from "../cluster/members/member-report.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import type { RebalanceWork, RebalanceWorker } from "../cluster/rebalance/work.ts";
 import type { ClockMonitor } from "../cluster/time/clock-monitor.ts";
@@ -93,9 +93,14 @@ export function httpsMetrics(https: HttpsStatus | undefined): Metric[] {
   ];
 }
 
-export function diskMetrics(fsyncs: FsyncTimes, { isSlow }: DiskReport): Metric[] {
+export function diskMetrics(
+  fsyncs: FsyncTimes,
+  { isSlow }: DiskReport,
+  reads?: ReadsReport,
+): Metric[] {
   return [
     fsyncs.histogram(),
+    gauge("read_bound", "1 while requests keep waiting for reads.", reads?.isReadBound ? 1 : 0),
     gauge(
       "disk_is_slow",
       "1 while this node's fsyncs are far slower than its peers', or very slow by themselves.",
@@ -161,6 +166,14 @@ function storeMetrics(store: Store): Metric[] {
     counter("cache_misses", "Reads that went to the disk.", figures.cacheMisses),
     gauge("cache_records", "Records in the cache, decoded or as bytes.", figures.cachedRecords),
     gauge("cache_bytes", "Bytes of records in memory, estimated.", figures.cachedBytes),
+    counter("read_wait_seconds", "Time that reads held the event loop.", figures.readWaitMs / 1000),
+    counter("read_ahead_pages", "Database pages read in the background.", figures.readAheadPages),
+    counter("read_ahead_seconds", "Summed time of background reads.", figures.readAheadMs / 1000),
+    gauge(
+      "reading_ahead",
+      "1 while slow reads keep read-ahead on.",
+      Number(figures.isReadingAhead),
+    ),
     counter("commits", "Transactions made durable.", figures.commits),
     counter("commit_milliseconds", "Time spent in commits.", figures.commitMs),
     counter("rolled_back_turns", "Commits rolled back on a full disk.", figures.rollbacks),

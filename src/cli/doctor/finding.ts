@@ -20,6 +20,7 @@ export const CHECKS = [
   "zones",
   "regions",
   "disk-speed",
+  "memory",
   "backup",
   "encryption",
   "versions",

@@ -16,9 +16,17 @@ export function nodeFindings(examined: Examined): Finding[] {
   return examined.members.flatMap((node) =>
     node.state === "down"
       ? [down(examined, node)]
-      : [links, diskSpace, inodes, diskSpeed, clock, expiry, refusedFiles, rebuilding].flatMap(
-          (check) => check(node, examined) ?? [],
-        ),
+      : [
+          links,
+          diskSpace,
+          inodes,
+          diskSpeed,
+          reads,
+          clock,
+          expiry,
+          refusedFiles,
+          rebuilding,
+        ].flatMap((check) => check(node, examined) ?? []),
   );
 }
 
@@ -144,6 +152,17 @@ function diskSpeed(node: NodeView): Finding | null {
     problem: `The disk of ${nameOf(node)} is slow: an fsync takes ${duration(fsyncMs)}${peers}`,
     advice: "Check the disk's health, its I/O quota and what else uses it. On that machine:",
     command: "iostat -x 1",
+  };
+}
+
+function reads(node: NodeView): Finding | null {
+  if (node.disk?.isReadBound !== true) return null;
+  return {
+    check: "memory",
+    severity: "warning",
+    problem: `Requests at ${nameOf(node)} have waited for disk reads for most of a minute`,
+    advice: "It needs more memory for the page cache, or a faster disk. On that machine:",
+    command: "free -h && iostat -x 1",
   };
 }
 

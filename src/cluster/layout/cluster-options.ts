@@ -3,7 +3,7 @@ import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
-import type { ProcessReport, SpaceReport } from "../members/member-report.ts";
+import type { ProcessReport, ReadsReport, SpaceReport } from "../members/member-report.ts";
 import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 
 /** The part of the node's configuration that membership reads. */
@@ -69,6 +69,8 @@ export interface ClusterOptions {
   readonly processReport: () => ProcessReport;
   /** Called once per gossip round. */
   readonly spaceReport: () => SpaceReport;
+  /** Called once per gossip round. */
+  readonly readsReport?: () => ReadsReport | undefined;
   /** Whether `/readyz` returns 200. Called once per gossip round. */
   readonly isReady: () => boolean;
   /** True also when the only rows are not committed yet. */

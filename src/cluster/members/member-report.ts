@@ -79,6 +79,12 @@ export interface ScheduledBackup {
   readonly intervalMs: number;
 }
 
+/** Whether requests kept waiting for database reads in a process's latest window, which it numbers from 1. */
+export interface ReadsReport {
+  readonly window: number;
+  readonly isReadBound: boolean;
+}
+
 export interface MemberReport {
   /** Orders the reports of one process. The entry's counter cannot, because older nodes relay entries without them. */
   readonly sequence: number;
@@ -89,6 +95,8 @@ export interface MemberReport {
   readonly serving?: ServingReport | undefined;
   /** The latest that the member knows of. Version 0.3.0 drops it. */
   readonly scheduledBackup?: ScheduledBackup | null | undefined;
+  /** Version 0.4.0 drops it. */
+  readonly reads?: ReadsReport | undefined;
 }
 
 /** The newest parts of two reports of one process. Returns `report` itself if `other` adds nothing. */
@@ -96,7 +104,9 @@ export function newestReport(report: MemberReport, other: MemberReport): MemberR
   const newest = other.sequence > report.sequence ? other : report;
   const isNewer = (other.serving?.sequence ?? -1) > (report.serving?.sequence ?? -1);
   const { serving } = isNewer ? other : report;
-  return serving === newest.serving ? newest : { ...newest, serving };
+  const { reads } = (other.reads?.window ?? 0) > (report.reads?.window ?? 0) ? other : report;
+  const isWhole = serving === newest.serving && reads?.window === newest.reads?.window;
+  return isWhole ? newest : { ...newest, serving, reads };
 }
 
 const durationMs = nullable(number(0));
@@ -132,4 +142,5 @@ export const memberReport = struct<MemberReport>({
   process: optional(processReport),
   serving: optional(servingReport),
   scheduledBackup: optional(nullable(struct<ScheduledBackup>({ atMs: count, intervalMs: count }))),
+  reads: optional(struct<ReadsReport>({ window: count, isReadBound: boolean })),
 });

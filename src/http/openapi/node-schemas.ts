@@ -68,6 +68,7 @@ export function disk({ number, flag } = primitives()) {
       bytes: number.optional().describe("Its size. Absent if unknown."),
       freeBytes: number.optional(),
       freeInodesPercent: number.nullable().optional().describe("Null if it has no known limit."),
+      isReadBound: flag.optional().describe("Requests kept waiting for its reads lately."),
       isFull: flag.optional().describe("It has refused a write within the last five minutes."),
     })
     .describe("Absent for a node that is down, or too old to report it.");

@@ -22,12 +22,18 @@ function reportJson({
   disk,
   process,
   serving,
+  reads,
 }: MemberReport): Partial<Api<"Cluster">["nodes"][number]> {
   if (process === undefined) return { disk };
   const { diskBytes, freeBytes, peerTls, isRebuilding, https } = process;
   const space = diskBytes === 0 ? {} : { bytes: diskBytes, freeBytes };
   return {
-    disk: { ...disk, ...space, ...serving?.space },
+    disk: {
+      ...disk,
+      ...space,
+      ...serving?.space,
+      ...(reads && { isReadBound: reads.isReadBound }),
+    },
     peerTls,
     isRebuilding,
     ...(https && { https }),

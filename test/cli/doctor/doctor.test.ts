@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import type { Finding } from "../../../src/cli/doctor/finding.ts";
+import type { DiskPages } from "../../../src/env/disk.ts";
 import { NO_EXPIRY_MS } from "../../../src/env/peer-tls-status.ts";
 import type { NodeConfig } from "../../../src/node/node-config.ts";
 import type { NodeOptions } from "../../../src/node.ts";
@@ -451,6 +452,40 @@ test("status --wait outlasts a node that does not listen yet, and a cluster that
   );
   expect(platform.outText()).toContain("2 of 2 nodes up");
   expect(await cluster.total("gyre_ready")).toBe(2);
+});
+
+test("a member whose requests wait for reads, for as long as it has clients", async () => {
+  const times = { isOn: true, waitMs: 0 };
+  const read = () => Promise.resolve();
+  const pages: DiskPages = { times, pagesRead: 8, readMs: 4_000, readRow: read, readRange: read };
+  const { cluster, succeed, examine, idOf, environment } = await start(
+    onSecond((options) => {
+      Object.defineProperty(options.data.disk, "pages", { value: pages });
+      return options;
+    }),
+  );
+  const waitTwoMinutes = async (hasClients: boolean) => {
+    for (let step = 0; step < 250; step++) {
+      if (hasClients) await succeed("put", "key", "value");
+      times.waitMs += 400;
+      await cluster.pass(500);
+    }
+  };
+  await waitTwoMinutes(true);
+  expect(await examine()).toEqual(like(new RegExp(`^warning memory: Requests at ${idOf(1)}`)));
+  const headers = { authorization: `Bearer ${environment["GYRE_TOKEN"]?.trim()}` };
+  const response = await cluster.live.nodes[1]?.fetch(
+    new Request(`${cluster.live.url}/metrics`, { headers }),
+  );
+  expect((await response?.text())?.match(/^gyre_read(?:_bound|_wait|_ahead|ing).*/gm)).toEqual([
+    "gyre_read_wait_seconds_total 100",
+    "gyre_read_ahead_pages_total 8",
+    "gyre_read_ahead_seconds_total 4",
+    "gyre_reading_ahead 1",
+    "gyre_read_bound 1",
+  ]);
+  await waitTwoMinutes(false);
+  expect(await examine()).toEqual([]);
 });
 
 test("a slow disk", async () => {

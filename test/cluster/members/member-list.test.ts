@@ -111,6 +111,7 @@ test("a report may have fields of a later version", () => {
       ["9.9.9", 8, 4, [7, true, false, 1], true, false, [6, true, 1], 1],
       [1, true, [[NODE], 9, [], 1], [true, 3, 1], 1],
       [4, 900, 1],
+      [2, true, 1],
       1,
     ],
   ];
@@ -134,9 +135,22 @@ test("a report may have fields of a later version", () => {
         },
         serving,
         scheduledBackup: { atMs: 4, intervalMs: 900 },
+        reads: { window: 2, isReadBound: true },
       },
     }),
   );
+});
+
+test("the latest verdict on reads survives reports that version 0.4.0 has relayed", () => {
+  const members = listOf();
+  const windowAfter = (sequence: number, window?: number) => {
+    const reads = window === undefined ? undefined : { window, isReadBound: true };
+    members.merge(entryOf({ counter: sequence, report: { ...reportOf(sequence), reads } }), 0);
+    return members.get(NODE)?.entry.report?.reads?.window;
+  };
+  expect([windowAfter(1, 1), windowAfter(3), windowAfter(2, 2), windowAfter(1, 1)]).toEqual([
+    1, 1, 2, 2,
+  ]);
 });
 
 test("the links of a process survive a newer report that version 0.3.0 has relayed", () => {
