@@ -294,7 +294,8 @@ class NamedValues {
   }
 
   close(): void {
-    this.#seen.exec("PRAGMA temp_store_directory=''");
+    // The savepoint begins a transaction if none is open, so that the rollback cannot fail.
+    this.#seen.exec("SAVEPOINT any; ROLLBACK; PRAGMA temp_store_directory=''");
     this.#seen.close();
   }
 
@@ -308,7 +309,8 @@ class NamedValues {
         if (this.#insert === undefined) {
           setSpilling(this.#seen, true, `${path}/gyre.db`);
           this.#seen.exec("CREATE TEMP TABLE seen (name PRIMARY KEY) WITHOUT ROWID");
-          this.#seen.exec("PRAGMA temp.cache_size=-32768");
+          // A commit for each name would visit every dirty page.
+          this.#seen.exec("PRAGMA temp.cache_size=-32768; BEGIN");
           this.#insert = this.#seen.prepare("INSERT OR IGNORE INTO seen VALUES (?) RETURNING 1");
         }
         return this.#insert.all(name).length > 0;
