@@ -48,3 +48,8 @@ export interface SqliteDriver {
 
 /** The path of an in-memory database, which lasts as long as its connection. */
 export const IN_MEMORY = ":memory:";
+
+/** The file or the disk is at fault. Any other failure of a read is a bug. */
+export function isDamage(error: unknown): error is SqliteError {
+  return error instanceof SqliteError && error.kind !== "other";
+}

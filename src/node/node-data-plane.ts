@@ -8,7 +8,6 @@ import type { Clock } from "../env/clock.ts";
 import type { Worker } from "../env/worker.ts";
 import { AntiEntropy } from "../replication/anti-entropy/anti-entropy.ts";
 import { scrubWorker } from "../replication/anti-entropy/scrub.ts";
-import { treeWorker } from "../replication/anti-entropy/tree-worker.ts";
 import { treeWorld } from "../replication/anti-entropy/tree-world.ts";
 import { GET } from "../replication/atomic/pass-message.ts";
 import { incrementHandlers } from "../replication/backup/read-changes.ts";
@@ -112,7 +111,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...windowHandlers(r, guard),
     ...incrementHandlers(r, guard),
   ];
-  const repairWorkers = [treeWorker(r, trees), antiEntropy.worker(), scrub];
+  const repairWorkers = [trees.cursor, antiEntropy.worker(), scrub];
   const workers = (): Worker[] => [
     introductions(r),
     recoveryWorker(r, isStopping, syncHorizons, (peer) => antiEntropy.pullAll(peer)),

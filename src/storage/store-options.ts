@@ -24,7 +24,7 @@ export interface StoreOptions {
   readonly digestKey: Uint8Array;
   /** Called after each fsync of the log. A busy event loop notices its end late, which adds to the duration. */
   readonly onSync?: (durationMs: number) => void;
-  /** The number of partitions; undefined without a layout. Until then, the sizes of namespaces are not counted. */
+  /** The number of partitions; undefined without a layout. Until then, the walk over the rows waits. */
   readonly partitions?: () => number | undefined;
   readonly maxBatchRecords?: number;
   readonly maxBatchBytes?: number;

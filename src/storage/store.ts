@@ -8,7 +8,7 @@ import {
 } from "../core/base/limits.ts";
 import { readU64, writeU64 } from "../core/encoding/big-endian.ts";
 import { valueBytesOf } from "../core/records/large-value.ts";
-import { encodeBody, encodeHead } from "../core/records/record-codec.ts";
+import { decodeHead, encodeBody, encodeHead } from "../core/records/record-codec.ts";
 import type { CausalRecord } from "../core/records/version.ts";
 import type { Disk, Minted } from "../env/disk.ts";
 import type { Worker } from "../env/worker.ts";
@@ -17,6 +17,7 @@ import type { LargeValues } from "./contract/large-values.ts";
 import { EPOCH_LEASE_META } from "./contract/meta-names.ts";
 import type { RecordStore, StoredRecord } from "./contract/record-store.ts";
 import { digestToBytes, RowDigester } from "./contract/row-digest.ts";
+import type { RowWalk } from "./contract/row-walk.ts";
 import { RowReadAhead } from "./read-ahead/row-read-ahead.ts";
 import { BrokenPages } from "./repair/broken-pages.ts";
 import { CommitBatch } from "./rows/commit-batch.ts";
@@ -38,6 +39,7 @@ import { ValueMover } from "./value-mover.ts";
 export class Store implements RecordStore {
   readonly readAhead: RowReadAhead;
   readonly meta: MetaRows;
+  readonly walk: RowWalk;
   readonly sizes: NamespaceSizes;
 
   readonly #disk: Disk;
@@ -53,7 +55,8 @@ export class Store implements RecordStore {
   readonly #keeper: ValueKeeper;
   readonly #mover: ValueMover;
   readonly #changes: RowChanges;
-  readonly #partitions: StoreOptions["partitions"];
+  /** Reverts the open transaction in the counts. The walk may pass a row between its change and the rollback. */
+  readonly #undo: Parameters<LiveCount["changed"]>[] = [];
   /** The last key read, if it was absent. Saves a second lookup when a new key is put. */
   #absentId: string | null = null;
   #closed = false;
@@ -93,23 +96,23 @@ export class Store implements RecordStore {
         this.meta.committed();
         this.#cache.committed();
         this.#changes.committed();
-        this.#live.committed();
-        this.sizes.committed();
+        this.#undo.length = 0;
       },
       onRollback: (ids, hasLeft) => {
         if (hasLeft) this.#actor.endEpochs();
         this.meta.rolledBack();
         this.#cache.rolledBack(ids);
         this.#changes.rolledBack();
-        this.#live.rolledBack();
-        this.sizes.rolledBack();
+        for (const change of this.#undo.splice(0).reverse())
+          for (const count of [this.#live, this.sizes]) count.changed(...change);
       },
     });
     this.meta = new MetaRows(options.disk, options.clock, this.#batch, pages);
-    this.#live = new LiveCount(options.disk, (all) => this.#reader.scanPositions(all));
-    this.sizes = new NamespaceSizes(this.#reader);
-    this.#partitions = options.partitions;
-    const { disk, random } = options;
+    const { disk, random, scheduler, logger, partitions = () => 1 } = options;
+    const hasLayout = (): boolean => partitions() !== undefined;
+    this.walk = { store: this, scheduler, logger, cursors: [], hasLayout };
+    this.#live = new LiveCount(disk, this.walk);
+    this.sizes = new NamespaceSizes(this.walk, partitions);
     this.#writer = new RowWriter(disk, this.#batch, this.#checksum, this.#changed, this.#remember);
     this.#sideRows = new SideRows(options, this.#checksum, this.#batch, pages, {
       areHere,
@@ -124,7 +127,7 @@ export class Store implements RecordStore {
       sideRowsOf: (key) => this.sideRowsOf(key),
       forget: (name) => this.#cache.deleteNaming(name),
     });
-    this.#mover = new ValueMover(this, options, disk.uncleanStop === true);
+    this.#mover = new ValueMover(this, options.hasher, disk.uncleanStop === true);
     this.#actor = new Actor({ disk, random, meta: this.meta });
   }
 
@@ -136,9 +139,9 @@ export class Store implements RecordStore {
     return this.#keeper.values;
   }
 
-  /** The background workers for large values. */
+  /** The background workers for large values and the counts. */
   get workers(): readonly Worker[] {
-    return [this.#keeper.sweeper, this.#mover];
+    return [this.#keeper.sweeper, this.#mover, this.#live.cursor, this.sizes.cursor];
   }
 
   get databaseId(): ActorId {
@@ -214,7 +217,7 @@ export class Store implements RecordStore {
     const valueBytes = valueBytesOf(record);
     const row = { record, minted, head, body, valueBytes };
     const { sequence, isCommitted } = this.#writer.write(key, row, old, () => this.checkRow(key));
-    const digest = this.#changes.wrote(key, old, head, isCommitted);
+    const digest = this.#changes.wrote(key, old, row, isCommitted);
     this.#changes.listener?.(key, sequence, recordIn(old), record);
     const encodedBytes = head.length + (valueBytes ?? body.length);
     const found = { state: "record", record, minted, sequence, encodedBytes, digest } as const;
@@ -241,12 +244,7 @@ export class Store implements RecordStore {
   /** `tidy` does nothing while an fsync is under way. This resolves when the current one has ended. */
   whenSyncEnded = (): Promise<void> => this.#batch.whenSyncEnded();
 
-  tidy(pages: number): boolean {
-    const isMore = this.#batch.tidy(pages);
-    // The counts must see only committed rows.
-    if (this.#closed || this.#batch.hasOpenTransaction) return isMore;
-    return this.#live.step() || this.sizes.step(this.#partitions?.()) || isMore;
-  }
+  tidy = (pages: number): boolean => this.#batch.tidy(pages);
 
   discard(key: Key): void {
     assert(this.read(key).state === "unknown", "only a row that cannot be read is discarded");
@@ -419,8 +417,15 @@ export class Store implements RecordStore {
   }
 
   readonly #changed: RowChanged = (key, before, after) => {
-    this.#live.changed(key, before, after);
-    this.sizes.changed(key, before, after);
+    let old: CausalRecord | null = null;
+    if (before === "unknown") {
+      // It is unknown what the old row had added.
+      for (const count of [this.#live, this.sizes])
+        if (count.cursor.hasPassed(key)) count.startAgain();
+    } else if (before !== null) old = "record" in before ? before.record : decodeHead(before.head);
+    this.#live.changed(key, old, after);
+    this.sizes.changed(key, old, after);
+    this.#undo.push([key, after, old]);
     this.#keeper.replaced(key, before);
   };
 

@@ -1,20 +1,20 @@
 import { utf8Decode } from "../core/base/bytes.ts";
 import type { Hasher } from "../core/base/hasher.ts";
 import { parseNamespaceId } from "../core/base/ids.ts";
-import { type Key, makeKey, RING_POSITIONS } from "../core/base/key.ts";
+import { type Key, makeKey } from "../core/base/key.ts";
 import { LARGE_VALUE_BYTES } from "../core/base/limits.ts";
-import { decodeHead } from "../core/records/record-codec.ts";
 import type { CausalRecord, Sibling } from "../core/records/version.ts";
-import { DiskFullError, type PositionCursor } from "../env/disk.ts";
-import type { Scheduler } from "../env/scheduler.ts";
+import { DiskFullError } from "../env/disk.ts";
 import type { Worker } from "../env/worker.ts";
 import { VALUES_MOVED_META } from "./contract/meta-names.ts";
-import type { PlacedRow, RecordStore } from "./contract/record-store.ts";
+import type { PlacedRow } from "./contract/record-store.ts";
+import { WalkCursor, type WalkedStore } from "./contract/row-walk.ts";
 
 const REST_MS = 10_000;
-const ALL = { from: 0, to: RING_POSITIONS };
+/** With this many keys waiting, the walk goes on without the mover. */
+const KEYS_MAX = 10_000;
 
-type Rows = Pick<RecordStore, "meta" | "read" | "scanHeads" | "scanPositions" | "values" | "write">;
+type Rows = Pick<WalkedStore, "meta" | "read" | "scanHeads" | "values" | "walk" | "write">;
 
 /**
  * Moves inline large values into files, one at a time so that requests are served meanwhile. Such values come from
@@ -23,23 +23,22 @@ type Rows = Pick<RecordStore, "meta" | "read" | "scanHeads" | "scanPositions" | 
 export class ValueMover implements Worker {
   readonly name = "move-values";
   readonly #store: Rows;
-  readonly #hasher: Hasher;
-  readonly #scheduler: Scheduler;
+  readonly #cursor: WalkCursor;
   /** The keys with inline large values, by id. */
   readonly #keys = new Map<string, Key>();
-  #isScanned: boolean;
-  #cursor: PositionCursor | null = null;
 
   /** `isUnclean`: the last process may have written inline large values without recording that. */
-  constructor(
-    store: Rows,
-    { hasher, scheduler }: { readonly hasher: Hasher; readonly scheduler: Scheduler },
-    isUnclean: boolean,
-  ) {
+  constructor(store: Rows, hasher: Hasher, isUnclean: boolean) {
     this.#store = store;
-    this.#hasher = hasher;
-    this.#scheduler = scheduler;
-    this.#isScanned = !isUnclean && store.meta.get(VALUES_MOVED_META) !== undefined;
+    this.#cursor = new WalkCursor(store.walk, this.name, {
+      work: () => (this.#cursor.isDone || this.#keys.size >= KEYS_MAX ? null : "value-files"),
+      visit: ({ namespace, keyBytes }, head) => {
+        if (!head?.siblings.some(({ valueBytes }) => valueBytes > LARGE_VALUE_BYTES)) return;
+        const key = makeKey(hasher, parseNamespaceId(namespace), utf8Decode(keyBytes));
+        this.#keys.set(key.id, key);
+      },
+    });
+    if (!isUnclean && store.meta.get(VALUES_MOVED_META) !== undefined) this.#cursor.finish();
   }
 
   /** Call when a row was written with its values inline. */
@@ -49,38 +48,23 @@ export class ValueMover implements Worker {
 
   /** Whether inline large values may remain. */
   get isDue(): boolean {
-    return !this.#isScanned || this.#keys.size > 0;
+    return !this.#cursor.isDone || this.#keys.size > 0;
   }
 
   readonly step = async (): Promise<number> => {
     const [key] = this.#keys.values();
-    if (key !== undefined) {
-      await this.#scheduler.turn("value-files");
-      this.#keys.delete(key.id);
-      try {
-        await this.#move(key);
-      } catch (error) {
-        this.#keys.set(key.id, key);
-        if (error instanceof DiskFullError) return REST_MS;
-        throw error;
-      }
-      return 0;
+    if (key === undefined) return this.#cursor.isDone ? REST_MS : this.#cursor.step();
+    await this.#store.walk.scheduler.turn("value-files");
+    this.#keys.delete(key.id);
+    try {
+      await this.#move(key);
+    } catch (error) {
+      this.#keys.set(key.id, key);
+      if (error instanceof DiskFullError) return REST_MS;
+      throw error;
     }
-    if (this.#isScanned) return REST_MS;
-    await this.#scheduler.run("value-files", (limit) => this.#scan(limit), this.name);
     return 0;
   };
-
-  #scan(limit: number): void {
-    const { rows, next } = this.#store.scanPositions({ ...ALL, after: this.#cursor, limit });
-    for (const row of rows) {
-      if (row.state !== "record" || !mayBeWhole(row.head)) continue;
-      const key = makeKey(this.#hasher, parseNamespaceId(row.namespace), utf8Decode(row.keyBytes));
-      this.#keys.set(key.id, key);
-    }
-    this.#cursor = next;
-    this.#isScanned = next === null;
-  }
 
   async #move(key: Key): Promise<void> {
     const found = this.#store.read(key);
@@ -127,8 +111,4 @@ export class ValueMover implements Worker {
 
 function isWhole({ value }: Sibling): boolean {
   return value instanceof Uint8Array && value.length > LARGE_VALUE_BYTES;
-}
-
-function mayBeWhole(head: Uint8Array): boolean {
-  return decodeHead(head).siblings.some(({ valueBytes }) => valueBytes > LARGE_VALUE_BYTES);
 }

@@ -7,11 +7,13 @@ type Parts = ConstructorParameters<typeof ValueMover>;
 test("the scan of all rows after a crash is charged as housekeeping", async () => {
   const clock = new TurnClock();
   const scheduler = eagerScheduler(clock);
-  const scanPositions = () => {
+  const scanHeads = () => {
     clock.nowMs += 8;
-    return { rows: [], sequence: 0, next: null };
+    return { rows: [], sequence: 0 };
   };
-  const store = { scanPositions } as unknown as Parts[0];
-  await new ValueMover(store, { scheduler } as Parts[1], true).step();
+  const rows = { scanHeads, namespaceAfter: () => null };
+  const walk = { store: rows, scheduler, cursors: [], hasLayout: () => true };
+  const store = { walk } as unknown as Parts[0];
+  await new ValueMover(store, {} as Parts[1], true).step();
   expect([...scheduler.spentMs]).toEqual([["value-files", 8]]);
 });

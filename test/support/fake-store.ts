@@ -12,6 +12,7 @@ import {
   type SideTableUsage,
 } from "../../src/env/disk.ts";
 import type { MetaValues } from "../../src/env/meta-store.ts";
+import { Scheduler } from "../../src/env/scheduler.ts";
 import type {
   PlacedRow,
   PositionScanRequest,
@@ -28,10 +29,12 @@ import {
   type RowDigest,
   RowDigester,
 } from "../../src/storage/contract/row-digest.ts";
+import type { RowWalk } from "../../src/storage/contract/row-walk.ts";
 import { RowReadAhead } from "../../src/storage/read-ahead/row-read-ahead.ts";
 import { comparePositions, cursorOf, FakeSideTables } from "./fake-side-tables.ts";
 import { createTestHasher } from "./hasher.ts";
 import { MemoryValues } from "./memory-values.ts";
+import { recordingLogger } from "./store-bench.ts";
 import type { VirtualClock } from "./virtual-clock.ts";
 
 const hasher = await createTestHasher();
@@ -75,8 +78,17 @@ export class FakeStore implements RecordStore {
   readonly #watchers: RowObserver[] = [];
   readonly #sideRowObservers: ((name: RowName) => void)[] = [];
   readonly #meta = new Map<string, Uint8Array>();
+  readonly walk: RowWalk;
 
   constructor(clock: VirtualClock, number: number) {
+    const scheduler = new Scheduler(clock, () => 0);
+    this.walk = {
+      store: this,
+      scheduler,
+      logger: recordingLogger(),
+      cursors: [],
+      hasLayout: () => true,
+    };
     this.#clock = clock;
     this.readAhead = new RowReadAhead(this, clock, () => false);
     this.actorId = actorIdFromBytes(new Uint8Array(16).fill(number));
@@ -383,7 +395,8 @@ export class FakeStore implements RecordStore {
 
   #tell(key: Key, before: Row | undefined, after: Row | undefined): void {
     const digest = (row: Row | undefined) => (row === undefined ? null : digestOfRow(row));
-    for (const watcher of this.#watchers) watcher.changed(key, digest(before), digest(after));
+    for (const watcher of this.#watchers)
+      watcher.changed(key, digest(before), digest(after), after?.record);
   }
 
   close(): void {

@@ -12,6 +12,7 @@ import type { Disk } from "../../src/env/disk.ts";
 import type { LogFields, Logger } from "../../src/env/logger.ts";
 import type { Random } from "../../src/env/random.ts";
 import { Scheduler } from "../../src/env/scheduler.ts";
+import { WalkCursor } from "../../src/storage/contract/row-walk.ts";
 import { SqliteDisk } from "../../src/storage/sqlite/sqlite-disk.ts";
 import { Store } from "../../src/storage/store.ts";
 import type { StoreOptions } from "../../src/storage/store-options.ts";
@@ -163,6 +164,22 @@ export function storeOver(
       );
     },
   };
+}
+
+/** Gives each visitor of the walk one slice. False once all are done. */
+export function walkSome({ walk }: Store, rows = 512): boolean {
+  for (const cursor of walk.cursors) cursor.scan(rows);
+  return walk.cursors.some(({ isDone }) => !isDone);
+}
+
+/** Reads namespace 1 as the trees do. */
+export function walkAsTrees({ walk }: Store, rows: number, slicesMax: number): void {
+  const visitor = { work: () => "trees" as const, visit: () => undefined, namespaces: () => [1] };
+  const cursor = new WalkCursor({ ...walk, cursors: [] }, "trees", visitor);
+  for (let slices = 0; !cursor.isDone; slices++) {
+    if (slices >= slicesMax) throw new Error("the walk does not end");
+    cursor.scan(rows);
+  }
 }
 
 export function recordOf(hasher: Hasher, counter: number, text: string): CausalRecord {

@@ -3,8 +3,7 @@
  * disk for as long as the key does.
  */
 import { LEDGER_KEPT_BYTES_MAX } from "../base/limits.ts";
-import { LEDGER_COLUMN, siblingIn } from "../records/atomic-columns.ts";
-import { isLive } from "../records/record.ts";
+import { isAtomicRecord, LEDGER_COLUMN, siblingIn } from "../records/atomic-columns.ts";
 import type { CausalRecord } from "../records/version.ts";
 import { promiseRecord, termOf } from "./columns.ts";
 
@@ -17,9 +16,15 @@ export const TAKEN_CONTENT_TYPE = "gyre/taken";
  */
 export function ledgerSweep(row: CausalRecord, nowMs: number): CausalRecord | null {
   const ledger = siblingIn(row, LEDGER_COLUMN);
-  if (ledger === undefined || isLive(ledger, nowMs)) return null;
-  const hasTaken = ledger.contentType === TAKEN_CONTENT_TYPE;
-  if (!hasTaken && ledger.valueBytes <= LEDGER_KEPT_BYTES_MAX) return null;
+  if (ledger === undefined || nowMs < ledgerSweepMs(row)) return null;
   const { context, siblings } = promiseRecord(termOf(ledger.dot.counter));
   return { context: [ledger.dot, ...context], siblings };
+}
+
+/** From when `ledgerSweep` removes the row's ledger; Infinity for never. */
+export function ledgerSweepMs(row: CausalRecord): number {
+  const ledger = isAtomicRecord(row) ? siblingIn(row, LEDGER_COLUMN) : undefined;
+  const hasTaken = ledger?.contentType === TAKEN_CONTENT_TYPE;
+  const isWorthIt = ledger && (hasTaken || ledger.valueBytes > LEDGER_KEPT_BYTES_MAX);
+  return (isWorthIt && ledger.expiresAtMs) || Number.POSITIVE_INFINITY;
 }

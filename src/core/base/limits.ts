@@ -186,7 +186,7 @@ export const QUIET_LIVES = 4;
 export const REAP_ROUND_LIVES = 2;
 /** Records in one reap round, which sends each member a single request for all of them. */
 export const REAP_KEYS_MAX = 128;
-/** The most rows that the reaper checks in one slice. It may remove them all in one commit. */
+/** The most rows of a deleted namespace that one commit removes. */
 export const REAP_STEP_ROWS = 128;
 /** How often a node asks peers whether its database is a clone of another one. */
 export const COPY_CHECK_INTERVAL_MS = 1_000;

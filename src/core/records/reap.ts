@@ -2,8 +2,8 @@
  * The local conditions for reaping (garbage-collecting) a record, judged from the record and this node's clock. The
  * reaper gets the rest of the proof from all members (replication/reaping/reaper.ts).
  */
-import { isLive, newestStamp } from "./record.ts";
-import type { CausalRecord, Sibling, Stamp } from "./version.ts";
+import { newestStamp } from "./record.ts";
+import type { CausalRecord, Stamp } from "./version.ts";
 
 const STAMPS_PER_MS = 1_000;
 
@@ -12,10 +12,7 @@ const STAMPS_PER_MS = 1_000;
  * clock, so a single fast clock cannot cause early reaping.
  */
 export function isReapable(record: CausalRecord, nowMs: number, graceMs: number): boolean {
-  if (record.siblings.length === 0) return false;
-  return record.siblings.every(
-    (sibling) => endedMs(sibling) + graceMs < nowMs && !isLive(sibling, nowMs),
-  );
+  return deadSinceMs(record) + graceMs < nowMs;
 }
 
 /** True when nothing was written for longer than `graceMs`, so no session still refers to an older version. */
@@ -23,12 +20,14 @@ export function isSettled(record: CausalRecord, nowMs: number, graceMs: number):
   return newestStamp(record) / STAMPS_PER_MS + graceMs < nowMs;
 }
 
-/** When the sibling was deleted or expired, by the writer's clock; Infinity if it never expires. */
-function endedMs(sibling: Sibling): number {
-  const writtenMs = sibling.stamp / STAMPS_PER_MS;
-  if (sibling.deleted) return writtenMs;
-  if (sibling.expiresAtMs === 0) return Number.POSITIVE_INFINITY;
-  return Math.max(writtenMs, sibling.expiresAtMs);
+/** When the last sibling was deleted or expires, by the writers' clocks; Infinity if one never does, or none exists. */
+export function deadSinceMs({ siblings }: CausalRecord): number {
+  let lastMs = siblings.length === 0 ? Number.POSITIVE_INFINITY : 0;
+  for (const { deleted, expiresAtMs, stamp } of siblings) {
+    if (!deleted && expiresAtMs === 0) return Number.POSITIVE_INFINITY;
+    lastMs = Math.max(lastMs, stamp / STAMPS_PER_MS, deleted ? 0 : expiresAtMs);
+  }
+  return lastMs;
 }
 
 /** The lowest stamp among the siblings, Infinity for an empty record. */

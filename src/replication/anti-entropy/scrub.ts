@@ -4,7 +4,7 @@ import { largeBytesOf } from "../../core/records/large-value.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
-import { RangeScan } from "../../storage/trees/tree-scan.ts";
+import { RangeScan } from "../../storage/trees/range-scan.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs } from "../replica/context.ts";
 import { keyOf, noteUnreadable } from "../replica/rows.ts";
@@ -22,6 +22,10 @@ export interface ScrubOptions {
 
 /** When the last scrub ended, by the wall clock: 8 bytes, ms since 1970. */
 const META_SCRUBBED_AT = "scrubbed-at";
+/** The ring position that a scrub has reached, after the META_SCRUBBED_AT that it follows: 0.4.0 updates only that. */
+const META_POSITION = "scrub-position";
+/** A restart repeats at most this much of a scrub. */
+const SAVE_MS = 60_000;
 const IDLE_MS = 10_000;
 /** How often to check whether the trees have been compared. */
 const POLL_MS = 100;
@@ -31,24 +35,26 @@ const FULL_MS = 10_000;
 /**
  * Reads every row and value once a week to find corruption in cold data, since SQLite's file has no checksums. A
  * corrupt row is rewritten from the cache or recovered from the other owners. The Merkle trees are then rebuilt and
- * compared with the incrementally maintained ones. A scrub that a restart interrupts starts over.
+ * compared with the incrementally maintained ones. A scrub that a restart interrupts resumes.
  */
 export function scrubWorker(options: ScrubOptions): Worker {
   const { r, trees, figures } = options;
   const intervalMs = options.intervalMs ?? SCRUB_INTERVAL_MS;
   let beganMs = 0;
+  let savedMs = 0;
   let scan: RangeScan | null = null;
   let unchecked: PlacedRow[] = [];
   let comparing = false;
   let mismatchesBefore = 0;
   const begin = (): void => {
     // Scan the ring position index. A scan in key order would miss a row that a lookup by key cannot find.
-    scan = new RangeScan(r.store, { from: 0, to: RING_POSITIONS });
+    scan = new RangeScan(r.store, { from: savedPosition(r), to: RING_POSITIONS });
     beganMs = r.env.clock.monotonicMs();
+    savedMs = beganMs;
     r.env.logger.info("scrub-started", {});
   };
   const end = (): void => {
-    setScrubbedAt(r);
+    setNumbers(r, META_SCRUBBED_AT, [r.env.clock.wallMs()]);
     comparing = false;
     figures.scrubs++;
     const mismatches = trees.mismatches - mismatchesBefore;
@@ -93,6 +99,11 @@ export function scrubWorker(options: ScrubOptions): Worker {
       if (trees.state !== "built" || !isDue(r, intervalMs)) return Math.min(IDLE_MS, intervalMs);
       begin();
     }
+    if (unchecked.length === 0 && r.env.clock.monotonicMs() - savedMs >= SAVE_MS) {
+      savedMs = r.env.clock.monotonicMs();
+      const position = scan?.rest.after?.position ?? savedPosition(r);
+      setNumbers(r, META_POSITION, [...numbersOf(r, META_SCRUBBED_AT), position]);
+    }
     if (r.env.clock.monotonicMs() - beganMs > intervalMs) r.scheduler.noteBehind();
     const large = await r.scheduler.run("scrub", slice);
     if (large === null) return 0;
@@ -115,18 +126,24 @@ async function orLater(step: () => Promise<number>): Promise<number> {
 
 /** A new node starts its interval now. So does a node whose last scrub is dated in the future. */
 function isDue(r: Deps, intervalMs: number): boolean {
-  const stored = r.store.meta.get(META_SCRUBBED_AT);
+  const [lastMs = Number.POSITIVE_INFINITY] = numbersOf(r, META_SCRUBBED_AT);
   const nowMs = r.env.clock.wallMs();
-  const lastMs = stored?.length === 8 ? new DataView(stored.slice().buffer).getFloat64(0) : null;
-  if (lastMs === null || lastMs > nowMs) {
-    setScrubbedAt(r);
-    return false;
-  }
+  if (lastMs > nowMs) setNumbers(r, META_SCRUBBED_AT, [nowMs]);
   return nowMs - lastMs >= intervalMs;
 }
 
-function setScrubbedAt(r: Deps): void {
-  const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setFloat64(0, Math.floor(r.env.clock.wallMs()));
-  r.store.meta.set(META_SCRUBBED_AT, bytes);
+function savedPosition(r: Deps): number {
+  const [afterMs, position = 0] = numbersOf(r, META_POSITION);
+  return afterMs === numbersOf(r, META_SCRUBBED_AT)[0] ? position : 0;
+}
+
+function numbersOf(r: Deps, name: string): number[] {
+  const view = new DataView(Uint8Array.from(r.store.meta.get(name) ?? []).buffer);
+  return Array.from({ length: view.byteLength >> 3 }, (_, i) => view.getFloat64(8 * i));
+}
+
+function setNumbers(r: Deps, name: string, numbers: readonly number[]): void {
+  const view = new DataView(new ArrayBuffer(8 * numbers.length));
+  for (const [i, number] of numbers.entries()) view.setFloat64(8 * i, Math.floor(number));
+  r.store.meta.set(name, new Uint8Array(view.buffer));
 }

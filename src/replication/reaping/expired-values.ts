@@ -17,6 +17,7 @@ import { freed, isFreeable } from "../../core/records/freed.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
+import { isDamage } from "../../env/sqlite.ts";
 import type { Worker } from "../../env/worker.ts";
 import { ask } from "../messages/ask.ts";
 import { checkedLayout, type Guard } from "../messages/declaration.ts";
@@ -24,7 +25,6 @@ import type { Needs, RowJudge } from "../replica/context.ts";
 import { keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
 import { type ExpiredRow, FREE_ASK, FREE_DO, type FreeMessage } from "./free-messages.ts";
-import { isDamage } from "./gone-namespaces.ts";
 import { REMOVED_BYTES_MAX, valueBytesOf } from "./reap-acts.ts";
 
 /** Passes that begin in the time for which a value is kept. */

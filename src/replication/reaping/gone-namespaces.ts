@@ -2,7 +2,7 @@ import { keyAfter } from "../../core/base/bytes.ts";
 import type { NamespaceId } from "../../core/base/ids.ts";
 import { REAP_STEP_ROWS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { SqliteError } from "../../env/sqlite.ts";
+import { isDamage } from "../../env/sqlite.ts";
 import type { Worker } from "../../env/worker.ts";
 import { type Reaping, removeGone } from "./reap-acts.ts";
 
@@ -12,7 +12,7 @@ const START = new Uint8Array(0);
 
 /**
  * Removes the rows of a deleted namespace as soon as this node learns of the deletion. That needs no agreement, so it
- * does not wait for members that are down. Rows that arrive later from an outdated node are left to the reaper.
+ * does not wait for members that are down. A pass costs one seek for each namespace that has rows.
  */
 export class GoneNamespaces implements Worker {
   readonly name = "gone-namespaces";
@@ -26,6 +26,11 @@ export class GoneNamespaces implements Worker {
 
   constructor(reaping: Reaping) {
     this.#reaping = reaping;
+  }
+
+  /** Asks for another pass, for rows that an outdated node has sent since, or that could not be read. */
+  checkAgain(): void {
+    this.#layout = undefined;
   }
 
   async step(): Promise<number> {
@@ -45,6 +50,8 @@ export class GoneNamespaces implements Worker {
       this.#layout = layout;
       this.#passed = 0;
     }
+    // Another layout may have brought the namespace back.
+    if (this.#clearing && !isGone(layout, this.#clearing.namespace)) this.#clearing = null;
     for (let i = 0; i < rows && this.#passed !== null; i++) {
       if (this.#clear(Math.min(rows, REAP_STEP_ROWS))) break;
       this.#passed = this.#seek(layout, this.#passed);
@@ -58,8 +65,7 @@ export class GoneNamespaces implements Worker {
     try {
       const namespace = this.#reaping.r.store.namespaceAfter(after);
       if (namespace === null || namespace >= nextNamespaceId) return null;
-      const isGone = layout.namespaceById(namespace as NamespaceId) === undefined;
-      if (isGone) this.#clearing = { namespace, start: START };
+      if (isGone(layout, namespace)) this.#clearing = { namespace, start: START };
       return namespace;
     } catch (error) {
       if (!isDamage(error)) throw error;
@@ -88,7 +94,7 @@ export class GoneNamespaces implements Worker {
   }
 }
 
-/** A damaged page hides the rows behind it. The reaper's walk reaches them through another index. */
-export function isDamage(error: unknown): boolean {
-  return error instanceof SqliteError && error.kind !== "other";
+/** An id that the layout has not allocated yet belongs to a newer layout. */
+function isGone(layout: ActiveLayout, id: number): boolean {
+  return id < layout.document.nextNamespaceId && !layout.namespaceById(id as NamespaceId);
 }

@@ -1,10 +1,9 @@
 /** Applies a reap round's decision on one owner: deletes the record if it is unchanged, or compacts its context. */
 
 import { ledgerSweep } from "../../core/atomic/sweep.ts";
-import type { ActorId, NamespaceId } from "../../core/base/ids.ts";
+import type { ActorId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import { compacted } from "../../core/records/compaction.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -77,21 +76,15 @@ export function reapHere(
  * Removes the expired ledger of an atomic key from this owner's row. True if it did. REQUIRES: the row is quiet, so
  * that a fast clock cannot cut the life of a receipt short.
  */
-export function sweepLedger(
-  { r }: Reaping,
-  layout: ActiveLayout,
-  row: PlacedRow,
-  record: CausalRecord,
-): boolean {
-  const sweep = isAtomicRecord(record) ? ledgerSweep(record, r.clock.nowForReapingMs()) : null;
-  const key = sweep === null ? null : keyOf(r, row.namespace, row.keyBytes);
-  if (sweep === null || key === null) return false;
+export function sweepLedger({ r }: Reaping, layout: ActiveLayout, key: Key): boolean {
+  // The merge must not overwrite a row whose values are damaged.
+  const stored = r.store.read(key);
+  const sweep = stored.state === "record" && ledgerSweep(stored.record, r.clock.nowForReapingMs());
+  if (!sweep) return false;
   const owners = routeOf(layout, key)?.owners.all ?? [];
   // The sweep spreads to the other owners, so this node's clock alone must not decide it.
   const time = owners.includes(r.self) ? r.time.now(owners) : null;
-  if (time === null || ledgerSweep(record, time.passedMs) === null) return false;
-  // The merge must not overwrite a row whose values are damaged.
-  if (r.replica.read(key).state !== "record") return false;
+  if (time === null || ledgerSweep(stored.record, time.passedMs) === null) return false;
   try {
     return r.replica.merge(key, sweep).changed;
   } catch (error) {
@@ -106,19 +99,13 @@ export function valueBytesOf({ siblings }: CausalRecord): number {
 }
 
 /**
- * Removes the rows of deleted namespaces. They cannot be read any more, so no agreement is needed. A namespace id that
- * the local layout has not allocated yet belongs to a newer layout and is kept. Returns false if the rows exceed one
- * step's budget, or must wait for an fsync. @throws DiskFullError
+ * Removes rows of a deleted namespace. They cannot be read any more, so no agreement is needed. Returns false if they
+ * exceed one step's budget, or must wait for an fsync. @throws DiskFullError
  */
 export function removeGone({ r, quiet }: Reaping, rows: readonly PlacedRow[]): boolean {
-  // Undefined while this node's layout is unconfirmed.
-  const layout = r.membership.layout();
-  if (layout === undefined) return true;
   const gone: { readonly key: Key; readonly sequence: number }[] = [];
   let bytes = 0;
   for (const row of rows) {
-    if (row.namespace >= layout.document.nextNamespaceId) continue;
-    if (layout.namespaceById(row.namespace as NamespaceId) !== undefined) continue;
     const key = keyOf(r, row.namespace, row.keyBytes);
     if (key === null) continue;
     if (row.state === "unknown") {

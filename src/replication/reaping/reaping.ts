@@ -51,7 +51,8 @@ export function createReaping(
     ...reapHandlers(reaping, guard),
     ...restoredHandlers(r, horizons, guard),
   ];
-  const reaper = new Reaper(reaping);
+  const gone = new GoneNamespaces(reaping);
+  const reaper = new Reaper(reaping, () => gone.checkAgain());
   const view = (): ReapingView => {
     const usage = r.store.sideTableUsage();
     return {
@@ -60,7 +61,7 @@ export function createReaping(
       quarantinedRows: usage.get(QUARANTINE_SIDE_TABLE)?.rows ?? 0,
     };
   };
-  const workers = [reaper, new GoneNamespaces(reaping), new RestoredWorker(r)];
+  const workers = [reaper, gone, new RestoredWorker(r)];
   const sync: SyncHorizons = (layout, peer) => syncHorizons(reaping, layout, peer);
   return { reaping, reaper, workers, handlers, view, syncHorizons: sync };
 }

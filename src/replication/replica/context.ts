@@ -11,7 +11,7 @@ import type { HybridClock } from "../../core/records/clock.ts";
 import type { Stamp } from "../../core/records/version.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
 import type { Scheduler } from "../../env/scheduler.ts";
-import type { RecordStore } from "../../storage/contract/record-store.ts";
+import type { WalkedStore } from "../../storage/contract/row-walk.ts";
 import type { ActorBook } from "./actor-book.ts";
 import type { Counters } from "./counters.ts";
 import type { Hints } from "./hints.ts";
@@ -29,7 +29,7 @@ export interface Replication {
   readonly region: RegionId;
   readonly membership: Membership;
   readonly channel: PeerChannel;
-  readonly store: RecordStore;
+  readonly store: WalkedStore;
   readonly replica: Replica;
   readonly clock: HybridClock;
   /** The time of atomic keys, which no stamp moves. */

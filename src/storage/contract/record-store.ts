@@ -106,8 +106,8 @@ export interface SideRowVersion {
 
 /** Notified of each row change before it is durable. After a rollback, the changes are reported again in reverse. */
 export interface RowObserver {
-  /** Null for no row. */
-  changed(key: Key, before: RowDigest | null, after: RowDigest | null): void;
+  /** Null for no row. `record` is what was written, and is missing in a rollback. */
+  changed(key: Key, before: RowDigest | null, after: RowDigest | null, record?: CausalRecord): void;
   /** The row was replaced or deleted, and its previous content was unreadable. */
   lost(key: Key): void;
 }

@@ -1,14 +1,10 @@
 /** Counts each namespace's live keys and bytes, and its expired bytes (docs/decisions/0085-usage-and-limits.md). */
-import { compareBytes, keyAfter, utf8Length } from "../../core/base/bytes.ts";
+import { utf8Length } from "../../core/base/bytes.ts";
 import { type Key, positionOf, RING_POSITIONS } from "../../core/base/key.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
-import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
-import { SqliteError } from "../../env/sqlite.ts";
-import type { Replaced, RowReader } from "./row-reader.ts";
+import { type RowWalk, WalkCursor } from "../contract/row-walk.ts";
 
-/** Rows per step, which takes a few ms. */
-const STEP_ROWS = 512;
 /** Counts that one call of `expire` visits, in a few ms. Those of all namespaces may end at the same time. */
 const STEP_COUNTS = 16_384;
 /** Keys that expire at about the same time share a count. It ends late by at most this share of their TTL... */
@@ -22,7 +18,6 @@ const NEVER = Number.POSITIVE_INFINITY;
 const EXPIRED = 0;
 /** The `endMs` of the running total of all counts between EXPIRED and NEVER, of which there may be hundreds. */
 const EXPIRING = Number.MAX_VALUE;
-const NO_BYTES = new Uint8Array(0);
 
 interface Size {
   keys: number;
@@ -43,34 +38,32 @@ interface Share {
   readonly bytes: number;
 }
 
-/** All namespaces below `namespace` are counted, and its keys below `start`. */
-interface Cursor {
-  readonly namespace: number;
-  readonly start: Uint8Array;
-}
-
-const FIRST: Cursor = { namespace: 0, start: NO_BYTES };
-const LAST: Cursor = { namespace: Number.POSITIVE_INFINITY, start: NO_BYTES };
-
-/** A scan builds the counts after each start, while writes go on. So no error in them outlives the process. */
+/** The walk builds the counts after each start, while writes go on. So no error in them outlives the process. */
 export class NamespaceSizes {
-  readonly #reader: Pick<RowReader, "scanHeads" | "namespaceAfter">;
+  readonly cursor: WalkCursor;
   /** By namespace, `endMs` and partition. Without empty entries. */
   readonly #counts = new Map<number, Map<number, Map<number, Size>>>();
-  /** The changes of the open transaction. */
-  readonly #open: (readonly [Share, sign: number])[] = [];
   #partitions = 0;
-  #cursor = FIRST;
-  #isBroken = false;
   #expiredMs = 0;
   #merging: Iterator<void> | null = null;
 
-  constructor(reader: Pick<RowReader, "scanHeads" | "namespaceAfter">) {
-    this.#reader = reader;
+  constructor(walk: RowWalk, partitions: () => number | undefined) {
+    this.cursor = new WalkCursor(walk, "namespace-sizes", {
+      work: () => {
+        const count = partitions() ?? this.#partitions;
+        if (count !== this.#partitions) this.startAgain();
+        this.#partitions = count;
+        return count === 0 || this.isCounted ? null : "space";
+      },
+      visit: ({ namespace, position, keyBytes }, head) => {
+        const share = head && this.#shareOf(namespace, position, keyBytes, head);
+        if (share !== null) this.#add(share, 1);
+      },
+    });
   }
 
   get isCounted(): boolean {
-    return this.#cursor === LAST;
+    return this.cursor.isDone;
   }
 
   /** The sum over the chosen partitions. REQUIRES `isCounted`. */
@@ -94,7 +87,7 @@ export class NamespaceSizes {
 
   /** Takes effect at once. Also merges some expired counts to free their memory, and returns true if more are left. */
   expire(nowMs: number): boolean {
-    if (nowMs < this.#expiredMs - CLOCK_BACK_MS) this.#startAgain();
+    if (nowMs < this.#expiredMs - CLOCK_BACK_MS) this.startAgain();
     this.#expiredMs = Math.max(this.#expiredMs, nowMs);
     this.#merging ??= this.#mergeExpired();
     if (this.#merging.next().done) this.#merging = null;
@@ -122,72 +115,15 @@ export class NamespaceSizes {
     }
   }
 
-  /** The open transaction replaces `before` with `after`. Null means no row. */
-  changed(key: Key, before: Replaced, after: CausalRecord | null): void {
-    if (!this.#hasPassed(key)) return;
-    // It is unknown what the old row had added.
-    if (before === "unknown") {
-      this.#startAgain();
-      return;
-    }
-    const old = before && ("record" in before ? before.record : decodeHead(before.head));
+  /** Null means no row. */
+  changed(key: Key, before: CausalRecord | null, after: CausalRecord | null): void {
+    if (!this.cursor.hasPassed(key)) return;
     const position = positionOf(key.hash);
-    const removed = old && this.#shareOf(key.namespace, position, key.bytes, old);
+    const removed = before && this.#shareOf(key.namespace, position, key.bytes, before);
     const added = after && this.#shareOf(key.namespace, position, key.bytes, after);
     if (removed?.bytes === added?.bytes && removed?.endMs === added?.endMs) return;
-    if (removed !== null) this.#change(removed, -1);
-    if (added !== null) this.#change(added, 1);
-  }
-
-  committed(): void {
-    this.#open.length = 0;
-  }
-
-  rolledBack(): void {
-    for (const [share, sign] of this.#open.splice(0).reverse()) this.#add(share, -sign);
-  }
-
-  /** Counts some rows. False when there is no more to do. REQUIRES no open transaction. */
-  step(partitions: number | undefined): boolean {
-    if (partitions === undefined || this.#isBroken) return false;
-    if (partitions !== this.#partitions) this.#startAgain();
-    this.#partitions = partitions;
-    try {
-      for (let left = STEP_ROWS; left > 0 && !this.isCounted; ) left -= 1 + this.#scan(left);
-    } catch (error) {
-      if (!(error instanceof SqliteError) || error.kind === "other") throw error;
-      // Unreadable pages. The other owners count instead, until the next start.
-      this.#isBroken = true;
-    }
-    return !(this.isCounted || this.#isBroken);
-  }
-
-  /** Returns the number of rows. */
-  #scan(limit: number): number {
-    const { namespace, start } = this.#cursor;
-    const { rows } = this.#reader.scanHeads({ namespace, start, end: null, reverse: false, limit });
-    for (const row of rows) {
-      if (row.state !== "record") continue;
-      const share = this.#shareOf(namespace, row.position, row.keyBytes, decodeHead(row.head));
-      if (share !== null) this.#add(share, 1);
-    }
-    const last = rows[limit - 1];
-    if (last !== undefined) this.#cursor = { namespace, start: keyAfter(last.keyBytes) };
-    else {
-      const next = this.#reader.namespaceAfter(namespace);
-      this.#cursor = next === null ? LAST : { namespace: next, start: NO_BYTES };
-    }
-    return rows.length;
-  }
-
-  #hasPassed({ namespace, bytes }: Key): boolean {
-    const cursor = this.#cursor;
-    return (namespace - cursor.namespace || compareBytes(bytes, cursor.start)) < 0;
-  }
-
-  #change(share: Share, sign: number): void {
-    this.#add(share, sign);
-    this.#open.push([share, sign]);
+    if (removed !== null) this.#add(removed, -1);
+    if (added !== null) this.#add(added, 1);
   }
 
   /** Null for a row without a value. A key counts with all its values until the last one has expired. */
@@ -217,11 +153,10 @@ export class NamespaceSizes {
     if (isExpiring(endMs)) addTo(byEnd, EXPIRING, partition, sign, sign * bytes);
   }
 
-  #startAgain(): void {
+  startAgain(): void {
     this.#counts.clear();
     this.#merging = null;
-    this.#open.length = 0;
-    this.#cursor = FIRST;
+    this.cursor.restart();
     this.#expiredMs = 0;
   }
 }

@@ -3,6 +3,7 @@ import { encodeHead } from "../../core/records/record-codec.ts";
 import type { RowObserver, WriteListener } from "../contract/record-store.ts";
 import type { RowDigest, RowDigester } from "../contract/row-digest.ts";
 import type { FoundRecord, Replaced, ReplacedRow } from "./row-reader.ts";
+import type { RowParts } from "./row-writer.ts";
 
 interface Change {
   readonly key: Key;
@@ -26,12 +27,12 @@ export class RowChanges {
   }
 
   /** Returns the new row's digest, or null if there are no observers. `isCommitted`: the row was committed alone. */
-  wrote(key: Key, old: Replaced, head: Uint8Array, isCommitted: boolean): RowDigest | null {
+  wrote(key: Key, old: Replaced, row: RowParts, isCommitted: boolean): RowDigest | null {
     if (this.#observers.length === 0) return null;
-    const after = this.#digester.digest(key.namespace, key.bytes, head);
+    const after = this.#digester.digest(key.namespace, key.bytes, row.head);
     const before = this.#before(key, old);
     if (!isCommitted) this.#open.push({ key, before, after });
-    this.#notify(key, before, after);
+    this.#notify(key, before, after, row);
     return after;
   }
 
@@ -67,10 +68,10 @@ export class RowChanges {
     return old === null || old === "unknown" ? old : this.digestOf(key, old);
   }
 
-  #notify(key: Key, before: Change["before"], after: RowDigest | null): void {
+  #notify(key: Key, before: Change["before"], after: RowDigest | null, row?: RowParts): void {
     for (const observer of this.#observers) {
       if (before === "unknown") observer.lost(key);
-      else observer.changed(key, before, after);
+      else observer.changed(key, before, after, row?.record);
     }
   }
 }

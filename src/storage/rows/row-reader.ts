@@ -8,7 +8,7 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import { bodyBytesOf, type Disk, type DiskRow, type DiskRowHead } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { Logger } from "../../env/logger.ts";
-import { SqliteError } from "../../env/sqlite.ts";
+import { isDamage } from "../../env/sqlite.ts";
 import type {
   PlacedRow,
   PositionScanRequest,
@@ -161,7 +161,7 @@ export class RowReader {
       return { head: row.head, encodedBytes, largeNames };
     } catch (error) {
       if (error instanceof FormatError) return "unknown";
-      if (error instanceof SqliteError && error.kind !== "other") return "unknown";
+      if (isDamage(error)) return "unknown";
       return this.#pages.failStop("cannot read a row", error);
     }
   }
@@ -211,8 +211,7 @@ export class RowReader {
 
   /** An unreadable page counts as a damaged row. Any other failure is a bug. */
   #unreadable(key: Key, error: unknown): typeof UNKNOWN {
-    if (error instanceof SqliteError && error.kind !== "other")
-      return this.#unknown(key, error.message);
+    if (isDamage(error)) return this.#unknown(key, error.message);
     return this.#pages.failStop("cannot read a row", error);
   }
 

@@ -1,8 +1,9 @@
 import type { Key } from "../../core/base/key.ts";
-import type { PlacedRow, RecordStore, RowObserver } from "../contract/record-store.ts";
+import type { PlacedRow, RowObserver } from "../contract/record-store.ts";
 import type { RowDigest, RowDigester } from "../contract/row-digest.ts";
+import { WalkCursor, type WalkedStore } from "../contract/row-walk.ts";
+import { RangeScan } from "./range-scan.ts";
 import { LOW_BYTES, ShardTree, ZERO_DIGEST } from "./shard-tree.ts";
-import { RangeScan, TableScan, type TreeScan } from "./tree-scan.ts";
 import { TreeShape } from "./tree-shape.ts";
 
 /** Trees that a scrub compares in one step, which takes a few ms. */
@@ -21,7 +22,7 @@ export interface TreeWorld {
 }
 
 export interface TreesOptions {
-  readonly store: Pick<RecordStore, "scanHeads" | "scanPositions" | "observeRows">;
+  readonly store: Pick<WalkedStore, "walk" | "scanPositions" | "observeRows">;
   readonly digester: RowDigester;
   /** Null until there is a layout: until then there are no rows either. */
   readonly world: () => TreeWorld | null;
@@ -47,7 +48,7 @@ type LeftOut = Map<string, LeftOutRow>;
 
 /** A scan into fresh trees, which replace the current ones when it ends. */
 interface Build {
-  readonly scan: TreeScan;
+  readonly scan: RangeScan | WalkCursor;
   /** Null for all partitions. */
   readonly partition: number | null;
   readonly shards: Shards;
@@ -63,12 +64,14 @@ interface Build {
 
 /**
  * The in-memory Merkle trees of all shards in which this node has rows. They include uncommitted rows, so a caller must
- * wait for the commit before sending a sum. After each start a background scan builds them while writes go on.
+ * wait for the commit before sending a sum. After each start the walk builds them while writes go on.
  */
 export class Trees implements RowObserver {
   /** Shards whose tree differed from one rebuilt from their rows. Anything but 0 is a bug or memory corruption. */
   mismatches = 0;
   rowsScanned = 0;
+  /** Also the worker that builds the trees. That is urgent unless they are only built again for a scrub. */
+  readonly cursor: WalkCursor;
 
   readonly #options: TreesOptions;
   readonly #policies = new Map<number, string>();
@@ -82,18 +85,21 @@ export class Trees implements RowObserver {
   #build: Build | null = null;
   /** The sums or the running scan may include rows of a deleted namespace, so another full scan must follow. */
   #isStale = false;
-  #onWork: () => void = () => undefined;
   /** The layout that #policies was last checked against. */
   #layout: unknown = null;
 
   constructor(options: TreesOptions) {
     this.#options = options;
     options.store.observeRows(this);
-  }
-
-  /** `listener` is called whenever a tree needs rebuilding. A new layout is only detected by `step`. */
-  observeWork(listener: () => void): void {
-    this.#onWork = listener;
+    this.cursor = new WalkCursor(options.store.walk, "trees", {
+      work: () => {
+        const build = this.#currentBuild();
+        return build && (build.compares && this.#broken.size === 0 ? "scrub" : "trees");
+      },
+      visit: (row) => this.#take(this.#build as Build, row),
+      namespaces: () => options.world()?.namespaces(),
+      slice: (limit) => this.step(limit),
+    });
   }
 
   /** Null until there is a layout. */
@@ -191,7 +197,7 @@ export class Trees implements RowObserver {
     const partition = shape.partitionOf(key.hash);
     if (this.#built) this.#broken.add(partition);
     if (this.#buildFollows(partition, key)) this.#build?.broken.add(partition);
-    this.#onWork();
+    this.cursor.wake();
   }
 
   /** True only once per row. The partition is then rebuilt with the row's current content. */
@@ -209,36 +215,36 @@ export class Trees implements RowObserver {
     const isLeft = this.#isStale || (this.#build?.partition === null && !this.#build.compares);
     this.#isStale = false;
     this.#build = this.#newBuild(null, !isLeft);
-    this.#onWork();
-  }
-
-  /** Only a scrub waits for the next step. */
-  get isScrubbing(): boolean {
-    return this.#build?.compares === true && this.#broken.size === 0;
+    this.cursor.wake();
   }
 
   get isBuilding(): boolean {
     return this.#build !== null;
   }
 
-  /** Scans up to `limit` rows. False if there is nothing to build. @throws SqliteError, which restarts the scan. */
+  /** Scans up to `limit` rows. False if there is nothing to build. @throws SqliteError */
   step(limit: number): boolean {
-    const world = this.#options.world();
-    if (world === null || this.shape === null) return false;
-    if (world.layout !== this.#layout) this.#follow(world);
-    this.#build ??= this.#nextBuild();
-    const build = this.#build;
+    const build = this.#currentBuild();
     if (build === null) return false;
-    let rows: readonly PlacedRow[] | null;
+    const { scan } = build;
     try {
-      rows = build.scan.next(limit);
+      if (scan.isDone) {
+        if (this.#compareSome(build)) this.#finish(build);
+      } else if (scan instanceof WalkCursor) scan.scan(limit);
+      else for (const row of scan.next(limit) ?? []) this.#take(build, row);
     } catch (error) {
-      this.#build = null;
+      if (this.#built) this.#build = null;
       throw error;
     }
-    if (rows !== null) for (const row of rows) this.#take(build, row);
-    else if (this.#compareSome(build)) this.#finish(build);
     return true;
+  }
+
+  #currentBuild(): Build | null {
+    const world = this.#options.world();
+    if (world === null || this.shape === null) return null;
+    if (world.layout !== this.#layout) this.#follow(world);
+    this.#build ??= this.#nextBuild();
+    return this.#build;
   }
 
   #nextBuild(): Build | null {
@@ -246,6 +252,7 @@ export class Trees implements RowObserver {
       this.#isStale = false;
       return this.#newBuild(null, false);
     }
+    this.cursor.finish();
     for (const partition of this.#broken) return this.#newBuild(partition, false);
     return null;
   }
@@ -266,11 +273,9 @@ export class Trees implements RowObserver {
   }
 
   #newBuild(partition: number | null, compares: boolean): Build {
-    const { store, world } = this.#options;
-    const scan =
-      partition === null
-        ? new TableScan(store, () => world()?.namespaces() ?? [])
-        : new RangeScan(store, (this.#shape as TreeShape).partitionRange(partition));
+    const range = partition === null ? null : (this.#shape as TreeShape).partitionRange(partition);
+    const scan = range === null ? this.cursor : new RangeScan(this.#options.store, range);
+    if (range === null) this.cursor.restart();
     const [broken, unreadable] = [new Set<number>(), new Set<number>()];
     const found = { shards: new Map(), broken, unreadable, leftOut: new Map() };
     return { scan, partition, ...found, compares, compared: 0 };

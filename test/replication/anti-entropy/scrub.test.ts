@@ -4,7 +4,6 @@ import type { Disk } from "../../../src/env/disk.ts";
 import type { Worker } from "../../../src/env/worker.ts";
 import { newAntiEntropyFigures } from "../../../src/replication/anti-entropy/anti-entropy-figures.ts";
 import { scrubWorker } from "../../../src/replication/anti-entropy/scrub.ts";
-import { treeWorker } from "../../../src/replication/anti-entropy/tree-worker.ts";
 import type { Replication } from "../../../src/replication/replica/context.ts";
 import { noteUnreadable } from "../../../src/replication/replica/rows.ts";
 import { RowDigester } from "../../../src/storage/contract/row-digest.ts";
@@ -46,7 +45,7 @@ function start(handle: Disk = disk.open()): void {
     onUnreadable: (row) => noteUnreadable(r, row),
   });
   figures = newAntiEntropyFigures();
-  builder = treeWorker(r, trees);
+  builder = trees.cursor;
   scrub = scrubWorker({ r, trees, figures });
 }
 
@@ -182,7 +181,45 @@ describe("the scrub", () => {
     });
   });
 
-  test("continues while rows are written, and starts over after a restart", async () => {
+  test("resumes after a restart, and the next one begins at the first row again", async () => {
+    const checked = new Set<string>();
+    const restart = (): void => {
+      const { nowMs } = bench.clock;
+      disk.crash();
+      start();
+      bench.clock.nowMs = nowMs;
+      const checkRow = bench.store.checkRow.bind(bench.store);
+      bench.store.checkRow = (key) => {
+        checked.add(key.text);
+        return checkRow(key);
+      };
+    };
+    fill(1_000);
+    restart();
+    await run();
+    bench.clock.nowMs += WEEK_MS;
+    const { commits } = bench.store.counters;
+    await run(2);
+    const before = [...checked];
+    bench.clock.nowMs += 60_000;
+    await run(1);
+    expect(bench.store.counters.commits).toBe(commits + 1);
+    checked.clear();
+    restart();
+    await run();
+    expect(figures.scrubs).toBe(1);
+    expect(before.filter((key) => checked.has(key))).toEqual(before.slice(-1));
+    expect(new Set([...before, ...checked]).size).toBe(1_000);
+    checked.clear();
+    restart();
+    await run();
+    expect(checked.size).toBe(0);
+    bench.clock.nowMs += WEEK_MS;
+    await run();
+    expect(checked.size).toBe(1_000);
+  });
+
+  test("continues while rows are written, also after a restart", async () => {
     fill(200);
     await run();
     bench.clock.nowMs += WEEK_MS;
@@ -219,10 +256,7 @@ test("a page that cannot be read stops neither the node nor the log", async () =
     world: () => ({ layout: 1, partitions: 16, policyOf: () => "default", namespaces: () => [1] }),
     onUnreadable: () => undefined,
   });
-  builder = treeWorker(
-    { env: bench, scheduler: eagerScheduler() } as unknown as Replication,
-    trees,
-  );
+  builder = trees.cursor;
   expect(await builder.step()).toBe(60_000);
   expect(await builder.step()).toBe(60_000);
   expect(bench.logger.lines.filter((line) => line.event === "tree-scan-failed").length).toBe(1);

@@ -7,7 +7,7 @@ import { dotOf, siblingOf, tombstoneOf } from "../../support/arbitraries.ts";
 import { GRACE_MS, LIFE_MS, QUIET_MS, ReapingCluster } from "../../support/reaping-cluster.ts";
 
 const KEYS = 1_000;
-/** A step finds up to 128 rows, all due here, and a round takes as many: eight steps and short pauses. */
+/** Enough for a pause between walks, and eight rounds. */
 const WALK_MS = 1_000;
 
 let running: ReapingCluster | null = null;
@@ -30,14 +30,12 @@ function clusterOfOne() {
   /** Before each page of a walk: the records found so far that no round has taken. */
   const found: number[] = [];
   const { store } = one.node;
-  const scanPositions = store.scanPositions.bind(store);
+  const scanHeads = store.scanHeads.bind(store);
   let rowsFound = 0;
-  store.scanPositions = (request) => {
+  store.scanHeads = (request) => {
     found.push(rowsFound - (KEYS - store.rows.size));
-    // Hide all rows until all are due, so that the first walk that finds any is a complete one.
-    const isDue = one.reaping.quiet.isQuietRow(store.lastSequence());
-    const page = scanPositions(isDue ? request : { ...request, to: 0 });
-    rowsFound += page.rows.length;
+    const page = scanHeads(request);
+    if (one.reaping.quiet.isQuietRow(store.lastSequence())) rowsFound += page.rows.length;
     return page;
   };
   return { c, one, found, rowsFound: () => rowsFound };
@@ -66,7 +64,7 @@ test("resumes where it was when the layout changes", async () => {
   const document = membership.layout()?.document;
   if (document === undefined) throw new Error("no layout");
   const texts = Array.from({ length: KEYS }, (_, i) => `k${i}`);
-  texts.sort((a, b) => c.key(a).hash.hi - c.key(b).hash.hi);
+  texts.sort();
   const last = texts.at(-1) ?? "";
   const stamp = Math.floor(c.clock.wallMs() - GRACE_MS - LIFE_MS) * 1000;
   for (const text of texts) {
@@ -74,15 +72,15 @@ test("resumes where it was when the layout changes", async () => {
     const sibling = of(dotOf(1, 1, 1), { stamp });
     store.write(c.key(text), { context: [sibling.dot], siblings: [sibling] }, null);
   }
-  // With every third page, of which a whole walk takes eight.
-  const { scanPositions } = store;
+  // With every third page, of which a whole walk takes five.
+  const { scanHeads } = store;
   let pages = 0;
-  store.scanPositions = (request) => {
+  store.scanHeads = (request) => {
     if (++pages % 3 === 0) {
       const next = compileLayout({ ...document, version: document.version + pages });
       Object.assign(membership, { layout: () => next });
     }
-    return scanPositions.call(store, request);
+    return scanHeads.call(store, request);
   };
   await c.pass(QUIET_MS + GRACE_MS);
   expect(store.rows.size).toBe(KEYS - 1);
@@ -96,7 +94,7 @@ test("resumes where it was after a member was briefly down", async () => {
   if (one === undefined || other === undefined) throw new Error("no nodes");
   const texts = Array.from({ length: KEYS }, (_, i) => `k${i}`)
     .filter((text) => c.owners(text)[0] === one.id)
-    .sort((a, b) => c.key(a).hash.hi - c.key(b).hash.hi);
+    .sort();
   const last = texts.at(-1) ?? "";
   const stamp = Math.floor(c.clock.wallMs() - GRACE_MS - LIFE_MS) * 1000;
   for (const text of texts) {
@@ -104,15 +102,15 @@ test("resumes where it was after a member was briefly down", async () => {
     const sibling = of(dotOf(1, 1, 1), { stamp });
     one.store.write(c.key(text), { context: [sibling.dot], siblings: [sibling] }, null);
   }
-  // The other one is away after every second page, of which a whole walk takes four.
-  const { scanPositions } = one.store;
+  // The other one is away after every second page, of which a whole walk takes three.
+  const { scanHeads } = one.store;
   let pages = 0;
-  one.store.scanPositions = (request) => {
+  one.store.scanHeads = (request) => {
     if (++pages % 2 === 0) {
       c.down.add(other.id);
       c.clock.after(200, () => c.down.delete(other.id));
     }
-    return scanPositions.call(one.store, request);
+    return scanHeads.call(one.store, request);
   };
   await c.pass(QUIET_MS + GRACE_MS);
   expect(one.store.rows.size).toBe(texts.length - 1);
@@ -129,11 +127,11 @@ test("retries the due records when a member did not respond to the round", async
   owner.node.store.write(c.key("k"), { context: [dead.dot], siblings: [dead] }, null);
   let asked = 0;
   c.drop = (_from, _to, kind) => (kind === "reapAsk" && ++asked < 3 ? "refuse" : "deliver");
-  const { scanPositions } = owner.node.store;
+  const { scanHeads } = owner.node.store;
   let pages = 0;
-  owner.node.store.scanPositions = (request) => {
+  owner.node.store.scanHeads = (request) => {
     if (asked > 0) pages++;
-    return scanPositions.call(owner.node.store, request);
+    return scanHeads.call(owner.node.store, request);
   };
   while (c.holders("k").length > 0) await c.pass(10);
   expect([asked, pages]).toEqual([3, 0]);

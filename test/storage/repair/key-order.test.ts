@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { RING_POSITIONS } from "../../../src/core/base/key.ts";
 import { SqliteError } from "../../../src/env/sqlite.ts";
-import { RangeScan, TableScan } from "../../../src/storage/trees/tree-scan.ts";
+import { RangeScan } from "../../../src/storage/trees/range-scan.ts";
 import { builtOnce, openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -13,7 +13,7 @@ import {
   type TemporaryDirectory,
   temporaryDirectory,
 } from "../../support/sqlite-drivers.ts";
-import { FailStop, type StoreBench, storeOver } from "../../support/store-bench.ts";
+import { FailStop, type StoreBench, storeOver, walkAsTrees } from "../../support/store-bench.ts";
 
 const hasher = await createTestHasher();
 const ROWS = 3_000;
@@ -36,8 +36,7 @@ const name = (i: number): string => `key-${String(i).padStart(5, "0")}`;
 const textOf = (i: number): string => `${"x".repeat(60)} value ${i}`;
 
 function buildTree({ store }: StoreBench): void {
-  const scan = new TableScan(store, () => [1]);
-  for (let steps = 0; scan.next(256) !== null; steps++) expect(steps).toBeLessThan(ROWS);
+  walkAsTrees(store, 256, ROWS);
 }
 
 function scrub({ store }: StoreBench): void {

@@ -9,7 +9,7 @@ import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { RING_POSITIONS } from "../../../src/core/base/key.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { verifyDirectory } from "../../../src/storage/directory/verify-directory.ts";
-import { RangeScan, TableScan } from "../../../src/storage/trees/tree-scan.ts";
+import { RangeScan } from "../../../src/storage/trees/range-scan.ts";
 import { flipMany } from "../../harness/damage.ts";
 import { builtOnce, openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
@@ -18,7 +18,7 @@ import {
   type TemporaryDirectory,
   temporaryDirectory,
 } from "../../support/sqlite-drivers.ts";
-import { FailStop, type StoreBench, storeOver } from "../../support/store-bench.ts";
+import { FailStop, type StoreBench, storeOver, walkAsTrees } from "../../support/store-bench.ts";
 
 const SEEDS = Number(process.env["FLIP_SEEDS"] ?? 10);
 const STARTS_MAX = 3;
@@ -55,12 +55,9 @@ function run(use: (bench: StoreBench) => void): boolean {
 
 /** Scans as the trees and the scrub do, and fetches missing rows as anti-entropy does. */
 function serve({ store, values, write }: StoreBench): void {
-  for (const scan of [
-    new TableScan(store, () => [1]),
-    new RangeScan(store, { from: 0, to: RING_POSITIONS }),
-  ]) {
-    for (let steps = 0; scan.next(64) !== null; steps++) expect(steps).toBeLessThan(KEYS.length);
-  }
+  walkAsTrees(store, 64, KEYS.length);
+  const scan = new RangeScan(store, { from: 0, to: RING_POSITIONS });
+  for (let steps = 0; scan.next(64) !== null; steps++) expect(steps).toBeLessThan(KEYS.length);
   const missing = KEYS.filter((key) => typeof values(key) === "string");
   for (const key of missing) {
     try {

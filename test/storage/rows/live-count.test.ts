@@ -16,7 +16,7 @@ import {
   type TemporaryDirectory,
   temporaryDirectory,
 } from "../../support/sqlite-drivers.ts";
-import { type StoreBench, storeOver } from "../../support/store-bench.ts";
+import { type StoreBench, storeOver, walkSome } from "../../support/store-bench.ts";
 
 const hasher = await createTestHasher();
 const driver = await systemDriver();
@@ -63,7 +63,7 @@ function write(name: string, isDeleted: boolean): void {
 }
 
 function countAll(): number {
-  while (bench.store.tidy(8));
+  while (walkSome(bench.store));
   return bench.store.usage().keys;
 }
 
@@ -89,7 +89,7 @@ test("the key count equals the live rows after any writes, rollbacks, removals a
         }
         if (what === "full") isFull = true;
         if (what === "end" || what === "full") bench.clock.endTurn();
-        if (what === "step") bench.store.tidy(8);
+        if (what === "step") walkSome(bench.store, 2);
         if (what === "close") bench.store.close();
         if (what === "crash" || what === "released") disk.abandon();
         if (what === "released") writeAsReleased();

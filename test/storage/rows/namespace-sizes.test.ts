@@ -5,7 +5,7 @@ import { makeKey, partitionOf } from "../../../src/core/base/key.ts";
 import { SimDisk } from "../../simulation/sim-disk.ts";
 import { dotOf, siblingOf } from "../../support/arbitraries.ts";
 import { createTestHasher } from "../../support/hasher.ts";
-import { type StoreBench, storeOver } from "../../support/store-bench.ts";
+import { type StoreBench, storeOver, walkSome } from "../../support/store-bench.ts";
 
 const hasher = await createTestHasher();
 const PARTITIONS = 16;
@@ -43,7 +43,7 @@ function write({ store }: StoreBench, namespace: number, key: string, values: (V
 }
 
 function counted(bench: StoreBench): StoreBench {
-  while (bench.store.tidy(8));
+  while (walkSome(bench.store));
   expect(bench.store.sizes.isCounted).toBe(true);
   return bench;
 }
@@ -132,7 +132,7 @@ test("the sizes equal a model after writes, removals, rollbacks and restarts dur
         bench.store.commitNow();
         disk.fullCommits = 0;
         model = new Map(committed);
-      } else if (one === "scan") bench.store.tidy(8);
+      } else if (one === "scan") walkSome(bench.store, 2);
       else if (one === "restart") {
         bench.store.close();
         bench = open(disk);
