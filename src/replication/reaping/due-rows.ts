@@ -60,7 +60,7 @@ export class DueRows {
   /** Begins another walk if it can find anything. */
   beginIfDue(): void {
     this.#follow();
-    if (this.#reaping.r.clock.nowForExpiryMs() < this.#nextMs) return;
+    if (this.#reaping.r.clock.nowForExpiryMs() <= this.#nextMs) return;
     this.#nextMs = NEVER;
     this.#hasSkipped = false;
     this.cursor.restart();

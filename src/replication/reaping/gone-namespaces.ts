@@ -23,6 +23,7 @@ export class GoneNamespaces implements Worker {
   #passed: number | null = null;
   /** The deleted namespace that is being cleared, and the key at which the next step resumes. */
   #clearing: { readonly namespace: number; start: Uint8Array } | null = null;
+  #wake: (() => void) | undefined;
 
   constructor(reaping: Reaping) {
     this.#reaping = reaping;
@@ -31,6 +32,11 @@ export class GoneNamespaces implements Worker {
   /** Asks for another pass, for rows that an outdated node has sent since, or that could not be read. */
   checkAgain(): void {
     this.#layout = undefined;
+    this.#wake?.();
+  }
+
+  wakeBy(wake: () => void): void {
+    this.#wake = wake;
   }
 
   async step(): Promise<number> {

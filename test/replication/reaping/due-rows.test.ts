@@ -169,7 +169,7 @@ function pair(keys: number): ReapingCluster {
 test("the trees go on without a reaper that waits for a member, which then misses no row", async () => {
   const c = pair(ROWS);
   const { store, trees } = c.node(0);
-  c.down.add(c.node(1).id);
+  for (const { id } of c.nodes) c.down.add(id);
   await c.pass(GRACE_MS);
   while (trees.step(100));
   expect(trees.rowsScanned).toBe(ROWS);

@@ -132,8 +132,11 @@ test("the sizes equal a model after writes, removals, rollbacks and restarts dur
         bench.store.commitNow();
         disk.fullCommits = 0;
         model = new Map(committed);
-      } else if (one === "scan") walkSome(bench.store, 2);
-      else if (one === "restart") {
+      } else if (one === "scan") {
+        // The transaction stays open.
+        walkSome(bench.store, 300);
+        continue;
+      } else if (one === "restart") {
         bench.store.close();
         bench = open(disk);
       } else bench.store.commitNow();
