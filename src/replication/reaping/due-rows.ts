@@ -46,7 +46,7 @@ export class DueRows {
     });
     store.observeRows({
       changed: (_key, _before, after, record) => {
-        if (after !== null) this.expect(record && this.#dueMs(record));
+        if (after !== null) this.#nextMs = Math.min(this.#nextMs, record ? this.#dueMs(record) : 0);
       },
       lost: () => this.expect(),
     });

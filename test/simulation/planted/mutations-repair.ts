@@ -201,8 +201,8 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   {
     name: "a live value is reaped like a dead one",
     file: "src/core/records/reap.ts",
-    find: "(sibling) => endedMs(sibling) + graceMs < nowMs && !isLive(sibling, nowMs),",
-    replace: "(sibling) => sibling.stamp / STAMPS_PER_MS + graceMs < nowMs,",
+    find: "if (!deleted && expiresAtMs === 0) return Number.POSITIVE_INFINITY;",
+    replace: "",
     seed: 4,
   },
   {
