@@ -28,7 +28,7 @@ test.each<[string, boolean, Load]>([
   ["the walk after a start", false, { ...COLD, readWaitMs: 500, isServing: false }],
   ["a later walk beside cached gets", false, { ...COLD, cacheMisses: 20 }],
   ["a busy processor", false, { ...COLD, readWaitMs: 300, isReadingAhead: false }],
-])("a minute of %s makes a node read-bound: %s", (_, isBound, load) => {
+])("a node is read-bound only if its requests wait: %s", (_, isBound, load) => {
   expect(isBoundAfter([60, load])).toBe(isBound);
 });
 
