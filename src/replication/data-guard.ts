@@ -87,6 +87,7 @@ export class DataGuard implements Guard {
       const use = message.isRead?.(fields) ? "read" : "write";
       return this.#afterReadAhead(keys, use, context, (later) => {
         if (message.expires) this.#refuseIfExpired(later);
+        if (message.expires && store.isFlooded) throw diskStalled();
         return run(request, fields, later);
       });
     };

@@ -208,4 +208,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: "-(zigzag - 1) / 2",
     symptom: DIFFERS,
   },
+  {
+    target: "sqlite-pages",
+    name: "a run of overflow pages counts as one page",
+    file: "src/storage/read-ahead/page-reader.ts",
+    find: "this.#visit(first, count);",
+    replace: "this.#visit(first, 1);",
+    symptom: /too many pages/,
+  },
 ];

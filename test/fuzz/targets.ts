@@ -24,6 +24,7 @@ export const TARGETS = {
   "json-items": async () => (await import("./targets/import-files.ts")).jsonItems,
   "deno-key": async () => (await import("./targets/deno-kv.ts")).denoKey,
   "deno-value": async () => (await import("./targets/deno-kv.ts")).denoValue,
+  "sqlite-pages": async () => (await import("./targets/sqlite-pages.ts")).sqlitePages,
 } satisfies Record<string, () => Promise<Target>>;
 
 export type TargetName = keyof typeof TARGETS;

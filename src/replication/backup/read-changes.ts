@@ -139,15 +139,15 @@ async function scanRows(
   for (const { id: namespace } of layout.document.namespaces) {
     let start: Uint8Array | null = namespace > after.namespace ? NO_BYTES : null;
     if (namespace === after.namespace) start = keyAfter(after.keyBytes);
+    const readAhead = store.readAhead.overlapping(namespace, null, CHANGES_SCAN_SLICE_ROWS);
+    let seen = start;
     while (start !== null) {
       if (until !== null && compareKeys({ namespace, keyBytes: start }, until) > 0) return null;
       const from: KeyName = { namespace, keyBytes: start };
       // Even an empty namespace takes a turn. No key is empty, so this ends the page before the namespace.
       if (start === NO_BYTES && ++namespaces > CHANGES_SCAN_SLICES_MAX) return from;
-      await store.readAhead
-        .window()
-        .fill({ namespace, start, end: null, reverse: false }, CHANGES_SCAN_SLICE_ROWS);
-      const { rows, last } = await backupSlice(r, () => slice(r, from, afterSequence));
+      await readAhead(start, seen);
+      const { rows, last, bound } = await backupSlice(r, () => slice(r, from, afterSequence));
       for (const row of rows) addRow(r, layout, owned, row, found);
       // The rows of the other pass count too, so that both passes end at about the same key.
       count += rows.length;
@@ -160,22 +160,31 @@ async function scanRows(
       slices += rows.length < BACKUP_SLICE_ROWS ? 1 : 0;
       if (count >= rowsMax || slices >= CHANGES_SCAN_SLICES_MAX) return end;
       start = keyAfter(last);
+      seen = bound;
     }
   }
   return null;
 }
 
-/** SQLite passes over the unchanged rows. `last` is the last key that is covered; null at the end of the namespace. */
+interface Slice {
+  readonly rows: readonly PlacedRow[];
+  /** The last key that is covered, and the last that was looked at. Null at the end of the namespace. */
+  readonly last: Uint8Array | null;
+  readonly bound: Uint8Array | null;
+}
+
+/** SQLite passes over the unchanged rows. */
 function slice(
   { store }: WindowDeps,
   { namespace, keyBytes: start }: KeyName,
   afterSequence: number,
-): { readonly rows: readonly PlacedRow[]; readonly last: Uint8Array | null } {
+): Slice {
   const range = { namespace, start, end: null, reverse: false };
   const [bound] = store.scanHeads({ ...range, skip: CHANGES_SCAN_SLICE_ROWS - 1, limit: 1 }).rows;
   const end = bound === undefined ? null : keyAfter(bound.keyBytes);
   const { rows } = store.scanHeads({ ...range, end, afterSequence, limit: BACKUP_SLICE_ROWS });
-  return { rows, last: (rows[BACKUP_SLICE_ROWS - 1] ?? bound)?.keyBytes ?? null };
+  const last = (rows[BACKUP_SLICE_ROWS - 1] ?? bound)?.keyBytes ?? null;
+  return { rows, last, bound: bound?.keyBytes ?? null };
 }
 
 function addRow(

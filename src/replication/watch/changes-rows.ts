@@ -11,6 +11,7 @@ import {
 import { dataOf, isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import { recordBytes, withoutValues } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
+import { nextTurn } from "../../env/worker.ts";
 import type { RowName, ScannedRow } from "../../storage/contract/record-store.ts";
 import { castVote, type Voter } from "../atomic/vote.ts";
 import type { Needs } from "../replica/context.ts";
@@ -25,6 +26,8 @@ interface Slice {
   readonly rows: readonly ScannedRow[];
   /** The last key that the slice covers; null if it reaches the end of its span. */
   readonly last: Uint8Array | null;
+  /** The same for the keys that it has looked at. */
+  readonly seen: Uint8Array | null;
 }
 
 export class PageRows {
@@ -55,23 +58,23 @@ export class PageRows {
     return this;
   }
 
-  /** Scans for durable rows above the sequence. Calls `pause` between slices. @throws SqliteError */
-  async scan(spans: readonly Span[], after: number, pause: () => Promise<void>): Promise<void> {
+  /** Scans for durable rows above the sequence. Calls `check` just before each slice. @throws SqliteError */
+  async scan(spans: readonly Span[], after: number, check: () => void): Promise<void> {
+    const rowsMax = this.#question.interval === null ? CHANGES_SCAN_SLICE_ROWS : SCAN_SLICE_ROWS;
     let slices = 0;
     for (const span of spans) {
       const { namespace, bytes } = nameOf(span.start);
       const end = endOf(span);
+      const readAhead = this.#r.store.readAhead.overlapping(namespace, end, rowsMax);
+      let seen: Uint8Array | null = bytes;
       for (let start = bytes; ; ) {
         if (this.#work >= 1) {
           this.#work = 0;
           slices++;
-          await pause();
+          await nextTurn(this.#r.env.clock);
         }
-        const rowsMax =
-          this.#question.interval === null ? CHANGES_SCAN_SLICE_ROWS : SCAN_SLICE_ROWS;
-        await this.#r.store.readAhead
-          .window()
-          .fill({ namespace, start, end, reverse: false }, rowsMax);
+        await readAhead(start, seen);
+        check();
         const slice = await committed(this.#r, () => this.#slice(namespace, start, end, after));
         for (const row of slice.rows) {
           this.#addScanned(namespace, row);
@@ -85,6 +88,7 @@ export class PageRows {
           return;
         }
         start = keyAfter(slice.last);
+        seen = slice.seen;
       }
     }
   }
@@ -107,15 +111,17 @@ export class PageRows {
       return {
         rows: rows.filter((row) => this.#isDue(row, interval) || isAbove(row, after)),
         last,
+        seen: last,
       };
     }
     const [bound] = store.scan({ ...range, skip: CHANGES_SCAN_SLICE_ROWS - 1, limit: 1 }).rows;
     const sliceEnd = bound === undefined ? end : keyAfter(bound.keyBytes);
     const { rows } = store.scan({ ...range, end: sliceEnd, afterSequence: after, limit });
-    const last = this.#lastOf(rows, limit) ?? bound?.keyBytes ?? null;
+    const seen = bound?.keyBytes ?? null;
+    const last = this.#lastOf(rows, limit) ?? seen;
     if (bound !== undefined) this.#work = 1;
     // A damaged key may be out of order, and must not turn the scan back.
-    return { rows, last: last !== null && compareBytes(last, start) < 0 ? start : last };
+    return { rows, seen, last: last !== null && compareBytes(last, start) < 0 ? start : last };
   }
 
   /** The last key of a full slice. */

@@ -12,7 +12,6 @@ import {
 import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
-import { nextTurn } from "../../env/worker.ts";
 import type { WriteListener } from "../../storage/contract/record-store.ts";
 import { notReady } from "../messages/refusals.ts";
 import { committed } from "../replica/rows.ts";
@@ -69,7 +68,7 @@ export class ChangeSource {
   }
 
   async #answer(question: ChangesQuestion): Promise<ChangesPage> {
-    const { env, store } = this.#r;
+    const { store } = this.#r;
     const arrivedMs = this.#awakeClock.monotonicMs();
     const ring = this.#keepRing(arrivedMs);
     const spans = spansOf(question);
@@ -101,8 +100,7 @@ export class ChangeSource {
     });
     let isRebuilding = page.was;
     if (!page.isRead) {
-      await page.found.scan(spans, after, async () => {
-        await nextTurn(env.clock);
+      await page.found.scan(spans, after, () => {
         this.#refuseIfClosed();
         isRebuilding ||= this.#isRebuilding(question, spans);
       });

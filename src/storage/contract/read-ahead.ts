@@ -28,6 +28,15 @@ export interface ReadAhead {
   rows<Item>(items: readonly Item[], use: RowUse, keyOf: (item: Item) => Key | null): Promise<void>;
   /** For one background scan, which runs in slices. */
   window(): ScanWindow;
+  /**
+   * For a background scan in key order whose slices each look at `rows` rows, but may advance by fewer. Call the result
+   * before each slice. `seen`: the last key looked at, which is `start` at first, and null after the last row.
+   */
+  overlapping(
+    namespace: number,
+    end: Uint8Array | null,
+    rows: number,
+  ): (start: Uint8Array, seen: Uint8Array | null) => Promise<void>;
 }
 
 /** Counts the fetched rows that lie ahead of a scan. */

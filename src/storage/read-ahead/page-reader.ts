@@ -9,6 +9,8 @@ const DEPTH_MAX = 20;
 /** Enough for a body with several values of LARGE_VALUE_BYTES. */
 const CHAIN_PAGES_MAX = 256;
 const RUN_PAGES_MAX = 32;
+/** Scanned entries count as work too, since a page can have hundreds, each with a child. */
+const ENTRIES_PER_VISIT = 16;
 
 export interface PageSource {
   /** Pages are numbered from 1. Returns fewer bytes at the end of the file. */
@@ -142,6 +144,7 @@ export class PageReader {
   ): Promise<Uint8Array[]> {
     const entries: Uint8Array[] = [];
     while (entries.length < Math.min(limit, reverse ? first : page.cells - first)) {
+      this.#spend(1 / ENTRIES_PER_VISIT);
       const payload = page.payload(reverse ? first - 1 - entries.length : first + entries.length);
       const entry = payload.overflow === 0 ? payload.local : await this.#overflowing(payload);
       if (reverse ? compareEntry(entry, start) < 0 : end !== null && compareEntry(entry, end) >= 0)
@@ -158,9 +161,9 @@ export class PageReader {
     // A chain often lies in consecutive pages, which one read can fetch.
     let run = RUN_PAGES_MAX;
     for (let left = Math.min(overflowPages, CHAIN_PAGES_MAX); left > 0 && next !== 0; left -= run) {
-      this.#visit(next);
       const first = next;
       const count = Math.min(left, 2 * run, RUN_PAGES_MAX);
+      this.#visit(first, count);
       const bytes = await this.#source.read(first, count);
       entry ??= concatBytes(local, bytes.subarray(4, PAGE_BYTES));
       for (run = 0; run < count && next === first + run; run++)
@@ -170,7 +173,7 @@ export class PageReader {
   }
 
   #recent(number: number): BTreePage | undefined {
-    this.#visit(number);
+    this.#visit(number, 1);
     return this.#source.recent.get(number);
   }
 
@@ -180,7 +183,13 @@ export class PageReader {
     return page;
   }
 
-  #visit(number: number): void {
-    if (number < 2 || --this.#visitsLeft < 0) throw new FormatError("the B-tree leads nowhere");
+  #visit(first: number, pages: number): void {
+    if (first < 2) throw new FormatError("the B-tree leads nowhere");
+    this.#spend(pages);
+  }
+
+  #spend(visits: number): void {
+    this.#visitsLeft -= visits;
+    if (this.#visitsLeft < 0) throw new FormatError("the B-tree takes too much work");
   }
 }

@@ -2,6 +2,7 @@
  * Makes operations wait while their pages are fetched off the event loop (docs/internals/read-ahead.md). A fetch is
  * only a hint: if it fails or takes too long, the operation runs anyway.
  */
+import { compareBytes } from "../../core/base/bytes.ts";
 import { type Key, positionOf } from "../../core/base/key.ts";
 import { READ_AHEAD_KEYS_MAX, READ_AHEAD_WAIT_MAX_MS } from "../../core/base/limits.ts";
 import { Semaphore } from "../../core/collections/semaphore.ts";
@@ -133,6 +134,15 @@ export class RowReadAhead implements ReadAhead {
     };
   }
 
+  overlapping: ReadAhead["overlapping"] = (namespace, end, rows) => {
+    let fetchedFrom: Uint8Array | null = null;
+    return async (start, seen) => {
+      if (seen === null || (fetchedFrom !== null && compareBytes(start, fetchedFrom) <= 0)) return;
+      fetchedFrom = seen;
+      await this.window().fill({ namespace, start: seen, end, reverse: false }, rows + 1);
+    };
+  };
+
   /** Runs the waiting operations, while the store still takes them. */
   close(): void {
     this.#isClosed = true;
@@ -171,7 +181,7 @@ export class RowReadAhead implements ReadAhead {
     };
     const lookUp = (): Promise<unknown> => {
       // Its operations have given up waiting, and read the row themselves.
-      if (!this.isFetching(key)) return Promise.resolve();
+      if (this.#waiting.get(key.id) !== queue) return Promise.resolve();
       const row = this.#readRow(key, use, false);
       if (this.#disk.sideTableUsage().size === 0) return row;
       return Promise.allSettled([row, this.#readRow(key, "side-row", false)]);

@@ -1,5 +1,6 @@
 /** Knows which B-trees an operation on rows uses, and reads their pages from the database file. It ignores the log. */
 import { LRUCache } from "lru-cache";
+import { keyAfter } from "../../core/base/bytes.ts";
 import { Semaphore } from "../../core/collections/semaphore.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { DiskPages, PositionCursor, ReadAheadMode, RowRange, RowUse } from "../../env/disk.ts";
@@ -19,6 +20,8 @@ const VISITS_PER_SCANNED_ROW = 4;
 /** Assumed sizes of a new entry without its key. */
 const ENTRY_BYTES = { record: 660, place: 20 };
 const LOOKUPS_AT_ONCE = 16;
+/** Of one key, which has a hint for each absent owner. */
+const SIDE_ROWS_MAX = 8;
 
 const ROOTS = `SELECT name, rootpage FROM main.sqlite_schema
   WHERE name IN ('record', 'record_place', 'large_body', 'aside')`;
@@ -37,12 +40,14 @@ export class SqlitePages implements DiskPages {
   readMs = 0;
   readonly #options: PagesOptions;
   readonly #rootRows: SqliteStatement;
+  readonly #isInTransaction: () => boolean;
   #recent: LRUCache<number, BTreePage> | null = null;
   #file: PageFile | null = null;
   #roots: Roots | null = null;
   #forgetAtMs = 0;
 
-  constructor(database: SqliteDatabase, options: PagesOptions) {
+  constructor(database: SqliteDatabase, options: PagesOptions, isInTransaction: () => boolean) {
+    this.#isInTransaction = isInTransaction;
     this.#options = options;
     this.#rootRows = database.prepare(ROOTS);
     this.times = new ReadTimes(options.clock, options.open === undefined ? "never" : options.mode);
@@ -62,11 +67,14 @@ export class SqlitePages implements DiskPages {
   ): Promise<void> {
     const roots = this.#currentRoots();
     const reader = new PageReader(this.#source(isBackground), VISITS_PER_SEARCH);
-    const row = await reader.find(use === "side-row" ? roots.aside : roots.record, [
-      namespace,
-      keyBytes,
-    ]);
-    if (use === "head" || use === "side-row") return;
+    const key = [namespace, keyBytes];
+    if (use === "side-row") {
+      const end = [namespace, keyAfter(keyBytes)];
+      await reader.scan(roots.aside, { start: key, end, reverse: false }, SIDE_ROWS_MAX);
+      return;
+    }
+    const row = await reader.find(roots.record, key);
+    if (use === "head") return;
     if (row.entry !== null) {
       const [, , , sequence, , body] = columnsOf(row.entry, 6);
       if ((body as Uint8Array).length === 0)
@@ -103,6 +111,11 @@ export class SqlitePages implements DiskPages {
       { start, end: [to], reverse: false },
       limit + 1,
     );
+    // A scan that reaches its end also checks the row after it.
+    if (entries.length <= limit) {
+      const rest = { start: [to], end: null, reverse: false };
+      entries.push(...(await reader.scan(roots.record_place, rest, 1)));
+    }
     const lookups = new Semaphore(LOOKUPS_AT_ONCE);
     const lookUp = ([position, namespace, keyBytes]: Column[]): Promise<void> =>
       this.readRow({ position, namespace, keyBytes } as PositionCursor, use, isBackground);
@@ -111,10 +124,15 @@ export class SqlitePages implements DiskPages {
     );
   }
 
-  /** @throws SqliteError once the database is closed, so that its file is not opened again. */
+  /** @throws once the database is closed, so that its file is not opened again. */
   #currentRoots(): Roots {
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#roots !== null && nowMs < this.#forgetAtMs) return this.#roots;
+    // If the statement failed, SQLite could roll the transaction back, and its owner would not learn of that.
+    if (this.#isInTransaction()) {
+      if (this.#roots === null) throw new Error("Cannot read the root pages during a transaction");
+      return this.#roots;
+    }
     const rows = this.#rootRows.all();
     this.#roots = Object.fromEntries(rows.map(({ name, rootpage }) => [name, rootpage])) as Roots;
     this.#recent = null;

@@ -86,7 +86,8 @@ export class SqliteDisk implements Disk {
       syncNow: () => sync.syncNow(),
     };
     this.background = sync.canSyncInBackground ? background : undefined;
-    this.pages = options.readAhead && new SqlitePages(database, options.readAhead);
+    this.pages =
+      options.readAhead && new SqlitePages(database, options.readAhead, () => this.#inTransaction);
     database.onClosed = () => this.pages?.connectionClosed();
   }
 

@@ -1,0 +1,51 @@
+import { expect, test } from "bun:test";
+import type { ReadAheadMode } from "../../../src/env/disk.ts";
+import { ReadTimes } from "../../../src/storage/read-ahead/read-times.ts";
+import { VirtualClock } from "../../support/virtual-clock.ts";
+
+function timesIn(mode: ReadAheadMode) {
+  let nowMs = 0;
+  const times = new ReadTimes(
+    Object.assign(new VirtualClock(), { monotonicMs: () => nowMs }),
+    mode,
+  );
+  const statements = (count: number, tookMs: number, pauseMs = 0): boolean => {
+    for (let i = 0; i < count; i++) {
+      nowMs += pauseMs + tookMs;
+      times.noteStatement(nowMs - tookMs, 1, 100);
+    }
+    return times.isOn;
+  };
+  const probeFor = (durationMs: number, tookMs: number): boolean => {
+    for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs++) {
+      if (times.isProbeDue) times.noteProbe(tookMs);
+    }
+    return times.isOn;
+  };
+  return { times, statements, probeFor };
+}
+
+test("fast statements, a single long pause and rare slow statements leave read-ahead off", () => {
+  const { times, statements } = timesIn("auto");
+  expect([statements(10_000, 0.02), times.waitMs]).toEqual([false, 0]);
+  expect(statements(1, 500)).toBe(false);
+  expect(statements(200, 2, 5_000)).toBe(false);
+  expect(times.isProbeDue).toBe(false);
+});
+
+test("slow statements turn it on, and it stays on for as long as probes are slow", () => {
+  const { times, statements, probeFor } = timesIn("auto");
+  expect(statements(200, 2)).toBe(true);
+  const beforeMs = times.waitMs;
+  expect(probeFor(10_000, 0.5)).toBe(true);
+  expect(times.waitMs - beforeMs).toBeLessThan(300);
+  expect(probeFor(10_000, 0.002)).toBe(false);
+  expect(statements(200, 2)).toBe(true);
+});
+
+test.each(["always", "never"] as const)("the mode %s measures the wait, but ignores it", (mode) => {
+  const { times, statements, probeFor } = timesIn(mode);
+  const isOn = mode === "always";
+  expect([times.isOn, statements(200, 2), probeFor(1_000, 0.002)]).toEqual([isOn, isOn, isOn]);
+  expect(times.waitMs).toBeGreaterThan(300);
+});
