@@ -11,8 +11,9 @@ function isSupported(version: string): boolean {
 }
 
 async function main(): Promise<never> {
-  // For read-ahead. libuv reads the variable when it first needs a thread.
-  if (process.argv[2] === "serve") process.env["UV_THREADPOOL_SIZE"] ??= "32";
+  // For read-ahead. libuv reads the variable when it first needs a thread, which older Nodes may have done.
+  const maySizePool = Number.parseInt(process.versions.node, 10) >= 24;
+  if (maySizePool && process.argv[2] === "serve") process.env["UV_THREADPOOL_SIZE"] ??= "32";
   // With plenty of memory, V8 would let the heap grow fourfold between garbage collections.
   setFlagsFromString("--heap-growing-percent=100");
   // Little outlives a request, so one thread scavenges it faster than helper threads can be scheduled.

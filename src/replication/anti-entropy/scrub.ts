@@ -40,6 +40,7 @@ const FULL_MS = 10_000;
 export function scrubWorker(options: ScrubOptions): Worker {
   const { r, trees, figures } = options;
   const intervalMs = options.intervalMs ?? SCRUB_INTERVAL_MS;
+  const ahead = r.store.readAhead.window();
   let beganMs = 0;
   let savedMs = 0;
   let scan: RangeScan | null = null;
@@ -64,7 +65,7 @@ export function scrubWorker(options: ScrubOptions): Worker {
   /** Returns the key of a row with large values, at which the slice ends. */
   const slice = (limit: number, isOver: () => boolean): Key | null => {
     if (unchecked.length === 0) {
-      const rows = scan?.next(limit) ?? null;
+      const rows = scan?.next(ahead.take(limit)) ?? null;
       if (rows === null) {
         scan = null;
         comparing = true;
@@ -105,6 +106,7 @@ export function scrubWorker(options: ScrubOptions): Worker {
       setNumbers(r, META_POSITION, [...numbersOf(r, META_SCRUBBED_AT), position]);
     }
     if (r.env.clock.monotonicMs() - beganMs > intervalMs) r.scheduler.noteBehind();
+    if (scan !== null) await ahead.fill({ ...scan.rest, use: "read" });
     const large = await r.scheduler.run("scrub", slice);
     if (large === null) return 0;
     await scrubValues(r.store, large);

@@ -10,6 +10,7 @@ import type { PlacedRow, RecordStore, RowName, ScanRequest } from "./record-stor
 
 /** How often a visitor is asked for work. An unreadable page may become readable, or its rows may be replaced. */
 const POLL_MS = { waiting: 200, done: 1_000, damaged: 60_000 };
+const FETCHED_ROWS = 1_024;
 const FIRST: RowName = { namespace: 0, bytes: new Uint8Array(0) };
 const END: RowName = { ...FIRST, namespace: Number.POSITIVE_INFINITY };
 
@@ -27,7 +28,7 @@ interface Visitor {
 
 /** What the visitors of one store share. */
 export interface RowWalk {
-  readonly store: Pick<RecordStore, "scanHeads" | "namespaceAfter">;
+  readonly store: Pick<RecordStore, "scanHeads" | "namespaceAfter" | "readAhead">;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   readonly cursors: WalkCursor[];
@@ -44,6 +45,9 @@ export class WalkCursor implements Worker {
   readonly #visitor: Visitor;
   /** All rows before it are visited. Cursors that move together share the object. */
   #at = FIRST;
+  /** How many rows from that place on were read ahead, and the fetch while it runs. */
+  #fetchedRows = 0;
+  #fetching: Promise<void> | null = null;
   #hasFailed = false;
   wake: () => void = () => undefined;
 
@@ -79,8 +83,9 @@ export class WalkCursor implements Worker {
     const work = this.#walk.hasLayout() ? this.#visitor.work() : null;
     if (work === null) return this.isDone ? POLL_MS.done : POLL_MS.waiting;
     const { scheduler, logger, cursors } = this.#walk;
+    if (this.#readsAhead && this.#fetchedRows <= 0) await (this.#fetching ?? this.#fetch());
     try {
-      await scheduler.run(work, this.#visitor.slice ?? ((rows) => this.scan(rows)), this.name);
+      await scheduler.run(work, (rows) => this.#slice(rows), this.name);
       return 0;
     } catch (error) {
       if (!isDamage(error)) throw error;
@@ -91,6 +96,30 @@ export class WalkCursor implements Worker {
       if (!this.isDone) this.#at = { ...this.#at };
       return POLL_MS.damaged;
     }
+  }
+
+  get #readsAhead(): boolean {
+    return !this.isDone && this.#walk.store.readAhead.isActive;
+  }
+
+  /** One fetch serves all cursors at this place. */
+  #fetch(): Promise<void> {
+    const { cursors, store } = this.#walk;
+    const group = cursors.filter((cursor) => cursor.#at === this.#at);
+    const filling = store.readAhead.window().fill(this.#request(FETCHED_ROWS), FETCHED_ROWS);
+    const fetching = filling.then(() => {
+      for (const cursor of group) [cursor.#fetching, cursor.#fetchedRows] = [null, FETCHED_ROWS];
+    });
+    for (const cursor of group) cursor.#fetching = fetching;
+    return fetching;
+  }
+
+  #slice(rows: number): void {
+    // Another cursor may have used up the fetched rows while this slice waited.
+    const limit = this.#readsAhead ? Math.min(rows, this.#fetchedRows) : rows;
+    if (limit <= 0) return;
+    if (this.#visitor.slice) this.#visitor.slice(limit);
+    else this.scan(limit);
   }
 
   /** Visits up to `limit` rows. @throws SqliteError when pages cannot be read. No cursor passes them. */
@@ -108,7 +137,8 @@ export class WalkCursor implements Worker {
       const heads = rows.map(headOf);
       const last = rows[limit - 1];
       const next = last ? { namespace, bytes: keyAfter(last.keyBytes) } : this.#seek(group);
-      for (const cursor of group) cursor.#at = next;
+      const fetchedRows = last ? this.#fetchedRows - limit : 0;
+      for (const cursor of group) [cursor.#at, cursor.#fetchedRows] = [next, fetchedRows];
       for (const cursor of group) {
         for (const [i, row] of rows.entries()) cursor.#visitor.visit(row, heads[i] ?? null);
         if (next === END) cursor.#visitor.ended?.();

@@ -62,9 +62,15 @@ export class BTreePage {
     if (!isKnown || this.cells > PAGE_BYTES / 6) throw new FormatError("not a page of a B-tree");
   }
 
-  /** Without the gaps between cells. */
-  get freeBytes(): number {
-    return unsignedAt(this.#bytes, 5, 2) - this.#headerBytes - 2 * this.cells;
+  /** Whether another entry like the first would not fit. */
+  get isFull(): boolean {
+    let freeBytes = unsignedAt(this.#bytes, 5, 2) - this.#headerBytes - 2 * this.cells;
+    // The gaps between cells form a chain in ascending order.
+    for (let at = 1; unsignedAt(this.#bytes, at, 2) > at; ) {
+      at = unsignedAt(this.#bytes, at, 2);
+      freeBytes += unsignedAt(this.#bytes, at + 2, 2);
+    }
+    return freeBytes < this.payload(0).local.length + this.#headerBytes;
   }
 
   /** The page with the entries before this cell. For `cells`, the page with those after the last cell. */

@@ -84,12 +84,12 @@ export class PageReader {
     throw new FormatError("the B-tree is too deep");
   }
 
-  /** Reads the siblings of the pages that would split for a new entry. Null: the leaf may merge after a delete. */
-  async siblings({ path }: Found, entryBytes: number | null): Promise<void> {
+  /** Reads the siblings of the pages that would split for a new entry, or of the leaf that a delete may merge. */
+  async siblings({ path }: Found, isInsert: boolean): Promise<void> {
     const numbers: number[] = [];
     for (let depth = path.length - 1; depth > 0; depth--) {
       const { page } = path[depth] as Step;
-      if (entryBytes === null ? !page.isLeaf : page.freeBytes >= entryBytes) break;
+      if (!(isInsert ? page.isFull : page.isLeaf)) break;
       const parent = path[depth - 1] as Step;
       numbers.push(...parent.page.siblings(parent.cell));
     }

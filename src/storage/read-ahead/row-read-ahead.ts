@@ -28,6 +28,7 @@ export class RowReadAhead implements ReadAhead {
   readonly #lookups = new Semaphore(LOOKUPS_AT_ONCE.requests);
   /** Fetches that have not ended, although their operations may have. */
   #fetches = 0;
+  #lateScans = 0;
   /** Operations start together at the end of the turn, so that they share messages and a commit. */
   #ready: (() => void)[] = [];
   #isClosed = false;
@@ -91,7 +92,7 @@ export class RowReadAhead implements ReadAhead {
     use: RowUse,
     keyOf: (item: Item) => Key | null,
   ): Promise<void> {
-    for (let at = 0; at < items.length && this.#mayFetch; at += WINDOW_ROWS.lookups) {
+    for (let at = 0; at < items.length && this.#mayScan; at += WINDOW_ROWS.lookups) {
       const lookups = new Semaphore(LOOKUPS_AT_ONCE.background);
       const lookUp = async (item: Item): Promise<void> => {
         const key = keyOf(item);
@@ -105,7 +106,7 @@ export class RowReadAhead implements ReadAhead {
   }
 
   async range(range: RowRange, limit: number, waitMaxMs: number): Promise<void> {
-    if (this.#mayFetch)
+    if (this.#mayScan)
       await this.#waitFor(this.#pages.readRange(range, limit, false), 1, waitMaxMs);
   }
 
@@ -117,7 +118,7 @@ export class RowReadAhead implements ReadAhead {
       fill: async (range, rows) => {
         const isKeyOrder = "namespace" in range;
         if (isKeyOrder && range.namespace !== namespace) [namespace, left] = [range.namespace, 0];
-        if (left > 0 || !this.#mayFetch) return;
+        if (left > 0 || !this.#mayScan) return;
         left = isKeyOrder ? (rows ?? keyOrder) : Math.min(rows ?? lookups, lookups);
         await this.#waitFor(
           this.#pages.readRange(range, left, true),
@@ -153,6 +154,11 @@ export class RowReadAhead implements ReadAhead {
     return this.#times.isOn && this.#fetches < READ_AHEAD_KEYS_MAX && !this.#isClosed;
   }
 
+  /** A long scan would wait for each of its windows, and time out. So none waits while a late fetch has not ended. */
+  get #mayScan(): boolean {
+    return this.#mayFetch && this.#lateScans === 0;
+  }
+
   get #pages(): DiskPages {
     return this.#disk.pages as DiskPages;
   }
@@ -166,7 +172,10 @@ export class RowReadAhead implements ReadAhead {
     });
     const hasEnded = await within(this.#clock, Math.min(waitMaxMs, READ_AHEAD_WAIT_MAX_MS), ended);
     if (this.#isClosed) throw new Error("Cannot read rows: the store was closed");
-    return hasEnded === true;
+    if (hasEnded) return true;
+    this.#lateScans++;
+    void ended.then(() => this.#lateScans--);
+    return false;
   }
 
   /** Returns the key's new queue. */

@@ -17,8 +17,6 @@ const RECENT_PAGES = 2_048;
 const FORGET_MS = 4_000;
 const VISITS_PER_SEARCH = 1_024;
 const VISITS_PER_SCANNED_ROW = 4;
-/** Assumed sizes of a new entry without its key. */
-const ENTRY_BYTES = { record: 660, place: 20 };
 const LOOKUPS_AT_ONCE = 16;
 /** Of one key, which has a hint for each absent owner. */
 const SIDE_ROWS_MAX = 8;
@@ -82,12 +80,10 @@ export class SqlitePages implements DiskPages {
     }
     // Only inserts and deletes change the index.
     if (use !== (row.entry === null ? "write" : "remove")) return;
-    const added = (bytes: number): number | null =>
-      use === "write" ? bytes + keyBytes.length : null;
     const place = reader.find(roots.record_place, [position, namespace, keyBytes]);
     await Promise.all([
-      reader.siblings(row, added(ENTRY_BYTES.record)),
-      place.then((found) => reader.siblings(found, added(ENTRY_BYTES.place))),
+      reader.siblings(row, use === "write"),
+      place.then((found) => reader.siblings(found, use === "write")),
     ]);
   }
 

@@ -46,7 +46,7 @@ async function isReadable(input: Bytes, random: SeededRandom, visitsMax: number)
     const row = await reader.find(roots.record, [namespace, keyBytes]);
     if (row.entry !== null)
       await reader.find(roots.large_body, columnsOf(row.entry, 6).slice(3, 4));
-    await reader.siblings(row, random.pick([null, 700, PAGE_BYTES]));
+    await reader.siblings(row, random.chance(0.5));
     await reader.find(roots.record_place, [position, namespace, keyBytes]);
     const range = {
       start: [namespace, keyBytes],
