@@ -45,7 +45,7 @@ jobs:
           - kills,power-cuts,corruptions
           - fuzz,founders,simulator,planted-bugs,unit-tests,e2e-on-disk,conformance,https
           - monitoring,s3,helm,setup,systemd
-          - upgrade,resize,backup,partition-keys,import,packages
+          - upgrade,resize,churn,backup,partition-keys,import,packages
           - chaos-node,chaos-bun,chaos-upgrade,chaos-atomic-watch
     container:
       image: node:24-bookworm

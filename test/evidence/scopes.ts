@@ -85,6 +85,7 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   systemd: MACHINES,
   upgrade: { covers: FORMATS },
   resize: { covers: REPLICATION },
+  churn: { covers: [...REPLICATION, ...STORAGE] },
   backup: { covers: BACKUPS },
   "partition-keys": { covers: REPLICATION },
   import: { covers: ["src/cli/import/", "src/cli/sources/", "src/cli/bulk/"] },

@@ -342,6 +342,12 @@ function operationSteps(size: Size): Step[] {
       17,
       `${keys(200_000)} ${size("", "--calm 1")}`,
     ),
+    step(
+      "churn",
+      "short-lived data in three distant regions stops growing",
+      27,
+      size("", "--minutes 18"),
+    ),
     step("backup", "a backup during a rebalance, restored and compared", 11, keys(200_000)),
     step(
       "partition-keys",

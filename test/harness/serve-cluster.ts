@@ -40,6 +40,8 @@ export interface ServeClusterOptions {
   readonly program?: (index: number) => readonly string[];
   /** Each node also listens for HTTPS, with the test certificate. */
   readonly https?: boolean;
+  /** The one-way delay between regions. */
+  readonly wanDelayMs?: number;
   /** More flags for every node. */
   readonly flags?: readonly string[];
   /** Extra environment for every node. `{data}` expands to the node's data directory. */
@@ -181,6 +183,13 @@ export class ServeCluster {
     ];
   }
 
+  #wanFlags(): string[] {
+    const { wanDelayMs } = this.#options;
+    if (wanDelayMs === undefined) return [];
+    const map = this.#setups.map(({ region }, index) => `${this.peerUrlOf(index)}=${region}`);
+    return ["--wan-delay-ms", String(wanDelayMs), "--wan-map", map.join()];
+  }
+
   #spawn(index: number, joins: boolean, addresses: readonly string[] = []): ServeNode {
     const setup = this.#setups[index];
     if (setup === undefined) throw new Error(`There is no node ${index}`);
@@ -204,6 +213,7 @@ export class ServeCluster {
       ...["--bootstrap-expect", String(this.#founders), "--log-format", "json"],
       ...(joins && peers.length > 0 ? ["--join", peers.join(",")] : []),
       ...this.#httpsFlags(setup),
+      ...this.#wanFlags(),
       ...(this.#options.flags ?? []),
     ];
     return new ServeNode(

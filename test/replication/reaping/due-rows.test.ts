@@ -13,6 +13,7 @@ import { RowDigester } from "../../../src/storage/contract/row-digest.ts";
 import { Trees } from "../../../src/storage/trees/trees.ts";
 import { SimDisk } from "../../simulation/sim-disk.ts";
 import { dotOf, tombstoneOf } from "../../support/arbitraries.ts";
+import { HeldPages } from "../../support/held-pages.ts";
 import { GRACE_MS, LIFE_MS, ReapingCluster } from "../../support/reaping-cluster.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 import { recordOf, storeOver } from "../../support/store-bench.ts";
@@ -20,7 +21,7 @@ import { recordOf, storeOver } from "../../support/store-bench.ts";
 const ROWS = 1_000;
 
 /** A node that starts after a crash, with live rows. Its layout, in which namespace 2 is deleted, arrives late. */
-function started() {
+function started(hasSlowDisk = false) {
   const c = new ReplicationCluster(["eu"], 1);
   const { clock } = c;
   const { replication } = c.node(0);
@@ -37,6 +38,8 @@ function started() {
   before.store.syncNow();
   disk.crash();
   const handle = disk.open();
+  const pages = new HeldPages(clock);
+  if (hasSlowDisk) Object.assign(handle, { pages });
   const seen = { rows: 0 };
   const counted = <Row>(rows: Row[]): Row[] => {
     seen.rows += rows.length;
@@ -73,7 +76,7 @@ function started() {
     await pass(5);
     expect(seen.rows).toBe(rows);
   };
-  return { clock, disk, handle, store, trees, seen, write, pass, expectNoMoreWalks };
+  return { clock, disk, handle, pages, store, trees, seen, write, pass, expectNoMoreWalks };
 }
 
 test("a start reads the table once, and writes of live rows cause no other walk", async () => {
@@ -84,6 +87,16 @@ test("a start reads the table once, and writes of live rows cause no other walk"
   expect(store.sizes.of(1, () => true).keys).toBe(ROWS);
   write({});
   await expectNoMoreWalks();
+});
+
+test("on a slow disk the visitors wait for one shared fetch", async () => {
+  const { clock, pages, seen, pass } = started(true);
+  await clock.run(clock.monotonicMs() + 1_200);
+  expect([pages.asked, seen.rows]).toEqual([["key order"], 0]);
+  pages.release();
+  await pass(1);
+  // The first was for namespace 0, at which the walk begins.
+  expect([pages.asked.length, seen.rows]).toEqual([2, ROWS]);
 });
 
 test("a tombstone and a later expiry cause one walk each, when they are due", async () => {

@@ -151,3 +151,15 @@ test.each([1, 7, 50])(
     expect(fetched.length).toBeLessThan(350);
   },
 );
+
+test("scans do not wait again while a late fetch has not ended", async () => {
+  void pages.readAhead.window().fill(RANGE);
+  await pass(READ_AHEAD_WAIT_MAX_MS + 1);
+  startAllKinds();
+  await pass();
+  expect(ran.toSorted()).toEqual(["range", "rows", "window"]);
+  pages.release();
+  await pass();
+  await pages.readAhead.window().fill(RANGE);
+  expect(pages.asked).toEqual(["key order", "write k", "key order"]);
+});

@@ -1,0 +1,218 @@
+/**
+ * Three regions, 200 ms apart and with the shortest grace period, take data that dies as fast as it is written:
+ * short-lived keys, deletes, locks, and the windows of limiters and counters. The rate is half of the measured peak. A
+ * mirror follows a part of the keys, and one node restarts early. In the second half, nothing may grow any more.
+ *
+ *     npm run e2e:churn -- [--runtime node|bun|deno] [--minutes 25]
+ */
+import { statSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { setTimeout as pause } from "node:timers/promises";
+import { createClient, type GyreClient } from "../../src/client/client.ts";
+import { tryLock } from "../../src/client/coordination/lock.ts";
+import { createRateLimiter } from "../../src/client/coordination/rate-limit.ts";
+import { MESSAGE_LIFE_MS } from "../../src/core/base/limits.ts";
+import { bundledCommand, RUNTIMES } from "../harness/dev-cluster.ts";
+import { ask } from "../harness/requests.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
+import { readCommandLine } from "../support/command-line.ts";
+
+const REGIONS = ["eu", "us", "ap"];
+/** The keys of one visit. It also has a lock, a limiter's window, a counter and a mirrored key. */
+const KEYS = { expiring: 20, deleted: 6 };
+const ROWS_PER_VISIT = KEYS.expiring + KEYS.deleted + 4;
+const TTL_SECONDS = 5;
+const PEAK = { clients: 192, ms: 15_000 };
+const SAMPLE_MS = 5_000;
+/** From the peak of the third quarter to that of the last. Without reaping, rows would grow by a third. */
+const GROWTH_MAX = 0.1;
+/** A dead row waits for about five minutes, and then for the next walk. */
+const ROW_LIFE_MAX_SECONDS = 600;
+/** Rows that stay level mean nothing if the cluster refuses the load. */
+const FAILED_SHARE_MAX = 0.01;
+const LASTING_KEYS = Array.from({ length: 10 }, (_, i) => `online:lasting-${i}`);
+const MEASURES = ["rows", "file bytes", "memory bytes"] as const;
+
+type Sizes = Readonly<Record<(typeof MEASURES)[number], number>>;
+
+const { runtime, minutes } = await readCommandLine({
+  name: "npm run e2e:churn --",
+  description: "Three distant regions take short-lived data, and must stop growing",
+  options: {
+    runtime: { type: "choice", of: RUNTIMES, default: "node", description: "Runtime of the nodes" },
+    minutes: {
+      type: "count",
+      default: 25,
+      description: "Length of the load. Sizes need ten minutes to level off",
+    },
+  },
+});
+
+const cluster = new ServeCluster({
+  nodes: REGIONS.length,
+  regions: REGIONS,
+  program: () => bundledCommand(runtime),
+  wanDelayMs: 100,
+  flags: ["--grace-ms", String(MESSAGE_LIFE_MS)],
+});
+const visits = { begun: 0, done: 0, failed: 0, lastError: "" };
+const verdicts: boolean[] = [];
+
+function check(isMet: boolean, claim: string): void {
+  verdicts.push(isMet);
+  console.log(`${isMet ? "ok    " : "FAILED"} ${claim}`);
+}
+
+async function writeKeys(client: GyreClient, id: string): Promise<void> {
+  const named = (prefix: string, length: number) =>
+    Array.from({ length }, () => `${prefix}:${crypto.randomUUID()}`);
+  const expiring = [`online:${id}`, ...named("session", KEYS.expiring)];
+  const deleted = named("job", KEYS.deleted);
+  const put = { op: "put", text: "x".repeat(100) } as const;
+  const puts = await client.batch([
+    ...deleted.map((key) => ({ ...put, key })),
+    ...expiring.map((key) => ({ ...put, key, ttl: TTL_SECONDS })),
+  ]);
+  const deletes = await client.batch(deleted.map((key) => ({ op: "delete", key })));
+  const refused = [...puts, ...deletes].find(({ status }) => status >= 300);
+  if (refused !== undefined) throw new Error(JSON.stringify(refused));
+}
+
+async function visit(clients: readonly GyreClient[]): Promise<void> {
+  const client = clients[visits.begun++ % clients.length] as GyreClient;
+  const id = crypto.randomUUID();
+  const atomic = { namespace: "atomic" };
+  const limiter = createRateLimiter(client, {
+    ...atomic,
+    algorithm: "fixed",
+    limit: 5,
+    windowSeconds: TTL_SECONDS,
+  });
+  const outcomes = await Promise.allSettled([
+    writeKeys(client, id),
+    tryLock(client, `lock:${id}`, atomic).then((lock) => lock?.release()),
+    limiter.limit(id),
+    client.add(id, 1, { namespace: "counters" }),
+  ]);
+  const failure = outcomes.find((outcome) => outcome.status === "rejected");
+  visits[failure === undefined ? "done" : "failed"]++;
+  if (failure !== undefined) visits.lastError = String(failure.reason);
+}
+
+/** Visits a second. The first half of the time warms the nodes up. */
+async function measurePeak(clients: readonly GyreClient[]): Promise<number> {
+  const endMs = performance.now() + 2 * PEAK.ms;
+  const loops = Array.from({ length: PEAK.clients }, async () => {
+    while (performance.now() < endMs) await visit(clients);
+  });
+  await pause(PEAK.ms);
+  const before = visits.done;
+  await pause(PEAK.ms);
+  const peak = (1_000 * (visits.done - before)) / PEAK.ms;
+  await Promise.all(loops);
+  return peak;
+}
+
+/** Visits start on time, however long the earlier ones take. */
+async function load(
+  clients: readonly GyreClient[],
+  perSecond: number,
+  forMs: number,
+): Promise<void> {
+  Object.assign(visits, { begun: 0, done: 0, failed: 0, lastError: "" });
+  const beganMs = performance.now();
+  for (let passedMs = 0; passedMs < forMs; passedMs = performance.now() - beganMs) {
+    while (visits.begun < (perSecond * passedMs) / 1_000) void visit(clients);
+    await pause(100);
+  }
+  while (visits.done + visits.failed < visits.begun) await pause(100);
+}
+
+async function sizesOf(index: number): Promise<Sizes> {
+  const { body } = await ask(`${cluster.node(index).url}/metrics`);
+  const metric = (name: string): number =>
+    Number(new RegExp(`^${name} (\\S+)`, "m").exec(String(body))?.[1]);
+  const bytesOf = (name: string): number =>
+    statSync(join(cluster.dataOf(index), name), { throwIfNoEntry: false })?.size ?? 0;
+  return {
+    rows: metric("gyre_rows"),
+    "file bytes": bytesOf("gyre.db") + bytesOf("gyre.db-wal"),
+    "memory bytes": metric("process_resident_memory_bytes"),
+  };
+}
+
+/** The sizes of all nodes, every few seconds. */
+async function sample(untilMs: number): Promise<Sizes[][]> {
+  const samples: Sizes[][] = [];
+  do {
+    const sizes = await Promise.all(REGIONS.map((_, index) => sizesOf(index)));
+    if (samples.push(sizes) % (60_000 / SAMPLE_MS) === 1) {
+      const shown = MEASURES.map((name) => `${name} ${sizes.map((one) => one[name]).join(" ")}`);
+      console.log(
+        `${Math.round(process.uptime())} s: ${shown.join("; ")}; ${visits.failed} visits failed`,
+      );
+    }
+    await pause(SAMPLE_MS);
+  } while (performance.now() < untilMs);
+  return samples;
+}
+
+async function observe(perSecond: number, forMs: number): Promise<void> {
+  const beganMs = performance.now();
+  await sample(beganMs + forMs / 12);
+  await cluster.node(1).stop();
+  await cluster.restart(1);
+  await sample(beganMs + forMs / 2);
+  const quarters = [await sample(beganMs + 0.75 * forMs), await sample(beganMs + forMs)];
+  const rowsMax = Math.round(perSecond * ROWS_PER_VISIT * ROW_LIFE_MAX_SECONDS);
+  for (const [index, region] of REGIONS.entries()) {
+    for (const name of MEASURES) {
+      const peakOf = (samples: Sizes[][]) =>
+        Math.max(...samples.map((sizes) => Number(sizes[index]?.[name])));
+      const [third = 0, last = 0] = quarters.map(peakOf);
+      check(
+        last <= (1 + GROWTH_MAX) * third,
+        `${region}: ${name} stay level, from ${third} to ${last}`,
+      );
+      if (name === "rows") check(last <= rowsMax, `${region}: at most ${rowsMax} rows`);
+    }
+  }
+}
+
+try {
+  await cluster.start();
+  const urls = cluster.nodes.map(({ url }) => url);
+  const clients = urls.map((_, at) =>
+    createClient({ endpoints: [...urls.slice(at), ...urls.slice(0, at)] }),
+  );
+  const [first, second] = clients as [GyreClient, GyreClient];
+  await first.ensureNamespace("atomic", { kind: "atomic" });
+  await first.ensureNamespace("counters", { kind: "counters", windowSeconds: TTL_SECONDS });
+  // At the node that restarts.
+  const mirror = await second.mirror("online:");
+  const perSecond = (await measurePeak(clients)) / 2;
+  console.log(`half of the peak: ${Math.round(perSecond * ROWS_PER_VISIT)} new rows a second`);
+  await Promise.all([
+    load(clients, perSecond, minutes * 60_000),
+    observe(perSecond, minutes * 60_000),
+  ]);
+  const { begun, failed, lastError } = visits;
+  check(failed < FAILED_SHARE_MAX * begun, `${failed} of ${begun} visits failed ${lastError}`);
+  await Promise.all(LASTING_KEYS.map((key) => first.put(key, "x")));
+  await pause(2_000 * TTL_SECONDS);
+  check(
+    mirror.keys().sort().join() === LASTING_KEYS.join(),
+    "the mirror has exactly the live keys",
+  );
+  mirror.close();
+  const errors = cluster.nodes.flatMap(
+    ({ output }) => output.match(/^.*"level":"error".*$/gim) ?? [],
+  );
+  check(errors.length === 0, `no node logged an error ${errors[0] ?? ""}`);
+} finally {
+  await cluster.close();
+}
+const failures = verdicts.filter((isMet) => !isMet).length;
+console.log(`${verdicts.length - failures} passed, ${failures} failed`);
+process.exitCode = failures > 0 ? 1 : 0;
