@@ -380,6 +380,7 @@ function processReport({ data, tls, https, scheduler, dataPlane }: Base): Proces
             allowsPlain: tls.allowsPlain,
             isReloadRefused: tls.isReloadRefused,
           },
+    isReapingBehind: dataPlane.get().reaping.reaper.isBehind,
     isRebuilding: dataPlane.get().replication.rebuild.any,
     hasClients: scheduler.hasClients,
     https: https
@@ -470,7 +471,7 @@ function createHttpApp(
         }),
       () => options.process?.collect() ?? [],
       () => options.logged?.collect() ?? [],
-      nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance }),
+      nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance, reaping }),
       () => diskMetrics(options.fsyncs, cluster.disk, options.reads.report),
       () => options.space.collect(),
       () => antiEntropyMetrics(antiEntropy.figures, trees),

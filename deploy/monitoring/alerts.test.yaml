@@ -321,6 +321,16 @@ tests:
         eval_time: 31m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+  - name: GyreReapingBehind
+    interval: 1m
+    input_series:
+      - { series: 'gyre_reaping_behind{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_reaping_behind{job="gyre",instance="b"}', values: 0x20 1x20 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreReapingBehind",alertstate="firing"})
+        eval_time: 31m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
   - name: GyreDiskStalls
     interval: 1m
     input_series:

@@ -174,6 +174,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} needs more memory or a faster disk"
           runbook_url: docs/operations/alerts.md#gyrereadbound
+      - alert: GyreReapingBehind
+        expr: gyre_reaping_behind == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has a backlog of rows to reap"
+          runbook_url: docs/operations/alerts.md#gyrereapingbehind
       - alert: GyreDiskStalls
         expr: histogram_quantile(0.99, rate(gyre_fsync_duration_seconds_bucket[5m])) > 0.5
         for: 10m

@@ -1,6 +1,7 @@
 import {
   BEHIND_THREAD_PERCENT,
   HOUSEKEEPING_THREAD_PERCENT,
+  OUTPACED_THREAD_PERCENT,
   THREAD_PERCENT_MAX,
   URGENT_THREAD_PERCENT,
 } from "../core/base/limits.ts";
@@ -39,6 +40,10 @@ const IDLE_AFTER_MS = 1_000;
 /** This long shows whether requests, or urgent slices, are still arriving. */
 const PROBE_MS = 100;
 const BEHIND_FOR_MS = 10_000;
+/** While housekeeping is outpaced, its slices may be this many times longer beside long turns. */
+const OUTPACED_STRETCH = 8;
+/** How far housekeeping is behind. The numbers are part of the peer protocol. */
+export const LAG = { none: 0, overdue: 1, outpaced: 2 } as const;
 
 interface WorkClass {
   readonly waiting: ((untilMs: number) => void)[];
@@ -67,6 +72,7 @@ export class Scheduler {
   #hasTimer = false;
   #creditedMs = Number.NEGATIVE_INFINITY;
   #behindUntilMs = Number.NEGATIVE_INFINITY;
+  #outpacedUntilMs = Number.NEGATIVE_INFINITY;
   /** Urgent work is under way, although it may now wait for an fsync or a peer. */
   #urgentUntilMs = Number.NEGATIVE_INFINITY;
   #requests = 0;
@@ -97,8 +103,14 @@ export class Scheduler {
   }
 
   /** Raises the share of housekeeping for a while. A worker calls this at each step while it is overdue. */
-  noteBehind(): void {
-    this.#behindUntilMs = this.#clock.monotonicMs() + BEHIND_FOR_MS;
+  noteBehind(lag: number = LAG.overdue): void {
+    const untilMs = this.#clock.monotonicMs() + BEHIND_FOR_MS;
+    if (lag >= LAG.overdue) this.#behindUntilMs = untilMs;
+    if (lag >= LAG.outpaced) this.#outpacedUntilMs = untilMs;
+  }
+
+  get isOutpaced(): boolean {
+    return this.#clock.monotonicMs() < this.#outpacedUntilMs;
   }
 
   /** Runs a slice when its turn has come. Slices of one `kind` share an estimate of the time of a row. */
@@ -202,7 +214,8 @@ export class Scheduler {
     const passedMs = nowMs - this.#creditedMs;
     this.#creditedMs = nowMs;
     const isBehind = nowMs < this.#behindUntilMs;
-    const share = this.#shareOf(isBehind ? BEHIND_THREAD_PERCENT : HOUSEKEEPING_THREAD_PERCENT);
+    const usual = this.#shareOf(isBehind ? BEHIND_THREAD_PERCENT : HOUSEKEEPING_THREAD_PERCENT);
+    const share = this.isOutpaced ? OUTPACED_THREAD_PERCENT / 100 : usual;
     const areClientsWaiting = turnMs > EMPTY_MS && this.hasClients;
     this.#serve(this.#housekeeping, passedMs * share, turnMs, !this.#isContended());
     this.#serve(this.#urgent, passedMs * this.urgentShare, turnMs, !areClientsWaiting);
@@ -221,10 +234,11 @@ export class Scheduler {
 
   /** `isFree`: nothing more important wants the thread, so one slice runs even without credit. */
   #serve(own: WorkClass, earnedMs: number, turnMs: number, isFree: boolean): void {
-    own.creditMs = Math.min(SLICE_MS.max, own.creditMs + earnedMs);
+    const stretch = own === this.#housekeeping && this.isOutpaced ? OUTPACED_STRETCH : 1;
+    own.creditMs = Math.min(stretch * SLICE_MS.max, own.creditMs + earnedMs);
     if (own.creditMs < 0 && !isFree) return;
     // Beside long turns, short slices would not add up to the share.
-    const sliceMs = Math.max(this.#sliceMs(), Math.min(own.creditMs, turnMs));
+    const sliceMs = Math.max(this.#sliceMs(), Math.min(own.creditMs, stretch * turnMs));
     const beganMs = this.#clock.monotonicMs();
     if (turnMs > SLICE_MS.withClients) own.openUntilMs = beganMs + sliceMs;
     do own.waiting.shift()?.(beganMs + sliceMs);

@@ -41,6 +41,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly freesAfterMs?: number;
   /** Larger contexts are compacted: CONTEXT_ENTRIES_COMPACT unless given. Only the simulator lowers it. */
   readonly contextEntriesMax?: number;
+  /** Lowers REAP_ROUND_KEYS, so that the rounds of a small simulated world overlap. */
+  readonly reapRoundKeys?: number;
   /** For the ledgers of atomic keys: RECEIPT_LIMITS unless given. Only the simulator lowers them. */
   readonly receipts?: ReceiptLimits;
   /** Replaces CHANGES_RING_KEYS, so that a test can overflow the ring. */

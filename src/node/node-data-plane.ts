@@ -76,7 +76,8 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   // At its first start a node has no earlier state to be rolled back to.
   const waits = config.waitForCoOwners === true && parts.data.incarnation > 1;
   const copyCheck = check.set(new CopyCheck(r, () => cluster.beginRecovery(), awakeClock, waits));
-  const reaping = createReaping(r, awakeClock, r.graceMs, config.contextEntriesMax);
+  const { contextEntriesMax, reapRoundKeys } = config;
+  const reaping = createReaping(r, awakeClock, r.graceMs, contextEntriesMax, reapRoundKeys);
   horizons.set(reaping.reaping.horizons);
   const { syncHorizons } = reaping;
   const coordinator = new Coordinator(r);

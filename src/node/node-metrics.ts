@@ -26,7 +26,9 @@ export function nodeMetrics(parts: {
   readonly client: PeerClient;
   readonly clocks: ClockMonitor;
   readonly rebalance: Pick<RebalanceWorker, "work">;
+  readonly reaping: { readonly reaper: Readonly<{ backlogMs: number; isBehind: boolean }> };
 }): MetricSource {
+  const { reaper } = parts.reaping;
   return () => [
     ...clockMetrics(parts.clocks),
     ...countMetrics(COUNTED, {
@@ -39,6 +41,8 @@ export function nodeMetrics(parts: {
       "Shards that no backup of the restored cluster held. Reads of their keys fail.",
       parts.replication.gaps.shards.size,
     ),
+    gauge("reap_backlog_seconds", "How long due rows wait to be reaped.", reaper.backlogMs / 1000),
+    gauge("reaping_behind", "1 while that backlog is too long.", reaper.isBehind ? 1 : 0),
     ...storeMetrics(parts.store),
     ...rebalanceMetrics(parts.rebalance.work()),
     gauge(

@@ -91,8 +91,7 @@ export class DataGuard implements Guard {
         return run(request, fields, later);
       });
     };
-    if (!message.removesRows) return [message, handler];
-    return [message, (fields, context) => store.whenMayCommit(() => handler(fields, context))];
+    return [message, handler];
   }
 
   /** To the checks and the handler, the wait is like a delay in the network. */

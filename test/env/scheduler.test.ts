@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { Clock } from "../../src/env/clock.ts";
-import { Scheduler, type Work } from "../../src/env/scheduler.ts";
+import { LAG, Scheduler, type Work } from "../../src/env/scheduler.ts";
 import { nextTurn, startWorker } from "../../src/env/worker.ts";
 import { recordingLogger } from "../support/store-bench.ts";
 
@@ -130,6 +130,16 @@ test("housekeeping gives way to urgent work without clients too", async () => {
   await loop.run(RUN_MS);
   expectShare(["reaper"], 10);
 });
+
+test.each([1, 50])(
+  "outpaced housekeeping gets most of the thread beside turns of %d ms",
+  async (ms) => {
+    endless("reaper");
+    scheduler.noteBehind(LAG.outpaced);
+    await loop.run(RUN_MS, 0, ms);
+    expect((scheduler.spentMs.get("reaper") ?? 0) / loop.nowMs).toBeGreaterThan(0.6);
+  },
+);
 
 test("housekeeping gets more while it is behind, and only then", async () => {
   endless("reaper");

@@ -121,6 +121,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "large value freed": "expired large value freed",
       "value freed beside a sibling": "expired value freed beside a sibling",
       "node expiredFreed": "expired key freed, plain or atomic",
+      "node reapRoundsOverlapped": "reap rounds overlapped",
       "node reapsPostponed": "reap postponed",
       "node contextsCompacted": "context compacted",
       "node restoredMerged": "restored row merged",

@@ -411,6 +411,7 @@ export class World {
       antiEntropyIntervalMs: options.antiEntropyIntervalMs,
       ...(options.scrubIntervalMs > 0 ? { scrubIntervalMs: options.scrubIntervalMs } : {}),
       ...options.reaping,
+      reapRoundKeys: 1 + (options.seed % 3) ** 3,
       ...(options.freeing && { freesAfterMs: options.freeing.keptMs }),
       ...(options.kinds === undefined ? {} : { receipts: options.kinds.receipts }),
       ...(options.watch && {

@@ -31,26 +31,27 @@ export class ReapingCluster extends ReplicationCluster {
     nodes: number,
     copies = 3,
     options: ConstructorParameters<typeof ReplicationCluster>[2] = {},
+    roundKeys?: number,
   ) {
     super(
       Array.from({ length: nodes }, () => "eu"),
       copies,
       options,
     );
-    this.reapers = this.nodes.map((node) => this.#reaperOf(node));
+    this.reapers = this.nodes.map((node) => this.#reaperOf(node, roundKeys));
     this.#workers = this.reapers.flatMap(({ workers, node }) =>
       workers.map((worker) => startWorker(this.clock, node.replication.env.logger, worker, 1)),
     );
   }
 
-  #reaperOf(node: FakeNode): ReapingNode {
+  #reaperOf(node: FakeNode, roundKeys?: number): ReapingNode {
     const reapingNode = { node, aheadMs: 0 };
     const r = {
       ...node.replication,
       lifeMs: LIFE_MS,
       clock: new HybridClock(() => this.clock.wallMs() + reapingNode.aheadMs),
     };
-    const parts = createReaping(r, this.clock, GRACE_MS);
+    const parts = createReaping(r, this.clock, GRACE_MS, undefined, roundKeys);
     const { reaping, reaper, handlers } = parts;
     Object.assign(node.handlers, byName(handlers(new DataGuard(r, () => null))));
     const workers = [introductions(r), ...parts.workers];

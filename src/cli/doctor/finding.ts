@@ -21,6 +21,7 @@ export const CHECKS = [
   "regions",
   "disk-speed",
   "memory",
+  "reaping",
   "backup",
   "encryption",
   "versions",

@@ -22,6 +22,7 @@ export function nodeFindings(examined: Examined): Finding[] {
           inodes,
           diskSpeed,
           reads,
+          reaping,
           clock,
           expiry,
           refusedFiles,
@@ -163,6 +164,17 @@ function reads(node: NodeView): Finding | null {
     problem: `Requests at ${nameOf(node)} have waited for disk reads for most of a minute`,
     advice: "It needs more memory for the page cache, or a faster disk. On that machine:",
     command: "free -h && iostat -x 1",
+  };
+}
+
+function reaping(node: NodeView, { commandLine }: Examined): Finding | null {
+  if (node.isReapingBehind !== true) return null;
+  return {
+    check: "reaping",
+    severity: "warning",
+    problem: `Deleted and expired keys wait too long to be reaped by ${nameOf(node)}`,
+    advice: "Reaping needs every member. Look for one that is slow, overloaded or often down:",
+    command: commandLine("status"),
   };
 }
 

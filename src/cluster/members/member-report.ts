@@ -45,6 +45,8 @@ export interface ProcessReport {
   readonly hasClients?: boolean | undefined;
   /** Null without an HTTPS listener. Older nodes neither report nor relay it. */
   readonly https?: HttpsStatus | null | undefined;
+  /** Version 0.4.0 neither reports nor relays it. */
+  readonly isReapingBehind?: boolean | undefined;
 }
 
 /** The links from a member to the others. */
@@ -122,6 +124,7 @@ const processReport = struct<ProcessReport>({
   isRebuilding: boolean,
   hasClients: optional(boolean),
   https: optional(nullable(struct<HttpsStatus>({ expiresAtMs: count, isReloadRefused: boolean }))),
+  isReapingBehind: optional(boolean),
 });
 
 /** A later version may name more nodes than this one. */

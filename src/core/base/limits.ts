@@ -184,7 +184,9 @@ export const GRACE_MAX_MS = 365 * GRACE_DEFAULT_MS;
 export const QUIET_LIVES = 4;
 /** Maximum duration of a reap round, in message lifetimes. Longer: the round is void. */
 export const REAP_ROUND_LIVES = 2;
-/** Records in one reap round, which sends each member a single request for all of them. */
+/** Records in one reap round. */
+export const REAP_ROUND_KEYS = 512;
+/** Records in one of its messages, which the receiver handles in one step. Version 0.4.0 refuses more. */
 export const REAP_KEYS_MAX = 128;
 /** The most rows of a deleted namespace that one commit removes. */
 export const REAP_STEP_ROWS = 128;
@@ -357,6 +359,8 @@ export const HOUSEKEEPING_THREAD_PERCENT = 10;
 export const BEHIND_THREAD_PERCENT = 30;
 /** A copy rate above the default raises each of these shares in proportion, up to this. */
 export const THREAD_PERCENT_MAX = 50;
+/** The share of housekeeping while writes outpace reaping. Reaping a row can cost more than writing it. */
+export const OUTPACED_THREAD_PERCENT = 75;
 /** Time budget for reading one shard response, pauses included. The requester then asks for the rest. */
 export const SHARD_RESPONSE_MS = 500;
 /** Shards requested from an owner at once. Otherwise message overhead would dominate for small shards. */

@@ -118,9 +118,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         peers: list({ id: text, completedAtMs: int, rows: int }),
       }),
       reaping: reaping(),
-      isOpen: flag.describe(
-        "The cluster has no access token yet, and nodes on loopback need none.",
-      ),
+      isOpen: flag.describe("It has no access token yet, and nodes on loopback need none."),
       lastBackupMs: int
         .nullable()
         .describe("When the last complete cluster backup ended. Null if none was reported."),
@@ -158,6 +156,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         peerTls: peerTls().optional(),
         https: https().optional(),
         isRebuilding: flag.optional().describe("It may lack writes, and does not count in reads."),
+        isReapingBehind: flag.optional().describe("Present while it has a long reaping backlog."),
         isReady: flag.optional().describe("Its `/readyz` returns 200. Absent like `links`."),
         links: links().optional(),
       }),

@@ -25,7 +25,7 @@ function reportJson({
   reads,
 }: MemberReport): Partial<Api<"Cluster">["nodes"][number]> {
   if (process === undefined) return { disk };
-  const { diskBytes, freeBytes, peerTls, isRebuilding, https } = process;
+  const { diskBytes, freeBytes, peerTls, isRebuilding, isReapingBehind, https } = process;
   const space = diskBytes === 0 ? {} : { bytes: diskBytes, freeBytes };
   return {
     disk: {
@@ -36,6 +36,7 @@ function reportJson({
     },
     peerTls,
     isRebuilding,
+    ...(isReapingBehind && { isReapingBehind }),
     ...(https && { https }),
   };
 }

@@ -2,6 +2,7 @@
 
 import type { Handler } from "../../cluster/peers/wire/control-message.ts";
 import type {
+  MessageContext,
   MessageKind,
   ServedMessage,
   WireFields,
@@ -49,8 +50,6 @@ export interface Checks {
    * a stalled disk is flooded with writes.
    */
   readonly expires?: true;
-  /** Its handler removes rows, so the checks and the handler run only when RecordStore.mayCommit is true. */
-  readonly removesRows?: true;
 }
 
 export interface RequestCodec<Request> {
@@ -98,4 +97,14 @@ export function checkedLayout({ membership }: Needs<"membership">): ActiveLayout
   const layout = membership.layout();
   assert(layout !== undefined, "a message is admitted under a layout");
   return layout;
+}
+
+/** For such a handler that waits: call this first, and `isVoid` after the last wait. */
+export function admission(
+  r: Needs<"env" | "membership">,
+  { diesMs }: Pick<MessageContext, "diesMs">,
+): { readonly layout: ActiveLayout; readonly isVoid: () => boolean } {
+  const layout = checkedLayout(r);
+  const isVoid = () => r.env.clock.monotonicMs() > diesMs || r.membership.layout() !== layout;
+  return { layout, isVoid };
 }

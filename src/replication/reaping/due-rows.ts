@@ -2,7 +2,6 @@
 import { ledgerSweepMs } from "../../core/atomic/sweep.ts";
 import type { ActorId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { REAP_KEYS_MAX } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { compacted } from "../../core/records/compaction.ts";
 import { deadSinceMs, isReapable } from "../../core/records/reap.ts";
@@ -16,6 +15,8 @@ import { routeOf } from "../routing/route.ts";
 import { REMOVED_BYTES_MAX, type Reaping, valueBytesOf } from "./reap-acts.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
+/** The rows over which `density` is averaged. */
+const DENSITY_ROWS = 4_096;
 
 export interface DueRow {
   readonly act: "reap" | "compact" | "sweep";
@@ -28,8 +29,10 @@ export interface DueRow {
 export class DueRows {
   readonly cursor: WalkCursor;
   readonly #reaping: Reaping;
-  /** By their owners. At most a round and one slice of the walk. */
-  readonly #groups = new Map<string, DueRow[]>();
+  /** At most a round and one slice of the walk, and the rows of unanswered rounds. */
+  readonly found: DueRow[] = [];
+  /** The share of due rows, whoever reaps them, among the latest that were visited. */
+  density = 0;
   /** No row that the last walk has left behind, or that was written since it began, is due before this wall time. */
   #nextMs = NEVER;
   /** The last walk has passed a row that another layout or other actors could make due here. */
@@ -68,24 +71,18 @@ export class DueRows {
 
   /** There is enough for a round. Rounds are bounded because owners read each record in full, repeatedly. */
   get isFull(): boolean {
-    const rows = [...this.#groups.values()].flat();
-    const bytes = rows.reduce((sum, row) => sum + row.bytes, 0);
-    return rows.length >= REAP_KEYS_MAX || bytes >= REMOVED_BYTES_MAX;
+    if (this.found.length >= this.#reaping.roundKeys) return true;
+    return this.found.reduce((sum, row) => sum + row.bytes, 0) >= REMOVED_BYTES_MAX;
   }
 
   /** The rows of one round. The caller must `expect` those that it leaves undone. */
   take(): DueRow[] {
-    const taken: DueRow[] = [];
     let bytes = 0;
-    for (const [owners, rows] of this.#groups) {
-      for (let row = rows[0]; row !== undefined; row = rows[0]) {
-        bytes += row.bytes;
-        if (taken.length >= (bytes > REMOVED_BYTES_MAX ? 1 : REAP_KEYS_MAX)) return taken;
-        taken.push(...rows.splice(0, 1));
-      }
-      this.#groups.delete(owners);
-    }
-    return taken;
+    const end = this.found.findIndex((row, at) => {
+      bytes += row.bytes;
+      return at >= (bytes > REMOVED_BYTES_MAX ? 1 : this.#reaping.roundKeys);
+    });
+    return this.found.splice(0, end < 0 ? this.found.length : end);
   }
 
   /** Adopts the current layout and actors. False without a layout. */
@@ -110,6 +107,7 @@ export class DueRows {
   #visit({ namespace, keyBytes, sequence }: PlacedRow, head: CausalRecord): void {
     const { r, graceMs, quiet, retention, contextEntriesMax } = this.#reaping;
     const dueMs = this.#dueMs(head);
+    this.density *= 1 - 1 / DENSITY_ROWS;
     if (dueMs === NEVER) return;
     const nowMs = r.clock.nowForExpiryMs();
     // A row that is skipped now may become due for another reason.
@@ -119,6 +117,7 @@ export class DueRows {
     if (key === null) return;
     const ofLive = ledgerSweepMs(head) < nowMs ? "sweep" : "compact";
     const act = isReapable(head, nowMs, graceMs) ? "reap" : ofLive;
+    if (act === "reap") this.density += 1 / DENSITY_ROWS;
     const route = this.#layout && routeOf(this.#layout, key);
     const owners = route?.owners.all ?? [];
     const isOwn = act === "sweep" ? owners.includes(r.self) : owners[0] === r.self;
@@ -127,10 +126,7 @@ export class DueRows {
       (this.#actors && compacted(head, this.#actors, contextEntriesMax) !== head);
     if (!(route && isOwn && isUseful)) this.#hasSkipped = true;
     else if (quiet.isQuietRow(sequence) && (act !== "reap" || retention.hasHeld(route, sequence))) {
-      const name = owners.toSorted().join();
-      const group = this.#groups.get(name) ?? [];
-      group.push({ act, key, sequence, bytes: valueBytesOf(head) });
-      this.#groups.set(name, group);
+      this.found.push({ act, key, sequence, bytes: valueBytesOf(head) });
     } else this.expect();
   }
 }

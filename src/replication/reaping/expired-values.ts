@@ -19,8 +19,9 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import { isDamage } from "../../env/sqlite.ts";
 import type { Worker } from "../../env/worker.ts";
+import type { ScanWindow } from "../../storage/contract/read-ahead.ts";
 import { ask } from "../messages/ask.ts";
-import { checkedLayout, type Guard } from "../messages/declaration.ts";
+import { admission, type Guard } from "../messages/declaration.ts";
 import type { Needs, RowJudge } from "../replica/context.ts";
 import { keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
@@ -51,6 +52,7 @@ interface DueRow extends ExpiredRow {
 interface Cursor {
   readonly namespace: NamespaceId;
   readonly start: Uint8Array;
+  readonly ahead: ScanWindow;
   /** When the scan should have ended. */
   readonly dueMs: number;
 }
@@ -71,11 +73,16 @@ export class ExpiredValues implements Worker {
   handlers(guard: Guard): MessageHandlers {
     const { r } = this.#parts;
     return [
-      guard.serve(FREE_ASK, ({ namespace, rows }) =>
-        rows.map((row) => this.#agreed(checkedLayout(r), namespace, row) !== null),
-      ),
-      guard.serve(FREE_DO, async (message) => {
-        await r.scheduler.timed("reaper", () => this.#freeHere(checkedLayout(r), message));
+      guard.serve(FREE_ASK, async ({ namespace, rows }, context) => {
+        const { layout, isVoid } = admission(r, context);
+        await r.store.readAhead.rows(rows, "read", (row) => keyOf(r, namespace, row.keyBytes));
+        return rows.map((row) => !isVoid() && this.#agreed(layout, namespace, row) !== null);
+      }),
+      guard.serve(FREE_DO, async (message, context) => {
+        const { layout, isVoid } = admission(r, context);
+        const { namespace, rows } = message;
+        await r.store.readAhead.rows(rows, "remove", (row) => keyOf(r, namespace, row.keyBytes));
+        if (!isVoid()) await r.scheduler.timed("reaper", () => this.#freeHere(layout, message));
       }),
     ];
   }
@@ -93,11 +100,10 @@ export class ExpiredValues implements Worker {
     if (cursor === undefined) return Math.max(1, this.#nextPassMs - beganMs);
     if (beganMs > cursor.dueMs) r.scheduler.noteBehind();
     try {
-      const due = await r.scheduler.run(
-        "reaper",
-        (rows) => this.#scan(layout, cursor, rows),
-        this.name,
-      );
+      await cursor.ahead.fill({ ...cursor, end: null, reverse: false });
+      const scan = (rows: number): DueRow[] => this.#scan(layout, cursor, cursor.ahead.take(rows));
+      const due = await r.scheduler.run("reaper", scan, this.name);
+      await r.store.readAhead.rows(due, "remove", ({ key }) => key);
       if (due.length > 0)
         await r.scheduler.timed("reaper", () => this.#round(layout, cursor.namespace, due));
     } catch (error) {
@@ -112,12 +118,13 @@ export class ExpiredValues implements Worker {
       // A counter has no value, and its reversals are no tombstones.
       if (kind === "counters" || !this.#parts.isOverQuota(namespace)) continue;
       if (this.#cursors.some((cursor) => cursor.namespace === namespace)) continue;
-      this.#cursors.push({ namespace, start: START, dueMs: this.#nextPassMs });
+      const ahead = this.#parts.r.store.readAhead.window();
+      this.#cursors.push({ namespace, ahead, start: START, dueMs: this.#nextPassMs });
     }
   }
 
   /** Returns at most one round's worth of rows, and queues the rest of the namespace. */
-  #scan(layout: ActiveLayout, { namespace, start, dueMs }: Cursor, limit: number): DueRow[] {
+  #scan(layout: ActiveLayout, { namespace, start, ...rest }: Cursor, limit: number): DueRow[] {
     const { r, keptMs } = this.#parts;
     const request = { namespace, start, end: null, reverse: false, limit };
     const nowMs = r.clock.nowForExpiryMs();
@@ -134,7 +141,7 @@ export class ExpiredValues implements Worker {
         }
       }
       if (at + 1 < limit && due.length < REAP_KEYS_MAX && bytes < REMOVED_BYTES_MAX) continue;
-      this.#cursors.push({ namespace, start: keyAfter(row.keyBytes), dueMs });
+      this.#cursors.push({ ...rest, namespace, start: keyAfter(row.keyBytes) });
       break;
     }
     return due;
@@ -193,7 +200,7 @@ export class ExpiredValues implements Worker {
     { keyBytes, digest }: ExpiredRow,
   ): { readonly key: Key; readonly record: CausalRecord } | null {
     const { r, keptMs } = this.#parts;
-    const key = keyOf(r, namespace, keyBytes);
+    const key = r.may.showRows ? keyOf(r, namespace, keyBytes) : null;
     if (key === null || routeOf(layout, key)?.owners.all.includes(r.self) !== true) return null;
     const stored = r.store.read(key);
     const own = r.store.digestOf(key);

@@ -20,11 +20,8 @@ export async function exchangeHorizons(reaping: Reaping, layout: ActiveLayout): 
   const { horizons } = reaping;
   if (horizons.areShared(layout)) return;
   const { raises } = horizons;
-  const answered = await Promise.all(
-    [...(await sharedShards(reaping, layout))].map(([owner, shards]) =>
-      exchangeWith(reaping, layout, owner, shards),
-    ),
-  );
+  const shared = [...(await sharedShards(reaping, layout))];
+  const answered = await Promise.all(shared.map((each) => exchangeWith(reaping, layout, ...each)));
   if (!answered.includes(false)) horizons.noteShared(layout, raises);
 }
 
@@ -79,10 +76,8 @@ async function exchangeWith(
   shards: readonly Horizon[],
 ): Promise<boolean> {
   for (let at = 0; at < shards.length; at += HORIZONS_MAX) {
-    const request = {
-      layoutVersion: layout.version,
-      horizons: shards.slice(at, at + HORIZONS_MAX),
-    };
+    const part = shards.slice(at, at + HORIZONS_MAX);
+    const request = { layoutVersion: layout.version, horizons: part };
     const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
     const response = await ask(r, owner, HORIZONS, request, options);
     if (response === null) return false;

@@ -56,12 +56,12 @@ export class QuietTracker {
   }
 
   /**
-   * Runs `act`, which deletes the reaped rows of these keys, without counting that as a change. The rows were quiet, so
+   * Runs `act`, which deletes these reaped rows, without counting that as a change. The rows were quiet, so
    * only copies of the dead rows themselves can still be in flight. If one arrives, a later walk reaps it again.
    * REQUIRES: each key was judged in this step, so the open commit batch has no write to it that a rollback could undo.
    */
-  reaping<T>(keys: readonly Key[], act: () => T): T {
-    this.#reaped = new Set(keys.map(({ id }) => id));
+  reaping<T>(rows: readonly { readonly key: Key }[], act: () => T): T {
+    this.#reaped = new Set(rows.map(({ key }) => key.id));
     try {
       return act();
     } finally {

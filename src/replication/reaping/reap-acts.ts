@@ -3,73 +3,121 @@
 import { ledgerSweep } from "../../core/atomic/sweep.ts";
 import type { ActorId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import { REAP_KEYS_MAX } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { compacted } from "../../core/records/compaction.ts";
-import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import type { PlacedRow, RecordStore } from "../../storage/contract/record-store.ts";
-import { keyOf } from "../replica/rows.ts";
+import { within } from "../../env/worker.ts";
 import { routeOf } from "../routing/route.ts";
 import type { Horizon, Horizons } from "./horizons.ts";
 import { type Judge, judge } from "./reap-judge.ts";
-import type { ReapItem } from "./reap-messages.ts";
+import type { ReapItem, ReapMessage } from "./reap-messages.ts";
 
 /** The most value bytes that one step removes. A step blocks the thread. */
 export const REMOVED_BYTES_MAX = 8 * 1024 * 1024;
+/** The keys of a commit while reaping is outpaced. Writes share commits too, and only three may wait for an fsync. */
+const OUTPACED_COMMIT_KEYS = 2_048;
 
 export interface Reaping extends Judge {
   readonly horizons: Horizons;
   /** Contexts with more entries are compacted. */
   readonly contextEntriesMax: number;
+  readonly roundKeys: number;
+}
+
+/** At most REAP_KEYS_MAX records to which all members have agreed. */
+interface Decision extends Pick<ReapMessage, "items" | "actors"> {
+  readonly layout: ActiveLayout;
+  /** The agreement has grown too old, or the layout has changed. */
+  readonly isVoid: () => boolean;
+}
+
+type Queued = Decision & PromiseWithResolvers<readonly boolean[]> & { readonly latestMs: number };
+
+/** Queues the decisions of all nodes' rounds, so that applying them keeps to the share of housekeeping. */
+export class Removals {
+  readonly #reaping: Reaping;
+  readonly #queue: Queued[] = [];
+
+  constructor(reaping: Reaping) {
+    this.#reaping = reaping;
+  }
+
+  /** Returns which items were done. From `latestMs` on, it no longer waits for a turn. @throws DiskFullError */
+  async apply(decision: Decision, latestMs: number): Promise<readonly boolean[]> {
+    await this.#reaping.r.store.readAhead.rows(decision.items, "remove", ({ key }) => key);
+    const queued: Queued = { ...decision, latestMs, ...Promise.withResolvers() };
+    if (this.#queue.push(queued) === 1) void this.#next(queued);
+    return queued.promise;
+  }
+
+  async #next({ latestMs }: Queued): Promise<void> {
+    const { env, scheduler, store } = this.#reaping.r;
+    await within(env.clock, latestMs - env.clock.monotonicMs(), scheduler.turn("reaper"));
+    const keysMax = scheduler.isOutpaced ? OUTPACED_COMMIT_KEYS : REAP_KEYS_MAX;
+    try {
+      const { done, durable } = await store.whenMayCommit(() =>
+        scheduler.timed("reaper", () => reapHere(this.#reaping, this.#queue, keysMax)),
+      );
+      for (const each of done) this.#queue.shift()?.resolve(durable.then(() => each));
+    } catch (error) {
+      this.#queue.shift()?.reject(error);
+    }
+    if (this.#queue[0]) void this.#next(this.#queue[0]);
+  }
 }
 
 /**
- * Judges each record again, then raises the horizons and removes the agreed rows in one commit. It is synchronous, so
- * no merge can come between the judgement and the removal. Returns which items were done, and the sequences that must
- * be durable before that is reported. REQUIRES RecordStore.mayCommit. @throws DiskFullError
+ * Applies the first decision, and as many more as fit into a step. Judges each record again, then raises the horizons
+ * and removes the agreed rows in one commit. It is synchronous, so no merge can come between the judgement and the
+ * removal. Returns which items were done, which must not be reported before `durable`.
+ * REQUIRES RecordStore.mayCommit. @throws DiskFullError
  */
-export function reapHere(
+function reapHere(
   reaping: Reaping,
-  layout: ActiveLayout,
-  items: readonly ReapItem[],
-  actors: ReadonlySet<ActorId>,
-): { readonly done: readonly boolean[]; readonly sequences: readonly number[] } {
+  decisions: readonly Decision[],
+  keysMax: number,
+): { readonly done: readonly boolean[][]; readonly durable: Promise<unknown> } {
   const { store, counters } = reaping.r;
-  const done = items.map(() => false);
-  const sequences: number[] = [];
+  const applied: (readonly ReapItem[])[] = [];
   const horizons: Horizon[] = [];
-  const reaped: { readonly at: number; readonly key: Key; readonly sequence: number }[] = [];
-  const compactedAt: number[] = [];
-  for (const [at, item] of items.entries()) {
-    const route = routeOf(layout, item.key);
-    if (route === undefined || judge(reaping, layout, item) !== "agreed") continue;
-    const stored = store.read(item.key);
-    if (stored.state !== "record") continue;
-    horizons.push({ policy: route.policy, partition: route.partition, stamp: item.stamp });
-    if (item.act === "compact") compactedAt.push(at);
-    else reaped.push({ at, key: item.key, sequence: stored.sequence });
+  const reaped: Readonly<{ item: ReapItem; key: Key; sequence: number }>[] = [];
+  const compactions = new Map<ReapItem, ReadonlySet<ActorId>>();
+  let bytes = 0;
+  for (const { layout, items, actors, isVoid } of decisions) {
+    if (horizons.length + items.length > keysMax || bytes >= REMOVED_BYTES_MAX / 2) break;
+    applied.push(items);
+    for (const item of isVoid() ? [] : items) {
+      const route = routeOf(layout, item.key);
+      if (route === undefined || judge(reaping, layout, item) !== "agreed") continue;
+      const stored = store.read(item.key);
+      if (stored.state !== "record") continue;
+      bytes += valueBytesOf(stored.record);
+      horizons.push({ policy: route.policy, partition: route.partition, stamp: item.stamp });
+      if (item.act === "compact") compactions.set(item, actors);
+      else reaped.push({ item, key: item.key, sequence: stored.sequence });
+    }
   }
-  const removed = reaping.quiet.reaping(
-    reaped.map(({ key }) => key),
-    () => reaping.horizons.raiseWith(horizons, (values) => store.remove(reaped, values)),
+  const removed = reaping.quiet.reaping(reaped, () =>
+    reaping.horizons.raiseWith(horizons, (values) => store.remove(reaped, values)),
   );
-  for (const [i, { at }] of reaped.entries()) {
-    done[at] = removed[i] === true;
-    if (done[at]) counters.tombstonesReaped++;
-  }
-  for (const at of compactedAt) {
-    const key = (items[at] as ReapItem).key;
-    const stored = store.read(key);
-    if (stored.state !== "record") continue;
+  const doneItems = new Set(reaped.filter((_, at) => removed[at]).map(({ item }) => item));
+  counters.tombstonesReaped += doneItems.size;
+  const sequences: number[] = [];
+  for (const [item, actors] of compactions) {
+    const stored = store.read(item.key);
+    // Two decisions may name one key, and only the row that was judged may be compacted.
+    if (stored.state !== "record" || sequences.includes(stored.sequence)) continue;
     const shorter = compacted(stored.record, actors, reaping.contextEntriesMax);
     if (shorter === stored.record) continue;
     // The `minted` note stays valid: this node's own actor is in use, so compaction keeps its entry.
-    sequences.push(store.write(key, shorter, stored.minted));
-    done[at] = true;
+    sequences.push(store.write(item.key, shorter, stored.minted));
+    doneItems.add(item);
     counters.contextsCompacted++;
   }
-  return { done, sequences };
+  const done = applied.map((items) => items.map((item) => doneItems.has(item)));
+  return { done, durable: store.whenAllDurable(sequences) };
 }
 
 /**
@@ -96,44 +144,4 @@ export function sweepLedger({ r }: Reaping, layout: ActiveLayout, key: Key): boo
 
 export function valueBytesOf({ siblings }: CausalRecord): number {
   return siblings.reduce((sum, { valueBytes }) => sum + valueBytes, 0);
-}
-
-/**
- * Removes rows of a deleted namespace. They cannot be read any more, so no agreement is needed. Returns false if they
- * exceed one step's budget, or must wait for an fsync. @throws DiskFullError
- */
-export function removeGone({ r, quiet }: Reaping, rows: readonly PlacedRow[]): boolean {
-  const gone: { readonly key: Key; readonly sequence: number }[] = [];
-  let bytes = 0;
-  for (const row of rows) {
-    const key = keyOf(r, row.namespace, row.keyBytes);
-    if (key === null) continue;
-    if (row.state === "unknown") {
-      if (!discardIfUnreadable(r.store, key)) return false;
-      continue;
-    }
-    // Removing a row reads it in full.
-    bytes += valueBytesOf(decodeHead(row.head));
-    if (bytes > REMOVED_BYTES_MAX && gone.length > 0) break;
-    gone.push({ key, sequence: row.sequence });
-  }
-  if (gone.length === 0) return true;
-  if (!r.store.mayCommit) return false;
-  const removed = quiet.reaping(
-    gone.map(({ key }) => key),
-    () => r.store.remove(gone),
-  );
-  // The value of a row may be damaged although its head is not.
-  for (const [i, { key }] of gone.entries()) {
-    if (removed[i] !== true && !discardIfUnreadable(r.store, key)) return false;
-  }
-  return bytes <= REMOVED_BYTES_MAX;
-}
-
-/** False if the row must wait for an fsync. */
-function discardIfUnreadable(store: RecordStore, key: Key): boolean {
-  if (store.read(key).state !== "unknown") return true;
-  if (!store.mayCommit) return false;
-  store.discard(key);
-  return true;
 }

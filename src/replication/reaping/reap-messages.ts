@@ -1,13 +1,4 @@
-/**
- * Codecs of the reaping messages (docs/internals/protocol/reaping.md):
- *
- *     reap-ask   [version, [actor ..], [act, ns, key, digest, stamp ..]]    -> [answers]   a byte for each
- *     reap-do    [version, [actor ..], [act, ns, key, digest, stamp ..]]    -> [done]      a byte for each
- *     horizons   [version, [policy, partition, stamp ..]]     -> the same for the same shards
- *
- * `act` is 0 to reap the record and 1 to compact its context. Each owner decides which context entries to drop from the
- * list of all actors in use, 16 bytes each.
- */
+/** Codecs of the reaping messages, whose fields are described in docs/internals/protocol/reaping.md. */
 import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
 import { readArray, readBytes, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import {
@@ -26,6 +17,7 @@ import type { Key } from "../../core/base/key.ts";
 import { MEMBERS_MAX, PARTITIONS_MAX, REAP_KEYS_MAX, STAMP_MAX } from "../../core/base/limits.ts";
 import { REAP_RESPONSES, type ReapResponse } from "../../core/records/reap.ts";
 import type { Stamp } from "../../core/records/version.ts";
+import { DIGEST_BYTES } from "../../storage/contract/row-digest.ts";
 import { actorId, badMessage, decodeAddress } from "../messages/data-messages.ts";
 import { dataMessage } from "../messages/declaration.ts";
 import type { Horizon } from "./horizons.ts";
@@ -37,7 +29,7 @@ export const REAP_ASK = dataMessage({
   layout: "own-version",
   showsRows: false,
   request: { encode: encodeReap, decode: decodeReap },
-  response: { encode: encodeReapResponses, decode: decodeReapResponses },
+  response: bytePerItem("answers", (name: ReapResponse) => REAP_RESPONSES[name], responseOf),
 });
 
 /** Removed rows stay removed when there is no space for a shorter context. */
@@ -49,12 +41,11 @@ export const REAP_DO = dataMessage({
   layout: "own-version",
   showsRows: false,
   expires: true,
-  removesRows: true,
   request: REAP_ASK.request,
-  response: { encode: encodeDone, decode: decodeDone },
+  response: bytePerItem<boolean>("done", Number, (byte) => byte === 1),
 });
 
-const DIGEST_BYTES = 16;
+const NAMES = Object.keys(REAP_RESPONSES) as ReapResponse[];
 const ITEM_FIELDS = 5;
 const ACTORS = list(actorId, MEMBERS_MAX);
 const POLICY_CHARACTERS_MAX = 256;
@@ -75,6 +66,8 @@ export interface ReapMessage {
   /** The actors of all members. Compaction keeps the newest entry of each. Empty only if no item is a compaction. */
   readonly actors: ReadonlySet<ActorId>;
   readonly items: readonly ReapItem[];
+  /** The sender's, so that the receiver raises its share too. Version 0.4.0 ignores it. */
+  readonly lag: number;
 }
 
 function encodeReap(message: ReapMessage): WireFields {
@@ -82,7 +75,8 @@ function encodeReap(message: ReapMessage): WireFields {
   for (const { act, key, digest, stamp } of message.items) {
     flat.push(act === "reap" ? 0 : 1, key.namespace, key.text, digest, stamp);
   }
-  return [message.layoutVersion, ACTORS.write([...message.actors]), flat];
+  const fields = [message.layoutVersion, ACTORS.write([...message.actors]), flat];
+  return message.lag === 0 ? fields : [...fields, message.lag];
 }
 
 /** @throws PeerError refused `bad_message` */
@@ -102,32 +96,29 @@ function decodeReap(fields: WireFields, hasher: Hasher): ReapMessage {
     const stamp = readInt(flat, at + 4, "stamp", 0, STAMP_MAX);
     items.push({ act, key, digest, stamp });
   }
-  return { layoutVersion, actors, items };
+  return {
+    layoutVersion,
+    actors,
+    items,
+    lag: fields.length > 3 ? count.read(fields, 3, "lag") : 0,
+  };
 }
 
-const NAMES = Object.keys(REAP_RESPONSES) as ReapResponse[];
-
-function encodeReapResponses(responses: readonly ReapResponse[]): WireFields {
-  return [Uint8Array.from(responses, (response) => REAP_RESPONSES[response])];
+/** A newer version may send a code that this one does not know. That counts as disagreement. */
+function responseOf(byte: number): ReapResponse {
+  return NAMES.find((name) => REAP_RESPONSES[name] === byte) ?? "unknown";
 }
 
-/** @throws PeerError refused `bad_message` unless there is one response for each item. */
-function decodeReapResponses(fields: WireFields, { items }: ReapMessage): ReapResponse[] {
-  const bytes = readBytes(fields, 0, "answers", items.length);
-  if (bytes.length !== items.length) throw badMessage("answers: expected one per item");
-  // A newer version may send a code that this one does not know. Treat it as disagreement.
-  return [...bytes].map((byte) => NAMES.find((name) => REAP_RESPONSES[name] === byte) ?? "unknown");
-}
-
-function encodeDone(done: readonly boolean[]): WireFields {
-  return [Uint8Array.from(done, (each) => (each ? 1 : 0))];
-}
-
-/** @throws PeerError refused `bad_message` unless there is one response for each item. */
-function decodeDone(fields: WireFields, { items }: ReapMessage): boolean[] {
-  const bytes = readBytes(fields, 0, "done", items.length);
-  if (bytes.length !== items.length) throw badMessage("done: expected one per item");
-  return [...bytes].map((byte) => byte === 1);
+/** A response with one byte for each item. Decoding throws PeerError refused `bad_message` for any other length. */
+function bytePerItem<T>(name: string, write: (value: T) => number, read: (byte: number) => T) {
+  return {
+    encode: (values: readonly T[]): WireFields => [Uint8Array.from(values, write)],
+    decode: (fields: WireFields, { items }: ReapMessage): readonly T[] => {
+      const bytes = readBytes(fields, 0, name, items.length);
+      if (bytes.length !== items.length) throw badMessage(`${name}: expected one per item`);
+      return Array.from(bytes, read);
+    },
+  };
 }
 
 const horizons = flat<Horizon>(

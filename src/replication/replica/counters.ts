@@ -48,6 +48,7 @@ export const COUNTED = {
   actorsSuperseded: ["acks_superseded", "Acks not counted because their database is gone."],
   tombstonesReaped: ["rows_reaped", "Tombstones and expired values removed here."],
   expiredFreed: ["expired_values_freed", "Expired keys that this node has had freed for a quota."],
+  reapRoundsOverlapped: ["reap_rounds_overlapped", "Reap rounds begun beside another."],
   reapsPostponed: ["reaps_postponed", "Reap rounds postponed because a member is unreachable."],
   contextsCompacted: ["contexts_compacted", "Records whose causal contexts were compacted here."],
   restoredMerged: ["restored_rows_merged", "Rows of a restored backup that no other owner had."],

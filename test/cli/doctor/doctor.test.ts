@@ -6,6 +6,7 @@ import type { DiskPages } from "../../../src/env/disk.ts";
 import { NO_EXPIRY_MS } from "../../../src/env/peer-tls-status.ts";
 import type { NodeConfig } from "../../../src/node/node-config.ts";
 import type { NodeOptions } from "../../../src/node.ts";
+import { Reaper } from "../../../src/replication/reaping/reaper.ts";
 import { SimDisk } from "../../simulation/sim-disk.ts";
 import { SimValueFiles } from "../../simulation/sim-value-files.ts";
 import { createFakePlatform } from "../../support/cli-platform.ts";
@@ -486,6 +487,22 @@ test("a member whose requests wait for reads, for as long as it has clients", as
   ]);
   await waitTwoMinutes(false);
   expect(await examine()).toEqual([]);
+});
+
+// test/replication/reaping/rounds.test.ts provokes one.
+test("a reaping backlog", async () => {
+  const { cluster, examine, environment } = await start();
+  const real = Object.getOwnPropertyDescriptors(Reaper.prototype).backlogMs;
+  Object.defineProperty(Reaper.prototype, "backlogMs", { get: () => DAY_MS / 2 });
+  try {
+    await cluster.pass(5_000);
+    expect(await examine()).toEqual(REGIONS.flatMap(() => like(/^warning reaping: /)));
+    const headers = { authorization: `Bearer ${environment["GYRE_TOKEN"]?.trim()}` };
+    const metrics = await (await cluster.live.fetch("/metrics", { headers })).text();
+    expect(metrics).toMatch(/^gyre_reap_backlog_seconds 43200$.*^gyre_reaping_behind 1$/ms);
+  } finally {
+    Object.defineProperty(Reaper.prototype, "backlogMs", real);
+  }
 });
 
 test("a slow disk", async () => {

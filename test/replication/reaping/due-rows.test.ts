@@ -171,7 +171,7 @@ test("a broken page in a deleted namespace stops the counts, but not the trees",
 
 /** Two owners of tombstones that are past their grace period. */
 function pair(keys: number): ReapingCluster {
-  const c = new ReapingCluster(2, 2);
+  const c = new ReapingCluster(2, 2, {}, 128);
   const dead = tombstoneOf(dotOf(1, 1, 1), { stamp: 1 });
   for (const { store } of c.nodes)
     for (let i = 0; i < keys; i++)

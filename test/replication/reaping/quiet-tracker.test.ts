@@ -37,7 +37,7 @@ test("any other deletion touches its key, and only the keys in the same slot", a
   await c.pass(QUIET_MS - LIFE_MS);
   store.remove(rows.slice(0, 1));
   // Also while other keys are being reaped: a commit may roll back the batch's writes.
-  quiet.reaping([c.key("k")], () => store.remove(rows.slice(1)));
+  quiet.reaping([{ key: c.key("k") }], () => store.remove(rows.slice(1)));
   await c.pass(2 * LIFE_MS);
   expect(["k", "l", "m"].map((text) => quiet.isQuietKey(c.key(text)))).toEqual([
     false,

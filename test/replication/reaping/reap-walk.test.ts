@@ -7,7 +7,7 @@ import { dotOf, siblingOf, tombstoneOf } from "../../support/arbitraries.ts";
 import { GRACE_MS, LIFE_MS, QUIET_MS, ReapingCluster } from "../../support/reaping-cluster.ts";
 
 const KEYS = 1_000;
-/** Enough for a pause between walks, and eight rounds. */
+/** Enough for a pause between walks, and all rounds. */
 const WALK_MS = 1_000;
 
 let running: ReapingCluster | null = null;
@@ -18,7 +18,7 @@ afterEach(async () => {
 
 /** One node, with tombstones that are due, all at once, as soon as it has been quiet for long enough. */
 function clusterOfOne() {
-  const c = new ReapingCluster(1, 1);
+  const c = new ReapingCluster(1, 1, {}, 4);
   running = c;
   const [one] = c.reapers;
   if (one === undefined) throw new Error("no node");
@@ -27,7 +27,7 @@ function clusterOfOne() {
     const dead = tombstoneOf(dotOf(1, 1, i + 1), { stamp });
     one.node.store.write(c.key(`k${i}`), { context: [dead.dot], siblings: [dead] }, null);
   }
-  /** Before each page of a walk: the records found so far that no round has taken. */
+  /** Before each page of a walk: the records found so far that are not reaped yet. */
   const found: number[] = [];
   const { store } = one.node;
   const scanHeads = store.scanHeads.bind(store);
@@ -41,7 +41,7 @@ function clusterOfOne() {
   return { c, one, found, rowsFound: () => rowsFound };
 }
 
-test("scans no more rows while a round is full, so the backlog is bounded", async () => {
+test("scans no more rows while all rounds are full, so the backlog is bounded", async () => {
   const { c, one, found } = clusterOfOne();
   await c.pass(QUIET_MS + LIFE_MS + WALK_MS);
   expect(one.node.store.rows.size).toBe(0);

@@ -23,11 +23,14 @@ export interface Objection {
   readonly item: number;
   readonly key: string;
   readonly why: string;
+  /** It lapses after this time, if the row becomes quiet while the message waits for its turn. */
+  readonly forMs: number;
 }
 
 const ITEM_FIELDS = 5;
 /** Four message lifetimes, less a margin for clocks that run fast. */
 const QUIET_LIVES = 3.95;
+const UNQUIET = "has changed its row within four message lifetimes";
 
 export interface Asked {
   readonly node: SimNode;
@@ -50,7 +53,8 @@ export function objectionsTo(asked: Asked, body: Uint8Array): Objection[] {
       const key = asked.keys.get(name as string);
       if (key === undefined || key.namespace !== namespace) continue;
       const why = objectionTo(asked, key, stamp as Stamp);
-      if (why !== null) objections.push({ message, item, key: key.name, why });
+      const forMs = why === UNQUIET ? QUIET_LIVES * asked.lifeMs - asked.quietMs(key) : Infinity;
+      if (why !== null) objections.push({ message, item, key: key.name, why, forMs });
     }
   }
   return objections;
@@ -70,8 +74,7 @@ function objectionTo({ node, isRotten, quietMs, lifeMs }: Asked, key: KeyState, 
   }
   if (row === undefined) return "has no row";
   if (newestStamp(decodeHead(row.head)) !== stamp) return "has a different row";
-  const ms = quietMs(key);
-  return ms < QUIET_LIVES * lifeMs ? `has changed its row ${Math.floor(ms)} ms ago` : null;
+  return quietMs(key) < QUIET_LIVES * lifeMs ? UNQUIET : null;
 }
 
 const WRITES: readonly unknown[] = [MESSAGES.write.id, MESSAGES.writeSlice.id, MESSAGES.hint.id];

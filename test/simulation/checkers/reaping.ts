@@ -178,7 +178,8 @@ export class ReapBook {
           report("reaping", `node ${index} merges a record that is ${oldMs} ms old`);
         }
       }
-      for (const { key, why } of overruled(objections, request.body, body)) {
+      const standing = objections.filter(({ forMs }) => this.#parts.nowMs() - takenMs < forMs);
+      for (const { key, why } of overruled(standing, request.body, body)) {
         report("reaping", `node ${index} agrees that ${key} may be reaped, but it ${why}`);
       }
     };
