@@ -420,8 +420,8 @@ export class Store implements RecordStore {
     let old: CausalRecord | null = null;
     if (before === "unknown") {
       // It is unknown what the old row had added.
-      for (const count of [this.#live, this.sizes])
-        if (count.cursor.hasPassed(key)) count.startAgain();
+      if (this.#live.cursor.hasPassed(key)) this.#live.startAgain();
+      if (this.sizes.isCounted || this.sizes.cursor.hasPassed(key)) this.sizes.startAgain();
     } else if (before !== null) old = "record" in before ? before.record : decodeHead(before.head);
     this.#live.changed(key, old, after);
     this.sizes.changed(key, old, after);

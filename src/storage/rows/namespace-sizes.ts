@@ -1,6 +1,7 @@
 /** Counts each namespace's live keys and bytes, and its expired bytes (docs/decisions/0085-usage-and-limits.md). */
 import { utf8Length } from "../../core/base/bytes.ts";
 import { type Key, positionOf, RING_POSITIONS } from "../../core/base/key.ts";
+import { PARTITIONS_MAX } from "../../core/base/limits.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { type RowWalk, WalkCursor } from "../contract/row-walk.ts";
@@ -14,17 +15,17 @@ const EXPIRY_STEP_MIN_MS = 1024;
 /** A clock that has gone back further has expired keys that are live again. */
 const CLOCK_BACK_MS = 10_000;
 const NEVER = Number.POSITIVE_INFINITY;
-/** The `endMs` of the count that has all expired keys. */
-const EXPIRED = 0;
-/** The `endMs` of the running total of all counts between EXPIRED and NEVER, of which there may be hundreds. */
-const EXPIRING = Number.MAX_VALUE;
+/** Counts of future expiries, of up to 24 bytes each. Beyond this the latest are dropped, for a later walk to find. */
+const EXPIRY_COUNTS_MAX = 2 ** 21;
+/** An empty list takes as much memory as this many counts. */
+const LIST_COUNTS = 12;
 
-interface Size {
-  keys: number;
-  bytes: number;
-}
+/** A list for each namespace, in partition order. A count is `keys * PARTITIONS_MAX + partition`, and then bytes. */
+type Counts = Map<number, number[]>;
 
-export interface NamespaceSize extends Readonly<Size> {
+export interface NamespaceSize {
+  readonly keys: number;
+  readonly bytes: number;
   /** Of the keys whose values have all expired, and are still stored. */
   readonly expiredBytes: number;
 }
@@ -41,11 +42,21 @@ interface Share {
 /** The walk builds the counts after each start, while writes go on. So no error in them outlives the process. */
 export class NamespaceSizes {
   readonly cursor: WalkCursor;
-  /** By namespace, `endMs` and partition. Without empty entries. */
-  readonly #counts = new Map<number, Map<number, Map<number, Size>>>();
+  readonly #live: Counts = new Map();
+  readonly #expired: Counts = new Map();
+  /** What moves from live to expired, by `endMs`. */
+  readonly #expiries = new Map<number, Counts>();
+  /** The expiries that have passed, and have yet to be moved. */
+  #due: [number, Counts][] = [];
+  countsMax = EXPIRY_COUNTS_MAX;
+  #counts = 0;
+  /** Expiries from then on are not tracked, so their rows count as live. */
+  #horizonMs = NEVER;
+  /** The horizon of the rows ahead of the cursor. Null in the first walk, when they are not counted at all. */
+  #oldHorizonMs: number | null = null;
+  #nextWalkMs = NEVER;
   #partitions = 0;
   #expiredMs = 0;
-  #merging: Iterator<void> | null = null;
 
   constructor(walk: RowWalk, partitions: () => number | undefined) {
     this.cursor = new WalkCursor(walk, "namespace-sizes", {
@@ -53,35 +64,34 @@ export class NamespaceSizes {
         const count = partitions() ?? this.#partitions;
         if (count !== this.#partitions) this.startAgain();
         this.#partitions = count;
-        return count === 0 || this.isCounted ? null : "space";
+        return count === 0 || this.cursor.isDone ? null : "space";
       },
       visit: ({ namespace, position, keyBytes }, head) => {
         const share = head && this.#shareOf(namespace, position, keyBytes, head);
-        if (share !== null) this.#add(share, 1);
+        if (share === null) return;
+        if (this.#oldHorizonMs !== null) this.#add(share, -1, this.#oldHorizonMs);
+        this.#add(share, 1, NEVER);
       },
     });
   }
 
   get isCounted(): boolean {
-    return this.cursor.isDone;
+    return this.cursor.isDone || this.#oldHorizonMs !== null;
   }
 
   /** The sum over the chosen partitions. REQUIRES `isCounted`. */
   of(namespace: number, isChosen: (partition: number) => boolean): NamespaceSize {
     const sum = { keys: 0, bytes: 0, expiredBytes: 0 };
-    for (const [endMs, byPartition] of this.#counts.get(namespace) ?? []) {
-      const isExpired = endMs <= this.#expiredMs;
-      const isInTotal = isExpiring(endMs);
-      if (isInTotal && !isExpired) continue;
-      // An expired count stays in the total until it is merged.
-      const sign = isExpired ? -Number(isInTotal) : 1;
-      for (const [partition, { keys, bytes }] of byPartition) {
-        if (!isChosen(partition)) continue;
-        sum.keys += sign * keys;
-        sum.bytes += sign * bytes;
-        if (isExpired) sum.expiredBytes += bytes;
-      }
-    }
+    const add = (counts: Counts, liveSign: number): void =>
+      eachCount(counts.get(namespace) ?? [], (partition, keys, bytes) => {
+        if (!isChosen(partition)) return;
+        sum.keys += liveSign * keys;
+        sum.bytes += liveSign * bytes;
+        if (counts !== this.#live) sum.expiredBytes += bytes;
+      });
+    add(this.#live, 1);
+    add(this.#expired, 0);
+    for (const [, counts] of this.#due) add(counts, -1);
     return sum;
   }
 
@@ -89,41 +99,34 @@ export class NamespaceSizes {
   expire(nowMs: number): boolean {
     if (nowMs < this.#expiredMs - CLOCK_BACK_MS) this.startAgain();
     this.#expiredMs = Math.max(this.#expiredMs, nowMs);
-    this.#merging ??= this.#mergeExpired();
-    if (this.#merging.next().done) this.#merging = null;
-    return this.#merging !== null;
-  }
-
-  *#mergeExpired(): Generator<void> {
-    let counts = 0;
-    for (const [namespace, byEnd] of this.#counts) {
-      for (const endMs of byEnd.keys()) {
-        if (++counts > STEP_COUNTS) {
-          counts = 0;
-          yield;
-        }
-        const byPartition = endMs !== EXPIRED && endMs <= this.#expiredMs && byEnd.get(endMs);
-        if (!byPartition) continue;
-        counts += byPartition.size;
-        byEnd.delete(endMs);
-        for (const [partition, { keys, bytes }] of byPartition) {
-          addTo(byEnd, EXPIRED, partition, keys, bytes);
-          addTo(byEnd, EXPIRING, partition, -keys, -bytes);
-        }
+    if (nowMs >= this.#nextWalkMs && this.cursor.isDone) this.#beginWalk(this.#horizonMs);
+    this.#due = [...this.#expiries].filter(([endMs]) => endMs <= this.#expiredMs);
+    const untilCounts = this.#counts - STEP_COUNTS;
+    for (const [endMs, counts] of this.#due) {
+      for (const [namespace, list] of counts) {
+        if (this.#counts <= untilCounts) return true;
+        eachCount(list, (partition, keys, bytes) => {
+          addTo(this.#live, namespace, partition, -keys, -bytes);
+          addTo(this.#expired, namespace, partition, keys, bytes);
+        });
+        counts.delete(namespace);
+        this.#counts -= LIST_COUNTS + list.length / 2;
       }
-      if (byEnd.size === 0) this.#counts.delete(namespace);
+      this.#expiries.delete(endMs);
     }
+    return false;
   }
 
   /** Null means no row. */
   changed(key: Key, before: CausalRecord | null, after: CausalRecord | null): void {
-    if (!this.cursor.hasPassed(key)) return;
+    const horizonMs = this.cursor.hasPassed(key) ? NEVER : this.#oldHorizonMs;
+    if (horizonMs === null) return;
     const position = positionOf(key.hash);
     const removed = before && this.#shareOf(key.namespace, position, key.bytes, before);
     const added = after && this.#shareOf(key.namespace, position, key.bytes, after);
     if (removed?.bytes === added?.bytes && removed?.endMs === added?.endMs) return;
-    if (removed !== null) this.#add(removed, -1);
-    if (added !== null) this.#add(added, 1);
+    if (removed !== null) this.#add(removed, -1, horizonMs);
+    if (added !== null) this.#add(added, 1, horizonMs);
   }
 
   /** Null for a row without a value. A key counts with all its values until the last one has expired. */
@@ -145,44 +148,72 @@ export class NamespaceSizes {
     return { namespace, partition, endMs, bytes };
   }
 
-  #add({ namespace, partition, endMs: dueMs, bytes }: Share, sign: number): void {
-    const byEnd = mapIn(this.#counts, namespace);
+  #add({ namespace, partition, endMs, bytes }: Share, sign: number, horizonMs: number): void {
+    const isTracked = endMs < horizonMs && endMs < this.#horizonMs;
     // An expired count keeps its rows until it is merged.
-    const endMs = dueMs <= this.#expiredMs && !byEnd.has(dueMs) ? EXPIRED : dueMs;
-    addTo(byEnd, endMs, partition, sign, sign * bytes);
-    if (isExpiring(endMs)) addTo(byEnd, EXPIRING, partition, sign, sign * bytes);
+    const isMerged =
+      isTracked && endMs <= this.#expiredMs && !this.#expiries.get(endMs)?.has(namespace);
+    addTo(isMerged ? this.#expired : this.#live, namespace, partition, sign, sign * bytes);
+    if (!isTracked || isMerged) return;
+    const counts: Counts = this.#expiries.get(endMs) ?? new Map();
+    this.#expiries.set(endMs, counts);
+    this.#counts += addTo(counts, namespace, partition, sign, sign * bytes);
+    if (this.#counts > this.countsMax) this.#dropLatestExpiry();
+  }
+
+  #dropLatestExpiry(): void {
+    const endMs = [...this.#expiries.keys()].reduce((a, b) => Math.max(a, b));
+    if (endMs <= this.#expiredMs) return;
+    for (const list of this.#expiries.get(endMs)?.values() ?? [])
+      this.#counts -= LIST_COUNTS + list.length / 2;
+    this.#expiries.delete(endMs);
+    this.#horizonMs = endMs;
+    // Half of the time frees memory for the walk, and the other half lets it finish.
+    this.#nextWalkMs = (this.#expiredMs + endMs) / 2;
+  }
+
+  #beginWalk(oldHorizonMs: number | null): void {
+    [this.#oldHorizonMs, this.#horizonMs, this.#nextWalkMs] = [oldHorizonMs, NEVER, NEVER];
+    this.cursor.restart();
   }
 
   startAgain(): void {
-    this.#counts.clear();
-    this.#merging = null;
-    this.cursor.restart();
-    this.#expiredMs = 0;
+    for (const counts of [this.#live, this.#expired, this.#expiries]) counts.clear();
+    [this.#due, this.#counts, this.#expiredMs] = [[], 0, 0];
+    this.#beginWalk(null);
   }
 }
 
-function isExpiring(endMs: number): boolean {
-  return endMs > EXPIRED && endMs < EXPIRING;
+function eachCount(list: number[], act: (at: number, keys: number, bytes: number) => void): void {
+  for (let i = 0; i < list.length; i += 2) {
+    const packed = list[i] ?? 0;
+    act(packed & (PARTITIONS_MAX - 1), Math.floor(packed / PARTITIONS_MAX), list[i + 1] ?? 0);
+  }
 }
 
-function addTo(
-  byEnd: Map<number, Map<number, Size>>,
-  endMs: number,
-  partition: number,
-  keys: number,
-  bytes: number,
-): void {
-  const byPartition = mapIn(byEnd, endMs);
-  const size = byPartition.get(partition);
-  if (size === undefined) {
-    byPartition.set(partition, { keys, bytes });
-    return;
+/** Returns the change in memory, in counts. Leaves no empty count or list. */
+function addTo(to: Counts, id: number, partition: number, keys: number, bytes: number): number {
+  const list = to.get(id) ?? [];
+  let at = 0;
+  for (let end = list.length; at < end; ) {
+    const middle = ((at + end) >> 2) << 1;
+    if (((list[middle] ?? 0) & (PARTITIONS_MAX - 1)) < partition) at = middle + 2;
+    else end = middle;
   }
-  size.keys += keys;
-  size.bytes += bytes;
-  if (size.keys !== 0) return;
-  byPartition.delete(partition);
-  if (byPartition.size === 0) byEnd.delete(endMs);
+  const packed = list[at];
+  if (packed === undefined || (packed & (PARTITIONS_MAX - 1)) !== partition) {
+    list.splice(at, 0, keys * PARTITIONS_MAX + partition, bytes);
+    to.set(id, list);
+    return list.length === 2 ? 1 + LIST_COUNTS : 1;
+  }
+  list[at] = packed + keys * PARTITIONS_MAX;
+  list[at + 1] = (list[at + 1] ?? 0) + bytes;
+  if (list[at] !== partition) return 0;
+  list.splice(at, 2);
+  if (list.length === 0) to.delete(id);
+  // An array keeps its capacity when it shrinks.
+  else if (list.length % 16 === 0) to.set(id, list.slice());
+  return list.length === 0 ? -1 - LIST_COUNTS : -1;
 }
 
 /** It depends only on the row, so that an overwrite finds the count that the row was added to. */
@@ -191,12 +222,4 @@ function roundedExpiry(expiresAtMs: number, writtenMs: number): number {
   // The greatest power of two up to that, and at most 12 days.
   const stepMs = 1 << (31 - Math.clz32(Math.min(lateMs, 2 ** 30)));
   return Math.ceil(expiresAtMs / stepMs) * stepMs;
-}
-
-function mapIn<Value>(maps: Map<number, Map<number, Value>>, id: number): Map<number, Value> {
-  const known = maps.get(id);
-  if (known !== undefined) return known;
-  const map = new Map<number, Value>();
-  maps.set(id, map);
-  return map;
 }

@@ -182,3 +182,44 @@ test("a sum visits each partition once, however many TTLs there are", () => {
   expect(bench.store.sizes.of(1, (partition) => visited.push(partition) > 0).keys).toBe(200);
   expect(visited).toEqual([...new Set(visited)]);
 });
+
+test("expiries beyond the memory limit are dropped, and a later walk finds them in time", () => {
+  const bench = counted(open(new SimDisk()));
+  const { sizes } = bench.store;
+  sizes.countsMax = 200;
+  sizes.expire(NOW_MS);
+  for (let i = 1; i <= 30; i++) write(bench, 1, `k${i}`, [{ bytes: 1, ttlMs: i * 60_000 }]);
+  let walks = 0;
+  for (let i = 1; i <= 30; i++) {
+    sizes.expire(NOW_MS + i * 60_000 + 59_000);
+    expect([sizes.isCounted, sizeOf(bench).keys]).toEqual([true, 30 - i]);
+    if (!sizes.cursor.isDone) walks++;
+    counted(bench);
+  }
+  expect(walks).toBeGreaterThan(0);
+  expect(walks).toBeLessThan(4);
+});
+
+test("with any memory limit, the sizes equal those without one after writes during the walks", () => {
+  const step = fc.record({ at: fc.nat(29), ttl: fc.nat(60), rows: fc.nat(6), passMs: fc.nat(900) });
+  const steps = fc.array(step, { minLength: 100, maxLength: 150 });
+  const property = fc.property(fc.nat(200), steps, (countsMax, all) => {
+    const [limited, exact] = [counted(open(new SimDisk())), counted(open(new SimDisk()))];
+    limited.store.sizes.countsMax = countsMax;
+    let nowMs = NOW_MS;
+    for (const { at, ttl, rows, passMs } of all) {
+      nowMs += passMs;
+      for (const bench of [limited, exact]) {
+        write(bench, 1, `k${at}`, [ttl === 0 ? null : { bytes: ttl, ttlMs: ttl * 1000 }]);
+        bench.store.sizes.expire(nowMs);
+        walkSome(bench.store, 1 + rows);
+      }
+      const [some, right] = [sizeOf(limited), sizeOf(exact)];
+      expect(some.bytes + some.expiredBytes).toBe(right.bytes + right.expiredBytes);
+      expect(some.keys).toBeGreaterThanOrEqual(right.keys);
+    }
+    counted(limited).store.sizes.expire(nowMs);
+    expect(sizeOf(counted(limited))).toEqual(sizeOf(exact));
+  });
+  fc.assert(property, { numRuns: 25 });
+});
