@@ -31,7 +31,7 @@ import { CAN_READ_AHEAD, openPageFile } from "./page-file.ts";
 import { userSuffix } from "./process-user.ts";
 import { replaceDurably, syncFile } from "./replace-file.ts";
 import { isFdatasyncDurable, openSyncedFile, rewriteFile } from "./synced-file.ts";
-import { openValueFiles } from "./value-files.ts";
+import { freeGradually, openValueFiles } from "./value-files.ts";
 
 const OWNER_FILE = 0o600;
 const OWNER_DIRECTORY = 0o700;
@@ -83,6 +83,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
     remove: (path) => {
       rmSync(path, { force: true });
     },
+    freeGradually,
     valueFiles: openValueFiles,
     removeDirectory: (path) => rm(path, { recursive: true, force: true }),
     idOf,

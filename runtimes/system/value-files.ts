@@ -198,7 +198,7 @@ async function removeInParts(path: string, opened?: FileHandle): Promise<void> {
   try {
     await onWriteThread(() => rm(path, { force: true }));
     if (file === null) return;
-    const freeNext = (): Promise<void> => freeInParts(file);
+    const freeNext = (): Promise<void> => freeInParts(file.fd, true);
     last = last.then(freeNext, freeNext);
     await last;
   } finally {
@@ -206,14 +206,28 @@ async function removeInParts(path: string, opened?: FileHandle): Promise<void> {
   }
 }
 
-async function freeInParts(file: FileHandle): Promise<void> {
-  const { nlink, size } = fstatSync(file.fd);
+/** See `Files`. If `unlink` throws, the file stays whole: a power cut may bring its name back. */
+export function freeGradually(path: string, unlink: () => void): void {
+  const file = fs.openSync(path, "r+");
+  const close = (): void => fs.close(file, () => undefined);
+  try {
+    unlink();
+  } catch (error) {
+    // Closing it later would drop the lock of the next connection.
+    closeSync(file);
+    throw error;
+  }
+  freeInParts(file, false).then(close, close);
+}
+
+async function freeInParts(file: number, keepsProcessAlive: boolean): Promise<void> {
+  const { nlink, size } = fstatSync(file);
   // A backup has a hard link to it.
   if (nlink > 0) return;
   for (let left = size - PART_BYTES; left > 0; left -= PART_BYTES) {
-    await onWriteThread(() => file.truncate(left));
+    await onWriteThread(() => promisify(fs.ftruncate)(file, left));
     // Otherwise the file system defers all parts to its next commit.
-    await onWriteThread(() => file.datasync());
-    await pause(PAUSE_MS);
+    await onWriteThread(() => promisify(fs.fdatasync)(file));
+    await pause(PAUSE_MS, undefined, { ref: keepsProcessAlive });
   }
 }

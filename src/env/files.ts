@@ -83,6 +83,8 @@ export interface Files {
   /** The large values in this directory, which is created on first use. `isSynced`: they must survive a power cut. */
   valueFiles(path: string, isSynced: boolean): ValueFiles;
   remove(path: string): void;
+  /** Frees a file's space in the background, once `unlink` has removed or replaced it. REQUIRES no lock on the file. */
+  freeGradually(path: string, unlink: () => void): void;
   /** Removes recursively, without blocking the event loop. Does nothing if the directory is missing. */
   removeDirectory(path: string): Promise<void>;
   /** The device and inode that the path leads to, or undefined if there is nothing. Opens no descriptor. */

@@ -108,7 +108,8 @@ describe.skipIf(RUNTIME === "deno")("the descriptor for read-ahead", () => {
       renewal: {
         files: { ...files, syncAsync: () => Promise.resolve() },
         logger,
-        freeBytes: () => freeBytes,
+        clock,
+        freeSpace: () => ({ bytes: 0, freeBytes }),
       },
       readAhead: { clock, mode, open },
     });

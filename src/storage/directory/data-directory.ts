@@ -104,11 +104,11 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
   }
 }
 
-function spaceOf({ files, random, logger, path, freeSpace }: DataDirectoryOptions): Space {
+function spaceOf({ clock, files, random, logger, path, freeSpace }: DataDirectoryOptions): Space {
   if (freeSpace === undefined) return {};
   return {
     reserve: new Reserve(files, random, `${path}/reserve`, reserveBytesOf(freeSpace().bytes)),
-    renewal: { files, logger, freeBytes: () => freeSpace().freeBytes },
+    renewal: { clock, files, logger, freeSpace },
   };
 }
 

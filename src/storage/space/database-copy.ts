@@ -27,9 +27,13 @@ const NAMES = Object.keys(TABLES) as Table[];
 /** Counts without a key search, which damage could mislead. Large bodies are reached through their rows instead. */
 const COUNTED: Partial<Record<Table, string>> = {
   record: "SELECT rows FROM main.counter",
-  aside: "SELECT count(*) AS rows FROM main.aside",
   meta: "SELECT count(*) AS rows FROM main.meta",
 };
+/** Side rows may be too many to count in one step. Instead, each entry of their index must be in the copy. */
+const SIDE_ROWS = `SELECT shelf, place, namespace, key,
+    EXISTS (SELECT 1 FROM ${COPY}.aside WHERE (namespace, key, shelf) = (a.namespace, a.key, a.shelf)) AS isCopied
+  FROM main.aside AS a INDEXED BY aside_place WHERE (shelf, place, namespace, key) > (?, ?, ?, ?)
+  ORDER BY shelf, place, namespace, key LIMIT ?`;
 /** A slice may copy this many bytes of large bodies per row. */
 const ROW_BYTES = 4096;
 /** Changes applied per step at least (a few ms). Otherwise the copy of a busy node would never finish. */
@@ -81,12 +85,17 @@ export class DatabaseCopy {
   readonly #database: SqliteDatabase;
   readonly #rollback: SqliteStatement;
   readonly #tables: readonly TableCopy[];
+  readonly #sideRows: SqliteStatement;
+  #lastSideRow: SqlValue[] = ["", -1, -1, NO_BYTES];
+  /** An estimate of the pages written, which the caller resets. */
+  readonly unsynced = { pages: 0 };
 
   /** REQUIRES: beginCopy. */
   constructor(database: SqliteDatabase) {
     this.#database = database;
     this.#rollback = database.prepare("ROLLBACK");
-    this.#tables = NAMES.map((table) => new TableCopy(database, table));
+    this.#tables = NAMES.map((table) => new TableCopy(database, table, this.unsynced));
+    this.#sideRows = database.prepare(SIDE_ROWS);
   }
 
   /**
@@ -98,8 +107,18 @@ export class DatabaseCopy {
       const isCopying = this.#tables.some((table) => table.copy(rows));
       const changes = Math.max(CHANGES_MIN, 2 * rows);
       const areBehind = this.#tables.map((table) => table.follow(changes));
-      return isCopying || areBehind.includes(true);
+      return isCopying || areBehind.includes(true) || this.#checkSideRows(changes);
     });
+  }
+
+  /** True if more are left. REQUIRES no pending changes. */
+  #checkSideRows(rows: number): boolean {
+    const found = this.#sideRows.all(...this.#lastSideRow, rows);
+    for (const { isCopied, ...name } of found) {
+      if (isCopied !== 1) throw new SqliteError("corrupt", "the copy lacks a side row");
+      this.#lastSideRow = Object.values(name);
+    }
+    return found.length === rows;
   }
 
   /** Copies the counters. False if the row counts of the two files differ. REQUIRES: `step` just returned false. */
@@ -145,8 +164,10 @@ class TableCopy {
   readonly #counted: SqliteStatement | null;
   #last: readonly SqlValue[];
   #isCopied: boolean;
+  readonly #unsynced: { pages: number };
 
-  constructor(database: SqliteDatabase, table: Table) {
+  constructor(database: SqliteDatabase, table: Table, unsynced: { pages: number }) {
+    this.#unsynced = unsynced;
     this.#keys = Object.keys(TABLES[table]);
     this.#last = Object.values(TABLES[table]);
     // Large bodies are copied with their rows.
@@ -202,6 +223,7 @@ class TableCopy {
       this.#rows++;
       this.#last = name;
       bytes += Number(row["bytes"]);
+      this.#unsynced.pages += 1 + Number(row["bytes"]) / ROW_BYTES;
       if (bytes >= rows * ROW_BYTES) return true;
     }
     this.#isCopied = found.length < rows;
@@ -225,6 +247,7 @@ class TableCopy {
       this.#put.run(...name);
       this.#rows += this.#changes();
       bytes += Number(row["bytes"]);
+      this.#unsynced.pages += 1 + Number(row["bytes"]) / ROW_BYTES;
       if (bytes >= rows * ROW_BYTES) return true;
     }
     return changed.length === rows;

@@ -1,7 +1,8 @@
 /**
- * Copies the rows into a new file while the node runs, to give it an intact pointer map: files from the first releases
- * have none, and so cannot release free pages. The old file stays complete and in use until the rename.
+ * Copies the rows into a new file while the node runs. That drops a long free list, and gives the file an intact
+ * pointer map, which those of 0.1.0 lack. The old file stays complete and in use until the rename.
  */
+import type { Clock } from "../../env/clock.ts";
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
 import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../env/sqlite.ts";
@@ -12,26 +13,29 @@ import type { RenewableDatabase } from "./renewable-database.ts";
 
 /** Free space required beyond the copy, so that the node does not run out meanwhile. */
 const SPACE_BYTES = 64 * 1024 * 1024;
+/** Unsynced pages of the copy that start a background fsync, and that may be left for the last one, which blocks. */
+const UNSYNCED_PAGES = { background: 16_384, last: 128 };
 /** The tables that are copied. */
 const TABLE_NAMES = "'record', 'aside', 'meta', 'large_body', 'counter'";
 
 export interface RenewalParts {
   readonly files: Files;
   readonly logger: Logger;
-  /** Free space on the database's disk; 0 if unknown. */
-  readonly freeBytes: () => number;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  /** Of the database's disk; 0 if unknown. */
+  readonly freeSpace: () => { readonly bytes: number; readonly freeBytes: number };
 }
 
 export class DatabaseRenewal {
   readonly #database: RenewableDatabase;
-  readonly #parts: RenewalParts;
+  readonly parts: RenewalParts;
   readonly #path: string;
   readonly #reopen: () => SqliteDatabase;
   /** Finds tables that are not copied, such as restored tables that have yet to be drained. */
   readonly #otherTables: SqliteStatement;
   #copy: DatabaseCopy | null = null;
-  /** Whether the bulk of the copy is synced. The final fsync of later changes is then quick. */
-  #isSynced: "no" | "soon" | "yes" | "failed" = "no";
+  /** The copy's latest background fsync, and the pages that it covers: infinite if the copy was incomplete. */
+  #fsync: { state: "running" | "done" | "failed"; readonly pages: number } | null = null;
   /** A backup has interrupted the copy, and changes are no longer tracked. */
   #isHalted = false;
   /** Until the next start. */
@@ -44,7 +48,7 @@ export class DatabaseRenewal {
     reopen: () => SqliteDatabase,
   ) {
     this.#database = database;
-    this.#parts = parts;
+    this.parts = parts;
     this.#path = path;
     this.#reopen = reopen;
     this.#otherTables = database.prepare(
@@ -60,9 +64,9 @@ export class DatabaseRenewal {
 
   /** Also removes the empty journal that SQLite leaves beside it. */
   #removeCopy(): void {
-    const { files } = this.#parts;
+    const { files } = this.parts;
     for (const name of [this.#newPath, `${this.#newPath}-journal`]) {
-      if (files.exists(name)) files.remove(name);
+      if (files.exists(name)) files.freeGradually(name, () => files.remove(name));
     }
   }
 
@@ -74,29 +78,24 @@ export class DatabaseRenewal {
   step(rows: number, usedPages: number, onRenewed: () => void): boolean {
     if (this.#isGivenUp) return false;
     if (this.#database.isBeingCopied) {
-      this.#halt();
+      // A backup may take hours and needs the connection to stay open. The copy restarts afterwards.
+      if (this.isUnderWay && !this.#isHalted) endCopy(this.#database);
+      this.#isHalted = this.isUnderWay;
       return false;
     }
     try {
       return this.#step(rows, usedPages, onRenewed);
     } catch (error) {
       if (!(error instanceof SqliteError)) throw error;
-      this.#parts.logger.warn("database-not-renewed", { file: this.#path, reason: error.message });
+      this.parts.logger.warn("database-not-renewed", { file: this.#path, reason: error.message });
       this.#isGivenUp = true;
       this.#end();
       return false;
     }
   }
 
-  /** A backup may take hours and needs the connection to stay open. The copy restarts afterwards. */
-  #halt(): void {
-    if (this.#copy === null || this.#isHalted) return;
-    endCopy(this.#database);
-    this.#isHalted = true;
-  }
-
   #step(rows: number, usedPages: number, onRenewed: () => void): boolean {
-    const free = this.#parts.freeBytes();
+    const free = this.parts.freeSpace().freeBytes;
     if (this.#copy === null) {
       // The copy needs the used pages, plus a margin for its log and some growth.
       if (free < 1.25 * usedPages * PAGE_BYTES + SPACE_BYTES) return false;
@@ -109,7 +108,7 @@ export class DatabaseRenewal {
       return true;
     }
     if (free < SPACE_BYTES / 2) throw new SqliteError("full", "too little free space is left");
-    if (this.#copy.step(rows) || !this.#sync()) return true;
+    if (!this.#sync(this.#copy, !this.#copy.step(rows))) return true;
     if (!this.#copy.finish())
       throw new SqliteError("corrupt", "the row counts of the copy do not match");
     if (this.#end(true)) onRenewed();
@@ -123,20 +122,23 @@ export class DatabaseRenewal {
     return formatOf("main") !== formatOf(COPY);
   }
 
-  /** Returns false while the fsync is in progress. */
-  #sync(): boolean {
-    if (this.#isSynced === "no") {
-      this.#isSynced = "soon";
-      const copy = this.#copy;
-      // The fsync of a discarded copy may end late, and says nothing about the next copy.
-      const ended = (result: "yes" | "failed") => (): void => {
-        if (this.#copy === copy) this.#isSynced = result;
-      };
-      this.#parts.files.syncAsync(this.#newPath).then(ended("yes"), ended("failed"));
-    }
+  /** True once the copy is complete, and another background fsync would not shorten the last one. */
+  #sync(copy: DatabaseCopy, isComplete: boolean): boolean {
+    const [last, { pages }] = [this.#fsync, copy.unsynced];
     // The kernel reports a failed fsync only once. A retry would succeed although the data is lost.
-    if (this.#isSynced === "failed") throw new SqliteError("io", "the copy could not be synced");
-    return this.#isSynced === "yes";
+    if (last?.state === "failed") throw new SqliteError("io", "the copy could not be synced");
+    if (last?.state === "running") return false;
+    if (!isComplete && pages < UNSYNCED_PAGES.background) return false;
+    if (isComplete && last && (pages <= UNSYNCED_PAGES.last || pages >= last.pages)) return true;
+    copy.unsynced.pages = 0;
+    this.#fsync = { state: "running", pages: isComplete ? pages : Number.POSITIVE_INFINITY };
+    // The fsync of a discarded copy may end late, and says nothing about the next copy.
+    const fsync = this.#fsync;
+    const ended = (state: "done" | "failed") => (): void => {
+      fsync.state = state;
+    };
+    this.parts.files.syncAsync(this.#newPath).then(ended("done"), ended("failed"));
+    return false;
   }
 
   /** Call after the connection was closed. Discards an unfinished copy. */
@@ -150,7 +152,7 @@ export class DatabaseRenewal {
     // SQLite opens the copy by path. This throws first if the path has left the locked directory.
     this.#removeCopy();
     database.prepare(`ATTACH ? AS ${COPY}`).run(this.#newPath);
-    this.#parts.files.closeToOthers(this.#newPath);
+    this.parts.files.closeToOthers(this.#newPath);
     // A copy left by a crash is removed anyway, so one fsync at the end is enough.
     database.exec(`PRAGMA ${COPY}.page_size=${PAGE_BYTES};
       PRAGMA ${COPY}.auto_vacuum=INCREMENTAL;
@@ -163,8 +165,8 @@ export class DatabaseRenewal {
     setSpilling(database, true);
     beginCopy(database);
     this.#copy = new DatabaseCopy(database);
-    this.#isSynced = "no";
-    this.#parts.logger.info("database-renewal-began", { file: this.#path });
+    this.#fsync = null;
+    this.parts.logger.info("database-renewal-began", { file: this.#path });
   }
 
   /**
@@ -172,7 +174,7 @@ export class DatabaseRenewal {
    * and the prepared statements.
    */
   #end(isWhole = false): boolean {
-    const { files, logger } = this.#parts;
+    const { files, logger } = this.parts;
     this.#copy = null;
     this.#isHalted = false;
     endCopy(this.#database);
@@ -202,9 +204,9 @@ export class DatabaseRenewal {
 
   /** False if the old file keeps its name, as it may on a full disk. */
   #rename(): boolean {
-    const { files, logger } = this.#parts;
+    const { files, logger } = this.parts;
     try {
-      files.rename(this.#newPath, this.#path);
+      files.freeGradually(this.#path, () => files.rename(this.#newPath, this.#path));
       return true;
     } catch (error) {
       // The directory's fsync failed, so a power cut could bring back the old file. The connection stays closed, which

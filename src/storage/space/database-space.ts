@@ -1,6 +1,7 @@
 /** Manages the database's disk space: releases free pages, and on a full disk lets only deletes grow the file. */
 import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../env/sqlite.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
+import { PAGE_BYTES } from "../tables/schema.ts";
 import type { DatabaseRenewal } from "./database-renewal.ts";
 import type { Reserve } from "./reserve.ts";
 
@@ -12,6 +13,15 @@ const DELETE_PAGES = 64;
 const FREE_PAGES_MIN = 1024;
 /** Releasing starts when 1/FREE_PARTS of the file is free, and stops at a quarter of that. */
 const FREE_PARTS = 8;
+/** SQLite searches the free list for each page that it releases. A step may search this many entries: some 3 ms. */
+const SEARCHED_PAGES = 2 ** 21;
+/** A longer free list (512 MiB) is dropped by a renewal, once it has hardly grown for SETTLE_MS. */
+const LONG_LIST_PAGES = 2 ** 17;
+const SETTLE_MS = 60_000;
+/** Pages that were released and then needed again stay until they are unused for longer than a weekly cycle. */
+const KEEP_MS = 8 * 86_400_000;
+/** With a smaller share of the disk free, space matters more than latency. `GyreDiskFull` fires there too. */
+const NEARLY_FULL = 0.05;
 
 export class DatabaseSpace {
   /** The disk was found full, and has not had more free space than the reserve since. */
@@ -25,6 +35,11 @@ export class DatabaseSpace {
   readonly #pages: SqliteStatement;
   readonly #autoVacuum: SqliteStatement;
   #isReleasing = false;
+  #hasWarned = false;
+  /** In pages: the file's last and greatest size, and what it took back after shrinking. */
+  readonly #churn = { last: 0, peak: 0, kept: 0, usedMs: 0 };
+  /** The length of the free list when it last grew. */
+  #grown = { free: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
 
   constructor(
     database: SqliteDatabase,
@@ -83,11 +98,42 @@ export class DatabaseSpace {
     // Finish a renewal even if the free pages are reused meanwhile: it tracks every change until it ends.
     if (this.#renewal?.isUnderWay === true) return this.#renew(pages, all - free);
     if (this.isPointerMapDamaged && this.#renew(pages, all - free)) return true;
-    const weighted = this.#isReleasing ? 4 * free : free;
+    const { clock, freeSpace, logger } = this.#renewal?.parts ?? {};
+    const nowMs = clock?.monotonicMs() ?? 0;
+    const kept = this.#observe(free, all, nowMs);
+    const { bytes = 0, freeBytes = 0 } = freeSpace?.() ?? {};
+    const isUrgent = this.isTight || freeBytes < NEARLY_FULL * bytes;
+    const weighted = (this.#isReleasing ? 4 : 1) * (isUrgent ? free : free - kept);
     this.#isReleasing = weighted >= FREE_PAGES_MIN && weighted * FREE_PARTS >= all;
+    this.#hasWarned &&= free > LONG_LIST_PAGES;
     if (!this.#isReleasing) return false;
-    // Files from the first releases have no pointer map, without which no page can be moved.
+    // Files of 0.1.0 have no pointer map, without which no page can be moved.
     if (numberIn(this.#autoVacuum) === 0) return this.#renew(pages, all - free);
+    if (free <= LONG_LIST_PAGES)
+      return this.#shrink(Math.min(pages, Math.floor(SEARCHED_PAGES / free)), all - free);
+    this.#isReleasing = isUrgent;
+    if (!isUrgent && nowMs < this.#grown.atMs + SETTLE_MS) return false;
+    if (this.#renew(pages, all - free)) return true;
+    if (isUrgent) return this.#shrink(1, all - free);
+    if (!this.#hasWarned) logger?.warn("free-pages-kept", { bytes: free * PAGE_BYTES });
+    this.#hasWarned = true;
+    return false;
+  }
+
+  /** Follows the sizes of the file and its free list. Returns how many free pages will probably be needed again. */
+  #observe(free: number, all: number, nowMs: number): number {
+    if (free > 1.01 * this.#grown.free) this.#grown = { free, atMs: nowMs };
+    this.#grown.free = Math.min(this.#grown.free, free);
+    const churn = this.#churn;
+    const regrown = Math.min(all, churn.peak) - churn.last;
+    churn.kept = regrown < 0 ? Math.min(churn.kept, free) : churn.kept + regrown;
+    if (regrown > 0 || free < churn.kept / 2) churn.usedMs = nowMs;
+    if (nowMs > churn.usedMs + KEEP_MS) churn.kept = 0;
+    [churn.last, churn.peak] = [all, Math.max(all, churn.peak)];
+    return churn.kept;
+  }
+
+  #shrink(pages: number, usedPages: number): boolean {
     try {
       this.#database.exec(`PRAGMA incremental_vacuum(${pages})`);
       return true;
@@ -96,7 +142,7 @@ export class DatabaseSpace {
       if (error instanceof SqliteError && error.kind === "full") return false;
       if (!isDamage(error)) throw error;
       this.isPointerMapDamaged = true;
-      return this.#renew(pages, all - free);
+      return this.#renew(pages, usedPages);
     }
   }
 

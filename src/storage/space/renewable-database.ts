@@ -1,4 +1,4 @@
-import type { SqliteDatabase, SqliteStatement, SqlRow, SqlValue } from "../../env/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../env/sqlite.ts";
 
 /** A connection that can switch to another file with the same content. Its statements stay valid. */
 export class RenewableDatabase implements SqliteDatabase {
@@ -30,7 +30,16 @@ export class RenewableDatabase implements SqliteDatabase {
   }
 
   prepare(sql: string): SqliteStatement {
-    return new RenewableStatement(this, () => this.#database.prepare(sql));
+    let [statement, number] = [this.#database.prepare(sql), this.number];
+    const fresh = (): SqliteStatement => {
+      if (number !== this.number) [statement, number] = [this.#database.prepare(sql), this.number];
+      return statement;
+    };
+    return {
+      run: (...values) => fresh().run(...values),
+      get: (...values) => fresh().get(...values),
+      all: (...values) => fresh().all(...values),
+    };
   }
 
   async backupTo(path: string, beforeSlice?: () => void): Promise<void> {
@@ -45,39 +54,5 @@ export class RenewableDatabase implements SqliteDatabase {
   close(): void {
     this.#database.close();
     this.onClosed?.();
-  }
-}
-
-class RenewableStatement implements SqliteStatement {
-  readonly #of: RenewableDatabase;
-  readonly #prepare: () => SqliteStatement;
-  #statement: SqliteStatement;
-  #number: number;
-
-  constructor(of: RenewableDatabase, prepare: () => SqliteStatement) {
-    this.#of = of;
-    this.#prepare = prepare;
-    this.#statement = prepare();
-    this.#number = of.number;
-  }
-
-  run(...values: SqlValue[]): void {
-    this.#fresh().run(...values);
-  }
-
-  get(...values: SqlValue[]): SqlRow | undefined {
-    return this.#fresh().get(...values);
-  }
-
-  all(...values: SqlValue[]): SqlRow[] {
-    return this.#fresh().all(...values);
-  }
-
-  #fresh(): SqliteStatement {
-    if (this.#number !== this.#of.number) {
-      this.#statement = this.#prepare();
-      this.#number = this.#of.number;
-    }
-    return this.#statement;
   }
 }

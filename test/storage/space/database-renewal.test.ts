@@ -93,7 +93,8 @@ function open(more: Partial<SqliteDiskOptions> = {}): void {
       system.remove(name);
     },
   };
-  const renewal = { files, logger, freeBytes: () => freeBytes };
+  const clock = { monotonicMs: () => 0 };
+  const renewal = { files, logger, clock, freeSpace: () => ({ bytes: 0, freeBytes }) };
   const onSuspect = (): void => {
     isSuspected = true;
   };
