@@ -225,6 +225,8 @@ export interface Disk {
    * deletes. True if work remains. REQUIRES no open transaction.
    */
   tidy?(pages: number): boolean;
+  /** `tidy` is copying the database, and must keep up with the writes. */
+  isRenewing?(): boolean;
   /** Marks the database as structurally corrupt. It serves nothing more, and the next start moves it away unread. */
   condemn(reason: string): void;
   /** Reports a damaged row, so that the next start checks the database's structure. Repeated calls are free. */

@@ -9,11 +9,12 @@ const RETRY_MS = 1;
 /** Returns free pages to the file system. */
 export function spaceWorker(
   scheduler: Scheduler,
-  store: { whenSyncEnded(): Promise<void>; tidy(pages: number): boolean },
+  store: { whenSyncEnded(): Promise<void>; tidy(pages: number): boolean; isRenewing(): boolean },
 ): Worker {
   return {
     name: "space",
     step: async () => {
+      if (store.isRenewing()) scheduler.noteBehind();
       await scheduler.turn("space");
       await store.whenSyncEnded();
       return scheduler.runNow("space", (pages) => store.tidy(pages)) ? RETRY_MS : REST_MS;

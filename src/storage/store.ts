@@ -245,6 +245,7 @@ export class Store implements RecordStore {
   whenSyncEnded = (): Promise<void> => this.#batch.whenSyncEnded();
 
   tidy = (pages: number): boolean => this.#batch.tidy(pages);
+  isRenewing = (): boolean => this.#disk.isRenewing?.() === true;
 
   discard(key: Key): void {
     assert(this.read(key).state === "unknown", "only a row that cannot be read is discarded");

@@ -10,6 +10,7 @@ test("releases as many pages as fit into a slice, and then polls every few secon
     whenSyncEnded: async () => {
       clock.nowMs += 1_000;
     },
+    isRenewing: () => false,
     tidy: (pages) => {
       clock.nowMs += pages / 8;
       return asked.push(pages) < 2;
@@ -20,3 +21,19 @@ test("releases as many pages as fit into a slice, and then polls every few secon
   // The waits for the fsync do not count.
   expect(scheduler.spentMs.get("space")).toBe(40);
 });
+
+test.each([true, false])(
+  "only a renewal raises the share of the thread: %j",
+  async (isRenewing) => {
+    const scheduler = eagerScheduler(new TurnClock());
+    let notes = 0;
+    scheduler.noteBehind = () => void notes++;
+    const whenSyncEnded = () => Promise.resolve();
+    await spaceWorker(scheduler, {
+      whenSyncEnded,
+      tidy: () => true,
+      isRenewing: () => isRenewing,
+    }).step();
+    expect(notes).toBe(Number(isRenewing));
+  },
+);

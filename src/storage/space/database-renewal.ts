@@ -30,6 +30,7 @@ export class DatabaseRenewal {
   readonly #database: RenewableDatabase;
   readonly parts: RenewalParts;
   readonly #path: string;
+  readonly #newPath: string;
   readonly #reopen: () => SqliteDatabase;
   /** Finds tables that are not copied, such as restored tables that have yet to be drained. */
   readonly #otherTables: SqliteStatement;
@@ -50,16 +51,13 @@ export class DatabaseRenewal {
     this.#database = database;
     this.parts = parts;
     this.#path = path;
+    this.#newPath = `${path}.smaller`;
     this.#reopen = reopen;
     this.#otherTables = database.prepare(
       `SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND name NOT IN (${TABLE_NAMES}) LIMIT 1`,
     );
     // A killed process may have left one.
     this.#removeCopy();
-  }
-
-  get #newPath(): string {
-    return `${this.#path}.smaller`;
   }
 
   /** Also removes the empty journal that SQLite leaves beside it. */

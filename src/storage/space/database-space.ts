@@ -30,7 +30,7 @@ export class DatabaseSpace {
   isPointerMapDamaged = false;
   readonly #database: SqliteDatabase;
   readonly #reserve: Reserve | undefined;
-  readonly #renewal: DatabaseRenewal | undefined;
+  readonly renewal: DatabaseRenewal | undefined;
   readonly #free: SqliteStatement;
   readonly #pages: SqliteStatement;
   readonly #autoVacuum: SqliteStatement;
@@ -48,7 +48,7 @@ export class DatabaseSpace {
   ) {
     this.#database = database;
     this.#reserve = reserve;
-    this.#renewal = renewal;
+    this.renewal = renewal;
     this.#free = database.prepare("PRAGMA freelist_count");
     this.#pages = database.prepare("PRAGMA page_count");
     this.#autoVacuum = database.prepare("PRAGMA auto_vacuum");
@@ -70,7 +70,7 @@ export class DatabaseSpace {
 
   close(): void {
     this.#database.close();
-    this.#renewal?.closed();
+    this.renewal?.closed();
   }
 
   /** Releases the reserve. */
@@ -96,9 +96,9 @@ export class DatabaseSpace {
     const free = numberIn(this.#free);
     const all = numberIn(this.#pages);
     // Finish a renewal even if the free pages are reused meanwhile: it tracks every change until it ends.
-    if (this.#renewal?.isUnderWay === true) return this.#renew(pages, all - free);
+    if (this.renewal?.isUnderWay === true) return this.#renew(pages, all - free);
     if (this.isPointerMapDamaged && this.#renew(pages, all - free)) return true;
-    const { clock, freeSpace, logger } = this.#renewal?.parts ?? {};
+    const { clock, freeSpace, logger } = this.renewal?.parts ?? {};
     const nowMs = clock?.monotonicMs() ?? 0;
     const kept = this.#observe(free, all, nowMs);
     const { bytes = 0, freeBytes = 0 } = freeSpace?.() ?? {};
@@ -150,7 +150,7 @@ export class DatabaseSpace {
     const onRenewed = (): void => {
       this.isPointerMapDamaged = false;
     };
-    return this.#renewal?.step(pages, usedPages, onRenewed) ?? false;
+    return this.renewal?.step(pages, usedPages, onRenewed) ?? false;
   }
 }
 

@@ -322,6 +322,8 @@ export class SqliteDisk implements Disk {
     this.maintain();
   }
 
+  isRenewing = (): boolean => this.#space.renewal?.isUnderWay === true;
+
   tidy(pages: number): boolean {
     // Releasing pages commits, and nothing else would sync that.
     this.#sync.use("usual");
