@@ -30,8 +30,8 @@ import {
   ConfirmedReader,
   type ConfirmRequest,
 } from "./watch/confirmed-read.ts";
+import type { WatchSources } from "./watch/hub-parts.ts";
 import type { KeyState } from "./watch/key-state.ts";
-import type { WatchSources } from "./watch/sources.ts";
 
 export class WatchService implements WatchSources {
   readonly #r: Replication;

@@ -1,5 +1,6 @@
 /** One watcher's own pass, at the pace of its reader (rule 11 of docs/internals/watch.md). */
-
+import { CHANGES_PAGE_ROWS_MAX } from "../../core/base/limits.ts";
+import type { DeadKeys } from "./dead-keys.ts";
 import type { Dispatcher, Listener } from "./dispatcher.ts";
 import type { WatchRequest } from "./events.ts";
 import type { HubParts } from "./hub-parts.ts";
@@ -12,13 +13,14 @@ const BATCH_KEYS = 64;
 const PAGE_WORK_MAX_MS = 200;
 
 export interface CatchUp {
-  readonly hub: HubParts;
-  readonly dispatcher: Dispatcher;
+  readonly hub: HubParts & { readonly dispatcher: Dispatcher };
   readonly listener: Listener;
   readonly outbox: Outbox;
   readonly pass: Pass;
   /** The watcher was closed or reset. */
   readonly isVoid: () => boolean;
+  /** Null unless the reader takes a key that is not named for absent. */
+  readonly deadKeys: () => DeadKeys | null;
   readonly pace: WatchRequest["pace"];
 }
 
@@ -26,21 +28,23 @@ export interface CatchUp {
 export async function catchUp(run: CatchUp): Promise<number> {
   const { hub, outbox, pass } = run;
   let busyMs = 0;
+  let limit = hub.limits.pageRows;
+  run.deadKeys()?.beginPass();
   const page = async (): Promise<number> => {
     if (run.isVoid()) return 0;
     const [startMs, scans] = [hub.clock.monotonicMs(), pass.scans.length];
-    const keys = await pass.nextPage();
+    const keys = await pass.nextPage(0, limit);
     const tookMs = hub.clock.monotonicMs() - startMs;
     if (pass.scans.length === scans) busyMs += Math.min(tookMs, PAGE_WORK_MAX_MS);
-    const { length } = keys;
-    await tellPage(run, keys);
-    return length;
+    const dead = run.deadKeys();
+    const wanted = dead?.filter(hub, hub.dispatcher, pass, keys) ?? [...keys];
+    // A page of mostly dead keys costs little but its round trip.
+    limit = 2 * wanted.length < keys.length ? CHANGES_PAGE_ROWS_MAX : hub.limits.pageRows;
+    await tellPage(run, wanted);
+    if (pass.isDone && dead?.witnesses.size) pass.continueAfter((keys.at(-1) as NamedKey).key);
+    return keys.length;
   };
-  const pageInTurn = (): Promise<number> =>
-    hub.inTurn(
-      pass.scans.map(({ source }) => source),
-      page,
-    );
+  const pageInTurn = (): Promise<number> => hub.inTurn(pass.scans, page);
   while (!pass.isDone && !run.isVoid()) {
     await outbox.untilSpace();
     await (run.pace?.(run.isVoid, pageInTurn) ?? pageInTurn());
@@ -49,13 +53,13 @@ export async function catchUp(run: CatchUp): Promise<number> {
 }
 
 async function tellPage(run: CatchUp, keys: NamedKey[]): Promise<void> {
-  const { dispatcher, listener, outbox, pass } = run;
+  const { hub, listener, outbox, pass } = run;
   while (keys.length > 0 && pass.scans.length > 0 && !run.isVoid()) {
     const batch = keys.splice(0, batchLength(run, keys));
     await Promise.all(
       batch.map(async (named) => {
         // Rule 10: the watcher keeps its position at the sources that named the key.
-        if (!(await dispatcher.dispatch(named, listener))) pass.drop(named.sources);
+        if (!(await hub.dispatcher.dispatch(named, listener))) pass.drop(named.sources);
       }),
     );
     // A slow reader must hold neither a page nor a turn.

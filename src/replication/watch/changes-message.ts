@@ -52,7 +52,7 @@ export interface ChangesQuestion {
   readonly after: SourcePosition | "now" | null;
   /** The `last` of the previous page; null for the first page. */
   readonly afterKey: RowName | null;
-  /** Also asks for the rows that expire in this time, and for `nextExpiryMs`. That always takes a scan. */
+  /** Also asks for the rows that expire in this time, and for `nextExpiryMs`. */
   readonly interval: ExpiryInterval | null;
   /** How long the source waits for a change if it has none. At most CHANGES_WAIT_MAX_MS. */
   readonly waitMs: number;
@@ -80,7 +80,7 @@ export interface ChangesPage extends SourcePosition {
   readonly rows: readonly ChangedRow[];
   /** Null if no page follows. Otherwise the page covers all keys up to this one, and may still have no rows. */
   readonly last: RowName | null;
-  /** The first expiry after the interval among the keys that the page covers. Infinity for none or no interval. */
+  /** No key that the page covers expires between the interval and this time. Infinity for none or no interval. */
   readonly nextExpiryMs: number;
 }
 

@@ -12,13 +12,13 @@ import { dataOf, isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import { recordBytes, withoutValues } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { nextTurn } from "../../env/worker.ts";
-import type { RowName, ScannedRow } from "../../storage/contract/record-store.ts";
+import type { RowName, ScannedRow, StoredRecord } from "../../storage/contract/record-store.ts";
 import { castVote, type Voter } from "../atomic/vote.ts";
 import type { Needs } from "../replica/context.ts";
 import { committed, keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
 import type { ChangedRow, ChangesQuestion, ExpiryInterval } from "./changes-message.ts";
-import { endOf, nameOf, type SortKey, type Span } from "./changes-spans.ts";
+import { endOf, nameOf, type SortKey, type Span, sortKeyOf } from "./changes-spans.ts";
 
 export type Deps = Voter & Needs<"env" | "membership" | "self">;
 
@@ -34,19 +34,23 @@ export class PageRows {
   readonly rows: ChangedRow[] = [];
   last: RowName | null = null;
   nextExpiryMs = Number.POSITIVE_INFINITY;
+  /** Sees every readable row of a scan with an interval. */
+  onScanned?: (key: SortKey, record: CausalRecord) => void;
   readonly #r: Deps;
   readonly #question: ChangesQuestion;
+  readonly #after: number;
   #bytes = 0;
   /** Rows that the scan has gone through, as a share of one slice. */
   #work = 0;
 
-  constructor(r: Deps, question: ChangesQuestion) {
+  constructor(r: Deps, question: ChangesQuestion, after: number) {
     this.#r = r;
     this.#question = question;
+    this.#after = after;
   }
 
   /** Reads the rows of these keys, which are in order. The caller waits until they are durable. */
-  read(keys: readonly SortKey[]): this {
+  read(keys: readonly SortKey[]): void {
     for (const [at, sortKey] of keys.entries()) {
       const name = nameOf(sortKey);
       this.#addStored(name);
@@ -55,11 +59,10 @@ export class PageRows {
       this.last = name;
       break;
     }
-    return this;
   }
 
   /** Scans for durable rows above the sequence. Calls `check` just before each slice. @throws SqliteError */
-  async scan(spans: readonly Span[], after: number, check: () => void): Promise<void> {
+  async scan(spans: readonly Span[], check: () => void): Promise<void> {
     const rowsMax = this.#question.interval === null ? CHANGES_SCAN_SLICE_ROWS : SCAN_SLICE_ROWS;
     let slices = 0;
     for (const span of spans) {
@@ -75,7 +78,7 @@ export class PageRows {
         }
         await readAhead(start, seen);
         check();
-        const slice = await committed(this.#r, () => this.#slice(namespace, start, end, after));
+        const slice = await committed(this.#r, () => this.#slice(namespace, start, end));
         for (const row of slice.rows) {
           this.#addScanned(namespace, row);
           if (!this.#isFull) continue;
@@ -97,7 +100,7 @@ export class PageRows {
     return this.rows.length >= this.#question.limit || this.#bytes >= CHANGES_PAGE_BYTES;
   }
 
-  #slice(namespace: number, start: Uint8Array, end: Uint8Array | null, after: number): Slice {
+  #slice(namespace: number, start: Uint8Array, end: Uint8Array | null): Slice {
     const { store } = this.#r;
     const range = { namespace, start, end, reverse: false };
     const limit = Math.min(SCAN_SLICE_ROWS, this.#question.limit);
@@ -108,15 +111,14 @@ export class PageRows {
       // An expiry is inside the head, where SQL cannot filter by it.
       const { rows } = store.scan({ ...range, limit: SCAN_SLICE_ROWS });
       const last = this.#lastOf(rows, SCAN_SLICE_ROWS);
-      return {
-        rows: rows.filter((row) => this.#isDue(row, interval) || isAbove(row, after)),
-        last,
-        seen: last,
-      };
+      for (const row of rows.filter((one) => one.state === "record")) {
+        this.onScanned?.(sortKeyOf({ namespace, bytes: row.keyBytes }), row.record);
+      }
+      return { rows: rows.filter((row) => this.#isAsked(row, interval)), last, seen: last };
     }
     const [bound] = store.scan({ ...range, skip: CHANGES_SCAN_SLICE_ROWS - 1, limit: 1 }).rows;
     const sliceEnd = bound === undefined ? end : keyAfter(bound.keyBytes);
-    const { rows } = store.scan({ ...range, end: sliceEnd, afterSequence: after, limit });
+    const { rows } = store.scan({ ...range, end: sliceEnd, afterSequence: this.#after, limit });
     const seen = bound?.keyBytes ?? null;
     const last = this.#lastOf(rows, limit) ?? seen;
     if (bound !== undefined) this.#work = 1;
@@ -130,11 +132,12 @@ export class PageRows {
     return rows[limit - 1]?.keyBytes ?? null;
   }
 
-  /** Whether the row expires in the interval. Notes its later expiries. */
-  #isDue(row: ScannedRow, { fromMs, toMs }: ExpiryInterval): boolean {
-    const expiries = row.state === "record" ? expiriesOf(row.record) : [];
+  /** Whether the row has changed or expires in the interval, as an unreadable one may. Notes its later expiries. */
+  #isAsked(row: ScannedRow | StoredRecord, { fromMs, toMs }: ExpiryInterval): boolean {
+    if (row.state !== "record") return true;
+    const expiries = expiriesOf(row.record);
     this.nextExpiryMs = Math.min(this.nextExpiryMs, ...expiries.filter((atMs) => atMs > toMs));
-    return expiries.some((atMs) => atMs >= fromMs && atMs <= toMs);
+    return row.sequence > this.#after || expiries.some((atMs) => atMs >= fromMs && atMs <= toMs);
   }
 
   #addStored({ namespace, bytes }: RowName): void {
@@ -143,6 +146,7 @@ export class PageRows {
     const stored = this.#r.store.peek(key);
     // Its write was rolled back, or the row has been removed since.
     if (stored.state === "absent") return;
+    if (this.#question.interval && !this.#isAsked(stored, this.#question.interval)) return;
     if (stored.state !== "record") this.#add({ key, head: null });
     else
       this.#add({ key, head: withoutValues(stored.record), held: this.#held(key, stored.record) });
@@ -171,11 +175,6 @@ export class PageRows {
     else this.#bytes += head.siblings.reduce((sum, one) => sum - one.valueBytes, recordBytes(head));
     this.rows.push(row);
   }
-}
-
-/** The sequence of an unreadable row is unknown. */
-function isAbove(row: ScannedRow, after: number): boolean {
-  return row.state === "unknown" || row.sequence > after;
 }
 
 /** When the record's values expire. The receipts of an atomic key are not among them. */

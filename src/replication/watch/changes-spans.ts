@@ -2,6 +2,7 @@
 import { byteString, bytesFromByteString } from "../../core/base/bytes.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
 import type { ChangesQuestion } from "./changes-message.ts";
+import { merged } from "./subscriptions.ts";
 
 /** A row's namespace in two characters, then one character for each byte of its key. Sorts like `compareNames`. */
 export type SortKey = string;
@@ -32,33 +33,27 @@ export function endOf({ end }: Span): Uint8Array | null {
 /** The question's ranges after its `afterKey`: in order, disjoint and not empty. */
 export function spansOf({ ranges, afterKey }: ChangesQuestion): Span[] {
   const first = afterKey === null ? "" : `${sortKeyOf(afterKey)}\0`;
-  const asked = ranges.map(({ namespace, start, end }) => {
-    const from = sortKeyOf({ namespace, bytes: start });
+  return merged([...ranges]).flatMap(({ namespace, start: bytes, end: bound }) => {
+    const from = sortKeyOf({ namespace, bytes });
     const hasBegun = from < first;
-    return {
-      start: hasBegun ? first : from,
-      end: end === null ? from.slice(0, 2) + END : sortKeyOf({ namespace, bytes: end }),
-    };
+    const start = hasBegun ? first : from;
+    const end = bound === null ? from.slice(0, 2) + END : sortKeyOf({ namespace, bytes: bound });
+    return start < end ? [{ start, end }] : [];
   });
-  const spans: { start: SortKey; end: SortKey }[] = [];
-  for (const span of asked.sort((a, b) => Number(a.start > b.start) - Number(a.start < b.start))) {
-    if (span.start >= span.end) continue;
-    const previous = spans.at(-1);
-    if (previous === undefined || previous.end < span.start) spans.push(span);
-    else if (previous.end < span.end) previous.end = span.end;
-  }
-  return spans;
 }
 
 export function isInSpans(spans: readonly Span[], key: SortKey): boolean {
+  const span = spans[bisect(spans, ({ end }) => end <= key)];
+  return span !== undefined && span.start <= key;
+}
+
+/** The index of the first item that is not before the place sought. */
+export function bisect<T>(sorted: readonly T[], isBefore: (item: T) => boolean): number {
   let low = 0;
-  let high = spans.length;
-  while (low < high) {
+  for (let high = sorted.length; low < high; ) {
     const middle = (low + high) >>> 1;
-    const { start, end } = spans[middle] as Span;
-    if (key < start) high = middle;
-    else if (key >= end) low = middle + 1;
-    else return true;
+    if (isBefore(sorted[middle] as T)) low = middle + 1;
+    else high = middle;
   }
-  return false;
+  return low;
 }

@@ -4,10 +4,13 @@
  */
 import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import { valueSiblingOf } from "../../core/atomic/columns.ts";
+import type { KeyRange } from "../../core/base/key-range.ts";
 import {
   CHANGES_QUESTIONS_MAX,
+  CHANGES_RANGES_MAX,
   CHANGES_RING_IDLE_MS,
   CHANGES_RING_KEYS,
+  WATCH_LIFE_MS,
 } from "../../core/base/limits.ts";
 import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -19,19 +22,17 @@ import type { ChangesPage, ChangesQuestion, SourcePosition } from "./changes-mes
 import { ChangesRing } from "./changes-ring.ts";
 import { type Deps, hasNoRevision, PageRows } from "./changes-rows.ts";
 import { isInSpans, type Span, sortKeyOf, spansOf } from "./changes-spans.ts";
+import { ExpiryIndex } from "./expiry-index.ts";
 import { isSameRevision } from "./key-state.ts";
-
-/** A question that waits for a write. */
-interface Poll {
-  readonly spans: readonly Span[];
-  wake(): void;
-}
 
 export class ChangeSource {
   readonly #r: Deps;
   readonly #awakeClock: Clock;
   readonly #ringKeys: number;
-  readonly #polls = new Set<Poll>();
+  /** The questions that wait for a write: what wakes each, and its keys. */
+  readonly #polls = new Map<() => void, readonly Span[]>();
+  /** By database and range. They live as long as the ring, and together have as many entries. */
+  readonly #indexes = new Map<string, ExpiryIndex>();
   /** Null while nobody asks. */
   #ring: ChangesRing | null = null;
   #idleTimer: Timer | null = null;
@@ -64,7 +65,7 @@ export class ChangeSource {
   close(): void {
     this.#isClosed = true;
     this.#dropRing();
-    for (const poll of this.#polls) poll.wake();
+    for (const wake of this.#polls.keys()) wake();
   }
 
   async #answer(question: ChangesQuestion): Promise<ChangesPage> {
@@ -84,32 +85,56 @@ export class ChangeSource {
       // The write that ended the wait shares its commit with others, which belong in the same page.
       await committed(this.#r, () => this.#refuseIfClosed());
     }
-    const page = await committed(this.#r, () => {
+    let isRebuilding = false;
+    const check = (): void => {
       this.#refuseIfClosed();
-      const found = new PageRows(this.#r, question);
-      const isRead = question.interval === null && ring.reaches(after);
-      if (isRead) found.read(ring.keysAfter(after, spans, question.limit + 1));
+      isRebuilding ||= this.#isRebuilding(question, spans);
+    };
+    const index = ring.reaches(after) ? this.#indexFor(question) : null;
+    if (index !== null) await index.extend(question, check);
+    const page = await committed(this.#r, () => {
+      check();
+      const found = new PageRows(this.#r, question, after);
+      const keys = ring.reaches(after) ? ring.keysAfter(after, spans, question.limit + 1) : null;
+      if (keys !== null && question.interval === null) found.read(keys);
+      // An index that was dropped meanwhile has missed writes.
+      const kept = index && [...this.#indexes.values()].find((one) => one === index);
+      const isRead = keys && (question.interval === null || kept?.fill(found, question, keys));
       const waitedMs = Math.floor(this.#awakeClock.monotonicMs() - arrivedMs);
-      return {
-        ...this.#position(),
-        found,
-        isRead,
-        waitedMs,
-        was: this.#isRebuilding(question, spans),
-      };
+      return { ...this.#position(), found, isRead, waitedMs };
     });
-    let isRebuilding = page.was;
-    if (!page.isRead) {
-      await page.found.scan(spans, after, () => {
-        this.#refuseIfClosed();
-        isRebuilding ||= this.#isRebuilding(question, spans);
-      });
-    }
+    if (!page.isRead) await page.found.scan(spans, check);
     if (store.databaseId !== now.database) throw notReady("the database has been replaced");
     const { database, sequence, waitedMs, found } = page;
     const { rows, last, nextExpiryMs } = found;
     const isWhole = after === 0;
     return { database, sequence, isWhole, isRebuilding, waitedMs, rows, last, nextExpiryMs };
+  }
+
+  /** Rule 25. Null if the question needs no index, or has to scan for itself. */
+  #indexFor(question: ChangesQuestion): ExpiryIndex | null {
+    const { interval, ranges, afterKey } = question;
+    if (interval === null) return null;
+    const indexes = this.#indexes;
+    const spans = spansOf({ ...question, afterKey: null });
+    const id = JSON.stringify([this.#r.store.databaseId, spans]);
+    let index = indexes.get(id);
+    if (afterKey === null && index?.askedMs !== interval.fromMs && !index?.covers(interval.toMs)) {
+      for (const [other, { askedMs }] of indexes) {
+        if (other === id || askedMs < interval.fromMs - WATCH_LIFE_MS) indexes.delete(other);
+      }
+      // A range with fewer rows than the smallest index is cheap to scan, and must not displace a large one.
+      const skip = Math.floor(this.#ringKeys / CHANGES_RANGES_MAX);
+      const isLarge = (range: KeyRange): boolean =>
+        this.#r.store.scan({ ...range, reverse: false, skip, limit: 1 }).rows.length > 0;
+      if (indexes.size >= CHANGES_RANGES_MAX || !ranges.some(isLarge)) return null;
+      index = new ExpiryIndex(this.#r, spans);
+      indexes.set(id, index);
+      const share = Math.ceil(this.#ringKeys / Math.max(4, indexes.size));
+      for (const one of indexes.values()) one.limitTo(share);
+    }
+    if (index !== undefined) index.askedMs = interval.fromMs;
+    return index?.covers(interval.toMs) ? index : null;
   }
 
   #position(): SourcePosition {
@@ -128,12 +153,11 @@ export class ChangeSource {
     return new Promise((resolve) => {
       const wake = (): void => {
         timer.cancel();
-        this.#polls.delete(poll);
+        this.#polls.delete(wake);
         resolve();
       };
-      const poll = { spans, wake };
       const timer = this.#r.env.clock.after(waitMs, wake);
-      this.#polls.add(poll);
+      this.#polls.set(wake, spans);
     });
   }
 
@@ -141,7 +165,8 @@ export class ChangeSource {
     if (isOnlyConsensus(before, record)) return;
     const sortKey = sortKeyOf(key);
     this.#ring?.add(sortKey, sequence);
-    for (const poll of this.#polls) if (isInSpans(poll.spans, sortKey)) poll.wake();
+    for (const index of this.#indexes.values()) index.add(sortKey, record);
+    for (const [wake, spans] of this.#polls) if (isInSpans(spans, sortKey)) wake();
   };
 
   /** Rule 2: the ring exists only while questions come. */
@@ -165,6 +190,7 @@ export class ChangeSource {
   #dropRing(): void {
     this.#idleTimer?.cancel();
     this.#ring = null;
+    this.#indexes.clear();
     this.#r.store.listenToWrites(null);
   }
 

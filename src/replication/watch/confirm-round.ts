@@ -34,10 +34,9 @@ export interface RoundResult {
 }
 
 /** Null if too few owners have responded, or none with what was named. */
-export function runConfirmRound(
-  r: Replication,
-  question: RoundQuestion,
-): Promise<RoundResult | null> {
+type Outcome = RoundResult | null;
+
+export function runConfirmRound(r: Replication, question: RoundQuestion): Promise<Outcome> {
   return new Promise((resolve, reject) => new ConfirmRound(r, question, resolve).ask(reject));
 }
 
@@ -46,8 +45,8 @@ export function tallyRows(
   r: Replication,
   question: RoundQuestion,
   rows: ReadonlyMap<NodeId, HeldRow>,
-): RoundResult | null {
-  let result: RoundResult | null = null;
+): Outcome {
+  let result: Outcome = null;
   const round = new ConfirmRound(r, question, (found) => {
     result = found;
   });
@@ -66,13 +65,9 @@ class ConfirmRound {
   /** Owners whose database has been replaced since they responded. */
   readonly #superseded = new Set<NodeId>();
   #open: number;
-  #resolve: ((result: RoundResult | null) => void) | null;
+  #resolve: ((result: Outcome) => void) | null;
 
-  constructor(
-    r: Replication,
-    question: RoundQuestion,
-    resolve: (result: RoundResult | null) => void,
-  ) {
+  constructor(r: Replication, question: RoundQuestion, resolve: (result: Outcome) => void) {
     const { all } = question.route.owners;
     this.#r = r;
     this.#question = question;
@@ -164,7 +159,7 @@ class ConfirmRound {
     return yes >= majorityOf(owners.length);
   }
 
-  #finish(result: RoundResult | null): void {
+  #finish(result: Outcome): void {
     this.#resolve?.(result);
     this.#resolve = null;
   }

@@ -22,6 +22,7 @@ export async function confirmAtomic(
 ): Promise<KeyState | null> {
   const { key, named } = request;
   const job = { key, operation: GET, timeoutMs: CONFIRM_TIMEOUT_MS, isBulk: false, hops: 0 };
+  const isDeleted = (head: CausalRecord): boolean => valueSiblingOf(head)?.deleted === true;
   // The owners reap a tombstone one after the other. A round for it would write the key again.
   const isSettled = (state: KeyState): boolean =>
     named.every((head) => isCovered(state, head) || (state.revision === 0 && isDeleted(head)));
@@ -62,8 +63,4 @@ function stateOf(
 function hasExpired(r: Needs<"clock">, head: CausalRecord): boolean {
   const value = valueSiblingOf(head);
   return value !== undefined && !value.deleted && !isLive(value, r.clock.nowForExpiryMs());
-}
-
-function isDeleted(head: CausalRecord): boolean {
-  return valueSiblingOf(head)?.deleted === true;
 }

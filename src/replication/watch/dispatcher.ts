@@ -20,7 +20,7 @@ export interface Listener {
   readonly withValues: boolean;
   readonly isFull: boolean;
   /** Without an event, only the next expiry is news. */
-  deliver(shared: SharedEvent | null, state: KeyState): void;
+  deliver(shared: SharedEvent | null, state: KeyState, key: Key, isAsked?: boolean): void;
   /** It has missed a state. */
   fallBehind(): void;
 }
@@ -74,6 +74,12 @@ export class Dispatcher {
     });
   }
 
+  /** Rule 24: counts as a result of the key. False while it is being read, which may yield an older state. */
+  omit(dead: Key): boolean {
+    this.polledRows.noteResult(dead);
+    return !this.#queues.has(dead.id);
+  }
+
   forget(): void {
     this.#delivered = new RecentMap(this.#hub.limits.deliveredKeys);
   }
@@ -125,13 +131,8 @@ export class Dispatcher {
   }
 
   async #fulfil(key: Key, requests: readonly ReadRequest[]): Promise<void> {
-    let isDelivered = false;
-    try {
-      isDelivered = await this.#read(key, requests);
-    } catch (error) {
-      this.#hub.report(error);
-    }
-    for (const { done } of requests) done(isDelivered);
+    const isDelivered = await this.#read(key, requests).catch(this.#hub.report);
+    for (const { done } of requests) done(isDelivered === true);
   }
 
   async #read(key: Key, requests: readonly ReadRequest[]): Promise<boolean> {
@@ -161,7 +162,7 @@ export class Dispatcher {
     }
     this.polledRows.noteResult(key);
     const eventFor = sharedEventsOf(key, state);
-    for (const asker of askers) asker.deliver(eventFor(asker), state);
+    for (const asker of askers) asker.deliver(eventFor(asker), state, key, true);
     if (!isForAll) return true;
     const last = this.#lastDelivered(key, step);
     const isRepeat = last !== undefined && isSameState(last, state);
@@ -170,9 +171,9 @@ export class Dispatcher {
       if (askers.has(listener)) continue;
       // Rule 9: a newcomer may have seen a newer state at another node while this read ran.
       if (listener.arrival > arrivals) listener.fallBehind();
-      else if (isRepeat) listener.deliver(null, state);
+      else if (isRepeat) listener.deliver(null, state, key);
       else if (listener.isFull) this.#overflow(listener);
-      else listener.deliver(eventFor(listener), state);
+      else listener.deliver(eventFor(listener), state, key);
     }
     return true;
   }

@@ -52,10 +52,9 @@ export interface WatchHandle {
   close(): void;
 }
 
+/** Called at most once, never during `open` or after `close`; with null after WATCH_LIFE_MS. */
+export type OnEnd = (why: WatchEnd | null) => void;
+
 export interface Watches {
-  /** `onEnd` is called at most once, never during this call or after `close`; with null after WATCH_LIFE_MS. */
-  open(
-    request: WatchRequest,
-    onEnd: (why: WatchEnd | null) => void,
-  ): WatchHandle | WatchEnd | "full";
+  open(request: WatchRequest, onEnd: OnEnd): WatchHandle | WatchEnd | "full";
 }

@@ -1,4 +1,5 @@
 /** The hub's long poll at one source, for the ranges of all watchers (rule 8 of docs/internals/watch.md). */
+import { assert } from "../../core/base/assert.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { sleep } from "../../env/worker.ts";
 import type { SourcePosition } from "./changes-message.ts";
@@ -23,6 +24,8 @@ export interface Dependant {
   nudge(): void;
 }
 
+type Parts = HubParts & { subscriptions: Subscriptions<Dependant>; dispatcher: Dispatcher };
+
 export class Follower {
   readonly source: NodeId;
   readonly nodeTag: string;
@@ -30,9 +33,7 @@ export class Follower {
   /** As of the last whole round. Both hold for every watcher that has joined, so a round need not visit them. */
   position: SourcePosition | null = null;
   heard: Heard | null = null;
-  readonly #hub: HubParts;
-  readonly #subscriptions: Pick<Subscriptions<Dependant>, "all" | "of" | "ranges" | "version">;
-  readonly #dispatcher: Dispatcher;
+  readonly #hub: Parts;
   /** Those to nudge once the polls include newer ranges. */
   readonly #waiting = new Set<Dependant>();
   /** Of the ranges in the running round. */
@@ -41,15 +42,8 @@ export class Follower {
   #abandonPoll: (() => void) | null = null;
   #isStopped = false;
 
-  constructor(
-    hub: HubParts,
-    subscriptions: Subscriptions<Dependant>,
-    dispatcher: Dispatcher,
-    source: NodeId,
-  ) {
+  constructor(hub: Parts, source: NodeId) {
     this.#hub = hub;
-    this.#subscriptions = subscriptions;
-    this.#dispatcher = dispatcher;
     this.source = source;
     this.nodeTag = nodeTagOf(source);
     // It starts once the hub has taken in the watcher that it is made for.
@@ -80,7 +74,7 @@ export class Follower {
       if (state !== this.state) {
         this.state = state;
         this.#waiting.clear();
-        for (const dependant of this.#subscriptions.all()) dependant.nudge();
+        for (const dependant of this.#hub.subscriptions.all()) dependant.nudge();
       }
       if (state === "silent") await sleep(this.#hub.clock, RETRY_MS);
     }
@@ -89,10 +83,11 @@ export class Follower {
   /** False if the source is silent. */
   async #round(): Promise<boolean> {
     // This adopts a new layout, under which no watcher may need this follower.
-    const start = this.#dispatcher.polledRows.start();
+    const start = this.#hub.dispatcher.polledRows.start();
     if (this.#isStopped) return false;
     const scan = sourceScan(this.source, this.position ?? "now");
-    const pass = new Pass(this.#hub, this.#subscriptions.ranges(), [scan], null);
+    const ranges = this.#hub.subscriptions.ranges();
+    const pass = new Pass(this.#hub, { ranges, interval: null }, [scan]);
     let keys = await this.#poll(pass);
     if (keys === null) return true;
     if (scan.to === null || this.#isStopped) return false;
@@ -116,9 +111,9 @@ export class Follower {
   /** The first page of a round; null if the poll was abandoned for newer ranges. */
   #poll(pass: Pass): Promise<NamedKey[] | null> {
     const nowMs = this.#hub.clock.monotonicMs();
-    const isNew = this.#version !== this.#subscriptions.version;
+    const isNew = this.#version !== this.#hub.subscriptions.version;
     if (isNew) this.#newRangesAtMs = nowMs;
-    this.#version = this.#subscriptions.version;
+    this.#version = this.#hub.subscriptions.version;
     const isCalm = nowMs - this.#newRangesAtMs >= POLL_MS;
     const waitMs = Math.min(isCalm ? POLL_MS : SHORT_POLL_MS, this.#hub.idLifeMs / 4);
     const isResponding = this.state === "responding";
@@ -135,16 +130,46 @@ export class Follower {
   async #deliver(named: NamedKey, start: PollStart): Promise<void> {
     const polled =
       named.held === undefined ? null : { source: this.source, row: named.held, start };
-    if (await this.#dispatcher.dispatch(named, null, polled)) return;
+    if (await this.#hub.dispatcher.dispatch(named, null, polled)) return;
     // Rule 10: this round passes the key, so its watchers must not move on with it.
-    for (const dependant of this.#subscriptions.of(named.key)) dependant.fallBehindAt(this);
+    for (const dependant of this.#hub.subscriptions.of(named.key)) dependant.fallBehindAt(this);
   }
 
   /** The source has another database, or an older one. Each watcher must judge its own position there. */
   #startOver(position: SourcePosition): void {
-    for (const dependant of this.#subscriptions.all()) dependant.fallBehindAt(this);
+    for (const dependant of this.#hub.subscriptions.all()) dependant.fallBehindAt(this);
     this.position = position;
     this.heard = null;
-    this.#dispatcher.forget();
+    this.#hub.dispatcher.forget();
+  }
+}
+
+/** Each follower runs while some watcher needs its source. */
+export class Followers {
+  readonly #start: (source: NodeId) => Follower;
+  readonly #running = new Map<NodeId, { readonly follower: Follower; watchers: number }>();
+
+  constructor(start: (source: NodeId) => Follower) {
+    this.#start = start;
+  }
+
+  /** The caller must release the result once. */
+  acquire(sources: readonly NodeId[]): readonly Follower[] {
+    return sources.map((source) => {
+      const shared = this.#running.get(source) ?? { follower: this.#start(source), watchers: 0 };
+      this.#running.set(source, shared);
+      shared.watchers++;
+      return shared.follower;
+    });
+  }
+
+  release(followers: readonly Follower[]): void {
+    for (const follower of followers) {
+      const shared = this.#running.get(follower.source);
+      assert(shared?.follower === follower, "only a running follower is released");
+      if (--shared.watchers > 0) continue;
+      follower.stop();
+      this.#running.delete(follower.source);
+    }
   }
 }

@@ -11,8 +11,10 @@ import type { AgreedTime } from "../../core/records/clock.ts";
 import type { ConflictPolicy } from "../../core/records/conflict.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Needs } from "../replica/context.ts";
-import type { Owners } from "./owners.ts";
-import type { WatchSources } from "./sources.ts";
+import type { ChangesPage, ChangesQuestion } from "./changes-message.ts";
+import type { ConfirmRequest } from "./confirmed-read.ts";
+import type { Owners } from "./coverage.ts";
+import type { KeyState } from "./key-state.ts";
 
 export const WATCH_LIMITS = {
   watchers: WATCHERS_MAX,
@@ -56,7 +58,15 @@ export interface HubParts extends HubDeps {
   /** Adopts the node's current layout first, which may end watchers. */
   owners(): Owners;
   /** Runs one page of a watcher's own pass, when it is that watcher's turn. */
-  inTurn<T>(sources: readonly NodeId[], page: () => Promise<T>): Promise<T>;
+  inTurn<T>(scans: readonly { readonly source: NodeId }[], page: () => Promise<T>): Promise<T>;
   /** Logs a bug in work that no request awaits. */
   report(error: unknown): void;
+}
+
+/** What the hub asks of the cluster. Neither method rejects, except for a bug. Both have their own timeouts. */
+export interface WatchSources {
+  /** Asks one storage node, which may be this one. Null if it is silent: unreachable, refusing or not upgraded. */
+  changes(node: NodeId, question: ChangesQuestion): Promise<ChangesPage | null>;
+  /** A confirmed read of a key of any kind. Null if it has failed. */
+  confirm(request: ConfirmRequest): Promise<KeyState | null>;
 }

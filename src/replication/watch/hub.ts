@@ -2,13 +2,12 @@
 import { assert } from "../../core/base/assert.ts";
 import { countMetrics, gauge, type Metric, zeros } from "../../core/base/metrics.ts";
 import { Semaphore } from "../../core/collections/semaphore.ts";
+import { Owners } from "./coverage.ts";
 import { Dispatcher } from "./dispatcher.ts";
-import type { WatchEnd, Watches, WatchHandle, WatchRequest } from "./events.ts";
-import { Follower } from "./follower.ts";
-import { Followers } from "./followers.ts";
+import type { OnEnd, WatchEnd, Watches, WatchHandle, WatchRequest } from "./events.ts";
+import { Follower, Followers } from "./follower.ts";
 import { type HubDeps, type HubParts, WATCH_COUNTS } from "./hub-parts.ts";
 import { Outboxes } from "./outbox.ts";
-import { Owners } from "./owners.ts";
 import { Subscriptions } from "./subscriptions.ts";
 import { Watcher, type WatcherParts } from "./watcher.ts";
 
@@ -29,8 +28,8 @@ export class Hub implements Watches {
       counts: zeros(WATCH_COUNTS),
       idLifeMs: deps.graceMs / 3,
       owners: () => this.#ownersNow(),
-      inTurn: (sources, page) =>
-        (sources.some((source) => deps.r.distanceMs(source) > FAR_MS) ? far : near).take(page),
+      inTurn: (scans, page) =>
+        (scans.some(({ source }) => deps.r.distanceMs(source) > FAR_MS) ? far : near).take(page),
       report: (error) => this.#report(error),
     };
     const subscriptions = new Subscriptions<Watcher>(deps.limits.ranges);
@@ -40,15 +39,14 @@ export class Hub implements Watches {
       subscriptions,
       dispatcher,
       outboxes: new Outboxes(deps.clock, deps.limits),
-      followers: new Followers((source) => new Follower(hub, subscriptions, dispatcher, source)),
-      onClosed: () => this.#leave(),
+      followers: new Followers((source) => new Follower(this.#parts, source)),
+      onClosed: () => {
+        if (--this.#watchers === 0) dispatcher.forget();
+      },
     };
   }
 
-  open(
-    request: WatchRequest,
-    onEnd: (why: WatchEnd | null) => void,
-  ): WatchHandle | WatchEnd | "full" {
+  open(request: WatchRequest, onEnd: OnEnd): WatchHandle | WatchEnd | "full" {
     const { subscriptions, limits } = this.#parts;
     if (this.#isStopping) return "stopping";
     const { id } = request.namespace;
@@ -82,10 +80,6 @@ export class Hub implements Watches {
     this.#owners = owners;
     for (const watcher of this.#parts.subscriptions.all()) watcher.adopt(owners);
     return owners;
-  }
-
-  #leave(): void {
-    if (--this.#watchers === 0) this.#parts.dispatcher.forget();
   }
 
   #report(error: unknown): void {

@@ -22,8 +22,8 @@ export function sharedEvent(event: WatchEvent, variableBytes = 0): SharedEvent {
 
 export class Outboxes {
   readonly limits: WatchLimits;
+  readonly open = new Set<Outbox>();
   readonly #clock: Clock;
-  readonly #open = new Set<Outbox>();
   #toWake: Outbox[] = [];
   #woken = 0;
   #isEvicting = false;
@@ -34,17 +34,6 @@ export class Outboxes {
     this.#clock = clock;
   }
 
-  /** `onEvicted` must close the outbox. */
-  open(onEvicted: () => void): Outbox {
-    const outbox = new Outbox(this, onEvicted);
-    this.#open.add(outbox);
-    return outbox;
-  }
-
-  forget(outbox: Outbox): void {
-    this.#open.delete(outbox);
-  }
-
   evictSoon(): void {
     if (!this.#isEvicting) void Promise.resolve().then(() => this.#evict());
     this.#isEvicting = true;
@@ -53,7 +42,7 @@ export class Outboxes {
   /** Evicts the fullest queues, and leaves some headroom so that the next event does not sort them again. */
   #evict(): void {
     this.#isEvicting = false;
-    for (const outbox of [...this.#open].sort((a, b) => b.bytes - a.bytes)) {
+    for (const outbox of [...this.open].sort((a, b) => b.bytes - a.bytes)) {
       if (this.bytes <= this.limits.queuesBytes * 0.9) return;
       outbox.onEvicted();
     }
@@ -83,9 +72,11 @@ export class Outbox {
   #isClosed = false;
   bytes = 0;
 
+  /** `onEvicted` must close the outbox. */
   constructor(all: Outboxes, onEvicted: () => void) {
     this.#all = all;
     this.onEvicted = onEvicted;
+    all.open.add(this);
   }
 
   get isFull(): boolean {
@@ -148,6 +139,6 @@ export class Outbox {
     this.#isClosed = true;
     this.#onReady = null;
     this.take(Number.POSITIVE_INFINITY);
-    this.#all.forget(this);
+    this.#all.open.delete(this);
   }
 }

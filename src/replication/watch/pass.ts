@@ -1,7 +1,6 @@
 /** A pass: the pages of some sources, merged in key order. A follower runs it for all, a watcher for itself. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import type { KeyRange } from "../../core/base/key-range.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
 import {
@@ -9,7 +8,6 @@ import {
   type ChangesPage,
   type ChangesQuestion,
   compareNames,
-  type ExpiryInterval,
   type SourcePosition,
 } from "./changes-message.ts";
 import type { Heard } from "./coverage.ts";
@@ -38,25 +36,20 @@ export interface NamedKey {
   readonly held: ChangedRow["held"];
 }
 
+type Asked = Pick<ChangesQuestion, "ranges" | "interval">;
+
 export class Pass {
   /** Those that have not failed. */
   scans: readonly SourceScan[];
-  readonly interval: ExpiryInterval | null;
   readonly #hub: HubParts;
-  readonly #ranges: readonly KeyRange[];
+  readonly #asked: Asked;
   #afterKey: RowName | null = null;
   #hasMore = true;
 
-  constructor(
-    hub: HubParts,
-    ranges: readonly KeyRange[],
-    scans: readonly SourceScan[],
-    interval: ExpiryInterval | null,
-  ) {
+  constructor(hub: HubParts, asked: Asked, scans: readonly SourceScan[]) {
     this.#hub = hub;
-    this.#ranges = ranges;
+    this.#asked = asked;
     this.scans = scans;
-    this.interval = interval;
   }
 
   get isDone(): boolean {
@@ -64,18 +57,12 @@ export class Pass {
   }
 
   /** The next changed keys, in order. There may be none although the pass is not done. */
-  async nextPage(waitMs = 0): Promise<NamedKey[]> {
-    const { clock, sources, limits } = this.#hub;
+  async nextPage(waitMs = 0, limit = this.#hub.limits.pageRows): Promise<NamedKey[]> {
+    const { clock, sources } = this.#hub;
     const { layout, step } = this.#hub.owners();
     const sentMs = clock.monotonicMs();
-    const question = {
-      layoutVersion: layout.version,
-      ranges: this.#ranges,
-      afterKey: this.#afterKey,
-      interval: this.interval,
-      waitMs,
-      limit: limits.pageRows,
-    };
+    const afterKey = this.#afterKey;
+    const question = { ...this.#asked, layoutVersion: layout.version, afterKey, waitMs, limit };
     const responses = await Promise.all(
       this.scans.map(({ source, after }) => sources.changes(source, { ...question, after })),
     );

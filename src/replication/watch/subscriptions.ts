@@ -48,7 +48,9 @@ export class Subscriptions<Member> {
     const id = `${namespace}/${subject.text}`;
     let group = groups.get(id);
     if (group === undefined) {
-      const range = { namespace, ...boundsOf(subject) };
+      const start = utf8Encode(subject.text);
+      const end = subject.isPrefix ? successorOfPrefix(start) : keyAfter(start);
+      const range = { namespace, start, end };
       if (this.#ranges?.some((outer) => includes(outer, range)) !== true) {
         this.#ranges = null;
         this.version++;
@@ -108,11 +110,6 @@ export class Subscriptions<Member> {
   }
 }
 
-function boundsOf({ text, isPrefix }: Subject): Pick<KeyRange, "start" | "end"> {
-  const start = utf8Encode(text);
-  return { start, end: isPrefix ? successorOfPrefix(start) : keyAfter(start) };
-}
-
 function count(counts: Map<number, number>, of: number, by: number): void {
   const sum = (counts.get(of) ?? 0) + by;
   if (sum === 0) counts.delete(of);
@@ -124,7 +121,8 @@ function includes(outer: KeyRange, { namespace, start, end }: KeyRange): boolean
   return outer.end === null || (end !== null && compareBytes(end, outer.end) <= 0);
 }
 
-function merged(ranges: KeyRange[]): KeyRange[] {
+/** Sorted and disjoint. Reorders its argument. */
+export function merged(ranges: KeyRange[]): KeyRange[] {
   const disjoint: KeyRange[] = [];
   ranges.sort((a, b) => a.namespace - b.namespace || compareBytes(a.start, b.start));
   for (const range of ranges) {

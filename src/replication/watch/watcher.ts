@@ -1,6 +1,6 @@
 /** One watch: catches up where it is behind, and sends marks (rules 11 to 15 of docs/internals/watch.md). */
 import type { PartitionId } from "../../core/base/ids.ts";
-import { hashOf, partitionOf, partitionOfRange } from "../../core/base/key.ts";
+import { hashOf, type Key, partitionOf, partitionOfRange } from "../../core/base/key.ts";
 import {
   CLOCK_AHEAD_MAX_MS,
   READER_SILENCE_MAX_MS,
@@ -9,16 +9,15 @@ import {
 } from "../../core/base/limits.ts";
 import type { Timer } from "../../env/clock.ts";
 import { catchUp } from "./catch-up.ts";
-import { type Coverage, NEVER } from "./coverage.ts";
+import { type Coverage, NEVER, type Owners } from "./coverage.ts";
+import { DeadKeys } from "./dead-keys.ts";
 import type { Dispatcher, Listener } from "./dispatcher.ts";
-import type { WatchEnd, WatchEvent, WatchHandle, WatchRequest } from "./events.ts";
+import type { OnEnd, WatchEnd, WatchEvent, WatchHandle, WatchRequest } from "./events.ts";
 import { Expiries } from "./expiries.ts";
-import type { Dependant, Follower } from "./follower.ts";
-import type { Followers } from "./followers.ts";
+import type { Dependant, Follower, Followers } from "./follower.ts";
 import type { HubParts } from "./hub-parts.ts";
 import type { KeyState } from "./key-state.ts";
-import { type Outbox, type Outboxes, type SharedEvent, sharedEvent } from "./outbox.ts";
-import type { Owners } from "./owners.ts";
+import { Outbox, type Outboxes, type SharedEvent, sharedEvent } from "./outbox.ts";
 import { isFromTheFuture, Pass, type SourceScan, sourceScan } from "./pass.ts";
 import { encodeId, scopeOf, type WatchId } from "./position.ts";
 import { Progress } from "./progress.ts";
@@ -28,7 +27,7 @@ import type { Group, Subscriptions } from "./subscriptions.ts";
 const FIRST_PASS_PATIENCE_MS = 1_000;
 const MARK_RETRY_MS = 250;
 const PASS_RETRY_MS = { first: 100, max: 3_200 } as const;
-/** Rule 14: a pass for expiries is a scan, so it rests this many times its duration. */
+/** Rule 14: a pass for expiries may scan, so it owes a rest of this many times its duration. */
 const REST_FACTOR = 10;
 const NONE = Number.POSITIVE_INFINITY;
 
@@ -45,7 +44,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   readonly arrival: number;
   readonly withValues: boolean;
   readonly #hub: WatcherParts;
-  readonly #onEnd: (why: WatchEnd | null) => void;
+  readonly #onEnd: OnEnd;
   readonly #group: Group<Watcher>;
   readonly #outbox: Outbox;
   readonly #beatMs: number;
@@ -56,16 +55,20 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   #scope: string;
   #progress = new Progress("now");
   #expiries = new Expiries(false, NONE);
+  /** From a reset with the state of a prefix until the next mark. */
+  #deadKeys: DeadKeys | null = null;
   /** The wall time that the last mark named. */
   #asOfMs = 0;
   /** These are monotonic. `firstPassAtMs` is null once that pass has begun. */
   #firstPassAtMs: number | null = null;
   #retryAtMs = NEVER;
   #restUntilMs = NEVER;
+  #restedAtMs = NEVER;
   #markedMs = NEVER;
   #owesMarkSinceMs: number | null = null;
   #beatAtMs: number;
   #readAtMs: number;
+  #longestRestMs = 0;
   #pauseMs: number = PASS_RETRY_MS.first;
   #beatTimer: Timer | null = null;
   #passTimer: Timer | null = null;
@@ -74,7 +77,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   #isClosed = false;
 
   /** REQUIRES: the hub's layout has the namespace. */
-  constructor(hub: WatcherParts, request: WatchRequest, onEnd: (why: WatchEnd | null) => void) {
+  constructor(hub: WatcherParts, request: WatchRequest, onEnd: OnEnd) {
     this.#hub = hub;
     this.request = request;
     this.withValues = request.withValues;
@@ -84,7 +87,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.#beatMs = Math.min(request.beatMs, hub.idLifeMs / 3);
     this.#beatAtMs = hub.clock.monotonicMs();
     this.#readAtMs = this.#beatAtMs;
-    this.#outbox = hub.outboxes.open(() => this.end("too-slow"));
+    this.#outbox = new Outbox(hub.outboxes, () => this.end("too-slow"));
     this.#group = hub.subscriptions.add(request.namespace.id, request.subject, this);
     this.arrival = hub.subscriptions.arrivals;
     this.#coverage = this.#currentCoverage();
@@ -147,7 +150,8 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.nudge();
   }
 
-  deliver(shared: SharedEvent | null, state: KeyState): void {
+  deliver(shared: SharedEvent | null, state: KeyState, key: Key, isAsked = false): void {
+    this.#deadKeys?.noteTold(key, isAsked);
     if (this.#expiries.note(state)) this.nudge();
     if (shared === null) return;
     this.#hub.counts.events++;
@@ -180,7 +184,8 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   /** Start, resume and reset are one path: the watcher is behind at every source. */
   #begin(id: WatchId | null): void {
     const { clock, r } = this.#hub;
-    const { withState, withExpiries } = this.request;
+    const { withState, withExpiries, subject } = this.request;
+    this.#deadKeys = id === null && withState && subject.isPrefix ? new DeadKeys() : null;
     this.#progress = new Progress(id?.positions ?? (withState ? "beginning" : "now"));
     this.#asOfMs = id?.asOfMs ?? this.#hub.agreedTime().startMs;
     // Rule 14: without the state, only a scan can find the next expiry.
@@ -286,16 +291,15 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     );
     if (progress.hasLostHistory(this.#coverage)) return this.#reset();
     hub.counts.passes++;
-    const pass = new Pass(hub, [this.#group.range], scans, interval);
+    const pass = new Pass(hub, { ranges: [this.#group.range], interval }, scans);
     const isVoid = (): boolean => this.#isClosed || this.#progress !== progress;
-    const { dispatcher } = hub;
     const busyMs = await catchUp({
       hub,
-      dispatcher,
       listener: this,
       outbox: this.#outbox,
       pass,
       isVoid,
+      deadKeys: () => this.#deadKeys,
       pace: isFirst ? this.request.pace : undefined,
     });
     if (isVoid()) return;
@@ -308,9 +312,16 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     const hasFailed = ended.length < scans.length;
     const isScanned = interval === null || this.#passExpiries(ended);
     this.#retryAtMs = hasFailed ? nowMs + this.#pauseMs : NEVER;
-    if (isDue) this.#restUntilMs = nowMs + REST_FACTOR * busyMs + (isScanned ? 1 : this.#pauseMs);
+    if (isDue) this.#restUntilMs = this.#restEndMs(nowMs, busyMs) + (isScanned ? 1 : this.#pauseMs);
     const doubledMs = Math.min(2 * this.#pauseMs, PASS_RETRY_MS.max);
     this.#pauseMs = hasFailed || !isScanned ? doubledMs : PASS_RETRY_MS.first;
+  }
+
+  /** Rule 14: the longest rest may be owed, so that the one scan for an index delays no expiry. */
+  #restEndMs(nowMs: number, busyMs: number): number {
+    this.#longestRestMs = Math.max(this.#longestRestMs, REST_FACTOR * busyMs);
+    this.#restedAtMs = Math.max(this.#restedAtMs, nowMs) + REST_FACTOR * busyMs;
+    return Math.max(nowMs, this.#restedAtMs - this.#longestRestMs);
   }
 
   /** Rule 14: the interval is done once a majority of every watched shard has listed it. */
@@ -360,6 +371,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     const { r } = this.#hub;
     const { passedMs, startMs } = this.#hub.agreedTime();
     this.#markedMs = untilMs;
+    this.#deadKeys = null;
     this.#asOfMs = startMs - (nowMs - untilMs);
     this.#owesMarkSinceMs = null;
     this.#beatAtMs = nowMs;

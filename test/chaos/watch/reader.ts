@@ -32,6 +32,8 @@ export class Reader {
     onRetry: () => void this.reconnects++,
   };
   #mirror: GyreMirror | undefined;
+  /** The keys from before a reset that the state has not named. They are absent at its mark. */
+  #unnamed = new Set<string>();
   #lastEventId: string | undefined;
 
   constructor(scene: Scene, namespace: string, habit: Habit, node: number) {
@@ -89,8 +91,10 @@ export class Reader {
   #apply(event: WatchEvent): void {
     if (event.type === "sync") {
       this.#lastEventId = event.id;
+      for (const key of this.#unnamed) this.#see(key, null);
       this.#mark(event.monotonicMs);
     } else if (event.type === "reset") {
+      this.#unnamed = new Set(this.#map.keys());
       if (this.#lastEventId !== undefined)
         this.#scene.report("resume", this.name, "a valid id got a reset");
     } else this.#see(event.key, event.type === "put" ? (event.value?.text() ?? "no value") : null);
@@ -110,6 +114,7 @@ export class Reader {
 
   #see(key: string, value: string | null): void {
     this.seen.push({ atMs: performance.now(), key, value });
+    this.#unnamed.delete(key);
     if (value === null) this.#map.delete(key);
     else this.#map.set(key, value);
   }

@@ -275,3 +275,62 @@ test("a page with a malformed row is refused", async () => {
     expect(() => decode(row)).toThrow("Cannot read");
   }
 });
+
+describe("the index of expiries", () => {
+  test.each([8, 64])(
+    "lists what a scan would under overwrites, with a ring of %d",
+    async (size) => {
+      const { c, s, store } = start(size);
+      const baseMs = Math.floor(c.clock.wallMs()) + 60_000;
+      const expiries = new Map<string, number>();
+      const scan = spyOn(store, "scan");
+      let unscanned = 0;
+      for (let step = 0; step < 120; step++) {
+        const after = await s.page(0, { after: "now" });
+        const [changed, expiresAtMs] = [
+          `k${(step * 7) % 31}`,
+          baseMs + step + ((step * step) % 47),
+        ];
+        const key = c.key(changed);
+        await c.put(0, "model", "v");
+        const { context, siblings } = s.head(0, "model");
+        store.write(
+          key,
+          { context, siblings: siblings.map((one) => ({ ...one, expiresAtMs })) },
+          null,
+        );
+        expiries.set(changed, expiresAtMs);
+        const toMs = baseMs + step;
+        const fromMs = toMs - (step % 10 === 0 ? 30 : 0);
+        const question = { after, ranges: [s.range("k", "l")], interval: { fromMs, toMs } };
+        const due = [...expiries].filter(
+          ([name, at]) => name === changed || (at >= fromMs && at <= toMs),
+        );
+        scan.mockClear();
+        expect(await pagesOf(s, { ...question, limit: 1 })).toEqual(
+          due.map(([name]) => name).sort(),
+        );
+        if (scan.mock.calls.length === 0) unscanned++;
+        const { nextExpiryMs } = await s.page(0, question);
+        expect(nextExpiryMs).toBeGreaterThan(toMs);
+        expect([...expiries.values()].filter((at) => at > toMs && at < nextExpiryMs)).toEqual([]);
+      }
+      // A bounded index is used up now and then.
+      expect(unscanned).toBeGreaterThan(size);
+      expect(unscanned).toBeLessThan(115);
+    },
+  );
+
+  test("is built in pages by one scan for all who ask", async () => {
+    const { c, s, store } = start();
+    const atMs = Math.floor(c.clock.wallMs()) + 60_000;
+    for (const key of "az") await c.put(0, key, "v", { expiresAtMs: atMs });
+    await c.put(0, "k", "v");
+    for (let n = 10_000; n < 27_000; n++) store.write(c.key(`k${n}`), s.head(0, "k"), null);
+    const scan = spyOn(store, "scan");
+    const question = { after: "now", interval: { fromMs: atMs, toMs: atMs } } as const;
+    expect(await pagesOf(s, question)).toEqual(["a", "z"]);
+    expect(await pagesOf(s, question)).toEqual(["az"]);
+    expect(scan.mock.calls.length).toBeLessThan(70);
+  });
+});

@@ -2,15 +2,17 @@ import { describe, expect, test } from "bun:test";
 import { zeros } from "../../../src/core/base/metrics.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import type { HeldRow } from "../../../src/replication/watch/confirm-message.ts";
+import { Owners } from "../../../src/replication/watch/coverage.ts";
+import { DeadKeys } from "../../../src/replication/watch/dead-keys.ts";
 import { Dispatcher, type Listener } from "../../../src/replication/watch/dispatcher.ts";
 import {
   type HubParts,
   WATCH_COUNTS,
   WATCH_LIMITS,
+  type WatchSources,
 } from "../../../src/replication/watch/hub-parts.ts";
-import { Owners } from "../../../src/replication/watch/owners.ts";
+import { Pass, sourceScan } from "../../../src/replication/watch/pass.ts";
 import type { PolledRow } from "../../../src/replication/watch/polled-rows.ts";
-import type { WatchSources } from "../../../src/replication/watch/sources.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 import { Sources } from "../../support/watch-sources.ts";
@@ -70,7 +72,7 @@ function start() {
     const named = { key: c.key("k"), heads, sources: [], held: undefined };
     return c.settle(Promise.all(rows.map((row) => dispatcher.dispatch(named, asker, row))));
   };
-  return { c, s, events, watcher, move, force, polledPut, deliver };
+  return { c, s, hub, dispatcher, events, watcher, move, force, polledPut, deliver };
 }
 
 describe("with the owners out of reach, the polled rows of a majority", () => {
@@ -127,4 +129,60 @@ test("a read that a forced layout overtakes delivers nothing", async () => {
   c.clock.after(0, force);
   expect([await deliver([null]), events]).toEqual([[false], []]);
   expect([await deliver([null]), events]).toEqual([[true], ["put"]]);
+});
+
+describe("a dead key in the state", () => {
+  /** The key has expired, and these owners have named it. */
+  async function named(owners: readonly number[]) {
+    const { c, s, hub, dispatcher, move } = start();
+    await c.put(0, "k", "v", { expiresAtMs: Math.floor(c.clock.wallMs()) + 100 });
+    await s.pass(1_000);
+    const scans = owners.map((at) => sourceScan(c.node(at).id, null));
+    const pass = new Pass(hub, { ranges: [s.range("", null)], interval: null }, scans);
+    const [dead, keys] = [new DeadKeys(), await c.settle(pass.nextPage())];
+    const isRead = (): boolean => dead.filter(hub, dispatcher, pass, keys).length > 0;
+    return { c, s, dispatcher, move, pass, dead, keys, isRead };
+  }
+
+  test("is omitted only on equal heads from a majority of its present owners", async () => {
+    expect((await named([0])).isRead()).toBe(true);
+    const moved = await named([0, 1]);
+    expect(moved.isRead()).toBe(false);
+    moved.move([0, 1, 3]);
+    expect(moved.isRead()).toBe(true);
+    const { c, s, keys, isRead } = await named([0, 1, 2]);
+    await c.put(2, "k", "again");
+    keys[0]?.heads.splice(2, 1, s.head(2, "k"));
+    expect(isRead()).toBe(true);
+  });
+
+  test.each([false, true])("is read if it was told before (by a pass: %s)", async (isFromPass) => {
+    const { c, dead, isRead } = await named([0, 1, 2]);
+    dead.noteTold(c.key("k"), isFromPass);
+    if (isFromPass) dead.beginPass();
+    expect(isRead()).toBe(true);
+  });
+
+  test("is read while an earlier read runs", async () => {
+    const { c, dispatcher, keys, isRead } = await named([0, 1, 2]);
+    const reads = keys.map((key) => dispatcher.dispatch(key, null));
+    expect(isRead()).toBe(true);
+    await c.settle(Promise.all(reads));
+  });
+
+  test("voids the rows of earlier polls", async () => {
+    const { c, dispatcher, polledPut } = start();
+    const rows = await polledPut();
+    dispatcher.omit(c.key("k"));
+    expect(dispatcher.polledRows.usable(c.key("k"), rows).size).toBe(0);
+  });
+
+  test("fails the pass if one of a bare majority does not respond again", async () => {
+    const { c, s, pass, isRead } = await named([0, 1]);
+    isRead();
+    s.cut(0);
+    await c.settle(pass.nextPage());
+    isRead();
+    expect(pass.scans).toEqual([]);
+  });
 });

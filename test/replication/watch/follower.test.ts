@@ -30,7 +30,8 @@ test("a follower that is stopped between the pages of a round keeps its position
     },
   } as unknown as Dispatcher;
   const source = "ab".repeat(16) as NodeId;
-  const follower: Follower = new Follower(hub, new Subscriptions<Dependant>(1), dispatcher, source);
+  const subscriptions = new Subscriptions<Dependant>(1);
+  const follower: Follower = new Follower({ ...hub, subscriptions, dispatcher }, source);
   await clock.run(1_000);
   expect(pages).toEqual([]);
   expect(follower.position).toEqual({ database, sequence: 1 });

@@ -181,7 +181,7 @@ const BUGS: readonly Mutation[] = [
     rule: "Watch rule 10",
     schedule: "watch-failed-read",
     file: FOLLOWER,
-    find: "of this.#subscriptions.of(named.key))",
+    find: "of this.#hub.subscriptions.of(named.key))",
     replace: "of [])",
   },
   {

@@ -29,10 +29,12 @@ export class AtomicJudge implements KeyJudge {
     return null;
   }
 
-  told({ revision = 0 }: KeyData): string | null {
-    this.#shown = revision === 0 ? this.#lastReapable() : revision;
+  told({ revision }: KeyData): string | null {
+    // A key that the state omits has no revision. An event has revision 0 only if the key has no row.
+    const mayBeDead = revision === undefined || this.#book.world.options.reaping !== null;
+    this.#shown = revision || (mayBeDead ? this.#lastDead() : 0);
     if (this.#shown < this.#had) return `revision ${this.#had}`;
-    this.#had = Math.max(this.#had, revision);
+    this.#had = Math.max(this.#had, revision ?? 0);
     return null;
   }
 
@@ -58,10 +60,8 @@ export class AtomicJudge implements KeyJudge {
     return revision > 0 && first !== undefined && first.committedMs > sinceMs;
   }
 
-  /** A key without a row has revision 0. */
-  #lastReapable(): number {
-    const { clocks, kinds, options } = this.#book.world;
-    if (options.reaping === null) return 0;
+  #lastDead(): number {
+    const { clocks, kinds } = this.#book.world;
     const isGone = ({ value, committedMs }: Revision): boolean =>
       value.deleted ||
       (value.expiresAtMs !== 0 &&
