@@ -209,6 +209,27 @@ describe("a large value", () => {
   );
 });
 
+describe("the sweep", () => {
+  claim("passes dead keys over several writes, and drops an expired cursor", async (cluster) => {
+    const { client, keys } = open(cluster, "dead:");
+    const asked: number[] = [];
+    client.intercept = async ({ target }, deliver) => {
+      if (!target.includes("/keys/")) return await deliver();
+      const page = Number(/cursor=(\d+)/.exec(target)?.[1] ?? 0);
+      asked.push(page);
+      if (asked.length === 9) return Response.json({ code: "invalid_cursor" }, { status: 422 });
+      return Response.json({ keys: [], complete: page === 9, cursor: `${page + 1}` });
+    };
+    const writes: string[] = [];
+    for (const letter of "abcd") {
+      const before = asked.length;
+      await keys.set(entry(large(letter)));
+      writes.push(asked.slice(before).join(""));
+    }
+    expect(writes).toEqual(["01234567", "8", "01234567", "89"]);
+  });
+});
+
 describe("a failed write", () => {
   claim("ends a session of better-auth, but keeps its other values", async (cluster) => {
     const client = cluster.client(0, { endpoints: "http://node:1", retries: 0 });

@@ -3,7 +3,7 @@
  * with the one put of its manifest (docs/internals/adapter-format.md).
  */
 
-import type { GyreValue, PutOptions } from "../../client/contract/types.ts";
+import type { GyreValue, ListOptions, PutOptions } from "../../client/contract/types.ts";
 import { type Bytes, toBytes } from "../../client/contract/wire.ts";
 import { fetchNamespace } from "../../client/operations/namespaces.ts";
 import {
@@ -59,6 +59,8 @@ const MARGIN_SECONDS = 60;
 const REPLACED_MAX = 3;
 /** Beyond this the oldest is forgotten, which costs a touch two more requests, or leaves chunks to expire. */
 const SEEN_MAX = 1_000;
+/** Pages of dead keys that one write waits for. The next write continues from there. */
+const SWEEP_PAGES_MAX = 8;
 /** Rounds that one call may lose to concurrent writers. Then a read or a touch fails, and a write stops checking. */
 const ROUNDS_MAX = 8;
 
@@ -68,7 +70,7 @@ export class Values {
   readonly #seen = new Map<string, Seen>();
   readonly #writesChunks: boolean;
   #isAtomic: boolean | undefined;
-  #sweepFrom: string | undefined;
+  #sweepFrom: Pick<ListOptions, "start" | "cursor"> | undefined;
 
   /** Chunks are read whether or not they are written. */
   constructor(connection: Connection, prefix: string, writesChunks: boolean) {
@@ -288,10 +290,17 @@ export class Values {
   /** Each write that could leave chunks for ever sweeps one page: first at its own key, then on around the prefix. */
   async #sweepNextPage(name: string): Promise<void> {
     const { client, namespace } = this.#connection;
-    const start = (this.#sweepFrom ?? headOfName(name)) || undefined;
-    const { keys, complete } = await client.listPage({ namespace, prefix: this.#prefix, start });
-    this.#sweepFrom = complete ? this.#prefix : (keys.at(-1)?.name ?? start);
-    await sweep(this.#connection, keys);
+    for (let pages = 0; pages < SWEEP_PAGES_MAX; pages++) {
+      const { start, cursor } = this.#sweepFrom ?? { start: headOfName(name) || undefined };
+      // A cursor expires, so it is tried once, and kept only while there is no later key to start from.
+      this.#sweepFrom = { start };
+      const page = await client.listPage({ namespace, prefix: this.#prefix, start, cursor });
+      const last = page.keys.at(-1)?.name ?? start;
+      if (page.complete) this.#sweepFrom = {};
+      else this.#sweepFrom = last === start ? { start, cursor: page.cursor } : { start: last };
+      await sweep(this.#connection, page.keys);
+      if (page.complete || last !== start) return;
+    }
   }
 
   #chunks(name: string, manifest: Manifest): Chunks {

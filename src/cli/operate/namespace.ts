@@ -2,6 +2,7 @@
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
+import { pagesOf } from "../../client/operations/pages.ts";
 import { LIMIT_NAMES, limitsSetIn } from "../../cluster/settings/namespace-settings.ts";
 import {
   EVERYTHING,
@@ -31,6 +32,8 @@ const NAME_ARG = {
   name: { type: "positional", required: true, description: "the namespace" },
 } as const;
 const COUNTED_KEYS_MAX = 1000;
+/** Millions of dead keys would delay the question for minutes. After this many pages it names no number. */
+const COUNTED_PAGES_MAX = 100;
 
 interface Listing extends Omit<Api<"Namespaces">, "namespaces"> {
   readonly namespaces: readonly NamespaceView[];
@@ -303,11 +306,15 @@ async function put(client: GyreClient, name: string, body: object): Promise<Name
   }
 }
 
-/** Describes how many keys would be lost, counting one page at most. */
+/** Describes how many keys would be lost. */
 async function keysOf(client: GyreClient, namespace: string): Promise<string> {
-  const { keys, complete } = await client.listPage({ namespace, limit: COUNTED_KEYS_MAX });
-  if (!complete) return `more than ${COUNTED_KEYS_MAX} keys`;
-  return keys.length === 0 ? "no keys" : `its ${counted(keys.length, "key")}`;
+  let [count, pages] = [0, 0];
+  for await (const { keys } of pagesOf({ namespace }, (next) => client.listPage(next))) {
+    count += keys.length;
+    if (count > COUNTED_KEYS_MAX) return `more than ${COUNTED_KEYS_MAX} keys`;
+    if (++pages > COUNTED_PAGES_MAX) return "all its keys";
+  }
+  return count === 0 ? "no keys" : `its ${counted(count, "key")}`;
 }
 
 function targetOf(name: string): string {

@@ -206,6 +206,25 @@ describe("gyre namespace", () => {
     });
   });
 
+  test.each([
+    ["no keys", [0, 0]],
+    ["its 3 keys", [0, 1, 0, 2]],
+    ["its 1000 keys", [1000, 0]],
+    ["more than 1000 keys", [0, 1000, 1]],
+    ["all its keys", new Array<number>(200).fill(0)],
+  ])("delete counts past pages of dead keys: %s", async (text, sizes) => {
+    await platform.run("namespace", "create", "shop");
+    platform.servers.set(ORIGIN, async (request) => {
+      const { pathname, searchParams } = new URL(request.url);
+      if (pathname !== "/v1/keys/shop") return await serverOf(world)(request);
+      const page = Number(searchParams.get("cursor"));
+      const keys = Array.from({ length: sizes[page] ?? 0 }, (_, i) => ({ name: `${page}:${i}` }));
+      return Response.json({ keys, complete: page === sizes.length - 1, cursor: `${page + 1}` });
+    });
+    await platform.run("namespace", "delete", "shop");
+    expect(platform.errText()).toContain(`shop with ${text}:`);
+  });
+
   test("delete reports how many keys would be lost, and requires --yes without a terminal", async () => {
     await platform.run("namespace", "create", "shop");
     await platform.run("put", "k", "v", "-n", "shop");
