@@ -363,6 +363,8 @@ export class ClusterParts {
       loopbackOnly: config.loopbackOnly,
       isReleased: meta.get(BELONGS) !== undefined,
       isInCluster: () => this.clusterId !== undefined,
+      evictsTokens: (node) => this.members.get(node)?.entry.evictsTokens === true,
+      confirmedWallMs: () => this.clocks.confirmedWallMs(),
       otherMembers: () =>
         this.layouts
           .known()
@@ -463,6 +465,7 @@ function ownEntry(state: OwnState): MemberEntry {
     knowsPartitionKeys: true,
     knowsLimits: true,
     takesSlices: true,
+    evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: config.open,
   };

@@ -24,7 +24,14 @@ import {
   wireStruct,
 } from "../peers/wire/wire-struct.ts";
 import type { Openness, TokenContent, TokenView } from "./client-access.ts";
-import { decodeContent, decodeRow, encodeRow, mergeRows, type TokenRow } from "./token-row.ts";
+import {
+  decodeContent,
+  decodeRow,
+  encodeRow,
+  evictedOf,
+  mergeRows,
+  type TokenRow,
+} from "./token-row.ts";
 
 /** Prefix of the token id. */
 export const TOKEN_META = "access/token/";
@@ -94,6 +101,8 @@ export interface AccessParts {
   readonly isInCluster: () => boolean;
   /** Undefined while this node has no layout. */
   readonly otherMembers: () => readonly NodeId[] | undefined;
+  readonly evictsTokens: (node: NodeId) => boolean;
+  readonly confirmedWallMs: () => number | null;
 }
 
 interface Known extends TokenView {
@@ -190,6 +199,27 @@ export class AccessStore {
     );
   }
 
+  /** Only a confirmed clock makes room, because one that is far ahead would evict valid tokens. */
+  hasRoomFor(rows: readonly TokenRow[]): boolean {
+    const added = rows.filter(({ id }) => !this.#tokens.has(id));
+    const count = this.count + added.length;
+    if (added.length === 0 || count <= TOKENS_MAX) return true;
+    const evicted = this.#evictedWith(added, this.#parts.confirmedWallMs() ?? 0);
+    return count - evicted.length <= TOKENS_MAX && (count <= ROWS_MAX || this.#mayDelete);
+  }
+
+  /** Version 0.4.0 would send deleted rows back for ever, and must still learn of their revocation. */
+  get #mayDelete(): boolean {
+    return this.#parts.otherMembers()?.every(this.#parts.evictsTokens) ?? false;
+  }
+
+  #evictedWith(rows: readonly TokenRow[], nowMs?: number): readonly TokenRow[] {
+    if (this.count + rows.length <= TOKENS_MAX) return [];
+    const tokens = new Map(this.#tokens);
+    for (const row of rows) tokens.set(row.id, { ...this.#contentOf(row), ...row, row });
+    return evictedOf([...tokens.values()], nowMs).map(({ row }) => row);
+  }
+
   /** Merges rows into the store atomically. @throws DiskFullError */
   take(rows: readonly TokenRow[]): void {
     const changed = new Map<string, TokenRow>();
@@ -198,7 +228,26 @@ export class AccessStore {
       const merged = known === undefined ? row : mergeRows(known, row);
       if (known === undefined || !isSame(merged, known)) changed.set(row.id, merged);
     }
-    if (changed.size === 0) return;
+    const evicted = this.#evictedWith([...changed.values()]);
+    // Revoked in the same commit, so that none is valid while its deletion is outstanding.
+    for (const row of evicted) if (!row.isRevoked) changed.set(row.id, { ...row, isRevoked: true });
+    if (changed.size > 0) this.#storeRows(changed);
+    try {
+      if (evicted.length > 0 && this.#mayDelete) for (const { id } of evicted) this.#delete(id);
+    } catch (error) {
+      // The rows are stored, and the next merge deletes the rest.
+      if (!(error instanceof DiskFullError)) throw error;
+    }
+  }
+
+  #delete(id: string): void {
+    this.#parts.meta.delete(TOKEN_META + id);
+    this.#toggle(this.rowOf(id));
+    this.#tokens.delete(id);
+    this.#digest = undefined;
+  }
+
+  #storeRows(changed: ReadonlyMap<string, TokenRow>): void {
     const values: [string, Uint8Array][] = [...changed].map(([id, row]) => [
       TOKEN_META + id,
       encode(encodeRow(row)),
@@ -293,15 +342,15 @@ export class AccessStore {
   /** REQUIRES: the row is durable. */
   #index(row: TokenRow): void {
     const { id, isRevoked } = row;
-    const sum = this.#sums[partOf(id)];
-    assert(sum !== undefined, "ids begin with a hex digit");
-    const former = this.#tokens.get(id);
-    if (former !== undefined) this.#toggle(sum, former.row);
-    this.#toggle(sum, row);
+    this.#toggle(this.rowOf(id));
+    this.#toggle(row);
     this.#tokens.set(id, { ...this.#contentOf(row), id, isRevoked, row });
   }
 
-  #toggle(sum: Uint8Array, row: TokenRow): void {
+  #toggle(row: TokenRow | undefined): void {
+    if (row === undefined) return;
+    const sum = this.#sums[partOf(row.id)];
+    assert(sum !== undefined, "ids begin with a hex digit");
     const hash = this.#parts.env.crypto.sha256(encode(encodeRow(row)));
     for (let i = 0; i < sum.length; i++) sum[i] = (sum[i] ?? 0) ^ (hash[i] ?? 0);
   }

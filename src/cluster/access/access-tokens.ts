@@ -1,7 +1,6 @@
 /** Access tokens for the HTTP layer: the local store, plus the propagation of each change to the members. */
 import { equalBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import { TOKENS_MAX } from "../../core/base/limits.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { Gossip } from "../members/gossip.ts";
 import type { MemberList } from "../members/member-list.ts";
@@ -56,17 +55,15 @@ export class AccessTokens implements ClientAccess {
   async load(rows: readonly TokenRow[]): ReturnType<ClientAccess["load"]> {
     const { store } = this.#parts;
     if (!rows.every(isSoundRow)) return "malformed";
-    const added = rows.filter(({ id }) => store.find(id) === undefined).length;
-    if (added > 0 && store.count + added > TOKENS_MAX) return "full";
+    if (!store.hasRoomFor(rows)) return "full";
     return (await this.#spread(rows, true)).isCertain ? "stored" : "uncertain";
   }
 
   async create({ id, ...token }: NewToken): Promise<Unreached | "full"> {
     const { store, env } = this.#parts;
-    if (store.count >= TOKENS_MAX) return "full";
     const createdAtMs = Math.max(0, Math.floor(env.clock.wallMs()));
-    const body = encodeContent({ ...token, createdAtMs });
-    return await this.#spread([{ id, isRevoked: false, body }], false);
+    const rows = [{ id, isRevoked: false, body: encodeContent({ ...token, createdAtMs }) }];
+    return store.hasRoomFor(rows) ? await this.#spread(rows, false) : "full";
   }
 
   async revoke(id: string): Promise<Spread | undefined> {

@@ -7,9 +7,11 @@ import { isTokenId } from "../../core/access/access-token.ts";
 import { type Grant, RIGHTS, type Right } from "../../core/access/permit.ts";
 import { compareBytes } from "../../core/base/bytes.ts";
 import {
+  EXPIRED_TOKEN_KEPT_MS,
   KEY_BYTES_MAX,
   TOKEN_GRANTS_MAX,
   TOKEN_NAME_CHARACTERS_MAX,
+  TOKENS_MAX,
 } from "../../core/base/limits.ts";
 import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import {
@@ -21,7 +23,7 @@ import {
   readInt,
   readString,
 } from "../peers/wire/wire-read.ts";
-import type { StoredToken, TokenContent } from "./client-access.ts";
+import type { StoredToken, TokenContent, TokenView } from "./client-access.ts";
 
 export type TokenRow = StoredToken;
 
@@ -64,6 +66,19 @@ export function mergeRows(a: TokenRow, b: TokenRow): TokenRow {
   const kept = compareBytes(a.body, b.body) >= 0 ? a : b;
   const isRevoked = a.isRevoked || b.isRevoked;
   return kept.isRevoked === isRevoked ? kept : { ...kept, isRevoked };
+}
+
+/**
+ * The tokens to evict above TOKENS_MAX: the first to expire, if that was long before `nowMs` and the newest creation.
+ * Without `nowMs` this depends on no clock, so all nodes agree, and evict a token again if a stale copy returns.
+ */
+export function evictedOf<T extends TokenView>(tokens: readonly T[], nowMs = Infinity): T[] {
+  const newestMs = tokens.reduce((ms, { createdAtMs }) => Math.max(ms, createdAtMs), 0);
+  const cutoffMs = Math.min(nowMs, newestMs) - EXPIRED_TOKEN_KEPT_MS;
+  return tokens
+    .filter(({ expiresAtMs }) => expiresAtMs !== 0 && expiresAtMs <= cutoffMs)
+    .sort((a, b) => a.expiresAtMs - b.expiresAtMs || (a.id < b.id ? -1 : 1))
+    .slice(0, Math.max(0, tokens.length - TOKENS_MAX));
 }
 
 export function encodeContent(content: TokenContent): Uint8Array {

@@ -55,6 +55,8 @@ export interface Abilities {
   readonly knowsLimits: boolean;
   /** Takes the writes of several puts, and any reads of several gets, in one message. */
   readonly takesSlices: boolean;
+  /** Deletes long-expired access tokens above the limit. */
+  readonly evictsTokens: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
    * add it.
@@ -110,6 +112,7 @@ const KNOWS_KINDS = 32;
 const KNOWS_PARTITION_KEYS = 64;
 const KNOWS_LIMITS = 128;
 const TAKES_SLICES = 256;
+const EVICTS_TOKENS = 512;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
 
@@ -142,7 +145,8 @@ export function encodeEntry(entry: MemberEntry): WireFields {
       (entry.knowsKinds ? KNOWS_KINDS : 0) +
       (entry.knowsPartitionKeys ? KNOWS_PARTITION_KEYS : 0) +
       (entry.knowsLimits ? KNOWS_LIMITS : 0) +
-      (entry.takesSlices ? TAKES_SLICES : 0),
+      (entry.takesSlices ? TAKES_SLICES : 0) +
+      (entry.evictsTokens ? EVICTS_TOKENS : 0),
     ...(entry.replaces === "" && entry.report === undefined ? [] : [entry.replaces]),
     ...(entry.report === undefined ? [] : [memberReport.write(entry.report)]),
   ];
@@ -168,6 +172,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
   const knowsPartitionKeys = entry.knowsPartitionKeys || other.knowsPartitionKeys;
   const knowsLimits = entry.knowsLimits || other.knowsLimits;
   const takesSlices = entry.takesSlices || other.takesSlices;
+  const evictsTokens = entry.evictsTokens || other.evictsTokens;
   const joinsOnOrder = entry.joinsOnOrder || other.joinsOnOrder;
   const replaces = entry.replaces || other.replaces;
   const isSame =
@@ -179,6 +184,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     knowsPartitionKeys === entry.knowsPartitionKeys &&
     knowsLimits === entry.knowsLimits &&
     takesSlices === entry.takesSlices &&
+    evictsTokens === entry.evictsTokens &&
     joinsOnOrder === entry.joinsOnOrder &&
     replaces === entry.replaces;
   if (isSame) return entry;
@@ -192,6 +198,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     knowsPartitionKeys,
     knowsLimits,
     takesSlices,
+    evictsTokens,
     joinsOnOrder,
     replaces,
   };
@@ -228,6 +235,7 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
     knowsPartitionKeys: (abilities & KNOWS_PARTITION_KEYS) !== 0,
     knowsLimits: (abilities & KNOWS_LIMITS) !== 0,
     takesSlices: (abilities & TAKES_SLICES) !== 0,
+    evictsTokens: (abilities & EVICTS_TOKENS) !== 0,
     knowsTokens: (abilities & KNOWS_TOKENS) !== 0,
     isOpenAnyway: (abilities & IS_OPEN_ANYWAY) !== 0,
     joinsOnOrder: (abilities & JOINS_ON_ORDER) !== 0,

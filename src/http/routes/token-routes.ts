@@ -89,7 +89,7 @@ export class TokenRoutes {
     if (unreached === "full") {
       throw new HttpProblem(
         "too_many_tokens",
-        `The cluster has reached its limit of ${TOKENS_MAX} tokens, revoked and expired ones included: use an existing one`,
+        `The cluster has reached its limit of ${TOKENS_MAX} tokens, revoked ones included: use an existing one. A token makes room 30 days after it expires, if the nodes' clocks agree`,
       );
     }
     return jsonResponse(req, 201, {

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Openness } from "../../../src/cluster/access/client-access.ts";
+import { encodeContent } from "../../../src/cluster/access/token-row.ts";
 import { TOKENS_MAX } from "../../../src/core/base/limits.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { ClusterWorld, formedWorld, type TestNode } from "../../support/cluster-world.ts";
@@ -216,6 +217,21 @@ describe("access tokens", () => {
     world.restart(node);
     expect(node.cluster.access.openness()).toBe("open");
     node.meta.setAll = setAll;
+  });
+
+  test("a long-expired one makes room on all members", async () => {
+    const world = await formedWorld(2);
+    const content = { digest: new Uint8Array(32), name: "", grants: GRANTS };
+    const body = encodeContent({ ...content, createdAtMs: 0, expiresAtMs: 1 });
+    const rows = Array.from({ length: TOKENS_MAX }, (_, i) => ({
+      id: idOf(i),
+      isRevoked: false,
+      body,
+    }));
+    await world.settle(nodeAt(world, 0).cluster.access.load(rows));
+    await world.runFor(3_000);
+    await create(world, 1, idOf(TOKENS_MAX));
+    expect([0, 1, TOKENS_MAX].map((i) => known(world, idOf(i)))).toEqual(["??", "++", "++"]);
   });
 
   test("their number is limited", async () => {

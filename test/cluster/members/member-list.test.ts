@@ -41,6 +41,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     knowsPartitionKeys: true,
     knowsLimits: true,
     takesSlices: true,
+    evictsTokens: true,
     ...changes,
   };
 }
@@ -70,6 +71,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       knowsPartitionKeys: false,
       knowsLimits: false,
       takesSlices: false,
+      evictsTokens: false,
     }),
   );
 });
