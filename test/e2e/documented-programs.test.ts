@@ -284,7 +284,26 @@ async function end(child: ChildProcess): Promise<void> {
 }
 
 test("the examples of the client's manual run one after the other", () => {
-  const said = execFileSync(join(PINNED, "node"), [build("manual", MANUAL)], { encoding: "utf8" });
+  const recipe = [...programsOf("docs/guides/client.md").values()].find((text) =>
+    text.includes("`copy:"),
+  );
+  const program = `${MANUAL}
+    const { deepEqual } = await import("node:assert/strict");
+    await client.put("cart:lasting", "x");
+    await client.putJson("cart:expiring", 1, { ttl: 600, metadata: { a: 1 } });
+    { ${recipe} }
+    const contents = (prefix) => Array.fromAsync(client.list({ prefix, values: true }),
+      (item) => [item.text(), item.contentType, item.metadata, item.expires]);
+    deepEqual(await contents("copy:cart:"), await contents("cart:"));
+    const worked = [];
+    for (const job of ["2", "3", "1"]) {
+      await client.put("job:" + job, job);
+      await drain(async (text) => void worked.push(text));
+    }
+    deepEqual(worked, ["2", "3"]);
+    deepEqual(await client.deleteAll({ prefix: "job:", start: "job:2" }), 0);
+    deepEqual(await client.deleteAll({ prefix: "job:", start: "2" }), 1);`;
+  const said = execFileSync(join(PINNED, "node"), [build("manual", program)], { encoding: "utf8" });
   expect(said).toBe("cart:7 18\nkeep the first\n[ 'milk', 'tea' ]\nonly 5 left\n");
 });
 

@@ -7,7 +7,14 @@ import { request as requestHttps } from "node:https";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
 import { createEventParser } from "../../src/client/watch/event-parser.ts";
+import { Keyring } from "../../src/cluster/peers/auth/keyring.ts";
+import { utf8Encode } from "../../src/core/base/bytes.ts";
+import type { ActorId } from "../../src/core/base/ids.ts";
+import type { Key } from "../../src/core/base/key.ts";
+import type { Env } from "../../src/env/env.ts";
+import { Sealer } from "../../src/service/sealer.ts";
 import { gyreCommand } from "../harness/dev-cluster.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/requests.ts";
@@ -207,8 +214,72 @@ async function startNode() {
   const token = execFileSync(command, [...args, ...create, "--data", data, "--url", node.url], {
     encoding: "utf8",
   }).trim();
-  return { upstream, node, token };
+  return { upstream, node, token, data };
 }
+
+/** Gives a key the context that 300 starts leave, with one actor for each. */
+async function ageKey(name: string): Promise<void> {
+  const { node, token, data } = await sharedNode();
+  const keyring = new Keyring(systemCrypto, [readFileSync(join(data, "secret"))]);
+  const sealer = new Sealer({ crypto: systemCrypto } as Env, keyring, () => null);
+  const key = { namespace: 1, bytes: utf8Encode(name) } as Key;
+  for (const first of [0, 150]) {
+    const entries = Array.from({ length: 150 }, (_, i) => ({
+      actor: String(first + i).padStart(16, "0") as ActorId,
+      epoch: 0,
+      counter: 1,
+    }));
+    const context = sealer.ofContext(key, { entries, newestStamp: 1 });
+    const headers = { authorization: `Bearer ${token}`, "gyre-context": context };
+    const put = await fetch(`${node.url}/v1/kv/default/${name}`, { method: "PUT", headers });
+    expect(put.status).toBe(204);
+  }
+}
+
+describe.each(PROXIES)("a busy key behind $name", (proxy) => {
+  test.skipIf(proxy.program === undefined)(
+    "works after 300 starts, in a full session",
+    async () => {
+      const { upstream, token } = await sharedNode();
+      const { ask } = await startProxy(proxy, newDirectory(), upstream);
+      const key = `busy-${PROXIES.indexOf(proxy)}`.padEnd(512, "k");
+      await ageKey(key);
+      let session = "new";
+      const send = async (path: string, sent: Sent = {}) => {
+        const headers = {
+          ...sent.headers,
+          authorization: `Bearer ${token}`,
+          "gyre-session": session,
+        };
+        const response = await ask(path, { ...sent, headers });
+        const text = String(await bodyOf(response));
+        expect(response.statusCode, text).toBeLessThan(300);
+        session = String(response.headers["gyre-session"]);
+        return { text, context: String(response.headers["gyre-context"]) };
+      };
+      const batch = async (ops: object[]) => {
+        const headers = { "content-type": "application/json" };
+        const sent = { method: "POST", headers, body: JSON.stringify({ ops }) };
+        const { results } = JSON.parse((await send("/v1/batch/default", sent)).text);
+        for (const { status } of results) expect(status).toBeLessThan(300);
+        return results;
+      };
+      await batch(Array.from({ length: 64 }, (_, i) => ({ op: "put", key: `d${i}`, value: "" })));
+      const path = `/v1/kv/default/${key}`;
+      const { context } = await send(path);
+      expect(context.length).toBeGreaterThan(6000);
+      const headers = {
+        "gyre-context": context,
+        "gyre-metadata": JSON.stringify("m".repeat(1000)),
+      };
+      await send(path, { method: "PUT", body: "put", headers });
+      expect((await send(`${path}?conflict=siblings`)).text).toBe("put");
+      const [got] = await batch([{ op: "get", key }]);
+      await batch([{ op: "put", key, value: btoa("batch"), context: got.context }]);
+      expect((await send(`${path}?conflict=siblings`)).text).toBe("batch");
+    },
+  );
+});
 
 describe.each(PROXIES)("$name", (proxy) => {
   test.skipIf(proxy.program === undefined)(
