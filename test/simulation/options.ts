@@ -122,6 +122,8 @@ export interface ReapingOptions {
   readonly messageLifeMs: number;
   /** Contexts with more entries are compacted. */
   readonly contextEntriesMax: number;
+  /** In most worlds 1, so that even two due keys make rounds overlap. */
+  readonly reapRoundKeys?: number;
 }
 
 /** Machines join and leave while clients are running. */

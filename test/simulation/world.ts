@@ -410,8 +410,8 @@ export class World {
       limitUnits: () => this.overload.limitUnits,
       antiEntropyIntervalMs: options.antiEntropyIntervalMs,
       ...(options.scrubIntervalMs > 0 ? { scrubIntervalMs: options.scrubIntervalMs } : {}),
+      reapRoundKeys: options.seed % 4 === 0 ? 8 : 1,
       ...options.reaping,
-      reapRoundKeys: 1 + (options.seed % 3) ** 3,
       ...(options.freeing && { freesAfterMs: options.freeing.keptMs }),
       ...(options.kinds === undefined ? {} : { receipts: options.kinds.receipts }),
       ...(options.watch && {

@@ -48,6 +48,7 @@ export class Stage {
   readonly traffic: Traffic;
   readonly key: KeyState;
   readonly workload: Workload;
+  readonly noAntiEntropy: Rule;
   /** The nodes that the current put may reach. */
   #reached: readonly number[] = [];
   #writesBack: number | null = null;
@@ -62,7 +63,7 @@ export class Stage {
       (text) => world.trace.add(world.nowMs, text),
     );
     world.network.director = (passage) => this.traffic.direct(passage);
-    this.traffic.lose(({ kind }) => kind === "treeRoots");
+    this.noAntiEntropy = this.traffic.lose(({ kind }) => kind === "treeRoots");
     this.traffic.lose(
       ({ kind, from, to }) =>
         WRITES.has(kind) && from !== this.#writesBack && !this.#reached.includes(to),

@@ -94,6 +94,39 @@ export const SYNC_SCHEDULES = [
     },
   },
   {
+    // The decisions of several rounds are under way when a key is written again. Then an owner loses their removals.
+    name: "overlapping-reaps",
+    owners: [A, B],
+    world: {
+      nodes: 3,
+      reaping: { ...REAPING, reapRoundKeys: 2 },
+      workload: { ...WORKLOAD, keys: 12 },
+    },
+    async play(stage) {
+      const { world, traffic } = stage;
+      const keys = [...world.ledger.keys.values()];
+      const unasked = traffic.lose(({ kind }) => kind === "reapAsk");
+      for (const key of keys) {
+        await stage.write([A, B], STRICT_READ, "put", { key });
+        await stage.write([A, B], STRICT_READ, "delete", { key });
+      }
+      await stage.allow(undefined, REAPING.graceMs + 6 * REAPING.messageLifeMs);
+      const held = traffic.hold(({ kind }) => kind === "reapDo");
+      unasked.lift();
+      await stage.until("two rounds have decided", () => held.met() > 2);
+      await stage.write([A, B]);
+      world.node(B).heldSyncs = [];
+      held.lift();
+      await stage.allow(undefined, 200);
+      cutPower(stage, B);
+      // It returns the tombstones that only one owner has removed.
+      stage.noAntiEntropy.lift();
+      const rowsAt = (at: number) => keys.filter((key) => world.node(at).rowOf(key)).length;
+      await stage.expect("the other keys are reaped", () => rowsAt(A) + rowsAt(B) === 2);
+      await stage.read([A, B]);
+    },
+  },
+  {
     // Puts and gets of one key wait for B's disk, and fill A's lane. Gets of another key share their messages.
     name: "hung-fsync-of-neighbour",
     owners: [A, B],
