@@ -23,7 +23,8 @@ const REGIONS = ["eu", "us", "ap"];
 const KEYS = { expiring: 20, deleted: 6 };
 const ROWS_PER_VISIT = KEYS.expiring + KEYS.deleted + 4;
 const TTL_SECONDS = 5;
-const PEAK = { clients: 192, ms: 15_000 };
+/** The peak is the best rate of these stages. */
+const PEAK = { clients: [16, 32, 64, 128, 256], stageMs: 10_000 };
 const SAMPLE_MS = 5_000;
 /** From the peak of the third quarter to that of the last. Without reaping, rows would grow by a third. */
 const GROWTH_MAX = 0.1;
@@ -100,16 +101,22 @@ async function visit(clients: readonly GyreClient[]): Promise<void> {
   if (failure !== undefined) visits.lastError = String(failure.reason);
 }
 
-/** Visits a second. The first half of the time warms the nodes up. */
+/** Visits a second. */
 async function measurePeak(clients: readonly GyreClient[]): Promise<number> {
-  const endMs = performance.now() + 2 * PEAK.ms;
-  const loops = Array.from({ length: PEAK.clients }, async () => {
-    while (performance.now() < endMs) await visit(clients);
-  });
-  await pause(PEAK.ms);
-  const before = visits.done;
-  await pause(PEAK.ms);
-  const peak = (1_000 * (visits.done - before)) / PEAK.ms;
+  const loops: Promise<void>[] = [];
+  let [peak, isOver] = [0, false];
+  const loop = async (): Promise<void> => {
+    while (!isOver) await visit(clients);
+  };
+  for (const count of PEAK.clients) {
+    const before = visits.done;
+    while (loops.length < count) loops.push(loop());
+    await pause(PEAK.stageMs);
+    const rate = (1_000 * (visits.done - before)) / PEAK.stageMs;
+    console.log(`${count} clients: ${rate} visits a second ${visits.lastError}`);
+    peak = Math.max(peak, rate);
+  }
+  isOver = true;
   await Promise.all(loops);
   return peak;
 }

@@ -22,7 +22,7 @@ export interface ScrubOptions {
 
 /** When the last scrub ended, by the wall clock: 8 bytes, ms since 1970. */
 const META_SCRUBBED_AT = "scrubbed-at";
-/** The ring position that a scrub has reached, after the META_SCRUBBED_AT that it follows: 0.4.0 updates only that. */
+/** A copy of META_SCRUBBED_AT, and the running scrub's ring position. It is stale if the copy differs. */
 const META_POSITION = "scrub-position";
 /** A restart repeats at most this much of a scrub. */
 const SAVE_MS = 60_000;

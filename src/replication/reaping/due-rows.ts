@@ -33,8 +33,9 @@ export class DueRows {
   readonly found: DueRow[] = [];
   /** The share of due rows, whoever reaps them, among the latest that were visited. */
   density = 0;
+  visited = 0;
   /** No row that the last walk has left behind, or that was written since it began, is due before this wall time. */
-  #nextMs = NEVER;
+  nextMs = NEVER;
   /** The last walk has passed a row that another layout or other actors could make due here. */
   #hasSkipped = false;
   #layout: ActiveLayout | undefined;
@@ -49,7 +50,7 @@ export class DueRows {
     });
     store.observeRows({
       changed: (_key, _before, after, record) => {
-        if (after !== null) this.#nextMs = Math.min(this.#nextMs, record ? this.#dueMs(record) : 0);
+        if (after !== null) this.nextMs = Math.min(this.nextMs, record ? this.#dueMs(record) : 0);
       },
       lost: () => this.expect(),
     });
@@ -57,14 +58,14 @@ export class DueRows {
 
   /** Asks for another walk, from this time on. */
   expect(atMs = 0): void {
-    if (atMs < this.#nextMs) this.#nextMs = atMs;
+    if (atMs < this.nextMs) this.nextMs = atMs;
   }
 
   /** Begins another walk if it can find anything. */
   beginIfDue(): void {
     this.#follow();
-    if (this.#reaping.r.clock.nowForExpiryMs() <= this.#nextMs) return;
-    this.#nextMs = NEVER;
+    if (this.#reaping.r.clock.nowForExpiryMs() <= this.nextMs) return;
+    this.nextMs = NEVER;
     this.#hasSkipped = false;
     this.cursor.restart();
   }
@@ -106,6 +107,7 @@ export class DueRows {
 
   #visit({ namespace, keyBytes, sequence }: PlacedRow, head: CausalRecord): void {
     const { r, graceMs, quiet, retention, contextEntriesMax } = this.#reaping;
+    this.visited++;
     const dueMs = this.#dueMs(head);
     this.density *= 1 - 1 / DENSITY_ROWS;
     if (dueMs === NEVER) return;

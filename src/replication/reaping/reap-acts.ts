@@ -14,9 +14,9 @@ import type { Horizon, Horizons } from "./horizons.ts";
 import { type Judge, judge } from "./reap-judge.ts";
 import type { ReapItem, ReapMessage } from "./reap-messages.ts";
 
-/** The most value bytes that one step removes. A step blocks the thread. */
+/** The most value bytes of one round. A commit, which blocks the thread, may remove half as much again. */
 export const REMOVED_BYTES_MAX = 8 * 1024 * 1024;
-/** The keys of a commit while reaping is outpaced. Writes share commits too, and only three may wait for an fsync. */
+/** The keys of a commit while reaping is outpaced. It is large because few commits may wait for an fsync. */
 const OUTPACED_COMMIT_KEYS = 2_048;
 
 export interface Reaping extends Judge {

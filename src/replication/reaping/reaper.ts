@@ -44,11 +44,13 @@ export interface ReaperStatus {
 
 /** The pause after a member was unreachable. */
 const POSTPONED_PAUSE_MS = 10_000;
-/** The most walks per grace period. A due row waits at most an hour for the next. */
+/** The most walks per grace period. */
 const WALKS_PER_GRACE = 24;
 const WALK_PAUSE_MIN_MS = 100;
 const WALK_PAUSE_MAX_MS = 3_600_000;
-/** Rounds under way at once. Across 200 ms, the most allow a node 20,000 keys a second. */
+/** A walk of a large table that found little is followed by a rest for each row. A due row makes up for many others. */
+const REST = { rowMs: 0.5, rowsPerDueRow: 200, gracesMax: 0.5 };
+/** Rounds under way at once. With the maximum, a node reaps 20,000 keys a second across 200 ms. */
 const WINDOW = { min: 2, max: 16 };
 /** With fewer due rows than this share, a long walk is no reason to slow down clients further. */
 const DENSE = 0.1;
@@ -80,6 +82,7 @@ export class Reaper implements Worker {
   /** Null once all rows that the walk has found have had their round. */
   #walk: { readonly beganMs: number; hasFound?: true } | null = null;
   #lastBacklogMs = 0;
+  #rowsTaken = 0;
   /** The size of the table when reaping was last on time. */
   #rowsOnTime = 0;
   /** The pause that the walk needs, if it cannot go on. */
@@ -116,9 +119,11 @@ export class Reaper implements Worker {
     return { state: isResting ? "resting" : "walking", postponed, kept };
   }
 
-  /** How long due rows wait for the walk: the duration of this one or the last, if it has found any. */
+  /** How long due rows wait: for a member, or for this walk or the last, if it has found any. */
   get backlogMs(): number {
-    return Math.max(this.#lastBacklogMs, this.#walk?.hasFound ? this.#walkMs : 0);
+    const sinceMs = Math.max(this.#postponed?.sinceMs ?? Infinity, this.#due.nextMs);
+    const postponedMs = this.#reaping.r.env.clock.wallMs() - sinceMs;
+    return Math.max(this.#lastBacklogMs, postponedMs, this.#walk?.hasFound ? this.#walkMs : 0);
   }
 
   get isBehind(): boolean {
@@ -194,7 +199,7 @@ export class Reaper implements Worker {
     return isGrowing && overdueMs > lifeMs ? LAG.outpaced : LAG.overdue;
   }
 
-  /** Returns the pause, which counts from the start of the walk. */
+  /** Returns the pause until the next walk. */
   #endWalk(): number {
     const tookMs = this.#walkMs;
     this.#lastBacklogMs = this.#walk?.hasFound ? tookMs : 0;
@@ -203,7 +208,10 @@ export class Reaper implements Worker {
     this.#hasExchanged = false;
     this.#keptBefore = this.#kept;
     this.#kept = {};
-    return Math.max(WALK_PAUSE_MIN_MS, this.#walkPauseMs - tookMs);
+    const rowsInVain = this.#due.visited - REST.rowsPerDueRow * this.#rowsTaken;
+    const restMs = Math.min(REST.gracesMax * this.#reaping.graceMs, REST.rowMs * rowsInVain);
+    [this.#due.visited, this.#rowsTaken] = [0, 0];
+    return Math.max(WALK_PAUSE_MIN_MS, this.#walkPauseMs - tookMs, restMs);
   }
 
   async #runRound(runner: number): Promise<number> {
@@ -212,6 +220,7 @@ export class Reaper implements Worker {
     const isCleared = this.#hasExchanged && membership.layout() === this.#layout;
     const rows = isCleared && runner < this.#window && !this.#mayScan ? this.#due.take() : [];
     if (rows.length === 0) return WALK_PAUSE_MAX_MS;
+    this.#rowsTaken += rows.length;
     if (this.#running++ > 0) counters.reapRoundsOverlapped++;
     scheduler.noteBehind(this.#lag);
     this.#wake?.();
@@ -300,14 +309,14 @@ export class Reaper implements Worker {
     const done = await this.#inParts(removed, (part) =>
       this.#removals.apply({ layout, items: part, actors, isVoid }, agreedMs + 2 * waitMs),
     );
-    // Work that has waited this long runs beyond its node's share.
+    // Shrink the window if a node had to run its part without waiting for its turn.
     const waitedMs = Math.max(agreedMs - askedMs, r.env.clock.monotonicMs() - agreedMs);
     const window = this.#window + (waitedMs < waitMs ? 1 : -1);
     this.#window = Math.min(Math.max(window, WINDOW.min), WINDOW.max);
     return swept + done.flat().filter(Boolean).length;
   }
 
-  /** Acts on one message's worth of items at a time, side by side. A simulation's small rounds have as many parts. */
+  /** Acts on one message's worth of items at a time, side by side. Smaller rounds, as in tests, get smaller parts. */
   #inParts<T>(items: readonly ReapItem[], act: (part: ReapItem[]) => Promise<T>): Promise<T[]> {
     const size = Math.ceil((this.#reaping.roundKeys * REAP_KEYS_MAX) / REAP_ROUND_KEYS);
     const parts: Promise<T>[] = [];

@@ -91,10 +91,11 @@ export class WalkCursor implements Worker {
       if (!isDamage(error)) throw error;
       if (!cursors.some((cursor) => cursor.#hasFailed))
         logger.error("tree-scan-failed", { reason: error.message });
+      const pauseMs = this.#hasFailed ? POLL_MS.damaged : POLL_MS.waiting;
       this.#hasFailed = true;
       // From here it goes alone: the damage may be in a namespace that only the others need.
       if (!this.isDone) this.#at = { ...this.#at };
-      return POLL_MS.damaged;
+      return pauseMs;
     }
   }
 

@@ -194,6 +194,32 @@ test("the trees go on without a reaper that waits for a member, which then misse
   await c.stop();
 });
 
+test("due rows that wait for a member count as a backlog, also between walks", async () => {
+  const c = pair(0);
+  const backlogMs = () => c.reapers[0]?.reaper.backlogMs;
+  await c.pass(GRACE_MS);
+  c.down.add(c.node(1).id);
+  await c.pass(GRACE_MS);
+  expect(backlogMs()).toBe(0);
+  const dead = tombstoneOf(dotOf(1, 1, 1), { stamp: 1 });
+  c.node(0).store.write(c.key("k"), { context: [dead.dot], siblings: [dead] }, null);
+  await c.pass(GRACE_MS);
+  expect(backlogMs()).toBeGreaterThan(GRACE_MS);
+  await c.stop();
+});
+
+test("a trickle of due rows does not keep a large table walking", async () => {
+  const { seen, write, pass } = started();
+  // Enough for a rest of a quarter of the grace period. Small tables are walked 24 times in that period.
+  const rows = GRACE_MS / 2;
+  for (let i = ROWS; i < rows; i++) write({}, { text: `k${i}` });
+  for (let i = 0; i < 24; i++) {
+    write({ deleted: true, stamp: 1 });
+    await pass(1 / 24);
+  }
+  expect(Math.round(seen.rows / rows)).toBe(4);
+});
+
 test("a row that another node has to reap causes no walk until the layout changes", async () => {
   const c = pair(1);
   const [first, second] = c.positions("k0").owners.map(({ node }) => node);
