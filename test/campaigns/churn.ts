@@ -11,7 +11,7 @@ import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { createClient, type GyreClient } from "../../src/client/client.ts";
 import { tryLock } from "../../src/client/coordination/lock.ts";
-import { createRateLimiter } from "../../src/client/coordination/rate-limit.ts";
+import { createRateLimiter, type RateLimiter } from "../../src/client/coordination/rate-limit.ts";
 import { MESSAGE_LIFE_MS } from "../../src/core/base/limits.ts";
 import { bundledCommand, RUNTIMES } from "../harness/dev-cluster.ts";
 import { ask } from "../harness/requests.ts";
@@ -20,11 +20,11 @@ import { readCommandLine } from "../support/command-line.ts";
 
 const REGIONS = ["eu", "us", "ap"];
 /** The keys of one visit. It also has a lock, a limiter's window, a counter and a mirrored key. */
-const KEYS = { expiring: 20, deleted: 6 };
+const KEYS = { expiring: 76, deleted: 20 };
 const ROWS_PER_VISIT = KEYS.expiring + KEYS.deleted + 4;
 const TTL_SECONDS = 5;
-/** The peak is the best rate of these stages. */
-const PEAK = { clients: [16, 32, 64, 128, 256], stageMs: 10_000 };
+/** The peak is the best rate of these stages. They end once the cluster fails visits. */
+const PEAK = { clients: [8, 16, 24, 32, 48, 64, 96, 128], stageMs: 10_000 };
 const SAMPLE_MS = 5_000;
 /** From the peak of the third quarter to that of the last. Without reaping, rows would grow by a third. */
 const GROWTH_MAX = 0.1;
@@ -58,6 +58,7 @@ const cluster = new ServeCluster({
   flags: ["--grace-ms", String(MESSAGE_LIFE_MS)],
 });
 const visits = { begun: 0, done: 0, failed: 0, lastError: "" };
+const limiters = new Map<GyreClient, RateLimiter>();
 const verdicts: boolean[] = [];
 
 function check(isMet: boolean, claim: string): void {
@@ -84,12 +85,9 @@ async function visit(clients: readonly GyreClient[]): Promise<void> {
   const client = clients[visits.begun++ % clients.length] as GyreClient;
   const id = crypto.randomUUID();
   const atomic = { namespace: "atomic" };
-  const limiter = createRateLimiter(client, {
-    ...atomic,
-    algorithm: "fixed",
-    limit: 5,
-    windowSeconds: TTL_SECONDS,
-  });
+  const options = { ...atomic, algorithm: "fixed", limit: 5, windowSeconds: TTL_SECONDS } as const;
+  const limiter = limiters.get(client) ?? createRateLimiter(client, options);
+  limiters.set(client, limiter);
   const outcomes = await Promise.allSettled([
     writeKeys(client, id),
     tryLock(client, `lock:${id}`, atomic).then((lock) => lock?.release()),
@@ -114,6 +112,7 @@ async function measurePeak(clients: readonly GyreClient[]): Promise<number> {
     await pause(PEAK.stageMs);
     const rate = (1_000 * (visits.done - before)) / PEAK.stageMs;
     console.log(`${count} clients: ${rate} visits a second ${visits.lastError}`);
+    if (rate < peak && visits.failed > 0) break;
     peak = Math.max(peak, rate);
   }
   isOver = true;

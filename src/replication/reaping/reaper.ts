@@ -49,7 +49,7 @@ const WALKS_PER_GRACE = 24;
 const WALK_PAUSE_MIN_MS = 100;
 const WALK_PAUSE_MAX_MS = 3_600_000;
 /** A walk of a large table that found little is followed by a rest for each row. A due row makes up for many others. */
-const REST = { rowMs: 0.5, rowsPerDueRow: 200, gracesMax: 0.5 };
+const REST = { rowMs: 0.5, freeRows: 2_000, rowsPerDueRow: 200, gracesMax: 0.5 };
 /** Rounds under way at once. With the maximum, a node reaps 20,000 keys a second across 200 ms. */
 const WINDOW = { min: 2, max: 16 };
 /** With fewer due rows than this share, a long walk is no reason to slow down clients further. */
@@ -208,7 +208,7 @@ export class Reaper implements Worker {
     this.#hasExchanged = false;
     this.#keptBefore = this.#kept;
     this.#kept = {};
-    const rowsInVain = this.#due.visited - REST.rowsPerDueRow * this.#rowsTaken;
+    const rowsInVain = this.#due.visited - REST.freeRows - REST.rowsPerDueRow * this.#rowsTaken;
     const restMs = Math.min(REST.gracesMax * this.#reaping.graceMs, REST.rowMs * rowsInVain);
     [this.#due.visited, this.#rowsTaken] = [0, 0];
     return Math.max(WALK_PAUSE_MIN_MS, this.#walkPauseMs - tookMs, restMs);

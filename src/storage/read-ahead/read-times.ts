@@ -3,16 +3,24 @@ import type { ReadAheadMode } from "../../env/disk.ts";
 
 /** A statement that finds its pages in memory takes less than this. The rest of its time counts as waiting. */
 const WARM_MS = { statement: 0.15, row: 0.01, byte: 0.000_005 };
-/** Read-ahead begins once this many statements have waited this long within a window. */
-const SLOW = { statements: 4, waitMs: 20, windowMs: 1_000 };
+/** Read-ahead begins once this many statements, with this share of the rows, have waited this long within a window. */
+const SLOW = { statements: 4, share: 1 / 8, waitMs: 20, windowMs: 1_000 };
 /** The page cache serves a read several times faster than this, and hardly any disk does. */
 const PROBE_SLOW_MS = 0.07;
-const PROBE_PAUSE_MIN_MS = 2;
-/** Probes block the event loop, for at most this share of the time. */
+const PROBE_PAUSE_MS = { min: 2, max: 200 };
+/** Probes block the event loop, for this share of the time unless one takes over 2 ms. */
 const PROBE_SHARE = 0.01;
 /** Read-ahead ends when fewer than one in this many probes is slow: it would cost more time than it saves. */
 const PROBES_PER_SLOW = 12;
 const CREDIT = { first: 12, max: 96 };
+
+const windowFrom = (beganMs: number) => ({
+  beganMs,
+  statements: 0,
+  waitMs: 0,
+  rows: 0,
+  slowRows: 0,
+});
 
 /**
  * Measures how long reads block the event loop, and turns read-ahead on and off. Slow statements turn it on, although a
@@ -26,7 +34,7 @@ export class ReadTimes {
   /** How many more fast probes end the read-ahead. */
   #credit = 0;
   #nextProbeMs = Number.NEGATIVE_INFINITY;
-  #window = { beganMs: Number.NEGATIVE_INFINITY, statements: 0, waitMs: 0 };
+  #window = windowFrom(Number.NEGATIVE_INFINITY);
 
   constructor(clock: Clock, mode: ReadAheadMode) {
     this.#clock = clock;
@@ -44,25 +52,26 @@ export class ReadTimes {
   noteStatement(beganMs: number, rows: number, bytes: number): void {
     const warmMs = WARM_MS.statement + rows * WARM_MS.row + bytes * WARM_MS.byte;
     const waitMs = this.#clock.monotonicMs() - beganMs - warmMs;
+    this.#window.rows += rows;
     if (waitMs <= 0) return;
     this.waitMs += waitMs;
     if (this.#mode !== "auto" || this.#credit > 0 || beganMs < this.#window.beganMs) return;
-    if (beganMs > this.#window.beganMs + SLOW.windowMs)
-      this.#window = { beganMs, statements: 0, waitMs: 0 };
-    this.#window.waitMs += waitMs;
-    if (++this.#window.statements >= SLOW.statements && this.#window.waitMs >= SLOW.waitMs) {
-      this.#credit = CREDIT.first;
-    }
+    if (beganMs > this.#window.beganMs + SLOW.windowMs) this.#window = windowFrom(beganMs);
+    const window = this.#window;
+    window.waitMs += waitMs;
+    window.slowRows += rows;
+    const isLong = ++window.statements >= SLOW.statements && window.waitMs >= SLOW.waitMs;
+    if (isLong && window.slowRows >= SLOW.share * window.rows) this.#credit = CREDIT.first;
   }
 
   noteProbe(tookMs: number): void {
     const nowMs = this.#clock.monotonicMs();
+    const { min, max } = PROBE_PAUSE_MS;
     this.waitMs += tookMs;
-    this.#nextProbeMs = nowMs + Math.max(PROBE_PAUSE_MIN_MS, tookMs / PROBE_SHARE);
+    this.#nextProbeMs = nowMs + Math.min(max, Math.max(min, tookMs / PROBE_SHARE));
     const earned = tookMs > PROBE_SLOW_MS ? PROBES_PER_SLOW : 0;
     this.#credit = Math.min(CREDIT.max, this.#credit + earned - 1);
     // The pause limits what false starts cost a busy machine.
-    if (this.#credit === 0)
-      this.#window = { beganMs: nowMs + SLOW.windowMs / 4, statements: 0, waitMs: 0 };
+    if (this.#credit === 0) this.#window = windowFrom(nowMs + SLOW.windowMs / 4);
   }
 }

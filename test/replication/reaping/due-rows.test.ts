@@ -211,7 +211,7 @@ test("due rows that wait for a member count as a backlog, also between walks", a
 test("a trickle of due rows does not keep a large table walking", async () => {
   const { seen, write, pass } = started();
   // Enough for a rest of a quarter of the grace period. Small tables are walked 24 times in that period.
-  const rows = GRACE_MS / 2;
+  const rows = 2_000 + GRACE_MS / 2;
   for (let i = ROWS; i < rows; i++) write({}, { text: `k${i}` });
   for (let i = 0; i < 24; i++) {
     write({ deleted: true, stamp: 1 });

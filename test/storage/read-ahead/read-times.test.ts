@@ -49,3 +49,11 @@ test.each(["always", "never"] as const)("the mode %s measures the wait, but igno
   expect([times.isOn, statements(200, 2), probeFor(1_000, 0.002)]).toEqual([isOn, isOn, isOn]);
   expect(times.waitMs).toBeGreaterThan(300);
 });
+
+test("a busy processor, which interrupts few statements and probes, does not keep it on", () => {
+  const { times, statements, probeFor } = timesIn("auto");
+  for (let i = 0; i < 100; i++) expect(statements(50, 0.02) || statements(1, 10)).toBe(false);
+  expect(statements(1_000, 2)).toBe(true);
+  times.noteProbe(50);
+  expect(probeFor(500, 0.002)).toBe(false);
+});
