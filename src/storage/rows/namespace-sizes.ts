@@ -168,7 +168,7 @@ export class NamespaceSizes {
       this.#counts -= LIST_COUNTS + list.length / 2;
     this.#expiries.delete(endMs);
     this.#horizonMs = endMs;
-    // Half of the time frees memory for the walk, and the other half lets it finish.
+    // Start halfway to the horizon: expiries have freed some memory by then, and the walk still has time to finish.
     this.#nextWalkMs = (this.#expiredMs + endMs) / 2;
   }
 

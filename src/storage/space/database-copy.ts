@@ -36,8 +36,10 @@ const SIDE_ROWS = `SELECT shelf, place, namespace, key,
   ORDER BY shelf, place, namespace, key LIMIT ?`;
 /** A slice may copy this many bytes of large bodies per row. */
 const ROW_BYTES = 4096;
-/** Changes applied per step at least (a few ms). Otherwise the copy of a busy node would never finish. */
-const CHANGES_MIN = 128;
+/** Rows scanned at least beside changes (a few ms). Applying those may take the whole time slice. */
+const ROWS_MIN = 128;
+/** A step applies all pending changes of a table up to these limits, so that a burst does not stall requests. */
+const FOLLOWED_MAX = { rows: 2048, bytes: 16 * 1024 * 1024 };
 /** Pending changes are held in temporary tables: some 100 MB at this limit. */
 const CHANGES_MAX = 1_000_000;
 
@@ -99,15 +101,18 @@ export class DatabaseCopy {
   }
 
   /**
-   * Copies `rows` rows, and applies at least twice as many changes per table. Returns false when the copy is complete.
-   * REQUIRES no open transaction. @throws SqliteError also if rows change faster than that.
+   * Applies the pending changes, and copies at least `rows` rows. Returns false when the copy is complete.
+   * REQUIRES no open transaction. @throws SqliteError also if too many changes are pending.
    */
   step(rows: number): boolean {
     return this.#inTransaction(() => {
-      const isCopying = this.#tables.some((table) => table.copy(rows));
-      const changes = Math.max(CHANGES_MIN, 2 * rows);
-      const areBehind = this.#tables.map((table) => table.follow(changes));
-      return isCopying || areBehind.includes(true) || this.#checkSideRows(changes);
+      const followed = { rows: 0, bytes: 0 };
+      const areBehind = this.#tables.map((table) => table.follow(followed));
+      // Each change may be a new row ahead of the scan, which must outrun them.
+      const scanned = followed.rows === 0 ? rows : Math.max(rows, ROWS_MIN) + followed.rows;
+      const bytes = scanned * ROW_BYTES + followed.bytes;
+      const isCopying = this.#tables.some((table) => table.copy(scanned, bytes));
+      return isCopying || areBehind.includes(true) || this.#checkSideRows(2 * scanned);
     });
   }
 
@@ -193,8 +198,8 @@ class TableCopy {
     );
     this.#remove = database.prepare(`DELETE FROM ${COPY}.${table} WHERE ${isIt}`);
     this.#changed = database.prepare(
-      `SELECT ${names}, ${table === "large_body" ? bytesOf("changed") : "0"} AS bytes
-       FROM temp.changed_${table} AS changed LIMIT ?`,
+      `SELECT rowid AS id, ${names}, ${table === "large_body" ? bytesOf("changed") : "0"} AS bytes
+       FROM temp.changed_${table} AS changed ORDER BY rowid LIMIT ?`,
     );
     this.#newestChange = database.prepare(`SELECT max(rowid) AS id FROM temp.changed_${table}`);
     this.#forget = database.prepare(`DELETE FROM temp.changed_${table} WHERE ${isIt}`);
@@ -208,7 +213,7 @@ class TableCopy {
     return this.#counted === null || this.#counted.get()?.["rows"] === this.#rows;
   }
 
-  copy(rows: number): boolean {
+  copy(rows: number, bytesMax: number): boolean {
     if (this.#isCopied) return false;
     const found = this.#next.all(...this.#last, rows);
     let bytes = 0;
@@ -224,20 +229,20 @@ class TableCopy {
       this.#last = name;
       bytes += Number(row["bytes"]);
       this.#unsynced.pages += 1 + Number(row["bytes"]) / ROW_BYTES;
-      if (bytes >= rows * ROW_BYTES) return true;
+      if (bytes >= bytesMax) return true;
     }
     this.#isCopied = found.length < rows;
     return true;
   }
 
-  follow(rows: number): boolean {
-    // Row ids restart at 1 whenever the table is empty.
-    if (Number(this.#newestChange.get()?.["id"]) > CHANGES_MAX) {
+  /** Applies the oldest changes, and adds them to `followed`. True if more may be left. */
+  follow(followed: { rows: number; bytes: number }): boolean {
+    const changed = this.#changed.all(FOLLOWED_MAX.rows);
+    if (Number(this.#newestChange.get()?.["id"]) - Number(changed[0]?.["id"]) >= CHANGES_MAX) {
       throw new SqliteError("other", "rows change faster than they are copied");
     }
-    const changed = this.#changed.all(rows);
-    let bytes = 0;
     for (const row of changed) {
+      followed.rows++;
       const name = this.#nameOf(row);
       this.#forget.run(...name);
       // The scan has yet to reach this row.
@@ -246,11 +251,11 @@ class TableCopy {
       this.#rows -= this.#changes();
       this.#put.run(...name);
       this.#rows += this.#changes();
-      bytes += Number(row["bytes"]);
+      followed.bytes += Number(row["bytes"]);
       this.#unsynced.pages += 1 + Number(row["bytes"]) / ROW_BYTES;
-      if (bytes >= rows * ROW_BYTES) return true;
+      if (followed.bytes >= FOLLOWED_MAX.bytes) return true;
     }
-    return changed.length === rows;
+    return changed.length === FOLLOWED_MAX.rows;
   }
 
   #nameOf(row: SqlRow): SqlValue[] {

@@ -6,6 +6,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
 import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../env/sqlite.ts";
+import { isDamage } from "../repair/malformed-rows.ts";
 import { setSpilling } from "../repair/spill.ts";
 import { PAGE_BYTES } from "../tables/schema.ts";
 import { beginCopy, COPY, DatabaseCopy, endCopy } from "./database-copy.ts";
@@ -13,8 +14,9 @@ import type { RenewableDatabase } from "./renewable-database.ts";
 
 /** Free space required beyond the copy, so that the node does not run out meanwhile. */
 const SPACE_BYTES = 64 * 1024 * 1024;
-/** Unsynced pages of the copy that start a background fsync, and that may be left for the last one, which blocks. */
+/** A background fsync starts at `background` unsynced pages. The final fsync blocks, so it aims for at most `last`. */
 const UNSYNCED_PAGES = { background: 16_384, last: 128 };
+const RETRY_MS = 6 * 3_600_000;
 /** The tables that are copied. */
 const TABLE_NAMES = "'record', 'aside', 'meta', 'large_body', 'counter'";
 
@@ -38,9 +40,9 @@ export class DatabaseRenewal {
   /** The copy's latest background fsync, and the pages that it covers: infinite if the copy was incomplete. */
   #fsync: { state: "running" | "done" | "failed"; readonly pages: number } | null = null;
   /** A backup has interrupted the copy, and changes are no longer tracked. */
-  #isHalted = false;
-  /** Until the next start. */
-  #isGivenUp = false;
+  isHalted = false;
+  /** Infinite after damage, which another copy would only find again. */
+  #retryAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     database: RenewableDatabase,
@@ -74,11 +76,12 @@ export class DatabaseRenewal {
 
   /** Returns false if there is nothing to do now. REQUIRES no open transaction. */
   step(rows: number, usedPages: number, onRenewed: () => void): boolean {
-    if (this.#isGivenUp) return false;
+    const nowMs = this.parts.clock.monotonicMs();
+    if (nowMs < this.#retryAtMs) return false;
     if (this.#database.isBeingCopied) {
       // A backup may take hours and needs the connection to stay open. The copy restarts afterwards.
-      if (this.isUnderWay && !this.#isHalted) endCopy(this.#database);
-      this.#isHalted = this.isUnderWay;
+      if (this.isUnderWay && !this.isHalted) endCopy(this.#database);
+      this.isHalted = this.isUnderWay;
       return false;
     }
     try {
@@ -86,7 +89,8 @@ export class DatabaseRenewal {
     } catch (error) {
       if (!(error instanceof SqliteError)) throw error;
       this.parts.logger.warn("database-not-renewed", { file: this.#path, reason: error.message });
-      this.#isGivenUp = true;
+      const isFinal = error.kind === "disordered" || isDamage(error);
+      this.#retryAtMs = isFinal ? Number.POSITIVE_INFINITY : nowMs + RETRY_MS;
       this.#end();
       return false;
     }
@@ -101,7 +105,7 @@ export class DatabaseRenewal {
       this.#begin();
       return true;
     }
-    if (this.#isHalted || this.#hasNewFormat()) {
+    if (this.isHalted || this.#hasNewFormat()) {
       this.#end();
       return true;
     }
@@ -174,7 +178,7 @@ export class DatabaseRenewal {
   #end(isWhole = false): boolean {
     const { files, logger } = this.parts;
     this.#copy = null;
-    this.#isHalted = false;
+    this.isHalted = false;
     endCopy(this.#database);
     const log = `${this.#path}-wal`;
     if (isWhole) {
@@ -196,7 +200,7 @@ export class DatabaseRenewal {
     });
     setSpilling(this.#database, false);
     if (isRenewed) logger.info("database-renewed", { file: this.#path });
-    else if (isWhole) this.#isGivenUp = true;
+    else if (isWhole) this.#retryAtMs = this.parts.clock.monotonicMs() + RETRY_MS;
     return isRenewed;
   }
 

@@ -19,7 +19,7 @@ const SEARCHED_PAGES = 2 ** 21;
 const LONG_LIST_PAGES = 2 ** 17;
 const SETTLE_MS = 60_000;
 /** Pages that were released and then needed again stay until they are unused for longer than a weekly cycle. */
-const KEEP_MS = 8 * 86_400_000;
+const KEEP_HOURS = 8 * 24;
 /** With a smaller share of the disk free, space matters more than latency. `GyreDiskFull` fires there too. */
 const NEARLY_FULL = 0.05;
 
@@ -37,7 +37,9 @@ export class DatabaseSpace {
   #isReleasing = false;
   #hasWarned = false;
   /** In pages: the file's last and greatest size, and what it took back after shrinking. */
-  readonly #churn = { last: 0, peak: 0, kept: 0, usedMs: 0 };
+  readonly #churn = { last: 0, peak: 0, kept: 0 };
+  /** The most pages in use in each of the last KEEP_HOURS. */
+  readonly #usedByHour = new Map<number, number>();
   /** The length of the free list when it last grew. */
   #grown = { free: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
 
@@ -127,10 +129,12 @@ export class DatabaseSpace {
     const churn = this.#churn;
     const regrown = Math.min(all, churn.peak) - churn.last;
     churn.kept = regrown < 0 ? Math.min(churn.kept, free) : churn.kept + regrown;
-    if (regrown > 0 || free < churn.kept / 2) churn.usedMs = nowMs;
-    if (nowMs > churn.usedMs + KEEP_MS) churn.kept = 0;
     [churn.last, churn.peak] = [all, Math.max(all, churn.peak)];
-    return churn.kept;
+    const [used, hour] = [this.#usedByHour, Math.floor(nowMs / 3_600_000)];
+    // A file grows only when all its pages are in use.
+    used.set(hour, Math.max(used.get(hour) ?? 0, regrown > 0 ? all : all - free));
+    for (const past of used.keys()) if (past < hour - KEEP_HOURS) used.delete(past);
+    return Math.min(churn.kept, Math.max(...used.values()) - (all - free));
   }
 
   #shrink(pages: number, usedPages: number): boolean {

@@ -322,13 +322,14 @@ export class SqliteDisk implements Disk {
     this.maintain();
   }
 
-  isRenewing = (): boolean => this.#space.renewal?.isUnderWay === true;
+  isRenewing = (): boolean =>
+    this.#space.renewal?.isUnderWay === true && !this.#space.renewal.isHalted;
 
   tidy(pages: number): boolean {
     // Releasing pages commits, and nothing else would sync that.
     this.#sync.use("usual");
     const isMore = this.#space.tidy(pages);
-    if (isMore) this.#log.released(pages);
+    if (isMore && !this.isRenewing()) this.#log.released(pages);
     if (this.isPointerMapDamaged) this.suspect();
     return isMore;
   }

@@ -33,6 +33,7 @@ let directory: TemporaryDirectory;
 let path: string;
 let disk: SqliteDisk;
 let freeBytes: number;
+let nowMs: number;
 /** Of the copy, without holding up the process. */
 let synced: () => Promise<void>;
 /** Called before the steps that give the copy its name, and after the last. */
@@ -54,6 +55,7 @@ beforeEach(() => {
   mayFail = () => undefined;
   livesFor = Number.POSITIVE_INFINITY;
   sequence = 0;
+  nowMs = 0;
   isSuspected = false;
   model = new Map();
   const database = driver.open(path);
@@ -93,7 +95,7 @@ function open(more: Partial<SqliteDiskOptions> = {}): void {
       system.remove(name);
     },
   };
-  const clock = { monotonicMs: () => 0 };
+  const clock = { monotonicMs: () => nowMs };
   const renewal = { files, logger, clock, freeSpace: () => ({ bytes: 0, freeBytes }) };
   const onSuspect = (): void => {
     isSuspected = true;
@@ -269,13 +271,20 @@ function failAt(failing: Parameters<typeof mayFail>[0]): void {
 }
 
 test.each(["sync", "rename"] as const)(
-  "a copy whose final %s fails is discarded, and the old file stays in use",
+  "a copy whose final %s fails is discarded, and the old file stays in use until a retry",
   async (step) => {
     failAt(step);
     while (disk.tidy(100)) await DONE;
     expect(events()).toEqual(["database-renewal-began", "database-not-renewed"]);
     expect(existsSync(`${path}.smaller`)).toBe(false);
     put("after", 3);
+    expectWhole();
+    mayFail = () => undefined;
+    nowMs = 6 * 3_600_000 - 1;
+    expect(disk.tidy(100)).toBe(false);
+    nowMs++;
+    while (disk.tidy(100)) await DONE;
+    expect(events().at(-1)).toBe("database-renewed");
     expectWhole();
   },
 );
@@ -379,14 +388,32 @@ test("a copy that cannot follow the changes ends, before they fill the memory", 
   const copy = new DatabaseCopy(database);
   expect(copy.step(1)).toBe(true);
   database.exec("INSERT INTO changed_meta (rowid, name) VALUES (1000001, 'm')");
+  expect(copy.step(1)).toBe(true);
+  database.exec("INSERT INTO changed_meta (rowid, name) VALUES (1, 'z'), (1000001, 'm')");
   expect(() => copy.step(1)).toThrow("rows change faster than they are copied");
   database.close();
+});
+
+test("a renewal in the smallest steps ends although large values are written steadily", async () => {
+  for (let step = 10; step < 50 && disk.tidy(4); step++) {
+    for (let i = 0; i < 4; i++) put(`new${step}/${i}`, 100_000);
+    await DONE;
+  }
+  expect(events()).toEqual(["database-renewal-began", "database-renewed"]);
+  expectWhole();
+});
+
+test("the steps of a renewal make no checkpoint due", () => {
+  disk.maintain();
+  for (let step = 0; step < 100; step++) disk.tidy(512);
+  expect([disk.isRenewing(), disk.maintenanceDue]).toEqual([true, false]);
 });
 
 test("a backup ends a copy that is being made, and the next one begins after it", async () => {
   disk.tidy(1);
   const backup = disk.backupTo(join(directory.path, "backup"), () => undefined);
   while (disk.tidy(100)) await DONE;
+  expect(disk.isRenewing()).toBe(false);
   put("meanwhile", 1_000);
   await backup;
   while (disk.tidy(100)) await DONE;

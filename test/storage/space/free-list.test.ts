@@ -129,6 +129,26 @@ test.each([2_000, LONG])(
   },
 );
 
+test("a part of the regrown space returns eight days after its last use", async () => {
+  const fill = "INSERT INTO meta VALUES ('a', x'', zeroblob(8e6)), ('b', x'', zeroblob(5e6))";
+  for (const sql of [fill, "DELETE FROM meta", fill, "", "DELETE FROM meta WHERE name = 'b'"]) {
+    nowMs += DAY_MS;
+    if (sql !== "") database.exec(sql);
+    await tidy();
+  }
+  for (; nowMs <= 12 * DAY_MS; nowMs += DAY_MS) await tidy();
+  expect(freePages()).toBeGreaterThan(1_200);
+  await tidy();
+  expect(freePages()).toBeLessThan(256);
+});
+
+test("a renewal in the smallest steps ends although rows are appended steadily", async () => {
+  addSideRows(0, 1_000);
+  addFree(LONG);
+  for (let step = 1; step < 40 && space.tidy(4); await Promise.resolve()) addSideRows(step++, 300);
+  expect(events()).toEqual(RENEWED);
+});
+
 test("under steady churn the file shrinks once, and again only on a nearly full disk", async () => {
   const hasShrunk: boolean[] = [];
   for (; nowMs < 35 * DAY_MS; nowMs += 7 * DAY_MS) {
@@ -166,6 +186,8 @@ test("a copy that lacks a side row is discarded", async () => {
   }
   expect(events().slice(0, 2)).toEqual(["database-renewal-began", "database-not-renewed"]);
   expect(freed).toContain(`${path}.smaller`);
+  nowMs += 7 * DAY_MS;
+  expect(space.tidy(512)).toBe(false);
 });
 
 test("a removed file is freed in the background, unless it has another name or its removal failed", async () => {
