@@ -8,7 +8,8 @@ export interface MetaStore {
   set(name: string, value: Uint8Array): void;
   /** Writes all values in one commit. */
   setAll(values: MetaValues): void;
-  delete(name: string): void;
+  /** Deletes all names in one commit. */
+  delete(...names: string[]): void;
   names(prefix: string): string[];
   readonly whenDurable: DurabilityBarrier;
   /** Blocks until the changes so far are durable. Only for a node that serves nothing. @throws DiskFullError */

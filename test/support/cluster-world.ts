@@ -56,8 +56,8 @@ export class MemoryMeta implements MetaStore {
   setAll(values: MetaValues): void {
     for (const [name, value] of values) this.set(name, value);
   }
-  delete(name: string): void {
-    this.values.delete(name);
+  delete(...names: string[]): void {
+    for (const name of names) this.values.delete(name);
   }
   names(prefix: string): string[] {
     return [...this.values.keys()].filter((name) => name.startsWith(prefix)).sort();

@@ -102,7 +102,9 @@ export class FakeStore implements RecordStore {
     get: (name: string) => this.#meta.get(name),
     set: (name: string, value: Uint8Array) => void this.#meta.set(name, value),
     setAll: (values: MetaValues) => void this.remove([], values),
-    delete: (name: string) => void this.#meta.delete(name),
+    delete: (...names: string[]) => {
+      for (const name of names) this.#meta.delete(name);
+    },
     names: (prefix: string) => [...this.#meta.keys()].filter((name) => name.startsWith(prefix)),
     whenDurable: () => null,
     syncNow: () => undefined,

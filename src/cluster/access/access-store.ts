@@ -4,7 +4,7 @@
  */
 import { decode, encode } from "@msgpack/msgpack";
 import { assert } from "../../core/base/assert.ts";
-import { equalBytes } from "../../core/base/bytes.ts";
+import { equalBytes, utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { TOKENS_MAX } from "../../core/base/limits.ts";
 import { DiskFullError } from "../../env/disk.ts";
@@ -20,6 +20,7 @@ import {
   flag,
   int,
   list,
+  optional,
   ordinal,
   wireStruct,
 } from "../peers/wire/wire-struct.ts";
@@ -44,6 +45,8 @@ export const OPENNESS_META = "access/openness";
 const OPENNESS: readonly Openness[] = ["unknown", "open", "closed"];
 export const OPENNESS_OPEN = new Uint8Array([1]);
 const INCOMPLETE = 1;
+/** The latest expiry of a token that any node has evicted. */
+const EVICTED_META = "access/evicted";
 
 /** Rows are compared and sent by the first digit of their ids. */
 const PARTS = 16;
@@ -64,6 +67,7 @@ interface TokensRequest extends Tokens {
 interface TokensResponse extends Tokens {
   readonly sums: readonly Uint8Array[];
   readonly mayLackTokens: boolean;
+  readonly evictedUntilMs: number | undefined;
 }
 
 const SHARED_FIELDS = {
@@ -87,6 +91,8 @@ export const TOKENS = controlMessage({
     rows: SHARED_FIELDS.rows,
     // Version 0.2.0 omits it.
     mayLackTokens: flag,
+    // Omitted before the first eviction, and by version 0.4.0.
+    evictedUntilMs: optional(int(0)),
   }),
 });
 
@@ -117,6 +123,7 @@ export class AccessStore {
   #openness: Openness;
   #digest: Uint8Array | undefined;
   #isIncomplete: boolean;
+  #evictedMs: number;
   /** Members whose tokens this node has fetched, but which were incomplete too. */
   readonly #fetchedFrom = new Set<NodeId>();
   version = 0;
@@ -124,6 +131,7 @@ export class AccessStore {
   constructor(parts: AccessParts) {
     const { meta, isReleased } = parts;
     this.#parts = parts;
+    this.#evictedMs = Number(utf8Decode(meta.get(EVICTED_META) ?? new Uint8Array(0))) || 0;
     const [stored, mark] = meta.get(OPENNESS_META) ?? [];
     this.#openness = OPENNESS[stored ?? 0] ?? "unknown";
     // A value stored before this node joined a cluster does not apply to that cluster.
@@ -199,12 +207,11 @@ export class AccessStore {
     );
   }
 
-  /** Only a confirmed clock makes room, because one that is far ahead would evict valid tokens. */
   hasRoomFor(rows: readonly TokenRow[]): boolean {
     const added = rows.filter(({ id }) => !this.#tokens.has(id));
     const count = this.count + added.length;
     if (added.length === 0 || count <= TOKENS_MAX) return true;
-    const evicted = this.#evictedWith(added, this.#parts.confirmedWallMs() ?? 0);
+    const evicted = this.#evictedWith(added);
     return count - evicted.length <= TOKENS_MAX && (count <= ROWS_MAX || this.#mayDelete);
   }
 
@@ -213,11 +220,18 @@ export class AccessStore {
     return this.#parts.otherMembers()?.every(this.#parts.evictsTokens) ?? false;
   }
 
-  #evictedWith(rows: readonly TokenRow[], nowMs?: number): readonly TokenRow[] {
+  /** Only a confirmed clock makes room, because one that is far ahead would evict valid tokens. */
+  #evictedWith(rows: readonly TokenRow[]): readonly Known[] {
     if (this.count + rows.length <= TOKENS_MAX) return [];
     const tokens = new Map(this.#tokens);
     for (const row of rows) tokens.set(row.id, { ...this.#contentOf(row), ...row, row });
-    return evictedOf([...tokens.values()], nowMs).map(({ row }) => row);
+    return evictedOf([...tokens.values()], this.#parts.confirmedWallMs() ?? 0, this.#evictedMs);
+  }
+
+  #noteEvicted(untilMs: number): void {
+    if (untilMs <= this.#evictedMs) return;
+    this.#parts.meta.set(EVICTED_META, utf8Encode(String(untilMs)));
+    this.#evictedMs = untilMs;
   }
 
   /** Merges rows into the store atomically. @throws DiskFullError */
@@ -229,21 +243,23 @@ export class AccessStore {
       if (known === undefined || !isSame(merged, known)) changed.set(row.id, merged);
     }
     const evicted = this.#evictedWith([...changed.values()]);
+    this.#noteEvicted(evicted.at(-1)?.expiresAtMs ?? 0);
     // Revoked in the same commit, so that none is valid while its deletion is outstanding.
-    for (const row of evicted) if (!row.isRevoked) changed.set(row.id, { ...row, isRevoked: true });
+    for (const { row } of evicted)
+      if (!row.isRevoked) changed.set(row.id, { ...row, isRevoked: true });
     if (changed.size > 0) this.#storeRows(changed);
     try {
-      if (evicted.length > 0 && this.#mayDelete) for (const { id } of evicted) this.#delete(id);
+      if (evicted.length > 0 && this.#mayDelete) this.#delete(evicted.map(({ id }) => id));
     } catch (error) {
       // The rows are stored, and the next merge deletes the rest.
       if (!(error instanceof DiskFullError)) throw error;
     }
   }
 
-  #delete(id: string): void {
-    this.#parts.meta.delete(TOKEN_META + id);
-    this.#toggle(this.rowOf(id));
-    this.#tokens.delete(id);
+  #delete(ids: readonly string[]): void {
+    this.#parts.meta.delete(...ids.map((id) => TOKEN_META + id));
+    for (const id of ids) this.#toggle(this.rowOf(id));
+    for (const id of ids) this.#tokens.delete(id);
     this.#digest = undefined;
   }
 
@@ -282,6 +298,7 @@ export class AccessStore {
       sums: this.#sums,
       rows: lacking,
       mayLackTokens: this.#mayLackTokens,
+      evictedUntilMs: this.#evictedMs || undefined,
     };
   }
 
@@ -314,6 +331,7 @@ export class AccessStore {
     const request = { openness: this.#openness, rows, part };
     const response = await call(this.#parts.channel, node, TOKENS, request, VOTER_REQUEST);
     this.#mergeOpenness(response.openness);
+    this.#noteEvicted(response.evictedUntilMs ?? 0);
     return response;
   }
 

@@ -70,15 +70,15 @@ export function mergeRows(a: TokenRow, b: TokenRow): TokenRow {
 
 /**
  * The tokens to evict above TOKENS_MAX: the first to expire, if that was long before `nowMs` and the newest creation.
- * Without `nowMs` this depends on no clock, so all nodes agree, and evict a token again if a stale copy returns.
+ * Expiries up to `floorMs` qualify whatever the time, so a token is evicted again if a stale copy returns.
  */
-export function evictedOf<T extends TokenView>(tokens: readonly T[], nowMs = Infinity): T[] {
-  const newestMs = tokens.reduce((ms, { createdAtMs }) => Math.max(ms, createdAtMs), 0);
-  const cutoffMs = Math.min(nowMs, newestMs) - EXPIRED_TOKEN_KEPT_MS;
-  return tokens
+export function evictedOf<T extends TokenView>(all: T[], nowMs: number, floorMs: number): T[] {
+  const newestMs = all.reduce((ms, { createdAtMs }) => Math.max(ms, createdAtMs), 0);
+  const cutoffMs = Math.max(floorMs, Math.min(nowMs, newestMs) - EXPIRED_TOKEN_KEPT_MS);
+  return all
     .filter(({ expiresAtMs }) => expiresAtMs !== 0 && expiresAtMs <= cutoffMs)
     .sort((a, b) => a.expiresAtMs - b.expiresAtMs || (a.id < b.id ? -1 : 1))
-    .slice(0, Math.max(0, tokens.length - TOKENS_MAX));
+    .slice(0, Math.max(0, all.length - TOKENS_MAX));
 }
 
 export function encodeContent(content: TokenContent): Uint8Array {

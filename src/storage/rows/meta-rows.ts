@@ -51,8 +51,8 @@ export class MetaRows implements MetaStore {
     if (values.size > 0) this.change(values);
   }
 
-  delete(name: string): void {
-    this.change(new Map([[name, null]]));
+  delete(...names: string[]): void {
+    this.change(new Map(names.map((name) => [name, null])));
   }
 
   /** Makes all changes in one commit. @throws DiskFullError */

@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { systemCrypto } from "../../../runtimes/system/system-crypto.ts";
 import { type AccessParts, AccessStore, TOKENS } from "../../../src/cluster/access/access-store.ts";
 import { encodeContent, type TokenRow } from "../../../src/cluster/access/token-row.ts";
@@ -97,4 +97,22 @@ test("an evicted token stays as revoked beside 0.4.0 or on a full disk, and is d
   expect(store.count).toBe(TOKENS_MAX);
   expect(store.digest()).not.toEqual(before);
   expect(store.digest()).toEqual(node.open().digest());
+});
+
+test("many evicted tokens are deleted in one change", () => {
+  const node = new FullNode();
+  const deletes = spyOn(node.meta, "delete");
+  node.store.take([0, 1].map(fresh));
+  expect([deletes.mock.calls.length, node.open().count]).toEqual([1, TOKENS_MAX]);
+});
+
+test("a creation time in the far future evicts no valid token when creations race", () => {
+  const node = new FullNode();
+  const valid = rowOf(2 * TOKENS_MAX, NOW_MS, 2 * NOW_MS);
+  node.store.take([rowOf(2 * TOKENS_MAX + 1, 100 * NOW_MS, 0), valid]);
+  for (const nowMs of [NOW_MS, null]) {
+    node.nowMs = nowMs;
+    node.store.take([0, 1].map(fresh));
+    expect(node.store.find(valid.id)?.isRevoked).toBe(false);
+  }
 });
