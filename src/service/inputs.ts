@@ -118,6 +118,7 @@ export interface WatchInput extends Client {
   readonly key?: string | null;
   /** Begin with a reset and every key. */
   readonly state?: boolean | null;
+  readonly omitDeleted?: boolean;
   readonly values?: boolean | null;
   /** False if the reader judges expiry itself. */
   readonly expiries?: boolean | null;

@@ -54,6 +54,7 @@ export async function prepareWatch(
   checkCount("beat", beatSeconds, WATCH_BEAT_SECONDS_MAX);
   const options = {
     withState: input.state ?? false,
+    omitsDead: subject.isPrefix && input.omitDeleted === true,
     withExpiries: input.expiries ?? true,
     resumeFrom: idOf(parts, input.lastEventId ?? ""),
   };

@@ -1,10 +1,11 @@
-/** The judge of watched counters, against hand-written histories. Planted bugs test the other judges. */
+/** Judges of watched keys, against hand-written histories. Planted bugs test the rest. */
 import { describe, expect, test } from "bun:test";
 import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
 import { drawSmoke } from "./draw-smoke.ts";
 import type { CounterOp } from "./kinds/kind-history.ts";
+import { AtomicJudge } from "./watch/atomic-judge.ts";
 import { CounterJudge } from "./watch/counter-judge.ts";
-import { WatchBook } from "./watch/watch-book.ts";
+import { type Revision, WatchBook } from "./watch/watch-book.ts";
 import { World } from "./world.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -66,4 +67,16 @@ describe("a watched counter", () => {
       expect([judge.marked(0, atMs), judge.marked(0, atMs + 10)]).toEqual([null, lacked]);
     },
   );
+});
+
+test("a deleted atomic key is omitted only on request, and must not step back afterwards", async () => {
+  const world = new World({ ...drawSmoke(1), reaping: null }, await createSystemHasher(), false);
+  const book = new WatchBook(world);
+  const key = world.ledger.addKey("c", { name: "atomic", isStrict: true, kind: "atomic" });
+  book.revisionsOf = () => [6, 8].map((stamp) => ({ value: { stamp, deleted: true } }) as Revision);
+  const judge = new AtomicJudge(book, key);
+  const put = (revision: number) => judge.told({ key: "c", revision }, true);
+  expect([judge.told(ABSENT, true), put(5)]).toEqual([null, null]);
+  expect(judge.told(ABSENT, false)).toBe("revision 5");
+  expect([judge.told(ABSENT, true), put(5), put(7)]).toEqual([null, "revision 6", null]);
 });

@@ -69,6 +69,7 @@ export class StreamReader {
 }
 
 interface WatchOptions {
+  readonly accept?: string;
   readonly at?: number;
   readonly id?: string;
   readonly namespace?: string;
@@ -115,8 +116,9 @@ export class WatchCluster {
   }
 
   request(query: string, options: WatchOptions = {}): Promise<Response> {
-    const { at = 0, id, namespace = "default", token } = options;
+    const { at = 0, id, namespace = "default", token, accept } = options;
     const headers = {
+      ...(accept !== undefined && { accept }),
       ...(id !== undefined && { "last-event-id": id }),
       ...(token !== undefined && { authorization: `Bearer ${token}` }),
     };

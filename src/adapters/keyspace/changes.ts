@@ -16,7 +16,8 @@ export interface Follower {
 export async function followChanges(keys: Keyspace, follower: Follower): Promise<void> {
   const { client, namespace } = keys.connection;
   const { onChange, onError, signal } = follower;
-  const events = client.watch({ namespace, prefix: keys.prefix, state: true, signal });
+  const { prefix } = keys;
+  const events = client.watch({ namespace, prefix, state: true, omitDeleted: true, signal });
   const report = async (...change: Parameters<ChangeListener>): Promise<void> => {
     if (!signal.aborted) await onChange(...change);
   };
@@ -83,7 +84,7 @@ class Tracker {
 
   #delete(name: string): void {
     let key = this.#live.get(name)?.key;
-    // The state includes old deletions. Outside it, the put may have been skipped, though the host saw its value.
+    // The state may include old deletions. Outside it, the put may have been skipped, though the host saw its value.
     if (this.#unconfirmed === undefined && !isHashed(name))
       key ??= name.slice(this.#keys.prefix.length);
     this.#live.delete(name);

@@ -25,6 +25,8 @@ export interface WatchOptions extends StreamOptions {
   readonly key?: string | undefined;
   /** Begins with `reset` and the state of every key, unless `lastEventId` can be resumed. */
   readonly state?: boolean | undefined;
+  /** Lets that state omit deleted and expired keys, which is faster. */
+  readonly omitDeleted?: boolean | undefined;
   /** Includes values of up to 256 KiB. */
   readonly values?: boolean | undefined;
   /** False: no `delete` when a key expires. */

@@ -12,10 +12,12 @@ import { createEventParser, type EventFields } from "./event-parser.ts";
 
 /** If the two clocks drift further apart, the machine has slept or its clock was set. */
 const CLOCK_JUMP_MS = 1_000;
+const EVENT_STREAM = "text/event-stream";
 
 export interface Connection extends RequesterOptions {
   readonly endpoint: string;
   readonly target: string;
+  readonly omitDeleted?: boolean | undefined;
   readonly lastEventId: string | undefined;
   readonly numbers: KeptNumbers;
   /** How long the server may send nothing. */
@@ -32,7 +34,8 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
   const sentTimeMs = Date.now();
   const sentMonotonicMs = world.nowMs();
   const headers = {
-    accept: "text/event-stream",
+    // Version 0.4.0 ignores this parameter, but would refuse a query option or a new CORS header.
+    accept: connection.omitDeleted ? `${EVENT_STREAM}; deleted=omit` : EVENT_STREAM,
     ...(lastEventId && { "last-event-id": lastEventId }),
   };
   const response = await exchange(
@@ -45,7 +48,7 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
   // The fetch of an embedded node does not end a body when its request is aborted.
   const stopSignal = onAbort(signal, cancel);
   try {
-    if (!(reader && response.headers.get(CONTENT_TYPE)?.startsWith(headers.accept)))
+    if (!(reader && response.headers.get(CONTENT_TYPE)?.startsWith(EVENT_STREAM)))
       throw errorOf(response);
     const parse = createEventParser();
     for (;;) {

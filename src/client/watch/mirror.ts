@@ -114,6 +114,7 @@ class Mirror implements GyreMirror {
         prefix,
         signal: this.#stop.signal,
         state: true,
+        omitDeleted: true,
         values: true,
         expiries: false,
       },

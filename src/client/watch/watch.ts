@@ -95,7 +95,7 @@ async function* reconnecting(
   renewal: Renewal,
 ): Events {
   const { world } = context;
-  const { state, beat } = options;
+  const { state, beat, omitDeleted } = options;
   const target = targetOf(context, options);
   const silenceMs = (Math.max(1, Number(beat)) || BEAT_SECONDS) * SILENT_BEATS_MAX * 1000;
   // Not the client's cool-downs: a server that cannot watch may serve all other requests well.
@@ -142,6 +142,7 @@ async function* reconnecting(
         ...context,
         endpoint,
         target,
+        omitDeleted,
         lastEventId,
         silenceMs,
         signal: cut.signal,

@@ -100,7 +100,11 @@ export const PARAMETERS: Json = {
   limit: query("limit", "Maximum keys per page.", { ...COUNT, maximum: LIST_LIMIT_MAX }),
   cursor: query("cursor", "From the previous page, with the same prefix, start, end and reverse."),
   watchKey: query("key", "Only this key. Not with prefix."),
-  state: query("state", "Begin with `reset` and every key.", BOOLEAN),
+  state: query(
+    "state",
+    "Begin with `reset` and every key, recently deleted ones included. With `Accept: text/event-stream; deleted=omit`, deleted and expired keys may be omitted, which is faster.",
+    BOOLEAN,
+  ),
   listValues: query(
     "values",
     "Include each key's value, up to 4 MiB on a page. Needs `read`.",

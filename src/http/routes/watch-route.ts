@@ -46,6 +46,7 @@ function watchInput(req: HttpRequest): WatchInput {
     prefix: query.get("prefix") ?? null,
     key: query.get("key") ?? null,
     state: parseBoolean(query, "state"),
+    omitDeleted: /;\s*deleted=("?)omit\1\s*(?:[;,]|$)/i.test(req.headers.get("accept") ?? ""),
     values: parseBoolean(query, "values"),
     expiries: parseBoolean(query, "expiries"),
     beatSeconds: parseInteger("beat", query.get("beat")),

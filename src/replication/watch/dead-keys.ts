@@ -15,7 +15,7 @@ import type { NamedKey, Pass } from "./pass.ts";
 const SLOTS = 16_384;
 
 export class DeadKeys {
-  /** Their disks must outlast the page on which they stood for all owners of a key. */
+  /** Sources of a key that was omitted without hearing all owners. They must respond again from the same database. */
   readonly witnesses = new Set<NodeId>();
   /** Two bits for each slot: the reader was told such a key, and the running pass may still meet that key. */
   #told = new Uint8Array(SLOTS / 4);

@@ -8,6 +8,7 @@ export interface WatchRequest {
   readonly namespace: NamespaceEntry;
   readonly subject: Subject;
   readonly withState: boolean;
+  readonly omitsDead: boolean;
   readonly withValues: boolean;
   readonly withExpiries: boolean;
   readonly beatMs: number;

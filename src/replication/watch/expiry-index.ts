@@ -55,7 +55,7 @@ export class ExpiryIndex {
     }
   }
 
-  /** The entries of the key's former record stay, because a full disk may bring it back. */
+  /** Keeps the entries of the key's previous record, because a full disk may roll this write back. */
   add(key: SortKey, record: CausalRecord): void {
     if (!isInSpans(this.#spans, key)) return;
     for (const atMs of expiriesOf(record).filter((one) => this.covers(one))) {

@@ -27,7 +27,7 @@ import type { Group, Subscriptions } from "./subscriptions.ts";
 const FIRST_PASS_PATIENCE_MS = 1_000;
 const MARK_RETRY_MS = 250;
 const PASS_RETRY_MS = { first: 100, max: 3_200 } as const;
-/** Rule 14: a pass for expiries may scan, so it owes a rest of this many times its duration. */
+/** Rule 14: a pass for expiries may scan, so it is followed by a rest of this many times its duration. */
 const REST_FACTOR = 10;
 const NONE = Number.POSITIVE_INFINITY;
 
@@ -55,7 +55,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   #scope: string;
   #progress = new Progress("now");
   #expiries = new Expiries(false, NONE);
-  /** From a reset with the state of a prefix until the next mark. */
+  /** From a reset whose state omits dead keys until the next mark. */
   #deadKeys: DeadKeys | null = null;
   /** The wall time that the last mark named. */
   #asOfMs = 0;
@@ -184,8 +184,8 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   /** Start, resume and reset are one path: the watcher is behind at every source. */
   #begin(id: WatchId | null): void {
     const { clock, r } = this.#hub;
-    const { withState, withExpiries, subject } = this.request;
-    this.#deadKeys = id === null && withState && subject.isPrefix ? new DeadKeys() : null;
+    const { withState, withExpiries, omitsDead } = this.request;
+    this.#deadKeys = id === null && withState && omitsDead ? new DeadKeys() : null;
     this.#progress = new Progress(id?.positions ?? (withState ? "beginning" : "now"));
     this.#asOfMs = id?.asOfMs ?? this.#hub.agreedTime().startMs;
     // Rule 14: without the state, only a scan can find the next expiry.
@@ -317,7 +317,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.#pauseMs = hasFailed || !isScanned ? doubledMs : PASS_RETRY_MS.first;
   }
 
-  /** Rule 14: the longest rest may be owed, so that the one scan for an index delays no expiry. */
+  /** Rule 14: rests add up, less the longest one, so the scan that builds an index delays no expiry. */
   #restEndMs(nowMs: number, busyMs: number): number {
     this.#longestRestMs = Math.max(this.#longestRestMs, REST_FACTOR * busyMs);
     this.#restedAtMs = Math.max(this.#restedAtMs, nowMs) + REST_FACTOR * busyMs;

@@ -32,8 +32,6 @@ export class Reader {
     onRetry: () => void this.reconnects++,
   };
   #mirror: GyreMirror | undefined;
-  /** The keys from before a reset that the state has not named. They are absent at its mark. */
-  #unnamed = new Set<string>();
   #lastEventId: string | undefined;
 
   constructor(scene: Scene, namespace: string, habit: Habit, node: number) {
@@ -91,10 +89,8 @@ export class Reader {
   #apply(event: WatchEvent): void {
     if (event.type === "sync") {
       this.#lastEventId = event.id;
-      for (const key of this.#unnamed) this.#see(key, null);
       this.#mark(event.monotonicMs);
     } else if (event.type === "reset") {
-      this.#unnamed = new Set(this.#map.keys());
       if (this.#lastEventId !== undefined)
         this.#scene.report("resume", this.name, "a valid id got a reset");
     } else this.#see(event.key, event.type === "put" ? (event.value?.text() ?? "no value") : null);
@@ -114,7 +110,6 @@ export class Reader {
 
   #see(key: string, value: string | null): void {
     this.seen.push({ atMs: performance.now(), key, value });
-    this.#unnamed.delete(key);
     if (value === null) this.#map.delete(key);
     else this.#map.set(key, value);
   }

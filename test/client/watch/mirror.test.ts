@@ -41,6 +41,7 @@ function codeOf(read: () => unknown): unknown {
 test("a mirror follows puts and deletes, and reports no repeat", async () => {
   const { script, stream, mirror, changes } = await open([put("f:a", "1"), put("f:b", "2")]);
   expect(script.requests[0]?.url.search).toBe("?prefix=f%3A&state=true&values=true&expiries=false");
+  expect(script.requests[0]?.headers.get("accept")).toBe("text/event-stream; deleted=omit");
   const gone = frame("delete", { key: "f:b" });
   await stream.send(put("f:a", "1"), put("f:a", "3"), gone, gone);
   expect([changes, mirror.keys()]).toEqual([["f:a=3", "f:b=undefined"], ["f:a"]]);

@@ -4,6 +4,7 @@ import { PageRows } from "../../../src/replication/watch/changes-rows.ts";
 import { WatchCluster } from "../../support/watch-cluster.ts";
 
 const namespace = "aged";
+const accept = "text/event-stream; deleted=omit";
 let c: WatchCluster;
 
 afterEach(() => c.stop());
@@ -28,7 +29,17 @@ describe.each([
     await expire();
   }
 
-  test("the state reads only the live ones, also with an owner away", async () => {
+  test("the state names them all by default", async () => {
+    await start(1, 1);
+    await batch(1, "deleted", write);
+    await batch(1, "deleted", { op: "delete" });
+    const reader = await c.watch("state=true", { namespace, accept: "text/event-stream" });
+    expect(new Set(reader.news())).toEqual(
+      new Set(["delete deleted0", "delete expired0", "reset"]),
+    );
+  });
+
+  test("on request the state reads only the live ones, also with an owner away", async () => {
     await start(3, 20);
     await batch(20, "deleted", write);
     await c.pass(100);
@@ -36,7 +47,7 @@ describe.each([
     await batch(1, "live", write);
     await c.pass(100);
     for (const at of [0, 1]) {
-      const reader = await c.watch("state=true&expiries=false", { namespace, at });
+      const reader = await c.watch("state=true&expiries=false", { namespace, at, accept });
       expect(reader.news()).toEqual(["reset", "put live0"]);
       c.nodes.silent.add(2);
     }

@@ -29,12 +29,16 @@ export class AtomicJudge implements KeyJudge {
     return null;
   }
 
-  told({ revision }: KeyData): string | null {
+  told({ revision }: KeyData, mayOmit: boolean): string | null {
     // A key that the state omits has no revision. An event has revision 0 only if the key has no row.
-    const mayBeDead = revision === undefined || this.#book.world.options.reaping !== null;
-    this.#shown = revision || (mayBeDead ? this.#lastDead() : 0);
+    const isOmitted = revision === undefined;
+    const mayBeDead = (isOmitted && mayOmit) || this.#book.world.options.reaping !== null;
+    const dead = !revision && mayBeDead ? this.#deadRevisions() : [];
+    this.#shown = revision || Math.max(0, ...dead);
     if (this.#shown < this.#had) return `revision ${this.#had}`;
     this.#had = Math.max(this.#had, revision ?? 0);
+    // For a reader that has had nothing, the omission may date from before the first write.
+    if (isOmitted && this.#had > 0) this.#had = Math.min(...dead.filter((one) => one >= this.#had));
     return null;
   }
 
@@ -60,7 +64,7 @@ export class AtomicJudge implements KeyJudge {
     return revision > 0 && first !== undefined && first.committedMs > sinceMs;
   }
 
-  #lastDead(): number {
+  #deadRevisions(): number[] {
     const { clocks, kinds } = this.#book.world;
     const isGone = ({ value, committedMs }: Revision): boolean =>
       value.deleted ||
@@ -72,7 +76,7 @@ export class AtomicJudge implements KeyJudge {
           kinds.wallMs,
         ));
     const gone = this.#book.revisionsOf(this.#key).filter(isGone);
-    return Math.max(0, ...gone.map(({ value }) => value.stamp));
+    return gone.map(({ value }) => value.stamp);
   }
 
   #addGet(revision: number, value: string, openedMs: number): void {

@@ -5,6 +5,8 @@ export interface WatchPlan {
   readonly space: string;
   readonly subject: { readonly key: string } | { readonly prefix: string };
   readonly state: boolean;
+  /** By default, readers with even numbers opt in. */
+  readonly omitDeleted?: boolean;
   readonly values: boolean;
   readonly expiries: boolean;
 }

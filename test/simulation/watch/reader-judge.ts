@@ -165,7 +165,8 @@ export class ReaderJudge {
   #apply(watched: Watched, data: KeyData, checker: string): void {
     watched.data = data;
     watched.toldSinceMs = this.#book.wallAt(this.#openedMs);
-    const lacked = watched.judge.told(data);
+    const { omitDeleted = false, subject } = this.#plan;
+    const lacked = watched.judge.told(data, omitDeleted && "prefix" in subject);
     if (lacked === null) return;
     const text = `steps back to ${describeKey(data)} of ${data.key}, after ${lacked}`;
     this.#violateUnlessLost(watched.key, checker, text);

@@ -33,9 +33,9 @@ export class Reader {
   /** REQUIRES: each reader of a world has its own number. */
   constructor(book: WatchBook, number: number, plan: WatchPlan) {
     this.name = `reader ${number}`;
-    this.judge = new ReaderJudge(book, this.name, plan);
+    this.#plan = { omitDeleted: number % 2 === 0, ...plan };
+    this.judge = new ReaderJudge(book, this.name, this.#plan);
     this.#world = book.world;
-    this.#plan = plan;
     this.#lagMs = (number + 1) * LAG_MS;
   }
 
@@ -79,6 +79,7 @@ export class Reader {
     this.#trace(`${id === "" ? "starts" : "resumes"} ${url}`);
     this.judge.opened();
     const headers = new Headers({ "last-event-id": id });
+    if (this.#plan.omitDeleted) headers.set("accept", "text/event-stream; deleted=omit");
     if (this.token !== null) headers.set("authorization", this.token.authorization);
     const response = await node.fetch(new Request(url, { headers }), {
       respondLive: (head, body) => new Response(this.#streamOf(index, body), { headers: head }),
