@@ -146,26 +146,20 @@ export class Coordinator implements ReplicatedStore {
     use: RowUse,
     start: (request: Request) => Done | Promise<Done>,
   ): Done | Failure | Promise<Done | Failure> {
-    const {
-      env,
-      store: { readAhead },
-    } = this.#r;
+    const { env } = this.#r;
+    const { readAhead } = this.#r.store;
     const { key } = request;
     const waits = readAhead.isFetching(key) || (readAhead.isCold(key) && stillOwns(this.#r, key));
     if (!waits) return start(request);
     const deadlineMs = env.clock.monotonicMs() + request.timeoutMs;
     this.#running++;
-    return readAhead.before<Done | Failure>(
-      [key],
-      use,
-      request.timeoutMs * READ_AHEAD_SHARE,
-      () => {
-        this.#running--;
-        const timeoutMs = deadlineMs - env.clock.monotonicMs();
-        // After the deadline the client may write again, and this request would hide that write.
-        return timeoutMs > 0 ? start({ ...request, timeoutMs }) : { status: "overloaded" };
-      },
-    );
+    const waitMaxMs = request.timeoutMs * READ_AHEAD_SHARE;
+    return readAhead.before<Done | Failure>([key], use, waitMaxMs, () => {
+      this.#running--;
+      const timeoutMs = deadlineMs - env.clock.monotonicMs();
+      // After the deadline the client may write again, and this request would hide that write.
+      return timeoutMs > 0 ? start({ ...request, timeoutMs }) : { status: "overloaded" };
+    });
   }
 
   async #onAtomic<Request extends GetRequest, Done extends { readonly status: string }>(

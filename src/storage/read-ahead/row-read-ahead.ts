@@ -16,10 +16,10 @@ const LOOKUPS_AT_ONCE = { requests: 64, background: 16 };
 /** The rows that background work fetches in one go. In key order, several share a page. */
 const WINDOW_ROWS = { lookups: 256, keyOrder: 1_024 };
 
-const ignore = (): void => undefined;
+type PagedDisk = Pick<Disk, "pages" | "sideTableUsage">;
 
 export class RowReadAhead implements ReadAhead {
-  readonly #disk: Pick<Disk, "pages" | "sideTableUsage">;
+  readonly #disk: PagedDisk;
   readonly #times: { readonly isOn: boolean };
   readonly #clock: Clock;
   readonly #isCached: (key: Key) => boolean;
@@ -33,11 +33,7 @@ export class RowReadAhead implements ReadAhead {
   #ready: (() => void)[] = [];
   #isClosed = false;
 
-  constructor(
-    disk: Pick<Disk, "pages" | "sideTableUsage">,
-    clock: Clock,
-    isCached: (key: Key) => boolean,
-  ) {
+  constructor(disk: PagedDisk, clock: Clock, isCached: (key: Key) => boolean) {
     this.#disk = disk;
     this.#times = disk.pages?.times ?? { isOn: false };
     this.#clock = clock;
@@ -56,13 +52,7 @@ export class RowReadAhead implements ReadAhead {
     return this.isFetching(key) || (this.#mayFetch && !this.#isCached(key));
   }
 
-  before<Result>(
-    keys: readonly Key[],
-    use: RowUse,
-    waitMaxMs: number,
-    act: () => Result | Promise<Result>,
-    skipsLate = false,
-  ): Result | Promise<Result> {
+  before: ReadAhead["before"] = (keys, use, waitMaxMs, act, skipsLate = false) => {
     const cold = keys.filter((key) => this.isCold(key));
     if (cold.length === 0) return act();
     return new Promise((resolve, reject) => {
@@ -85,25 +75,20 @@ export class RowReadAhead implements ReadAhead {
       });
       for (const key of cold) (this.#waiting.get(key.id) ?? this.#fetch(key, use)).push(arrive);
     });
-  }
+  };
 
-  async rows<Item>(
-    items: readonly Item[],
-    use: RowUse,
-    keyOf: (item: Item) => Key | null,
-  ): Promise<void> {
+  rows: ReadAhead["rows"] = async (items, use, keyOf) => {
     for (let at = 0; at < items.length && this.#mayScan; at += WINDOW_ROWS.lookups) {
       const lookups = new Semaphore(LOOKUPS_AT_ONCE.background);
-      const lookUp = async (item: Item): Promise<void> => {
-        const key = keyOf(item);
+      const lookUp = async (key: Key | null): Promise<void> => {
         if (key === null || !this.#times.isOn || (use !== "remove" && this.#isCached(key))) return;
         await this.#readRow(key, use, true);
       };
       const some = items.slice(at, at + WINDOW_ROWS.lookups);
-      const all = Promise.allSettled(some.map((item) => lookups.take(() => lookUp(item))));
-      if (!(await this.#waitFor(all, some.length, READ_AHEAD_WAIT_MAX_MS))) return;
+      const all = Promise.allSettled(some.map((item) => lookups.take(() => lookUp(keyOf(item)))));
+      if (!(await this.#waitFor(all, some.length))) return;
     }
-  }
+  };
 
   async range(range: RowRange, limit: number, waitMaxMs: number): Promise<void> {
     if (this.#mayScan)
@@ -120,11 +105,7 @@ export class RowReadAhead implements ReadAhead {
         if (isKeyOrder && range.namespace !== namespace) [namespace, left] = [range.namespace, 0];
         if (left > 0 || !this.#mayScan) return;
         left = isKeyOrder ? (rows ?? keyOrder) : Math.min(rows ?? lookups, lookups);
-        await this.#waitFor(
-          this.#pages.readRange(range, left, true),
-          lookups,
-          READ_AHEAD_WAIT_MAX_MS,
-        );
+        await this.#waitFor(this.#pages.readRange(range, left, true), lookups);
       },
       take: (rows) => {
         if (left === 0) return rows;
@@ -164,13 +145,13 @@ export class RowReadAhead implements ReadAhead {
   }
 
   /** False if the fetches are late. */
-  async #waitFor(fetching: Promise<unknown>, fetches: number, waitMaxMs: number): Promise<boolean> {
+  async #waitFor(fetching: Promise<unknown>, fetches: number, maxMs = Infinity): Promise<boolean> {
     this.#fetches += fetches;
-    const ended = fetching.catch(ignore).then(() => {
+    const ended = Promise.allSettled([fetching]).then(() => {
       this.#fetches -= fetches;
       return true;
     });
-    const hasEnded = await within(this.#clock, Math.min(waitMaxMs, READ_AHEAD_WAIT_MAX_MS), ended);
+    const hasEnded = await within(this.#clock, Math.min(maxMs, READ_AHEAD_WAIT_MAX_MS), ended);
     if (this.#isClosed) throw new Error("Cannot read rows: the store was closed");
     if (hasEnded) return true;
     this.#lateScans++;
@@ -200,11 +181,8 @@ export class RowReadAhead implements ReadAhead {
   }
 
   #readRow({ hash, namespace, bytes }: Key, use: RowUse, isBackground: boolean): Promise<void> {
-    return this.#pages.readRow(
-      { position: positionOf(hash), namespace, keyBytes: bytes },
-      use,
-      isBackground,
-    );
+    const row = { position: positionOf(hash), namespace, keyBytes: bytes };
+    return this.#pages.readRow(row, use, isBackground);
   }
 
   readonly #startReady = (): void => {

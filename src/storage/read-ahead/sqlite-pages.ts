@@ -102,11 +102,8 @@ export class SqlitePages implements DiskPages {
       after === null || after.position < from
         ? [from]
         : [after.position, after.namespace, after.keyBytes];
-    const entries = await reader.scan(
-      roots.record_place,
-      { start, end: [to], reverse: false },
-      limit + 1,
-    );
+    const span = { start, end: [to], reverse: false };
+    const entries = await reader.scan(roots.record_place, span, limit + 1);
     // A scan that reaches its end also checks the row after it.
     if (entries.length <= limit) {
       const rest = { start: [to], end: null, reverse: false };
