@@ -54,6 +54,7 @@ const REST = { rowMs: 0.5, freeRows: 2_000, rowsPerDueRow: 200, gracesMax: 0.5 }
 const WINDOW = { min: 2, max: 16 };
 /** With fewer due rows than this share, a long walk is no reason to slow down clients further. */
 const DENSE = 0.1;
+const SHRUNK = 0.98;
 /** A backlog beyond both of these needs an operator. */
 const BEHIND = { graces: 0.25, lives: 15 };
 
@@ -83,8 +84,8 @@ export class Reaper implements Worker {
   #walk: { readonly beganMs: number; hasFound?: true } | null = null;
   #lastBacklogMs = 0;
   #rowsTaken = 0;
-  /** The size of the table when reaping was last on time. */
-  #rowsOnTime = 0;
+  /** The size of the table when reaping was last on time, or nearly its highest since. */
+  #rowsAllowed = 0;
   /** The pause that the walk needs, if it cannot go on. */
   #stuckMs = 0;
   /** Horizons were exchanged during this walk. Reset when a member is unreachable. */
@@ -169,7 +170,9 @@ export class Reaper implements Worker {
       due.beginIfDue();
     }
     this.#walk ??= { beganMs: env.clock.monotonicMs() };
-    if (this.#lag === LAG.none) this.#rowsOnTime = store.usage().rows;
+    const { rows } = store.usage();
+    // A table that shrinks again needs no more time from clients, however large its backlog.
+    this.#rowsAllowed = this.#lag === LAG.none ? rows : Math.max(this.#rowsAllowed, SHRUNK * rows);
     if (this.#mayScan) this.#stuckMs = await due.cursor.step();
     if (this.#mayScan) return 0;
     if (due.found.length > 0) {
@@ -195,7 +198,7 @@ export class Reaper implements Worker {
     const { lifeMs, store } = this.#reaping.r;
     const overdueMs = this.backlogMs - this.#walkPauseMs;
     if (overdueMs <= 0) return LAG.none;
-    const isGrowing = this.#due.density > DENSE && store.usage().rows > this.#rowsOnTime;
+    const isGrowing = this.#due.density > DENSE && store.usage().rows > this.#rowsAllowed;
     return isGrowing && overdueMs > lifeMs ? LAG.outpaced : LAG.overdue;
   }
 

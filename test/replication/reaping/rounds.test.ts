@@ -96,6 +96,21 @@ test("a backlog is shown, and raises the share on all members once the table gro
   expect([rowCounts(), reaper?.backlogMs, outpaced()]).toEqual([[1, 0], 0, [false, false]]);
 });
 
+test("the share falls again once the table shrinks, although it is still larger than before", async () => {
+  start(500, DEAD, 256);
+  const { store, replication } = c.node(0);
+  c.drop = (_from, _to, kind) => (kind === "reapAsk" ? "lose-answer" : "deliver");
+  await c.pass(GRACE_MS);
+  const isOutpacedAt = async (rows: number): Promise<boolean> => {
+    store.usage = () => ({ rows, bytes: 0 });
+    await c.pass(12 * LIFE_MS);
+    return replication.scheduler.isOutpaced;
+  };
+  expect(await isOutpacedAt(1_000)).toBe(true);
+  expect(await isOutpacedAt(900)).toBe(false);
+  expect(await isOutpacedAt(1_000)).toBe(true);
+});
+
 test.each([
   [LAG.overdue, [128, 128, 128]],
   [LAG.outpaced, [384]],
