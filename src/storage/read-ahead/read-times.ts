@@ -60,8 +60,9 @@ export class ReadTimes {
     const window = this.#window;
     window.waitMs += waitMs;
     window.slowRows += rows;
-    const isLong = ++window.statements >= SLOW.statements && window.waitMs >= SLOW.waitMs;
-    if (isLong && window.slowRows >= SLOW.share * window.rows) this.#credit = CREDIT.first;
+    if (++window.statements < SLOW.statements || window.waitMs < SLOW.waitMs) return;
+    if (window.slowRows >= SLOW.share * window.rows) this.#credit = CREDIT.first;
+    else this.#window = windowFrom(beganMs);
   }
 
   noteProbe(tookMs: number): void {

@@ -53,7 +53,7 @@ test.each(["always", "never"] as const)("the mode %s measures the wait, but igno
 test("a busy processor, which interrupts few statements and probes, does not keep it on", () => {
   const { times, statements, probeFor } = timesIn("auto");
   for (let i = 0; i < 100; i++) expect(statements(50, 0.02) || statements(1, 10)).toBe(false);
-  expect(statements(1_000, 2)).toBe(true);
+  expect(statements(25, 2)).toBe(true);
   times.noteProbe(50);
   expect(probeFor(500, 0.002)).toBe(false);
 });
