@@ -11,7 +11,7 @@ test("the scan of all rows after a crash is charged as housekeeping", async () =
     clock.nowMs += 8;
     return { rows: [], sequence: 0 };
   };
-  const rows = { scanHeads, namespaceAfter: () => null };
+  const rows = { scanHeads, namespaceAfter: () => null, readAhead: { isActive: false } };
   const walk = { store: rows, scheduler, cursors: [], hasLayout: () => true };
   const store = { walk } as unknown as Parts[0];
   await new ValueMover(store, {} as Parts[1], true).step();

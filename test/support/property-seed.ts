@@ -7,4 +7,5 @@ import fc from "fast-check";
 const given = process.env["PROPERTY_SEED"] ?? "1";
 if (!/^-?\d{1,10}$/.test(given))
   throw new Error(`PROPERTY_SEED is "${given}", want a whole number`);
-fc.configureGlobal({ seed: Number(given) });
+// Bun does not print the cause of an error.
+fc.configureGlobal({ seed: Number(given), includeErrorInReport: true });

@@ -257,6 +257,8 @@ test("a page that cannot be read stops neither the node nor the log", async () =
     onUnreadable: () => undefined,
   });
   builder = trees.cursor;
+  // The first retry is soon, and without the other visitors.
+  expect(await builder.step()).toBe(200);
   expect(await builder.step()).toBe(60_000);
   expect(await builder.step()).toBe(60_000);
   expect(bench.logger.lines.filter((line) => line.event === "tree-scan-failed").length).toBe(1);
