@@ -69,6 +69,7 @@ export class SimNetwork {
   /** It also carries the requests of clients. Null in a directed schedule. */
   proxy: HangingProxy | null = null;
   readonly connections = new Connections();
+  onRequest: (from: number, to: number) => void = () => undefined;
   /** Called when a dead connection swallows a request that was sent at this time, or its response. */
   onSwallowed: (request: PeerRequest, sentMs: number) => void = () => undefined;
   /** Requests above this size take time to send. */
@@ -215,6 +216,7 @@ export class SimNetwork {
       from.clock.after(0, () => this.#fail(call, false, "connection refused"));
       return;
     }
+    this.onRequest(from.index, to);
     const lost =
       this.#swallows(call) ||
       this.#isCut(from.index, to) ||

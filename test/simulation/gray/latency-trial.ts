@@ -49,6 +49,8 @@ interface Sample {
 interface Period {
   readonly fromMs: number;
   readonly untilMs: number;
+  /** When the node first sent the silent peer a request. It cannot notice the silence before. */
+  askedMs?: number;
 }
 
 const STEP_MS = 100;
@@ -102,6 +104,11 @@ export class LatencyTrial {
     this.#workload = workload;
     this.#scene = scene;
     this.#random = streamOf(world.options.seed, "requests of the latency check");
+    world.network.onRequest = (from, to) => {
+      const silence = this.#silences.at(-1);
+      if (from === scene.node && to === scene.peer && silence && world.nowMs < silence.untilMs)
+        silence.askedMs ??= world.nowMs;
+    };
     world.network.onSwallowed = (request, atMs) =>
       this.#swallowed.push({ atMs, kinds: kindsIn(request) });
   }
@@ -241,7 +248,11 @@ export class LatencyTrial {
       key.kind === "atomic" ? [fromMs, untilMs] : [fromMs],
     );
     const isOnset = swallowed !== "nothing" || onsetsMs.some((atMs) => this.#meets(sample, atMs));
-    return isOnset ? bound.onsetMs : bound.idealMs;
+    const isUnnoticed = ({ askedMs = Infinity }: Period): boolean =>
+      sample.node === node &&
+      sample.endMs >= askedMs &&
+      sample.startMs <= askedMs + noticeMs(this.#world, node);
+    return isOnset || this.#silences.some(isUnnoticed) ? bound.onsetMs : bound.idealMs;
   }
 
   #swallowedDuring(sample: Sample): Situation["swallowed"] {
