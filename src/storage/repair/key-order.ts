@@ -21,7 +21,8 @@ const NOT_IN_INDEX = `SELECT namespace, key, place, sequence, head FROM record A
 /** A bare count(*) may take whichever tree is smaller. */
 const COUNT_NAMES = "SELECT count(place) AS names FROM record INDEXED BY record_place";
 const NAMES = "SELECT place, namespace, key FROM record INDEXED BY record_place";
-const NAMES_AT_ONCE = 10_000;
+/** Larger batches survive into the old generation, where hundreds of MiB wait for a full garbage collection. */
+const NAMES_AT_ONCE = 256;
 const NAMES_AT = "SELECT namespace, key FROM record INDEXED BY record_place WHERE place = ?";
 /** Locates a row by a full scan, since a lookup by key may find another row that rightly has that key. */
 const THIS_ROW = "FROM record NOT INDEXED WHERE +namespace = ? AND +key = ? AND +place = ?";
