@@ -64,7 +64,8 @@ export class WalkCursor implements Worker {
 
   /** The visitor must follow changes to such a key by itself, whether or not it has a row. */
   hasPassed({ namespace, bytes }: RowName): boolean {
-    return (namespace - this.#at.namespace || compareBytes(bytes, this.#at.bytes)) < 0;
+    if (namespace !== this.#at.namespace) return namespace < this.#at.namespace;
+    return compareBytes(bytes, this.#at.bytes) < 0;
   }
 
   restart(): void {
