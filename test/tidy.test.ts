@@ -476,3 +476,14 @@ describe("dependencies", () => {
     expect(missing).toEqual([]);
   });
 });
+
+// The optimizing compiler of Bun 1.3 and 1.4 may keep the result of `a ? 1.5 : this.#b` as a float, and lose a null.
+test("no branch of a conditional expression is a private field that is a number or nothing", () => {
+  const found = FILES.filter((path) => /^(src|runtimes)\/.*\.ts$/.test(path)).flatMap((path) => {
+    const code = text(path);
+    const fields = code.match(/#\w+(?=: number \| (?:null|undefined)|\?: number)/g) ?? [];
+    const isBranch = (field: string) => new RegExp(`\\s[?:] this\\.${field}\\s*[:;,)]`).test(code);
+    return fields.filter(isBranch).map((field) => `${path}: ${field}`);
+  });
+  expect(found).toEqual([]);
+});

@@ -15,6 +15,7 @@ const EXPIRY_STEP_MIN_MS = 1024;
 /** A clock that has gone back further has expired keys that are live again. */
 const CLOCK_BACK_MS = 10_000;
 const NEVER = Number.POSITIVE_INFINITY;
+const UNCOUNTED = -1;
 /** Counts of future expiries, of up to 24 bytes each. Beyond this the latest are dropped, for a later walk to find. */
 const EXPIRY_COUNTS_MAX = 2 ** 21;
 /** An empty list takes as much memory as this many counts. */
@@ -52,8 +53,8 @@ export class NamespaceSizes {
   #counts = 0;
   /** Expiries from then on are not tracked, so their rows count as live. */
   #horizonMs = NEVER;
-  /** The horizon of the rows ahead of the cursor. Null in the first walk, when they are not counted at all. */
-  #oldHorizonMs: number | null = null;
+  /** The horizon of the rows ahead of the cursor. In the first walk they are not counted at all. */
+  #oldHorizonMs = UNCOUNTED;
   #nextWalkMs = NEVER;
   #partitions = 0;
   #expiredMs = 0;
@@ -69,14 +70,14 @@ export class NamespaceSizes {
       visit: ({ namespace, position, keyBytes }, head) => {
         const share = head && this.#shareOf(namespace, position, keyBytes, head);
         if (share === null) return;
-        if (this.#oldHorizonMs !== null) this.#add(share, -1, this.#oldHorizonMs);
+        if (this.#oldHorizonMs !== UNCOUNTED) this.#add(share, -1, this.#oldHorizonMs);
         this.#add(share, 1, NEVER);
       },
     });
   }
 
   get isCounted(): boolean {
-    return this.cursor.isDone || this.#oldHorizonMs !== null;
+    return this.cursor.isDone || this.#oldHorizonMs !== UNCOUNTED;
   }
 
   /** The sum over the chosen partitions. REQUIRES `isCounted`. */
@@ -120,7 +121,7 @@ export class NamespaceSizes {
   /** Null means no row. */
   changed(key: Key, before: CausalRecord | null, after: CausalRecord | null): void {
     const horizonMs = this.cursor.hasPassed(key) ? NEVER : this.#oldHorizonMs;
-    if (horizonMs === null) return;
+    if (horizonMs === UNCOUNTED) return;
     const position = positionOf(key.hash);
     const removed = before && this.#shareOf(key.namespace, position, key.bytes, before);
     const added = after && this.#shareOf(key.namespace, position, key.bytes, after);
@@ -172,7 +173,7 @@ export class NamespaceSizes {
     this.#nextWalkMs = (this.#expiredMs + endMs) / 2;
   }
 
-  #beginWalk(oldHorizonMs: number | null): void {
+  #beginWalk(oldHorizonMs: number): void {
     [this.#oldHorizonMs, this.#horizonMs, this.#nextWalkMs] = [oldHorizonMs, NEVER, NEVER];
     this.cursor.restart();
   }
@@ -180,7 +181,7 @@ export class NamespaceSizes {
   startAgain(): void {
     for (const counts of [this.#live, this.#expired, this.#expiries]) counts.clear();
     [this.#due, this.#counts, this.#expiredMs] = [[], 0, 0];
-    this.#beginWalk(null);
+    this.#beginWalk(UNCOUNTED);
   }
 }
 
