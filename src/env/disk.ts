@@ -53,6 +53,11 @@ export interface DiskScan {
   readonly skip?: number;
 }
 
+export interface MaskedScan extends Pick<DiskScan, "namespace" | "start" | "end" | "limit"> {
+  /** One byte for each partition: 1 if its rows are wanted. */
+  readonly mask: Uint8Array;
+}
+
 /** The row after which a scan in position order resumes. */
 export interface PositionCursor {
   readonly position: number;
@@ -169,6 +174,8 @@ export interface Disk {
   delete(namespace: number, key: Uint8Array): void;
   /** In key order (bytewise), at most `limit`. */
   scan(range: DiskScan): DiskRowHead[];
+  /** Like `scan`, with the bodies that are stored in the row. An empty one has to be read with `get`. */
+  scanMasked(range: MaskedScan): DiskRow[];
   /** The lowest namespace id above this one that has a row; null if there is none. */
   namespaceAfter(namespace: number): number | null;
   /** Uses the index on the `place` column. */

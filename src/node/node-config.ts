@@ -49,6 +49,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly changesRingKeys?: number;
   /** Replaces the rows that a list first asks of each node, so that few keys need continuations. 1 or more. */
   readonly listQuotaRows?: number;
+  /** Lowers RUN_ROWS_MAX, so that few keys need several pages. */
+  readonly runRows?: number;
   /** Replaces COMMIT_BATCH_RECORDS_MAX, so that the simulator's few writes fill a batch. */
   readonly batchRecordsMax?: number;
   /** The size of the data directory's disk, which bounds the hint budget. 0 or absent when unknown. */

@@ -82,6 +82,7 @@ export function createReplication(parts: ReplicationParts): Replication {
     may: new Permissions({ rebuild, newShards, gaps, layout, store, mayBeCopy }),
     lifeMs: config.messageLifeMs ?? MESSAGE_LIFE_MS,
     receipts: config.receipts ?? RECEIPT_LIMITS,
+    runRows: config.runRows,
     listQuotaRows: config.listQuotaRows,
     graceMs: config.graceMs ?? GRACE_DEFAULT_MS,
     time: cluster.time,

@@ -377,6 +377,8 @@ export class Store implements RecordStore {
 
   scanHeads: RecordStore["scanHeads"] = (request) => this.#reader.scanHeads(request);
 
+  scanRun: RecordStore["scanRun"] = (request) => this.#reader.scanRun(request);
+
   namespaceAfter: RecordStore["namespaceAfter"] = (id) => this.#reader.namespaceAfter(id);
 
   checkRow(key: Key): "sound" | "absent" | "unknown" | "healed" {

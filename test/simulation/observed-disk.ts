@@ -64,6 +64,7 @@ export function observedDisk(
       if (old !== undefined) observer.deleted(old);
     },
     scan: (range) => disk.scan(range),
+    scanMasked: (range) => disk.scanMasked(range),
     namespaceAfter: (namespace) => disk.namespaceAfter(namespace),
     scanPositions: (scan) => disk.scanPositions(scan),
     putSideRow: (row) => {

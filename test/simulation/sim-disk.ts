@@ -302,6 +302,10 @@ export class SimDisk {
         mine();
         return this.#rows.scan(range);
       },
+      scanMasked: (range) => {
+        mine();
+        return this.#rows.scanMasked(range);
+      },
       namespaceAfter: (namespace) => {
         mine();
         return this.#rows.namespaceAfter(namespace);

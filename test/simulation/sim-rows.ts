@@ -1,9 +1,11 @@
 import { byteString, compareBytes } from "../../src/core/base/bytes.ts";
+import { RING_POSITIONS } from "../../src/core/base/key.ts";
 import {
   bodyBytesOf,
   type DiskRow,
   type DiskRowHead,
   type DiskScan,
+  type MaskedScan,
   type PositionScan,
 } from "../../src/env/disk.ts";
 import { comparePositions, cursorOf } from "./sim-side-tables.ts";
@@ -95,6 +97,13 @@ export class SimRows {
       const { body: _, ...head } = this.#rows.get(rowId(range.namespace, key)) as DiskRow;
       return head;
     });
+  }
+
+  scanMasked({ mask, limit, ...range }: MaskedScan): DiskRow[] {
+    return this.scan({ ...range, reverse: false, limit: this.size })
+      .filter(({ position }) => mask[Math.floor((position / RING_POSITIONS) * mask.length)] === 1)
+      .slice(0, limit)
+      .map(({ namespace, key }) => this.get(namespace, key) as DiskRow);
   }
 
   namespaceAfter(namespace: number): number | null {

@@ -420,6 +420,7 @@ export class World {
       }),
       ...ringConfig(options),
       diskBytes: options.diskBytes,
+      runRows: 1 + (options.seed % 3),
       ...(options.listQuotaRows && { listQuotaRows: options.listQuotaRows }),
       ...(options.syncs?.batchRecords && { batchRecordsMax: options.syncs.batchRecords }),
       ...(options.hintAgeMs > 0 ? { hintAgeMs: options.hintAgeMs } : {}),

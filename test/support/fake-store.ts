@@ -1,9 +1,11 @@
 /** A RecordStore on a map, whose commits the test controls. */
-import { byteString, compareBytes } from "../../src/core/base/bytes.ts";
+import { byteString, compareBytes, utf8Decode } from "../../src/core/base/bytes.ts";
 import { actorIdFromBytes } from "../../src/core/base/ids.ts";
-import { type Key, positionOf } from "../../src/core/base/key.ts";
+import { type Key, positionOf, RING_POSITIONS } from "../../src/core/base/key.ts";
+import { LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
+import { hasLargeValue } from "../../src/core/records/large-value.ts";
 import { withoutValues } from "../../src/core/records/record.ts";
-import { encodeHead } from "../../src/core/records/record-codec.ts";
+import { encodeBody, encodeHead } from "../../src/core/records/record-codec.ts";
 import type { CausalRecord } from "../../src/core/records/version.ts";
 import {
   DiskFullError,
@@ -20,6 +22,9 @@ import type {
   RecordStore,
   RowName,
   RowObserver,
+  Run,
+  RunRow,
+  RunScan,
   ScanRequest,
   SideRowFound,
   StoredRecord,
@@ -292,6 +297,24 @@ export class FakeStore implements RecordStore {
       .slice(skip, skip + limit)
       .map((row) => this.#placed(row));
     return { rows, sequence: Math.max(0, ...rows.map((row) => row.sequence)) };
+  }
+
+  scanRun({ limit, mask, content, rowsMax, bytesMax, ...range }: RunScan): Run {
+    const all = this.scanHeads({ ...range, end: null, reverse: false, limit: limit + 1 }).rows;
+    const rows: RunRow[] = [];
+    let bytes = 0;
+    for (const [at, row] of all.entries()) {
+      if (at === limit || rows.length === rowsMax || bytes >= bytesMax)
+        return { rows, bytes, next: row.keyBytes };
+      const isWanted = mask[Math.floor((row.position / RING_POSITIONS) * mask.length)] === 1;
+      if (row.state !== "record" || !isWanted) continue;
+      const { record } = this.rows.get(`${row.namespace}/${utf8Decode(row.keyBytes)}`) as Row;
+      const body = content === "heads" ? null : encodeBody(record);
+      if (body !== null && (hasLargeValue(record) || body.length > LARGE_VALUE_BYTES)) continue;
+      rows.push({ ...row, body: content === "bodies" ? body : null });
+      bytes += row.keyBytes.length + row.head.length + (body?.length ?? 0);
+    }
+    return { rows, bytes, next: null };
   }
 
   namespaceAfter(namespace: number): number | null {

@@ -48,6 +48,7 @@ import { ACCEPT_GAPS, HOLDINGS } from "../../src/replication/recovery/gap-messag
 import { INTRODUCE } from "../../src/replication/recovery/introduction.ts";
 import { HELD_ROWS, MANY_HELD_ROWS } from "../../src/replication/transfer/held-rows.ts";
 import { TREE_PULL, TREE_PUSH } from "../../src/replication/transfer/record-messages.ts";
+import { ROW_RUN } from "../../src/replication/transfer/row-run.ts";
 import { SHARD_ROWS } from "../../src/replication/transfer/shard-rows.ts";
 import { PIECE } from "../../src/replication/values/piece-messages.ts";
 import { PUSH, PUSH_ABORT, PUSH_END } from "../../src/replication/values/push-messages.ts";
@@ -100,6 +101,7 @@ export const MESSAGES = kindsOnly({
   push: PUSH,
   pushAbort: PUSH_ABORT,
   pushEnd: PUSH_END,
+  rowRun: ROW_RUN,
   manyHeldRows: MANY_HELD_ROWS,
   vote: VOTE,
   pass: PASS,

@@ -141,6 +141,8 @@ export const REBALANCE_DETAIL_CHARACTERS_MAX = 300;
 export const REBALANCE_ROUND_MS = 120_000;
 /** Rounds are sized for at most this copy rate. A node with clients rarely reaches a higher limit. */
 export const REBALANCE_ROUND_BYTES_PER_SECOND_MAX = 32 * 1024 * 1024;
+/** A round moves at least one shard for this many copies in the ring: with three replicas, an eighth of the ring. */
+export const REBALANCE_ROUND_COPIES = 24;
 /** The most shards that one rebalance round moves. */
 export const REBALANCE_ROUND_SHARDS_MAX = 4_096;
 

@@ -18,6 +18,7 @@ import type { Clock } from "../../env/clock.ts";
 import { inTurns } from "../../env/worker.ts";
 import {
   REBALANCE_ROUND_BYTES_PER_SECOND_MAX,
+  REBALANCE_ROUND_COPIES,
   REBALANCE_ROUND_MS,
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
@@ -65,7 +66,10 @@ export function countedBytes({ bytes, keys }: MemberEntry): number {
   return Math.max(bytes, keys * COPY_ROW_BYTES);
 }
 
-/** Sizes the next round to take a few minutes, so that aborting it is cheap and disk space is freed along the way. */
+/**
+ * Sizes the next round to take a few minutes, so that aborting it is cheap and disk space is freed along the way. But
+ * each round costs passes over whole tables, so it takes at least a fixed share of the ring.
+ */
 export function roundShards(
   { before, moves }: RebalanceForecast,
   { roundShardsMax, copyRate, entryOf }: Pick<PlanInput, "roundShardsMax" | "copyRate" | "entryOf">,
@@ -77,7 +81,8 @@ export function roundShards(
   if (receivers === 0) return roundShardsMax;
   const rate = Math.min(copyRate, REBALANCE_ROUND_BYTES_PER_SECOND_MAX);
   const shards = Math.floor((receivers * rate * REBALANCE_ROUND_MS) / 1_000 / size);
-  return Math.min(roundShardsMax, Math.max(1, shards));
+  const copies = [...before.values()].reduce((sum, count) => sum + count, 0);
+  return Math.min(roundShardsMax, Math.max(shards, Math.ceil(copies / REBALANCE_ROUND_COPIES)));
 }
 
 /** One warning for each node with too little free space for the data that it would get. */

@@ -6,9 +6,12 @@
 import type { MessageKind, PeerError, WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import { estimateWireBytes } from "../../cluster/peers/wire/peer-codec.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
-import { ANTI_ENTROPY_WHOLE_ROWS_MAX, REQUEST_TIMEOUT_MAX_MS } from "../../core/base/limits.ts";
+import {
+  ANTI_ENTROPY_WHOLE_ROWS_MAX,
+  REQUEST_TIMEOUT_MAX_MS,
+  RUN_ROWS_MAX,
+} from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import type { Shard } from "../../core/layout/shard-owners.ts";
 import { nextTurn, sleep } from "../../env/worker.ts";
 import { DIGEST_BYTES, digestToBytes } from "../../storage/contract/row-digest.ts";
 import type { TreeShape } from "../../storage/trees/tree-shape.ts";
@@ -16,6 +19,7 @@ import { READ } from "../messages/data-messages.ts";
 import { type Ask, isTooLarge } from "../messages/read-whole.ts";
 import { timeoutForBytes } from "../messages/travel-time.ts";
 import { committed } from "../replica/rows.ts";
+import { BulkPull } from "../transfer/bulk-pull.ts";
 import { hasNoSpace } from "../transfer/exchange-records.ts";
 import { type ExchangeHead, TREE_PULL, TREE_PUSH } from "../transfer/record-messages.ts";
 import { pullShards } from "../transfer/shard-copy.ts";
@@ -45,6 +49,9 @@ const STOP_POLL_MS = 50;
 const SUMS_PER_MESSAGE = 256;
 /** A group with at least this many differing leaves is compared as one range, if it has few rows. */
 const WHOLE_GROUP_LEAVES = 4;
+/** A difference is large if the differing leaves hold one in this many of the shared rows. */
+const CATCH_UP_SPARSEST = 16;
+const SAMPLED_SHARDS = 4;
 
 /** The differing leaves of one shard: a bit mask per group. */
 type ShardLeaves = Map<number, number>;
@@ -113,6 +120,7 @@ export class AntiEntropyRound {
   async #repairShards(policy: string, shards: readonly number[]): Promise<void> {
     const { r, figures } = this.#parts;
     const differing = await this.#differingGroups(policy, shards);
+    if (await this.#catchUp(policy, differing)) return;
     const { whole, cut } = await this.#wholeOrCut(policy, differing);
     const first = await this.#differingLeaves(policy, cut);
     if (first.size === 0 && whole.length === 0) return;
@@ -121,11 +129,7 @@ export class AntiEntropyRound {
     for (const [partition, leaves] of first) groups.set(partition, [...leaves.keys()]);
     const second = await this.#differingLeaves(policy, groups);
     const small = [...(await this.#differingGroups(policy, whole)).keys()];
-    const large = [...second].filter(([, leaves]) => this.#mostlyDiffers(leaves));
-    const done = await this.#catchUp(policy, [...small, ...large.map(([partition]) => partition)]);
-    const ranges: PositionRange[] = small
-      .filter((partition) => !done.has(partition))
-      .map((partition) => this.#rangeOf(partition, 0, this.#shape.partitionBits));
+    const ranges = small.map((partition) => this.#rangeOf(partition, 0, this.#shape.partitionBits));
     for (const [partition, leaves] of second) {
       await nextTurn(r.env.clock);
       const both: ShardLeaves = new Map();
@@ -134,7 +138,7 @@ export class AntiEntropyRound {
         if (twice !== 0) both.set(group, twice);
         figures.leavesDiffering += bitsOf(twice).length;
       }
-      if (!done.has(partition)) ranges.push(...(await this.#rangesOf(policy, partition, both)));
+      ranges.push(...(await this.#rangesOf(policy, partition, both)));
     }
     if (ranges.length === 0) return;
     const isFull = () => this.#noSpace !== null;
@@ -156,30 +160,55 @@ export class AntiEntropyRound {
     }
   }
 
-  #mostlyDiffers(leaves: ShardLeaves): boolean {
-    const count = [...leaves.values()].reduce((sum, mask) => sum + bitsOf(mask).length, 0);
-    return count * 2 >= this.#shape.leaves;
+  /**
+   * Fetches a large difference in bulk, as after an absence. If a sample shows that the peer is behind instead, the
+   * peer gets one round's time to do so. True if that leaves nothing to do in this round.
+   */
+  async #catchUp(policy: string, groups: ReadonlyMap<number, readonly number[]>): Promise<boolean> {
+    const { r, catchUps, busy, figures } = this.#parts;
+    const name = `${this.#peer}/${policy}`;
+    const last = catchUps.get(name);
+    const leaves = await this.#leavesOfLargeDifference(policy, groups);
+    if (leaves === 0) {
+      catchUps.delete(name);
+      return false;
+    }
+    const shards = [...groups.keys()].map((p) => ({ policy, partition: p as PartitionId }));
+    const inRingOrder = async (count: number): Promise<number> =>
+      (await pullShards(this.#parts, this.#layout, shards.slice(0, count), this.#peer)).rows;
+    // A rebuild makes its own pass.
+    if (r.rebuild.any || 4 * (await this.#exchange(() => inRingOrder(SAMPLED_SHARDS))) < leaves) {
+      catchUps.set(name, "left-to-peer");
+      return last !== "left-to-peer";
+    }
+    const resumes = last instanceof BulkPull && last.isInterrupted;
+    const pull = resumes ? last : new BulkPull(this.#parts, this.#layout, shards, this.#peer);
+    catchUps.set(name, pull);
+    await this.#exchange(async () => {
+      const before = figures.rowsReceived;
+      busy.pulls++;
+      await pull.run().finally(() => busy.pulls--);
+      await inRingOrder(shards.length);
+      return figures.rowsReceived - before;
+    });
+    return true;
   }
 
-  /**
-   * Fetches shards that mostly differ as a whole, as after an absence. If the first shard brings no rows, the peer is
-   * behind instead. Returns the shards that need no more work in this round.
-   */
-  async #catchUp(policy: string, partitions: readonly number[]): Promise<ReadonlySet<number>> {
-    const shards = partitions.map((partition) => ({ policy, partition: partition as PartitionId }));
-    const pull = async (some: readonly Shard[]): Promise<number> =>
-      (await pullShards(this.#parts, this.#layout, some, this.#peer)).rows;
-    if (shards.length === 0) return new Set();
-    const rows = await this.#exchange(async () => {
-      const first = await pull(shards.slice(0, 1));
-      return first === 0 ? 0 : first + (await pull(shards.slice(1)));
-    });
-    if (rows === 0) return new Set();
-    // A shard that now differs only slightly, as after concurrent writes, is left to the next round.
-    const groups = await this.#differingGroups(policy, partitions);
-    return new Set(
-      partitions.filter((one) => (groups.get(one)?.length ?? 0) * 2 < this.#shape.fanOut),
-    );
+  /** How many leaves of the first shards differ, or 0 if the difference is small. */
+  async #leavesOfLargeDifference(
+    policy: string,
+    groups: ReadonlyMap<number, readonly number[]>,
+  ): Promise<number> {
+    const { r, trees } = this.#parts;
+    const shared = this.#comparable(policy);
+    const rows = shared.reduce((sum, partition) => sum + (trees.rowsIn(policy, partition) ?? 0), 0);
+    const rowsPerLeaf = Math.max(1, rows / shared.length / this.#shape.leaves);
+    const least = Math.max(r.runRows ?? RUN_ROWS_MAX, rows / CATCH_UP_SPARSEST) / rowsPerLeaf;
+    if ([...groups.values()].flat().length * this.#shape.fanOut < least) return 0;
+    const sample = new Map([...groups].slice(0, SAMPLED_SHARDS));
+    const found = await this.#differingLeaves(policy, sample);
+    const leaves = [...found.values()].flatMap((masks) => [...masks.values()].flatMap(bitsOf));
+    return leaves.length * groups.size < least * sample.size ? 0 : leaves.length;
   }
 
   /**

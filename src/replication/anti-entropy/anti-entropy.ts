@@ -9,8 +9,10 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Guard } from "../messages/declaration.ts";
-import { shardsOf } from "../replica/shard-set.ts";
+import { ShardSet, shardsOf } from "../replica/shard-set.ts";
 import { Throttle } from "../replica/throttle.ts";
+import { BulkPull } from "../transfer/bulk-pull.ts";
+import { RunStream } from "../transfer/run-stream.ts";
 import { pullShards } from "../transfer/shard-copy.ts";
 import {
   type AntiEntropyFigures,
@@ -47,11 +49,15 @@ export class AntiEntropy {
   /** Cached by layout object: on a full disk, two layouts can share a version (cluster/layout/layout-store.ts). */
   #coOwners: { readonly layout: ActiveLayout; readonly nodes: readonly NodeId[] } | null = null;
   #stopping = false;
+  #rebuildPull: BulkPull | undefined;
+  /** This process has verified and written every row, so the Merkle trees also vouch for the values. */
+  readonly #beganEmpty: boolean;
 
   constructor(options: AntiEntropyOptions) {
     const { r, trees, keyId } = options;
     const { clock } = r.env;
     this.#options = options;
+    this.#beganEmpty = r.store.usage().rows === 0;
     this.#intervalMs = options.intervalMs ?? ANTI_ENTROPY_INTERVAL_MS;
     this.#parts = {
       r,
@@ -61,6 +67,7 @@ export class AntiEntropy {
       bytesThrottle: new Throttle(clock, options.bytesPerSecond ?? ANTI_ENTROPY_BYTES_PER_SECOND),
       rowsThrottle: new Throttle(clock, Number.POSITIVE_INFINITY),
       busy: new Busy(clock),
+      catchUps: new Map(),
       isStopping: () => this.#stopping,
     };
     this.#responses = new ExchangeResponder(this.#parts);
@@ -87,7 +94,7 @@ export class AntiEntropy {
     const { r, trees } = this.#options;
     const layout = r.membership.layout();
     if (layout?.member(r.self) === undefined || trees.shape === null) return PAUSE_IDLE_MS;
-    if (!r.may.showRows) return PAUSE_IDLE_MS;
+    if (!r.may.showRows || !trees.wereBuilt) return PAUSE_IDLE_MS;
     const peers = this.#peers(layout);
     const peer = this.#longestAgo(peers);
     if (peer === undefined || this.#stopping || this.#parts.busy.other !== null)
@@ -121,24 +128,34 @@ export class AntiEntropy {
   }
 
   /**
-   * Fetches all shards that this node shares with the peer, for a rebuild. After a failure it starts over as long as
-   * rows arrive: a change of the layout must not end a transfer that takes hours. False if it gave up.
+   * For a rebuild: fetches this node's shards in key order, and then compares those of the peer in ring order. After a
+   * failure it goes on as long as it advances: a change of the layout must not end a transfer that takes hours.
    * @throws DiskFullError
    */
-  async pullAll(peer: NodeId): Promise<boolean> {
-    const { r, busy, figures } = this.#parts;
-    busy.isPullingAll = true;
+  async pullAll(peer: NodeId): Promise<"proven" | "pulled" | "failed"> {
+    const { r, busy } = this.#parts;
+    const first = r.membership.layout();
+    if (first === undefined) return "failed";
+    let shards = ownShards(first, r.self);
+    if (!this.#rebuildPull?.mayResume) this.#rebuildPull = new BulkPull(this.#parts, first, shards);
+    busy.pulls++;
     try {
+      await this.#rebuildPull.run();
+      // Versions that serve no runs do not check their sums against their row count either.
+      const checksSums = await new RunStream(this.#parts, first, peer, new ShardSet()).counts();
       for (;;) {
-        const layout = r.membership.layout();
-        if (layout === undefined) return false;
-        const before = figures.rowsReceived;
-        const shards = ownShards(layout, r.self);
-        const { isCutShort } = await pullShards(this.#parts, layout, shards, peer);
-        if (!isCutShort || figures.rowsReceived === before) return !isCutShort;
+        const layout = r.membership.layout() ?? first;
+        if (layout.moved !== first.moved) return "failed";
+        shards = shards.filter(({ policy }) => Object.hasOwn(layout.document.policies, policy));
+        const { rows, isCutShort, left } = await pullShards(this.#parts, layout, shards, peer);
+        const isProof = checksSums !== null && this.#beganEmpty && r.rebuild.losses === 0;
+        if (!isCutShort) return isProof && left.length === 0 ? "proven" : "pulled";
+        if (rows === 0 && left.length === shards.length && layout === r.membership.layout())
+          return "failed";
+        shards = left;
       }
     } finally {
-      busy.isPullingAll = false;
+      busy.pulls--;
     }
   }
 

@@ -15,8 +15,8 @@ export class Busy {
   /** The peer whose round is exchanging rows with this node, and when that belief expires. */
   #other: NodeId | null = null;
   #otherUntilMs = 0;
-  /** Set while a rebuild fetches all shards. Rounds are refused meanwhile, since they would send the same rows. */
-  isPullingAll = false;
+  /** Rebuilds and catch-ups under way. Rounds are refused meanwhile, since they would send the same rows. */
+  pulls = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -34,14 +34,14 @@ export class Busy {
 
   /** True when this node must refuse the peer's request to compare. */
   refuses(peer: NodeId): boolean {
-    if (this.isPullingAll) return true;
+    if (this.pulls > 0) return true;
     const { other } = this;
     return (this.#own !== null && this.#own !== peer) || (other !== null && other !== peer);
   }
 
   /** False if this node's round must give way. In a tie, the lower node id wins. */
   mayBegin(self: NodeId, peer: NodeId): boolean {
-    if (this.isPullingAll) return false;
+    if (this.pulls > 0) return false;
     const { other } = this;
     return other === null || (other === peer && self < peer);
   }

@@ -1,5 +1,6 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { ShardOwners } from "../../core/layout/shard-owners.ts";
+import type { BulkPull } from "../transfer/bulk-pull.ts";
 import type { TransferParts } from "../transfer/transfer-parts.ts";
 import type { AntiEntropyFigures } from "./anti-entropy-figures.ts";
 import type { Busy } from "./busy.ts";
@@ -8,6 +9,8 @@ import type { Busy } from "./busy.ts";
 export interface RoundParts extends TransferParts {
   readonly figures: AntiEntropyFigures;
   readonly busy: Busy;
+  /** By peer and policy: an interrupted pull, or that the last round left a large difference to the peer. */
+  readonly catchUps: Map<string, BulkPull | "left-to-peer">;
 }
 
 /**

@@ -18,6 +18,7 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
 import { allEnded } from "../transfer/all-ended.ts";
+import { BulkPull } from "../transfer/bulk-pull.ts";
 import { copyShards, inParallelBatches, keepsLastCopy } from "../transfer/shard-copy.ts";
 import type { TransferParts } from "../transfer/transfer-parts.ts";
 
@@ -39,6 +40,8 @@ interface ShardToCopy extends Shard {
   /** Its weight in the progress of the round, and how much of it is done, from 0 to 1. */
   readonly cost: number;
   done: number;
+  /** The share that a pass in key order has brought. */
+  pulled: number;
 }
 
 interface Progress {
@@ -54,6 +57,7 @@ interface Progress {
   readonly failures: Map<NodeId, Obstacle>;
   /** Why the last pass left shards behind. Empty again as soon as one of them advances. */
   obstacles: readonly Obstacle[];
+  bulk?: BulkPull<ShardToCopy>;
   readonly rowsBefore: number;
   readonly bytesBefore: number;
 }
@@ -109,6 +113,7 @@ export class Copier implements Worker {
       return IDLE_MS;
     const progress = this.#progressOf(round);
     try {
+      await this.#pullInBulk(progress);
       await this.#copyAll(progress);
       // Meanwhile the layout may have changed, or this database may have turned out to be a stale copy.
       const isOver = this.#round()?.id !== round.id || rebuild.any;
@@ -141,7 +146,7 @@ export class Copier implements Worker {
         const isOwner = layout?.owners(policy, partition).writes[0].includes(this.#r.self) === true;
         // A future sole owner reads all its rows again (`keepsLastCopy`).
         const cost = isOwner && next.length > 1 ? COMPARE_COST : 1;
-        left.add({ policy, partition, copiedFrom: new Set(), cost, done: 0 });
+        left.add({ policy, partition, copiedFrom: new Set(), cost, done: 0, pulled: 0 });
       }
     }
     const { rowsReceived, bytesReceived } = this.#parts.figures;
@@ -157,6 +162,23 @@ export class Copier implements Worker {
       bytesBefore: bytesReceived,
     };
     return this.#progress;
+  }
+
+  /** Brings nearly all rows of the shards that are new to this node. @throws DiskFullError */
+  async #pullInBulk(progress: Progress): Promise<void> {
+    const layout = this.#layoutIn(progress.round);
+    if (layout === null) return;
+    const isNew = (shard: ShardToCopy): boolean =>
+      !this.#isWhole(layout, shard) &&
+      !layout.owners(shard.policy, shard.partition).writes[0].includes(this.#r.self);
+    if (!progress.bulk?.mayResume)
+      progress.bulk = new BulkPull(this.#parts, layout, [...progress.left].filter(isNew));
+    await progress.bulk.run((shards, share) => {
+      for (const shard of shards) {
+        shard.pulled = share;
+        advance(progress, shard, 0);
+      }
+    });
   }
 
   /** Tries the owners of each shard one after another. Incomplete shards stay in `left`. @throws DiskFullError */
@@ -193,14 +215,7 @@ export class Copier implements Worker {
     // Without the source's horizons, this node would report a restored row as never reaped. Nothing is reaped in a
     // shard that is still being copied, so the horizons are final.
     if (first === null || !(await this.#syncHorizons(first, source))) return;
-    const onProgress = (shard: ShardToCopy, share: number): void => {
-      // The first source supplies nearly all rows. Each further one takes a fraction of the time.
-      const left = [...shard.copiedFrom].reduce((rest) => rest * COMPARE_COST, 1);
-      const done = 1 - left * (1 - (1 - COMPARE_COST) * share);
-      if (done <= shard.done) return;
-      shard.done = done;
-      progress.obstacles = [];
-    };
+    const onProgress = (shard: ShardToCopy, share: number): void => advance(progress, shard, share);
     await inParallelBatches(shards, async (batch) => {
       const layout = this.#layoutIn(progress.round);
       if (layout === null) return false;
@@ -266,6 +281,15 @@ export class Copier implements Worker {
     const isNear = (node: NodeId) => layout.regionOf(node) === region;
     return [...rotated.filter(isNear), ...rotated.filter((node) => !isNear(node))];
   }
+}
+
+/** The first source supplies nearly all rows. Each further one takes a fraction of the time. */
+function advance(progress: Progress, shard: ShardToCopy, share: number): void {
+  let left = 1 - (1 - COMPARE_COST) * (shard.pulled + (1 - shard.pulled) * share);
+  for (let sources = shard.copiedFrom.size; sources > 0; sources--) left *= COMPARE_COST;
+  if (1 - left <= shard.done) return;
+  shard.done = 1 - left;
+  if (progress.obstacles.length > 0) progress.obstacles = [];
 }
 
 function shareCopied({ cost, left }: Progress): number {

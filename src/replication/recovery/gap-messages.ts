@@ -8,10 +8,9 @@ import {
   count,
   noFields,
   nullable,
-  type WireField,
   wireStruct,
 } from "../../cluster/peers/wire/wire-struct.ts";
-import { ShardSet } from "../replica/shard-set.ts";
+import { type ShardSet, shardSet } from "../replica/shard-set.ts";
 
 export interface HoldingsReport {
   /** ActiveLayout.moved of the member's layout. */
@@ -21,11 +20,6 @@ export interface HoldingsReport {
   /** It has no rows left that belong to other nodes: no restored rows, hints or orphaned rows. */
   readonly hasHandedOver: boolean;
 }
-
-export const shardSet: WireField<ShardSet> = {
-  read: ShardSet.decode,
-  write: (set) => set.encode(),
-};
 
 export const HOLDINGS = controlMessage({
   id: 53,

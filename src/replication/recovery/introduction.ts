@@ -22,8 +22,7 @@ import { actorId } from "../messages/data-messages.ts";
 import { dataMessage } from "../messages/declaration.ts";
 import type { KnownActor } from "../replica/actor-book.ts";
 import type { Needs } from "../replica/context.ts";
-import { ShardSet } from "../replica/shard-set.ts";
-import { shardSet } from "./gap-messages.ts";
+import { ShardSet, shardSet } from "../replica/shard-set.ts";
 
 type Deps = Needs<"actors" | "channel" | "env" | "membership" | "rebuild">;
 type Responder = Deps & Needs<"gaps">;

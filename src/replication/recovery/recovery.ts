@@ -39,15 +39,15 @@ interface ScanParts {
   readonly pullAll: PullAll;
 }
 
-/** Fetches the shards that this node shares with the peer in bulk. False if it gave up. @throws DiskFullError */
-type PullAll = (peer: NodeId) => Promise<boolean>;
+/** Fetches in bulk. `proven`: every row of the shards that it shares with the peer is durable. @throws DiskFullError */
+type PullAll = (peer: NodeId) => Promise<"proven" | "pulled" | "failed">;
 
 /** A step may last as long as full scans of all peers. Once `isStopping` is true, it ends at the next response. */
 export function recoveryWorker(
   r: Deps,
   isStopping: () => boolean = () => false,
   syncHorizons: SyncHorizons = async () => true,
-  pullAll: PullAll = async () => true,
+  pullAll: PullAll = async () => "pulled",
 ): Worker {
   let firstRow = 0;
   /** The losses that the current generation accounts for. -1 at first, since rows may have been lost before startup. */
@@ -98,19 +98,20 @@ async function scanPeer(
     before?.generation === generation &&
     before.rebuilding.equals(rebuilding) &&
     hasOwnersOf(layout, before.layout);
-  const ranges = resumes ? before.left : allOf(layout);
-  // The bulk transfer brings nearly all rows. The scan is the proof, and fetches what is still missing row by row.
-  let isPulled = false;
+  let pulled = "failed";
   let asked = 0;
   let triedAt = 0;
   const pull = async (): Promise<void> => {
     // Each try may wait for a timeout, so back off exponentially.
-    if (!isPulled && 2 * triedAt <= ++asked) {
+    if (pulled === "failed" && 2 * triedAt <= ++asked) {
       triedAt = asked;
-      isPulled = await pullAll(peer);
+      pulled = await pullAll(peer);
     }
   };
   if (!resumes) await pull();
+  // Otherwise a scan is the proof. It reads each local row, and also covers shards that the peer only gains or rebuilds.
+  const isProven = pulled === "proven" && rebuilding.isEmpty && !layout.document.change?.round;
+  const ranges = isProven ? [] : resumes ? before.left : allOf(layout);
   const left = await mergeRanges(r, layout, peer, ranges, rebuilding, isStopping, pull);
   unfinished.set(peer, { left, rebuilding, generation, layout });
   if (left.length > 0) return;

@@ -52,6 +52,7 @@ export interface Replication {
   readonly receipts: ReceiptLimits;
   /** See NodeConfig. */
   readonly listQuotaRows?: number | undefined;
+  readonly runRows?: number | undefined;
   /** How long a dead row is kept. */
   readonly graceMs: number;
   readonly hints: Hints;

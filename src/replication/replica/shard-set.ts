@@ -1,16 +1,31 @@
 import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import { asFields, readBytes, readString } from "../../cluster/peers/wire/wire-read.ts";
+import type { WireField } from "../../cluster/peers/wire/wire-struct.ts";
 import { equalBytes } from "../../core/base/bytes.ts";
 import type { PartitionId } from "../../core/base/ids.ts";
 import { PARTITIONS_MAX, POLICIES_MAX } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { rangesText, type ShardList, shardListText } from "../../core/layout/shard-list.ts";
+import type { Shard } from "../../core/layout/shard-owners.ts";
 
 const POLICY_CHARACTERS_MAX = 256;
 
 /** A set of shards (placement policy, partition), as one bit for each partition. */
 export class ShardSet {
   readonly #bits = new Map<string, Uint8Array>();
+
+  static of(shards: readonly Shard[], partitions: number): ShardSet {
+    const set = new ShardSet();
+    for (const { policy, partition } of shards) set.add(policy, partition, partitions);
+    return set;
+  }
+
+  /** By policy, the mask of a MaskedScan. */
+  masks(partitions: number): ReadonlyMap<string, Uint8Array> {
+    const maskOf = (bits: Uint8Array): Uint8Array =>
+      new Uint8Array(partitions).map((_, p) => ((bits[p >> 3] ?? 0) >> (p & 7)) & 1);
+    return new Map([...this.#bits].map(([policy, bits]) => [policy, maskOf(bits)]));
+  }
 
   get isEmpty(): boolean {
     return this.#bits.size === 0;
@@ -76,6 +91,11 @@ export class ShardSet {
     return set;
   }
 }
+
+export const shardSet: WireField<ShardSet> = {
+  read: ShardSet.decode,
+  write: (set) => set.encode(),
+};
 
 /** All shards of the layout. */
 export function* shardsOf(

@@ -80,7 +80,7 @@ export async function inParallelBatches<U>(
 
 /**
  * Fetches the rows of these shards that `source` has and this node lacks, for a node that is rebuilding or catching up.
- * Returns how many arrived, and whether a request failed. It proves nothing: the caller compares afterwards.
+ * Returns how many arrived, whether a request failed, and the source's shards that were not copied completely.
  * @throws DiskFullError
  */
 export async function pullShards(
@@ -88,19 +88,21 @@ export async function pullShards(
   layout: ActiveLayout,
   shards: readonly Shard[],
   source: NodeId,
-): Promise<{ readonly rows: number; readonly isCutShort: boolean }> {
+): Promise<{ readonly rows: number; readonly isCutShort: boolean; readonly left: Shard[] }> {
   const held = shards.filter(({ policy, partition }) =>
     layout.owners(policy, partition).writes[0].includes(source),
   );
   let rows = 0;
   let isCutShort = false;
+  const left = new Set(held);
   await inParallelBatches(held, async (batch) => {
     const copied = await copyShards(parts, layout, batch, source);
     rows += copied.rows;
+    for (const shard of copied.whole) left.delete(shard);
     isCutShort ||= copied.isSilent;
     return !copied.isSilent;
   });
-  return { rows, isCutShort };
+  return { rows, isCutShort, left: [...left] };
 }
 
 /** Calls `onProgress` with the share of a shard, from 0 to 1, that has arrived. @throws DiskFullError */
@@ -180,7 +182,7 @@ function isComplete(
 }
 
 /** Every request of a copy first waits for the rate limits. */
-function peerOf(parts: TransferParts, layout: ActiveLayout, node: NodeId): Peer {
+export function peerOf(parts: TransferParts, layout: ActiveLayout, node: NodeId): Peer {
   const { r, keyId, figures, bytesThrottle, rowsThrottle } = parts;
   const ask: Ask = async (kind, fields, fetchedBytes = 0) => {
     // `askPages` has already waited, so that the wait does not count against the lifetime of the records.

@@ -139,7 +139,7 @@ export function decodeShardPages(fields: WireFields, asked: number): readonly Sh
   return pages;
 }
 
-function decodeShardRows(flat: WireFields, bodies: WireFields | null): readonly ShardRow[] {
+export function decodeShardRows(flat: WireFields, bodies: WireFields | null): readonly ShardRow[] {
   const rows: ShardRow[] = [];
   for (let at = 0; at < flat.length; at += 3) {
     const head = readBytesOrNull(flat, at + 2, "row.head", Number.MAX_SAFE_INTEGER);

@@ -54,7 +54,8 @@ async function readPages(
   layout: ActiveLayout,
   read: Read,
 ): Promise<readonly ShardPage[]> {
-  const { r, keyId } = parts;
+  const { r, keyId, trees } = parts;
+  const usesSums = request.keyId === keyId && trees.coverAllRows;
   const pages: ShardPage[] = [];
   const endMs = r.env.clock.monotonicMs() + SHARD_RESPONSE_MS;
   const budget: Budget = {
@@ -72,9 +73,7 @@ async function readPages(
     }
     const counts = () => r.may.showAsAll && r.may.countForShard({ layout, policy, partition });
     const isSure = counts();
-    const page = isSure
-      ? await readPage(parts, asked, request.keyId === keyId, budget, read)
-      : UNSURE;
+    const page = isSure ? await readPage(parts, asked, usesSums, budget, read) : UNSURE;
     // Check again, because this node may have lost rows during the scan.
     pages.push(isSure && counts() ? page : UNSURE);
     if (isSpent(budget)) break;
@@ -108,17 +107,17 @@ function isSpent({ rows, bodies, scanned, bytes, isLate }: Budget): boolean {
   return isLate || Math.min(rows, bodies, scanned, bytes) <= 0;
 }
 
-/** `areSumsComparable`: both sides key their digests with the same secret. */
+/** `usesSums`: both sides key their digests with the same secret, and the sums here leave out no row. */
 async function readPage(
   { r, trees, isStopping }: TransferParts,
   request: ShardRequest,
-  areSumsComparable: boolean,
+  usesSums: boolean,
   budget: Budget,
   read: Read,
 ): Promise<ShardPage> {
   const { policy, after } = request;
   const rows: ShardRow[] = [];
-  const sums = areSumsComparable ? request.sums : NO_SUMS;
+  const sums = usesSums ? request.sums : NO_SUMS;
   const spans = await read(() => differingSpans(r, trees, { ...request, sums }));
   const wantsBody = bodyRule(trees, request);
   for (const { from, to } of spans) {

@@ -11,6 +11,9 @@ import { exchangeRecords, MESSAGES_AT_ONCE, type Peer } from "./exchange-records
 import type { ShardRow } from "./shard-rows.ts";
 import type { TransferParts } from "./transfer-parts.ts";
 
+/** Slices that are written before the first of them must be durable, so that writing and syncing overlap. */
+const UNSYNCED_SLICES = 3;
+
 interface Taken {
   /** The rows that no durable local record covers, with their keys. */
   readonly missing: ReadonlyMap<ShardRow, Key>;
@@ -36,14 +39,24 @@ export async function takeRows(
     while (taken < end && !isOver());
   }
   await r.store.readAhead.rows(rows, "write", (row) => keyOf(r, row.namespace, row.keyBytes));
-  while (taken < rows.length) {
-    const merged = await r.scheduler.run("receive-rows", (limit, isOver) =>
-      takeSlice(parts, peer, next(limit, isOver), diesMs, lacking),
-    );
+  const unsynced: Promise<void>[] = [];
+  const takeSome = async (limit: number, isOver: () => boolean): Promise<void> => {
+    const merging = takeSlice(parts, peer, next(limit, isOver), diesMs, lacking);
+    const share = (taken - lacking.size) / rows.length;
+    const merged = await merging;
     changed += merged;
     figures.rowsReceived += merged;
-    onProgress((taken - lacking.size) / rows.length);
+    onProgress(share);
+  };
+  while (taken < rows.length) {
+    await r.scheduler.run("receive-rows", (limit, isOver) => {
+      unsynced.push(takeSome(limit, isOver));
+      // A failure is thrown below.
+      unsynced.at(-1)?.catch(() => undefined);
+    });
+    if (unsynced.length >= UNSYNCED_SLICES) await unsynced.shift();
   }
+  await Promise.all(unsynced);
   const keys = [...lacking.values()];
   const sized = expecting(peer, lacking.keys());
   for (let at = 0; at < keys.length; ) {

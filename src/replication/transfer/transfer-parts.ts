@@ -14,7 +14,7 @@ export interface TransferFigures {
 /** What a transfer of rows needs. Anti-entropy and rebalancing each have their own, with their own rate limits. */
 export interface TransferParts {
   readonly r: RecordMerge &
-    Needs<"adoptRefusal" | "may" | "newShards" | "rebuild" | "region" | "scheduler">;
+    Needs<"adoptRefusal" | "may" | "newShards" | "rebuild" | "region" | "runRows" | "scheduler">;
   readonly trees: Trees;
   /** Identifies the secret that keys the row digests. Nodes with different secrets cannot compare trees. */
   readonly keyId: string;

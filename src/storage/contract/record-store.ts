@@ -5,7 +5,7 @@
 import type { ActorId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
-import type { Minted, PositionCursor, SideTableUsage } from "../../env/disk.ts";
+import type { MaskedScan, Minted, PositionCursor, SideTableUsage } from "../../env/disk.ts";
 import type { MetaStore, MetaValues } from "../../env/meta-store.ts";
 import type { LargeValues } from "./large-values.ts";
 import type { ReadAhead } from "./read-ahead.ts";
@@ -73,6 +73,28 @@ export interface PositionScanResponse {
   readonly sequence: number;
   /** Where the next scan resumes; null after the last row. */
   readonly next: PositionCursor | null;
+}
+
+/** `limit` counts the rows that it passes, and `rowsMax` those that it returns. */
+export interface RunScan extends Omit<MaskedScan, "end"> {
+  /** Except for `heads`, the values are verified, and rows whose values are damaged or large are left out. */
+  readonly content: "heads" | "intact-heads" | "bodies";
+  readonly rowsMax: number;
+  readonly bytesMax: number;
+}
+
+/** Verified, but still encoded. It may be uncommitted. */
+export type RunRow = Omit<PlacedRow, "state"> & {
+  readonly head: Uint8Array;
+  readonly body: Uint8Array | null;
+};
+
+export interface Run {
+  readonly rows: readonly RunRow[];
+  /** Of the keys, heads and values that were read. */
+  readonly bytes: number;
+  /** Where the next scan starts; null after the last row. */
+  readonly next: Uint8Array | null;
 }
 
 /** Identifies a row. Every Key is a RowName. */
@@ -189,6 +211,8 @@ export interface RecordStore {
   scanPositions(request: PositionScanRequest): PositionScanResponse;
   /** Like `scan`, in key order, but the heads are verified and not decoded. */
   scanHeads(request: ScanRequest): Pick<PositionScanResponse, "rows" | "sequence">;
+  /** The readable rows of some partitions, in key order. @throws SqliteError as `scan` */
+  scanRun(request: RunScan): Run;
   /** The lowest namespace id above this one that has a row; null if there is none. @throws SqliteError as `scan` */
   namespaceAfter(namespace: number): number | null;
   /** Verifies the row and its values on disk, bypassing the cache. `healed`: it was rewritten from memory. */

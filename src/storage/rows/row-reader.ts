@@ -1,7 +1,9 @@
-import { hex32, keyAfter } from "../../core/base/bytes.ts";
+import { compareBytes, hex32, keyAfter } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { hashOf, type Key, positionOf } from "../../core/base/key.ts";
+import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
+import { orNull } from "../../core/base/or-null.ts";
 import { largeNamesIn, valueBytesOf } from "../../core/records/large-value.ts";
 import { decodeHead, decodeRecord, valuesIntact } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -13,6 +15,9 @@ import type {
   PlacedRow,
   PositionScanRequest,
   PositionScanResponse,
+  Run,
+  RunRow,
+  RunScan,
   ScannedRow,
   ScanRequest,
   StoredRecord,
@@ -189,17 +194,58 @@ export class RowReader {
     return this.#pages.guard(() => this.#disk.namespaceAfter(namespace));
   }
 
+  /** @throws SqliteError when pages cannot be read. */
+  scanRun({ namespace, start, limit, mask, content, rowsMax, bytesMax }: RunScan): Run {
+    return this.#pages.guard(() => {
+      const range = { namespace, start, end: null, reverse: false };
+      const end = this.#disk.scan({ ...range, skip: limit, limit: 1 })[0]?.key ?? null;
+      const found = this.#disk.scanMasked({
+        ...range,
+        end,
+        mask,
+        limit: Math.min(limit, rowsMax + 1),
+      });
+      const rows: RunRow[] = [];
+      let [bytes, next] = [0, end];
+      for (const [at, row] of found.entries()) {
+        const { key: keyBytes, position, sequence, head } = row;
+        if (at === rowsMax || bytes >= bytesMax) {
+          next = keyBytes;
+          break;
+        }
+        if (!this.#checksum.matches(row)) {
+          this.#checkPosition(row);
+          continue;
+        }
+        const values = content === "heads" ? NO_BYTES : this.#smallBodyOf(row);
+        if (values === null) continue;
+        const body = content === "bodies" ? values : null;
+        rows.push({ namespace, keyBytes, position, sequence, head, body });
+        bytes += keyBytes.length + head.length + values.length;
+      }
+      // A damaged key must not lead the scan in a circle.
+      return { rows, bytes, next: next !== null && compareBytes(next, start) > 0 ? next : null };
+    });
+  }
+
+  /** Null if a value is damaged or large. */
+  #smallBodyOf({ namespace, key, head, body: inline }: DiskRow): Uint8Array | null {
+    const body = inline.length > 0 ? inline : (this.#disk.get(namespace, key)?.body ?? inline);
+    const record = body.length > LARGE_VALUE_BYTES ? null : orNull(() => decodeRecord(head, body));
+    const isSmall = record !== null && valueBytesOf(record) === undefined;
+    return isSmall && valuesIntact(this.#hasher, record) ? body : null;
+  }
+
   #placed(found: readonly DiskRowHead[]): Pick<PositionScanResponse, "rows" | "sequence"> {
     let newest = 0;
     const rows = found.map((row): PlacedRow => {
       const { namespace, key: keyBytes, position, sequence, head } = row;
-      const name = { namespace, keyBytes, position, sequence };
       if (!this.#checksum.matches(row)) {
         this.#checkPosition(row);
-        return { ...name, state: "unknown" };
+        return { namespace, keyBytes, position, sequence, state: "unknown" };
       }
       if (sequence > newest) newest = sequence;
-      return { ...name, state: "record", head };
+      return { namespace, keyBytes, position, sequence, state: "record", head };
     });
     return { rows, sequence: newest };
   }

@@ -22,7 +22,7 @@ import { RestoredTables } from "../tables/restored-tables.ts";
 import { bytesOf, countedBytesOf, numberOf, packHead, unpackHead } from "../tables/row-bytes.ts";
 import { formatNeededBy, raiseFormat } from "../tables/schema.ts";
 import { SqliteMeta, storedSumOfMeta } from "../tables/sqlite-meta.ts";
-import { namespaceAfter, scanKeys, scanPositions } from "../tables/sqlite-scan.ts";
+import { namespaceAfter, scanKeys, scanMasked, scanPositions } from "../tables/sqlite-scan.ts";
 import { SqliteSideTables } from "../tables/sqlite-side-tables.ts";
 import { prepareStatements, rollBack, type Statements } from "../tables/statements.ts";
 import { LogSync } from "./log-sync.ts";
@@ -193,6 +193,9 @@ export class SqliteDisk implements Disk {
 
   scan: Disk["scan"] = (range) =>
     this.#timedScan(() => scanKeys(this.#statements, range), range.skip);
+
+  scanMasked: Disk["scanMasked"] = (range) =>
+    this.#malformed.read(() => scanMasked(this.#statements, range));
 
   namespaceAfter: Disk["namespaceAfter"] = (namespace) =>
     this.#malformed.read(() => namespaceAfter(this.#statements, namespace));

@@ -1,5 +1,13 @@
 /** Scans row heads in key order and in ring order. */
-import type { DiskRowHead, DiskScan, PositionCursor, PositionScan } from "../../env/disk.ts";
+import { RING_POSITIONS } from "../../core/base/key.ts";
+import type {
+  DiskRow,
+  DiskRowHead,
+  DiskScan,
+  MaskedScan,
+  PositionCursor,
+  PositionScan,
+} from "../../env/disk.ts";
 import { SqliteError, type SqliteStatement, type SqlRow } from "../../env/sqlite.ts";
 import { bytesOf, numberOf, unpackHead } from "./row-bytes.ts";
 import type { Statements } from "./statements.ts";
@@ -28,6 +36,13 @@ function scanAbove(statements: Statements, range: DiskScan): DiskRowHead[] {
       ? open.all(namespace, start, afterSequence, limit, skip)
       : bounded.all(namespace, start, end, afterSequence, limit, skip);
   return rows.map((row) => rowHead(namespace, row));
+}
+
+export function scanMasked(statements: Statements, range: MaskedScan): DiskRow[] {
+  const { namespace, start, end, mask, limit } = range;
+  const shift = Math.round(Math.log2(RING_POSITIONS / mask.length));
+  const rows = statements.scanMasked.all(namespace, start, end, mask, shift, limit);
+  return rows.map((row) => Object.assign(rowHead(namespace, row), { body: bytesOf(row["body"]) }));
 }
 
 /** @throws SqliteError "disordered" if a corrupt row has misled the search. */
@@ -80,11 +95,8 @@ function misplaced(entry: SqlRow): SqliteError {
 }
 
 function rowHead(namespace: number, row: SqlRow): DiskRowHead {
-  return {
-    namespace,
-    key: bytesOf(row["key"]),
-    position: numberOf(row["place"]),
-    sequence: numberOf(row["sequence"]),
-    ...unpackHead(row["head"]),
-  };
+  const { headSum, minted, head } = unpackHead(row["head"]);
+  const position = numberOf(row["place"]);
+  const sequence = numberOf(row["sequence"]);
+  return { namespace, key: bytesOf(row["key"]), position, sequence, headSum, minted, head };
 }

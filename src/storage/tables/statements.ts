@@ -15,6 +15,7 @@ export interface Statements {
   readonly scan: readonly SqliteStatement[];
   /** Forwards, above a sequence and with an offset: open and bounded. */
   readonly scanAbove: readonly SqliteStatement[];
+  readonly scanMasked: SqliteStatement;
   readonly namespaceAfter: SqliteStatement;
   /** From the start of a position range, and after a row. */
   readonly scanPositions: readonly SqliteStatement[];
@@ -46,6 +47,11 @@ const SIDE_ROWS_AFTER = `SELECT ${SIDE_ROW_COLUMNS} FROM aside
 /** A corrupt id can exceed 2^53, and node:sqlite refuses to return such an integer. */
 const NAMESPACE_AFTER =
   "SELECT CAST(namespace AS REAL) AS id FROM record WHERE namespace > ? ORDER BY namespace LIMIT 1";
+
+/** No UTF-8 key begins with the byte 0xff. With a bare parameter as its limit, SQLite would plan each run anew. */
+const SCAN_MASKED = `SELECT key, place, sequence, head, body FROM record
+  WHERE namespace = ? AND key >= ? AND key < ifnull(?, x'ff') AND substr(?, (place >> ?) + 1, 1) = x'01'
+  ORDER BY key LIMIT ? + 0`;
 
 function scanAboveSql(end: string): string {
   return `SELECT key, place, sequence, head FROM record
@@ -95,6 +101,7 @@ export function prepareStatements(database: SqliteDatabase): Statements {
       scan(" AND key < ?", "DESC"),
     ],
     scanAbove: ["", " AND key < ?"].map((end) => database.prepare(scanAboveSql(end))),
+    scanMasked: database.prepare(SCAN_MASKED),
     namespaceAfter: database.prepare(NAMESPACE_AFTER),
     scanPositions: [
       scanPositions("named.place >= ?"),

@@ -22,6 +22,7 @@ const SPARSE_SHARE = 1 / 4;
  * A tree starts as a sorted list of its non-empty leaves, and becomes a dense array once there are many.
  */
 export class ShardTree {
+  rows = 0;
   readonly #leaves: number;
   /** Four words per sum, most significant first: the root, then the leaves. */
   #words = new Int32Array(SUMS_AT + SPARSE_AT_FIRST * SPARSE_WORDS);
@@ -37,14 +38,15 @@ export class ShardTree {
     return this.#words.byteLength;
   }
 
-  add(leaf: number, digest: RowDigest): void {
+  add(leaf: number, digest: RowDigest, rows = 1): void {
+    this.rows += rows;
     const at = this.#sumAt(leaf);
     addAt(this.#words, at, digest);
     addAt(this.#words, 0, digest);
   }
 
   subtract(leaf: number, digest: RowDigest): void {
-    this.add(leaf, negative(digest));
+    this.add(leaf, negative(digest), -1);
   }
 
   /** Like `subtract` and `add`, with one search for the leaf. */

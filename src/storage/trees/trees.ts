@@ -22,7 +22,7 @@ export interface TreeWorld {
 }
 
 export interface TreesOptions {
-  readonly store: Pick<WalkedStore, "walk" | "scanPositions" | "observeRows">;
+  readonly store: Pick<WalkedStore, "walk" | "scanPositions" | "observeRows" | "usage">;
   readonly digester: RowDigester;
   /** Null until there is a layout: until then there are no rows either. */
   readonly world: () => TreeWorld | null;
@@ -116,6 +116,10 @@ export class Trees implements RowObserver {
     return this.#built && !this.#broken.has(partition);
   }
 
+  get wereBuilt(): boolean {
+    return this.#built;
+  }
+
   /** For status reports. */
   get state(): "building" | "built" {
     return this.#built && this.#broken.size === 0 ? "built" : "building";
@@ -133,6 +137,19 @@ export class Trees implements RowObserver {
       for (const shard of shards) bytes += shard?.bytes ?? 0;
     }
     return bytes;
+  }
+
+  /** Undefined until the shard's tree is built. */
+  rowsIn(policy: string, partition: number): number | undefined {
+    return this.isBuilt(partition) ? (this.#shards.get(policy)?.[partition]?.rows ?? 0) : undefined;
+  }
+
+  /** The trees agree with the stored row count. A damaged key can hide rows from the walk, without any error. */
+  get coverAllRows(): boolean {
+    let rows = 0;
+    for (const shards of this.#shards.values())
+      for (const shard of shards) rows += shard?.rows ?? 0;
+    return rows === this.#options.store.usage().rows;
   }
 
   /** REQUIRES isBuilt(partition). */

@@ -255,7 +255,7 @@ test.each([0, 1])(
       replication,
       undefined,
       undefined,
-      async (peer) => tries++ >= failures && antiEntropy.pullAll(peer),
+      async (peer) => (tries++ < failures ? "failed" : antiEntropy.pullAll(peer)),
     );
     await c.settle(worker.step());
     expect([replication.rebuild.any, store.rows.size]).toEqual([false, ROWS]);
