@@ -10,8 +10,8 @@ const WORDS_MAX: Readonly<Record<string, number>> = {
   "README.md": 800,
   decisions: 20_800,
   development: 10_600,
-  guides: 17_800,
-  internals: 36_300,
+  guides: 17_500,
+  internals: 36_600,
   operations: 22_000,
   reference: 21_700,
 };

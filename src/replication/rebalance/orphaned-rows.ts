@@ -2,6 +2,7 @@
  * Orphaned rows belong to shards that a rebalance has taken from this node. One may be the only copy of a write with W
  * = 1. So, like a hint, each is sent to the owners that lack it and is dropped only when enough of them hold it.
  */
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -9,6 +10,7 @@ import {
   ANTI_ENTROPY_MESSAGE_BYTES,
   COMMIT_BATCH_RECORDS_MAX,
   ORPHANED_ROWS_AT_ONCE,
+  RUN_SPARSEST,
 } from "../../core/base/limits.ts";
 import { atOnce, eachInSteps, type Steps } from "../../core/base/steps.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -18,13 +20,15 @@ import { decodeHead } from "../../core/records/record-codec.ts";
 import { DiskFullError, type PositionCursor } from "../../env/disk.ts";
 import type { Work } from "../../env/scheduler.ts";
 import { inTurns, type Worker } from "../../env/worker.ts";
-import type { PositionScanResponse } from "../../storage/contract/record-store.ts";
-import type { Trees } from "../../storage/trees/trees.ts";
+import type { PositionScanResponse, RowName } from "../../storage/contract/record-store.ts";
 import { committed, keyOf } from "../replica/rows.ts";
-import { routeOf } from "../routing/route.ts";
+import { ShardSet } from "../replica/shard-set.ts";
+import { type Route, routeOf } from "../routing/route.ts";
 import { allEnded } from "../transfer/all-ended.ts";
 import { giveRows } from "../transfer/give-rows.ts";
 import { HELD_ROWS_MAX, type RowHead } from "../transfer/held-rows.ts";
+import { FIRST_ROW } from "../transfer/row-run.ts";
+import { readRun } from "../transfer/run-source.ts";
 import type { TransferParts } from "../transfer/transfer-parts.ts";
 
 /** The pause while there are no orphaned rows. */
@@ -62,7 +66,7 @@ export class OrphanedRows implements Worker {
   #shards: readonly Shard[] = [];
   /** The layout of the last check. */
   #checkedUnder: ActiveLayout | null = null;
-  /** The number of orphaned rows. An estimate until a pass has counted them. */
+  /** The number of orphaned rows. */
   #rows = 0;
   /** Rows that the current pass had to keep. */
   #kept = 0;
@@ -83,7 +87,7 @@ export class OrphanedRows implements Worker {
     return this.#shards.length === 0 ? [] : [...this.#failures.values()];
   }
 
-  /** An estimate at first. Once the Merkle trees are built, 0 is exact. */
+  /** Once the Merkle trees are built, 0 is exact. */
   get rows(): number {
     const layout = this.#parts.r.membership.layout();
     // The caller may be checking for the end of a rebalance before the worker has seen the final layout.
@@ -110,7 +114,15 @@ export class OrphanedRows implements Worker {
     if (this.#shards.length === 0 || r.rebuild.any || !r.may.showRows) return REST_MS;
     this.#kept = 0;
     try {
-      const left = [...this.#shards].reverse();
+      const isMany = (rows: number): boolean =>
+        rows >= Math.max(r.runRows ?? ORPHANED_ROWS_AT_ONCE, r.store.usage().rows / RUN_SPARSEST);
+      if (isMany(this.#rows)) {
+        await this.#handOverInKeyOrder(layout);
+        if (this.#isOver(layout)) return 1;
+        await inTurns(r.env.clock, this.#check(layout));
+      }
+      // Ring order finds the damaged rows too. It would be no faster at those that the owners do not take.
+      const left = isMany(this.#kept) ? [] : [...this.#shards].reverse();
       await allEnded(
         Array.from({ length: HANDOVERS_AT_ONCE }, () => this.#handOverAll(layout, left)),
       );
@@ -125,18 +137,16 @@ export class OrphanedRows implements Worker {
       if (!isFull) throw error;
       return FULL_PAUSE_MS;
     }
-    this.#rows = this.#kept;
     await inTurns(r.env.clock, this.#check(layout));
     return this.#shards.length === 0 ? REST_MS : RETRY_MS;
   }
 
   *#check(layout: ActiveLayout): Steps {
     const shards = yield* orphanedShards(this.#parts, layout);
-    const haveMoved = layout.moved !== this.#checkedUnder?.moved;
-    if (haveMoved || shards.length > this.#shards.length) {
-      this.#rows = yield* estimateRows(this.#parts, layout, shards.length);
-    }
-    if (haveMoved) this.#failures.clear();
+    const { trees } = this.#parts;
+    this.#rows = 0;
+    for (const { policy, partition } of shards) this.#rows += trees.rowsIn(policy, partition) ?? 0;
+    if (layout.moved !== this.#checkedUnder?.moved) this.#failures.clear();
     this.#shards = shards;
     this.#checkedUnder = layout;
   }
@@ -145,6 +155,46 @@ export class OrphanedRows implements Worker {
   #isOver(layout: ActiveLayout): boolean {
     const { r, isStopping } = this.#parts;
     return isStopping() || r.membership.layout()?.moved !== layout.moved;
+  }
+
+  /** Rows that lie together share pages, here and at their owners. */
+  async #handOverInKeyOrder(layout: ActiveLayout): Promise<void> {
+    const { r } = this.#parts;
+    const shards = ShardSet.of(this.#shards, layout.partitions);
+    const wanted = { shards, content: "heads", bytesMax: ANTI_ENTROPY_MESSAGE_BYTES } as const;
+    let cursor = Promise.resolve<RowName | null>(FIRST_ROW);
+    const read = async (start: RowName | null) => {
+      if (start === null || this.#isOver(layout)) return null;
+      const rowsMax = r.runRows ?? this.#batchRows;
+      return await readRun(this.#parts, layout, { ...wanted, start, rowsMax }, this.#work).catch(
+        (error) => (error instanceof PeerError ? null : Promise.reject(error)),
+      );
+    };
+    const task = async (): Promise<void> => {
+      for (;;) {
+        const reading = cursor.then(read);
+        cursor = reading.then(
+          (run) => run?.next ?? null,
+          () => null,
+        );
+        const run = await reading;
+        if (run === null) return;
+        const batch: OrphanedRow[] = [];
+        await r.scheduler.inSlices(this.#work, run.rows, (slice) => {
+          for (const row of this.#isOver(layout) ? [] : slice) {
+            const key = keyOf(r, row.namespace, row.keyBytes);
+            if (key !== null && !this.#unreadable.has(key.id))
+              batch.push(orphanedRow(layout, key, row));
+          }
+        });
+        await this.#handOverSome(layout, batch);
+      }
+    };
+    await allEnded(Array.from({ length: HANDOVERS_AT_ONCE }, task));
+  }
+
+  get #batchRows(): number {
+    return Math.max(HELD_ROWS_MAX, this.#parts.rowsThrottle.burst(ORPHANED_ROWS_AT_ONCE));
   }
 
   /** Takes shards from `left` until it is empty. */
@@ -159,9 +209,8 @@ export class OrphanedRows implements Worker {
 
   /** Adds the shard's rows to the batch and hands it over whenever it is full. */
   async #handOver(layout: ActiveLayout, shard: Shard, batch: Batch): Promise<void> {
-    const { r, trees, rowsThrottle } = this.#parts;
+    const { r, trees } = this.#parts;
     const range = trees.shape?.partitionRange(shard.partition);
-    const sets = layout.owners(shard.policy, shard.partition).writes;
     let after: PositionCursor | null = null;
     const ahead = r.store.readAhead.window();
     while (range !== undefined) {
@@ -170,19 +219,16 @@ export class OrphanedRows implements Worker {
         committed(r, () => r.store.scanPositions({ ...range, after, limit: ahead.take(limit) })),
       );
       if (this.#isOver(layout)) return;
-      const rowsMax = Math.max(HELD_ROWS_MAX, rowsThrottle.burst(ORPHANED_ROWS_AT_ONCE));
+      const rowsMax = this.#batchRows;
       for (const row of slice.rows) {
         const key = keyOf(r, row.namespace, row.keyBytes);
         if (key === null || layout.namespaceById(key.namespace)?.policy !== shard.policy) continue;
         if (row.state === "unknown" || this.#unreadable.has(key.id)) {
-          if (!this.#isUnreadableAgain(key)) this.#kept++;
+          this.#discardIfUnreadableAgain(key);
           continue;
         }
-        const { siblings } = decodeHead(row.head);
-        const needed = siblings.reduce((most, { writeQuorum }) => Math.max(most, writeQuorum), 1);
-        const { head, sequence } = row;
-        batch.rows.push({ key, head, sequence, needed, sets, holders: new Set() });
-        batch.headBytes += head.length;
+        batch.rows.push(orphanedRow(layout, key, row));
+        batch.headBytes += row.head.length;
         if (batch.rows.length < rowsMax && batch.headBytes < ANTI_ENTROPY_MESSAGE_BYTES) continue;
         batch.headBytes = 0;
         await this.#handOverSome(layout, batch.rows.splice(0));
@@ -193,15 +239,15 @@ export class OrphanedRows implements Worker {
     }
   }
 
-  /** Discards the row on its second failed read, since the first failure may be transient. True if it did. */
-  #isUnreadableAgain(key: Key): boolean {
+  /** Discards the row on its second failed read, since the first failure may be transient. */
+  #discardIfUnreadableAgain(key: Key): void {
     const { r } = this.#parts;
     if (!r.store.mayCommit || !this.#unreadable.delete(key.id)) {
       this.#unreadable.add(key.id);
-      return false;
+      return;
     }
     // `checkRow` rewrites the row if the cache still has it.
-    if (r.store.checkRow(key) !== "unknown" || r.store.read(key).state !== "unknown") return false;
+    if (r.store.checkRow(key) !== "unknown" || r.store.read(key).state !== "unknown") return;
     r.store.discard(key);
     r.counters.orphanedRowsUnreadable++;
     r.env.logger.error("left-over-unreadable", {
@@ -209,7 +255,6 @@ export class OrphanedRows implements Worker {
       key: key.text,
       advice: "a row on this disk is damaged: its owners hold what a majority had acknowledged",
     });
-    return true;
   }
 
   async #handOverSome(layout: ActiveLayout, rows: readonly OrphanedRow[]): Promise<void> {
@@ -286,6 +331,18 @@ export class OrphanedRows implements Worker {
   }
 }
 
+/** REQUIRES: the key's namespace exists. */
+function orphanedRow(
+  layout: ActiveLayout,
+  key: Key,
+  { head, sequence }: Pick<OrphanedRow, "head" | "sequence">,
+): OrphanedRow {
+  const { siblings } = decodeHead(head);
+  const needed = siblings.reduce((most, { writeQuorum }) => Math.max(most, writeQuorum), 1);
+  const sets = (routeOf(layout, key) as Route).owners.writes;
+  return { key, head, sequence, needed, sets, holders: new Set() };
+}
+
 /**
  * The shards in which this node has rows that it does not own. It reads the Merkle trees and scans nothing, so a shard
  * whose tree is not built yet may be missing.
@@ -294,7 +351,7 @@ function* orphanedShards(parts: TransferParts, layout: ActiveLayout): Steps<read
   const { r, trees } = parts;
   const damaged = damagedShards(parts, layout);
   const hasRows = (policy: string, partition: PartitionId): boolean =>
-    !isZero(trees, policy, partition) ||
+    trees.rowsIn(policy, partition) !== 0 ||
     (damaged.size > 0 && damaged.has(`${policy}/${partition}`));
   const shards: Shard[] = [];
   let ownsAny = false;
@@ -318,19 +375,6 @@ function* eachShard(
   }
 }
 
-/** The rows in that many shards, assuming that all non-empty shards of this node have the same size. */
-function* estimateRows(
-  { r, trees }: TransferParts,
-  layout: ActiveLayout,
-  shards: number,
-): Steps<number> {
-  let nonEmpty = 0;
-  yield* eachShard(layout, (policy, partition) => {
-    if (trees.isBuilt(partition) && !isZero(trees, policy, partition)) nonEmpty++;
-  });
-  return Math.round((shards / Math.max(1, shards, nonEmpty)) * r.store.usage().rows);
-}
-
 /** Shards with unreadable rows, which no Merkle tree covers, as `policy/partition`. */
 function damagedShards({ r, trees }: TransferParts, layout: ActiveLayout): ReadonlySet<string> {
   const shards = new Set<string>();
@@ -341,9 +385,4 @@ function damagedShards({ r, trees }: TransferParts, layout: ActiveLayout): Reado
     if (route?.partition === partition) shards.add(`${route.policy}/${partition}`);
   }
   return shards;
-}
-
-function isZero(trees: Trees, policy: string, partition: number): boolean {
-  const { w0, w1, w2, w3 } = trees.root(policy, partition);
-  return (w0 | w1 | w2 | w3) === 0;
 }

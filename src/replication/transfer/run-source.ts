@@ -3,6 +3,7 @@ import { LRUCache } from "lru-cache";
 import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import { SHARD_RESPONSE_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import type { Work } from "../../env/scheduler.ts";
 import { isDamage } from "../../env/sqlite.ts";
 import type { RowName, RunRow, ScanRequest } from "../../storage/contract/record-store.ts";
 import { notReady } from "../messages/refusals.ts";
@@ -59,6 +60,7 @@ export function readRun(
   { r, isStopping }: TransferParts,
   layout: ActiveLayout,
   { start, shards, content, rowsMax, bytesMax }: Wanted,
+  work: Work = "send-rows",
 ): Promise<{ readonly rows: readonly RunRow[]; readonly next: RowName | null }> {
   const endMs = r.env.clock.monotonicMs() + SHARD_RESPONSE_MS;
   const namespaces = layout.document.namespaces.filter(({ id }) => id >= start.namespace);
@@ -73,10 +75,15 @@ export function readRun(
       while (at !== null && mask !== undefined) {
         if (rows.length >= rowsMax || bytesLeft <= 0 || isLate)
           return { rows, next: { namespace, bytes: at } };
-        const range: Omit<ScanRequest, "limit"> = { namespace, start: at, end: null, reverse: false };
+        const range: Omit<ScanRequest, "limit"> = {
+          namespace,
+          start: at,
+          end: null,
+          reverse: false,
+        };
         await ahead.fill(range);
         const run = await r.scheduler.run(
-          "send-rows",
+          work,
           (fitting) => {
             refuseIfStopping({ isStopping });
             const limits = { rowsMax: rowsMax - rows.length, bytesMax: bytesLeft };

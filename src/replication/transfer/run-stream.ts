@@ -6,6 +6,7 @@ import {
   RUN_PAGES_AT_ONCE,
   RUN_ROWS_MAX,
 } from "../../core/base/limits.ts";
+import { readU32 } from "../../core/encoding/big-endian.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { sleep } from "../../env/worker.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
@@ -68,7 +69,7 @@ export class RunStream {
 
   async #pageAt(at: RowName): Promise<TimedPage | null> {
     const { r, rowsThrottle } = this.#parts;
-    if (this.#inFlight.length === 0) this.#stream = 1 + r.env.random.below(2 ** 32);
+    if (this.#inFlight.length === 0) this.#stream = 1 + readU32(r.env.random.bytes(4), 0);
     const rowsMax = rowsThrottle.burst(r.runRows ?? RUN_ROWS_MAX);
     while (this.#inFlight.length < (at === FIRST_ROW ? 1 : RUN_PAGES_AT_ONCE))
       this.#inFlight.push(this.#ask(at, this.#stream, rowsMax));

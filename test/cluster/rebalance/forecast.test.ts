@@ -25,6 +25,10 @@ test("a round is sized to two minutes at the copy rate, counting a small row as 
   expect(shardsOfRound(10_000, 150)).toBe(49);
 });
 
+test("the number of rounds does not grow with the size of large tables", () => {
+  expect([shardsOfRound(100_000, 150), shardsOfRound(10_000_000, 150)]).toEqual([42, 42]);
+});
+
 test("a plan warns that its sizes are averages only if a namespace has a partition key", () => {
   const warnings = (id: number) =>
     skewWarning({ namespaces: [{ id: parseNamespaceId(id), name: "a", policy: "default" }] });

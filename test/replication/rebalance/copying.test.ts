@@ -210,7 +210,8 @@ describe("a node that cannot copy", () => {
   ])("reports %s, until it can", async (cause, error) => {
     const { handlers, id } = c.node(0);
     const { treePull } = handlers;
-    Object.assign(handlers, { treePull: () => Promise.reject(error) });
+    const refuse = () => Promise.reject(error);
+    Object.assign(handlers, { rowRun: refuse, treePull: refuse });
     await copy(c.node(3));
     expect(causes()).toEqual([[cause, id]]);
     Object.assign(handlers, { treePull });
@@ -220,6 +221,7 @@ describe("a node that cannot copy", () => {
   });
 
   test("reports rows that do not arrive", async () => {
+    delete c.node(0).handlers.rowRun;
     Object.assign(c.node(0).handlers, { treePull: () => Promise.resolve([null]) });
     await copy(c.node(3));
     expect(causes()).toEqual([["rows-missing", c.node(0).id]]);

@@ -6,6 +6,7 @@ import { COPY_ROW_BYTES, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.t
 import { encodeHead } from "../../../src/core/records/record-codec.ts";
 import { sleep } from "../../../src/env/worker.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
+import { ROW_RUN } from "../../../src/replication/transfer/row-run.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import type { MessageName } from "../../support/peer-messages.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";
@@ -58,6 +59,9 @@ async function move(): Promise<void> {
 const sent = (node: number, name: MessageName): number =>
   c.node(node).sent.filter(({ kind }) => kind === name).length;
 
+const isCount = (fields: WireFields): boolean =>
+  ROW_RUN.request.decode(fields, hasher, c.node(0).id).rowsMax === 0;
+
 /** Lets `change` wrap the node's handler of a message. */
 function intercept(
   node: FakeNode,
@@ -77,7 +81,17 @@ function onWrite(node: FakeNode, act: () => void): void {
   node.store.observeRows({ changed: act, lost: () => undefined });
 }
 
-describe("a new owner", () => {
+function withoutRuns(): void {
+  for (const node of c.nodes) delete node.handlers.rowRun;
+}
+
+function withPagesOf(runRows: number): void {
+  for (const { replication } of c.nodes) Object.assign(replication, { runRows });
+}
+
+describe("a new owner whose sources serve no runs", () => {
+  beforeEach(withoutRuns);
+
   test("gets the records with the list, and asks for none by key", async () => {
     fill([0, 1, 2]);
     expect(await copy()).toBe(true);
@@ -113,37 +127,6 @@ describe("a new owner", () => {
     expect([...lengths]).toEqual([3]);
   });
 
-  test("does not merge bodies that have outlived a message: their keys may have been reaped", async () => {
-    fill([0, 1, 2], 1);
-    for (const node of c.nodes) {
-      intercept(node, "unitRows", async (fields, handle) => {
-        const pages = await handle(fields);
-        await sleep(c.clock, MESSAGE_LIFE_MS + 1);
-        for (const i of [0, 1, 2]) c.node(i).store.rows.clear();
-        return pages;
-      });
-    }
-    await copy();
-    expect(c.node(3).store.rows.size).toBe(0);
-  });
-
-  test.each([
-    ["rows", "v", 16 * COPY_ROW_BYTES, 16],
-    ["bytes", "v".repeat(4 * COPY_ROW_BYTES), 16 * COPY_ROW_BYTES, 4],
-  ])(
-    "keeps to an operator's limit in %s, although it is idle",
-    async (_, value, rate, perSecond) => {
-      fill([0, 1, 2], 400, value);
-      c.node(3).shardTransfer.worker.setCopyRate(rate);
-      const copied = copy();
-      const counted = sleep(c.clock, 10_000).then(() => c.node(3).store.rows.size);
-      expect(await copied).toBe(true);
-      // Each task of each source begins with one message.
-      expect(await counted).toBeLessThanOrEqual(10 * perSecond + 12);
-      expect(await counted).toBeGreaterThanOrEqual(8 * perSecond);
-    },
-  );
-
   test("gets every row although each slice runs out of time, there and at the source", async () => {
     ring.give([0]);
     fill([0], 200);
@@ -161,22 +144,193 @@ describe("a new owner", () => {
     expect(c.node(3).store.rows.size).toBe(200);
     for (const counted of slices) expect(counted.slices).toBeGreaterThanOrEqual(200);
   });
+});
 
-  test("reports progress after every slice, and only for rows that have arrived", async () => {
-    ring.give([0]);
-    fill([0]);
-    const { shardTransfer, store, replication } = c.node(3);
-    const seen = new Set<number>();
-    let mostAhead = 0;
-    onWrite(c.node(3), () => {
-      replication.counters.gets++;
-      const { shareCopied } = shardTransfer.worker.work();
-      seen.add(shareCopied);
-      mostAhead = Math.max(mostAhead, shareCopied - store.rows.size / ROWS);
+describe.each(["rowRun", "unitRows"] as const)(
+  "a new owner that gets its rows by %s",
+  (carrier) => {
+    beforeEach(() => {
+      if (carrier === "unitRows") withoutRuns();
+    });
+
+    test("does not merge bodies that have outlived a message: their keys may have been reaped", async () => {
+      fill([0, 1, 2], 1);
+      for (const node of c.nodes) {
+        intercept(node, carrier, async (fields, handle) => {
+          const pages = await handle(fields);
+          if (carrier === "rowRun" && isCount(fields)) return pages;
+          await sleep(c.clock, MESSAGE_LIFE_MS + 1);
+          for (const i of [0, 1, 2]) c.node(i).store.rows.clear();
+          return pages;
+        });
+      }
+      await copy();
+      expect(c.node(3).store.rows.size).toBe(0);
+    });
+
+    test.each([
+      ["rows", "v", 16 * COPY_ROW_BYTES, 16],
+      ["bytes", "v".repeat(4 * COPY_ROW_BYTES), 16 * COPY_ROW_BYTES, 4],
+    ])(
+      "keeps to an operator's limit in %s, although it is idle",
+      async (_, value, rate, perSecond) => {
+        fill([0, 1, 2], 400, value);
+        c.node(3).shardTransfer.worker.setCopyRate(rate);
+        const copied = copy();
+        const counted = sleep(c.clock, 10_000).then(() => c.node(3).store.rows.size);
+        expect(await copied).toBe(true);
+        // Each task of each source begins with one message.
+        expect(await counted).toBeLessThanOrEqual(10 * perSecond + 12);
+        expect(await counted).toBeGreaterThanOrEqual(8 * perSecond);
+      },
+    );
+
+    test("reports progress after every slice, and only for rows that have arrived", async () => {
+      ring.give([0]);
+      fill([0]);
+      const { shardTransfer, store, replication } = c.node(3);
+      const seen = new Set<number>();
+      let mostAhead = 0;
+      onWrite(c.node(3), () => {
+        replication.counters.gets++;
+        const { shareCopied } = shardTransfer.worker.work();
+        seen.add(shareCopied);
+        mostAhead = Math.max(mostAhead, shareCopied - store.rows.size / ROWS);
+      });
+      expect(await copy()).toBe(true);
+      expect(seen.size).toBeGreaterThan(ROWS / BUSY_SLICE_ROWS / 2);
+      expect(mostAhead).toBeLessThan(0.05);
+    });
+  },
+);
+
+describe("a pass", () => {
+  const PAGE = 50;
+  const SOME = 12 * PAGE;
+  /** The keys that node 3 has written, and those that sources have sent in runs. */
+  let [written, served]: [string[], number] = [[], 0];
+
+  /** `meanwhile` gets the number of each page that a source has read, before the page is sent. */
+  function onPage(meanwhile: (page: number, source: FakeNode) => unknown): void {
+    let pages = 0;
+    for (const node of c.nodes) {
+      intercept(node, "rowRun", async (fields, handle) => {
+        const response = await handle(fields);
+        served += ROW_RUN.response.decode(response, null, hasher, node.id).rows.length;
+        if (!isCount(fields)) await meanwhile(++pages, node);
+        return response;
+      });
+    }
+  }
+
+  function expectKeyOrder(): void {
+    expect(written).toEqual(Array.from({ length: SOME }, (_, i) => `k${i}`).sort());
+  }
+
+  beforeEach(() => {
+    withPagesOf(PAGE);
+    fill([0, 1, 2], SOME);
+    [written, served] = [[], 0];
+    c.node(3).store.observeRows({
+      changed: ({ text }) => written.push(text),
+      lost: () => undefined,
+    });
+  });
+
+  test("brings each row once and in key order, with four pages in flight", async () => {
+    let [inFlight, most] = [0, 0];
+    onPage(async () => {
+      most = Math.max(most, ++inFlight);
+      await sleep(c.clock, 200);
+      inFlight--;
     });
     expect(await copy()).toBe(true);
-    expect(seen.size).toBeGreaterThan(ROWS / BUSY_SLICE_ROWS / 2);
-    expect(mostAhead).toBeLessThan(0.05);
+    expectKeyOrder();
+    expect([served, most, sent(3, "treePull")]).toEqual([SOME, 4, 0]);
+  });
+
+  test("repeats nothing if its requests overtake each other", async () => {
+    let asked = 0;
+    onPage(() => undefined);
+    for (const node of c.nodes)
+      intercept(node, "rowRun", (fields, handle) =>
+        sleep(c.clock, 50 - 20 * (asked++ % 3)).then(() => handle(fields)),
+      );
+    expect(await copy()).toBe(true);
+    expectKeyOrder();
+    expect(served).toBe(SOME);
+  });
+
+  test("repeats only the pages in flight after a broken connection", async () => {
+    onPage((page) => page === 8 && Promise.reject(new PeerError("timeout", "timeout", "Lost")));
+    expect(await copy()).toBe(true);
+    expectKeyOrder();
+    expect(served).toBe(SOME + 4 * PAGE);
+  });
+
+  test.each([
+    ["resumes", null],
+    ["starts over with another database at the source", 0],
+    ["starts over with another database here", 3],
+  ])("after a long partition, %s", async (_, renewed) => {
+    onPage((page) => {
+      if (page === 8) c.drop = () => "refuse";
+    });
+    expect(await copy()).toBe(false);
+    c.drop = () => "deliver";
+    const left = SOME - written.length;
+    served = 0;
+    if (renewed !== null)
+      Object.assign(c.node(renewed).store, { databaseId: c.node(1).store.databaseId });
+    await c.settle(step(c.node(3), "copier"), 600_000);
+    expectKeyOrder();
+    if (renewed === null) expect(served).toBe(left);
+    else expect(served).toBeGreaterThanOrEqual(SOME);
+  });
+
+  test("goes on under a layout that has moved no shard", async () => {
+    onPage((page) => {
+      if (page !== 3) return;
+      ring.decideOther({});
+      ring.adopt();
+    });
+    await copy();
+    expectKeyOrder();
+    expect(served).toBeLessThanOrEqual(SOME + 4 * PAGE);
+  });
+
+  test("ends with its round", async () => {
+    onPage((page) => {
+      if (page !== 3) return;
+      ring.giveUp();
+      ring.adopt();
+    });
+    expect(await copy()).toBe(false);
+    expect(served).toBeLessThan(SOME / 2);
+  });
+
+  test("is no proof: rows that key order hides at the sources arrive in ring order", async () => {
+    for (const { store, trees } of c.nodes.slice(0, 3)) {
+      const scanHeads = store.scanHeads.bind(store);
+      store.scanHeads = (request) => scanHeads({ ...request, end: c.key("k5").bytes });
+      trees.startScrub();
+      while (trees.step(1_000));
+    }
+    onPage(() => undefined);
+    expect(await copy()).toBe(true);
+    expect(served).toBeLessThan(SOME);
+    expect(written).toHaveLength(SOME);
+  });
+
+  test("of each receiver has another source", async () => {
+    c.node(2).store.remove([...c.node(2).store.rows.values()]);
+    ring.give([0, 1]);
+    ring.begin([2, 3]);
+    ring.adopt();
+    const sources = new Set<FakeNode>();
+    onPage((_, source) => sources.add(source));
+    for (const node of [2, 3]) await c.settle(step(c.node(node), "copier"), 600_000);
+    expect([sources.size, served]).toEqual([2, 2 * SOME]);
   });
 });
 
@@ -205,6 +359,14 @@ describe("orphaned rows", () => {
     expect(await handOver()).toBe(IDLE_SLICE_ROWS);
     expect(c.node(0).store.rows.size).toBe(0);
     expect(c.node(0).sent.length).toBeLessThanOrEqual(9);
+  });
+
+  test("are read in key order", async () => {
+    c.node(0).store.scanPositions = () => {
+      throw new Error("A scan in ring order");
+    };
+    await handOver();
+    expect(c.node(0).store.rows.size).toBe(0);
   });
 
   test("are dropped in small commits while there are clients", async () => {
@@ -251,11 +413,8 @@ test.each([0, 1])(
     fill([1, 2]);
     const { replication, antiEntropy, store } = c.node(0);
     replication.rebuild.begin();
-    const worker = recoveryWorker(
-      replication,
-      undefined,
-      undefined,
-      async (peer) => (tries++ < failures ? "failed" : antiEntropy.pullAll(peer)),
+    const worker = recoveryWorker(replication, undefined, undefined, async (peer) =>
+      tries++ < failures ? "failed" : antiEntropy.pullAll(peer),
     );
     await c.settle(worker.step());
     expect([replication.rebuild.any, store.rows.size]).toEqual([false, ROWS]);
@@ -263,7 +422,30 @@ test.each([0, 1])(
   },
 );
 
+test.each([
+  ["no scan, if it began empty", false, () => undefined],
+  ["a scan of a peer of version 0.4.0", true, withoutRuns],
+  ["a scan, if it has lost rows since", true, () => c.node(0).replication.rebuild.begin()],
+])("a rebuild hears both other owners, and needs %s", async (_, scans, prepare) => {
+  c = new ReplicationCluster(["eu", "eu", "eu"], 3, { rebuilding: [0] });
+  for (const { trees } of c.nodes) while (trees.step(1_000));
+  fill([1, 2], 200);
+  for (const i of [1, 2])
+    c.node(i).replication.replica.merge(c.key(`only${i}`), recordOf(hasher, 1, "v"));
+  prepare();
+  const { replication, antiEntropy, store } = c.node(0);
+  const pullAll = antiEntropy.pullAll.bind(antiEntropy);
+  await c.settle(recoveryWorker(replication, undefined, undefined, pullAll).step());
+  expect([replication.rebuild.any, store.rows.size, sent(0, "scan") > 0]).toEqual([
+    false,
+    202,
+    scans,
+  ]);
+});
+
 describe("after an absence", () => {
+  beforeEach(() => withPagesOf(200));
+
   const round = (from: number, to: number) =>
     c.settle(c.node(from).antiEntropy.roundWith(c.node(to).id, ring.layout));
 
@@ -271,6 +453,13 @@ describe("after an absence", () => {
     fill([1, 2]);
     expect(await round(0, 1)).toBe(ROWS);
     expect(sent(0, "treeRows") + sent(0, "treePull")).toBe(0);
+    expect(sent(0, "rowRun")).toBeGreaterThan(1);
+  });
+
+  test("a small difference is repaired without a pass", async () => {
+    fill([0, 1, 2]);
+    fill([1, 2], 40, "newer", 2);
+    expect([await round(0, 1), sent(0, "rowRun")]).toEqual([40, 0]);
   });
 
   test("it does the same for overwritten rows", async () => {
@@ -280,15 +469,17 @@ describe("after an absence", () => {
     expect([rowsAt(0, 2), sent(0, "treeRows")]).toEqual([ROWS, 0]);
   });
 
-  test("a peer that is ahead tries one shard, and then pushes", async () => {
+  test("a peer that is ahead leaves it one round to fetch, and then pushes", async () => {
     fill([1, 2]);
+    expect(await round(1, 0)).toBe(0);
     expect(await round(1, 0)).toBe(ROWS);
-    expect([c.node(0).store.rows.size, sent(1, "unitRows")]).toEqual([ROWS, 1]);
+    expect([c.node(0).store.rows.size, sent(1, "rowRun")]).toEqual([ROWS, 0]);
   });
 
   test("it catches up with a peer of version 0.1.0, which lists no shards", async () => {
     fill([1, 2]);
     delete c.node(1).handlers.unitRows;
-    expect(await round(0, 1)).toBe(ROWS);
+    withoutRuns();
+    expect([await round(0, 1), await round(0, 1)]).toEqual([0, ROWS]);
   });
 });

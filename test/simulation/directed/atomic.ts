@@ -6,7 +6,7 @@ import type { KindOptions, SimOptions } from "../options.ts";
 import { STRICT_READ } from "../terms.ts";
 import { A, B, C, D, NETWORK, type Schedule, WORKLOAD, Z } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
-import type { Match, Rule } from "./traffic.ts";
+import { isShardCopy, type Match, type Rule } from "./traffic.ts";
 
 export const KINDS: KindOptions = {
   atomicKeys: 1,
@@ -96,7 +96,7 @@ async function whileRoundWaits(held: Rule, meanwhile: () => Promise<void>): Prom
 /** Keeps the node's rows from a rebuilding owner. */
 export function hideRows(stage: Stage, node: number): Rule {
   return stage.traffic.lose(
-    ({ kind, to }) => (kind === "scan" || kind === "unitRows") && to === node,
+    ({ kind, to }) => (kind === "scan" || isShardCopy(kind)) && to === node,
   );
 }
 

@@ -1,6 +1,9 @@
 /** Schedules in which a next owner lacks an acknowledged write, and must not be read until it has it. */
-import { A, B, C, D, RING, type Schedule, Z } from "./schedule.ts";
+import { ROW_RUN } from "../../../src/replication/transfer/row-run.ts";
+import { STRICT_READ } from "../terms.ts";
+import { A, B, C, D, RING, type Schedule, WORKLOAD, Z } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
+import { isShardCopy, type Message } from "./traffic.ts";
 
 /** Gives the round time to switch reads to this node, its only next owner, and then reads there. */
 async function readAfterSwitch(stage: Stage, owner: number): Promise<void> {
@@ -11,21 +14,98 @@ async function readAfterSwitch(stage: Stage, owner: number): Promise<void> {
 /** Wipes the node and blocks its transfers, so that it keeps rebuilding. Returns a function that unblocks them. */
 async function markRebuilding(stage: Stage, node: number): Promise<() => void> {
   const blocked = stage.traffic.lose(
-    ({ kind, from }) => (kind === "scan" || kind === "unitRows") && from === node,
+    ({ kind, from }) => (kind === "scan" || isShardCopy(kind)) && from === node,
   );
   stage.loseDatabase(node);
   await stage.until("the layout is found", () => !stage.world.node(node).abstains);
   return blocked.lift;
 }
 
+/** Enough keys for a pass of several pages. */
+const MANY_KEYS = { workload: { ...WORKLOAD, keys: 16 } };
+
+async function writeAll(
+  stage: Stage,
+  nodes: readonly [number, ...number[]],
+  kind: "put" | "delete" = "put",
+): Promise<void> {
+  for (const key of stage.world.ledger.keys.values())
+    await stage.write(nodes, STRICT_READ, kind, { key });
+}
+
+function rowsAt({ world }: Stage, node: number): number {
+  return [...world.ledger.keys.values()].filter((key) => world.node(node).rowOf(key)).length;
+}
+
+/** A request for any page of a pass but the first, or its response. */
+function isLaterPage({ kind, fields }: Message): boolean {
+  return (
+    kind === "rowRun" &&
+    ROW_RUN.request.decode(fields, null as never, null as never).start.namespace > 0
+  );
+}
+
 export const COPYING_SCHEDULES = [
+  {
+    // The connection breaks in the middle of a pass.
+    name: "broken-pass",
+    owners: [A],
+    world: MANY_KEYS,
+    async play(stage) {
+      await writeAll(stage, [A]);
+      const broken = stage.traffic.lose((one) => isLaterPage(one) && one.response !== null);
+      await stage.beginRound([D]);
+      await stage.until("a page is lost", () => broken.met() > 0);
+      broken.lift();
+      await stage.expect("the round ends", () => stage.phase === "over");
+    },
+  },
+  {
+    // B loses its database in the middle of D's pass. The only other source that D reaches has missed all writes.
+    name: "loss-in-mid-pass",
+    owners: [A, B, C],
+    world: MANY_KEYS,
+    async play(stage) {
+      await writeAll(stage, [A, B]);
+      stage.traffic.lose(({ kind, to }) => isShardCopy(kind) && to === A);
+      const broken = stage.traffic.lose(isLaterPage);
+      const unlisted = stage.traffic.lose(({ kind }) => kind === "unitRows");
+      await stage.beginRound([D]);
+      await stage.until("the pass has begun", () => broken.met() > 0);
+      await markRebuilding(stage, B);
+      broken.lift();
+      unlisted.lift();
+      await readAfterSwitch(stage, D);
+    },
+  },
+  {
+    // C catches up. Some pages arrive after their keys were deleted and reaped.
+    name: "late-page",
+    owners: [A, B, C],
+    world: {
+      ...MANY_KEYS,
+      requestTimeoutMs: 400,
+      reaping: { messageLifeMs: 500, graceMs: 500, contextEntriesMax: 64 },
+    },
+    async play(stage) {
+      await writeAll(stage, [A, B]);
+      const late = stage.traffic.hold((one) => isLaterPage(one) && one.response !== null);
+      stage.traffic.lose(({ kind, from }) => kind === "treeRoots" && from !== C);
+      stage.noAntiEntropy.lift();
+      await stage.until("pages are under way", () => late.met() > 0);
+      await writeAll(stage, [A, B, C], "delete");
+      await stage.until("the tombstones are reaped", () => rowsAt(stage, C) === 0);
+      late.lift();
+      await stage.allow();
+    },
+  },
   {
     // The one owner that stays has missed a write, and cannot copy.
     name: "stayer-lacks",
     owners: [A, B, C],
     async play(stage) {
       await stage.write([A, B]);
-      stage.traffic.lose(({ kind }) => kind === "unitRows");
+      stage.traffic.lose(({ kind }) => isShardCopy(kind));
       await stage.beginRound([C]);
       await readAfterSwitch(stage, C);
     },
@@ -49,7 +129,7 @@ export const COPYING_SCHEDULES = [
     async play(stage) {
       await stage.write([A, B]);
       await markRebuilding(stage, B);
-      stage.traffic.lose(({ kind, to }) => kind === "unitRows" && to === A);
+      stage.traffic.lose(({ kind, to }) => isShardCopy(kind) && to === A);
       await stage.beginRound([D]);
       await readAfterSwitch(stage, D);
     },
@@ -76,7 +156,7 @@ export const COPYING_SCHEDULES = [
       await stage.allow();
       await stage.call(Z, (control) => control.abort());
       await stage.write([A]);
-      stage.traffic.lose(({ kind }) => kind === "unitRows");
+      stage.traffic.lose(({ kind }) => isShardCopy(kind));
       copying.lift();
       await stage.order({ takeIn: true });
       await stage.reach("copying");
@@ -115,7 +195,7 @@ export const COPYING_SCHEDULES = [
       await stage.reach("switched");
       const switched = stage.stopSteps();
       await stage.allow();
-      stage.traffic.lose(({ kind }) => kind === "manyHeldRows" || kind === "unitRows");
+      stage.traffic.lose(({ kind }) => kind === "manyHeldRows" || isShardCopy(kind));
       const allowScans = await markRebuilding(stage, B);
       switched.lift();
       await stage.allow();

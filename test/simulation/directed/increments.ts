@@ -3,7 +3,7 @@ import { Chain } from "../workload/chain.ts";
 import { handOff, rolesOf, WORLD, writeToFallbacks } from "./backups.ts";
 import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
 import { ownedBy, type Stage } from "./stage.ts";
-import type { Rule } from "./traffic.ts";
+import { isShardCopy, type Rule } from "./traffic.ts";
 
 /** A write may wait for a held message while several points are taken. */
 const PATIENT = { ...WORLD, requestTimeoutMs: 20_000 };
@@ -156,7 +156,7 @@ export const INCREMENT_SCHEDULES = [
       await stage.write([Z], "consistency=one&sloppy=false");
       stage.traffic.lose(
         ({ kind, from, to }) =>
-          (kind === "unitRows" && to === Z) || (kind === "manyHeldRows" && from === Z),
+          (isShardCopy(kind) && to === Z) || (kind === "manyHeldRows" && from === Z),
       );
       await stage.move([B, C, D]);
       await points.begin((chain) => chain.compareAtRest())();

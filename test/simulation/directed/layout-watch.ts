@@ -9,7 +9,14 @@ import type { World } from "../world.ts";
 import type { Message } from "./traffic.ts";
 
 /** The first field of these messages is the sender's layout version. */
-const ABOUT_DATA = new Set<Message["kind"]>(["read", "write", "hint", "unitRows", "manyHeldRows"]);
+const ABOUT_DATA = new Set<Message["kind"]>([
+  "read",
+  "write",
+  "hint",
+  "unitRows",
+  "rowRun",
+  "manyHeldRows",
+]);
 
 export class LayoutWatch {
   readonly #world: World;

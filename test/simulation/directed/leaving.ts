@@ -2,7 +2,7 @@
 import { decodeLayout } from "../../../src/cluster/layout/layout-codec.ts";
 import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
 import { ownedBy, type Stage } from "./stage.ts";
-import type { Rule } from "./traffic.ts";
+import { isShardCopy, type Rule } from "./traffic.ts";
 
 const ALONE = "w=1&sloppy=false";
 const REAPING = { messageLifeMs: 2_000, graceMs: 4_000, contextEntriesMax: 64 };
@@ -23,7 +23,7 @@ export const LEAVING_SCHEDULES = [
     async play(stage) {
       await stage.write([A], ALONE);
       stage.traffic.lose(
-        ({ kind, to }) => kind === "manyHeldRows" || (kind === "unitRows" && to === A),
+        ({ kind, to }) => kind === "manyHeldRows" || (isShardCopy(kind) && to === A),
       );
       await stage.order({ ...ownedBy([B, C, D]), leave: [stage.world.node(A).id] });
       await stage.reach("copying");

@@ -3,6 +3,7 @@ import { QUOTA_POLL_MS } from "../../../src/core/base/limits.ts";
 import { setQuotas } from "../quotas.ts";
 import { STRICT_READ } from "../terms.ts";
 import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
+import { isShardCopy } from "./traffic.ts";
 
 export const REQUEST_SCHEDULES = [
   {
@@ -89,7 +90,7 @@ export const REQUEST_SCHEDULES = [
       const slow = stage.traffic.hold(({ kind, to }) => kind === "write" && to === C);
       const answered = stage.beginWrite([A, B, C]);
       await stage.until("B has the write", () => stage.hasRow(B));
-      stage.traffic.lose(({ kind, to }) => (kind === "scan" || kind === "unitRows") && to === A);
+      stage.traffic.lose(({ kind, to }) => (kind === "scan" || isShardCopy(kind)) && to === A);
       stage.loseDatabase(B);
       await stage.until("the rebuild ends", () => !stage.world.node(B).rebuilding);
       slow.lift();

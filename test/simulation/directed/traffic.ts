@@ -20,6 +20,9 @@ export interface Message {
 
 export type Match = (message: Message) => boolean;
 
+export const isShardCopy = (kind: Message["kind"]): boolean =>
+  kind === "unitRows" || kind === "rowRun";
+
 export interface Rule {
   /** How many requests and responses it has stopped. A request that is resent counts once. */
   readonly met: () => number;

@@ -15,7 +15,56 @@ function rebuildEndsBy(sets: string): Edit {
   };
 }
 
+/** The comparison in ring order would make up for any fault of a pass. */
+const PASS_IS_PROOF: Edit = {
+  file: "src/replication/transfer/bulk-pull.ts",
+  find: "this.#left.delete(shard);",
+  replace: "{ this.#left.delete(shard); shard.copiedFrom?.add(source); }",
+};
+
 export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
+  {
+    name: "ring: a pass skips the pages that were lost, and counts as a copy",
+    rule: "A page counts once its rows are stored",
+    checker: "rebuilding",
+    schedule: "broken-pass",
+    file: "src/replication/transfer/run-stream.ts",
+    find: "if (!page?.start || compareNames(page.start, at) !== 0) continue;",
+    replace: "if (page === null) continue;",
+    also: [
+      PASS_IS_PROOF,
+      {
+        file: "src/replication/transfer/run-stream.ts",
+        find: "this.#stream = 1 +",
+        replace: "this.#stream ||= 1 +",
+      },
+    ],
+  },
+  {
+    name: "ring: a pass goes on at a source that has lost its disk, and counts as a copy",
+    rule: "Sources are not rebuilding",
+    checker: "rebuilding",
+    schedule: "loss-in-mid-pass",
+    file: "src/replication/transfer/bulk-pull.ts",
+    find: "page.database !== pass.database",
+    replace: "false",
+    also: [
+      PASS_IS_PROOF,
+      {
+        file: "src/replication/transfer/run-source.ts",
+        find: "!may.countForAllShards",
+        replace: "false",
+      },
+    ],
+  },
+  {
+    name: "ring: a pass merges a row after its tombstone was reaped",
+    rule: "A page expires like any message",
+    schedule: "late-page",
+    file: "src/replication/transfer/run-stream.ts",
+    find: "monotonicMs() + r.lifeMs",
+    replace: "monotonicMs() + 3_600_000",
+  },
   {
     name: "ring: one current owner is enough to copy from",
     rule: "The sources intersect every majority",
@@ -144,8 +193,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
     also: [
       {
         file: "src/replication/rebalance/orphaned-rows.ts",
-        find: "shard.partition).writes;",
-        replace: "shard.partition).writes.slice(-1);",
+        find: "as Route).owners.writes;",
+        replace: "as Route).owners.writes.slice(-1);",
       },
     ],
   },

@@ -5,7 +5,9 @@ import { join } from "node:path";
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { RING_POSITIONS } from "../../../src/core/base/key.ts";
 import { SqliteError } from "../../../src/env/sqlite.ts";
+import { RowDigester } from "../../../src/storage/contract/row-digest.ts";
 import { RangeScan } from "../../../src/storage/trees/range-scan.ts";
+import { Trees } from "../../../src/storage/trees/trees.ts";
 import { builtOnce, openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -37,6 +39,31 @@ const textOf = (i: number): string => `${"x".repeat(60)} value ${i}`;
 
 function buildTree({ store }: StoreBench): void {
   walkAsTrees(store, 256, ROWS);
+}
+
+/** The rows that a pass finds, and whether the Merkle trees may then shorten the proof of a copy. */
+function passAndProof({ store }: StoreBench): [number, boolean] {
+  const scan = {
+    namespace: 1,
+    limit: 500,
+    rowsMax: 400,
+    bytesMax: 2 ** 20,
+    mask: Uint8Array.of(1, 1),
+  };
+  let rows = 0;
+  for (let start: Uint8Array | null = new Uint8Array(0); start !== null; ) {
+    const run = store.scanRun({ ...scan, start, content: "bodies" });
+    rows += run.rows.length;
+    start = run.next;
+  }
+  const trees = new Trees({
+    store: { ...store, walk: { ...store.walk, cursors: [] }, usage: () => store.usage() },
+    digester: new RowDigester(hasher, new Uint8Array(32)),
+    world: () => ({ layout: 1, partitions: 2, policyOf: () => "default", namespaces: () => [1] }),
+    onUnreadable: () => undefined,
+  });
+  while (trees.step(256));
+  return [rows, trees.coverAllRows];
 }
 
 function scrub({ store }: StoreBench): void {
@@ -261,6 +288,19 @@ for (const driver of await sqliteDrivers()) {
       expect(() => run(scrub)).toThrow(FailStop);
       run(expectAll);
       run(scrub);
+    });
+
+    test("the namespace: a pass ends early without an error, and the trees disagree with the row count", () => {
+      fill(path);
+      run((bench) => expect(passAndProof(bench)).toEqual([ROWS, true]));
+      rot(name(704), 8, NAMESPACE_TYPE);
+      run((bench) => expect(passAndProof(bench)).toEqual([704, false]));
+    });
+
+    test("a value: a pass leaves its row out", () => {
+      fill(path);
+      rot(textOf(704), 1, 62);
+      run((bench) => expect(passAndProof(bench)).toEqual([ROWS - 1, true]));
     });
 
     test("the position: a write would find the index broken", () => {
