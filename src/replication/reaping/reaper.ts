@@ -312,9 +312,10 @@ export class Reaper implements Worker {
     const done = await this.#inParts(removed, (part) =>
       this.#removals.apply({ layout, items: part, actors, isVoid }, agreedMs + 2 * waitMs),
     );
-    // Shrink the window if a node had to run its part without waiting for its turn.
+    // After `waitMs` a node runs its part without waiting for its turn, at its clients' expense. Stay well below that.
     const waitedMs = Math.max(agreedMs - askedMs, r.env.clock.monotonicMs() - agreedMs);
-    const window = this.#window + (waitedMs < waitMs ? 1 : -1);
+    const window =
+      waitedMs < waitMs ? this.#window + Number(waitedMs < waitMs / 2) : this.#window >> 1;
     this.#window = Math.min(Math.max(window, WINDOW.min), WINDOW.max);
     return swept + done.flat().filter(Boolean).length;
   }

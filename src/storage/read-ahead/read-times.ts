@@ -13,6 +13,8 @@ const PROBE_SHARE = 0.01;
 /** Read-ahead ends when fewer than one in this many probes is slow: it would cost more time than it saves. */
 const PROBES_PER_SLOW = 12;
 const CREDIT = { first: 12, max: 96 };
+/** How long it stays off after it has ended. Each false start doubles this, since a busy processor causes many. */
+const REST_MS = { min: 250, max: 4_000 };
 
 const windowFrom = (beganMs: number) => ({
   beganMs,
@@ -33,6 +35,7 @@ export class ReadTimes {
   readonly #mode: ReadAheadMode;
   /** How many more fast probes end the read-ahead. */
   #credit = 0;
+  #restMs = REST_MS.min;
   #nextProbeMs = Number.NEGATIVE_INFINITY;
   #window = windowFrom(Number.NEGATIVE_INFINITY);
 
@@ -72,7 +75,9 @@ export class ReadTimes {
     this.#nextProbeMs = nowMs + Math.min(max, Math.max(min, tookMs / PROBE_SHARE));
     const earned = tookMs > PROBE_SLOW_MS ? PROBES_PER_SLOW : 0;
     this.#credit = Math.min(CREDIT.max, this.#credit + earned - 1);
-    // The pause limits what false starts cost a busy machine.
-    if (this.#credit === 0) this.#window = windowFrom(nowMs + SLOW.windowMs / 4);
+    if (this.#credit === CREDIT.max) this.#restMs = REST_MS.min;
+    if (this.#credit > 0) return;
+    this.#window = windowFrom(nowMs + this.#restMs);
+    this.#restMs = Math.min(REST_MS.max, 2 * this.#restMs);
   }
 }

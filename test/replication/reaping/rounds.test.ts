@@ -73,6 +73,7 @@ test("rounds overlap, in messages that version 0.4.0 accepts", async () => {
 
 test.each([
   [100, 16],
+  [200, 2],
   [300, 2],
 ])("if a member responds after %d of 500 ms, %d rounds overlap", async (ms, rounds) => {
   start(100, DEAD, 1);

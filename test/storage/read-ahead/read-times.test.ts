@@ -57,3 +57,16 @@ test("a busy processor, which interrupts few statements and probes, does not kee
   times.noteProbe(50);
   expect(probeFor(500, 0.002)).toBe(false);
 });
+
+test("each false start doubles the time until the next start, and a slow disk resets that", () => {
+  const { times, statements, probeFor } = timesIn("auto");
+  const quartersUntilRestart = (): number => {
+    while (times.isOn) probeFor(1, 0.002);
+    let ms = 0;
+    while (!statements(1, 2)) ms += 2;
+    return Math.floor(ms / 250);
+  };
+  expect(Array.from({ length: 7 }, quartersUntilRestart)).toEqual([0, 1, 2, 4, 8, 16, 16]);
+  probeFor(1_000, 0.5);
+  expect(quartersUntilRestart()).toBe(1);
+});
