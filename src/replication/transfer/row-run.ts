@@ -60,7 +60,7 @@ export const ROW_RUN = dataMessage({
     stream: count,
     start: rowName,
     shards: shardSet,
-    content: ordinal(["heads", "intact-heads", "bodies"]),
+    content: ordinal(["heads", "bodies"]),
     rowsMax: int(0, RUN_ROWS_MAX),
     bytesMax: int(1, ANTI_ENTROPY_MESSAGE_BYTES),
   }),

@@ -77,8 +77,8 @@ export interface PositionScanResponse {
 
 /** `limit` counts the rows that it passes, and `rowsMax` those that it returns. */
 export interface RunScan extends Omit<MaskedScan, "end"> {
-  /** Except for `heads`, the values are verified, and rows whose values are damaged or large are left out. */
-  readonly content: "heads" | "intact-heads" | "bodies";
+  /** Bodies are verified. Rows whose values are damaged or large are left out. */
+  readonly content: "heads" | "bodies";
   readonly rowsMax: number;
   readonly bytesMax: number;
 }

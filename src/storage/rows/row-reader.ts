@@ -217,11 +217,10 @@ export class RowReader {
           this.#checkPosition(row);
           continue;
         }
-        const values = content === "heads" ? NO_BYTES : this.#smallBodyOf(row);
-        if (values === null) continue;
-        const body = content === "bodies" ? values : null;
+        const body = content === "bodies" ? this.#smallBodyOf(row) : null;
+        if (content === "bodies" && body === null) continue;
         rows.push({ namespace, keyBytes, position, sequence, head, body });
-        bytes += keyBytes.length + head.length + values.length;
+        bytes += keyBytes.length + head.length + (body?.length ?? 0);
       }
       // A damaged key must not lead the scan in a circle.
       return { rows, bytes, next: next !== null && compareBytes(next, start) > 0 ? next : null };
