@@ -473,6 +473,8 @@ export const BACKUP_LOAD_TIMEOUT_MS = 40_000;
 
 // ---- the node ----------------------------------------------------------------------------------------------------
 
+/** The longest body in a row. With a typical key and head, it fits in the 1,002 bytes that SQLite keeps in a page. */
+export const INLINE_BYTES_MAX = 512;
 /** Records in one commit batch. Bounds how long a commit blocks. More: committed early. */
 export const COMMIT_BATCH_RECORDS_MAX = 256;
 /** Bytes in one commit batch. More: committed early. A single record always fits. */

@@ -64,6 +64,8 @@ export class AntiEntropyRound {
   readonly #head: ExchangeHead;
   /** Records sent or received. */
   rows = 0;
+  /** A large difference remains, for the peer to fetch. */
+  isLeftToPeer = false;
   #failure: { readonly error: unknown } | null = null;
   /** Set once the peer's disk is full. The round then stops pushing but keeps pulling. */
   #noSpace: PeerError | null = null;
@@ -179,6 +181,7 @@ export class AntiEntropyRound {
     // A rebuild makes its own pass.
     if (r.rebuild.any || 4 * (await this.#exchange(() => inRingOrder(SAMPLED_SHARDS))) < leaves) {
       catchUps.set(name, "left-to-peer");
+      this.isLeftToPeer ||= last !== "left-to-peer";
       return last !== "left-to-peer";
     }
     const resumes = last instanceof BulkPull && last.isInterrupted;

@@ -9,6 +9,7 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Guard } from "../messages/declaration.ts";
+import type { Pulled } from "../replica/rebuild-state.ts";
 import { ShardSet, shardsOf } from "../replica/shard-set.ts";
 import { Throttle } from "../replica/throttle.ts";
 import { BulkPull } from "../transfer/bulk-pull.ts";
@@ -122,7 +123,8 @@ export class AntiEntropy {
     }
     const { rows } = round;
     this.figures.rounds++;
-    this.figures.perPeer.set(peer, { completedAtMs: Math.floor(r.env.clock.wallMs()), rows });
+    if (!round.isLeftToPeer)
+      this.figures.perPeer.set(peer, { completedAtMs: Math.floor(r.env.clock.wallMs()), rows });
     if (rows > 0) r.env.logger.info("anti-entropy-exchanged", { peer, rows });
     return rows;
   }
@@ -132,26 +134,30 @@ export class AntiEntropy {
    * failure it goes on as long as it advances: a change of the layout must not end a transfer that takes hours.
    * @throws DiskFullError
    */
-  async pullAll(peer: NodeId): Promise<"proven" | "pulled" | "failed"> {
+  async pullAll(peer: NodeId): Promise<Pulled> {
     const { r, busy } = this.#parts;
     const first = r.membership.layout();
-    if (first === undefined) return "failed";
+    if (first === undefined) return "interrupted";
     let shards = ownShards(first, r.self);
     if (!this.#rebuildPull?.mayResume) this.#rebuildPull = new BulkPull(this.#parts, first, shards);
     busy.pulls++;
     try {
       await this.#rebuildPull.run();
-      // Versions that serve no runs do not check their sums against their row count either.
-      const checksSums = await new RunStream(this.#parts, first, peer, new ShardSet()).counts();
+      const owned = ShardSet.of(ownShards(first, peer), first.partitions);
+      const stream = new RunStream(this.#parts, first, peer, owned);
+      const counts = await stream.counts();
+      // Only a scan finds orphaned rows. And versions up to 0.4.0 do not check their sums against their row count.
+      const hasNoOthers = counts?.isCounted === true && counts.rowsInShards === counts.rowsInTable;
+      const isCovered = hasNoOthers || (counts !== null && first.moved === 0);
       for (;;) {
         const layout = r.membership.layout() ?? first;
-        if (layout.moved !== first.moved) return "failed";
+        if (layout.moved !== first.moved) return "interrupted";
         shards = shards.filter(({ policy }) => Object.hasOwn(layout.document.policies, policy));
         const { rows, isCutShort, left } = await pullShards(this.#parts, layout, shards, peer);
-        const isProof = checksSums !== null && this.#beganEmpty && r.rebuild.losses === 0;
+        const isProof = isCovered && this.#beganEmpty && r.rebuild.losses === 0;
         if (!isCutShort) return isProof && left.length === 0 ? "proven" : "pulled";
         if (rows === 0 && left.length === shards.length && layout === r.membership.layout())
-          return "failed";
+          return stream.isUnsupported ? "failed" : "interrupted";
         shards = left;
       }
     } finally {

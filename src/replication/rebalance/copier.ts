@@ -175,6 +175,8 @@ export class Copier implements Worker {
       progress.bulk = new BulkPull(this.#parts, layout, [...progress.left].filter(isNew));
     await progress.bulk.run((shards, share) => {
       for (const shard of shards) {
+        // A pass that has started over.
+        if (share < shard.pulled) shard.done = 0;
         shard.pulled = share;
         advance(progress, shard, 0);
       }

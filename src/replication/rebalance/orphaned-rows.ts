@@ -323,7 +323,9 @@ export class OrphanedRows implements Worker {
 
   /** Pushes the rows that the owner lacks, and records which rows it holds. */
   async #give(layout: ActiveLayout, owner: NodeId, rows: readonly OrphanedRow[]): Promise<void> {
-    const { unconfirmed, isComplete, failure } = await giveRows(this.#parts, layout, owner, rows);
+    // Each new namespace changes the version, which must not end a pass of hours.
+    const now = this.#isOver(layout) ? layout : (this.#parts.r.membership.layout() ?? layout);
+    const { unconfirmed, isComplete, failure } = await giveRows(this.#parts, now, owner, rows);
     for (const row of rows) if (!unconfirmed.has(row)) row.holders.add(owner);
     if (isComplete) this.#noteUnreadable([...unconfirmed]);
     if (failure === null) this.#failures.delete(owner);

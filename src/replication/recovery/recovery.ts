@@ -8,7 +8,7 @@ import { completes } from "../../core/records/salvage.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { ReadResponse } from "../messages/data-messages.ts";
 import type { Needs, RecordMerge, SyncHorizons } from "../replica/context.ts";
-import { othersOf } from "../replica/rebuild-state.ts";
+import { othersOf, type Pulled } from "../replica/rebuild-state.ts";
 import type { ShardSet } from "../replica/shard-set.ts";
 import { type Route, routeOf } from "../routing/route.ts";
 import { mergeShown } from "../values/merge-shown.ts";
@@ -39,8 +39,8 @@ interface ScanParts {
   readonly pullAll: PullAll;
 }
 
-/** Fetches in bulk. `proven`: every row of the shards that it shares with the peer is durable. @throws DiskFullError */
-type PullAll = (peer: NodeId) => Promise<"proven" | "pulled" | "failed">;
+/** Fetches the shards that this node shares with the peer in bulk. @throws DiskFullError */
+type PullAll = (peer: NodeId) => Promise<Pulled>;
 
 /** A step may last as long as full scans of all peers. Once `isStopping` is true, it ends at the next response. */
 export function recoveryWorker(
@@ -98,7 +98,7 @@ async function scanPeer(
     before?.generation === generation &&
     before.rebuilding.equals(rebuilding) &&
     hasOwnersOf(layout, before.layout);
-  let pulled = "failed";
+  let pulled = "failed" as Pulled;
   let asked = 0;
   let triedAt = 0;
   const pull = async (): Promise<void> => {
@@ -109,12 +109,15 @@ async function scanPeer(
     }
   };
   if (!resumes) await pull();
-  // Otherwise a scan is the proof. It reads each local row, and also covers shards that the peer only gains or rebuilds.
+  // Damage can end a scan in key order early, so it is no proof alone.
+  if (pulled === "interrupted") return;
+  // A scan reads each local row, and also covers shards that the peer only gains or rebuilds.
   const isProven = pulled === "proven" && rebuilding.isEmpty && !layout.document.change?.round;
   const ranges = isProven ? [] : resumes ? before.left : allOf(layout);
   const left = await mergeRanges(r, layout, peer, ranges, rebuilding, isStopping, pull);
   unfinished.set(peer, { left, rebuilding, generation, layout });
-  if (left.length > 0) return;
+  // The rows that held up the scan have held up the comparison too.
+  if (left.length > 0 || (resumes && (await pullAll(peer)) === "interrupted")) return;
   // Without the peer's horizons, this node would report a restored row as never reaped.
   if (!(await syncHorizons(r.membership.layout() ?? layout, peer))) return;
   const now = r.membership.layout();

@@ -45,6 +45,12 @@ export interface RowHearing {
   readonly trusted: number;
 }
 
+/**
+ * How a comparison with a peer in ring order has ended. `proven`: all that this node needs from the peer is durable.
+ * `pulled`: a scan must follow. `failed`: with a version that may never complete one, so that a scan must suffice.
+ */
+export type Pulled = "proven" | "pulled" | "failed" | "interrupted";
+
 interface Heard {
   /** The shards that the peer was itself rebuilding when its scan began. For those its rows prove nothing. */
   readonly rebuilding: ShardSet;

@@ -1,6 +1,7 @@
 /** `rowRun` returns an owner's durable rows of some shards in key order, which is their order on disk. */
 import { readArray } from "../../cluster/peers/wire/wire-read.ts";
 import {
+  boolean,
   bytes,
   count,
   int,
@@ -36,10 +37,11 @@ export interface RunRequest {
 /** It proves that the source holds these rows, but never that it has no others: damage can hide some. */
 export interface RunPage {
   readonly database: ActorId;
-  /** The source's rows in the shards and in all. They are equal until its Merkle trees are built. */
+  /** The source's rows in the shards and in all. The former is only an estimate unless `isCounted`. */
   readonly rowsInShards: number;
   readonly rowsInTable: number;
   readonly bytesInTable: number;
+  readonly isCounted: boolean;
   /** Where this page and the next one begin. Null after the last row. */
   readonly start: RowName | null;
   readonly next: RowName | null;
@@ -69,6 +71,7 @@ export const ROW_RUN = dataMessage({
     rowsInShards: count,
     rowsInTable: count,
     bytesInTable: count,
+    isCounted: boolean,
     start: nullable(rowName),
     next: nullable(rowName),
     rows: {

@@ -27,6 +27,8 @@ export class RunStream {
   content: RunRequest["content"] = "bodies";
   /** Where the next page begins; null after the last one. */
   at: RowName | null = FIRST_ROW;
+  /** The source runs a version up to 0.4.0. */
+  isUnsupported = false;
   readonly #parts: TransferParts;
   readonly #layout: ActiveLayout;
   readonly #source: NodeId;
@@ -41,7 +43,7 @@ export class RunStream {
     this.#shards = shards;
   }
 
-  /** A page without rows. Null if the source does not serve the shards, as versions up to 0.4.0 never do. */
+  /** A page without rows. Null if the source does not serve the shards. */
   counts(): Promise<RunPage | null> {
     return this.#ask(FIRST_ROW, 0, 0);
   }
@@ -89,17 +91,19 @@ export class RunStream {
     const bytesMax = bytesThrottle.burst(ANTI_ENTROPY_MESSAGE_BYTES);
     const asked = { stream, start, shards: this.#shards, content: this.content, rowsMax, bytesMax };
     const timeoutMs = timeoutForBytes(rowsMax === 0 ? 0 : RUN_PAGES_AT_ONCE * bytesMax);
-    // Each new namespace changes the layout.
-    for (let version = 0; version !== r.membership.layout()?.version && !this.#isOver; ) {
-      version = r.membership.layout()?.version ?? 0;
+    const untilMs = r.env.clock.monotonicMs() + RETRY.forMs;
+    while (!this.#isOver && r.env.clock.monotonicMs() < untilMs) {
       const diesMs = r.env.clock.monotonicMs() + r.lifeMs;
-      const request = { ...asked, layoutVersion: version };
+      const request = { ...asked, layoutVersion: r.membership.layout()?.version ?? 0 };
       const page = await askOrError(r, this.#source, ROW_RUN, request, {
         timeoutMs,
         lane: "direct",
       });
       if (!(page instanceof PeerError)) return { ...page, diesMs };
-      if (page.code !== "stale_layout") break;
+      this.isUnsupported = page.code === "unknown_kind";
+      if (page.code === "overloaded") await sleep(r.env.clock, RETRY.pauseMs);
+      // Each new namespace changes the layout.
+      else if (request.layoutVersion === r.membership.layout()?.version) break;
     }
     return null;
   }

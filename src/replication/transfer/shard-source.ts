@@ -55,7 +55,7 @@ async function readPages(
   read: Read,
 ): Promise<readonly ShardPage[]> {
   const { r, keyId, trees } = parts;
-  const usesSums = request.keyId === keyId && trees.coverAllRows;
+  const usesSums = request.keyId === keyId && trees.accountForAllRows;
   const pages: ShardPage[] = [];
   const endMs = r.env.clock.monotonicMs() + SHARD_RESPONSE_MS;
   const budget: Budget = {
@@ -107,7 +107,7 @@ function isSpent({ rows, bodies, scanned, bytes, isLate }: Budget): boolean {
   return isLate || Math.min(rows, bodies, scanned, bytes) <= 0;
 }
 
-/** `usesSums`: both sides key their digests with the same secret, and the sums here leave out no row. */
+/** `usesSums`: both sides key their digests with the same secret, and no row was hidden from the sums here. */
 async function readPage(
   { r, trees, isStopping }: TransferParts,
   request: ShardRequest,
@@ -230,6 +230,8 @@ function differingSpans(
   const whole = shape.partitionRange(partition);
   const parts = sums.length / LOW_BYTES;
   if (!trees.isBuilt(partition) || parts === 0 || shape.leaves % parts !== 0) return [whole];
+  // An unreadable row is in no sum.
+  for (const row of trees.leftOut) if (row.partition === partition) return [whole];
   const leavesEach = shape.leaves / parts;
   const mine = trees.lowSums(policy, partition, 0, parts, leavesEach);
   const unsure = leavesRebuilding(r, trees, partition);

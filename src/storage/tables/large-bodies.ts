@@ -6,11 +6,10 @@
  * Bodies that reference value files (LARGE_VALUE_BYTES) are stored here too, however short, together with the total
  * size of their values.
  */
+import { INLINE_BYTES_MAX } from "../../core/base/limits.ts";
 import type { SqliteDatabase, SqliteStatement, SqlRow } from "../../env/sqlite.ts";
 import { bytesOf } from "./row-bytes.ts";
 
-/** With a typical key and head, such a row fits in the 1,002 bytes that SQLite keeps in a 4,096-byte page. */
-const INLINE_BYTES_MAX = 512;
 const NO_BYTES = new Uint8Array(0);
 
 /** SQL that selects `large` if the row's body is empty and is found in `large_body`, and `inline` otherwise. */

@@ -144,9 +144,13 @@ export class Trees implements RowObserver {
     return this.isBuilt(partition) ? (this.#shards.get(policy)?.[partition]?.rows ?? 0) : undefined;
   }
 
-  /** The trees agree with the stored row count. A damaged key can hide rows from the walk, without any error. */
   get coverAllRows(): boolean {
-    let rows = 0;
+    return this.#leftOut.size === 0 && this.accountForAllRows;
+  }
+
+  /** The trees and `leftOut` add up to the stored row count. A damaged key can silently hide rows from the walk. */
+  get accountForAllRows(): boolean {
+    let rows = this.#leftOut.size;
     for (const shards of this.#shards.values())
       for (const shard of shards) rows += shard?.rows ?? 0;
     return rows === this.#options.store.usage().rows;

@@ -8,6 +8,7 @@ import { sleep } from "../../../src/env/worker.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
 import { ROW_RUN } from "../../../src/replication/transfer/row-run.ts";
 import { createTestHasher } from "../../support/hasher.ts";
+import { HeldPages } from "../../support/held-pages.ts";
 import type { MessageName } from "../../support/peer-messages.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";
 import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
@@ -299,6 +300,30 @@ describe("a pass", () => {
     expect(served).toBeLessThanOrEqual(SOME + 4 * PAGE);
   });
 
+  test("waits for a source that is overloaded", async () => {
+    const untilMs = c.clock.monotonicMs() + 1_000;
+    for (const node of c.nodes)
+      intercept(node, "rowRun", (fields, handle) => {
+        if (c.clock.monotonicMs() >= untilMs) return handle(fields);
+        throw new PeerError("refused", "overloaded", "Too many");
+      });
+    expect(await copy()).toBe(true);
+    expectKeyOrder();
+  });
+
+  test("reads ahead the bodies that lie outside their rows, and no others", async () => {
+    fill([0, 1, 2], 3, "v".repeat(4_000), 2);
+    const { readAhead } = Object.assign(new HeldPages(c.clock), { isHolding: false });
+    const fetched = new Set<string | undefined>();
+    readAhead.rows = async (items, _use, keyOf) => {
+      for (const item of items) fetched.add(keyOf(item)?.text);
+    };
+    c.node(0).store.readAhead = readAhead;
+    expect(await copy()).toBe(true);
+    expectKeyOrder();
+    expect([...fetched]).toEqual(["k0", "k1", "k2"]);
+  });
+
   test("ends with its round", async () => {
     onPage((page) => {
       if (page !== 3) return;
@@ -369,6 +394,17 @@ describe("orphaned rows", () => {
     expect(c.node(0).store.rows.size).toBe(0);
   });
 
+  test("are all dropped in one pass, although a layout that moves no shard comes between", async () => {
+    withPagesOf(200);
+    let commits = 0;
+    await handOver(() => {
+      if (++commits !== 2) return;
+      ring.decideOther({});
+      ring.adopt();
+    });
+    expect(c.node(0).store.rows.size).toBe(0);
+  });
+
   test("are dropped in small commits while there are clients", async () => {
     expect(await handOver(() => void c.node(0).replication.counters.gets++)).toBe(BUSY_SLICE_ROWS);
     expect(c.node(0).store.rows.size).toBe(0);
@@ -425,6 +461,14 @@ test.each([0, 1])(
 test.each([
   ["no scan, if it began empty", false, () => undefined],
   ["a scan of a peer of version 0.4.0", true, withoutRuns],
+  [
+    "a scan of a peer with rows outside its shards",
+    true,
+    () => {
+      new RebalancingRing(c).give([0, 1, 2]);
+      c.node(1).store.usage = () => ({ rows: 300, bytes: 0 });
+    },
+  ],
   ["a scan, if it has lost rows since", true, () => c.node(0).replication.rebuild.begin()],
 ])("a rebuild hears both other owners, and needs %s", async (_, scans, prepare) => {
   c = new ReplicationCluster(["eu", "eu", "eu"], 3, { rebuilding: [0] });
@@ -441,6 +485,21 @@ test.each([
     202,
     scans,
   ]);
+});
+
+test("a scan in key order alone does not end a rebuild", async () => {
+  fill([1, 2], 10);
+  const { replication, antiEntropy } = c.node(0);
+  replication.rebuild.begin();
+  const worker = recoveryWorker(replication, undefined, undefined, (peer) =>
+    antiEntropy.pullAll(peer),
+  );
+  c.drop = (_from, _to, kind) => (kind === "unitRows" ? "refuse" : "deliver");
+  await c.settle(worker.step());
+  expect(replication.rebuild.any).toBe(true);
+  c.drop = () => "deliver";
+  await c.settle(worker.step());
+  expect(replication.rebuild.any).toBe(false);
 });
 
 describe("after an absence", () => {

@@ -195,7 +195,7 @@ export const COPYING_SCHEDULES = [
       await stage.reach("switched");
       const switched = stage.stopSteps();
       await stage.allow();
-      stage.traffic.lose(({ kind }) => kind === "manyHeldRows" || isShardCopy(kind));
+      stage.traffic.lose(({ kind }) => kind === "manyHeldRows");
       const allowScans = await markRebuilding(stage, B);
       switched.lift();
       await stage.allow();

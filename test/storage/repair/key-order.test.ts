@@ -63,7 +63,7 @@ function passAndProof({ store }: StoreBench): [number, boolean] {
     onUnreadable: () => undefined,
   });
   while (trees.step(256));
-  return [rows, trees.coverAllRows];
+  return [rows, trees.accountForAllRows];
 }
 
 function scrub({ store }: StoreBench): void {
