@@ -1,31 +1,17 @@
 /** The options of the HTTPS listener for clients. */
 import { ConfigError } from "./config-error.ts";
-import { option } from "./config-option.ts";
-import { type ListenAddress, listenAddress, text } from "./config-values.ts";
+import { fileOption, hostAndPort, option } from "./config-option.ts";
+import type { ListenAddress } from "./config-values.ts";
 
 const DEFAULT_LISTEN: ListenAddress = { host: "0.0.0.0", port: 7443 };
 
 export const HTTPS_OPTIONS = {
-  httpsCert: option({
-    schema: text,
-    want: "a file",
-    hint: "FILE",
-    help: "PEM certificate for HTTPS, followed by its intermediates; reloaded when it changes",
-    fallback: null,
-    isPath: true,
-  }),
-  httpsKey: option({
-    schema: text,
-    want: "a file",
-    hint: "FILE",
-    help: "Private key of --https-cert, as PEM",
-    fallback: null,
-    isPath: true,
-  }),
+  httpsCert: fileOption(
+    "PEM certificate for HTTPS, followed by its intermediates; reloaded when it changes",
+  ),
+  httpsKey: fileOption("Private key of --https-cert, as PEM"),
   httpsListen: option({
-    schema: listenAddress,
-    want: "HOST:PORT with a port from 1 to 65535, such as 0.0.0.0:7443",
-    hint: "HOST:PORT",
+    ...hostAndPort("0.0.0.0:7443"),
     help: `Address to listen on for HTTPS clients, who always need an access token (default with --https-cert: ${DEFAULT_LISTEN.host}:${DEFAULT_LISTEN.port})`,
     fallback: null,
   }),

@@ -1,47 +1,21 @@
 /** The options for TLS between nodes. */
 import { ConfigError } from "./config-error.ts";
-import { option } from "./config-option.ts";
-import { oneOf, text, yesOrNo } from "./config-values.ts";
+import { choice, fileOption, option, switchOption } from "./config-option.ts";
 
 export const PEER_TLS_OPTIONS = {
   peerTls: option({
-    schema: oneOf("auto"),
-    want: "auto",
-    hint: "auto",
+    ...choice("auto", "auto"),
     help: "Use TLS between nodes, with certificates derived from the cluster secret",
     fallback: null,
   }),
-  peerCert: option({
-    schema: text,
-    want: "a file",
-    hint: "FILE",
-    help: "This node's PEM certificate for TLS between nodes; reloaded when it changes",
-    fallback: null,
-    isPath: true,
-  }),
-  peerKey: option({
-    schema: text,
-    want: "a file",
-    hint: "FILE",
-    help: "Private key of --peer-cert, as PEM",
-    fallback: null,
-    isPath: true,
-  }),
-  peerCa: option({
-    schema: text,
-    want: "a file",
-    hint: "FILE",
-    help: "PEM certificate of the authority that signed all node certificates",
-    fallback: null,
-    isPath: true,
-  }),
-  peerAllowPlain: option({
-    schema: yesOrNo,
-    want: "true or false",
-    hint: "",
-    help: "Also allow peers without TLS, while switching a running cluster over",
-    fallback: "false",
-  }),
+  peerCert: fileOption(
+    "This node's PEM certificate for TLS between nodes; reloaded when it changes",
+  ),
+  peerKey: fileOption("Private key of --peer-cert, as PEM"),
+  peerCa: fileOption("PEM certificate of the authority that signed all node certificates"),
+  peerAllowPlain: switchOption(
+    "Also allow peers without TLS, while switching a running cluster over",
+  ),
 } as const;
 
 /** The credentials for mutual TLS between nodes, as PEM files. */

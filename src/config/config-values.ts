@@ -18,16 +18,12 @@ const BYTE_UNITS: Readonly<Record<string, number>> = {
 export const text = z.string().min(1);
 
 /** Also accepts text, because flags and environment variables are text. */
+function numberOrText(pattern: RegExp): z.ZodType<number> {
+  return z.union([z.number(), z.string().regex(pattern).transform(Number)]);
+}
+
 export function wholeNumber(min: number, max: number): z.ZodType<number> {
-  return z
-    .union([
-      z.number(),
-      z
-        .string()
-        .regex(/^\d{1,15}$/)
-        .transform(Number),
-    ])
-    .pipe(z.number().int().min(min).max(max));
+  return numberOrText(/^\d{1,15}$/).pipe(z.number().int().min(min).max(max));
 }
 
 export function decimalNumber(min: number, max: number): z.ZodType<number> {
@@ -40,10 +36,6 @@ export function decimalNumber(min: number, max: number): z.ZodType<number> {
         .transform(Number),
     ])
     .pipe(z.number().min(min).max(max));
-}
-
-export function oneOf<const T extends string>(...choices: readonly [T, ...T[]]): z.ZodType<T> {
-  return z.enum(choices);
 }
 
 /** A flag without a value is true. The environment uses `true`, `false`, `1` or `0`. */

@@ -1,5 +1,6 @@
 /** Resolves a node's configuration. Precedence: flags, environment, file, defaults. */
 
+import { hexToBytes } from "../core/base/bytes.ts";
 import type { LogFields } from "../env/logger.ts";
 import type { NodeConfig } from "../node/node-config.ts";
 import { ConfigError } from "./config-error.ts";
@@ -176,7 +177,7 @@ export function parseSecrets(path: string, content: string): Uint8Array[] {
           "(`openssl rand -hex 32` makes a secret)",
       );
     }
-    secrets.push(bytesFromHex(digits));
+    secrets.push(hexToBytes(digits.toLowerCase()));
   }
   if (secrets.length === 0) {
     throw new ConfigError(
@@ -331,11 +332,4 @@ function advertised(listenFlag: string, advertiseFlag: string, address: ListenAd
     );
   }
   return urlOf(address);
-}
-
-function bytesFromHex(digits: string): Uint8Array {
-  const bytes = new Uint8Array(digits.length / 2);
-  for (let i = 0; i < bytes.length; i++)
-    bytes[i] = Number.parseInt(digits.slice(2 * i, 2 * i + 2), 16);
-  return bytes;
 }
