@@ -1,293 +1,215 @@
 /** The operations on namespaces, tokens and rebalances in /openapi.json. */
-import { type Json, json, operation, response } from "./operation.ts";
+import { json, type Operations, response } from "./operation.ts";
 
-const TAG = "Cluster";
+const ENTRIES = { "application/octet-stream": { schema: { type: "string", format: "binary" } } };
 const ORDERED = response("Accepted. GET /v1/cluster/change shows progress.", json("Ordered"));
 const ORDER_PROBLEMS = [400, 403, 408, 409, 413, 415, 500, 503, 507];
 
-export function rebalancePaths(): Json {
-  return {
-    "/v1/cluster/change": {
-      get: operation({
-        id: "getChange",
-        tag: TAG,
-        summary: "Progress of the rebalance, and the nodes it waits for",
-        responses: { 200: response("Also when no rebalance is running.", json("Change")) },
-        problems: [400, 403, 500, 503],
-      }),
-    },
-    "/v1/cluster/plan": {
-      post: operation({
-        id: "planChange",
-        tag: TAG,
-        summary: "Plan a rebalance",
-        description:
-          "Changes nothing. Name nodes by id prefix or address. An order that names nothing adds the waiting nodes.",
-        body: json("Order"),
-        responses: { 200: response("What would move. Pass its id to apply.", json("Plan")) },
-        problems: ORDER_PROBLEMS,
-      }),
-    },
-    "/v1/cluster/apply": {
-      post: operation({
-        id: "applyPlan",
-        tag: TAG,
-        summary: "Apply a plan",
-        description: "409 plan_outdated if the cluster has changed since: make a new plan.",
-        body: json("PlanId"),
-        responses: { 200: ORDERED },
-        problems: ORDER_PROBLEMS,
-      }),
-    },
-    "/v1/cluster/abort": {
-      post: operation({
-        id: "abortChange",
-        tag: TAG,
-        summary: "Stop the running rebalance",
-        description:
-          "Leaving nodes stay. Moved data and joined nodes are not rolled back. The next order resumes the rebalance.",
-        responses: { 200: ORDERED },
-        problems: [400, 403, 409, 500, 503],
-      }),
-    },
-    "/v1/cluster/force": {
-      post: operation({
-        id: "forceLayout",
-        tag: TAG,
-        summary: "Continue after losing a majority of the voters for good",
-        description:
-          "For disaster recovery; send it to one node only. That node continues with the layout and rows it knows. " +
-          "Data that only lost nodes held is lost. 409 ring_refused while a majority of the voters responds.",
-        body: json("Lost"),
-        responses: { 200: ORDERED },
-        problems: ORDER_PROBLEMS,
-      }),
-    },
-    "/v1/cluster/accept-gaps": {
-      post: operation({
-        id: "acceptGaps",
-        tag: TAG,
-        summary: "After a whole-cluster restore, continue without the shards that no backup held",
-        description:
-          "Their missing keys then return 404 instead of 503. `restore` of GET /v1/cluster lists the gaps. " +
-          "503 while a storage member is down or still compares the backups. It can be repeated.",
-        responses: { 200: response("No member has gaps any more.", json("AcceptedGaps")) },
-        problems: [400, 403, 503],
-      }),
-    },
-    "/v1/cluster/copy-rate": {
-      put: operation({
-        id: "setCopyRate",
-        tag: TAG,
-        summary: "Set how fast nodes copy during a rebalance",
-        description: "The rate applies to each node, until that node restarts.",
-        body: json("CopyRate"),
-        responses: { 200: ORDERED },
-        problems: ORDER_PROBLEMS,
-      }),
-    },
-  };
-}
+export const REBALANCE_OPERATIONS: Operations = {
+  "GET /v1/cluster/change": {
+    id: "getChange",
+    summary: "Progress of the rebalance, and the nodes it waits for",
+    responses: { 200: response("Also when no rebalance is running.", json("Change")) },
+    problems: [400, 403, 500, 503],
+  },
+  "POST /v1/cluster/plan": {
+    id: "planChange",
+    summary: "Plan a rebalance",
+    description:
+      "Changes nothing. Name nodes by id prefix or address. An order that names nothing adds the waiting nodes.",
+    body: json("Order"),
+    responses: { 200: response("What would move. Pass its id to apply.", json("Plan")) },
+    problems: ORDER_PROBLEMS,
+  },
+  "POST /v1/cluster/apply": {
+    id: "applyPlan",
+    summary: "Apply a plan",
+    description: "409 plan_outdated if the cluster has changed since: make a new plan.",
+    body: json("PlanId"),
+    responses: { 200: ORDERED },
+    problems: ORDER_PROBLEMS,
+  },
+  "POST /v1/cluster/abort": {
+    id: "abortChange",
+    summary: "Stop the running rebalance",
+    description:
+      "Leaving nodes stay. Moved data and joined nodes are not rolled back. The next order resumes the rebalance.",
+    responses: { 200: ORDERED },
+    problems: [400, 403, 409, 500, 503],
+  },
+  "POST /v1/cluster/force": {
+    id: "forceLayout",
+    summary: "Continue after losing a majority of the voters for good",
+    description:
+      "For disaster recovery; send it to one node only. That node continues with the layout and rows it knows. " +
+      "Data that only lost nodes held is lost. 409 ring_refused while a majority of the voters responds.",
+    body: json("Lost"),
+    responses: { 200: ORDERED },
+    problems: ORDER_PROBLEMS,
+  },
+  "POST /v1/cluster/accept-gaps": {
+    id: "acceptGaps",
+    summary: "After a whole-cluster restore, continue without the shards that no backup held",
+    description:
+      "Their missing keys then return 404 instead of 503. `restore` of GET /v1/cluster lists the gaps. " +
+      "503 while a storage member is down or still compares the backups. It can be repeated.",
+    responses: { 200: response("No member has gaps any more.", json("AcceptedGaps")) },
+    problems: [400, 403, 503],
+  },
+  "PUT /v1/cluster/copy-rate": {
+    id: "setCopyRate",
+    summary: "Set how fast nodes copy during a rebalance",
+    description: "The rate applies to each node, until that node restarts.",
+    body: json("CopyRate"),
+    responses: { 200: ORDERED },
+    problems: ORDER_PROBLEMS,
+  },
+};
 
-export function namespacePaths(): Json {
-  const tag = "Namespaces";
-  return {
-    "/v1/namespaces": {
-      get: operation({
-        id: "listNamespaces",
-        tag,
-        summary: "All namespaces",
-        responses: { 200: response("Sorted by id.", json("Namespaces")) },
-        problems: [400, 403, 500, 503],
-      }),
+export const NAMESPACE_OPERATIONS: Operations = {
+  "GET /v1/namespaces": {
+    id: "listNamespaces",
+    summary: "All namespaces",
+    responses: { 200: response("Sorted by id.", json("Namespaces")) },
+    problems: [400, 403, 500, 503],
+  },
+  "GET /v1/namespaces/{ns}": {
+    id: "getNamespace",
+    summary: "One namespace",
+    parameters: ["ns"],
+    responses: {
+      200: response("Its policy and settings.", json("Namespace"), ["Gyre-Cluster"]),
     },
-    "/v1/namespaces/{ns}": {
-      get: operation({
-        id: "getNamespace",
-        tag,
-        summary: "One namespace",
-        parameters: ["ns"],
-        responses: {
-          200: response("Its policy and settings.", json("Namespace"), ["Gyre-Cluster"]),
-        },
-        problems: [400, 403, 404, 500, 503],
-      }),
-      put: operation({
-        id: "putNamespace",
-        tag,
-        summary: "Create a namespace, or change its settings",
-        description:
-          "Settings missing from the body are unchanged. The placement policy, the kind and the window are fixed at creation. With `If-None-Match: *`, an existing namespace is left as it is.",
-        parameters: ["ns"],
-        body: json("NamespaceSettings"),
-        responses: {
-          200: response("Changed.", json("Namespace")),
-          201: response("Created.", json("Namespace")),
-        },
-        problems: [400, 403, 408, 409, 412, 413, 415, 500, 503, 507],
-      }),
-      delete: operation({
-        id: "deleteNamespace",
-        tag,
-        summary: "Delete a namespace and all its keys",
-        parameters: ["ns"],
-        responses: { 204: response("Deleted.", null, ["Gyre-Tokens"]) },
-        problems: [400, 403, 404, 409, 500, 503, 507],
-      }),
+    problems: [400, 403, 404, 500, 503],
+  },
+  "PUT /v1/namespaces/{ns}": {
+    id: "putNamespace",
+    summary: "Create a namespace, or change its settings",
+    description:
+      "Settings missing from the body are unchanged. The placement policy, the kind and the window are fixed at creation. With `If-None-Match: *`, an existing namespace is left as it is.",
+    parameters: ["ns"],
+    body: json("NamespaceSettings"),
+    responses: {
+      200: response("Changed.", json("Namespace")),
+      201: response("Created.", json("Namespace")),
     },
-    "/v1/namespaces/{ns}/usage": {
-      get: operation({
-        id: "getNamespaceUsage",
-        tag,
-        summary: "Size and request rates of a namespace",
-        description:
-          "Over the whole cluster. Needs the right `metrics`, or `read` and `list` for all its keys. With those it counts as a list.",
-        parameters: ["ns"],
-        responses: { 200: response("As the members report it now.", json("NamespaceUsage")) },
-        problems: [400, 403, 404, 429, 500, 503],
-      }),
-    },
-  };
-}
+    problems: [400, 403, 408, 409, 412, 413, 415, 500, 503, 507],
+  },
+  "DELETE /v1/namespaces/{ns}": {
+    id: "deleteNamespace",
+    summary: "Delete a namespace and all its keys",
+    parameters: ["ns"],
+    responses: { 204: response("Deleted.", null, ["Gyre-Tokens"]) },
+    problems: [400, 403, 404, 409, 500, 503, 507],
+  },
+  "GET /v1/namespaces/{ns}/usage": {
+    id: "getNamespaceUsage",
+    summary: "Size and request rates of a namespace",
+    description:
+      "Over the whole cluster. Needs the right `metrics`, or `read` and `list` for all its keys. With those it counts as a list.",
+    parameters: ["ns"],
+    responses: { 200: response("As the members report it now.", json("NamespaceUsage")) },
+    problems: [400, 403, 404, 429, 500, 503],
+  },
+};
 
-export function clusterBackupPaths(): Json {
-  const tag = "Operations";
-  const entries = { "application/octet-stream": { schema: { type: "string", format: "binary" } } };
-  return {
-    "/v1/cluster/backup": {
-      get: operation({
-        id: "readBackupCatalog",
-        tag,
-        summary: "The namespaces of a cluster backup, as a majority knows them",
-        responses: {
-          200: response("With their settings.", json("BackupCatalog"), ["Gyre-Cluster"]),
-        },
-        problems: [400, 403, 503],
-      }),
+export const CLUSTER_BACKUP_OPERATIONS: Operations = {
+  "GET /v1/cluster/backup": {
+    id: "readBackupCatalog",
+    summary: "The namespaces of a cluster backup, as a majority knows them",
+    responses: {
+      200: response("With their settings.", json("BackupCatalog"), ["Gyre-Cluster"]),
     },
-    "/v1/cluster/backup/records": {
-      get: operation({
-        id: "readBackupRecords",
-        tag,
-        summary: "One page of a cluster backup",
-        description:
-          "Used by gyre backup --cluster. A line of JSON with entries, cursor, progress, gaps and incomplete, and then the entries.",
-        parameters: ["backupCursor"],
-        responses: { 200: response("Complete unless it names gaps.", entries, ["Gyre-Cluster"]) },
-        problems: [400, 403, 503],
-      }),
-      post: operation({
-        id: "loadBackupRecords",
-        tag,
-        summary: "Load entries of a cluster backup",
-        description: "Used by gyre restore. Loading an entry again changes nothing.",
-        parameters: ["restore"],
-        body: entries,
-        responses: { 200: response("A majority of the owners has each.", json("LoadedEntries")) },
-        problems: [400, 403, 404, 408, 413, 415, 503, 507],
-      }),
+    problems: [400, 403, 503],
+  },
+  "GET /v1/cluster/backup/records": {
+    id: "readBackupRecords",
+    summary: "One page of a cluster backup",
+    description:
+      "Used by gyre backup --cluster. A line of JSON with entries, cursor, progress, gaps and incomplete, and then the entries.",
+    parameters: ["backupCursor"],
+    responses: { 200: response("Complete unless it names gaps.", ENTRIES, ["Gyre-Cluster"]) },
+    problems: [400, 403, 503],
+  },
+  "POST /v1/cluster/backup/records": {
+    id: "loadBackupRecords",
+    summary: "Load entries of a cluster backup",
+    description: "Used by gyre restore. Loading an entry again changes nothing.",
+    parameters: ["restore"],
+    body: ENTRIES,
+    responses: { 200: response("A majority of the owners has each.", json("LoadedEntries")) },
+    problems: [400, 403, 404, 408, 413, 415, 503, 507],
+  },
+  "GET /v1/cluster/backup/positions": {
+    id: "readBackupPositions",
+    summary: "How far each member's database has come",
+    responses: {
+      200: response("For a later increment.", json("BackupPositions"), ["Gyre-Cluster"]),
     },
-    ...restorePointPaths(entries),
-    "/v1/cluster/backup/tokens": {
-      get: operation({
-        id: "readBackupTokens",
-        tag,
-        summary: "The hashes, grants and revocations of all access tokens",
-        description: "Needs a token with the right `backup`, even on an open node.",
-        responses: {
-          200: response("In order of creation.", json("BackupTokens"), ["Gyre-Cluster"]),
-        },
-        problems: [400, 403, 503],
-      }),
-      post: operation({
-        id: "loadBackupTokens",
-        tag,
-        summary: "Load access tokens of a cluster backup",
-        description:
-          "Needs an admin token, even on an open node. Afterwards every request needs a token.",
-        body: json("StoredTokens"),
-        responses: { 200: response("Stored by a majority of the voters.", json("LoadedTokens")) },
-        problems: [400, 403, 408, 409, 413, 415, 503, 507],
-      }),
+    problems: [400, 403, 503],
+  },
+  "POST /v1/cluster/backup/changes": {
+    id: "readBackupChanges",
+    summary: "One page of the keys that have changed since earlier positions",
+    description:
+      "Changes nothing. The page is like one of records. An entry with only a tombstone is a deleted key.",
+    body: json("BackupChangesRequest"),
+    responses: { 200: response("Complete unless it names gaps.", ENTRIES, ["Gyre-Cluster"]) },
+    problems: [400, 403, 408, 413, 415, 503],
+  },
+  "POST /v1/cluster/backup/success": {
+    id: "reportBackupSuccess",
+    summary: "Report that a complete backup has ended now",
+    body: json("BackupSuccessRequest"),
+    isBodyOptional: true,
+    responses: {
+      200: response("Stored, and spread by gossip.", json("BackupSuccess"), ["Gyre-Cluster"]),
     },
-  };
-}
+    problems: [400, 403, 408, 413, 415, 503, 507],
+  },
+  "GET /v1/cluster/backup/tokens": {
+    id: "readBackupTokens",
+    summary: "The hashes, grants and revocations of all access tokens",
+    description: "Needs a token with the right `backup`, even on an open node.",
+    responses: {
+      200: response("In order of creation.", json("BackupTokens"), ["Gyre-Cluster"]),
+    },
+    problems: [400, 403, 503],
+  },
+  "POST /v1/cluster/backup/tokens": {
+    id: "loadBackupTokens",
+    summary: "Load access tokens of a cluster backup",
+    description:
+      "Needs an admin token, even on an open node. Afterwards every request needs a token.",
+    body: json("StoredTokens"),
+    responses: { 200: response("Stored by a majority of the voters.", json("LoadedTokens")) },
+    problems: [400, 403, 408, 409, 413, 415, 503, 507],
+  },
+};
 
-function restorePointPaths(entries: Json): Json {
-  const tag = "Operations";
-  return {
-    "/v1/cluster/backup/positions": {
-      get: operation({
-        id: "readBackupPositions",
-        tag,
-        summary: "How far each member's database has come",
-        responses: {
-          200: response("For a later increment.", json("BackupPositions"), ["Gyre-Cluster"]),
-        },
-        problems: [400, 403, 503],
-      }),
+export const TOKEN_OPERATIONS: Operations = {
+  "GET /v1/tokens": {
+    id: "listTokens",
+    summary: "All tokens, without their secrets",
+    responses: { 200: response("In order of creation.", json("Tokens")) },
+    problems: [400, 403, 503],
+  },
+  "POST /v1/tokens": {
+    id: "createToken",
+    summary: "Create a token",
+    description:
+      "Only this response shows the token. Once a cluster has a token, every request needs one.",
+    body: json("TokenRequest"),
+    responses: {
+      201: response("The token, and the nodes that lack it.", json("CreatedToken")),
     },
-    "/v1/cluster/backup/changes": {
-      post: operation({
-        id: "readBackupChanges",
-        tag,
-        summary: "One page of the keys that have changed since earlier positions",
-        description:
-          "Changes nothing. The page is like one of records. An entry with only a tombstone is a deleted key.",
-        body: json("BackupChangesRequest"),
-        responses: { 200: response("Complete unless it names gaps.", entries, ["Gyre-Cluster"]) },
-        problems: [400, 403, 408, 413, 415, 503],
-      }),
-    },
-    "/v1/cluster/backup/success": {
-      post: operation({
-        id: "reportBackupSuccess",
-        tag,
-        summary: "Report that a complete backup has ended now",
-        body: json("BackupSuccessRequest"),
-        isBodyOptional: true,
-        responses: {
-          200: response("Stored, and spread by gossip.", json("BackupSuccess"), ["Gyre-Cluster"]),
-        },
-        problems: [400, 403, 408, 413, 415, 503, 507],
-      }),
-    },
-  };
-}
-
-export function tokenPaths(): Json {
-  const tag = "Access tokens";
-  return {
-    "/v1/tokens": {
-      get: operation({
-        id: "listTokens",
-        tag,
-        summary: "All tokens, without their secrets",
-        responses: { 200: response("In order of creation.", json("Tokens")) },
-        problems: [400, 403, 503],
-      }),
-      post: operation({
-        id: "createToken",
-        tag,
-        summary: "Create a token",
-        description:
-          "Only this response shows the token. Once a cluster has a token, every request needs one.",
-        body: json("TokenRequest"),
-        responses: {
-          201: response("The token, and the nodes that lack it.", json("CreatedToken")),
-        },
-        problems: [400, 403, 408, 409, 413, 415, 503, 507],
-      }),
-    },
-    "/v1/tokens/{id}": {
-      delete: operation({
-        id: "revokeToken",
-        tag,
-        summary: "Revoke a token permanently",
-        parameters: ["tokenId"],
-        responses: { 200: response("Stored by a majority of the voters.", json("RevokedToken")) },
-        problems: [400, 403, 404, 503, 507],
-      }),
-    },
-  };
-}
+    problems: [400, 403, 408, 409, 413, 415, 503, 507],
+  },
+  "DELETE /v1/tokens/{id}": {
+    id: "revokeToken",
+    summary: "Revoke a token permanently",
+    parameters: ["tokenId"],
+    responses: { 200: response("Stored by a majority of the voters.", json("RevokedToken")) },
+    problems: [400, 403, 404, 503, 507],
+  },
+};

@@ -3,9 +3,23 @@
  * parses requests without schemas; test/http/openapi/openapi.test.ts compares them with the routes.
  */
 import { PROBLEM_CODES } from "../message/problem.ts";
-import { clusterBackupPaths, namespacePaths, rebalancePaths, tokenPaths } from "./admin-paths.ts";
+import {
+  CLUSTER_BACKUP_OPERATIONS,
+  NAMESPACE_OPERATIONS,
+  REBALANCE_OPERATIONS,
+  TOKEN_OPERATIONS,
+} from "./admin-paths.ts";
 import { cloudflareError, cloudflarePaths } from "./cloudflare-paths.ts";
-import { inBothKeyForms, type Json, json, operation, ref, response } from "./operation.ts";
+import {
+  inBothKeyForms,
+  type Json,
+  json,
+  type Operations,
+  operation,
+  paths,
+  ref,
+  response,
+} from "./operation.ts";
 import { HEADERS, PARAMETERS } from "./parameters.ts";
 import { jsonSchemas } from "./schemas.ts";
 
@@ -245,25 +259,21 @@ function opsPaths(): Json {
     }),
   });
   return {
-    "/v1/backups": {
-      post: operation({
+    ...paths("Operations", {
+      "POST /v1/backups": {
         id: "makeBackup",
-        tag: "Operations",
         summary: "Back up this node on its own disk",
         responses: { 201: response("Its path and manifest.", json("Backup")) },
         problems: [400, 403, 404, 503],
-      }),
-    },
-    "/v1/quarantine": {
-      get: operation({
+      },
+      "GET /v1/quarantine": {
         id: "readQuarantine",
-        tag: "Operations",
         summary: "This node's rows from a restored backup that may have been deleted since",
         parameters: ["cursor"],
         responses: { 200: response("A page of rows, with values in base64.", json("Quarantine")) },
         problems: [400, 403],
-      }),
-    },
+      },
+    }),
     "/livez": read("livez", "The process is alive", "text/plain", [400, 403]),
     "/readyz": read("readyz", "The node is ready to serve requests", "text/plain", [400, 403, 503]),
     "/metrics": read("metrics", "Prometheus metrics", "text/plain", [400, 403]),
@@ -287,13 +297,13 @@ export function openApiDocument(version: string): Json {
     security: [{ clientToken: [] }],
     paths: {
       ...keyPaths(),
-      ...watchPaths(),
-      ...namespacePaths(),
+      ...paths("Keys", WATCH_OPERATIONS),
+      ...paths("Namespaces", NAMESPACE_OPERATIONS),
       ...clusterPaths(),
-      ...rebalancePaths(),
-      ...tokenPaths(),
+      ...paths("Cluster", REBALANCE_OPERATIONS),
+      ...paths("Access tokens", TOKEN_OPERATIONS),
       ...opsPaths(),
-      ...clusterBackupPaths(),
+      ...paths("Operations", CLUSTER_BACKUP_OPERATIONS),
       ...cloudflarePaths(),
     },
     components: {
@@ -355,32 +365,18 @@ const STREAM: Json = {
   },
 };
 
-function watchPaths(): Json {
-  return {
-    "/v1/watch/{ns}": {
-      get: operation({
-        id: "watch",
-        tag: "Keys",
-        summary: "Watch a key or a prefix",
-        description:
-          "Server-sent events, each with JSON as its data. `put` and `delete` carry the latest state of a changed key, " +
-          "at least once. `sync` says that the reader has every write from before its `atMs`, and has the id to resume " +
-          "from at any node. `reset` voids that id. `end` carries a problem document, and closes the stream.",
-        parameters: [
-          "ns",
-          "prefix",
-          "watchKey",
-          "state",
-          "values",
-          "beat",
-          "expiries",
-          "lastEventId",
-        ],
-        responses: {
-          200: response("The stream.", { "text/event-stream": STREAM }, ["X-Accel-Buffering"]),
-        },
-        problems: [400, 403, 404, 414, 429, 500, 503],
-      }),
+const WATCH_OPERATIONS: Operations = {
+  "GET /v1/watch/{ns}": {
+    id: "watch",
+    summary: "Watch a key or a prefix",
+    description:
+      "Server-sent events, each with JSON as its data. `put` and `delete` carry the latest state of a changed key, " +
+      "at least once. `sync` says that the reader has every write from before its `atMs`, and has the id to resume " +
+      "from at any node. `reset` voids that id. `end` carries a problem document, and closes the stream.",
+    parameters: ["ns", "prefix", "watchKey", "state", "values", "beat", "expiries", "lastEventId"],
+    responses: {
+      200: response("The stream.", { "text/event-stream": STREAM }, ["X-Accel-Buffering"]),
     },
-  };
-}
+    problems: [400, 403, 404, 414, 429, 500, 503],
+  },
+};

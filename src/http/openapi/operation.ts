@@ -62,6 +62,18 @@ export function operation(op: Operation): Json {
   };
 }
 
+/** Operations by method and path, such as `GET /v1/tokens`. */
+export type Operations = Readonly<Record<string, Omit<Operation, "tag">>>;
+
+export function paths(tag: string, operations: Operations): Json {
+  const byPath: Record<string, Json> = {};
+  for (const [route, op] of Object.entries(operations)) {
+    const [method = "", path = ""] = route.split(" ");
+    byPath[path] = { ...byPath[path], [method.toLowerCase()]: operation({ ...op, tag }) };
+  }
+  return byPath;
+}
+
 /**
  * The operations of `{base}/{key}`, and the same at `base` with the key in the query, which can name every key. Both
  * need a path of their own, because OpenAPI has no optional path parameters.
