@@ -1,7 +1,7 @@
 /** `gyre bench`: a YCSB workload against a running cluster, in a namespace that exists only for the run. */
 
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
-import type { ParsedArgs } from "../kit/arguments.ts";
+import { booleanFlag, type ParsedArgs } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONSISTENCY_ARG,
@@ -61,7 +61,7 @@ const ARGS = {
     ...POLICY_ARG.policy,
     description: "Placement policy of the benchmark's namespace: a name, n=3, or eu=2,us=1",
   },
-  quiet: { type: "boolean", description: "Print only errors and the result, no progress" },
+  quiet: booleanFlag("Print only errors and the result, no progress"),
   ...SERVER_ARGS,
   url: {
     ...SERVER_ARGS.url,

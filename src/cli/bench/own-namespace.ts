@@ -6,8 +6,7 @@ import { bytesToHex } from "../../core/base/bytes.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { certificateFault, explainClientError } from "../kit/client-errors.ts";
 import { commandLineFor } from "../kit/command-line.ts";
-import type { ConnectionFlags } from "../kit/connection.ts";
-import { jsonOf } from "../kit/connection.ts";
+import { type ConnectionFlags, jsonOf, sendGet } from "../kit/connection.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { NamespaceView } from "../kit/views.ts";
@@ -67,7 +66,7 @@ export class OwnNamespace {
   /** @throws CliError (usage) if the server is of another cluster, or the client's error if it does not respond. */
   async checkAt(server: GyreClient): Promise<void> {
     try {
-      await server.send({ method: "GET", target: this.#target, repeatable: true, accept: [200] });
+      await sendGet(server, this.#target);
     } catch (error) {
       if (!isMissing(error)) throw error;
       throw usageError(

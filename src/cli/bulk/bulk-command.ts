@@ -1,15 +1,12 @@
 /** The flags and the signal handling shared by `import`, `export`, and the backup and restore of a cluster. */
 import type { ConsistencyName } from "../../client/contract/types.ts";
+import { valueFlag } from "../kit/arguments.ts";
 import { type ConnectionFlags, parseCount } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 
 export const RETRY_ARG = {
-  "retry-seconds": {
-    type: "string",
-    valueHint: "N",
-    description: "How long to retry transient errors (default: 60)",
-  },
+  "retry-seconds": valueFlag("N", "How long to retry transient errors (default: 60)"),
 } as const;
 
 export interface BulkFlags extends ConnectionFlags {

@@ -1,3 +1,4 @@
+import { booleanFlag, optionalOperand, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
 import { ignoringClosedPipe } from "../kit/closed-pipe.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, CONSISTENCY_ARG, connect, namespaceOf } from "../kit/connection.ts";
@@ -6,7 +7,7 @@ import { counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
 import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
-import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "./bulk-command.ts";
+import { RETRY_ARG, retryBudgetMsOf, watchForStop } from "./bulk-command.ts";
 import type { BulkFormat } from "./bulk-item.ts";
 import { findTargetAndLimit } from "./bulk-target.ts";
 import { closing, formatItem, opening } from "./bulk-write.ts";
@@ -15,48 +16,36 @@ import { type ItemFormat, runExport } from "./export-run.ts";
 import { WranglerFormat } from "./export-wrangler.ts";
 import { guardAndPace } from "./target-guard.ts";
 
+const ARGS = {
+  file: optionalOperand("the output file; - or omitted for stdout"),
+  format: {
+    type: "enum",
+    options: ["ndjson", "wrangler"] as BulkFormat[],
+    description: "ndjson keeps everything, wrangler is for wrangler kv bulk put (default: ndjson)",
+  },
+  prefix: valueFlag("TEXT", "Only keys with this prefix"),
+  conflict: {
+    type: "enum",
+    options: ["majority", "latest"] as ("majority" | "latest")[],
+    description: "Which of several concurrent values to export (default: majority)",
+  },
+  resume: booleanFlag("Continue an unfinished FILE even after a pause of more than an hour"),
+  ...RETRY_ARG,
+  quiet: booleanFlag("Print only the summary, no progress"),
+  ...CONNECTION_ARGS,
+  ...CONSISTENCY_ARG,
+  json: booleanFlag("Write the summary as JSON to stdout; needs a FILE"),
+} as const;
+
+type ExportFlags = ParsedArgs<typeof ARGS>;
+
 export function exportCommand(platform: Platform): Command {
   return makeCommand({
     name: "export",
     description: "Export all keys as NDJSON or as wrangler's bulk JSON",
-    args: {
-      file: {
-        type: "positional",
-        required: false,
-        description: "the output file; - or omitted for stdout",
-      },
-      format: {
-        type: "enum",
-        options: ["ndjson", "wrangler"] as BulkFormat[],
-        description:
-          "ndjson keeps everything, wrangler is for wrangler kv bulk put (default: ndjson)",
-      },
-      prefix: { type: "string", valueHint: "TEXT", description: "Only keys with this prefix" },
-      conflict: {
-        type: "enum",
-        options: ["majority", "latest"] as ("majority" | "latest")[],
-        description: "Which of several concurrent values to export (default: majority)",
-      },
-      resume: {
-        type: "boolean",
-        description: "Continue an unfinished FILE even after a pause of more than an hour",
-      },
-      ...RETRY_ARG,
-      quiet: { type: "boolean", description: "Print only the summary, no progress" },
-      ...CONNECTION_ARGS,
-      ...CONSISTENCY_ARG,
-      json: { type: "boolean", description: "Write the summary as JSON to stdout; needs a FILE" },
-    },
+    args: ARGS,
     run: (args) => exportKeys(platform, args),
   });
-}
-
-interface ExportFlags extends BulkFlags {
-  readonly file?: string | undefined;
-  readonly format?: BulkFormat | undefined;
-  readonly resume?: boolean | undefined;
-  readonly prefix?: string | undefined;
-  readonly conflict?: "majority" | "latest" | undefined;
 }
 
 async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitCode> {

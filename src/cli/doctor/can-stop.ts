@@ -3,6 +3,7 @@
 import type { GyreClient } from "../../client/client.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { nodesNamed, plainName } from "../../core/text/node-names.ts";
+import { booleanFlag, optionalOperand } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONNECTION_ARGS,
@@ -27,17 +28,12 @@ export function canStopCommand(platform: Platform): Command {
     name: "cluster can-stop",
     description: "Say whether a node can be stopped now, as for an upgrade",
     args: {
-      node: {
-        type: "positional",
-        required: false,
-        description: "a prefix of its id, or its address (default: the node at --url)",
-      },
-      wait: { type: "boolean", description: "Wait until it can" },
+      node: optionalOperand("a prefix of its id, or its address (default: the node at --url)"),
+      wait: booleanFlag("Wait until it can"),
       ...GIVE_UP_ARG,
-      "allow-unchecked": {
-        type: "boolean",
-        description: "Accept older members that are up, but cannot be asked from here",
-      },
+      "allow-unchecked": booleanFlag(
+        "Accept older members that are up, but cannot be asked from here",
+      ),
       ...CONNECTION_ARGS,
       ...JSON_ARG,
     },

@@ -2,6 +2,7 @@
 
 import { backupAgeMaxMs } from "../../core/base/backup-age.ts";
 import { OBSERVER_ARGS, observe } from "../kit/admin-key.ts";
+import { valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { commandLineFor } from "../kit/command-line.ts";
 import { givenToken, JSON_ARG } from "../kit/connection.ts";
@@ -22,16 +23,11 @@ export function doctorCommand(platform: Platform): Command {
     name: "doctor",
     description: "Find what is wrong or risky in a cluster, and how to mend it",
     args: {
-      "backup-within": {
-        type: "string",
-        valueHint: "DURATION",
-        description: "How old the last cluster backup may be (default: by its interval, or 26h)",
-      },
-      ignore: {
-        type: "string",
-        valueHint: "CHECK,...",
-        description: "Leave out these checks, for a risk that you have accepted",
-      },
+      "backup-within": valueFlag(
+        "DURATION",
+        "How old the last cluster backup may be (default: by its interval, or 26h)",
+      ),
+      ignore: valueFlag("CHECK,...", "Leave out these checks, for a risk that you have accepted"),
       ...OBSERVER_ARGS,
       ...JSON_ARG,
     },

@@ -4,7 +4,14 @@ import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { isLoopback } from "../../config/loopback.ts";
 import { certificateFault } from "../kit/client-errors.ts";
-import { type ConnectionFlags, connect, getJson, givenToken, urlsOf } from "../kit/connection.ts";
+import {
+  type ConnectionFlags,
+  connect,
+  getJson,
+  givenToken,
+  sendGet,
+  urlsOf,
+} from "../kit/connection.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { ClusterView, NodeView } from "../kit/views.ts";
 
@@ -96,8 +103,7 @@ function maySendToken(url: string, given: readonly string[]): boolean {
 }
 
 async function problemsOf(client: GyreClient): Promise<string[]> {
-  const get = (target: string) =>
-    client.send({ method: "GET", target, repeatable: true, accept: [200] });
+  const get = (target: string) => sendGet(client, target);
   const isRebuilt = async (): Promise<boolean> =>
     /^gyre_in_doubt 0$/m.test(new TextDecoder().decode((await get("/metrics")).body));
   const problems = await Promise.all([

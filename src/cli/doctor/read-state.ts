@@ -1,7 +1,7 @@
 /** Reads the state of a cluster from one node, of any version. */
 import type { GyreClient } from "../../client/client.ts";
 import type { Api } from "../../http/openapi/api.ts";
-import { getJson, jsonOf } from "../kit/connection.ts";
+import { getJson, jsonOf, sendGet } from "../kit/connection.ts";
 import type { ChangeView, ClusterView, NamespaceView } from "../kit/views.ts";
 import type { ClusterState } from "./finding.ts";
 
@@ -15,12 +15,7 @@ export async function readState(client: GyreClient): Promise<ClusterState> {
     getJson<Api<"Ring">>(client, "/v1/cluster/ring"),
     getJson<{ readonly namespaces: readonly NamespaceView[] }>(client, "/v1/namespaces"),
     // Version 0.1.0 has no such route.
-    client.send({
-      method: "GET",
-      target: "/v1/cluster/change",
-      repeatable: true,
-      accept: [200, 404],
-    }),
+    sendGet(client, "/v1/cluster/change", [200, 404]),
   ]);
   return {
     cluster,

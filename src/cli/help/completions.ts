@@ -1,4 +1,6 @@
 /** Generates completion scripts from the command definitions, so that they cannot go out of date. */
+
+import { operand } from "../kit/arguments.ts";
 import { type Command, type Group, makeCommand } from "../kit/command.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -16,7 +18,7 @@ export function completionsCommand(
   return makeCommand({
     name: "completions",
     description: "Print a completion script for bash, zsh or fish",
-    args: { shell: { type: "positional", required: true, description: "bash, zsh or fish" } },
+    args: { shell: operand("bash, zsh or fish") },
     examples: ["source <(gyre completions bash)"],
     run: async ({ shell }) => {
       if (!Object.hasOwn(SCRIPTS, shell)) {

@@ -74,7 +74,9 @@ export interface CheckOptions {
   readonly client: GyreClient;
   readonly guard: PacedGuard;
   readonly batchOptions: BatchOptions;
+  /** How long to retry an item after a transient error. */
   readonly retryBudgetMs: number;
+  /** True once no new batch may start. */
   readonly isStopped: () => boolean;
 }
 

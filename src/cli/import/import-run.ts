@@ -1,14 +1,11 @@
 /** The engine of `gyre import`: sends items in batches, with bounded memory and concurrency. */
-import type { GyreClient } from "../../client/client.ts";
-import type { BatchOptions } from "../../client/contract/types.ts";
 import type { BulkItem, ItemFault, ParsedItem, RawItem } from "../bulk/bulk-item.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
-import type { PacedGuard } from "../bulk/target-guard.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { OverloadThrottle } from "../kit/throttle.ts";
-import type { KeySample } from "./import-check.ts";
+import type { CheckOptions, KeySample } from "./import-check.ts";
 import { findStored } from "./import-compare.ts";
 import type { ImportJournal } from "./import-journal.ts";
 import { isLong, type Outcome, putItems } from "./import-put.ts";
@@ -19,21 +16,14 @@ const BATCH_CHARS_MAX = 4 * 1024 * 1024;
 const FLIGHT_CHARS_MAX = 48 * 1024 * 1024;
 const BATCH_TIMEOUT_MS = 60_000;
 
-export interface ImportOptions {
-  readonly client: GyreClient;
-  readonly guard: PacedGuard;
+export interface ImportOptions extends CheckOptions {
   readonly journal: ImportJournal;
   /** Receives the acknowledged items. */
   readonly sample: KeySample;
-  readonly batchOptions: BatchOptions;
   readonly batchItems: number;
   readonly concurrency: number;
-  /** How long to retry an item after a transient error. */
-  readonly retryBudgetMs: number;
   readonly onFault: (fault: ItemFault) => void;
   readonly onProgress: (counts: ImportCounts) => void;
-  /** True once no new batch may start. */
-  readonly isStopped: () => boolean;
 }
 
 export interface ImportCounts {

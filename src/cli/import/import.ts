@@ -1,6 +1,4 @@
-import type { GyreClient } from "../../client/client.ts";
-import type { BatchOptions } from "../../client/contract/types.ts";
-import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
+import { RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
 import type { ItemFault } from "../bulk/bulk-item.ts";
 import {
   type FoundTarget,
@@ -9,6 +7,7 @@ import {
   refuseCounters,
 } from "../bulk/bulk-target.ts";
 import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
+import { booleanFlag, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
 import { createBackoff } from "../kit/backoff.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
@@ -26,55 +25,40 @@ import { type Progress, startProgress } from "../kit/progress.ts";
 import { checkImported, KeySample } from "./import-check.ts";
 import { type ImportJournal, NO_JOURNAL } from "./import-journal.ts";
 import { createFaultReport, note, summarize } from "./import-report.ts";
-import { type ImportCounts, runImport } from "./import-run.ts";
+import { type ImportCounts, type ImportOptions, runImport } from "./import-run.ts";
 import type { Input } from "./input.ts";
-import { INPUT_ARGS, type InputFlags, openInput } from "./input-open.ts";
+import { INPUT_ARGS, openInput } from "./input-open.ts";
+
+const ARGS = {
+  ...INPUT_ARGS,
+  "dry-run": booleanFlag("Validate the input, store nothing"),
+  resume: valueFlag("FILE", "Journal file: skip the items that it records as acknowledged"),
+  concurrency: valueFlag("N", "Batches in flight (default: 8)"),
+  "batch-items": valueFlag("N", "Keys per batch, up to 1000 (default: 500)"),
+  ...RETRY_ARG,
+  quiet: booleanFlag("Print only errors and the summary, no progress"),
+  ...CONNECTION_ARGS,
+  ...CONSISTENCY_ARG,
+  json: booleanFlag("Write the summary as JSON to stdout"),
+} as const;
+
+type ImportFlags = ParsedArgs<typeof ARGS>;
 
 export function importCommand(platform: Platform): Command {
   return makeCommand({
     name: "import",
     description: "Import keys from JSON, CSV, Workers KV, Redis, Deno KV or unstorage",
-    args: {
-      ...INPUT_ARGS,
-      "dry-run": { type: "boolean", description: "Validate the input, store nothing" },
-      resume: {
-        type: "string",
-        valueHint: "FILE",
-        description: "Journal file: skip the items that it records as acknowledged",
-      },
-      concurrency: {
-        type: "string",
-        valueHint: "N",
-        description: "Batches in flight (default: 8)",
-      },
-      "batch-items": {
-        type: "string",
-        valueHint: "N",
-        description: "Keys per batch, up to 1000 (default: 500)",
-      },
-      ...RETRY_ARG,
-      quiet: { type: "boolean", description: "Print only errors and the summary, no progress" },
-      ...CONNECTION_ARGS,
-      ...CONSISTENCY_ARG,
-      json: { type: "boolean", description: "Write the summary as JSON to stdout" },
-    },
+    args: ARGS,
     run: (args) => runCommand(platform, args),
   });
 }
 
-interface ImportFlags extends BulkFlags, InputFlags {
-  readonly "dry-run"?: boolean | undefined;
-  readonly concurrency?: string | undefined;
-  readonly "batch-items"?: string | undefined;
-}
-
-interface Settings {
+interface Settings
+  extends Pick<
+    ImportOptions,
+    "client" | "batchOptions" | "batchItems" | "concurrency" | "retryBudgetMs"
+  > {
   readonly isDryRun: boolean;
-  readonly client: GyreClient;
-  readonly batchOptions: BatchOptions;
-  readonly batchItems: number;
-  readonly concurrency: number;
-  readonly retryBudgetMs: number;
 }
 
 /** @throws CliError (usage) */

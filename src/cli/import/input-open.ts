@@ -1,4 +1,6 @@
 /** Decides from the command line what an import reads, and loads only the code for that. */
+
+import { booleanFlag, operand, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { LiveOptions, StoreSource } from "../sources/source.ts";
@@ -9,76 +11,33 @@ import { storeInput } from "./input-store.ts";
 import { hasTableName } from "./input-table.ts";
 
 export const INPUT_ARGS = {
-  file: {
-    type: "positional",
-    required: true,
-    description: "a file, a folder, a redis:// or workers-kv:// address, or - for stdin",
-  },
+  file: operand("a file, a folder, a redis:// or workers-kv:// address, or - for stdin"),
   format: {
     type: "enum",
     options: ["auto", ...FILE_FORMATS, ...STORE_FORMATS] as ("auto" | InputFormat)[],
     description:
       "auto detects all but json-map, and csv only in a .csv or .tsv file (default: auto)",
   },
-  "key-column": {
-    type: "string",
-    valueHint: "NAME",
-    description: "CSV: the column of the keys (default: key)",
-  },
-  "value-column": {
-    type: "string",
-    valueHint: "NAME",
-    description: "CSV: the column of the values (default: value)",
-  },
-  "whole-row": {
-    type: "boolean",
-    description: "CSV: store each row as a JSON object, whatever its columns are called",
-  },
-  "source-secret-file": {
-    type: "string",
-    valueHint: "FILE",
-    description:
-      "File with the source's password or API token (GYRE_SOURCE_SECRET holds it itself)",
-  },
-  "source-cert-file": {
-    type: "string",
-    valueHint: "FILE",
-    description: "Redis: a TLS client certificate in PEM",
-  },
-  "source-key-file": {
-    type: "string",
-    valueHint: "FILE",
-    description: "Redis: its private key in PEM (default: the certificate's file)",
-  },
-  "allow-stale": {
-    type: "boolean",
-    description: "Redis: read a replica even if it is cut off from its primary",
-  },
-  "source-url": {
-    type: "string",
-    valueHint: "URL",
-    description: "Workers KV: the API's base URL (default: Cloudflare's)",
-  },
-  "bulk-get": {
-    type: "boolean",
-    description: "Workers KV: read 100 text values per request; may drop a leading byte order mark",
-  },
+  "key-column": valueFlag("NAME", "CSV: the column of the keys (default: key)"),
+  "value-column": valueFlag("NAME", "CSV: the column of the values (default: value)"),
+  "whole-row": booleanFlag("CSV: store each row as a JSON object, whatever its columns are called"),
+  "source-secret-file": valueFlag(
+    "FILE",
+    "File with the source's password or API token (GYRE_SOURCE_SECRET holds it itself)",
+  ),
+  "source-cert-file": valueFlag("FILE", "Redis: a TLS client certificate in PEM"),
+  "source-key-file": valueFlag(
+    "FILE",
+    "Redis: its private key in PEM (default: the certificate's file)",
+  ),
+  "allow-stale": booleanFlag("Redis: read a replica even if it is cut off from its primary"),
+  "source-url": valueFlag("URL", "Workers KV: the API's base URL (default: Cloudflare's)"),
+  "bulk-get": booleanFlag(
+    "Workers KV: read 100 text values per request; may drop a leading byte order mark",
+  ),
 } as const;
 
-export interface InputFlags {
-  readonly file: string;
-  readonly format?: "auto" | InputFormat | undefined;
-  readonly resume?: string | undefined;
-  readonly "key-column"?: string | undefined;
-  readonly "value-column"?: string | undefined;
-  readonly "whole-row"?: boolean | undefined;
-  readonly "source-secret-file"?: string | undefined;
-  readonly "source-cert-file"?: string | undefined;
-  readonly "source-key-file"?: string | undefined;
-  readonly "allow-stale"?: boolean | undefined;
-  readonly "source-url"?: string | undefined;
-  readonly "bulk-get"?: boolean | undefined;
-}
+export type InputFlags = ParsedArgs<typeof INPUT_ARGS> & { readonly resume: string | undefined };
 
 const FORMATS_OF_FLAG: readonly (readonly [keyof InputFlags, ...InputFormat[]])[] = [
   ["key-column", "csv"],

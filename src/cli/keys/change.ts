@@ -1,25 +1,25 @@
 /** `add`, `touch` and `take`: the commands that only atomic keys have, or counters too. */
+
+import { operand, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
-import { connect } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { parseExpires, parseTtl } from "../kit/expiry.ts";
 import { printJson, terminalText } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import { withSession } from "../kit/session.ts";
+import { withClient } from "../kit/session.ts";
 import { valueFields } from "./get.ts";
 import { WRITE_ARGS, writeOptionsOf } from "./write.ts";
 
 const KEY_ARG = {
-  key: { type: "positional", required: true, description: "the key, such as visits" },
+  key: operand("the key, such as visits"),
 } as const;
 
 const CHANGE_ARGS = {
   ...WRITE_ARGS,
-  "idempotency-key": {
-    type: "string",
-    valueHint: "TEXT",
-    description: "Makes it safe to run the command again within a minute (atomic keys only)",
-  },
+  "idempotency-key": valueFlag(
+    "TEXT",
+    "Makes it safe to run the command again within a minute (atomic keys only)",
+  ),
 } as const;
 
 /** An atomic key always uses a quorum. */
@@ -27,16 +27,11 @@ const { consistency: _consistency, w: _w, ...ATOMIC_ARGS } = CHANGE_ARGS;
 
 function expiryArgs(when: string) {
   return {
-    ttl: {
-      type: "string",
-      valueHint: "SECONDS",
-      description: `Expire after this many seconds${when}; 0 for never`,
-    },
-    expires: {
-      type: "string",
-      valueHint: "TIME",
-      description: "Instead of --ttl: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
-    },
+    ttl: valueFlag("SECONDS", `Expire after this many seconds${when}; 0 for never`),
+    expires: valueFlag(
+      "TIME",
+      "Instead of --ttl: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
+    ),
   } as const;
 }
 
@@ -52,8 +47,8 @@ export function addCommand(platform: Platform): Command {
         valueHint: "INTEGER",
         description: "the amount, which may be negative (default: 1)",
       },
-      min: { type: "string", valueHint: "N", description: "Fail if the sum would be less" },
-      max: { type: "string", valueHint: "N", description: "Fail if the sum would be greater" },
+      min: valueFlag("N", "Fail if the sum would be less"),
+      max: valueFlag("N", "Fail if the sum would be greater"),
       ...expiryArgs(", if this creates the key"),
       ...CHANGE_ARGS,
     },
@@ -66,11 +61,8 @@ export function addCommand(platform: Platform): Command {
       const by = parseInteger("the amount", args.amount) ?? 1;
       const bounds = { min: parseInteger("--min", args.min), max: parseInteger("--max", args.max) };
       const options = { ...writeOptionsOf(args), ...bounds, ...(await expiryOf(platform, args)) };
-      const result = await withSession(
-        platform,
-        await connect(platform, args),
-        args.session,
-        (client) => client.add(args.key, by, options),
+      const result = await withClient(platform, args, (client) =>
+        client.add(args.key, by, options),
       );
       if (args.json === true) await printJson(platform, { key: args.key, ...result });
       else await platform.stdout.write(`${result.value}\n`);
@@ -92,11 +84,8 @@ export function touchCommand(platform: Platform): Command {
     run: async (args) => {
       const expiry = await expiryOf(platform, args);
       if (expiry === null) throw usageError("Missing --ttl or --expires: the new expiry");
-      const result = await withSession(
-        platform,
-        await connect(platform, args),
-        args.session,
-        (client) => client.touch(args.key, { ...writeOptionsOf(args), ...expiry }),
+      const result = await withClient(platform, args, (client) =>
+        client.touch(args.key, { ...writeOptionsOf(args), ...expiry }),
       );
       if (result === undefined) return await missing(platform, args);
       if (args.json === true) await printJson(platform, { key: args.key, ...result });
@@ -118,21 +107,16 @@ export function takeCommand(platform: Platform): Command {
     run: async (args) => {
       const { key } = args;
       // The value is printed before the session file is saved, because nothing can fetch it again.
-      return await withSession(
-        platform,
-        await connect(platform, args),
-        args.session,
-        async (client) => {
-          const value = await client.take(key, writeOptionsOf(args));
-          if (value === undefined) return await missing(platform, args);
-          const output = platform.stdout.isTerminal ? terminalText(value.bytes) : value.bytes;
-          // For the same reason a binary value is shown as JSON on a terminal, where `get` would refuse it.
-          if (args.json === true || output === undefined) {
-            await printJson(platform, { key, ...valueFields(value), revision: value.revision });
-          } else await platform.stdout.write(output);
-          return EXIT.done;
-        },
-      );
+      return await withClient(platform, args, async (client) => {
+        const value = await client.take(key, writeOptionsOf(args));
+        if (value === undefined) return await missing(platform, args);
+        const output = platform.stdout.isTerminal ? terminalText(value.bytes) : value.bytes;
+        // For the same reason a binary value is shown as JSON on a terminal, where `get` would refuse it.
+        if (args.json === true || output === undefined) {
+          await printJson(platform, { key, ...valueFields(value), revision: value.revision });
+        } else await platform.stdout.write(output);
+        return EXIT.done;
+      });
     },
   });
 }

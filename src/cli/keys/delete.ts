@@ -4,6 +4,7 @@ import { deleteKeys, retryOn, withRetry } from "../../client/operations/deletion
 import { pagesOf } from "../../client/operations/pages.ts";
 import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
+import { booleanFlag, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, namespaceOf, timeOf } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
@@ -24,14 +25,10 @@ export function deleteCommand(platform: Platform): Command {
     name: "delete",
     description: "Delete a key, or all keys with a prefix",
     args: {
-      key: { type: "positional", required: false, description: "the key, such as cart:7" },
-      prefix: {
-        type: "string",
-        valueHint: "TEXT",
-        description: "Delete all keys with this prefix",
-      },
-      all: { type: "boolean", description: "Delete all keys of the namespace" },
-      yes: { type: "boolean", description: "Do not ask for confirmation" },
+      key: optionalOperand("the key, such as cart:7"),
+      prefix: valueFlag("TEXT", "Delete all keys with this prefix"),
+      all: booleanFlag("Delete all keys of the namespace"),
+      yes: booleanFlag("Do not ask for confirmation"),
       ...WRITE_ARGS,
     },
     examples: ["gyre delete greeting", "gyre delete --prefix tmp/ --yes"],

@@ -2,6 +2,7 @@ import { keyTarget } from "../../client/contract/wire.ts";
 import { TERM_STEPS } from "../../core/atomic/columns.ts";
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../http/openapi/api.ts";
+import { operand } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, getJson, JSON_ARG, namespaceOf } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
@@ -17,7 +18,7 @@ export function explainCommand(platform: Platform): Command {
     name: "explain",
     description: "Show where a key lives and what each of its replicas holds",
     args: {
-      key: { type: "positional", required: true, description: "the key, such as cart:7" },
+      key: operand("the key, such as cart:7"),
       ...CONNECTION_ARGS,
       ...JSON_ARG,
     },

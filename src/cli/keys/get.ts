@@ -3,19 +3,19 @@ import type { GetResult, GyreValue } from "../../client/contract/types.ts";
 import { toBase64 } from "../../client/contract/wire.ts";
 import { readGetResponse } from "../../client/encoding/responses.ts";
 import { STALE_SECONDS_MAX } from "../../core/base/limits.ts";
+import { booleanFlag, operand, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONFLICT_ARG,
   CONNECTION_ARGS,
   CONSISTENCY_ARG,
-  connect,
   namespaceOf,
   parseCount,
 } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { humanBytes, printJson, terminalText, textOrUndefined } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import { SESSION_ARG, withSession } from "../kit/session.ts";
+import { SESSION_ARG, withClient } from "../kit/session.ts";
 import { getInParts, type PartsRequest } from "../kit/value-parts.ts";
 
 export function getCommand(platform: Platform): Command {
@@ -23,42 +23,29 @@ export function getCommand(platform: Platform): Command {
     name: "get",
     description: "Write the value of a key to stdout",
     args: {
-      key: { type: "positional", required: true, description: "the key, such as cart:7" },
+      key: operand("the key, such as cart:7"),
       ...CONNECTION_ARGS,
       ...CONSISTENCY_ARG,
-      r: {
-        type: "string",
-        valueHint: "N",
-        description: "Replicas that must respond, instead of --consistency",
-      },
-      stale: {
-        type: "string",
-        valueHint: "SECONDS",
-        description: "Accept a result from the node's cache, up to this old",
-      },
+      r: valueFlag("N", "Replicas that must respond, instead of --consistency"),
+      stale: valueFlag("SECONDS", "Accept a result from the node's cache, up to this old"),
       ...CONFLICT_ARG,
       ...SESSION_ARG,
-      json: { type: "boolean", description: "Write value, metadata, context and siblings as JSON" },
+      json: booleanFlag("Write value, metadata, context and siblings as JSON"),
     },
     examples: ["gyre get greeting", "gyre get photo > photo.png"],
     run: async (args) => {
       const r = parseCount("--r", args.r, 1, 1000);
       const { key, consistency, conflict } = args;
       const terms = { consistency, conflict, r, stale: parseStale(args.stale) };
-      return await withSession(
-        platform,
-        await connect(platform, args),
-        args.session,
-        async (client) => {
-          if (args.json !== true && !platform.stdout.isTerminal) {
-            const namespace = namespaceOf(platform, args);
-            return await copyValue(platform, client, { key, namespace, ...terms });
-          }
-          const result = await client.get(key, terms);
-          if (args.json === true) return await printAsJson(platform, key, result);
-          return await printValue(platform, key, result);
-        },
-      );
+      return await withClient(platform, args, async (client) => {
+        if (args.json !== true && !platform.stdout.isTerminal) {
+          const namespace = namespaceOf(platform, args);
+          return await copyValue(platform, client, { key, namespace, ...terms });
+        }
+        const result = await client.get(key, terms);
+        if (args.json === true) return await printAsJson(platform, key, result);
+        return await printValue(platform, key, result);
+      });
     },
   });
 }

@@ -3,6 +3,7 @@ import type { ListedKey, ListedValue, ListOptions } from "../../client/contract/
 import { pagesOf } from "../../client/operations/pages.ts";
 import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace } from "../bulk/target-guard.ts";
+import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONFLICT_ARG,
@@ -27,27 +28,20 @@ export function listCommand(platform: Platform): Command {
     name: "list",
     description: "List keys in byte order, one per line",
     args: {
-      prefix: { type: "string", valueHint: "TEXT", description: "Only keys with this prefix" },
-      start: { type: "string", valueHint: "KEY", description: "Start at this key (inclusive)" },
-      end: { type: "string", valueHint: "KEY", description: "Stop before this key" },
-      reverse: { type: "boolean", description: "List in descending order" },
-      limit: {
-        type: "string",
-        valueHint: "N",
-        description: "Maximum number of keys (default: all)",
-      },
-      values: { type: "boolean", description: "Print each key's value too, after a tab" },
-      count: { type: "boolean", description: "Print only the number of keys" },
+      prefix: valueFlag("TEXT", "Only keys with this prefix"),
+      start: valueFlag("KEY", "Start at this key (inclusive)"),
+      end: valueFlag("KEY", "Stop before this key"),
+      reverse: booleanFlag("List in descending order"),
+      limit: valueFlag("N", "Maximum number of keys (default: all)"),
+      values: booleanFlag("Print each key's value too, after a tab"),
+      count: booleanFlag("Print only the number of keys"),
       ...CONNECTION_ARGS,
       consistency: {
         ...CONSISTENCY_ARG.consistency,
         description: "How many replicas of each key must respond (default: quorum)",
       },
       ...CONFLICT_ARG,
-      json: {
-        type: "boolean",
-        description: "One JSON object per line: name, size, expiration, metadata",
-      },
+      json: booleanFlag("One JSON object per line: name, size, expiration, metadata"),
     },
     examples: [
       "gyre list --prefix user/ --limit 10",

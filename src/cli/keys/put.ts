@@ -1,4 +1,5 @@
 import { parseJson } from "../../core/encoding/json-numbers.ts";
+import { operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
@@ -13,33 +14,16 @@ export function putCommand(platform: Platform): Command {
     name: "put",
     description: "Store a value from the command line, a file or stdin",
     args: {
-      key: { type: "positional", required: true, description: "the key, such as cart:7" },
-      value: {
-        type: "positional",
-        required: false,
-        description: "the value; - reads it from stdin",
-      },
-      file: { type: "string", valueHint: "FILE", description: "Read the value from a file" },
-      ttl: {
-        type: "string",
-        valueHint: "SECONDS",
-        description: "Expire after this many seconds; 0 for never",
-      },
-      expires: {
-        type: "string",
-        valueHint: "TIME",
-        description: "Expire at this time: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
-      },
-      metadata: {
-        type: "string",
-        valueHint: "JSON",
-        description: "Metadata stored with the value, up to 1024 bytes",
-      },
-      "content-type": {
-        type: "string",
-        valueHint: "TYPE",
-        description: "Content type (default: application/octet-stream)",
-      },
+      key: operand("the key, such as cart:7"),
+      value: optionalOperand("the value; - reads it from stdin"),
+      file: valueFlag("FILE", "Read the value from a file"),
+      ttl: valueFlag("SECONDS", "Expire after this many seconds; 0 for never"),
+      expires: valueFlag(
+        "TIME",
+        "Expire at this time: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
+      ),
+      metadata: valueFlag("JSON", "Metadata stored with the value, up to 1024 bytes"),
+      "content-type": valueFlag("TYPE", "Content type (default: application/octet-stream)"),
       ...WRITE_ARGS,
     },
     examples: [

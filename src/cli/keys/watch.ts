@@ -2,7 +2,13 @@ import type { WatchEvent } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { unlessAborted } from "../../client/transport/signals.ts";
 import { WATCH_BEAT_SECONDS_DEFAULT, WATCH_BEAT_SECONDS_MAX } from "../../core/base/limits.ts";
-import { type ParsedArgs, refuseFlags } from "../kit/arguments.ts";
+import {
+  booleanFlag,
+  optionalOperand,
+  type ParsedArgs,
+  refuseFlags,
+  valueFlag,
+} from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, namespaceOf, parseCount } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
@@ -15,27 +21,19 @@ import { WatchNotes } from "./watch-notes.ts";
 const ID_FORM = /^[\w-]{1,10000}$/;
 
 const ARGS = {
-  key: { type: "positional", required: false, description: "The key (default: all keys)" },
-  prefix: { type: "string", valueHint: "TEXT", description: "Watch all keys with this prefix" },
-  state: { type: "boolean", description: "Begin with the current state of every key" },
-  values: { type: "boolean", description: "Include values of up to 256 KiB" },
-  resume: {
-    type: "string",
-    valueHint: "FILE",
-    description: "Keep the position in this file, and continue from it",
-  },
-  "until-synced": {
-    type: "boolean",
-    description: "Exit once --state or --resume has caught up with the present",
-  },
-  limit: { type: "string", valueHint: "N", description: "Exit after this many puts and deletes" },
-  beat: {
-    type: "string",
-    valueHint: "SECONDS",
-    description: `Time between syncs, 1 to ${WATCH_BEAT_SECONDS_MAX} (default: ${WATCH_BEAT_SECONDS_DEFAULT})`,
-  },
+  key: optionalOperand("The key (default: all keys)"),
+  prefix: valueFlag("TEXT", "Watch all keys with this prefix"),
+  state: booleanFlag("Begin with the current state of every key"),
+  values: booleanFlag("Include values of up to 256 KiB"),
+  resume: valueFlag("FILE", "Keep the position in this file, and continue from it"),
+  "until-synced": booleanFlag("Exit once --state or --resume has caught up with the present"),
+  limit: valueFlag("N", "Exit after this many puts and deletes"),
+  beat: valueFlag(
+    "SECONDS",
+    `Time between syncs, 1 to ${WATCH_BEAT_SECONDS_MAX} (default: ${WATCH_BEAT_SECONDS_DEFAULT})`,
+  ),
   ...CONNECTION_ARGS,
-  json: { type: "boolean", description: "One JSON object per line, for every sync too" },
+  json: booleanFlag("One JSON object per line, for every sync too"),
 } as const;
 
 type Args = ParsedArgs<typeof ARGS>;

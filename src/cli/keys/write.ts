@@ -2,8 +2,9 @@
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
-import type { ConsistencyName, WriteOptions, WriteResult } from "../../client/contract/types.ts";
+import type { WriteOptions, WriteResult } from "../../client/contract/types.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { type FlagsOf, valueFlag } from "../kit/arguments.ts";
 import { explainClientError } from "../kit/client-errors.ts";
 import { CONNECTION_ARGS, CONSISTENCY_ARG, JSON_ARG, parseCount } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
@@ -13,40 +14,19 @@ import { SESSION_ARG, withSession } from "../kit/session.ts";
 export const WRITE_ARGS = {
   ...CONNECTION_ARGS,
   ...CONSISTENCY_ARG,
-  w: {
-    type: "string",
-    valueHint: "N",
-    description: "Replicas that must acknowledge, instead of --consistency",
-  },
-  context: {
-    type: "string",
-    valueHint: "TOKEN",
-    description: "Causal context from get --json: replace the values that it covers",
-  },
-  "if-match": { type: "string", valueHint: "ETAG", description: "Only if the value has this ETag" },
-  "if-none-match": {
-    type: "string",
-    valueHint: "ETAG",
-    description: "Only if the value does not have this ETag; * if there is no value",
-  },
-  "idempotency-key": {
-    type: "string",
-    valueHint: "TEXT",
-    description: "Makes a retry safe (default: a new key each time)",
-  },
+  w: valueFlag("N", "Replicas that must acknowledge, instead of --consistency"),
+  context: valueFlag("TOKEN", "Causal context from get --json: replace the values that it covers"),
+  "if-match": valueFlag("ETAG", "Only if the value has this ETag"),
+  "if-none-match": valueFlag(
+    "ETAG",
+    "Only if the value does not have this ETag; * if there is no value",
+  ),
+  "idempotency-key": valueFlag("TEXT", "Makes a retry safe (default: a new key each time)"),
   ...SESSION_ARG,
   ...JSON_ARG,
 } as const;
 
-export interface WriteFlags {
-  readonly consistency?: ConsistencyName | undefined;
-  readonly w?: string | undefined;
-  readonly context?: string | undefined;
-  readonly "if-match"?: string | undefined;
-  readonly "if-none-match"?: string | undefined;
-  readonly "idempotency-key"?: string | undefined;
-  readonly session?: string | undefined;
-}
+export type WriteFlags = FlagsOf<typeof WRITE_ARGS>;
 
 export function writeOptionsOf(flags: WriteFlags): WriteOptions {
   return {

@@ -6,40 +6,33 @@ import { parseSecrets } from "../../config/config.ts";
 import { isLoopback } from "../../config/loopback.ts";
 import type { SealPurpose } from "../../core/access/sealed-key.ts";
 import { sealFirstToken } from "../../offline/first-token.ts";
+import { type FlagsOf, valueFlag } from "./arguments.ts";
 import { type ConnectionFlags, connect, givenToken, SERVER_ARGS, urlsOf } from "./connection.ts";
 import { CliError, usageError } from "./errors.ts";
 import type { Platform } from "./platform.ts";
 
 export const ADMIN_ARGS = {
   ...SERVER_ARGS,
-  data: {
-    type: "string",
-    valueHint: "DIR",
-    description:
-      "Without an admin token: authenticate with the secret in this data directory of a local node or of gyre dev (default: gyre-data)",
-  },
-  "cluster-secret-file": {
-    type: "string",
-    valueHint: "FILE",
-    description:
-      "Without an admin token: authenticate with this cluster secret (GYRE_CLUSTER_SECRET_FILE)",
-  },
+  data: valueFlag(
+    "DIR",
+    "Without an admin token: authenticate with the secret in this data directory of a local node or of gyre dev (default: gyre-data)",
+  ),
+  "cluster-secret-file": valueFlag(
+    "FILE",
+    "Without an admin token: authenticate with this cluster secret (GYRE_CLUSTER_SECRET_FILE)",
+  ),
 } as const;
 
 /** For the commands that need only the right `metrics`. */
 export const OBSERVER_ARGS = {
   ...SERVER_ARGS,
-  "cluster-secret-file": {
-    type: "string",
-    valueHint: "FILE",
-    description: "Without an access token: authenticate with this cluster secret",
-  },
+  "cluster-secret-file": valueFlag(
+    "FILE",
+    "Without an access token: authenticate with this cluster secret",
+  ),
 } as const;
 
-interface AdminFlags extends ConnectionFlags {
-  readonly data?: string | undefined;
-  readonly "cluster-secret-file"?: string | undefined;
-}
+type AdminFlags = ConnectionFlags & FlagsOf<typeof ADMIN_ARGS>;
 
 const DATA_DEFAULT = "gyre-data";
 const SECRET_BYTES = 32;

@@ -30,6 +30,27 @@ export type ParsedArgs<Args extends ArgsDef> = {
     | (Args[Name] extends AlwaysSet ? never : undefined);
 };
 
+/** For a function that also serves commands which lack some of these flags. */
+export type FlagsOf<Args extends ArgsDef> = Partial<ParsedArgs<Args>>;
+
+type Described<Type> = ArgDef & { readonly type: Type; readonly description: string };
+
+export function valueFlag(valueHint: string, description: string): Described<"string"> {
+  return { type: "string", valueHint, description };
+}
+
+export function booleanFlag(description: string): Described<"boolean"> {
+  return { type: "boolean", description };
+}
+
+export function operand(description: string): Described<"positional"> & { required: true } {
+  return { type: "positional", required: true, description };
+}
+
+export function optionalOperand(description: string): Described<"positional"> {
+  return { type: "positional", required: false, description };
+}
+
 /**
  * Returns the values by name. A boolean flag that is not given is undefined.
  * @throws CliError (usage) for an unknown, repeated, missing or incomplete flag and for a wrong number of operands.

@@ -1,6 +1,7 @@
 /** The flags and the client shared by all commands that talk to a cluster. */
 
 import { createClient, type GyreClient } from "../../client/client.ts";
+import type { HttpResponse } from "../../client/contract/http.ts";
 import type { ConflictName, ConsistencyName } from "../../client/contract/types.ts";
 import type { Time } from "../../client/operations/pace.ts";
 import { onAbort } from "../../client/transport/signals.ts";
@@ -8,42 +9,25 @@ import { explainSlip, findSlip } from "../../config/config-slips.ts";
 import { encodingFault } from "../../config/text-encoding.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import type { Clock } from "../../env/clock.ts";
+import { booleanFlag, type FlagsOf, valueFlag } from "./arguments.ts";
 import { usageError } from "./errors.ts";
 import type { Fetches, Platform } from "./platform.ts";
 
 export const DEFAULT_URL = "http://127.0.0.1:7070";
 
 export const SERVER_ARGS = {
-  url: {
-    type: "string",
-    valueHint: "URL,...",
-    description: `Servers, nearest first (GYRE_URL; default: ${DEFAULT_URL})`,
-  },
-  "token-file": {
-    type: "string",
-    valueHint: "FILE",
-    description: "File with your access token (GYRE_TOKEN holds the token itself)",
-  },
-  "ca-file": {
-    type: "string",
-    valueHint: "FILE",
-    description: "PEM file of a private CA to trust for https (GYRE_CA_FILE)",
-  },
-  "timeout-ms": {
-    type: "string",
-    valueHint: "MS",
-    description: "Timeout per request (default: 10000, more for large values)",
-  },
+  url: valueFlag("URL,...", `Servers, nearest first (GYRE_URL; default: ${DEFAULT_URL})`),
+  "token-file": valueFlag(
+    "FILE",
+    "File with your access token (GYRE_TOKEN holds the token itself)",
+  ),
+  "ca-file": valueFlag("FILE", "PEM file of a private CA to trust for https (GYRE_CA_FILE)"),
+  "timeout-ms": valueFlag("MS", "Timeout per request (default: 10000, more for large values)"),
 } as const;
 
 export const CONNECTION_ARGS = {
   ...SERVER_ARGS,
-  namespace: {
-    type: "string",
-    alias: "n",
-    valueHint: "NAME",
-    description: "Namespace (GYRE_NAMESPACE; default: default)",
-  },
+  namespace: { ...valueFlag("NAME", "Namespace (GYRE_NAMESPACE; default: default)"), alias: "n" },
 } as const;
 
 export const CONSISTENCY_ARG = {
@@ -63,16 +47,10 @@ export const CONFLICT_ARG = {
 } as const;
 
 export const JSON_ARG = {
-  json: { type: "boolean", description: "Write the output as JSON" },
+  json: booleanFlag("Write the output as JSON"),
 } as const;
 
-export interface ConnectionFlags {
-  readonly url?: string | undefined;
-  readonly namespace?: string | undefined;
-  readonly "timeout-ms"?: string | undefined;
-  readonly "token-file"?: string | undefined;
-  readonly "ca-file"?: string | undefined;
-}
+export type ConnectionFlags = FlagsOf<typeof CONNECTION_ARGS>;
 
 interface ConnectOptions {
   readonly retries?: number;
@@ -199,8 +177,12 @@ export function jsonOf<T>({ body }: { readonly body: Uint8Array }): T {
   return JSON.parse(new TextDecoder().decode(body)) as T;
 }
 
+export function sendGet(client: GyreClient, target: string, accept = [200]): Promise<HttpResponse> {
+  return client.send({ method: "GET", target, repeatable: true, accept });
+}
+
 export async function getJson<T>(client: GyreClient, target: string): Promise<T> {
-  return jsonOf(await client.send({ method: "GET", target, repeatable: true, accept: [200] }));
+  return jsonOf(await sendGet(client, target));
 }
 
 /** Undefined when the flag was not given. @throws CliError (usage) */

@@ -1,4 +1,7 @@
 /** Formatting helpers for command output. */
+
+import { utf8Decode } from "../../core/base/bytes.ts";
+import { orNull } from "../../core/base/or-null.ts";
 import type { Platform } from "./platform.ts";
 
 export async function printJson(platform: Platform, value: unknown): Promise<void> {
@@ -40,15 +43,9 @@ export function isoTime(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, "Z");
 }
 
-const UTF8_STRICT = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
 /** Decodes the bytes, or returns undefined if they are not UTF-8. */
 export function textOrUndefined(bytes: Uint8Array): string | undefined {
-  try {
-    return UTF8_STRICT.decode(bytes);
-  } catch {
-    return undefined;
-  }
+  return orNull(() => utf8Decode(bytes)) ?? undefined;
 }
 
 // Escape sequences can do anything to a terminal. Tab, newline and carriage return count as text.

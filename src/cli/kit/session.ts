@@ -1,15 +1,16 @@
 /** `--session FILE`: keeps one session across several commands. */
 import type { GyreClient } from "../../client/client.ts";
 import { encodingFault } from "../../config/text-encoding.ts";
+import { type FlagsOf, valueFlag } from "./arguments.ts";
+import { type ConnectionFlags, connect } from "./connection.ts";
 import { usageError } from "./errors.ts";
 import type { Platform } from "./platform.ts";
 
 export const SESSION_ARG = {
-  session: {
-    type: "string",
-    valueHint: "FILE",
-    description: "Resume or start the session in this file: never read older data than it has seen",
-  },
+  session: valueFlag(
+    "FILE",
+    "Resume or start the session in this file: never read older data than it has seen",
+  ),
 } as const;
 
 /** Runs `act` with the client or, if a file is named, with the session in that file, and saves the session. */
@@ -33,4 +34,13 @@ export async function withSession<T>(
     // Save after a failure too: the session has seen whatever happened before it.
     if (token !== null && token !== before) await platform.files.writeText(path, `${token}\n`);
   }
+}
+
+/** Connects, and continues as `withSession`. */
+export async function withClient<T>(
+  platform: Platform,
+  flags: ConnectionFlags & FlagsOf<typeof SESSION_ARG>,
+  act: (client: GyreClient) => Promise<T>,
+): Promise<T> {
+  return await withSession(platform, await connect(platform, flags), flags.session, act);
 }

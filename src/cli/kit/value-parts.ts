@@ -1,7 +1,7 @@
 /** Fetches a value in ranges, one in memory at a time. A failed range is retried, at another server if needed. */
 import type { GyreClient, HttpResponse } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
-import type { ConflictName, ConsistencyName } from "../../client/contract/types.ts";
+import type { ReadOptions } from "../../client/contract/types.ts";
 import { decodeEtag, keyPath, withQuery } from "../../client/contract/wire.ts";
 import { CliError } from "./errors.ts";
 
@@ -9,13 +9,10 @@ export class ValueChangedError extends CliError {}
 
 const PART_BYTES = 4 * 1024 * 1024;
 
-export interface PartsRequest {
+export interface PartsRequest
+  extends Pick<ReadOptions, "consistency" | "conflict" | "r" | "stale"> {
   readonly key: string;
   readonly namespace: string;
-  readonly conflict?: ConflictName | undefined;
-  readonly consistency?: ConsistencyName | undefined;
-  readonly r?: number | undefined;
-  readonly stale?: number | undefined;
 }
 
 /**

@@ -1,5 +1,6 @@
 /** `--wait` and `--give-up-after`, for the commands that check a condition of the cluster. */
 import { sleep } from "../../env/worker.ts";
+import { type FlagsOf, valueFlag } from "./arguments.ts";
 import { explainClientError } from "./client-errors.ts";
 import { parseDuration } from "./duration.ts";
 import { CliError, EXIT, usageError } from "./errors.ts";
@@ -9,18 +10,16 @@ import type { Platform } from "./platform.ts";
 const POLL_MS = 2_000;
 
 export const GIVE_UP_ARG = {
-  "give-up-after": {
-    type: "string",
-    valueHint: "DURATION",
-    description: "With --wait: fail after this time, such as 10m (default: never)",
-  },
+  "give-up-after": valueFlag(
+    "DURATION",
+    "With --wait: fail after this time, such as 10m (default: never)",
+  ),
 } as const;
 
 /** 0 without `--wait`. @throws CliError (usage) */
-export function waitMsOf(flags: {
-  readonly wait?: boolean | undefined;
-  readonly "give-up-after"?: string | undefined;
-}): number {
+export function waitMsOf(
+  flags: FlagsOf<typeof GIVE_UP_ARG> & { readonly wait?: boolean | undefined },
+): number {
   const waitMs = parseDuration("--give-up-after", flags["give-up-after"]);
   if (flags.wait === true) return waitMs ?? Number.POSITIVE_INFINITY;
   if (waitMs !== undefined) throw usageError("Cannot use --give-up-after without --wait");

@@ -1,5 +1,6 @@
 /** Computes which nodes `gyre dev` starts, from its flags and the settings of an earlier run. */
 import { z } from "zod";
+import { parseCount } from "../kit/connection.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import type { RuntimeName } from "../kit/platform.ts";
 
@@ -83,12 +84,13 @@ export function makePlan(
   runtime: RuntimeName,
 ): DevPlan {
   const gone = earlier?.gone ?? [];
-  const asked = whole("--nodes", flags.nodes, (earlier?.nodes ?? 6) - gone.length, 1, NODES_MAX);
+  const asked =
+    parseCount("--nodes", flags.nodes, 1, NODES_MAX) ?? (earlier?.nodes ?? 6) - gone.length;
   const settings: DevSettings = {
     nodes: asked + gone.length,
     regions: parseRegions(flags.regions) ?? earlier?.regions ?? ["eu", "us", "ap"],
-    port: whole("--port", flags.port, earlier?.port ?? 7101, 1, 65_535),
-    wanMs: whole("--wan", flags.wan, earlier?.wanMs ?? 0, 0, 60_000),
+    port: parseCount("--port", flags.port, 1, 65_535) ?? earlier?.port ?? 7101,
+    wanMs: parseCount("--wan", flags.wan, 0, 60_000) ?? earlier?.wanMs ?? 0,
     runtime: parseRuntime(flags.runtime) ?? runtime,
     created: earlier?.created ?? false,
     ...(gone.length === 0 ? {} : { gone }),
@@ -164,23 +166,6 @@ function refuseOtherShape(directory: string, asked: DevSettings, earlier: DevSet
       `${asked.regions.join(",")}; leave out --nodes and --regions, or choose another directory with --data. ` +
       "To add a node to the running cluster, use gyre dev --add",
   );
-}
-
-function whole(
-  flag: string,
-  given: string | undefined,
-  fallback: number,
-  least: number,
-  most: number,
-): number {
-  if (given === undefined) return fallback;
-  const value = Number(given);
-  if (!/^\d{1,9}$/.test(given) || value < least || value > most) {
-    throw usageError(
-      `Cannot use ${flag} ${JSON.stringify(given)}, want a whole number from ${least} to ${most}`,
-    );
-  }
-  return value;
 }
 
 function parseRegions(given: string | undefined): string[] | undefined {

@@ -1,4 +1,5 @@
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CliError, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted } from "../kit/output.ts";
@@ -25,40 +26,17 @@ export function devCommand(platform: Platform): Command {
     name: "dev",
     description: "Run a whole cluster on this machine, one process per node",
     args: {
-      nodes: { type: "string", valueHint: "N", description: "Number of nodes (default: 6)" },
-      regions: {
-        type: "string",
-        valueHint: "NAME,...",
-        description: "Regions, assigned round robin (default: eu,us,ap)",
-      },
-      port: {
-        type: "string",
-        valueHint: "PORT",
-        description:
-          "Client port of node 1; the others follow, and peer ports are 1000 higher (default: 7101)",
-      },
-      data: {
-        type: "string",
-        valueHint: "DIR",
-        description: "Data directory; node N uses DIR/N",
-        default: "data",
-      },
-      wan: {
-        type: "string",
-        valueHint: "MS",
-        description: "One-way delay between regions in milliseconds (default: 0)",
-      },
-      runtime: {
-        type: "string",
-        valueHint: "NAME",
-        description: "node, bun or deno (default: the runtime of this command)",
-      },
-      only: {
-        type: "string",
-        valueHint: "N",
-        description: "Restart only node N of the cluster in DIR",
-      },
-      add: { type: "boolean", description: "Add a node to the running cluster in DIR" },
+      nodes: valueFlag("N", "Number of nodes (default: 6)"),
+      regions: valueFlag("NAME,...", "Regions, assigned round robin (default: eu,us,ap)"),
+      port: valueFlag(
+        "PORT",
+        "Client port of node 1; the others follow, and peer ports are 1000 higher (default: 7101)",
+      ),
+      data: { ...valueFlag("DIR", "Data directory; node N uses DIR/N"), default: "data" },
+      wan: valueFlag("MS", "One-way delay between regions in milliseconds (default: 0)"),
+      runtime: valueFlag("NAME", "node, bun or deno (default: the runtime of this command)"),
+      only: valueFlag("N", "Restart only node N of the cluster in DIR"),
+      add: booleanFlag("Add a node to the running cluster in DIR"),
     },
     run: async (args) => {
       await checkPath(platform, "--data", args.data);

@@ -3,7 +3,7 @@ import type { ServeOption } from "../../config/config-option.ts";
 import { flagName, SERVE_OPTION_KEYS, SERVE_OPTIONS } from "../../config/config-options.ts";
 import { findPathSlip } from "../../config/config-slips.ts";
 import { sleep } from "../../env/worker.ts";
-import type { ArgDef, ArgsDef } from "../kit/arguments.ts";
+import { type ArgDef, type ArgsDef, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { checkSuspiciousPath, clusterDirectoryWarnings } from "../kit/paths.ts";
@@ -44,11 +44,7 @@ function isInternal(key: (typeof SERVE_OPTION_KEYS)[number]): boolean {
 /** The flags have no default, because it would override the environment and the configuration file. */
 function serveArgs(): ArgsDef {
   const args: Record<string, ArgDef> = {
-    config: {
-      type: "string",
-      valueHint: "FILE",
-      description: "JSON file with any of these options, in camelCase",
-    },
+    config: valueFlag("FILE", "JSON file with any of these options, in camelCase"),
   };
   for (const key of SERVE_OPTION_KEYS) {
     const option: ServeOption<unknown> = SERVE_OPTIONS[key];

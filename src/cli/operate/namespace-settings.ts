@@ -3,17 +3,17 @@
 import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { KIND_NAMES, type KindName } from "../../core/layout/namespace-kind.ts";
 import { isDelimiter } from "../../core/layout/namespace-partition-key.ts";
+import { type FlagsOf, valueFlag } from "../kit/arguments.ts";
 import { CONFLICT_ARG, CONSISTENCY_ARG } from "../kit/connection.ts";
 import { usageError } from "../kit/errors.ts";
 import { parsePlacement, placementText } from "../kit/placement.ts";
 import type { NamespaceView } from "../kit/views.ts";
 
 export const POLICY_ARG = {
-  policy: {
-    type: "string",
-    valueHint: "POLICY",
-    description: "Placement policy, fixed at creation: n=3, or by region as eu=2,us=1",
-  },
+  policy: valueFlag(
+    "POLICY",
+    "Placement policy, fixed at creation: n=3, or by region as eu=2,us=1",
+  ),
 } as const;
 
 /** What is fixed at creation. */
@@ -25,22 +25,18 @@ export const FIXED_ARGS = {
     description:
       "Fixed at creation: plain (default), atomic for locks and exact numbers, or counters",
   },
-  "window-seconds": {
-    type: "string",
-    valueHint: "SECONDS",
-    description: "For counters: the window after which each begins at 0, fixed at creation",
-  },
-  "partition-key-delimiter": {
-    type: "string",
-    valueHint: "MARK",
-    description:
-      "Keep keys that begin alike on the same replicas: the mark between their parts, such as : or /. Fixed at creation; ends downgrades",
-  },
-  "partition-key-depth": {
-    type: "string",
-    valueHint: "COUNT",
-    description: `How many parts form the partition key, 1 to ${PARTITION_KEY_DEPTH_MAX}: 2 makes it user:42: in user:42:cart`,
-  },
+  "window-seconds": valueFlag(
+    "SECONDS",
+    "For counters: the window after which each begins at 0, fixed at creation",
+  ),
+  "partition-key-delimiter": valueFlag(
+    "MARK",
+    "Keep keys that begin alike on the same replicas: the mark between their parts, such as : or /. Fixed at creation; ends downgrades",
+  ),
+  "partition-key-depth": valueFlag(
+    "COUNT",
+    `How many parts form the partition key, 1 to ${PARTITION_KEY_DEPTH_MAX}: 2 makes it user:42: in user:42:cart`,
+  ),
   ...POLICY_ARG,
 } as const;
 
@@ -61,37 +57,27 @@ export const SETTING_ARGS = {
     ...CONSISTENCY_ARG.consistency,
     description: "How many replicas take part in a request by default",
   },
-  "default-ttl-seconds": {
-    type: "string",
-    valueHint: "SECONDS",
-    description: "TTL of values that are put without an expiry; 0 for none",
-  },
-  "value-bytes-max": {
-    type: "string",
-    valueHint: "SIZE",
-    description:
-      "Largest single value, such as 100KiB; at most 25MiB. For the whole namespace, see --bytes-max",
-  },
-  "max-age-seconds": {
-    type: "string",
-    valueHint: "SECONDS",
-    description: "How long browsers and proxies may cache a value; none disables caching",
-  },
+  "default-ttl-seconds": valueFlag(
+    "SECONDS",
+    "TTL of values that are put without an expiry; 0 for none",
+  ),
+  "value-bytes-max": valueFlag(
+    "SIZE",
+    "Largest single value, such as 100KiB; at most 25MiB. For the whole namespace, see --bytes-max",
+  ),
+  "max-age-seconds": valueFlag(
+    "SECONDS",
+    "How long browsers and proxies may cache a value; none disables caching",
+  ),
   strict: {
     ...TRUE_OR_FALSE,
     description: "Whether quorums count only a key's own replicas, never fallbacks",
   },
-  "bytes-max": {
-    type: "string",
-    valueHint: "SIZE",
-    description:
-      "Quota for all keys and values together, such as 10GiB: above it, writes that add data are refused; none for no quota",
-  },
-  "requests-per-second-per-node": {
-    type: "string",
-    valueHint: "COUNT",
-    description: "Rate limit on each node; none for no limit",
-  },
+  "bytes-max": valueFlag(
+    "SIZE",
+    "Quota for all keys and values together, such as 10GiB: above it, writes that add data are refused; none for no quota",
+  ),
+  "requests-per-second-per-node": valueFlag("COUNT", "Rate limit on each node; none for no limit"),
   protected: { ...TRUE_OR_FALSE, description: "Whether deleting the namespace is refused" },
   "audit-writes": {
     ...TRUE_OR_FALSE,
@@ -99,9 +85,7 @@ export const SETTING_ARGS = {
   },
 } as const;
 
-type SettingFlags = {
-  readonly [Flag in keyof typeof FIXED_ARGS | keyof typeof SETTING_ARGS]?: string | undefined;
-};
+type SettingFlags = FlagsOf<typeof FIXED_ARGS & typeof SETTING_ARGS>;
 
 /** The PUT body, with only the given settings. The server checks the limits. @throws CliError (usage) */
 export function bodyOf(flags: SettingFlags): Readonly<Record<string, unknown>> {

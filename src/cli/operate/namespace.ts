@@ -17,6 +17,7 @@ import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.
 import type { Api } from "../../http/openapi/api.ts";
 import { findTarget } from "../bulk/bulk-target.ts";
 import { guardTarget } from "../bulk/target-guard.ts";
+import { booleanFlag, operand } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { commandLineFor } from "../kit/command-line.ts";
 import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
@@ -29,7 +30,7 @@ import { namespaceFacts, namespaceTable } from "./namespace-table.ts";
 import { missingNote, readUsage } from "./usage.ts";
 
 const NAME_ARG = {
-  name: { type: "positional", required: true, description: "the namespace" },
+  name: operand("the namespace"),
 } as const;
 const COUNTED_KEYS_MAX = 1000;
 /** Millions of dead keys would delay the question for minutes. After this many pages it names no number. */
@@ -46,10 +47,7 @@ export function namespaceListCommand(platform: Platform): Command {
     details:
       "Usage needs a token with the right metrics. SIZE is one copy of the live keys and values, and EXPIRED what expired ones still take. QUOTA says NEAR from 80%, and ABOVE while writes are refused.",
     args: {
-      wide: {
-        type: "boolean",
-        description: `Show all columns, not only those that fit ${WIDTH_MAX} characters`,
-      },
+      wide: booleanFlag(`Show all columns, not only those that fit ${WIDTH_MAX} characters`),
       ...SERVER_ARGS,
       ...JSON_ARG,
     },
@@ -112,10 +110,7 @@ export function namespaceCreateCommand(platform: Platform): Command {
       ...NAME_ARG,
       ...FIXED_ARGS,
       ...SETTING_ARGS,
-      "if-missing": {
-        type: "boolean",
-        description: "Succeed without changes if the namespace exists",
-      },
+      "if-missing": booleanFlag("Succeed without changes if the namespace exists"),
       ...SERVER_ARGS,
       ...JSON_ARG,
     },
@@ -186,7 +181,7 @@ export function namespaceDeleteCommand(platform: Platform): Command {
     description: "Delete a namespace with all its keys",
     args: {
       ...NAME_ARG,
-      yes: { type: "boolean", description: "Do not ask for confirmation" },
+      yes: booleanFlag("Do not ask for confirmation"),
       ...SERVER_ARGS,
       ...JSON_ARG,
     },

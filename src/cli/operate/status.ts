@@ -4,9 +4,10 @@ import { shardListText } from "../../core/layout/shard-list.ts";
 import { ownAddress } from "../../core/text/node-names.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { OBSERVER_ARGS, observe } from "../kit/admin-key.ts";
+import { booleanFlag } from "../kit/arguments.ts";
 import { explainClientError } from "../kit/client-errors.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
-import { getJson, JSON_ARG, jsonOf, urlsOf } from "../kit/connection.ts";
+import { getJson, JSON_ARG, jsonOf, sendGet, urlsOf } from "../kit/connection.ts";
 import { formatDuration } from "../kit/duration.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
@@ -26,11 +27,8 @@ export function statusCommand(platform: Platform): Command {
     name: "status",
     description: "Show the nodes, the layout and the namespaces of a cluster",
     args: {
-      check: {
-        type: "boolean",
-        description: "Exit with 1 unless every node is up and no link is cut",
-      },
-      wait: { type: "boolean", description: "Wait until --check passes and every node is ready" },
+      check: booleanFlag("Exit with 1 unless every node is up and no link is cut"),
+      wait: booleanFlag("Wait until --check passes and every node is ready"),
       ...GIVE_UP_ARG,
       ...OBSERVER_ARGS,
       ...JSON_ARG,
@@ -92,12 +90,7 @@ function withHintToWait(error: unknown): unknown {
 }
 
 async function readNamespaces(client: GyreClient): Promise<readonly NamespaceView[]> {
-  const response = await client.send({
-    method: "GET",
-    target: "/v1/namespaces",
-    repeatable: true,
-    accept: [200, 503],
-  });
+  const response = await sendGet(client, "/v1/namespaces", [200, 503]);
   if (response.status === 503) {
     const error = errorOf(response);
     // The node has not joined yet. Its status is still worth showing.

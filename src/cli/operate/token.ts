@@ -2,6 +2,7 @@
 import { CLUSTER_RIGHTS } from "../../core/access/permit.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { ADMIN_ARGS, connectAsAdmin } from "../kit/admin-key.ts";
+import { operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { getJson, JSON_ARG, jsonOf } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
@@ -20,28 +21,20 @@ export function tokenCreateCommand(platform: Platform): Command {
     name: "token create",
     description: "Create an access token; it is printed only once",
     args: {
-      name: {
-        type: "positional",
-        required: false,
-        description: "a label that says what it is for",
-      },
+      name: optionalOperand("a label that says what it is for"),
       namespace: {
-        type: "string",
+        ...valueFlag("NAME,...", "Namespaces that it grants access to; '*' for all"),
         alias: "n",
-        valueHint: "NAME,...",
-        description: "Namespaces that it grants access to; '*' for all",
       },
-      prefix: { type: "string", valueHint: "TEXT", description: "Only keys with this prefix" },
-      allow: {
-        type: "string",
-        valueHint: "RIGHT,...",
-        description: `Any of read, list, write (includes delete), or of the cluster-wide metrics, backup, admin (default: ${KEY_RIGHTS})`,
-      },
-      expires: {
-        type: "string",
-        valueHint: "TIME",
-        description: "Expire at this time: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
-      },
+      prefix: valueFlag("TEXT", "Only keys with this prefix"),
+      allow: valueFlag(
+        "RIGHT,...",
+        `Any of read, list, write (includes delete), or of the cluster-wide metrics, backup, admin (default: ${KEY_RIGHTS})`,
+      ),
+      expires: valueFlag(
+        "TIME",
+        "Expire at this time: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
+      ),
       ...ADMIN_ARGS,
       ...JSON_ARG,
     },
@@ -173,11 +166,7 @@ export function tokenRevokeCommand(platform: Platform): Command {
     name: "token revoke",
     description: "Revoke an access token permanently, on all nodes",
     args: {
-      id: {
-        type: "positional",
-        required: true,
-        description: "its id, as `gyre token list` shows it",
-      },
+      id: operand("its id, as `gyre token list` shows it"),
       ...ADMIN_ARGS,
       ...JSON_ARG,
     },

@@ -2,6 +2,7 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
+import { booleanFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, getJson, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
@@ -22,7 +23,7 @@ export function topCommand(platform: Platform): Command {
     details:
       "It needs an admin token, because keys can be secrets. The rates cover the last 5 to 15 seconds. Those of keys and tokens are estimated from samples, and include refused requests. --json has more rows, and long keys in full.",
     args: {
-      once: { type: "boolean", description: "Print once and exit, as without a terminal" },
+      once: booleanFlag("Print once and exit, as without a terminal"),
       ...SERVER_ARGS,
       ...JSON_ARG,
     },

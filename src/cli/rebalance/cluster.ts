@@ -1,5 +1,6 @@
 /** `gyre cluster ...`: rebalances a running cluster. The operator's guide is docs/operations/rebalancing.md. */
 
+import { booleanFlag, operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { commandLineFor } from "../kit/command-line.ts";
 import { connect, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
@@ -30,17 +31,10 @@ import { waitForRing } from "./wait.ts";
 
 const NODE_HINT = "a prefix of its id, or its address";
 const NODES_ARG = {
-  nodes: {
-    type: "positional",
-    required: true,
-    description: `${NODE_HINT}; separate several with commas`,
-  },
+  nodes: operand(`${NODE_HINT}; separate several with commas`),
 } as const;
 const LOSS_ARG = {
-  "accept-loss": {
-    type: "boolean",
-    description: "Proceed even if data is lost, with what the remaining nodes have",
-  },
+  "accept-loss": booleanFlag("Proceed even if data is lost, with what the remaining nodes have"),
 } as const;
 
 export function clusterRingCommand(platform: Platform): Command {
@@ -63,23 +57,15 @@ export function clusterRingCommand(platform: Platform): Command {
 }
 
 export function clusterPlanCommand(platform: Platform): Command {
-  const nodes = (description: string) =>
-    ({ type: "string", valueHint: "NODE,...", description }) as const;
+  const nodes = (description: string) => valueFlag("NODE,...", description);
   return makeCommand({
     name: "cluster plan",
     description: "Show what a rebalance would move, without starting it",
     args: {
-      join: {
-        type: "boolean",
-        description: "Add the nodes that are waiting to join (the default without other flags)",
-      },
+      join: booleanFlag("Add the nodes that are waiting to join (the default without other flags)"),
       leave: nodes("Running nodes that hand off their data and leave"),
       remove: nodes("Nodes that will never return"),
-      replace: {
-        type: "string",
-        valueHint: "NODE=NEW,...",
-        description: "NEW takes the place of NODE",
-      },
+      replace: valueFlag("NODE=NEW,...", "NEW takes the place of NODE"),
       stay: nodes("Nodes that should stay instead of leaving"),
       ...COPIES_ARGS,
       ...FEWER_COPIES_ARG,
@@ -129,7 +115,7 @@ export function clusterApplyCommand(platform: Platform): Command {
     name: "cluster apply",
     description: "Apply a plan from `gyre cluster plan`",
     args: {
-      plan: { type: "positional", required: true, description: "the id of the plan" },
+      plan: operand("the id of the plan"),
       ...WAIT_ARG,
       ...SERVER_ARGS,
       ...JSON_ARG,
@@ -194,12 +180,8 @@ export function clusterReplaceCommand(platform: Platform): Command {
     name: "cluster replace",
     description: "Replace a node, which may be dead, with a new one",
     args: {
-      node: { type: "positional", required: true, description: `the old node: ${NODE_HINT}` },
-      new: {
-        type: "positional",
-        required: true,
-        description: "the new node, which has joined or is waiting to",
-      },
+      node: operand(`the old node: ${NODE_HINT}`),
+      new: operand("the new node, which has joined or is waiting to"),
       ...LOSS_ARG,
       ...ORDER_ARGS,
     },
@@ -218,11 +200,7 @@ export function clusterForceCommand(platform: Platform): Command {
     description:
       "Recover from the loss of most voters, or of a restored cluster's member; run it at one node only",
     args: {
-      lost: {
-        type: "positional",
-        required: false,
-        description: "nodes that will never return; separate several with commas",
-      },
+      lost: optionalOperand("nodes that will never return; separate several with commas"),
       ...ORDER_ARGS,
     },
     examples: ["gyre cluster force 129b5f54,809c6ac8 --url http://127.0.0.1:7070"],
@@ -244,11 +222,7 @@ export function clusterRateCommand(platform: Platform): Command {
     name: "cluster rate",
     description: "Set how fast nodes copy data during a rebalance",
     args: {
-      rate: {
-        type: "positional",
-        required: true,
-        description: "bytes per second for each node, such as 16MiB",
-      },
+      rate: operand("bytes per second for each node, such as 16MiB"),
       ...SERVER_ARGS,
       ...JSON_ARG,
     },

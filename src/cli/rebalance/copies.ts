@@ -1,4 +1,6 @@
 /** `gyre cluster copies`: changes the replication factor or the regions of a placement policy. */
+
+import { operand, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { usageError } from "../kit/errors.ts";
 import { parsePlacement } from "../kit/placement.ts";
@@ -7,20 +9,14 @@ import type { Order } from "./requests.ts";
 import { FEWER_COPIES_ARG, ORDER_ARGS, submitOrder } from "./submit.ts";
 
 const POLICY_ARG = {
-  policy: {
-    type: "string",
-    valueHint: "POLICY",
-    description:
-      "The placement policy to change, as named in `gyre namespace list --wide` (default: default)",
-  },
+  policy: valueFlag(
+    "POLICY",
+    "The placement policy to change, as named in `gyre namespace list --wide` (default: default)",
+  ),
 } as const;
 
 export const COPIES_ARGS = {
-  copies: {
-    type: "string",
-    valueHint: "COPIES",
-    description: "The new replication factor: 3, or by region as eu=2,us=1",
-  },
+  copies: valueFlag("COPIES", "The new replication factor: 3, or by region as eu=2,us=1"),
   ...POLICY_ARG,
 } as const;
 
@@ -42,7 +38,7 @@ export function clusterCopiesCommand(platform: Platform): Command {
     name: "cluster copies",
     description: "Change the replication factor or the regions of the copies, and rebalance",
     args: {
-      copies: { type: "positional", required: true, description: "3, or by region as eu=2,us=1" },
+      copies: operand("3, or by region as eu=2,us=1"),
       ...POLICY_ARG,
       ...FEWER_COPIES_ARG,
       ...ORDER_ARGS,

@@ -1,6 +1,7 @@
 /** The steps shared by commands that change the ring: plan, show, confirm, apply and optionally wait. */
 
 import { GyreError } from "../../client/contract/errors.ts";
+import { booleanFlag, type FlagsOf } from "../kit/arguments.ts";
 import { commandLineFor } from "../kit/command-line.ts";
 import { type ConnectionFlags, connect, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
@@ -12,28 +13,23 @@ import { applyPlan, makePlan, type Order, readChange } from "./requests.ts";
 import { waitForRing } from "./wait.ts";
 
 export const WAIT_ARG = {
-  wait: { type: "boolean", description: "Wait until the rebalance is complete" },
+  wait: booleanFlag("Wait until the rebalance is complete"),
 } as const;
 
 export const FEWER_COPIES_ARG = {
-  "accept-fewer-copies": {
-    type: "boolean",
-    description: "Proceed even if too few nodes remain for the replication factor",
-  },
+  "accept-fewer-copies": booleanFlag(
+    "Proceed even if too few nodes remain for the replication factor",
+  ),
 } as const;
 
 export const ORDER_ARGS = {
-  yes: { type: "boolean", description: "Do not ask for confirmation" },
+  yes: booleanFlag("Do not ask for confirmation"),
   ...WAIT_ARG,
   ...SERVER_ARGS,
   ...JSON_ARG,
 } as const;
 
-export interface ActFlags extends ConnectionFlags {
-  readonly yes?: boolean | undefined;
-  readonly wait?: boolean | undefined;
-  readonly json?: boolean | undefined;
-}
+export type ActFlags = ConnectionFlags & FlagsOf<typeof ORDER_ARGS>;
 
 /** Limits replanning when the cluster changes between plan and apply. */
 const PLANS_MAX = 5;

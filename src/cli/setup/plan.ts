@@ -2,6 +2,7 @@
 import { parseSecrets, resolveServeConfig, type ServeConfig } from "../../config/config.ts";
 import { SERVE_OPTIONS } from "../../config/config-options.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { booleanFlag, type FlagsOf, valueFlag } from "../kit/arguments.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import type { Certificate, Machine } from "../kit/machine.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -20,16 +21,34 @@ import {
 } from "./paths.ts";
 import { hasData } from "./private-directory.ts";
 
-export interface SetupFlags {
-  readonly peers: string | undefined;
-  readonly "join-token": string | undefined;
-  readonly region: string | undefined;
-  readonly zone: string | undefined;
-  readonly address: string | undefined;
-  readonly "behind-nat": boolean | undefined;
-  readonly "https-cert": string | undefined;
-  readonly "https-key": string | undefined;
-}
+export const SETUP_ARGS = {
+  peers: valueFlag(
+    "ADDRESS,...",
+    "On the first machine: the private addresses of the cluster's first machines, this one included. Prints the join token",
+  ),
+  "join-token": valueFlag(
+    "FILE",
+    "On the other machines: file with the join token, or - for standard input",
+  ),
+  region: valueFlag("NAME", "Region of this machine (default: that in the join token)"),
+  zone: valueFlag("NAME", "Zone of this machine (default: its host name)"),
+  address: valueFlag(
+    "ADDRESS",
+    "Where other nodes reach this machine (default: its address among the peers)",
+  ),
+  "behind-nat": booleanFlag(
+    "--address is on none of this machine's interfaces, so listen on all of them",
+  ),
+  "https-cert": valueFlag(
+    "FILE",
+    "PEM certificate and intermediates to install, for HTTPS on port 7443",
+  ),
+  "https-key": valueFlag("FILE", "Private key of --https-cert"),
+  "dry-run": booleanFlag("Print what would change, and change nothing"),
+  "print-join-token": booleanFlag("Only print the join token again"),
+} as const;
+
+export type SetupFlags = FlagsOf<typeof SETUP_ARGS>;
 
 export interface Plan {
   /** The whole options file. */

@@ -10,52 +10,11 @@ import { userChanges } from "./fixed-user.ts";
 import { followStart, nextSteps } from "./follow-start.ts";
 import { formatJoinToken } from "./join-token.ts";
 import { EXECUTABLE, HTTPS_DROP_IN, OPTIONS_FILE, UNIT_DIRECTORY } from "./paths.ts";
-import { joinTokenOf, makePlan, type Plan, type SetupFlags } from "./plan.ts";
+import { joinTokenOf, makePlan, type Plan, SETUP_ARGS, type SetupFlags } from "./plan.ts";
 import { checkPortsFree, startService, systemdFault, unitState } from "./service.ts";
 
 /** Exists from the first change until the restart, so that the run after an interrupted one still restarts. */
 const RESTART_DUE = "/run/gyre-restart-due";
-
-const ARGS = {
-  peers: {
-    type: "string",
-    valueHint: "ADDRESS,...",
-    description:
-      "On the first machine: the private addresses of the cluster's first machines, this one included. Prints the join token",
-  },
-  "join-token": {
-    type: "string",
-    valueHint: "FILE",
-    description: "On the other machines: file with the join token, or - for standard input",
-  },
-  region: {
-    type: "string",
-    valueHint: "NAME",
-    description: "Region of this machine (default: that in the join token)",
-  },
-  zone: {
-    type: "string",
-    valueHint: "NAME",
-    description: "Zone of this machine (default: its host name)",
-  },
-  address: {
-    type: "string",
-    valueHint: "ADDRESS",
-    description: "Where other nodes reach this machine (default: its address among the peers)",
-  },
-  "behind-nat": {
-    type: "boolean",
-    description: "--address is on none of this machine's interfaces, so listen on all of them",
-  },
-  "https-cert": {
-    type: "string",
-    valueHint: "FILE",
-    description: "PEM certificate and intermediates to install, for HTTPS on port 7443",
-  },
-  "https-key": { type: "string", valueHint: "FILE", description: "Private key of --https-cert" },
-  "dry-run": { type: "boolean", description: "Print what would change, and change nothing" },
-  "print-join-token": { type: "boolean", description: "Only print the join token again" },
-} as const;
 
 export function setupCommand(platform: Platform): Command {
   return makeCommand({
@@ -64,7 +23,7 @@ export function setupCommand(platform: Platform): Command {
     details:
       "Installs the program, the systemd units, the options and the cluster secret. Run it again to correct " +
       "an option, renew the certificate or upgrade. It never overwrites a secret or data.",
-    args: ARGS,
+    args: SETUP_ARGS,
     examples: [
       "gyre setup --peers 10.0.0.1,10.0.0.2,10.0.0.3 --region eu",
       "gyre setup --join-token - --region us",
@@ -72,7 +31,7 @@ export function setupCommand(platform: Platform): Command {
     run: async (args) => {
       const isDryRun = args["dry-run"] === true;
       const isPrintOnly = args["print-join-token"] === true;
-      const others = Object.keys(ARGS).filter((name) => name !== "print-join-token");
+      const others = Object.keys(SETUP_ARGS).filter((name) => name !== "print-join-token");
       if (isPrintOnly) refuseFlags(args, others, "does not go with --print-join-token");
       if (args.peers !== undefined)
         refuseFlags(args, ["join-token"], "does not go with --peers: the token has the peers");

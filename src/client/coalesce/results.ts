@@ -1,20 +1,14 @@
 /** Translates the response to a batch into the responses that its requests would have had alone. */
 import { parseJson } from "../../core/encoding/json-numbers.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import type { BatchResult } from "../contract/types.ts";
+import type { Readable } from "../contract/value.ts";
 import { type Bytes, encodeMetadata, fromBase64, fromUtf8, toBytes } from "../contract/wire.ts";
 import type { Outgoing } from "../transport/upload.ts";
 import { isPlainHeader } from "./operation.ts";
 
-export interface Item {
-  readonly status: number;
-  readonly value?: string;
-  readonly contentType?: string;
-  readonly metadata?: unknown;
-  readonly expires?: number;
-  readonly etag?: string;
-  readonly context?: string;
+export interface Item extends Omit<BatchResult, keyof Readable | "error"> {
   readonly siblingCount?: number;
-  readonly revision?: number;
   readonly error?: { readonly code: string; readonly detail: string };
 }
 

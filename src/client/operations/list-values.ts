@@ -2,6 +2,7 @@
 
 import type { GyreError } from "../contract/errors.ts";
 import type {
+  BatchResult,
   GyreClient,
   GyreValue,
   ListedKey,
@@ -20,14 +21,11 @@ import { RateLimitCache } from "./rate-limit-cache.ts";
 const VALUES_PAGE_BYTES = 4 * 1024 * 1024;
 
 /** Without `value` and `siblings` if the node has left the value out. */
-interface WireItem extends ListedKey {
-  readonly value?: string;
+interface WireItem
+  extends ListedKey,
+    Pick<BatchResult, "value" | "contentType" | "etag" | "context" | "revision"> {
   readonly siblings?: WireSibling[];
-  readonly contentType?: string;
-  readonly etag?: string;
-  readonly context?: string;
   readonly siblingCount?: number;
-  readonly revision?: number;
 }
 
 type Lister = GyreClient & { readonly time: Time };
