@@ -44,15 +44,15 @@ import { administer, attemptOf } from "./routes/administer.ts";
 import { backupRoute } from "./routes/backup-routes.ts";
 import { batchRoute } from "./routes/batch-routes.ts";
 import { acceptGapsRoute, clusterBackupRoutes } from "./routes/cluster-backup-routes.ts";
-import { ClusterRoutes, explainRoute } from "./routes/cluster-routes.ts";
+import { clusterRoutes, explainRoute } from "./routes/cluster-routes.ts";
 import { KvRoutes } from "./routes/kv-routes.ts";
 import { listRoute } from "./routes/list-routes.ts";
-import { NamespaceRoutes } from "./routes/namespace-routes.ts";
-import { OpsRoutes } from "./routes/ops-routes.ts";
+import { namespaceRoutes } from "./routes/namespace-routes.ts";
+import { opsRoutes } from "./routes/ops-routes.ts";
 import { quarantineRoute } from "./routes/quarantine-route.ts";
-import { RebalanceRoutes } from "./routes/rebalance-routes.ts";
+import { rebalanceRoutes } from "./routes/rebalance-routes.ts";
 import type { HttpParts, KeyParts, KeyRoute, OpenRoute, Route } from "./routes/route.ts";
-import { TokenRoutes } from "./routes/token-routes.ts";
+import { tokenRoutes } from "./routes/token-routes.ts";
 import { namespaceUsageRoute, usageRoutes } from "./routes/usage-routes.ts";
 import { watchRoute } from "./routes/watch-route.ts";
 
@@ -113,16 +113,16 @@ function otherKeyRoutes(parts: KeyParts): readonly KeyRoute[] {
 /** Administration, and the routes that need no token. */
 function nodeRoutes(parts: HttpParts): readonly Route[] {
   return [
-    ...new NamespaceRoutes(parts).routes(),
-    ...new ClusterRoutes(parts).routes(),
+    ...namespaceRoutes(parts),
+    ...clusterRoutes(parts),
     ...usageRoutes(parts),
-    ...new RebalanceRoutes(parts).routes(),
-    ...new OpsRoutes(parts).routes(),
+    ...rebalanceRoutes(parts),
+    ...opsRoutes(parts),
     backupRoute(parts),
     ...clusterBackupRoutes(parts),
     quarantineRoute(parts),
     acceptGapsRoute(parts),
-    ...new TokenRoutes(parts).routes(),
+    ...tokenRoutes(parts),
   ];
 }
 

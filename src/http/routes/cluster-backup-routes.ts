@@ -33,9 +33,9 @@ import { backupChangesBody, backupSuccessBody, storedTokensBody } from "../opena
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
-import type { AuditNote } from "./administer.ts";
+import type { AdminSteps } from "./administer.ts";
 import { namespaceJson } from "./namespace-routes.ts";
-import type { AdminRoute, HttpParts, Route } from "./route.ts";
+import { type AdminRoute, type HttpParts, type Route, routesWith } from "./route.ts";
 
 const PATH = "/v1/cluster/backup";
 /** A position takes about 110 bytes. */
@@ -43,58 +43,18 @@ const CHANGES_BODY_BYTES_MAX = 256 * MEMBERS_MAX;
 const RESTORE_ID = /^[0-9a-f]{32}$/;
 
 export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
+  const route = routesWith(deps);
   const records = `${PATH}/records`;
   const tokens = `${PATH}/tokens`;
   return [
-    { method: "GET", path: PATH, access: "backup", handler: (req) => readCatalog(deps, req) },
-    {
-      method: "GET",
-      path: records,
-      access: "backup",
-      audit: "cluster.backup",
-      handler: (req, _permit, { note }) => readRecords(deps, req, note),
-    },
-    {
-      method: "GET",
-      path: `${PATH}/positions`,
-      access: "backup",
-      handler: (req) => readPositions(deps, req),
-    },
-    {
-      method: "POST",
-      path: `${PATH}/changes`,
-      access: "backup",
-      audit: "cluster.backup",
-      handler: (req, _permit, { note }) => readChanges(deps, req, note),
-    },
-    {
-      method: "POST",
-      path: `${PATH}/success`,
-      access: "backup",
-      audit: "cluster.backup-success",
-      handler: (req) => noteSuccess(deps, req),
-    },
-    {
-      method: "POST",
-      path: records,
-      access: "admin",
-      audit: "cluster.restore",
-      handler: (req, _permit, { note }) => loadRecords(deps, req, note),
-    },
-    {
-      method: "GET",
-      path: tokens,
-      access: "backup-always",
-      audit: "token.backup",
-      handler: (req) => readTokens(deps, req),
-    },
-    {
-      method: "POST",
-      path: tokens,
-      access: "admin-always",
-      audit: "token.restore",
-      handler: (req, _permit, { note }) => loadTokens(deps, req, note),
-    },
+    route("GET", PATH, "backup", readCatalog),
+    route("GET", records, "backup", readRecords, "cluster.backup"),
+    route("GET", `${PATH}/positions`, "backup", readPositions),
+    route("POST", `${PATH}/changes`, "backup", readChanges, "cluster.backup"),
+    route("POST", `${PATH}/success`, "backup", noteSuccess, "cluster.backup-success"),
+    route("POST", records, "admin", loadRecords, "cluster.restore"),
+    route("GET", tokens, "backup-always", readTokens, "token.backup"),
+    route("POST", tokens, "admin-always", loadTokens, "token.restore"),
   ];
 }
 
@@ -127,7 +87,11 @@ async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> 
   } satisfies Api<"BackupCatalog">);
 }
 
-async function readRecords(deps: HttpDeps, req: HttpRequest, note: AuditNote): Promise<Response> {
+async function readRecords(
+  deps: HttpDeps,
+  req: HttpRequest,
+  { note }: AdminSteps,
+): Promise<Response> {
   const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
   note.series = { name: "", isFirst: cursor === null };
   return await pageResponse(deps, req, await deps.clusterBackup.page(cursor));
@@ -140,7 +104,11 @@ async function readPositions(deps: HttpDeps, req: HttpRequest): Promise<Response
   return backupJson(deps, req, positions satisfies Api<"BackupPositions">);
 }
 
-async function readChanges(deps: HttpDeps, req: HttpRequest, note: AuditNote): Promise<Response> {
+async function readChanges(
+  deps: HttpDeps,
+  req: HttpRequest,
+  { note }: AdminSteps,
+): Promise<Response> {
   parseQuery(req.query, []);
   const { since, cursor } = await readAdminBody(req, backupChangesBody(), CHANGES_BODY_BYTES_MAX);
   note.series = { name: "changes", isFirst: cursor === null };
@@ -201,7 +169,11 @@ function backupHeaders({ membership }: HttpDeps, req: HttpRequest, type: string)
   return { ...plainHeaders(req, type), ...(cluster !== undefined && { "gyre-cluster": cluster }) };
 }
 
-async function loadRecords(deps: HttpDeps, req: HttpRequest, note: AuditNote): Promise<Response> {
+async function loadRecords(
+  deps: HttpDeps,
+  req: HttpRequest,
+  { note }: AdminSteps,
+): Promise<Response> {
   const restoreId = parseQuery(req.query, ["restore"]).get("restore") ?? "";
   if (!RESTORE_ID.test(restoreId)) {
     throw badRequest(
@@ -241,7 +213,7 @@ async function readTokens(deps: HttpDeps, req: HttpRequest): Promise<Response> {
 async function loadTokens(
   { access, membership }: HttpDeps,
   req: HttpRequest,
-  note: AuditNote,
+  { note }: AdminSteps,
 ): Promise<Response> {
   parseQuery(req.query, []);
   const { tokens } = await readAdminBody(req, storedTokensBody());

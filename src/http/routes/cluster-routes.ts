@@ -5,13 +5,13 @@ import type { MemberStatus } from "../../cluster/members/membership.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { notFormed } from "../../service/refusal.ts";
-import type { Access } from "../auth/auth.ts";
+import type { HttpDeps } from "../message/deps.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { EXPLAIN_PREFIX } from "../message/paths.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseKeyPath } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
-import type { AdminRoute, HttpParts, KeyParts, KeyRoute, Route } from "./route.ts";
+import { type HttpParts, type KeyParts, type KeyRoute, type Route, routesWith } from "./route.ts";
 
 /** True while the cluster forms, during a rebalance, and until leaving nodes have left. */
 function isChanging({ formed, change }: LayoutDocument): boolean {
@@ -41,109 +41,100 @@ function reportJson({
   };
 }
 
-export class ClusterRoutes {
-  readonly #parts: HttpParts;
+export function clusterRoutes({ deps }: HttpParts): readonly Route[] {
+  const route = routesWith(deps);
+  return [
+    route("GET", "/v1/cluster", "metrics", readCluster),
+    route("GET", "/v1/cluster/ring", "metrics", readRing),
+    route("GET", "/v1/cluster/traffic", "metrics", readTraffic),
+  ];
+}
 
-  constructor(parts: HttpParts) {
-    this.#parts = parts;
-  }
+/** Works without a layout too, because tools poll it while a node joins. */
+function readCluster(deps: HttpDeps, req: HttpRequest): Response {
+  parseQuery(req.query, []);
+  const { membership, nodeInfo, access } = deps;
+  const document = membership.layout()?.document;
+  const info = nodeInfo();
+  return jsonResponse(req, 200, {
+    clusterId: document?.clusterId ?? null,
+    self: membership.self,
+    version: info.version,
+    runtime: info.runtime,
+    layout: {
+      version: document?.version ?? 0,
+      state: document === undefined || isChanging(document) ? "changing" : "stable",
+      formed: document?.formed ?? false,
+      expect: document?.expect ?? 0,
+      partitions: document?.partitions ?? 0,
+    },
+    antiEntropy: info.antiEntropy,
+    reaping: info.reaping,
+    restore: info.restore,
+    isOpen: access.openness() === "open",
+    lastBackupMs: info.lastBackupMs,
+    backupIntervalMs: info.backupIntervalMs,
+    nodes: membership.members().map((member) => nodeJson(deps, member)),
+  } satisfies Api<"Cluster">);
+}
 
-  routes(): readonly Route[] {
-    const get = (path: string, access: Access, handler: AdminRoute["handler"]) =>
-      ({ method: "GET", path: `/v1/cluster${path}`, access, handler }) as const;
-    return [
-      get("", "metrics", (req) => this.#cluster(req)),
-      get("/ring", "metrics", (req) => this.#ring(req)),
-      get("/traffic", "metrics", (req) => this.#traffic(req)),
-    ];
-  }
+function nodeJson(deps: HttpDeps, member: MemberStatus): Api<"Cluster">["nodes"][number] {
+  const { membership } = deps;
+  const isSelf = member.id === membership.self;
+  return {
+    id: member.id,
+    region: member.region,
+    zone: member.zone,
+    role: member.role,
+    url: member.url,
+    state: member.state,
+    ...(member.unreachable !== undefined && { unreachable: member.unreachable }),
+    ...(member.refused !== undefined && { refused: member.refused }),
+    ...(member.isAddressTaken === true && { isAddressTaken: true }),
+    incarnation: member.incarnation,
+    keys: member.keys,
+    bytes: member.bytes,
+    inLayout: member.inLayout,
+    ...(member.notAdmitted !== undefined && { notAdmitted: member.notAdmitted }),
+    clockIsOff: member.clockIsOff,
+    openAnyway: member.isOpenAnyway,
+    roundTripMs: isSelf ? 0 : Math.round(membership.roundTripMs(member.id) * 10) / 10,
+    hints: member.hints,
+    peerUrl: member.peerUrl,
+    ...(member.version !== undefined && { version: member.version }),
+    ...(member.report !== undefined && reportJson(member.report)),
+    ...(member.report?.serving !== undefined && { isReady: member.report.serving.isReady }),
+    ...(member.links !== undefined && { links: member.links }),
+  };
+}
 
-  /** Works without a layout too, because tools poll it while a node joins. */
-  #cluster(req: HttpRequest): Response {
-    parseQuery(req.query, []);
-    const { membership, nodeInfo, access } = this.#parts.deps;
-    const document = membership.layout()?.document;
-    const info = nodeInfo();
-    return jsonResponse(req, 200, {
-      clusterId: document?.clusterId ?? null,
-      self: membership.self,
-      version: info.version,
-      runtime: info.runtime,
-      layout: {
-        version: document?.version ?? 0,
-        state: document === undefined || isChanging(document) ? "changing" : "stable",
-        formed: document?.formed ?? false,
-        expect: document?.expect ?? 0,
-        partitions: document?.partitions ?? 0,
-      },
-      antiEntropy: info.antiEntropy,
-      reaping: info.reaping,
-      restore: info.restore,
-      isOpen: access.openness() === "open",
-      lastBackupMs: info.lastBackupMs,
-      backupIntervalMs: info.backupIntervalMs,
-      nodes: membership.members().map((member) => this.#nodeJson(member)),
-    } satisfies Api<"Cluster">);
-  }
-
-  #nodeJson(member: MemberStatus): Api<"Cluster">["nodes"][number] {
-    const { membership } = this.#parts.deps;
-    const isSelf = member.id === membership.self;
-    return {
-      id: member.id,
-      region: member.region,
-      zone: member.zone,
-      role: member.role,
-      url: member.url,
-      state: member.state,
-      ...(member.unreachable !== undefined && { unreachable: member.unreachable }),
-      ...(member.refused !== undefined && { refused: member.refused }),
-      ...(member.isAddressTaken === true && { isAddressTaken: true }),
-      incarnation: member.incarnation,
-      keys: member.keys,
-      bytes: member.bytes,
-      inLayout: member.inLayout,
-      ...(member.notAdmitted !== undefined && { notAdmitted: member.notAdmitted }),
-      clockIsOff: member.clockIsOff,
-      openAnyway: member.isOpenAnyway,
-      roundTripMs: isSelf ? 0 : Math.round(membership.roundTripMs(member.id) * 10) / 10,
-      hints: member.hints,
-      peerUrl: member.peerUrl,
-      ...(member.version !== undefined && { version: member.version }),
-      ...(member.report !== undefined && reportJson(member.report)),
-      ...(member.report?.serving !== undefined && { isReady: member.report.serving.isReady }),
-      ...(member.links !== undefined && { links: member.links }),
+/** Owners are indexes into `nodes`, which keeps the response small for 16,384 partitions. */
+function readRing(deps: HttpDeps, req: HttpRequest): Response {
+  parseQuery(req.query, []);
+  const document = deps.membership.layout()?.document;
+  if (document === undefined) throw notFormed();
+  const nodes = document.members.map((member) => member.id);
+  const indexes = new Map<NodeId, number>(nodes.map((id, index) => [id, index]));
+  const policies: Record<string, Api<"Ring">["policies"][string]> = {};
+  for (const [name, assignment] of Object.entries(document.assignments)) {
+    policies[name] = {
+      placement: document.policies[name] ?? null,
+      owners: assignment.map((owners) => owners.map((owner) => indexes.get(owner) ?? -1)),
     };
   }
+  return jsonResponse(req, 200, {
+    version: document.version,
+    partitions: document.partitions,
+    nodes,
+    policies,
+  } satisfies Api<"Ring">);
+}
 
-  /** Owners are indexes into `nodes`, which keeps the response small for 16,384 partitions. */
-  #ring(req: HttpRequest): Response {
-    parseQuery(req.query, []);
-    const document = this.#parts.deps.membership.layout()?.document;
-    if (document === undefined) throw notFormed();
-    const nodes = document.members.map((member) => member.id);
-    const indexes = new Map<NodeId, number>(nodes.map((id, index) => [id, index]));
-    const policies: Record<string, Api<"Ring">["policies"][string]> = {};
-    for (const [name, assignment] of Object.entries(document.assignments)) {
-      policies[name] = {
-        placement: document.policies[name] ?? null,
-        owners: assignment.map((owners) => owners.map((owner) => indexes.get(owner) ?? -1)),
-      };
-    }
-    return jsonResponse(req, 200, {
-      version: document.version,
-      partitions: document.partitions,
-      nodes,
-      policies,
-    } satisfies Api<"Ring">);
-  }
-
-  async #traffic(req: HttpRequest): Promise<Response> {
-    parseQuery(req.query, []);
-    return jsonResponse(req, 200, {
-      nodes: await this.#parts.deps.traffic(),
-    } satisfies Api<"Traffic">);
-  }
+async function readTraffic(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+  parseQuery(req.query, []);
+  return jsonResponse(req, 200, {
+    nodes: await deps.traffic(),
+  } satisfies Api<"Traffic">);
 }
 
 export function explainRoute({ deps }: KeyParts): KeyRoute {

@@ -4,7 +4,7 @@ import { contradiction, settingsInEffect } from "../../cluster/settings/kind-set
 import { hasRight, KEY_RIGHTS, mayEnter, type Permit } from "../../core/access/permit.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import { partitionKeyRuleOf } from "../../core/base/partition-key.ts";
-import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.ts";
+import type { LayoutDocument } from "../../core/layout/layout.ts";
 import {
   checkKind,
   isSameKind,
@@ -13,10 +13,11 @@ import {
   type NamespaceKind,
 } from "../../core/layout/namespace-kind.ts";
 import { isSameRule, ruleIsFixed } from "../../core/layout/namespace-partition-key.ts";
-import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
+import { canonicalPolicyText, isSamePolicy } from "../../core/layout/placement-policy.ts";
 import { demandNamespace } from "../../service/permissions.ts";
 import { notFormed } from "../../service/refusal.ts";
 import type { NamespaceView } from "../../service/targets.ts";
+import type { HttpDeps } from "../message/deps.ts";
 import {
   emptyResponse,
   type HttpRequest,
@@ -39,157 +40,129 @@ import {
   type PolicyChoice,
   storeSettings,
 } from "./namespace-changes.ts";
-import type { HttpParts, Route } from "./route.ts";
+import { type HttpParts, type Route, routesWith } from "./route.ts";
 import { grantJson } from "./token-routes.ts";
 
 /** Keeps the Gyre-Tokens header small. */
 const TOKENS_NAMED_MAX = 100;
 
-export class NamespaceRoutes {
-  readonly #parts: HttpParts;
+export function namespaceRoutes({ deps }: HttpParts): readonly Route[] {
+  const route = routesWith(deps);
+  return [
+    route("GET", "/v1/namespaces", "any-token", list),
+    route("GET", "/v1/namespaces/{ns}", "any-token", get),
+    route("PUT", "/v1/namespaces/{ns}", "admin", put, "namespace.update"),
+    route("DELETE", "/v1/namespaces/{ns}", "admin", remove, "namespace.delete"),
+  ];
+}
 
-  constructor(parts: HttpParts) {
-    this.#parts = parts;
-  }
+function documentOf(deps: HttpDeps): LayoutDocument {
+  const layout = deps.membership.layout();
+  if (layout === undefined) throw notFormed();
+  return layout.document;
+}
 
-  routes(): readonly Route[] {
-    const path = "/v1/namespaces/{ns}";
-    const access = "any-token";
-    return [
-      {
-        method: "GET",
-        path: "/v1/namespaces",
-        access,
-        handler: (req, permit) => this.#list(req, permit),
-      },
-      {
-        method: "GET",
-        path,
-        access,
-        handler: (req, permit, steps) => this.#get(req, permit, steps),
-      },
-      {
-        method: "PUT",
-        path,
-        access: "admin",
-        audit: "namespace.update",
-        handler: (req, _permit, steps) => this.#put(req, steps),
-      },
-      {
-        method: "DELETE",
-        path,
-        access: "admin",
-        audit: "namespace.delete",
-        handler: (req) => this.#delete(req),
-      },
-    ];
-  }
+/** Lists the namespaces that the caller may see, and the grants of a token that does not allow everything. */
+function list(deps: HttpDeps, req: HttpRequest, _steps: AdminSteps, permit: Permit): Response {
+  parseQuery(req.query, []);
+  const document = documentOf(deps);
+  const namespaces = document.namespaces
+    .filter(({ name }) => maySeeSettings(permit, name))
+    .map((entry) => namespaceJson(document, { entry, settings: deps.settings.get(entry.id) }));
+  const grants = permit.grants?.map(grantJson);
+  return jsonResponse(req, 200, {
+    namespaces,
+    ...(grants && { grants }),
+  } satisfies Api<"Namespaces">);
+}
 
-  #document(): LayoutDocument {
-    const layout = this.#parts.deps.membership.layout();
-    if (layout === undefined) throw notFormed();
-    return layout.document;
-  }
+async function get(
+  deps: HttpDeps,
+  req: HttpRequest,
+  steps: AdminSteps,
+  permit: Permit,
+): Promise<Response> {
+  parseQuery(req.query, []);
+  const name = pathTail(req, NAMESPACES_PREFIX);
+  if (!maySeeSettings(permit, name)) demandNamespace(permit, name, KEY_RIGHTS);
+  const view = await steps.findNamespace(name);
+  const document = documentOf(deps);
+  // With the namespace's id, this identifies the data set to a token that may not read /v1/cluster.
+  const headers = {
+    ...plainHeaders(req, "application/json"),
+    "gyre-cluster": document.clusterId,
+  };
+  return respond(req, 200, headers, `${JSON.stringify(namespaceJson(document, view))}\n`);
+}
 
-  /** Lists the namespaces that the caller may see, and the grants of a token that does not allow everything. */
-  #list(req: HttpRequest, permit: Permit): Response {
-    parseQuery(req.query, []);
-    const { deps } = this.#parts;
-    const document = this.#document();
-    const namespaces = document.namespaces
-      .filter(({ name }) => maySeeSettings(permit, name))
-      .map((entry) => namespaceJson(document, { entry, settings: deps.settings.get(entry.id) }));
-    const grants = permit.grants?.map(grantJson);
-    return jsonResponse(req, 200, {
-      namespaces,
-      ...(grants && { grants }),
-    } satisfies Api<"Namespaces">);
-  }
-
-  async #get(req: HttpRequest, permit: Permit, steps: AdminSteps): Promise<Response> {
-    parseQuery(req.query, []);
-    const name = pathTail(req, NAMESPACES_PREFIX);
-    if (!maySeeSettings(permit, name)) demandNamespace(permit, name, KEY_RIGHTS);
-    const view = await steps.findNamespace(name);
-    const document = this.#document();
-    // With the namespace's id, this identifies the data set to a token that may not read /v1/cluster.
-    const headers = {
-      ...plainHeaders(req, "application/json"),
-      "gyre-cluster": document.clusterId,
-    };
-    return respond(req, 200, headers, `${JSON.stringify(namespaceJson(document, view))}\n`);
-  }
-
-  /** Creates the namespace, or changes only the settings that the body names. `If-None-Match: *` only creates. */
-  async #put(req: HttpRequest, steps: AdminSteps): Promise<Response> {
-    parseQuery(req.query, []);
-    const { deps } = this.#parts;
-    const name = pathTail(req, NAMESPACES_PREFIX);
-    const parsed = parseNamespaceName(name);
-    if (!parsed.ok) throw badRequest(parsed.reason);
-    const body = await readAdminBody(req, namespaceBody());
-    steps.note.changes = body;
-    const { policy: given, kind: kindName, windowSeconds, partitionKey: rule, ...patch } = body;
-    const policy = typeof given === "string" ? { name: given } : given;
-    // Another node may have just deleted it, and a 200 must mean that it exists.
-    await deps.refreshLayout();
-    const document = this.#document();
-    const existing = document.namespaces.find((entry) => entry.name === name);
-    const present = existing === undefined ? {} : deps.settings.get(existing.id);
-    if (existing === undefined) steps.note.action = "namespace.create";
-    else
-      steps.note.before = Object.fromEntries(
-        Object.entries(present).filter(([field]) => field in patch),
-      );
-    const mustBeNew = req.headers.get("if-none-match") === "*";
-    if (mustBeNew && existing !== undefined) throw exists(name);
-    const kind = kindAsked(kindName, windowSeconds, existing);
-    if (existing !== undefined && !isSameKind(existing, kind)) {
-      throw new HttpProblem("kind_fixed", kindIsFixed(existing));
-    }
-    if (existing && rule !== undefined && !isSameRule(partitionKeyRuleOf(existing.id), rule)) {
-      throw new HttpProblem("partition_key_fixed", ruleIsFixed(existing));
-    }
-    const fault = checkKind(kind) ?? contradiction(kind, patch);
-    if (fault !== null) throw badRequest(fault);
-    await demandSupport(deps, present, patch);
-    let isNew = false;
-    if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy, rule);
-    else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
-    if (mustBeNew && !isNew) throw exists(name);
-    const view = await steps.findNamespace(name);
-    // This also announces a new namespace. A node that missed it would keep using a deleted one of that name.
-    if (existing === undefined || Object.keys(patch).length > 0) {
-      await storeSettings(deps, view, patch);
-    }
-    // Storing may have brought newer values of other settings from the majority.
-    const settings = { ...deps.settings.get(view.entry.id), ...patch };
-    return jsonResponse(
-      req,
-      isNew ? 201 : 200,
-      namespaceJson(this.#document(), { entry: view.entry, settings }),
+/** Creates the namespace, or changes only the settings that the body names. `If-None-Match: *` only creates. */
+async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise<Response> {
+  parseQuery(req.query, []);
+  const name = pathTail(req, NAMESPACES_PREFIX);
+  const parsed = parseNamespaceName(name);
+  if (!parsed.ok) throw badRequest(parsed.reason);
+  const body = await readAdminBody(req, namespaceBody());
+  steps.note.changes = body;
+  const { policy: given, kind: kindName, windowSeconds, partitionKey: rule, ...patch } = body;
+  const policy = typeof given === "string" ? { name: given } : given;
+  // Another node may have just deleted it, and a 200 must mean that it exists.
+  await deps.refreshLayout();
+  const document = documentOf(deps);
+  const existing = document.namespaces.find((entry) => entry.name === name);
+  const present = existing === undefined ? {} : deps.settings.get(existing.id);
+  if (existing === undefined) steps.note.action = "namespace.create";
+  else
+    steps.note.before = Object.fromEntries(
+      Object.entries(present).filter(([field]) => field in patch),
     );
+  const mustBeNew = req.headers.get("if-none-match") === "*";
+  if (mustBeNew && existing !== undefined) throw exists(name);
+  const kind = kindAsked(kindName, windowSeconds, existing);
+  if (existing !== undefined && !isSameKind(existing, kind)) {
+    throw new HttpProblem("kind_fixed", kindIsFixed(existing));
   }
+  if (existing && rule !== undefined && !isSameRule(partitionKeyRuleOf(existing.id), rule)) {
+    throw new HttpProblem("partition_key_fixed", ruleIsFixed(existing));
+  }
+  const fault = checkKind(kind) ?? contradiction(kind, patch);
+  if (fault !== null) throw badRequest(fault);
+  await demandSupport(deps, present, patch);
+  let isNew = false;
+  if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy, rule);
+  else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
+  if (mustBeNew && !isNew) throw exists(name);
+  const view = await steps.findNamespace(name);
+  // This also announces a new namespace. A node that missed it would keep using a deleted one of that name.
+  if (existing === undefined || Object.keys(patch).length > 0) {
+    await storeSettings(deps, view, patch);
+  }
+  // Storing may have brought newer values of other settings from the majority.
+  const settings = { ...deps.settings.get(view.entry.id), ...patch };
+  return jsonResponse(
+    req,
+    isNew ? 201 : 200,
+    namespaceJson(documentOf(deps), { entry: view.entry, settings }),
+  );
+}
 
-  /** Grants refer to a namespace by name, so these tokens would also give access to a new one of that name. */
-  #tokensFor(namespace: string): Record<string, string> {
-    const nowMs = this.#parts.deps.env.clock.wallMs();
-    const ids = this.#parts.deps.access
-      .all()
-      .filter(({ isRevoked, expiresAtMs }) => !isRevoked && !isPast(expiresAtMs, nowMs))
-      .filter(({ grants }) => grants?.some((grant) => grant.namespace === namespace) === true)
-      .map(({ id }) => id);
-    return ids.length === 0 ? {} : { "gyre-tokens": ids.slice(0, TOKENS_NAMED_MAX).join(", ") };
-  }
+/** Grants refer to a namespace by name, so these tokens would also give access to a new one of that name. */
+function tokensFor(deps: HttpDeps, namespace: string): Record<string, string> {
+  const nowMs = deps.env.clock.wallMs();
+  const ids = deps.access
+    .all()
+    .filter(({ isRevoked, expiresAtMs }) => !isRevoked && !isPast(expiresAtMs, nowMs))
+    .filter(({ grants }) => grants?.some((grant) => grant.namespace === namespace) === true)
+    .map(({ id }) => id);
+  return ids.length === 0 ? {} : { "gyre-tokens": ids.slice(0, TOKENS_NAMED_MAX).join(", ") };
+}
 
-  async #delete(req: HttpRequest): Promise<Response> {
-    parseQuery(req.query, []);
-    const name = pathTail(req, NAMESPACES_PREFIX);
-    const parsed = parseNamespaceName(name);
-    if (!parsed.ok) throw badRequest(parsed.reason);
-    await deleteNamespace(this.#parts.deps, name);
-    return emptyResponse(req, 204, { ...plainHeaders(req, null), ...this.#tokensFor(name) });
-  }
+async function remove(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+  parseQuery(req.query, []);
+  const name = pathTail(req, NAMESPACES_PREFIX);
+  const parsed = parseNamespaceName(name);
+  if (!parsed.ok) throw badRequest(parsed.reason);
+  await deleteNamespace(deps, name);
+  return emptyResponse(req, 204, { ...plainHeaders(req, null), ...tokensFor(deps, name) });
 }
 
 function exists(name: string): HttpProblem {
@@ -220,17 +193,6 @@ function isPast(expiresAtMs: number, nowMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
-function samePlacement(a: PlacementPolicy, b: PlacementPolicy | undefined): boolean {
-  if (b === undefined) return false;
-  if ("n" in a) return "n" in b && a.n === b.n;
-  if ("n" in b) return false;
-  const names = Object.keys(a.regions);
-  return (
-    names.length === Object.keys(b.regions).length &&
-    names.every((name) => Object.hasOwn(b.regions, name) && a.regions[name] === b.regions[name])
-  );
-}
-
 function refuseNewPolicy(document: LayoutDocument, present: string, asked: PolicyChoice): void {
   const placement = document.policies[present];
   // A policy named n=2 may have another replication factor by now. Programs that create their namespace at each
@@ -238,7 +200,8 @@ function refuseNewPolicy(document: LayoutDocument, present: string, asked: Polic
   const isSame =
     "name" in asked
       ? asked.name === present
-      : samePlacement(asked, placement) || canonicalPolicyText(asked) === present;
+      : (placement !== undefined && isSamePolicy(asked, placement)) ||
+        canonicalPolicyText(asked) === present;
   if (isSame) return;
   const copies = "name" in asked ? "COPIES" : canonicalPolicyText(asked);
   throw new HttpProblem(

@@ -14,7 +14,7 @@ interface RouteOf<Demanded, Handler> {
   /** Checked before the handler runs. There is no default. */
   readonly access: Demanded;
   /** See Administration. */
-  readonly audit?: string | null;
+  readonly audit?: string | null | undefined;
   /** May throw HttpProblem or Refusal. */
   readonly handler: Handler;
 }
@@ -40,4 +40,18 @@ export interface KeyParts {
 /** For administration. */
 export interface HttpParts extends KeyParts {
   readonly deps: HttpDeps;
+}
+
+/** Returns a function that declares administrative routes, whose handlers get `deps` first. */
+export function routesWith(deps: HttpDeps) {
+  return (
+    method: Route["method"],
+    path: string,
+    access: Access,
+    handle: (deps: HttpDeps, req: HttpRequest, steps: AdminSteps, permit: Permit) => HandlerResult,
+    audit?: string | null,
+  ): AdminRoute => {
+    const handler: AdminRoute["handler"] = (req, permit, steps) => handle(deps, req, steps, permit);
+    return { method, path, access, audit, handler };
+  };
 }

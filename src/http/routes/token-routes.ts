@@ -13,6 +13,7 @@ import { utf8Encode } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { TOKENS_MAX } from "../../core/base/limits.ts";
 import { notFormed } from "../../service/refusal.ts";
+import type { HttpDeps } from "../message/deps.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { TOKENS_PREFIX } from "../message/paths.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
@@ -21,122 +22,104 @@ import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
-import type { AuditNote } from "./administer.ts";
-import type { HttpParts, Route } from "./route.ts";
+import type { AdminSteps } from "./administer.ts";
+import { type HttpParts, type Route, routesWith } from "./route.ts";
 
-export class TokenRoutes {
-  readonly #parts: HttpParts;
+export function tokenRoutes({ deps }: HttpParts): readonly Route[] {
+  const route = routesWith(deps);
+  return [
+    route("GET", "/v1/tokens", "admin-always", list),
+    route("POST", "/v1/tokens", "admin-always", create, "token.create"),
+    route("DELETE", "/v1/tokens/{id}", "admin-always", revoke, "token.revoke"),
+  ];
+}
 
-  constructor(parts: HttpParts) {
-    this.#parts = parts;
+function list(deps: HttpDeps, req: HttpRequest): Response {
+  parseQuery(req.query, []);
+  return jsonResponse(req, 200, {
+    tokens: deps.access.all().map(tokenJson),
+  } satisfies Api<"Tokens">);
+}
+
+async function create(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {
+  parseQuery(req.query, []);
+  const { access, env, membership } = deps;
+  const body = await readAdminBody(req, tokenBody());
+  note.changes = body;
+  const expiresAtMs = Math.floor((body.expires ?? 0) * 1000);
+  if (body.expires !== null && expiresAtMs <= env.clock.wallMs()) {
+    throw badRequest('Cannot read "expires": want a time in the future');
   }
-
-  routes(): readonly Route[] {
-    const path = "/v1/tokens";
-    const access = "admin-always";
-    return [
-      { method: "GET", path, access, handler: (req) => this.#list(req) },
-      {
-        method: "POST",
-        path,
-        access,
-        audit: "token.create",
-        handler: (req, _permit, { note }) => this.#create(req, note),
-      },
-      {
-        method: "DELETE",
-        path: `${path}/{id}`,
-        access,
-        audit: "token.revoke",
-        handler: (req, _permit, { note }) => this.#revoke(req, note),
-      },
-    ];
-  }
-
-  #list(req: HttpRequest): Response {
-    parseQuery(req.query, []);
-    return jsonResponse(req, 200, {
-      tokens: this.#parts.deps.access.all().map(tokenJson),
-    } satisfies Api<"Tokens">);
-  }
-
-  async #create(req: HttpRequest, note: AuditNote): Promise<Response> {
-    parseQuery(req.query, []);
-    const { access, env, membership } = this.#parts.deps;
-    const body = await readAdminBody(req, tokenBody());
-    note.changes = body;
-    const expiresAtMs = Math.floor((body.expires ?? 0) * 1000);
-    if (body.expires !== null && expiresAtMs <= env.clock.wallMs()) {
-      throw badRequest('Cannot read "expires": want a time in the future');
-    }
-    const { name } = body;
-    const grants = body.grants.map(({ allow, namespace = null, prefix = "" }) => ({
-      allow,
-      namespace,
-      prefix,
-    }));
-    // A node discards its earlier state when it joins a cluster.
-    if (membership.layout() === undefined) throw notFormed();
-    const isForBackups = grants.some(({ allow }) => allow.includes("backup"));
-    const tooOld = isForBackups ? await membership.whyNoLimits("the right `backup`") : null;
-    if (tooOld !== null) throw new HttpProblem("members_too_old", tooOld);
-    const { random, crypto } = env;
-    const token = makeToken(random.bytes(TOKEN_ID_BYTES), random.bytes(TOKEN_SECRET_BYTES));
-    const digest = crypto.sha256(utf8Encode(token.secret));
-    note.target = token.id;
-    const isFirst = access.all().length === 0;
-    const unreached = await access.create({ name, grants, expiresAtMs, id: token.id, digest });
-    if (unreached === "full") {
-      throw new HttpProblem(
-        "too_many_tokens",
-        `The cluster has reached its limit of ${TOKENS_MAX} tokens, revoked ones included: use an existing one. A token makes room 30 days after it expires, if the nodes' clocks agree`,
-      );
-    }
-    return jsonResponse(req, 201, {
-      id: token.id,
-      token: tokenText(token),
-      name,
-      grants: grants.map(grantJson),
-      expires: expiresJson(expiresAtMs),
-      isFirst,
-      ...this.#unreachedJson(unreached),
-    } satisfies Api<"CreatedToken">);
-  }
-
-  async #revoke(req: HttpRequest, note: AuditNote): Promise<Response> {
-    parseQuery(req.query, []);
-    const id = pathTail(req, TOKENS_PREFIX);
-    if (!isTokenId(id)) {
-      throw badRequest("Cannot read the token id: want 16 hex digits, as in GET /v1/tokens");
-    }
-    note.target = id;
-    const outcome = await this.#parts.deps.access.revoke(id);
-    if (outcome === undefined) {
-      throw new HttpProblem("not_found", `No reachable node has a token gyre_${id}_...`);
-    }
-    const unreached = this.#unreachedJson(outcome);
-    if (outcome.isCertain)
-      return jsonResponse(req, 200, {
-        id,
-        revoked: true,
-        ...unreached,
-      } satisfies Api<"RevokedToken">);
+  const { name } = body;
+  const grants = body.grants.map(({ allow, namespace = null, prefix = "" }) => ({
+    allow,
+    namespace,
+    prefix,
+  }));
+  // A node discards its earlier state when it joins a cluster.
+  if (membership.layout() === undefined) throw notFormed();
+  const isForBackups = grants.some(({ allow }) => allow.includes("backup"));
+  const tooOld = isForBackups ? await membership.whyNoLimits("the right `backup`") : null;
+  if (tooOld !== null) throw new HttpProblem("members_too_old", tooOld);
+  const { random, crypto } = env;
+  const token = makeToken(random.bytes(TOKEN_ID_BYTES), random.bytes(TOKEN_SECRET_BYTES));
+  const digest = crypto.sha256(utf8Encode(token.secret));
+  note.target = token.id;
+  const isFirst = access.all().length === 0;
+  const unreached = await access.create({ name, grants, expiresAtMs, id: token.id, digest });
+  if (unreached === "full") {
     throw new HttpProblem(
-      "unavailable",
-      `The token gyre_${id}_... is revoked on the reachable nodes, which will inform the others. A majority of the ` +
-        "voters has not stored this yet, so a node may accept the token after a restart: revoke it again",
-      { headers: { "retry-after": "1" }, extra: { indeterminate: true, ...unreached } },
+      "too_many_tokens",
+      `The cluster has reached its limit of ${TOKENS_MAX} tokens, revoked ones included: use an existing one. A token makes room 30 days after it expires, if the nodes' clocks agree`,
     );
   }
+  return jsonResponse(req, 201, {
+    id: token.id,
+    token: tokenText(token),
+    name,
+    grants: grants.map(grantJson),
+    expires: expiresJson(expiresAtMs),
+    isFirst,
+    ...unreachedJson(deps, unreached),
+  } satisfies Api<"CreatedToken">);
+}
 
-  /** The nodes on which the change is not in effect. The operator may have to stop them. */
-  #unreachedJson({ away, tooOld }: Unreached): Omit<Api<"RevokedToken">, "id" | "revoked"> {
-    const members = this.#parts.deps.membership.members();
-    const named = (ids: readonly NodeId[]) =>
-      ids.map((id) => ({ id, url: members.find((member) => member.id === id)?.url ?? "" }));
-    const open = members.filter((member) => member.isOpenAnyway).map(({ id }) => id);
-    return { away: named(away), tooOld: named(tooOld), openAnyway: named(open) };
+async function revoke(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {
+  parseQuery(req.query, []);
+  const id = pathTail(req, TOKENS_PREFIX);
+  if (!isTokenId(id)) {
+    throw badRequest("Cannot read the token id: want 16 hex digits, as in GET /v1/tokens");
   }
+  note.target = id;
+  const outcome = await deps.access.revoke(id);
+  if (outcome === undefined) {
+    throw new HttpProblem("not_found", `No reachable node has a token gyre_${id}_...`);
+  }
+  const unreached = unreachedJson(deps, outcome);
+  if (outcome.isCertain)
+    return jsonResponse(req, 200, {
+      id,
+      revoked: true,
+      ...unreached,
+    } satisfies Api<"RevokedToken">);
+  throw new HttpProblem(
+    "unavailable",
+    `The token gyre_${id}_... is revoked on the reachable nodes, which will inform the others. A majority of the ` +
+      "voters has not stored this yet, so a node may accept the token after a restart: revoke it again",
+    { headers: { "retry-after": "1" }, extra: { indeterminate: true, ...unreached } },
+  );
+}
+
+/** The nodes on which the change is not in effect. The operator may have to stop them. */
+function unreachedJson(
+  deps: HttpDeps,
+  { away, tooOld }: Unreached,
+): Omit<Api<"RevokedToken">, "id" | "revoked"> {
+  const members = deps.membership.members();
+  const named = (ids: readonly NodeId[]) =>
+    ids.map((id) => ({ id, url: members.find((member) => member.id === id)?.url ?? "" }));
+  const open = members.filter((member) => member.isOpenAnyway).map(({ id }) => id);
+  return { away: named(away), tooOld: named(tooOld), openAnyway: named(open) };
 }
 
 function tokenJson({ id, name, isRevoked, createdAtMs, expiresAtMs, grants }: TokenView) {

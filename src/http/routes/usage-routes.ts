@@ -17,21 +17,16 @@ import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { administer } from "./administer.ts";
-import type { HttpParts, KeyRoute, Route } from "./route.ts";
+import { type HttpParts, type KeyRoute, type Route, routesWith } from "./route.ts";
 
 const USAGE = "/usage";
 
 export function usageRoutes({ deps }: HttpParts): readonly Route[] {
-  const method = "GET";
+  const route = routesWith(deps);
   return [
-    {
-      method,
-      path: `/v1/cluster${USAGE}`,
-      access: "metrics",
-      handler: (req) => readAll(deps, req),
-    },
+    route("GET", `/v1/cluster${USAGE}`, "metrics", readAll),
     // Keys can be secrets.
-    { method, path: "/v1/cluster/top", access: "admin", handler: (req) => readTop(deps, req) },
+    route("GET", "/v1/cluster/top", "admin", readTop),
   ];
 }
 
