@@ -6,12 +6,19 @@ import { decode, encode } from "@msgpack/msgpack";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
-import { readNodeId } from "../members/member-entry.ts";
 import { controlMessage } from "../peers/wire/control-message.ts";
-import { PeerError, type WireFields, type WireValue } from "../peers/wire/peer-channel.ts";
+import { PeerError, type WireValue } from "../peers/wire/peer-channel.ts";
 import { NONCE_MAX } from "../peers/wire/probe-message.ts";
 import { asFields, BadMessageError, readInt } from "../peers/wire/wire-read.ts";
-import { coded, int, noFields, nullable, text, wireStruct } from "../peers/wire/wire-struct.ts";
+import {
+  int,
+  nodeId,
+  noFields,
+  nullable,
+  struct,
+  text,
+  wireStruct,
+} from "../peers/wire/wire-struct.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
 import { decodeLayout, layoutBytes } from "./layout-codec.ts";
 import type { AdoptedLayout, LayoutStore } from "./layout-store.ts";
@@ -32,18 +39,12 @@ export function compareBallots(a: Ballot, b: Ballot): number {
   return a.nonce - b.nonce;
 }
 
-function encodeBallot(ballot: Ballot): WireFields {
-  return [ballot.round, ballot.node, ballot.nonce];
-}
+const BALLOT = { round: int(1, 2 ** 48), node: nodeId, nonce: int(0, NONCE_MAX) };
+const ballotField = struct<Ballot>(BALLOT, 3, "ballot.");
 
 /** @throws BadMessageError */
 export function decodeBallot(value: WireValue | undefined): Ballot {
-  const fields = asFields(value, "ballot", 3);
-  return {
-    round: readInt(fields, 0, "ballot.round", 1, 2 ** 48),
-    node: readNodeId(fields, 1, "ballot.node"),
-    nonce: readInt(fields, 2, "ballot.nonce", 0, NONCE_MAX),
-  };
+  return ballotField.read([value ?? null], 0, "ballot");
 }
 
 export interface AcceptedValue {
@@ -73,7 +74,7 @@ const PREPARE_FIELDS = {
   version: int(2),
   generation: int(0, 0xffff_ffff),
   parent: text(64),
-  ballot: coded(encodeBallot, decodeBallot),
+  ballot: ballotField,
 };
 
 export const PREPARE = controlMessage({
@@ -83,7 +84,7 @@ export const PREPARE = controlMessage({
   request: wireStruct<PrepareRequest>(PREPARE_FIELDS),
   response: {
     encode: (accepted: AcceptedValue | null) =>
-      accepted === null ? [null, null] : [encodeBallot(accepted.ballot), accepted.value],
+      accepted === null ? [null, null] : [ballotField.write(accepted.ballot), accepted.value],
     decode: (fields) => {
       const value = nullable(layoutBytes).read(fields, 1, "value");
       return value && { ballot: decodeBallot(fields[0]), value };
@@ -210,15 +211,15 @@ export function requireVersion(layouts: LayoutStore, version: number): void {
 }
 
 function outbid(state: AcceptorState): PeerError {
-  return refusal("promised", "A higher ballot was promised", encodeBallot(state.promised));
+  return refusal("promised", "A higher ballot was promised", ballotField.write(state.promised));
 }
 
 function encodeState(state: AcceptorState): Uint8Array {
   const { version, promised, accepted } = state;
   return encode([
     version,
-    encodeBallot(promised),
-    accepted === null ? null : encodeBallot(accepted.ballot),
+    ballotField.write(promised),
+    accepted === null ? null : ballotField.write(accepted.ballot),
     accepted === null ? null : accepted.value,
   ]);
 }

@@ -1,88 +1,53 @@
 /** The last field of a layout document: the rebalance (docs/internals/protocol/membership-messages.md). */
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { MEMBERS_MAX, PARTITIONS_MAX, POLICIES_MAX } from "../../core/base/limits.ts";
-import type { LayoutMember, Leaver, Rebalance, RebalanceRound } from "../../core/layout/layout.ts";
-import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
+import type { Leaver, Rebalance, RebalanceRound } from "../../core/layout/layout.ts";
+import { POLICY_NAME_CHARACTERS_MAX } from "../../core/layout/placement-policy.ts";
 import {
-  asFields,
-  badField,
-  readArray,
-  readBoolean,
-  readInt,
-  readString,
-} from "../peers/wire/wire-read.ts";
+  boolean,
+  entries,
+  int,
+  list,
+  mapped,
+  nullable,
+  ordinal,
+  struct,
+  text,
+  type WireField,
+} from "../peers/wire/wire-struct.ts";
 
 /** Limit on owners per list and copies per region. Far above COPIES_MAX, which layout validation enforces. */
 export const LIST_MAX = 64;
-const NAME_CHARACTERS_MAX = 63;
-const PHASES = ["copying", "switched"] as const;
 
-/** [moved, leavers, rebalance round or null, paused]; members are named by their index. */
-export function encodeChange(
-  { moved, leaving, isPaused, round }: Rebalance,
-  indexOf: (node: NodeId) => number,
-): WireValue {
-  const leavers = leaving.map(({ id, successor, isLost }) => [
-    indexOf(id),
-    successor === null ? null : indexOf(successor),
-    isLost,
-  ]);
-  if (round === null) return [moved, leavers, null, isPaused];
-  const next = Object.keys(round.next)
-    .sort()
-    .map((policy) => [
-      policy,
-      [...(round.next[policy] ?? [])].map(([partition, o]) => [partition, o.map(indexOf)]),
-    ]);
-  return [moved, leavers, [round.id, PHASES.indexOf(round.phase), next], isPaused];
+/** A value for each placement policy, sorted by the policy's name. */
+export function byPolicy<T>(value: WireField<T>): WireField<Readonly<Record<string, T>>> {
+  return mapped(
+    entries(text(POLICY_NAME_CHARACTERS_MAX), value, POLICIES_MAX),
+    // fromEntries defines own properties, so a policy named __proto__ stays a policy.
+    (pairs) => Object.fromEntries(pairs),
+    (values) => Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1)),
+  );
 }
 
-/** @throws BadMessageError */
-export function readChange(fields: WireFields, members: readonly LayoutMember[]): Rebalance {
-  return {
-    moved: readInt(fields, 0, "change.moved", 1, Number.MAX_SAFE_INTEGER),
-    leaving: readArray(fields, 1, "change.leaving", MEMBERS_MAX).map((item): Leaver => {
-      const leaver = asFields(item, "leaver", 3);
-      return {
-        id: memberAt(members, leaver, 0, "leaver.id"),
-        successor: leaver[1] === null ? null : memberAt(members, leaver, 1, "leaver.successor"),
-        isLost: readBoolean(leaver, 2, "leaver.isLost"),
-      };
-    }),
-    isPaused: readBoolean(fields, 3, "change.isPaused"),
-    round: fields[2] === null ? null : readRound(asFields(fields[2], "change.round", 3), members),
+/** `node` is the field that names a member. */
+export function leavers(node: WireField<NodeId>): WireField<readonly Leaver[]> {
+  const leaver = { id: node, successor: nullable(node), isLost: boolean };
+  return list(struct<Leaver>(leaver, 3, "leaver."), MEMBERS_MAX);
+}
+
+export function rebalance(node: WireField<NodeId>): WireField<Rebalance> {
+  const partition = int(0, PARTITIONS_MAX - 1) as WireField<PartitionId>;
+  const shards = mapped(
+    entries(partition, list(node, LIST_MAX), PARTITIONS_MAX),
+    (pairs): RebalanceRound["next"][string] => new Map(pairs),
+    (owners) => [...owners],
+  );
+  const round = { id: int(1), phase: ordinal(["copying", "switched"]), next: byPolicy(shards) };
+  const change = {
+    moved: int(1),
+    leaving: leavers(node),
+    round: nullable(struct<RebalanceRound>(round, 3, "round.")),
+    isPaused: boolean,
   };
-}
-
-function readRound(fields: WireFields, members: readonly LayoutMember[]): RebalanceRound {
-  const next = readArray(fields, 2, "round.next", POLICIES_MAX).map((item) => {
-    const pair = asFields(item, "round.policy", 2);
-    const shards = readArray(pair, 1, "round.shards", PARTITIONS_MAX).map((shard) => {
-      const each = asFields(shard, "round.shard", 2);
-      const partition = readInt(each, 0, "round.partition", 0, PARTITIONS_MAX - 1) as PartitionId;
-      const owners = asFields(each[1], "round.owners", LIST_MAX);
-      return [
-        partition,
-        owners.map((_, index) => memberAt(members, owners, index, "round.owner")),
-      ] as const;
-    });
-    return [readString(pair, 0, "round.policyName", NAME_CHARACTERS_MAX), new Map(shards)] as const;
-  });
-  return {
-    id: readInt(fields, 0, "round.id", 1, Number.MAX_SAFE_INTEGER),
-    phase: PHASES[readInt(fields, 1, "round.phase", 0, 1)] ?? "copying",
-    next: Object.fromEntries(next),
-  };
-}
-
-/** @throws BadMessageError */
-export function memberAt(
-  members: readonly LayoutMember[],
-  fields: WireFields,
-  index: number,
-  name: string,
-): NodeId {
-  const member = members[readInt(fields, index, name, 0, members.length - 1)];
-  if (member === undefined) throw badField(name, "the index of a member");
-  return member.id;
+  return struct<Rebalance>(change, 4, "change.");
 }

@@ -5,12 +5,10 @@
 import { decode, encode } from "@msgpack/msgpack";
 import { bytesToHex, equalBytes } from "../../core/base/bytes.ts";
 import {
-  type ClusterId,
   type NamespaceId,
   type NodeId,
   parseClusterId,
   parseNamespaceId,
-  parseNodeId,
   parseRegionId,
   parseZoneId,
 } from "../../core/base/ids.ts";
@@ -23,7 +21,6 @@ import {
   VOTERS_MAX,
 } from "../../core/base/limits.ts";
 import type {
-  Assignment,
   LayoutDocument,
   LayoutMember,
   NamespaceEntry,
@@ -41,15 +38,30 @@ import {
   asFields,
   BadMessageError,
   badField,
-  readArray,
-  readBoolean,
   readInt,
-  readNumber,
   readParsed,
   readString,
 } from "../peers/wire/wire-read.ts";
-import { bytes, list, single, unusedNumber, wireStruct } from "../peers/wire/wire-struct.ts";
-import { encodeChange, LIST_MAX, memberAt, readChange } from "./change-codec.ts";
+import {
+  boolean,
+  bytes,
+  coded,
+  int,
+  list,
+  mapped,
+  nodeId,
+  number,
+  oneOf,
+  ordinal,
+  parsed,
+  single,
+  struct,
+  text,
+  unusedNumber,
+  type WireField,
+  wireStruct,
+} from "../peers/wire/wire-struct.ts";
+import { byPolicy, LIST_MAX, rebalance } from "./change-codec.ts";
 
 /** An encoded layout document in a peer message. */
 export const layoutBytes = bytes(LAYOUT_BYTES_MAX);
@@ -82,37 +94,61 @@ const NAME_CHARACTERS_MAX = 63;
 const U32_MAX = 0xffff_ffff;
 const ROLES = ["storage", "gateway"] as const;
 
-/** @throws Error if an owner or voter is not a member, which is a bug in the caller. */
-export function encodeLayout(document: LayoutDocument): Uint8Array {
-  const indexes = new Map<NodeId, number>();
-  document.members.forEach((member, index) => {
-    indexes.set(member.id, index);
-  });
+const layoutFormat = int(FORMAT, FORMAT_WITH_PARTITION_KEYS);
+const MEMBER = {
+  id: nodeId,
+  region: parsed(NAME_CHARACTERS_MAX, parseRegionId),
+  zone: parsed(NAME_CHARACTERS_MAX, parseZoneId),
+  weight: number(WEIGHT_MIN, WEIGHT_MAX),
+  role: ordinal(ROLES),
+};
+export const layoutMembers = list(struct<LayoutMember>(MEMBER, 5, "member."), MEMBERS_MAX);
+export const placementPolicy = coded(encodePolicy, decodePolicy);
+const namespace = coded((n) => [n.id, n.name, n.policy, ...encodeKind(n)], readNamespace);
+
+/** Names a node by its index among the members. */
+function memberIndex(members: readonly LayoutMember[]): WireField<NodeId> {
+  const indexes = new Map(members.map(({ id }, index) => [id, index]));
   const indexOf = (node: NodeId): number => {
     const index = indexes.get(node);
     if (index === undefined) throw new Error(`Cannot encode layout: ${node} is no member`);
     return index;
   };
+  return mapped(int(0, members.length - 1), (at) => (members[at] as LayoutMember).id, indexOf);
+}
+
+/** The fields before the rebalance. The assignments are in the order of the policies. */
+function layoutStruct(node: WireField<NodeId>) {
+  const declaration = {
+    format: layoutFormat,
+    clusterId: parsed(32, parseClusterId),
+    version: int(1),
+    parent: text(64),
+    generation: int(0, U32_MAX),
+    phase: oneOf([STABLE]),
+    expect: int(1, MEMBERS_MAX),
+    formed: boolean,
+    partitions: int(PARTITIONS_MIN, PARTITIONS_MAX),
+    members: layoutMembers,
+    voters: list(node, VOTERS_MAX),
+    removed: list(nodeId, REMOVED_MAX),
+    policies: byPolicy(placementPolicy),
+    namespaces: list(namespace, NAMESPACES_MAX),
+    nextNamespaceId: int(2, U32_MAX),
+    assignments: list(list(list(node, LIST_MAX), PARTITIONS_MAX), POLICIES_MAX),
+  };
+  return wireStruct(declaration, "layout.");
+}
+
+/** @throws Error if an owner or voter is not a member, which is a bug in the caller. */
+export function encodeLayout(document: LayoutDocument): Uint8Array {
+  const node = memberIndex(document.members);
+  const format = formatOf(document);
   const policies = Object.keys(document.policies).sort();
-  const { change } = document;
+  const assignments = policies.map((name) => document.assignments[name] ?? []);
   return encode([
-    formatOf(document),
-    document.clusterId,
-    document.version,
-    document.parent,
-    document.generation,
-    STABLE,
-    document.expect,
-    document.formed,
-    document.partitions,
-    document.members.map(encodeMember),
-    document.voters.map(indexOf),
-    [...document.removed],
-    policies.map((name) => [name, encodePolicy(document.policies[name] as PlacementPolicy)]),
-    document.namespaces.map((n) => [n.id, n.name, n.policy, ...encodeKind(n)]),
-    document.nextNamespaceId,
-    policies.map((name) => (document.assignments[name] ?? []).map((o) => o.map(indexOf))),
-    ...(change === null ? [] : [encodeChange(change, indexOf)]),
+    ...layoutStruct(node).encode({ ...document, format, phase: STABLE, assignments }),
+    ...(document.change === null ? [] : [rebalance(node).write(document.change)]),
   ]);
 }
 
@@ -196,70 +232,26 @@ export function decodeLayout(bytes: Uint8Array): LayoutDocument {
 }
 
 function readDocument(fields: WireFields): LayoutDocument {
-  const format = readInt(fields, 0, "layout.format", FORMAT, FORMAT_WITH_PARTITION_KEYS);
-  if (readString(fields, 5, "layout.phase", STABLE.length) !== STABLE) {
-    throw badField("layout.phase", STABLE);
-  }
-  const hasChange = format >= FORMAT_WITH_KINDS ? fields.length > FIELDS : format !== FORMAT;
-  const members = readArray(fields, 9, "layout.members", MEMBERS_MAX).map(readMember);
-  const policyPairs = readArray(fields, 12, "layout.policies", POLICIES_MAX).map((item) => {
-    const pair = asFields(item, "layout.policy", 2);
-    return [
-      readString(pair, 0, "policy.name", NAME_CHARACTERS_MAX),
-      decodePolicy(pair[1]),
-    ] as const;
-  });
-  const assignmentFields = readArray(fields, 15, "layout.assignments", POLICIES_MAX);
-  if (assignmentFields.length !== policyPairs.length) {
+  // First, because the other fields may differ in an unknown format.
+  layoutFormat.read(fields, 0, "layout.format");
+  const node = memberIndex(layoutMembers.read(fields, 9, "layout.members"));
+  const { format, phase: _, assignments, ...document } = layoutStruct(node).decode(fields);
+  const policies = Object.keys(document.policies).sort();
+  if (assignments.length !== policies.length) {
     throw badField("layout.assignments", "one for each policy");
   }
-  const partitions = readInt(fields, 8, "layout.partitions", PARTITIONS_MIN, PARTITIONS_MAX);
+  if (assignments.some(({ length }) => length !== document.partitions)) {
+    throw badField("layout.assignment", `${document.partitions} lists of owners`);
+  }
+  const hasChange = format >= FORMAT_WITH_KINDS ? fields.length > FIELDS : format !== FORMAT;
   return {
-    clusterId: readParsed<ClusterId>(fields, 1, "layout.clusterId", 32, parseClusterId),
-    version: readInt(fields, 2, "layout.version", 1, Number.MAX_SAFE_INTEGER),
-    parent: readString(fields, 3, "layout.parent", 64),
-    generation: readInt(fields, 4, "layout.generation", 0, U32_MAX),
-    expect: readInt(fields, 6, "layout.expect", 1, MEMBERS_MAX),
-    formed: readBoolean(fields, 7, "layout.formed"),
-    partitions,
-    members,
-    voters: readArray(fields, 10, "layout.voters", VOTERS_MAX).map((_, index, list) =>
-      memberAt(members, list, index, "layout.voter"),
-    ),
-    removed: readArray(fields, 11, "layout.removed", REMOVED_MAX).map((_, index, list) =>
-      readParsed<NodeId>(list, index, "layout.removed", 32, parseNodeId),
-    ),
-    // fromEntries defines own properties, so a policy named __proto__ stays a policy.
-    policies: Object.fromEntries(policyPairs),
-    namespaces: readArray(fields, 13, "layout.namespaces", NAMESPACES_MAX).map(readNamespace),
-    nextNamespaceId: readInt(fields, 14, "layout.nextNamespaceId", 2, U32_MAX),
-    assignments: Object.fromEntries(
-      policyPairs.map(([name], at) => [
-        name,
-        readAssignment(asFields(assignmentFields[at], "layout.assignment"), partitions, members),
-      ]),
-    ),
-    change: hasChange ? readChange(asFields(fields[FIELDS], "layout.change", 4), members) : null,
+    ...document,
+    assignments: Object.fromEntries(policies.map((name, at) => [name, assignments[at] ?? []])),
+    change: hasChange ? rebalance(node).read(fields, FIELDS, "layout.change") : null,
   };
 }
 
-export function encodeMember({ id, region, zone, weight, role }: LayoutMember): WireFields {
-  return [id, region, zone, weight, ROLES.indexOf(role)];
-}
-
-/** @throws BadMessageError */
-export function readMember(item: WireValue): LayoutMember {
-  const fields = asFields(item, "layout.member", 5);
-  return {
-    id: readParsed<NodeId>(fields, 0, "member.id", 32, parseNodeId),
-    region: readParsed(fields, 1, "member.region", NAME_CHARACTERS_MAX, parseRegionId),
-    zone: readParsed(fields, 2, "member.zone", NAME_CHARACTERS_MAX, parseZoneId),
-    weight: readNumber(fields, 3, "member.weight", WEIGHT_MIN, WEIGHT_MAX),
-    role: ROLES[readInt(fields, 4, "member.role", 0, 1)] ?? "storage",
-  };
-}
-
-function readNamespace(item: WireValue): NamespaceEntry {
+function readNamespace(item: WireValue | undefined): NamespaceEntry {
   const fields = asFields(item, "layout.namespace", 5);
   const id: NamespaceId = parseNamespaceId(readInt(fields, 0, "namespace.id", 1, U32_MAX));
   return {
@@ -268,18 +260,4 @@ function readNamespace(item: WireValue): NamespaceEntry {
     policy: readString(fields, 2, "namespace.policy", NAME_CHARACTERS_MAX),
     ...readKind(fields, 3),
   };
-}
-
-function readAssignment(
-  fields: WireFields,
-  partitions: number,
-  members: readonly LayoutMember[],
-): Assignment {
-  if (fields.length !== partitions) {
-    throw badField("layout.assignment", `${partitions} lists of owners`);
-  }
-  return fields.map((item) => {
-    const owners = asFields(item, "layout.owners", LIST_MAX);
-    return owners.map((_, index) => memberAt(members, owners, index, "layout.owner"));
-  });
 }

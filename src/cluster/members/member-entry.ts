@@ -1,12 +1,6 @@
 /** A node's gossip entry, and the order in which newer entries supersede older ones. */
-import {
-  type NodeId,
-  parseNodeId,
-  parseRegionId,
-  parseZoneId,
-  type RegionId,
-  type ZoneId,
-} from "../../core/base/ids.ts";
+import { parseRegionId, parseZoneId } from "../../core/base/ids.ts";
+import type { LayoutMember } from "../../core/layout/layout.ts";
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
 import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import { NONCE_MAX } from "../peers/wire/probe-message.ts";
@@ -18,7 +12,7 @@ import {
   readParsed,
   readString,
 } from "../peers/wire/wire-read.ts";
-import { coded } from "../peers/wire/wire-struct.ts";
+import { coded, nodeId } from "../peers/wire/wire-struct.ts";
 import { ADDRESS_CHARACTERS_MAX } from "./cluster-limits.ts";
 import { type MemberReport, memberReport, newestReport } from "./member-report.ts";
 
@@ -67,15 +61,10 @@ export interface Abilities {
 }
 
 /** Only the member itself creates its entries. Other nodes relay them unchanged. */
-export interface MemberEntry extends Liveliness, Abilities {
-  readonly id: NodeId;
+export interface MemberEntry extends Liveliness, Abilities, LayoutMember {
   /** Client-facing ("" when it serves no clients) and peer-facing base addresses. */
   readonly url: string;
   readonly peerUrl: string;
-  readonly region: RegionId;
-  readonly zone: ZoneId;
-  readonly role: "storage" | "gateway";
-  readonly weight: number;
   /** Load: rows and bytes held. */
   readonly keys: number;
   readonly bytes: number;
@@ -98,25 +87,37 @@ export function compareLiveliness(a: Liveliness, b: Liveliness): number {
   return a.counter - b.counter;
 }
 
-const WANTS_TO_JOIN = 1;
-const LEAVING = 2;
-const CLOCK_IS_OFF = 4;
 /** Every version since 0.1.0 refuses unknown flags, so append a field instead of adding one. */
+const FLAGS = ["wantsToJoin", "leaving", "clockIsOff"] as const;
 const FLAGS_MAX = 7;
-const TAKES_PIECES = 1;
-const KNOWS_TOKENS = 2;
-const IS_OPEN_ANYWAY = 4;
-const KNOWS_REBALANCE = 8;
-const JOINS_ON_ORDER = 16;
-const KNOWS_KINDS = 32;
-const KNOWS_PARTITION_KEYS = 64;
-const KNOWS_LIMITS = 128;
-const TAKES_SLICES = 256;
-const EVICTS_TOKENS = 512;
+/** In the order of their bits: only ever append one. */
+const ABILITIES = [
+  "takesPieces",
+  "knowsTokens",
+  "isOpenAnyway",
+  "knowsRebalance",
+  "joinsOnOrder",
+  "knowsKinds",
+  "knowsPartitionKeys",
+  "knowsLimits",
+  "takesSlices",
+  "evictsTokens",
+] as const;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
 
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
+
+/** The first name has the lowest bit. */
+function toBits<Name extends string>(names: readonly Name[], flags: Record<Name, boolean>): number {
+  return names.reduce((bits, name, at) => (flags[name] ? bits | (1 << at) : bits), 0);
+}
+
+function fromBits<Name extends string>(names: readonly Name[], bits: number) {
+  const flags = {} as Record<Name, boolean>;
+  for (const [at, name] of names.entries()) flags[name] = (bits & (1 << at)) !== 0;
+  return flags;
+}
 
 export function encodeEntry(entry: MemberEntry): WireFields {
   return [
@@ -132,21 +133,10 @@ export function encodeEntry(entry: MemberEntry): WireFields {
     entry.weight,
     entry.keys,
     entry.bytes,
-    (entry.wantsToJoin ? WANTS_TO_JOIN : 0) +
-      (entry.leaving ? LEAVING : 0) +
-      (entry.clockIsOff ? CLOCK_IS_OFF : 0),
+    toBits(FLAGS, entry),
     entry.hints.count,
     entry.hints.bytes,
-    (entry.takesPieces ? TAKES_PIECES : 0) +
-      (entry.knowsTokens ? KNOWS_TOKENS : 0) +
-      (entry.isOpenAnyway ? IS_OPEN_ANYWAY : 0) +
-      (entry.knowsRebalance ? KNOWS_REBALANCE : 0) +
-      (entry.joinsOnOrder ? JOINS_ON_ORDER : 0) +
-      (entry.knowsKinds ? KNOWS_KINDS : 0) +
-      (entry.knowsPartitionKeys ? KNOWS_PARTITION_KEYS : 0) +
-      (entry.knowsLimits ? KNOWS_LIMITS : 0) +
-      (entry.takesSlices ? TAKES_SLICES : 0) +
-      (entry.evictsTokens ? EVICTS_TOKENS : 0),
+    toBits(ABILITIES, entry),
     ...(entry.replaces === "" && entry.report === undefined ? [] : [entry.replaces]),
     ...(entry.report === undefined ? [] : [memberReport.write(entry.report)]),
   ];
@@ -164,44 +154,11 @@ export function withNewestReport(entry: MemberEntry, { report }: MemberEntry): M
  * entry, and a process never loses an ability. Returns `entry` itself if nothing is added.
  */
 export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry {
-  const takesPieces = entry.takesPieces || other.takesPieces;
-  const knowsTokens = entry.knowsTokens || other.knowsTokens;
-  const isOpenAnyway = entry.isOpenAnyway || other.isOpenAnyway;
-  const knowsRebalance = entry.knowsRebalance || other.knowsRebalance;
-  const knowsKinds = entry.knowsKinds || other.knowsKinds;
-  const knowsPartitionKeys = entry.knowsPartitionKeys || other.knowsPartitionKeys;
-  const knowsLimits = entry.knowsLimits || other.knowsLimits;
-  const takesSlices = entry.takesSlices || other.takesSlices;
-  const evictsTokens = entry.evictsTokens || other.evictsTokens;
-  const joinsOnOrder = entry.joinsOnOrder || other.joinsOnOrder;
+  const own = toBits(ABILITIES, entry);
+  const all = own | toBits(ABILITIES, other);
   const replaces = entry.replaces || other.replaces;
-  const isSame =
-    takesPieces === entry.takesPieces &&
-    knowsTokens === entry.knowsTokens &&
-    isOpenAnyway === entry.isOpenAnyway &&
-    knowsRebalance === entry.knowsRebalance &&
-    knowsKinds === entry.knowsKinds &&
-    knowsPartitionKeys === entry.knowsPartitionKeys &&
-    knowsLimits === entry.knowsLimits &&
-    takesSlices === entry.takesSlices &&
-    evictsTokens === entry.evictsTokens &&
-    joinsOnOrder === entry.joinsOnOrder &&
-    replaces === entry.replaces;
-  if (isSame) return entry;
-  return {
-    ...entry,
-    takesPieces,
-    knowsTokens,
-    isOpenAnyway,
-    knowsRebalance,
-    knowsKinds,
-    knowsPartitionKeys,
-    knowsLimits,
-    takesSlices,
-    evictsTokens,
-    joinsOnOrder,
-    replaces,
-  };
+  if (all === own && replaces === entry.replaces) return entry;
+  return { ...entry, ...fromBits(ABILITIES, all), replaces };
 }
 
 export const memberEntry = coded(encodeEntry, decodeEntry);
@@ -212,8 +169,10 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
   const flags = readInt(fields, 12, "member.flags", 0, FLAGS_MAX);
   const abilities = fields.length > 15 ? readInt(fields, 15, "member.abilities", 0, COUNT_MAX) : 0;
   return {
-    id: readNodeId(fields, 0, "member.id"),
-    ...readLiveliness(fields, 1),
+    id: nodeId.read(fields, 0, "member.id"),
+    incarnation: readInt(fields, 1, "incarnation", 0, COUNT_MAX),
+    nonce: readInt(fields, 2, "nonce", 0, NONCE_MAX),
+    counter: readInt(fields, 3, "counter", 0, COUNT_MAX),
     url: fields[4] === "" ? "" : readAddress(fields, 4, "member.url"),
     peerUrl: readAddress(fields, 5, "member.peerUrl"),
     region: readParsed(fields, 6, "member.region", 63, parseRegionId),
@@ -226,37 +185,12 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
       count: readInt(fields, 13, "member.hintCount", 0, COUNT_MAX),
       bytes: readInt(fields, 14, "member.hintBytes", 0, COUNT_MAX),
     },
-    wantsToJoin: (flags & WANTS_TO_JOIN) !== 0,
-    leaving: (flags & LEAVING) !== 0,
-    clockIsOff: (flags & CLOCK_IS_OFF) !== 0,
-    takesPieces: (abilities & TAKES_PIECES) !== 0,
-    knowsRebalance: (abilities & KNOWS_REBALANCE) !== 0,
-    knowsKinds: (abilities & KNOWS_KINDS) !== 0,
-    knowsPartitionKeys: (abilities & KNOWS_PARTITION_KEYS) !== 0,
-    knowsLimits: (abilities & KNOWS_LIMITS) !== 0,
-    takesSlices: (abilities & TAKES_SLICES) !== 0,
-    evictsTokens: (abilities & EVICTS_TOKENS) !== 0,
-    knowsTokens: (abilities & KNOWS_TOKENS) !== 0,
-    isOpenAnyway: (abilities & IS_OPEN_ANYWAY) !== 0,
-    joinsOnOrder: (abilities & JOINS_ON_ORDER) !== 0,
+    ...fromBits(FLAGS, flags),
+    ...fromBits(ABILITIES, abilities),
     replaces:
       fields.length > 16 ? readString(fields, 16, "member.replaces", ADDRESS_CHARACTERS_MAX) : "",
     ...(fields.length > 17 && { report: memberReport.read(fields, 17, "member.report") }),
   };
-}
-
-/** Reads three fields, starting at `at`. @throws BadMessageError */
-function readLiveliness(fields: WireFields, at: number): Liveliness {
-  return {
-    incarnation: readInt(fields, at, "incarnation", 0, COUNT_MAX),
-    nonce: readInt(fields, at + 1, "nonce", 0, NONCE_MAX),
-    counter: readInt(fields, at + 2, "counter", 0, COUNT_MAX),
-  };
-}
-
-/** @throws BadMessageError */
-export function readNodeId(fields: WireFields, index: number, name: string): NodeId {
-  return readParsed<NodeId>(fields, index, name, 32, parseNodeId);
 }
 
 /** Scheme, host and perhaps port or path; no credentials, query, fragment, spaces or control characters. */

@@ -1,25 +1,28 @@
 /** The peer message `ring`: reports, proposals and notices of a rebalance. */
 import { MEMBERS_MAX, POLICIES_MAX } from "../../core/base/limits.ts";
-import type { Leaver } from "../../core/layout/layout.ts";
+import { POLICY_NAME_CHARACTERS_MAX } from "../../core/layout/placement-policy.ts";
 import type { TargetLayout } from "../../core/rebalance/target-layout.ts";
-import {
-  decodePolicy,
-  encodeMember,
-  encodePolicy,
-  layoutBytes,
-  readMember,
-} from "../layout/layout-codec.ts";
-import { readNodeId } from "../members/member-entry.ts";
+import { leavers } from "../layout/change-codec.ts";
+import { layoutBytes, layoutMembers, placementPolicy } from "../layout/layout-codec.ts";
 import { controlMessage } from "../peers/wire/control-message.ts";
 import type { WireFields } from "../peers/wire/peer-channel.ts";
-import { asFields, readArray, readBoolean, readInt, readString } from "../peers/wire/wire-read.ts";
-import { int, nullable, ordinal, text, wireStruct } from "../peers/wire/wire-struct.ts";
+import { readInt } from "../peers/wire/wire-read.ts";
+import {
+  boolean,
+  entries,
+  int,
+  list,
+  nodeId,
+  nullable,
+  ordinal,
+  text,
+  wireStruct,
+} from "../peers/wire/wire-struct.ts";
 import { decodeReport, encodeReport, type RebalanceReport } from "./report.ts";
 
 /** The first field of the message. */
 export const REBALANCE_ACTS = { report: 0, target: 1, stop: 2, copyRate: 3, notice: 4 } as const;
 const PLAN_ID_CHARACTERS_MAX = 64;
-const POLICY_NAME_CHARACTERS_MAX = 63;
 
 export type RebalanceProposal =
   | {
@@ -103,53 +106,29 @@ function decodeRequest(fields: WireFields): RingRequest {
   }
 }
 
-/** [1, members, leavers, stays, accepts fewer copies, plan id or null, accepts loss, [name, policy]...] or [2] */
+const TARGET = wireStruct({
+  members: layoutMembers,
+  leaves: leavers(nodeId),
+  stays: list(nodeId, MEMBERS_MAX),
+  acceptsFewerCopies: boolean,
+  planId: nullable(text(PLAN_ID_CHARACTERS_MAX)),
+  acceptsLoss: boolean,
+  policies: entries(text(POLICY_NAME_CHARACTERS_MAX), placementPolicy, POLICIES_MAX),
+});
+
 function encodeProposal(proposal: RebalanceProposal): WireFields {
   if (proposal.act === "stop") return [REBALANCE_ACTS.stop];
   const { targetLayout, planId } = proposal;
-  return [
-    REBALANCE_ACTS.target,
-    (targetLayout.members ?? []).map(encodeMember),
-    (targetLayout.leaves ?? []).map(({ id, successor, isLost }) => [id, successor, isLost]),
-    [...(targetLayout.stays ?? [])],
-    targetLayout.acceptsFewerCopies === true,
-    planId,
-    targetLayout.acceptsLoss === true,
-    Object.entries(targetLayout.policies ?? {}).map(([name, policy]) => [
-      name,
-      encodePolicy(policy),
-    ]),
-  ];
+  const { members = [], leaves = [], stays = [] } = targetLayout;
+  const { acceptsFewerCopies = false, acceptsLoss = false } = targetLayout;
+  const policies = Object.entries(targetLayout.policies ?? {});
+  const target = { members, leaves, stays, acceptsFewerCopies, planId, acceptsLoss, policies };
+  return [REBALANCE_ACTS.target, ...TARGET.encode(target)];
 }
 
 /** Every proposal comes from an operator, so a target always resumes a paused rebalance. @throws BadMessageError */
 function decodeTarget(fields: WireFields): RebalanceProposal {
-  return {
-    act: "wish",
-    targetLayout: {
-      members: readArray(fields, 1, "ring.members", MEMBERS_MAX).map(readMember),
-      leaves: readArray(fields, 2, "ring.leavers", MEMBERS_MAX).map((item): Leaver => {
-        const leaver = asFields(item, "ring.leaver", 3);
-        return {
-          id: readNodeId(leaver, 0, "leaver.id"),
-          successor: leaver[1] === null ? null : readNodeId(leaver, 1, "leaver.successor"),
-          isLost: readBoolean(leaver, 2, "leaver.isLost"),
-        };
-      }),
-      stays: readArray(fields, 3, "ring.stays", MEMBERS_MAX).map((_, index, nodes) =>
-        readNodeId(nodes, index, "ring.stays"),
-      ),
-      acceptsFewerCopies: readBoolean(fields, 4, "ring.acceptsFewerCopies"),
-      acceptsLoss: readBoolean(fields, 6, "ring.acceptsLoss"),
-      policies: Object.fromEntries(
-        readArray(fields, 7, "ring.policies", POLICIES_MAX).map((item) => {
-          const pair = asFields(item, "ring.policy", 2);
-          const name = readString(pair, 0, "policy.name", POLICY_NAME_CHARACTERS_MAX);
-          return [name, decodePolicy(pair[1])];
-        }),
-      ),
-      resumes: true,
-    },
-    planId: fields[5] === null ? null : readString(fields, 5, "ring.plan", PLAN_ID_CHARACTERS_MAX),
-  };
+  const { planId, policies, ...target } = TARGET.decode(fields.slice(1));
+  const targetLayout = { ...target, policies: Object.fromEntries(policies), resumes: true };
+  return { act: "wish", targetLayout, planId };
 }

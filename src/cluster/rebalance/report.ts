@@ -5,7 +5,6 @@ import {
   REBALANCE_DETAIL_CHARACTERS_MAX,
   REBALANCE_OBSTACLES_MAX,
 } from "../members/cluster-limits.ts";
-import { readNodeId } from "../members/member-entry.ts";
 import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import {
   asFields,
@@ -15,6 +14,7 @@ import {
   readNumber,
   readString,
 } from "../peers/wire/wire-read.ts";
+import { list, nodeId } from "../peers/wire/wire-struct.ts";
 import { OBSTACLE_CAUSES, type Obstacle, obstacle, type RebalanceWork } from "./work.ts";
 
 /** The work that remains at some time. Progress is measured against the largest one for the same target layout. */
@@ -115,9 +115,7 @@ export function decodeReport(fields: WireFields): RebalanceReport {
       bytesCopied: count(8, "ring.bytesCopied"),
       bytesPerSecond: count(9, "ring.bytesPerSecond"),
       orphanedRows: count(10, "ring.leftOvers"),
-      waitsFor: readArray(fields, 11, "ring.waitsFor", MEMBERS_MAX).map((_, index, nodes) =>
-        readNodeId(nodes, index, "ring.waitsFor"),
-      ),
+      waitsFor: list(nodeId, MEMBERS_MAX).read(fields, 11, "ring.waitsFor"),
       rowsHeld: fields[14] == null ? null : count(14, "ring.rowsHeld"),
       obstacles: isOld ? [] : readObstacles(fields, 15),
     },
@@ -145,7 +143,7 @@ function readObstacles(fields: WireFields, index: number): readonly Obstacle[] {
   return readArray(fields, index, "ring.obstacles", REBALANCE_OBSTACLES_MAX).map((item) => {
     const each = asFields(item, "ring.obstacle");
     const name = readString(each, 0, "obstacle.cause", NAME_CHARACTERS_MAX);
-    const peer = each[1] === null ? null : readNodeId(each, 1, "obstacle.peer");
+    const peer = each[1] === null ? null : nodeId.read(each, 1, "obstacle.peer");
     const detail = readString(each, 2, "obstacle.detail", REBALANCE_DETAIL_CHARACTERS_MAX);
     const cause = OBSTACLE_CAUSES.find((known) => known === name);
     return cause === undefined

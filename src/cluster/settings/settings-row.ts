@@ -4,10 +4,9 @@ import { type NamespaceId, parseNamespaceId } from "../../core/base/ids.ts";
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import { CONSISTENCY_LEVELS } from "../../core/layout/consistency.ts";
 import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
-import { readNodeId } from "../members/member-entry.ts";
 import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import { asFields, readArray, readBoolean, readInt, readNumber } from "../peers/wire/wire-read.ts";
-import { boolean, count, int, list, nullable, struct } from "../peers/wire/wire-struct.ts";
+import { boolean, count, int, list, nodeId, nullable, struct } from "../peers/wire/wire-struct.ts";
 import {
   LIMIT_NAMES,
   type NamespaceLimits,
@@ -163,7 +162,7 @@ export function decodeRow(value: WireValue | undefined): SettingsRow {
 function decodeStamps(fields: WireFields): Pick<SettingsRow, "namespace" | "stamps"> {
   // The third field is the id of a node in format 1, and the list of stamps in format 2.
   if (typeof fields[2] === "string") {
-    readNodeId(fields, 2, "settings.node");
+    nodeId.read(fields, 2, "settings.node");
     return {
       namespace: readNamespace(fields, 0),
       stamps: stampsOf(BASIC_NAMES, () => readStamp(fields, 1)),

@@ -1,5 +1,4 @@
 /** The fields of the peer messages about hints (docs/internals/protocol/data-messages.md). */
-import { readNodeId } from "../../cluster/members/member-entry.ts";
 import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import { readInt } from "../../cluster/peers/wire/wire-read.ts";
 import { list, nodeId, single, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
@@ -23,7 +22,7 @@ export const HINT = dataMessage({
     encode: (hint: HintMessage) => encodeHint(WRITE.request.encode(hint), hint.target, hint.needed),
     decode: (fields, hasher, from) => ({
       ...decodeWrite(hasher, fields, from),
-      target: readNodeId(fields, 5, "target"),
+      target: nodeId.read(fields, 5, "target"),
       needed: readInt(fields, 6, "needed", 1, COPIES_MAX),
     }),
   },

@@ -33,8 +33,14 @@ type Declaration<T> = { readonly [Name in keyof T]-?: WireField<T[Name]> };
 
 // ---- whole requests and responses ----------------------------------------------------------------------------------
 
-/** The fields go over the wire in the order of the declaration: only ever append one. Further fields are ignored. */
-export function wireStruct<T extends object>(declaration: Declaration<T>): WireCodec<T> {
+/**
+ * The fields go over the wire in the order of the declaration: only ever append one. Further fields are ignored.
+ * In refusals, `prefix` precedes the name of a field.
+ */
+export function wireStruct<T extends object>(
+  declaration: Declaration<T>,
+  prefix = "",
+): WireCodec<T> {
   const names = Object.keys(declaration) as (keyof T & string)[];
   return {
     encode: (values) => {
@@ -45,7 +51,7 @@ export function wireStruct<T extends object>(declaration: Declaration<T>): WireC
     decode: (fields) => {
       const values = {} as T;
       for (const [index, name] of names.entries()) {
-        values[name] = declaration[name].read(fields, index, name);
+        values[name] = declaration[name].read(fields, index, prefix + name);
       }
       return values;
     },
@@ -199,8 +205,9 @@ export function nested<T>({ encode, decode }: WireCodec<T>, fieldsMax?: number):
 export function struct<T extends object>(
   declaration: Declaration<T>,
   fieldsMax?: number,
+  prefix?: string,
 ): WireField<T> {
-  return nested(wireStruct(declaration), fieldsMax);
+  return nested(wireStruct(declaration, prefix), fieldsMax);
 }
 
 export function list<T>({ read, write }: WireField<T>, itemsMax: number): WireField<readonly T[]> {
@@ -209,6 +216,22 @@ export function list<T>({ read, write }: WireField<T>, itemsMax: number): WireFi
       readArray(fields, index, name, itemsMax).map((_, at, items) => read(items, at, name)),
     write: (values) => values.map((value) => write(value)),
   };
+}
+
+/** A list of `[key, value]` pairs. */
+export function entries<K, V>(
+  key: WireField<K>,
+  value: WireField<V>,
+  itemsMax: number,
+): WireField<readonly (readonly [K, V])[]> {
+  const pair: WireField<readonly [K, V]> = {
+    read: (fields, index, name) => {
+      const both = readArray(fields, index, name, 2);
+      return [key.read(both, 0, name), value.read(both, 1, name)];
+    },
+    write: (both) => [key.write(both[0]), value.write(both[1])],
+  };
+  return list(pair, itemsMax);
 }
 
 /** A list of structs without an array around each: `[a, b, a, b, ..]`. No field can ever be appended to them. */
