@@ -4,9 +4,10 @@
  */
 import { parseClusterId, parseRegionId, parseZoneId } from "../src/core/base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "../src/core/layout/layout.ts";
-import { firstLayout, withMembers } from "../src/core/layout/layout-rules.ts";
+import { firstLayout } from "../src/core/layout/layout-rules.ts";
 import { nextStep } from "../src/core/rebalance/next-step.ts";
 import { type TargetLayout, withTargetLayout } from "../src/core/rebalance/target-layout.ts";
+import { withMembers } from "../test/support/layout-at-once.ts";
 import { loadsOf, movedSlots, nodeId } from "../test/support/placement-cases.ts";
 
 /** The driver's default number of shards per rebalance round. */

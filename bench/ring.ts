@@ -8,7 +8,7 @@ import type { Assignment, LayoutMember, PlacementPolicy } from "../src/core/layo
 import { assign } from "../src/core/layout/placement.ts";
 import { canonicalPolicyText } from "../src/core/layout/placement-policy.ts";
 import { shapeOf } from "../src/core/layout/placement-shape.ts";
-import { exactSharesOf } from "../src/core/layout/placement-shares.ts";
+import { exactSharesOf } from "../test/support/exact-shares.ts";
 import { leastMoves, ownerSets } from "../test/support/least-moves.ts";
 import { loadsOf, movedSlots, nodeId } from "../test/support/placement-cases.ts";
 

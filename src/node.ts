@@ -8,7 +8,7 @@ import type { RebalanceControl } from "./cluster/rebalance/control.ts";
 import type { ClockMonitor } from "./cluster/time/clock-monitor.ts";
 import type { TrafficPoll } from "./cluster/traffic.ts";
 import { assert } from "./core/base/assert.ts";
-import type { ClusterId, NodeId } from "./core/base/ids.ts";
+import type { NodeId } from "./core/base/ids.ts";
 import type { Key } from "./core/base/key.ts";
 import {
   MESSAGE_LIFE_MS,
@@ -18,14 +18,12 @@ import {
   STALE_CACHE_BYTES_DEFAULT,
 } from "./core/base/limits.ts";
 import type { CountingLogger } from "./env/counting-logger.ts";
-import type { Disk, DiskSpace } from "./env/disk.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
 import type { HttpsStatus } from "./env/https-status.ts";
 import type { PeerTlsStatus } from "./env/peer-tls-status.ts";
 import type { ProcessStats } from "./env/process-stats.ts";
 import { Scheduler } from "./env/scheduler.ts";
 import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
-import type { ValueFiles } from "./env/value-files.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
 import { type RunningWorker, startWorker } from "./env/worker.ts";
 import { createApp, type HttpApp } from "./http/app.ts";
@@ -85,27 +83,13 @@ export function peerAuthorityKeys(crypto: Env["crypto"], secrets: readonly Uint8
 }
 
 /** The opened data directory: what openData returns (src/offline/open-data.ts), or the simulator's counterpart. */
-export interface NodeData extends OnlyCopyData {
-  /** Undefined until the node has created or joined a cluster. */
-  readonly clusterId: ClusterId | undefined;
-  setClusterId(id: ClusterId): void;
-  readonly disk: Disk;
-  /** Absent where the free space is unknown. */
-  readonly freeSpace?: () => DiskSpace;
-  readonly values: ValueFiles;
+export interface NodeData
+  extends OnlyCopyData,
+    Pick<DataDirectory, "clusterId" | "setClusterId" | "incarnation" | "forgotten" | "close">,
+    Pick<DataDirectory, "disk" | "freeSpace" | "values"> {
   readonly missingValues?: DataDirectory["missingValues"];
-  /** How often this node was started, counted durably. */
-  readonly incarnation: number;
   /** Undefined where there are no files. */
-  readonly backup?: (
-    version: string,
-    commitNow: () => boolean,
-  ) => Promise<{ readonly path: string; readonly manifest: object }>;
-  /**
-   * The database is new although the node is not: it may have lost rows, dots and Paxos promises. `rows`: rows only.
-   */
-  readonly forgotten: boolean | "rows";
-  close(): void;
+  readonly backup?: DataDirectory["backup"];
 }
 
 export interface GyreNode {

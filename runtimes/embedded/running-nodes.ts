@@ -5,14 +5,11 @@
 import { realpathSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import type { ClientFetch } from "../http-server/listener.ts";
-import type { NodeLogger, NodeOptions } from "./options.ts";
+import type { EmbeddedNode, NodeLogger, NodeOptions } from "./options.ts";
 
 /** What the callers of `createNode` share. It has no classes: each caller may have its own copy of the modules. */
-export interface RunningNode {
-  readonly id: string;
+export interface RunningNode extends Pick<EmbeddedNode, "id" | "failed" | "removed"> {
   readonly fetch: ClientFetch;
-  readonly failed: Promise<Error>;
-  readonly removed: Promise<void>;
   /** Resolves when the node has closed or failed, and has released its directory and addresses. */
   readonly released: Promise<void>;
   /** Null until the node begins to close or fails. */

@@ -1,7 +1,8 @@
 /** Types and constants shared by the listeners of all runtimes. */
-import type { LiveBody } from "../../src/env/live-body.ts";
+
 import type { Logger } from "../../src/env/logger.ts";
 import type { PeerHandler, PeerRequestFilter } from "../../src/env/transport.ts";
+import type { GyreNode } from "../../src/node.ts";
 import type { KeyPair } from "../tls/https-credentials.ts";
 import type { PeerTls } from "../tls/peer-tls.ts";
 
@@ -28,47 +29,10 @@ export interface PeerListenOptions {
   readonly tls?: PeerTls | null;
 }
 
-/**
- * `rawTarget`: the request target as sent, if the runtime exposes it. The URL has lost its dot segments.
- * `wireHeaders`: the headers by lower-case name, if the runtime has already parsed them into an object.
- * `wireBody`: the whole body, if it arrived with the head.
- * `respond`: creates a response faster than `new Response` with a plain object of headers.
- * `respondLive`: sends a long-lived body with status 200, and enforces LIVE_BODY_END_MS.
- * `breakOff`: closes the connection in mid-response, where a failing stream would have side effects.
- * `isGone`: whether the client has closed its connection. Without it, the request's signal tells.
- * `addressOf`: the IP address at the other end of the request's connection, while that is open.
- * `isBodyOurs`: the handler owns the chunks of a streamed body.
- * `isBodyWhole`: whether the body has arrived to its end, where its stream also ends if the connection breaks.
- * `isHost`: the request comes from the embedding application, not from a client.
- * `isDirect`: the embedding application has passed the request on, so it has not waited in a socket of the node.
- * `isHttps`: the request came to the HTTPS listener.
- */
+/** `info` is what the listener knows beyond the Request object. Its `respondLive` enforces LIVE_BODY_END_MS. */
 export type ClientFetch = (
   request: Request,
-  info: {
-    readonly rawTarget?: string;
-    readonly wireHeaders?: Readonly<Record<string, string | readonly string[] | undefined>>;
-    readonly wireBody?: Uint8Array | undefined;
-    readonly respond?:
-      | ((
-          status: number,
-          headers: Record<string, string>,
-          body: string | Uint8Array | ReadableStream<Uint8Array> | null,
-        ) => Response)
-      | undefined;
-    readonly respondLive?:
-      | ((headers: Record<string, string>, body: LiveBody) => Response)
-      | undefined;
-    readonly statusLine?: { statusMessage: string } | undefined;
-    readonly breakOff?: () => void;
-    readonly isGone?: () => boolean;
-    readonly addressOf?: (request: Request) => string | undefined;
-    readonly isBodyOurs?: true;
-    readonly isBodyWhole?: (() => boolean) | undefined;
-    readonly isHost?: true;
-    readonly isDirect?: true;
-    readonly isHttps?: true;
-  },
+  info: NonNullable<Parameters<GyreNode["fetch"]>[1]>,
 ) => Promise<Response> | Response;
 
 export interface ClientListenOptions {

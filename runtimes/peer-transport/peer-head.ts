@@ -18,11 +18,8 @@ const AUTH = /\r\ngyre-auth: *([!-~]+) *\r/i;
 const CLOSES = /\r\nconnection:(?:.*,)?[ \t]*close[ \t]*[,\r]/i;
 const TLS_LINE = `\n${TLS_HEADER}`;
 
-export interface RequestHead {
+export interface RequestHead extends Pick<ResponseHead, "auth" | "bodyBytes" | "keepsConnection"> {
   readonly path: string;
-  readonly auth: string;
-  readonly bodyBytes: number;
-  readonly keepsConnection: boolean;
   readonly knowsTls: boolean;
   /** False if a proxy has removed the header. */
   readonly asksUpgrade: boolean;

@@ -2,14 +2,12 @@
 import process from "node:process";
 import { listenClient } from "../http-server/listen-bun.ts";
 import { listenPeer } from "../peer-transport/listen-peer.ts";
-import { createNetTransport } from "../peer-transport/transport-net.ts";
 import { loadBunSqlite } from "../sqlite/sqlite-bun.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 
 export const bunParts: RuntimeParts = {
   name: `bun ${process.versions["bun"] ?? ""}`,
   loadSqlite: loadBunSqlite,
-  createTransport: createNetTransport,
   listenClient,
   // Bun.serve can neither hand over an upgraded connection, nor accept TLS and plain connections on one port.
   listenPeer,

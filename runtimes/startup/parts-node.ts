@@ -5,7 +5,6 @@ import type { Logger } from "../../src/env/logger.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { listenClient } from "../http-server/listen-node.ts";
 import { listenPeer } from "../peer-transport/listen-peer.ts";
-import { createNetTransport } from "../peer-transport/transport-net.ts";
 import { hasEmbeddedAddon, loadEmbeddedAddon } from "../sqlite/embedded-addon.ts";
 import { canLoadBetterSqlite, loadBetterSqlite } from "../sqlite/sqlite-better.ts";
 import { loadNodeSqlite } from "../sqlite/sqlite-node.ts";
@@ -14,7 +13,6 @@ import type { RuntimeParts } from "./runtime-parts.ts";
 export const nodeParts: RuntimeParts = {
   name: `node ${process.versions.node}`,
   loadSqlite,
-  createTransport: createNetTransport,
   listenClient,
   listenPeer,
 };

@@ -20,6 +20,7 @@ import { openData } from "../../src/offline/open-data.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import { listenHttps } from "../http-server/listen-node.ts";
 import type { ClientFetch, Listener } from "../http-server/listener.ts";
+import { createNetTransport } from "../peer-transport/transport-net.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
@@ -99,7 +100,7 @@ export async function runNode(
     const secrets = readSecrets(config, files, data.ownSecret);
     const tls =
       config.peerTls && (await PeerTls.open(config.peerTls, env, { crypto: env.crypto, secrets }));
-    const transport = parts.createTransport({ responseBytesMax: BODY_LIMITS.peerBytesMax, tls });
+    const transport = createNetTransport({ responseBytesMax: BODY_LIMITS.peerBytesMax, tls });
     const closeTransport = (): void => {
       tls?.close();
       transport.close();

@@ -1,8 +1,6 @@
 import type { Logger } from "../../src/env/logger.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
-import type { Transport } from "../../src/env/transport.ts";
 import type { ClientListenOptions, Listener, PeerListenOptions } from "../http-server/listener.ts";
-import type { NetTransportOptions } from "../peer-transport/transport-net.ts";
 
 /** The parts of a node that differ between runtimes. */
 export interface RuntimeParts {
@@ -10,7 +8,6 @@ export interface RuntimeParts {
   readonly name: string;
   /** `logger` is told if the usual driver does not load, and another takes its place. */
   loadSqlite(logger?: Logger): Promise<SqliteDriver>;
-  createTransport(options: NetTransportOptions): Transport & { close(): void };
   listenClient(options: ClientListenOptions): Promise<Listener>;
   listenPeer(options: PeerListenOptions): Promise<Listener>;
 }

@@ -14,6 +14,7 @@ import {
   PEER_LISTENER_LIMITS,
 } from "../../src/node.ts";
 import { openScratchData } from "../../src/offline/open-data.ts";
+import { createNetTransport } from "../peer-transport/transport-net.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 import { WarmUpClients } from "./warm-up-clients.ts";
 
@@ -95,7 +96,7 @@ async function warmUp(
 ): Promise<number> {
   const endMs = performance.now() + forMs;
   const isOver = () => performance.now() > endMs || isStopping();
-  const transport = parts.createTransport({ responseBytesMax: BODY_LIMITS.peerBytesMax });
+  const transport = createNetTransport({ responseBytesMax: BODY_LIMITS.peerBytesMax });
   const logger = { debug: silent, info: silent, warn: silent, error: silent };
   const env = { ...given, logger, transport };
   const closers: Stage["closers"] = [() => transport.close()];

@@ -95,22 +95,30 @@ function cannotSync(error: unknown): boolean {
 
 /** A new name is durable only when its directory is. */
 export function syncDirectory(path: string): void {
-  const directory = openSync(path, "r");
+  syncFile(path, "r");
+}
+
+export function syncFile(path: string, flags: "r" | "r+" = "r+"): void {
+  const file = openSync(path, flags);
   try {
-    fsyncSync(directory);
+    fsyncSync(file);
   } finally {
-    closeSync(directory);
+    closeSync(file);
   }
 }
 
 /** Each call has a descriptor of its own, because overlapping fsyncs of one descriptor share a single error. */
-export async function syncDirectoryAsync(path: string): Promise<void> {
-  const directory = await open(path, "r");
+export async function syncAsync(path: string, flags: "r" | "r+" = "r+"): Promise<void> {
+  const file = await open(path, flags);
   try {
-    await directory.sync();
+    await file.sync();
   } finally {
-    await directory.close();
+    await file.close();
   }
+}
+
+export function syncDirectoryAsync(path: string): Promise<void> {
+  return syncAsync(path, "r");
 }
 
 /** Does nothing where a directory cannot be synced. @throws if the disk fails. */

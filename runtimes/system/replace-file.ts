@@ -1,6 +1,6 @@
-import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync } from "node:fs";
+import { existsSync, renameSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
-import { syncDirectory } from "./make-directory.ts";
+import { syncDirectory, syncFile } from "./make-directory.ts";
 
 /**
  * Replaces a file atomically, even across a power cut: the new content gets the name only after its fsync. If this
@@ -27,14 +27,5 @@ export function replaceDurably(
     // The next start would use the file, such as a secret, although its name may never reach the disk.
     if (isNew && isRenamed) rmSync(path, { force: true });
     throw error;
-  }
-}
-
-export function syncFile(path: string): void {
-  const file = openSync(path, "r+");
-  try {
-    fsyncSync(file);
-  } finally {
-    closeSync(file);
   }
 }

@@ -19,17 +19,23 @@ import {
   writeFileSync,
   writeSync,
 } from "node:fs";
-import { chmod, copyFile, link, open, rm } from "node:fs/promises";
+import { chmod, copyFile, link, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Files } from "../../src/env/files.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { destinationFault } from "./destination-fault.ts";
 import { idOf, isDatabaseOpen, takeLock } from "./file-lock.ts";
-import { makeDirectory, syncDirectory, syncDirectoryAsync } from "./make-directory.ts";
+import {
+  makeDirectory,
+  syncAsync,
+  syncDirectory,
+  syncDirectoryAsync,
+  syncFile,
+} from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
 import { CAN_READ_AHEAD, openPageFile } from "./page-file.ts";
 import { userSuffix } from "./process-user.ts";
-import { replaceDurably, syncFile } from "./replace-file.ts";
+import { replaceDurably } from "./replace-file.ts";
 import { isFdatasyncDurable, openSyncedFile, rewriteFile } from "./synced-file.ts";
 import { freeGradually, openValueFiles } from "./value-files.ts";
 
@@ -136,7 +142,7 @@ function readIfThere(path: string): Uint8Array | undefined {
   try {
     return new Uint8Array(readFileSync(path));
   } catch (error) {
-    if (isNotFound(error)) return undefined;
+    if (codeOf(error) === "ENOENT") return undefined;
     throw error;
   }
 }
@@ -181,23 +187,10 @@ async function share(from: string, to: string): Promise<void> {
   }
 }
 
-async function syncAsync(path: string): Promise<void> {
-  const file = await open(path, "r+");
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-}
-
 async function sha256Of(path: string): Promise<string> {
   const hash = createHash("sha256");
   for await (const chunk of createReadStream(path)) hash.update(chunk as Uint8Array);
   return hash.digest("hex");
-}
-
-function isNotFound(error: unknown): boolean {
-  return codeOf(error) === "ENOENT";
 }
 
 function codeOf(error: unknown): unknown {

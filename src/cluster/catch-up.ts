@@ -2,12 +2,9 @@
 import type { NodeId } from "../core/base/ids.ts";
 import { majorityOf } from "../core/layout/consistency.ts";
 import { sleep } from "../env/worker.ts";
-import type { AccessTokens } from "./access/access-tokens.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
-import type { Recovery } from "./layout/recovery.ts";
 import type { Membership } from "./members/membership.ts";
 import { PeerError } from "./peers/wire/peer-channel.ts";
-import type { SettingsStore } from "./settings/settings-store.ts";
 
 /**
  * How long unresponsive peers are retried. They may just be slow, and a revocation must arrive before the first request
@@ -70,13 +67,6 @@ function unlessOlder(error: unknown): void {
   if (!(error instanceof PeerError && error.code === "behind")) throw error;
 }
 
-interface Synced {
-  readonly recovery: Recovery;
-  readonly settings: SettingsStore;
-  readonly tokens: AccessTokens;
-  readonly options: Pick<ClusterParts["options"], "env">;
-}
-
 /**
  * Brings this node's layout, namespace settings and access tokens up to date, for a backup.
  *
@@ -85,7 +75,12 @@ interface Synced {
  */
 export async function syncAll(
   membership: Pick<Membership, "self" | "layout" | "liveness">,
-  { recovery, settings, tokens, options }: Synced,
+  {
+    recovery,
+    settings,
+    tokens,
+    options,
+  }: Pick<ClusterParts, "recovery" | "settings" | "tokens" | "options">,
 ): Promise<readonly NodeId[]> {
   const storage = (): NodeId[] =>
     (membership.layout()?.document.members ?? [])

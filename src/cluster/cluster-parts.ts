@@ -163,8 +163,7 @@ export class ClusterParts {
     };
   }
 
-  readonly #announce = (adopted: AdoptedLayout): void =>
-    announce({ ...this.options, members: this.members, own: this.own }, adopted);
+  readonly #announce = (adopted: AdoptedLayout): void => announce(this, adopted);
 
   #makeFirstContact(): FirstContact {
     const { self, env, actorIsNew } = this.options;
@@ -392,14 +391,10 @@ export class ClusterParts {
   }
 
   #makeGossip(): Gossip {
-    const { env, channel, self, config } = this.options;
+    const { config } = this.options;
     return new Gossip({
-      env,
-      channel,
-      self,
-      members: this.members,
+      ...this.#consensus(),
       suspicion: this.suspicion,
-      reachability: this.reachability,
       links: this.links,
       clocks: this.clocks,
       intervalMs: config.gossipIntervalMs,
@@ -411,19 +406,8 @@ export class ClusterParts {
 
 const trimSlash = (url: string): string => url.replace(/\/$/, "");
 
-interface OwnState {
-  readonly options: ClusterOptions;
-  readonly identity: ProcessIdentity;
-  readonly layouts: LayoutStore;
-  readonly clocks: ClockMonitor;
-  readonly disk: DiskMonitor;
-  readonly lastBackup: LastBackup;
-  readonly report: Pick<MemberReport, "process" | "serving" | "reads">;
-  readonly leaving: boolean;
-}
-
 /** The entry that this node gossips about itself. */
-function ownEntry(state: OwnState): MemberEntry {
+function ownEntry(state: ClusterParts): MemberEntry {
   const { options, identity, layouts, clocks, disk, lastBackup, report, leaving } = state;
   const { self, config, load } = options;
   const { keys, bytes, hints } = load();
@@ -471,17 +455,12 @@ function ownEntry(state: OwnState): MemberEntry {
   };
 }
 
-interface Announcing extends Pick<ClusterOptions, "channel" | "self" | "env"> {
-  readonly members: MemberList;
-  readonly own: () => MemberEntry;
-}
-
 /**
  * Sends a decided layout to its members and to all other known nodes. The members' addresses go with it, because a node
  * that adopts the layout may need them at once.
  */
 function announce(
-  { channel, self, env, members, own }: Announcing,
+  { options: { channel, self, env }, members, own }: ClusterParts,
   { document, encoded }: AdoptedLayout,
 ): void {
   const to = new Set<NodeId>(document.members.map((member) => member.id));

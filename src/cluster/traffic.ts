@@ -1,11 +1,12 @@
 /** Collects the request counters and round-trip times of all members, for a client that can reach only one node. */
 import type { NodeId } from "../core/base/ids.ts";
 import type { Clock } from "../env/clock.ts";
+import type { ClusterOptions } from "./layout/cluster-options.ts";
 import { askMember, type Silence } from "./members/ask-member.ts";
 import { KNOWN_MEMBERS_MAX, TRAFFIC_ITEMS_MAX } from "./members/cluster-limits.ts";
 import type { MemberStatus, Membership } from "./members/membership.ts";
 import { controlMessage, serve } from "./peers/wire/control-message.ts";
-import type { MessageHandlers, PeerChannel } from "./peers/wire/peer-channel.ts";
+import type { MessageHandlers } from "./peers/wire/peer-channel.ts";
 import {
   count,
   list,
@@ -65,14 +66,10 @@ export type MemberTraffic = { readonly id: NodeId; readonly region: string } & (
   | { readonly status: Silence }
 );
 
-interface TrafficOptions {
+interface TrafficOptions extends Pick<ClusterOptions, "channel" | "incarnation" | "roundTripMs"> {
   readonly clock: Clock;
-  readonly channel: PeerChannel;
   readonly membership: Pick<Membership, "self" | "members">;
-  readonly incarnation: number;
   readonly totals: () => RequestTotals;
-  /** Undefined until it has been measured. */
-  readonly roundTripMs: (node: NodeId) => number | undefined;
 }
 
 export class TrafficPoll {

@@ -1,7 +1,7 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import { RECEIPT_LIMITS } from "../core/atomic/ledger.ts";
-import { type NodeId, parseRegionId } from "../core/base/ids.ts";
+import { parseRegionId } from "../core/base/ids.ts";
 import { GRACE_DEFAULT_MS, HINT_AGE_MAX_MS, MESSAGE_LIFE_MS } from "../core/base/limits.ts";
 import { HybridClock } from "../core/records/clock.ts";
 import type { DeadlineEnv } from "../env/env.ts";
@@ -19,17 +19,14 @@ import { Sweeper } from "../replication/replica/sweeper.ts";
 import { ValuesUnderWay } from "../replication/replica/values-under-way.ts";
 import { peerPatience } from "../replication/routing/peer-patience.ts";
 import { RESTORED_SIDE_TABLE } from "../storage/contract/side-tables.ts";
+import type { DataDirectory } from "../storage/directory/data-directory.ts";
 import type { Store } from "../storage/store.ts";
 import type { NodeConfig } from "./node-config.ts";
 
 export interface ReplicationParts {
   readonly config: NodeConfig;
   readonly env: DeadlineEnv;
-  readonly data: {
-    readonly nodeId: NodeId;
-    readonly incarnation: number;
-    readonly forgotten: boolean | "rows";
-  };
+  readonly data: Pick<DataDirectory, "nodeId" | "incarnation" | "forgotten">;
   readonly store: Store;
   readonly scheduler: Scheduler;
   readonly client: PeerClient;

@@ -2,14 +2,11 @@
 
 import { decodeLayout } from "../cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
-import type { Hasher } from "../core/base/hasher.ts";
 import { shellWord } from "../core/text/shell-word.ts";
-import type { Clock } from "../env/clock.ts";
-import type { Files } from "../env/files.ts";
-import type { SqliteDriver } from "../env/sqlite.ts";
 import { VERSION } from "../node/node-config.ts";
-import { makeBackup } from "../storage/directory/backup.ts";
+import { type BackupParts, makeBackup } from "../storage/directory/backup.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
+import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
 import type { Manifest } from "../storage/directory/manifest.ts";
 import { type RestoreParts, restoreBackup } from "../storage/directory/restore.ts";
 import {
@@ -24,12 +21,7 @@ import { newCluster, sameCluster } from "./restored-cluster.ts";
 
 export type { DirectoryReport, Manifest, RestoredAccess };
 
-export interface DataWorld {
-  readonly files: Files;
-  readonly driver: SqliteDriver;
-  readonly hasher: Hasher;
-  readonly clock: Clock;
-}
+export type DataWorld = Pick<DataDirectoryOptions, "files" | "driver" | "hasher" | "clock">;
 
 export type OnProgress = (rowsDone: number, rowsTotal: number) => Promise<void>;
 
@@ -62,11 +54,7 @@ async function layoutFault(world: DataWorld, path: string): Promise<string | nul
   });
 }
 
-export interface BackupRequest {
-  readonly data: string;
-  readonly target: string;
-  readonly withSecret: boolean;
-}
+export type BackupRequest = Pick<BackupParts, "data" | "target" | "withSecret">;
 
 /** Backs up a stopped node. @throws DataDirectoryError */
 export async function backupData(

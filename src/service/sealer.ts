@@ -17,8 +17,9 @@ import {
   concatBytes,
   hexToBytes,
 } from "../core/base/bytes.ts";
-import type { ActorId, NamespaceId } from "../core/base/ids.ts";
+import type { ActorId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
+import type { KeyRange } from "../core/base/key-range.ts";
 import { SESSION_BYTES_MAX, TOKEN_BYTES_MAX, TOKEN_ENTRIES_MAX } from "../core/base/limits.ts";
 import { orNull } from "../core/base/or-null.ts";
 import { Memo } from "../core/collections/memo.ts";
@@ -43,10 +44,7 @@ export interface ContextValue {
 }
 
 /** The listing that a cursor continues. */
-export interface CursorRange {
-  readonly namespace: NamespaceId;
-  readonly start: Uint8Array;
-  readonly end: Uint8Array | null;
+export interface CursorRange extends KeyRange {
   readonly reverse: boolean;
 }
 

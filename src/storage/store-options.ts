@@ -1,21 +1,13 @@
-import type { Hasher } from "../core/base/hasher.ts";
-import type { Clock } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
 import type { Env } from "../env/env.ts";
-import type { Logger } from "../env/logger.ts";
-import type { Random } from "../env/random.ts";
 import type { Scheduler } from "../env/scheduler.ts";
 import type { ValueFiles } from "../env/value-files.ts";
 
-export interface StoreOptions {
+export interface StoreOptions
+  extends Pick<Env, "clock" | "hasher" | "random" | "logger" | "failStop"> {
   readonly disk: Disk;
   readonly valueFiles: ValueFiles;
-  readonly clock: Clock;
   readonly scheduler: Scheduler;
-  readonly hasher: Hasher;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly failStop: Env["failStop"];
   /** Whether every row of this node has another owner, so that a corrupt file may be discarded. Defaults to false. */
   readonly isHeldElsewhere?: () => boolean;
   /** The cache's memory budget, in estimated bytes. */

@@ -5,8 +5,8 @@ import type { Assignment, LayoutMember, PlacementPolicy } from "../../src/core/l
 import { replicationFactor } from "../../src/core/layout/layout.ts";
 import { assign } from "../../src/core/layout/placement.ts";
 import { shapeOf } from "../../src/core/layout/placement-shape.ts";
-import { exactSharesOf } from "../../src/core/layout/placement-shares.ts";
 import { buildRing, walk } from "../../src/core/layout/ring.ts";
+import { exactSharesOf } from "../support/exact-shares.ts";
 import { leastMoves } from "../support/least-moves.ts";
 import {
   applyChange,

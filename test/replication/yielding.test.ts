@@ -5,7 +5,6 @@ import { type PartitionId, parseNamespaceId } from "../../src/core/base/ids.ts";
 import { makeKey } from "../../src/core/base/key.ts";
 import { type ActiveLayout, compileLayout } from "../../src/core/layout/active-layout.ts";
 import type { Assignment } from "../../src/core/layout/layout.ts";
-import { withNamespace } from "../../src/core/layout/layout-rules.ts";
 import { forecast } from "../../src/core/rebalance/plan.ts";
 import { nextTurn } from "../../src/env/worker.ts";
 import { NodeUsage } from "../../src/node/node-usage.ts";
@@ -13,6 +12,7 @@ import { incrementPage } from "../../src/replication/backup/increment-page.ts";
 import { checkedLayout } from "../../src/replication/messages/declaration.ts";
 import { syncHorizons } from "../../src/replication/reaping/horizon-exchange.ts";
 import { createTestHasher } from "../support/hasher.ts";
+import { withNamespace } from "../support/layout-at-once.ts";
 import { ReplicationCluster } from "../support/replication-cluster.ts";
 import { recordOf } from "../support/store-bench.ts";
 

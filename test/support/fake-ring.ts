@@ -1,6 +1,5 @@
 /** A ring with scripted responses, which records the requests that it gets. */
 import type {
-  DepartedNode,
   OrderOutcome,
   PlanOutcome,
   RebalanceControl,
@@ -9,6 +8,7 @@ import type {
   RebalanceView,
 } from "../../src/cluster/rebalance/control.ts";
 import { type NodeId, parseNodeId } from "../../src/core/base/ids.ts";
+import type { NamedNode } from "../../src/core/text/node-names.ts";
 
 const A = parseNodeId("0".repeat(31).concat("a"));
 const B = parseNodeId("0".repeat(31).concat("b"));
@@ -75,9 +75,9 @@ export class FakeRing implements RebalanceControl {
   planned: PlanOutcome = { status: "planned", plan: PLAN };
   ordered: OrderOutcome = { status: "ordered", layoutVersion: 4 };
 
-  gone: DepartedNode[] = [];
+  gone: NamedNode[] = [];
 
-  departed(): readonly DepartedNode[] {
+  departed(): readonly NamedNode[] {
     return this.gone;
   }
 

@@ -5,7 +5,8 @@ import type {
   LayoutMember,
   PlacementPolicy,
 } from "../../src/core/layout/layout.ts";
-import { firstLayout, withMembers } from "../../src/core/layout/layout-rules.ts";
+import { firstLayout } from "../../src/core/layout/layout-rules.ts";
+import { withMembers } from "./layout-at-once.ts";
 import { member, regionOf } from "./placement-cases.ts";
 
 /** Stands for the hash of any parent. */

@@ -7,7 +7,7 @@
 import type { NodeId } from "../../src/core/base/ids.ts";
 import type { Assignment, LayoutMember, PlacementPolicy } from "../../src/core/layout/layout.ts";
 import { type Shape, shapeOf } from "../../src/core/layout/placement-shape.ts";
-import { exactSharesOf } from "../../src/core/layout/placement-shares.ts";
+import { exactSharesOf } from "./exact-shares.ts";
 
 /** The reward for meeting a lower bound. It exceeds all real costs together. */
 const MUST = 1_000_000;

@@ -2,13 +2,13 @@
 import { expect } from "bun:test";
 import type { NodeId } from "../../src/core/base/ids.ts";
 import type { LayoutDocument, Leaver } from "../../src/core/layout/layout.ts";
-import { withMembers } from "../../src/core/layout/layout-rules.ts";
 import { legalSuccessor } from "../../src/core/layout/layout-successor.ts";
 import {
   type MemberFacts,
   nextStep,
   type RebalanceStep,
 } from "../../src/core/rebalance/next-step.ts";
+import { withMembers } from "./layout-at-once.ts";
 import { first, hash, next } from "./layout-cases.ts";
 import { member, nodeId } from "./placement-cases.ts";
 

@@ -32,7 +32,7 @@ import type {
   NamespaceEntry,
   PlacementPolicy,
 } from "../../src/core/layout/layout.ts";
-import { firstLayout, withMembers } from "../../src/core/layout/layout-rules.ts";
+import { firstLayout } from "../../src/core/layout/layout-rules.ts";
 import type { NamespaceKind } from "../../src/core/layout/namespace-kind.ts";
 import { HybridClock } from "../../src/core/records/clock.ts";
 import { DiskFullError } from "../../src/env/disk.ts";
@@ -72,6 +72,7 @@ import { RESTORED_SIDE_TABLE } from "../../src/storage/contract/side-tables.ts";
 import { Trees } from "../../src/storage/trees/trees.ts";
 import { digester, FakeStore } from "./fake-store.ts";
 import { createTestHasher } from "./hasher.ts";
+import { withMembers } from "./layout-at-once.ts";
 import {
   byName,
   type HandlersByName,

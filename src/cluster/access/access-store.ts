@@ -8,11 +8,11 @@ import { equalBytes, utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { TOKENS_MAX } from "../../core/base/limits.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import type { Env } from "../../env/env.ts";
-import type { MetaStore, MetaValues } from "../../env/meta-store.ts";
+import type { MetaValues } from "../../env/meta-store.ts";
+import type { ClusterOptions } from "../layout/cluster-options.ts";
 import { ACCESS_DIGEST_BYTES, VOTER_REQUEST } from "../members/cluster-limits.ts";
 import { call, controlMessage } from "../peers/wire/control-message.ts";
-import type { PeerChannel, WireFields } from "../peers/wire/peer-channel.ts";
+import type { WireFields } from "../peers/wire/peer-channel.ts";
 import {
   bytes,
   checked,
@@ -96,10 +96,7 @@ export const TOKENS = controlMessage({
   }),
 });
 
-export interface AccessParts {
-  readonly env: Env;
-  readonly meta: MetaStore;
-  readonly channel: PeerChannel;
+export interface AccessParts extends Pick<ClusterOptions, "env" | "meta" | "channel"> {
   /** Only programs on this machine can reach this node. */
   readonly loopbackOnly: boolean;
   /** This database joined its cluster under a version without tokens, so the cluster was open. */

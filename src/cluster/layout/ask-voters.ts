@@ -1,27 +1,28 @@
 import type { NodeId } from "../../core/base/ids.ts";
-import type { Clock } from "../../env/clock.ts";
+import { DiskFullError } from "../../env/disk.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
-import type { MemberList } from "../members/member-list.ts";
-import type { AdoptedLayout } from "./layout-store.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
+import type { Uses } from "./consensus-parts.ts";
 
-interface Asking<T> {
-  readonly clock: Clock;
-  readonly members: MemberList;
-  readonly self: NodeId;
-  readonly current: AdoptedLayout;
+interface Proposing<T> {
   readonly deadlineMs: number;
-  /** Asks one voter to propose. Must not reject. */
+  readonly decide: () => Promise<T>;
+  /** Asks one voter to propose. @throws PeerError; DiskFullError */
   readonly ask: (voter: NodeId, timeoutMs: number) => Promise<T>;
+  readonly unavailable: (reason: string) => T;
 }
 
 /**
- * Delegates a proposal to a voter, because fewer proposers conflict less. Tries the nearest voter first, and moves on
- * while the outcome is `unavailable`.
+ * A voter decides itself. Any other node delegates to a voter, because fewer proposers conflict less. It tries the
+ * nearest voter first, and moves on while the outcome is `unavailable`.
  */
 export async function askVoters<T extends { readonly status: string }>(
-  { clock, members, self, current, deadlineMs, ask }: Asking<T>,
-  unavailable: (reason: string) => T,
+  { env: { clock }, members, self, layouts }: Uses<"env" | "members" | "self" | "layouts">,
+  { deadlineMs, decide, ask, unavailable }: Proposing<T>,
 ): Promise<T> {
+  const current = layouts.current();
+  if (current === undefined) return unavailable("This node has no layout yet");
+  if (current.document.voters.includes(self)) return decide();
   const region = current.active.regionOf(self);
   const rank = (node: NodeId): number => {
     const member = members.get(node);
@@ -32,7 +33,13 @@ export async function askVoters<T extends { readonly status: string }>(
   for (const voter of [...current.document.voters].sort((a, b) => rank(a) - rank(b))) {
     const timeoutMs = deadlineMs - clock.monotonicMs();
     if (timeoutMs <= 0) break;
-    outcome = await ask(voter, Math.min(timeoutMs, DECISION_TIMEOUT_MS / 2));
+    try {
+      outcome = await ask(voter, Math.min(timeoutMs, DECISION_TIMEOUT_MS / 2));
+    } catch (error) {
+      // DiskFullError: the voters have decided, but this node cannot store the new layout.
+      if (!(error instanceof PeerError || error instanceof DiskFullError)) throw error;
+      outcome = unavailable(error.message);
+    }
     if (outcome.status !== "unavailable") break;
   }
   return outcome;

@@ -1,20 +1,15 @@
 import type { NodeId } from "../../core/base/ids.ts";
-import type { Env } from "../../env/env.ts";
-import type { MemberList } from "../members/member-list.ts";
+import type { MemberParts } from "../members/member-list.ts";
 import type { Reachability } from "../members/reachability.ts";
-import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { LayoutStore } from "./layout-store.ts";
 import type { LayoutProposer } from "./proposer.ts";
 import type { Serial } from "./serial.ts";
 
 /** The dependencies of the parts that decide or adopt layouts. Each part picks the ones it needs. */
-export interface ConsensusParts {
-  readonly env: Env;
-  readonly channel: PeerChannel;
+export interface ConsensusParts extends MemberParts {
   readonly self: NodeId;
   readonly layouts: LayoutStore;
-  readonly members: MemberList;
   readonly reachability: Reachability;
   readonly acceptor: Acceptor;
   readonly proposer: LayoutProposer;

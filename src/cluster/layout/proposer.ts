@@ -4,7 +4,6 @@ import { equalBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import type { Env } from "../../env/env.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import { sleep } from "../../env/worker.ts";
 import {
@@ -13,7 +12,7 @@ import {
   VOTER_REQUEST,
 } from "../members/cluster-limits.ts";
 import { type ControlMessage, call } from "../peers/wire/control-message.ts";
-import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
 import {
   ACCEPT,
   type AcceptedValue,
@@ -23,16 +22,14 @@ import {
   decodeBallot,
   PREPARE,
 } from "./acceptor.ts";
+import type { ClusterOptions } from "./cluster-options.ts";
 import { DECIDED, encodeLayout } from "./layout-codec.ts";
 import type { AdoptedLayout, LayoutStore } from "./layout-store.ts";
 
 /** Sends one phase's request to a voter. @throws PeerError; DiskFullError from this node's own vote */
 type AskVoter<T> = (voter: NodeId) => Promise<VoterResponse<T>>;
 
-export interface ProposerParts {
-  readonly env: Env;
-  readonly channel: PeerChannel;
-  readonly self: NodeId;
+export interface ProposerParts extends Pick<ClusterOptions, "env" | "channel" | "self"> {
   readonly layouts: LayoutStore;
   readonly acceptor: Acceptor;
   readonly meta: Pick<MetaStore, "whenDurable">;

@@ -1,8 +1,6 @@
 /** Push-pull exchange of the member list, the layout version, and digests of the settings and access tokens. */
 import type { NodeId } from "../../core/base/ids.ts";
-import type { Env } from "../../env/env.ts";
 import { call, controlMessage } from "../peers/wire/control-message.ts";
-import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 import { LIVELINESS } from "../peers/wire/probe-message.ts";
 import {
   appended,
@@ -33,7 +31,7 @@ import {
   type MemberEntry,
   memberEntry,
 } from "./member-entry.ts";
-import type { Member, MemberList } from "./member-list.ts";
+import type { Member, MemberParts } from "./member-list.ts";
 import type { Reachability } from "./reachability.ts";
 import type { Suspicion } from "./suspicion.ts";
 
@@ -99,10 +97,7 @@ export const GOSSIP = controlMessage({
   }),
 });
 
-export interface GossipParts {
-  readonly env: Env;
-  readonly channel: PeerChannel;
-  readonly members: MemberList;
+export interface GossipParts extends MemberParts {
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
   readonly links: LinkMonitor;

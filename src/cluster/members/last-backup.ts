@@ -4,7 +4,7 @@
  */
 import { backupAgeMaxMs } from "../../core/base/backup-age.ts";
 import { gauge, type Metric } from "../../core/base/metrics.ts";
-import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
+import { decodeU64s, encodeU64s } from "../../core/encoding/big-endian.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import type { Member } from "./member-list.ts";
@@ -13,7 +13,6 @@ import type { ScheduledBackup } from "./member-report.ts";
 const META = "last-backup";
 /** A row of its own, because version 0.3.0 ignores a longer META. */
 const SCHEDULED_META = "last-scheduled-backup";
-const NUMBER_BYTES = 8;
 /** A later time comes from a wrong clock, and would silence the alert until then. */
 const AHEAD_MAX_MS = 60_000;
 
@@ -26,8 +25,8 @@ export class LastBackup {
   constructor(meta: MetaStore, nowMs: () => number) {
     this.#meta = meta;
     this.#nowMs = nowMs;
-    this.#storedMs = decode(meta.get(META), 1)[0] ?? 0;
-    const [atMs = 0, intervalMs = 0] = decode(meta.get(SCHEDULED_META), 2);
+    this.#storedMs = decodeU64s(meta.get(META), 1)[0] ?? 0;
+    const [atMs = 0, intervalMs = 0] = decodeU64s(meta.get(SCHEDULED_META), 2);
     this.#scheduled = { atMs, intervalMs };
   }
 
@@ -109,8 +108,9 @@ export class LastBackup {
   }
 
   #store(atMs: number, scheduled: ScheduledBackup): void {
-    const rows = new Map([[META, encode(atMs)]]);
-    if (scheduled.atMs > 0) rows.set(SCHEDULED_META, encode(scheduled.atMs, scheduled.intervalMs));
+    const rows = new Map([[META, encodeU64s([atMs])]]);
+    if (scheduled.atMs > 0)
+      rows.set(SCHEDULED_META, encodeU64s([scheduled.atMs, scheduled.intervalMs]));
     this.#meta.setAll(rows);
   }
 }
@@ -118,16 +118,4 @@ export class LastBackup {
 /** The shorter interval wins a tie, so that all nodes agree. */
 function isLater(one: ScheduledBackup, other: ScheduledBackup | null): boolean {
   return other === null || (one.atMs - other.atMs || other.intervalMs - one.intervalMs) > 0;
-}
-
-function encode(...numbers: readonly number[]): Uint8Array {
-  const bytes = new Uint8Array(numbers.length * NUMBER_BYTES);
-  for (const [index, number] of numbers.entries()) writeU64(bytes, index * NUMBER_BYTES, number);
-  return bytes;
-}
-
-/** Empty unless the row has `count` numbers. */
-function decode(row: Uint8Array | undefined, count: number): number[] {
-  if (row?.length !== count * NUMBER_BYTES) return [];
-  return Array.from({ length: count }, (_, index) => readU64(row, index * NUMBER_BYTES));
 }

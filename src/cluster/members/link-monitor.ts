@@ -4,8 +4,7 @@
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import { stallMs } from "../../core/layout/failure-detector.ts";
-import type { Env } from "../../env/env.ts";
-import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import {
   LINK_CUT_MS,
@@ -17,7 +16,7 @@ import {
   UNCONFIRMED_NAMED_MAX,
   UNREACHABLE_PROBES,
 } from "./cluster-limits.ts";
-import type { Member, MemberList } from "./member-list.ts";
+import type { Member, MemberParts } from "./member-list.ts";
 import type { LinksReport } from "./member-report.ts";
 
 const ADVICE =
@@ -26,10 +25,7 @@ const ADVICE =
 
 const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
 
-export interface LinkMonitorParts {
-  readonly env: Env;
-  readonly channel: PeerChannel;
-  readonly members: MemberList;
+export interface LinkMonitorParts extends MemberParts {
   /** The other members of the layout. */
   readonly peers: () => readonly NodeId[];
   /** Rises whenever this process is found to have stalled. */

@@ -2,6 +2,8 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import type { FailureDetector } from "../../core/layout/failure-detector.ts";
+import type { Env } from "../../env/env.ts";
+import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 import { INCARNATION_JUMP_MAX, KNOWN_MEMBERS_MAX } from "./cluster-limits.ts";
 import {
   compareLiveliness,
@@ -37,6 +39,13 @@ export interface MemberListHooks {
 /** Restores what an older node dropped when it relayed `entry`, from another entry of the same process. */
 function completed(entry: MemberEntry, other: MemberEntry): MemberEntry {
   return withNewestReport(withAbilities(entry, other), other);
+}
+
+/** What every part that talks to the members needs. */
+export interface MemberParts {
+  readonly env: Env;
+  readonly channel: PeerChannel;
+  readonly members: MemberList;
 }
 
 export class MemberList {

@@ -4,6 +4,7 @@
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { HttpsStatus } from "../../env/https-status.ts";
+import type { PeerTlsStatus } from "../../env/peer-tls-status.ts";
 import {
   boolean,
   count,
@@ -25,13 +26,7 @@ export interface DiskReport {
   readonly isSlow: boolean;
 }
 
-export interface PeerTlsReport {
-  /** When the first certificate in the node's chain expires. */
-  readonly expiresAtMs: number;
-  readonly allowsPlain: boolean;
-  /** The files on disk are unusable, so the node would not start again. */
-  readonly isReloadRefused: boolean;
-}
+export type PeerTlsReport = Pick<PeerTlsStatus, "expiresAtMs" | "allowsPlain" | "isReloadRefused">;
 
 export interface ProcessReport {
   readonly version: string;

@@ -1,10 +1,12 @@
 /** The view of the cluster that replication and HTTP get. Implemented by cluster.ts; faked in tests. */
 
-import type { NodeId, RegionId, ZoneId } from "../../core/base/ids.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
+import type { NamedNode } from "../../core/text/node-names.ts";
+import type { MemberEntry } from "./member-entry.ts";
 import type { LinksReport, MemberReport } from "./member-report.ts";
 
 /** `unavailable`: why the outcome is unknown. */
@@ -16,14 +18,9 @@ export type DeleteNamespaceOutcome =
 
 export type Liveness = "up" | "suspect" | "down";
 
-export interface MemberStatus {
-  readonly id: NodeId;
-  readonly region: RegionId;
-  readonly zone: ZoneId;
-  readonly role: "storage" | "gateway";
-  /** Client-facing and peer-facing base addresses as the node advertises them; "" if unknown. */
-  readonly url: string;
-  readonly peerUrl: string;
+export interface MemberStatus
+  extends NamedNode,
+    Pick<MemberEntry, "region" | "zone" | "role" | "incarnation" | "keys" | "bytes" | "hints"> {
   readonly state: Liveness;
   /** Set if it is running but cannot be reached at its peer address, with the reason. Its state is then "down". */
   readonly unreachable?: string;
@@ -35,11 +32,6 @@ export interface MemberStatus {
   readonly isStopped?: true;
   /** Null if it is too old to report it. Absent while its report has not arrived. */
   readonly version?: string | null;
-  readonly incarnation: number;
-  readonly keys: number;
-  readonly bytes: number;
-  /** Hinted writes that it holds for unavailable members. */
-  readonly hints: { readonly count: number; readonly bytes: number };
   /** Its clock is more than 5 s from the median of its peers' (the clock-offset alarm). */
   readonly clockIsOff: boolean;
   /** Absent if it is down, or too old to send one. */

@@ -4,18 +4,14 @@
  */
 
 import type { NodeId } from "../../core/base/ids.ts";
-import type { Env } from "../../env/env.ts";
 import { call } from "../peers/wire/control-message.ts";
-import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, REACH_PROBE_MS, UNREACHABLE_PROBES } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
-import type { MemberList } from "./member-list.ts";
+import type { MemberParts } from "./member-list.ts";
 
-export interface ReachabilityParts {
-  readonly env: Env;
-  readonly channel: PeerChannel;
-  readonly members: MemberList;
+export interface ReachabilityParts extends MemberParts {
   /** Whether the node is in the layout. */
   readonly isMember: (node: NodeId) => boolean;
 }

@@ -4,21 +4,17 @@
  * good: a supervisor would otherwise restart a duplicate until it takes the node's place.
  */
 import type { NodeId } from "../../core/base/ids.ts";
-import type { Env } from "../../env/env.ts";
 import { call } from "../peers/wire/control-message.ts";
-import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { CHECK_TIMEOUT_MS, SECOND_PROBE_MS } from "./first-contact.ts";
 import { COPY_ADVICE, type ProcessIdentity } from "./identity.ts";
 import { compareLiveliness, type Liveliness } from "./member-entry.ts";
-import type { MemberList } from "./member-list.ts";
+import type { MemberParts } from "./member-list.ts";
 
-interface Parts {
-  readonly env: Env;
-  readonly channel: PeerChannel;
+interface Parts extends MemberParts {
   readonly self: NodeId;
   readonly identity: ProcessIdentity;
-  readonly members: MemberList;
 }
 
 export class SuccessorCheck {

@@ -10,19 +10,14 @@ import {
   stallMs,
   suspicionTimeoutMs,
 } from "../../core/layout/failure-detector.ts";
-import type { Env } from "../../env/env.ts";
 import { call } from "../peers/wire/control-message.ts";
-import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, PROBE_TIMEOUT_MS, SUSPICION_TICK_MS } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
-import type { Member, MemberList } from "./member-list.ts";
+import type { Member, MemberParts } from "./member-list.ts";
 
-export interface SuspicionParts {
-  readonly env: Env;
-  readonly channel: PeerChannel;
+export interface SuspicionParts extends MemberParts {
   readonly detector: FailureDetector;
-  readonly members: MemberList;
   readonly self: NodeId;
   readonly own: () => MemberEntry;
   /** Whether the node was removed from the cluster permanently. */

@@ -1,11 +1,8 @@
-import type { ClusterId, NodeId } from "../../core/base/ids.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import { FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import type { Metric } from "../../core/base/metrics.ts";
 import { BoundedMap } from "../../core/collections/bounded-map.ts";
 import type { MachineClock } from "../../env/clock.ts";
-import type { DeadlineEnv } from "../../env/env.ts";
-import type { DurabilityBarrier } from "../../env/meta-store.ts";
-import type { Keyring } from "./auth/keyring.ts";
 import type { CallerIdentity } from "./auth/peer-sessions.ts";
 import { PeerCaller } from "./caller/peer-caller.ts";
 import { expired } from "./caller/peer-message.ts";
@@ -16,6 +13,7 @@ import type { PeerLag } from "./lanes/peer-lag.ts";
 import { PeerLane } from "./lanes/peer-lane.ts";
 import { Pinger } from "./lanes/pinger.ts";
 import { ReadBypass } from "./lanes/read-bypass.ts";
+import type { PeerServerOptions } from "./server/peer-server.ts";
 import type { MessageKind, PeerChannel, SendOptions, WireFields } from "./wire/peer-channel.ts";
 import { PROBE } from "./wire/probe-message.ts";
 
@@ -25,20 +23,11 @@ const PING_TIMEOUT_MS = 2_000;
 /** A peer that has not responded for this long may be getting no more requests, and so cannot show that it is back. */
 const AVOIDED_MS = 1_000;
 
-export interface PeerClientOptions {
-  readonly env: DeadlineEnv;
+export interface PeerClientOptions extends Omit<PeerServerOptions, "handlers" | "onDiskFull"> {
   /** See CallerIdentity. */
   readonly sessionClock: MachineClock;
-  readonly self: NodeId;
-  /** Undefined until this node has created or joined a cluster. */
-  readonly clusterId: () => ClusterId | undefined;
-  readonly keyring: Keyring;
   /** The peer-facing base address; undefined if unknown. */
   readonly addressOf: (node: NodeId) => string | undefined;
-  /** D, the cap on every message's timeout. See MESSAGE_LIFE_MS. */
-  readonly messageLifeMs: number;
-  /** See MessageKind.skipsBarrier. */
-  readonly barrier?: DurabilityBarrier;
   /** Runs once per peer and address, before any other message. See FirstContact. @throws PeerError */
   readonly checkFirstContact?: (peer: NodeId, probe: Probe, url: string) => Promise<void>;
   /** See PeerCallerOptions. */

@@ -2,6 +2,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import type { RebalanceAct, WaitReason } from "../../core/rebalance/next-step.ts";
+import type { NamedNode } from "../../core/text/node-names.ts";
 import type { Stall } from "./stall-causes.ts";
 
 /** What an operator wants changed. Each list may be empty. */
@@ -39,10 +40,7 @@ export const NO_ORDER: RebalanceOrder = {
 };
 
 /** A member before and after the change. Bytes are estimated from its reported load. */
-export interface PlannedMember {
-  readonly id: NodeId;
-  readonly url: string;
-  readonly peerUrl: string;
+export interface PlannedMember extends NamedNode {
   readonly region: string;
   readonly zone: string;
   readonly weight: number;
@@ -103,10 +101,7 @@ export type OrderOutcome =
   | OrderRefusal;
 
 /** A member's part in the running rebalance. */
-export interface RebalanceMemberView {
-  readonly id: NodeId;
-  readonly url: string;
-  readonly peerUrl: string;
+export interface RebalanceMemberView extends NamedNode {
   /** `removed` members are not listed. */
   readonly role: "stays" | "joins" | "leaves" | "lost";
   readonly units: number;
@@ -143,28 +138,18 @@ export interface RebalanceView {
   readonly waits: { readonly why: WaitReason; readonly for: readonly NodeId[] } | null;
   readonly lastAct: RebalanceAct | null;
   /** Nodes waiting to join. `takenInMs` is the time until automatic admission; if it is null, see `reason`. */
-  readonly newcomers: readonly {
-    readonly id: NodeId;
-    readonly url: string;
-    readonly peerUrl: string;
+  readonly newcomers: readonly (NamedNode & {
     readonly takenInMs: number | null;
     readonly reason: string;
-  }[];
+  })[];
   readonly members: readonly RebalanceMemberView[];
   /** The copy rate limit of each node. */
   readonly copyBytesPerSecond: number;
 }
 
-/** A former member. Its addresses are "" if this node never knew them. */
-export interface DepartedNode {
-  readonly id: NodeId;
-  readonly url: string;
-  readonly peerUrl: string;
-}
-
 export interface RebalanceControl {
   /** The nodes that have left or were removed. An order for their departure is `unchanged`. */
-  departed(): readonly DepartedNode[];
+  departed(): readonly NamedNode[];
   view(): Promise<RebalanceView>;
   plan(order: RebalanceOrder): Promise<PlanOutcome>;
   /** With a `planId`, refuses if the cluster has changed since that plan. With null, applies unconditionally. */

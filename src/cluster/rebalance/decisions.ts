@@ -8,7 +8,6 @@ import { type LostShard, lostShards, writtenOff } from "../../core/rebalance/los
 import { isAtRest } from "../../core/rebalance/plan.ts";
 import { stoppedRebalance } from "../../core/rebalance/round-steps.ts";
 import { type TargetLayout, withTargetLayout } from "../../core/rebalance/target-layout.ts";
-import { DiskFullError } from "../../env/disk.ts";
 import { inTurns } from "../../env/worker.ts";
 import { askVoters } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
@@ -16,7 +15,7 @@ import { encodeLayout } from "../layout/layout-codec.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import type { Newcomers } from "../layout/newcomers.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
-import { type MessageContext, PeerError } from "../peers/wire/peer-channel.ts";
+import type { MessageContext } from "../peers/wire/peer-channel.ts";
 import type { OrderOutcome, OrderRefusal } from "./control.ts";
 import { prepareTarget } from "./forecast.ts";
 import type { LayoutNotice } from "./layout-notice.ts";
@@ -50,15 +49,14 @@ export class RebalanceDecisions {
   /**
    * Resolves when this node has adopted the resulting layout. The timeout counts from `startMs`, the order's arrival.
    */
-  async propose(proposal: RebalanceProposal, startMs: number): Promise<OrderOutcome> {
-    const { env, layouts, self, members } = this.#parts;
+  propose(proposal: RebalanceProposal, startMs: number): Promise<OrderOutcome> {
     const deadlineMs = startMs + DECISION_TIMEOUT_MS;
-    const current = layouts.current();
-    if (current === undefined) return unavailable("This node has no layout yet");
-    if (current.document.voters.includes(self)) return this.#decide(proposal, deadlineMs);
-    const ask = (voter: NodeId, timeoutMs: number): Promise<OrderOutcome> =>
-      this.#forward(voter, proposal, timeoutMs);
-    return askVoters({ clock: env.clock, members, self, current, deadlineMs, ask }, unavailable);
+    return askVoters(this.#parts, {
+      deadlineMs,
+      decide: () => this.#decide(proposal, deadlineMs),
+      ask: (voter, timeoutMs) => this.#forward(voter, proposal, timeoutMs),
+      unavailable,
+    });
   }
 
   /** Handles a `ring` proposal. @throws PeerError */
@@ -134,18 +132,12 @@ export class RebalanceDecisions {
     timeoutMs: number,
   ): Promise<OrderOutcome> {
     const { channel, layouts, adoptLayout } = this.#parts;
-    try {
-      const options = { timeoutMs, lane: "direct" } as const;
-      const response = await channel.send(voter, RING, RING.request.encode(proposal), options);
-      const { status, reason, layout } = VERDICT.decode(response);
-      if (layout !== null) await adoptLayout(voter, layout);
-      if (status === "ordered") return { status, layoutVersion: layouts.version };
-      return { status, reason };
-    } catch (error) {
-      // DiskFullError: the voters have decided, but this node cannot store the new layout.
-      if (!(error instanceof PeerError || error instanceof DiskFullError)) throw error;
-      return unavailable(error.message);
-    }
+    const options = { timeoutMs, lane: "direct" } as const;
+    const response = await channel.send(voter, RING, RING.request.encode(proposal), options);
+    const { status, reason, layout } = VERDICT.decode(response);
+    if (layout !== null) await adoptLayout(voter, layout);
+    if (status === "ordered") return { status, layoutVersion: layouts.version };
+    return { status, reason };
   }
 
   #decide(proposal: RebalanceProposal, deadlineMs: number): Promise<OrderOutcome> {

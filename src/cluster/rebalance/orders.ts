@@ -4,6 +4,7 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { forcedLayout } from "../../core/rebalance/forced-layout.ts";
+import type { NamedNode } from "../../core/text/node-names.ts";
 import { inTurns } from "../../env/worker.ts";
 import type { JoinAdmission } from "../layout/join-admission.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
@@ -15,7 +16,6 @@ import {
 import type { MemberEntry } from "../members/member-entry.ts";
 import { call } from "../peers/wire/control-message.ts";
 import type {
-  DepartedNode,
   OrderOutcome,
   OrderRefusal,
   PlanOutcome,
@@ -69,7 +69,7 @@ export class RebalanceOrders implements RebalanceControl {
     });
   }
 
-  departed(): readonly DepartedNode[] {
+  departed(): readonly NamedNode[] {
     return (this.#parts.layouts.current()?.document.removed ?? []).map((id) => {
       const { url = "", peerUrl = "" } = this.#entryOf(id) ?? {};
       return { id, url, peerUrl };

@@ -1,26 +1,21 @@
 /** Wires up rebalancing: the driver, operators' orders, and the peer message `ring`. */
 
 import type { ClusterConfig } from "../layout/cluster-options.ts";
-import type { JoinAdmission } from "../layout/join-admission.ts";
-import type { AdoptedLayout } from "../layout/layout-store.ts";
-import type { MemberEntry } from "../members/member-entry.ts";
 import type { MessageContext } from "../peers/wire/peer-channel.ts";
 import { RebalanceDecisions, type RebalanceDecisionsParts } from "./decisions.ts";
 import { RebalanceDriver, type RebalanceDriverParts } from "./driver.ts";
 import { LayoutNotice } from "./layout-notice.ts";
 import { RebalanceMonitor, type RebalanceMonitorParts } from "./monitor.ts";
-import { RebalanceOrders } from "./orders.ts";
+import { RebalanceOrders, type RebalanceOrdersParts } from "./orders.ts";
 import type { RingRequest, RingResponse } from "./proposal.ts";
 import { RebalanceTracker } from "./tracker.ts";
 
 export interface RebalanceParts
   extends Omit<RebalanceDecisionsParts, "notice">,
     Pick<RebalanceDriverParts, "takeSettings">,
-    Omit<RebalanceMonitorParts, "awayMs" | "tracker"> {
+    Omit<RebalanceMonitorParts, "awayMs" | "tracker">,
+    Pick<RebalanceOrdersParts, "admission" | "own" | "announce"> {
   readonly config: ClusterConfig;
-  readonly admission: JoinAdmission;
-  readonly own: () => MemberEntry;
-  readonly announce: (adopted: AdoptedLayout) => void;
 }
 
 export class Rebalancer {

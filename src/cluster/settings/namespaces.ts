@@ -6,7 +6,6 @@ import type { Steps } from "../../core/base/steps.ts";
 import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.ts";
 import { withNamespaceInSteps, withoutNamespace } from "../../core/layout/layout-rules.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
-import { DiskFullError } from "../../env/disk.ts";
 import { inTurns } from "../../env/worker.ts";
 import { askVoters } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
@@ -22,12 +21,7 @@ import type { AdoptedLayout } from "../layout/layout-store.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import type { CreateNamespaceOutcome, DeleteNamespaceOutcome } from "../members/membership.ts";
 import { call, controlMessage } from "../peers/wire/control-message.ts";
-import {
-  type MessageContext,
-  PeerError,
-  type WireFields,
-  type WireValue,
-} from "../peers/wire/peer-channel.ts";
+import type { MessageContext, WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import { asFields, badField, readInt, readString } from "../peers/wire/wire-read.ts";
 import { nullable, ordinal, text, wireStruct } from "../peers/wire/wire-struct.ts";
 import { FeatureSupport, type FeatureSupportParts } from "./feature-support.ts";
@@ -184,31 +178,23 @@ export class Namespaces {
   }
 
   /** A voter proposes directly. Any other node forwards to a voter. */
-  async #propose(proposal: Proposal): Promise<Outcome> {
-    const { env, layouts, self } = this.#parts;
-    const deadlineMs = env.clock.monotonicMs() + DECISION_TIMEOUT_MS;
-    const current = layouts.current();
-    if (current === undefined) return unavailable("This node has no layout yet");
-    if (current.document.voters.includes(self)) return this.#decide(proposal, deadlineMs);
-    const { members } = this.#parts;
-    const ask = (voter: NodeId, timeoutMs: number): Promise<Outcome> =>
-      this.#forward(voter, proposal, timeoutMs);
-    return askVoters({ clock: env.clock, members, self, current, deadlineMs, ask }, unavailable);
+  #propose(proposal: Proposal): Promise<Outcome> {
+    const deadlineMs = this.#parts.env.clock.monotonicMs() + DECISION_TIMEOUT_MS;
+    return askVoters(this.#parts, {
+      deadlineMs,
+      decide: () => this.#decide(proposal, deadlineMs),
+      ask: (voter, timeoutMs) => this.#forward(voter, proposal, timeoutMs),
+      unavailable,
+    });
   }
 
   async #forward(voter: NodeId, proposal: Proposal, timeoutMs: number): Promise<Outcome> {
     const { channel, adoptLayout } = this.#parts;
-    try {
-      // After a timeout the caller asks the next voter. That is safe, because proposals are idempotent.
-      const options = { timeoutMs, lane: "direct" } as const;
-      const { layout, ...outcome } = await call(channel, voter, PROPOSE, proposal, options);
-      if (layout !== null) await adoptLayout(voter, layout);
-      return outcome;
-    } catch (error) {
-      // DiskFullError: the voters have decided, but this node cannot store the new layout.
-      if (!(error instanceof PeerError || error instanceof DiskFullError)) throw error;
-      return unavailable(error.message);
-    }
+    // After a timeout the caller asks the next voter. That is safe, because proposals are idempotent.
+    const options = { timeoutMs, lane: "direct" } as const;
+    const { layout, ...outcome } = await call(channel, voter, PROPOSE, proposal, options);
+    if (layout !== null) await adoptLayout(voter, layout);
+    return outcome;
   }
 
   #decide(proposal: Proposal, deadlineMs: number): Promise<Outcome> {

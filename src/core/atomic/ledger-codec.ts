@@ -10,6 +10,7 @@ import {
 } from "../base/limits.ts";
 import { ByteReader } from "../encoding/byte-reader.ts";
 import { ByteWriter } from "../encoding/byte-writer.ts";
+import type { ChangeResult } from "./operations.ts";
 
 const FORMAT_VERSION = 1;
 /** A receipt keeps this much of a lane and of a request digest. Both are compared only within one key. */
@@ -27,13 +28,7 @@ export type Effect =
       readonly expiresAtMs: number;
     }
   | { readonly status: "touched"; readonly revision: number; readonly expiresAtMs: number }
-  | {
-      readonly status: "taken";
-      readonly revision: number;
-      readonly value: Uint8Array;
-      readonly contentType: string;
-      readonly metadata: string;
-    }
+  | Extract<ChangeResult, { status: "taken" }>
   /** A take whose value had to make space for those of later takes. */
   | { readonly status: "taken-and-dropped" }
   | { readonly status: "absent" }

@@ -31,3 +31,16 @@ export function writeU64(bytes: Uint8Array, at: number, value: number): void {
 export function readU64(bytes: Uint8Array, at: number): number {
   return readU32(bytes, at) * TWO_POW_32 + readU32(bytes, at + 4);
 }
+
+/** Eight bytes for each number. */
+export function encodeU64s(numbers: readonly number[]): Uint8Array {
+  const bytes = new Uint8Array(8 * numbers.length);
+  for (const [index, number] of numbers.entries()) writeU64(bytes, 8 * index, number);
+  return bytes;
+}
+
+/** Empty unless there are exactly `count` numbers. */
+export function decodeU64s(bytes: Uint8Array | undefined, count: number): number[] {
+  if (bytes?.length !== 8 * count) return [];
+  return Array.from({ length: count }, (_, index) => readU64(bytes, 8 * index));
+}

@@ -11,10 +11,6 @@ export class ByteReader {
     this.#bytes = bytes;
   }
 
-  get position(): number {
-    return this.#at;
-  }
-
   get remaining(): number {
     return this.#bytes.length - this.#at;
   }

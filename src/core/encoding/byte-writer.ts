@@ -35,10 +35,6 @@ export class ByteWriter {
     this.#bytes = passingBytes.take(capacity);
   }
 
-  get length(): number {
-    return this.#at;
-  }
-
   #reserve(bytes: number): void {
     const needed = this.#at + bytes;
     if (needed <= this.#bytes.length) return;

@@ -12,7 +12,7 @@ import {
   type PartitionKeyRule,
   partitionKeyRuleOf,
 } from "../base/partition-key.ts";
-import { atOnce, type Steps } from "../base/steps.ts";
+import type { Steps } from "../base/steps.ts";
 import type {
   Assignment,
   LayoutDocument,
@@ -134,10 +134,6 @@ export function* withMembersInSteps(
   return reason === null ? { status: "next", document } : { status: "invalid", reason };
 }
 
-export function withMembers(...args: Parameters<typeof withMembersInSteps>): MembersChange {
-  return atOnce(withMembersInSteps(...args));
-}
-
 /** Reassigns shards immediately. A shard whose policy names regions may end up without an owner. */
 export function* replaceMembers(
   current: LayoutDocument,
@@ -218,10 +214,6 @@ export function* withNamespaceInSteps(
     status: "next",
     document: yield* addNamespace(current, entry, named.policy, parentHash),
   };
-}
-
-export function withNamespace(...args: Parameters<typeof withNamespaceInSteps>): NamespaceCreation {
-  return atOnce(withNamespaceInSteps(...args));
 }
 
 function* addNamespace(
@@ -350,6 +342,6 @@ function isFormed(before: boolean, members: readonly LayoutMember[], expect: num
   return before || members.filter((member) => member.role === "storage").length >= expect;
 }
 
-function isSameMember(a: LayoutMember, b: LayoutMember): boolean {
+export function isSameMember(a: LayoutMember, b: LayoutMember): boolean {
   return a.region === b.region && a.zone === b.zone && a.weight === b.weight && a.role === b.role;
 }

@@ -4,6 +4,7 @@ import { own } from "../base/own.ts";
 import { checkRebalanceStep } from "./change-checks.ts";
 import type { LayoutDocument, LayoutMember, NamespaceEntry } from "./layout.ts";
 import { checkOwnersLeft, validateLayout } from "./layout-checks.ts";
+import { isSameMember } from "./layout-rules.ts";
 import { isSameKind } from "./namespace-kind.ts";
 import { isSamePolicy } from "./placement-policy.ts";
 
@@ -60,12 +61,7 @@ function isSameList<T>(a: readonly T[], b: readonly T[], same: (x: T, y: T) => b
 const isSame = <T>(a: T, b: T) => a === b;
 
 function hasSameMembers(current: LayoutDocument, next: LayoutDocument): boolean {
-  const same = (a: LayoutMember, b: LayoutMember) =>
-    a.id === b.id &&
-    a.region === b.region &&
-    a.zone === b.zone &&
-    a.weight === b.weight &&
-    a.role === b.role;
+  const same = (a: LayoutMember, b: LayoutMember) => a.id === b.id && isSameMember(a, b);
   return isSameList(current.members, next.members, same);
 }
 

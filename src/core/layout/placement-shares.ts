@@ -71,7 +71,7 @@ function split(domains: readonly Domain[], total: number, perWeightMax: number):
   return domains.map((domain) => domain.loadAt(high));
 }
 
-interface Share {
+export interface Share {
   readonly exact: number;
   readonly children: readonly Share[];
   readonly node: number;
@@ -85,22 +85,11 @@ function shareOf(domain: Domain, exact: number, perWeightMax: number): Share {
   return { exact, children, node: domain.node };
 }
 
-function shareTree(shape: Shape, partitions: number): Share {
+export function shareTree(shape: Shape, partitions: number): Share {
   let lightest = Number.POSITIVE_INFINITY;
   for (const member of shape.members) lightest = Math.min(lightest, member.weight);
   // At this load per unit of weight, every node is full.
   return shareOf(tree(shape, partitions), shape.copies * partitions, (2 * partitions) / lightest);
-}
-
-/** The shares before rounding, by node index. */
-export function exactSharesOf(shape: Shape, partitions: number): Float64Array {
-  const shares = new Float64Array(shape.members.length);
-  const visit = (share: Share) => {
-    if (share.node >= 0) shares[share.node] = share.exact;
-    share.children.forEach(visit);
-  };
-  visit(shareTree(shape, partitions));
-  return shares;
 }
 
 /**

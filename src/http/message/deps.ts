@@ -8,14 +8,13 @@ import type { UsagePoll } from "../../cluster/usage/usage-poll.ts";
 import type { MetricSource } from "../../core/base/metrics.ts";
 import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
-import type { Env } from "../../env/env.ts";
 import type { AntiEntropyView } from "../../replication/anti-entropy/anti-entropy-figures.ts";
 import type { LoadOutcome } from "../../replication/backup/load-entries.ts";
 import type { BackupPageOutcome } from "../../replication/backup/merge-page.ts";
 import type { QuarantinePage } from "../../replication/reaping/quarantine.ts";
 import type { ReapingView } from "../../replication/reaping/reaping.ts";
 import type { RestoreView } from "../../replication/recovery/gap-check.ts";
-import type { TokenKeys } from "../../service/sealer.ts";
+import type { ServiceDeps } from "../../service/deps.ts";
 import type { Service } from "../../service/service.ts";
 
 /** This node's own figures, which gossip does not carry. */
@@ -57,13 +56,10 @@ export interface ClusterBackup {
 }
 
 /** What the routes for keys may use. They can change nothing except through the service. */
-export interface KeyDeps {
-  readonly env: Env;
+export interface KeyDeps extends Pick<ServiceDeps, "env" | "settings" | "keyring"> {
   readonly membership: Pick<Membership, "layout">;
-  readonly settings: Pick<NamespaceSettingsStore, "get">;
   /** The only way to keys and values. */
   readonly service: Service;
-  readonly keyring: TokenKeys;
   readonly config: HttpConfig;
   readonly nowForExpiryMs: () => number;
 }

@@ -5,14 +5,13 @@
  */
 
 import type { PartitionId } from "../../core/base/ids.ts";
-import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
+import { decodeU64s, encodeU64s } from "../../core/encoding/big-endian.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Stamp } from "../../core/records/version.ts";
 import type { MetaStore, MetaValues } from "../../env/meta-store.ts";
 
 /** The full name is `reap-horizon/PARTITION/POLICY`. The value is 8 bytes, big-endian. */
 const META_PREFIX = "reap-horizon/";
-const HORIZON_BYTES = 8;
 
 export interface Horizon {
   readonly policy: string;
@@ -33,7 +32,8 @@ export class Horizons {
     for (const name of meta.names(META_PREFIX)) {
       const [number = "", ...policy] = name.slice(META_PREFIX.length).split("/");
       const partition = Number(number) as PartitionId;
-      const stamp = decode(meta.get(name));
+      // An unreadable horizon counts as the maximum. At worst that keeps out a restored row that was safe to merge.
+      const [stamp = Number.MAX_SAFE_INTEGER] = decodeU64s(meta.get(name), 1);
       this.#known.set(name, { policy: policy.join("/"), partition, stamp });
     }
   }
@@ -74,7 +74,9 @@ export class Horizons {
       const before = risen.get(name)?.stamp ?? this.of(policy, partition);
       if (stamp > before) risen.set(name, { policy, partition, stamp });
     }
-    const done = commit(new Map([...risen].map(([name, { stamp }]) => [name, encode(stamp)])));
+    const done = commit(
+      new Map([...risen].map(([name, { stamp }]) => [name, encodeU64s([stamp])])),
+    );
     for (const [name, horizon] of risen) this.#known.set(name, horizon);
     if (risen.size > 0) this.#raises++;
     return done;
@@ -83,16 +85,4 @@ export class Horizons {
 
 function nameOf(policy: string, partition: PartitionId): string {
   return `${META_PREFIX}${partition}/${policy}`;
-}
-
-function encode(stamp: Stamp): Uint8Array {
-  const bytes = new Uint8Array(HORIZON_BYTES);
-  writeU64(bytes, 0, stamp);
-  return bytes;
-}
-
-/** An unreadable horizon counts as the maximum. At worst that keeps out a restored row that was safe to merge. */
-function decode(bytes: Uint8Array | undefined): Stamp {
-  if (bytes?.length !== HORIZON_BYTES) return Number.MAX_SAFE_INTEGER;
-  return readU64(bytes, 0);
 }

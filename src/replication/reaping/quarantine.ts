@@ -5,10 +5,11 @@
 
 import { base64UrlDecode, base64UrlEncode } from "../../core/base/bytes.ts";
 import { QUARANTINE_PAGE_BYTES, QUARANTINE_PAGE_ROWS } from "../../core/base/limits.ts";
+import { orNull } from "../../core/base/or-null.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
 import { bytesOfValue, largeValueOf } from "../../core/records/large-value.ts";
 import { recordBytes } from "../../core/records/record.ts";
-import type { LargeValue } from "../../core/records/version.ts";
+import type { LargeValue, Sibling } from "../../core/records/version.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import type { LargeValues } from "../../storage/contract/large-values.ts";
 import type { RecordStore, SideRecord } from "../../storage/contract/record-store.ts";
@@ -21,18 +22,13 @@ export interface QuarantinedRow {
   readonly siblings: readonly QuarantinedSibling[];
 }
 
-export interface QuarantinedSibling {
-  /** Microseconds since 1970. */
-  readonly stamp: number;
-  readonly deleted: boolean;
+export interface QuarantinedSibling
+  extends Pick<
+    Sibling,
+    "stamp" | "deleted" | "valueBytes" | "contentType" | "metadata" | "expiresAtMs"
+  > {
   /** A large value is a reader, which the receiver of the page must close. */
   readonly value: Uint8Array | ValueReader;
-  readonly valueBytes: number;
-  readonly contentType: string;
-  /** JSON text, "" for none. */
-  readonly metadata: string;
-  /** Milliseconds since 1970, 0 for never. */
-  readonly expiresAtMs: number;
 }
 
 export interface QuarantinePage {
@@ -86,10 +82,7 @@ function writeCursor({ position, namespace, keyBytes }: PositionCursor): string 
 function readCursor(text: string): PositionCursor | undefined {
   const match = /^(\d{1,16})\.(\d{1,10})\.([A-Za-z0-9_-]*)$/.exec(text);
   if (match === null) return undefined;
-  try {
-    const keyBytes = base64UrlDecode(match[3] ?? "");
-    return { position: Number(match[1]), namespace: Number(match[2]), keyBytes };
-  } catch {
-    return undefined;
-  }
+  const keyBytes = orNull(() => base64UrlDecode(match[3] ?? ""));
+  if (keyBytes === null) return undefined;
+  return { position: Number(match[1]), namespace: Number(match[2]), keyBytes };
 }

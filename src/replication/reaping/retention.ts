@@ -7,7 +7,7 @@
 
 import type { PartitionId } from "../../core/base/ids.ts";
 import { QUIET_LIVES } from "../../core/base/limits.ts";
-import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
+import { decodeU64s, encodeU64s } from "../../core/encoding/big-endian.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { isSameSet } from "../../core/layout/shard-owners.ts";
 import { QuietRows, type Sample } from "../../core/records/quiet.ts";
@@ -105,7 +105,7 @@ export class Retention {
     const flat = samples.flatMap((sample) => [sample.atMs, sample.sequence]);
     this.#storedAtMs = this.#r.env.clock.monotonicMs();
     try {
-      this.#r.store.meta.set(RETENTION_META, encodeNumbers([moved, changedMs, ...flat]));
+      this.#r.store.meta.set(RETENTION_META, encodeU64s([moved, changedMs, ...flat]));
       this.#stored = { moved, sequence };
     } catch (error) {
       // Reaping must go on, because it frees space. Only a restart loses the newest samples.
@@ -123,15 +123,8 @@ function shardName(policy: string, partition: PartitionId): string {
   return `${partition}/${policy}`;
 }
 
-function encodeNumbers(numbers: readonly number[]): Uint8Array {
-  const bytes = new Uint8Array(numbers.length * NUMBER_BYTES);
-  for (const [at, number] of numbers.entries()) writeU64(bytes, at * NUMBER_BYTES, number);
-  return bytes;
-}
-
 /** Empty for a missing or malformed entry, so that all rows count as new. */
 function decodeNumbers(bytes: Uint8Array | undefined): number[] {
   if (bytes === undefined || bytes.length % (2 * NUMBER_BYTES) !== 0) return [];
-  const count = bytes.length / NUMBER_BYTES;
-  return Array.from({ length: count }, (_, at) => readU64(bytes, at * NUMBER_BYTES));
+  return decodeU64s(bytes, bytes.length / NUMBER_BYTES);
 }

@@ -4,19 +4,17 @@
  */
 
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
-import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
+import { decodeU64s, encodeU64s } from "../../core/encoding/big-endian.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { ShardOwners } from "../../core/layout/shard-owners.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 
 /** The last rebalance round whose shards this database has copied: 8 bytes, big-endian. */
 const COPIED_META = "wave-copied";
-const ROUND_ID_BYTES = 8;
 
 /** The last rebalance round whose shards are all durable in this database, or 0. */
 export function copiedRound(meta: Pick<MetaStore, "get">): number {
-  const stored = meta.get(COPIED_META);
-  return stored?.length === ROUND_ID_BYTES ? readU64(stored, 0) : 0;
+  return decodeU64s(meta.get(COPIED_META), 1)[0] ?? 0;
 }
 
 export class NewShards {
@@ -41,9 +39,7 @@ export class NewShards {
   /** A change of `meta`. @throws DiskFullError */
   haveCopied(round: number): void {
     if (this.#copied === round) return;
-    const bytes = new Uint8Array(ROUND_ID_BYTES);
-    writeU64(bytes, 0, round);
-    this.#meta.set(COPIED_META, bytes);
+    this.#meta.set(COPIED_META, encodeU64s([round]));
     this.#copied = round;
     this.#layout = null;
   }

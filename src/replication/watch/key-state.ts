@@ -4,17 +4,12 @@ import { equalDots } from "../../core/records/context.ts";
 import { recordDescends } from "../../core/records/record.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 
-export interface ShownValue {
+export interface ShownValue
+  extends Pick<Sibling, "valueBytes" | "contentType" | "metadata" | "expiresAtMs"> {
   /** As a get under the same conflict policy would send it. */
   readonly etag: string;
   /** When the value was last written, in microseconds since 1970. */
   readonly stamp: number;
-  readonly valueBytes: number;
-  readonly contentType: string;
-  /** As stored: JSON text, or empty. */
-  readonly metadata: string;
-  /** 0 for never. */
-  readonly expiresAtMs: number;
   /** The number of live siblings. */
   readonly siblings: number;
   /** Null unless it was asked for and has at most LARGE_VALUE_BYTES. A counter's is its total as decimal text. */

@@ -1,18 +1,17 @@
-import type { Hasher } from "../../core/base/hasher.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import type { Files } from "../../env/files.ts";
-import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../env/sqlite.ts";
+import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { RESTORED_META } from "../contract/meta-names.ts";
 import { RESTORED_SIDE_TABLE } from "../contract/side-tables.ts";
 import type { Durability } from "../tables/schema.ts";
 import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts";
+import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import {
   type BackedUpFile,
   encodeManifest,
   type Holdings,
-  type HoldingsReader,
   MANIFEST_FILE,
   type Manifest,
 } from "./manifest.ts";
@@ -24,10 +23,8 @@ import { type DatabaseFigures, type Finding, verifyDatabase } from "./verify-dat
 const DATABASE_FILE = "gyre.db";
 const SECRET_FILE = "secret";
 
-export interface BackupParts {
-  readonly files: Files;
-  readonly driver: SqliteDriver;
-  readonly hasher: Hasher;
+export interface BackupParts
+  extends Pick<DataDirectoryOptions, "files" | "driver" | "hasher" | "holdingsOf"> {
   /** Gyre's version. */
   readonly version: string;
   readonly nowMs: number;
@@ -44,7 +41,6 @@ export interface BackupParts {
   readonly target: string;
   /** Whether to include the data directory's `secret`. */
   readonly withSecret: boolean;
-  readonly holdingsOf?: HoldingsReader;
   readonly onProgress: (rowsDone: number, rowsTotal: number) => Promise<void>;
 }
 

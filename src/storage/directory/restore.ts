@@ -1,7 +1,5 @@
 import { utf8Encode } from "../../core/base/bytes.ts";
-import type { Hasher } from "../../core/base/hasher.ts";
 import type { Files } from "../../env/files.ts";
-import type { SqliteDriver } from "../../env/sqlite.ts";
 import {
   ACTOR_META,
   NODE_META,
@@ -11,6 +9,7 @@ import {
 } from "../contract/meta-names.ts";
 import { openSqliteDisk } from "../sqlite/open-sqlite-disk.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
+import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import { DirectoryLock } from "./directory-lock.ts";
 import { encodeIdentity, type Identity } from "./identity.ts";
 import { IDENTITY_FILES } from "./identity-file.ts";
@@ -26,10 +25,7 @@ const BOOTS_SKIPPED = 2 ** 16;
 /** An empty directory may contain our own lock, and the directory that ext4 creates on every new file system. */
 const NOT_DATA: readonly string[] = ["lock", "lost+found"];
 
-export interface RestoreParts {
-  readonly files: Files;
-  readonly driver: SqliteDriver;
-  readonly hasher: Hasher;
+export interface RestoreParts extends Pick<DataDirectoryOptions, "files" | "driver" | "hasher"> {
   readonly backup: string;
   readonly target: string;
   /** Meta rows to write in every kind of restore; null deletes a row. */

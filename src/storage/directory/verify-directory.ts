@@ -1,12 +1,10 @@
 import { byteString } from "../../core/base/bytes.ts";
-import type { Hasher } from "../../core/base/hasher.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { Sibling } from "../../core/records/version.ts";
-import { type Files, LockedError } from "../../env/files.ts";
+import { LockedError } from "../../env/files.ts";
 import {
   IN_MEMORY,
   type SqliteDatabase,
-  type SqliteDriver,
   SqliteError,
   type SqliteStatement,
 } from "../../env/sqlite.ts";
@@ -14,6 +12,7 @@ import type { ValueFiles } from "../../env/value-files.ts";
 import { NODE_META } from "../contract/meta-names.ts";
 import { setSpilling } from "../repair/spill.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
+import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import { DirectoryLock, type LockedAccess } from "./directory-lock.ts";
 import { setAsideAdvice } from "./foreign-database.ts";
 import { decodeHighWater } from "./high-water.ts";
@@ -36,11 +35,8 @@ export interface DirectoryReport {
   readonly findings: readonly Finding[];
 }
 
-export interface VerifyParts {
-  readonly path: string;
-  readonly files: Files;
-  readonly driver: SqliteDriver;
-  readonly hasher: Hasher;
+export interface VerifyParts
+  extends Pick<DataDirectoryOptions, "files" | "driver" | "hasher" | "path"> {
   readonly onProgress: (rowsDone: number, rowsTotal: number) => Promise<void>;
 }
 

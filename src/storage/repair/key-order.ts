@@ -5,6 +5,7 @@
  */
 import type { Hasher } from "../../core/base/hasher.ts";
 import { hashOf, positionOf } from "../../core/base/key.ts";
+import type { DiskRow } from "../../env/disk.ts";
 import { type SqliteDatabase, SqliteError, type SqlRow, type SqlValue } from "../../env/sqlite.ts";
 import { RowChecksum } from "../tables/checksum.ts";
 import { bytesOf, numberOf, unpackHead } from "../tables/row-bytes.ts";
@@ -34,11 +35,7 @@ const THIS_ROW = "FROM record NOT INDEXED WHERE +namespace = ? AND +key = ? AND 
 const NAMED_TWICE = `SELECT namespace, key, place, max(sequence) AS newest FROM record NOT INDEXED
   GROUP BY +namespace, +key, +place HAVING count(*) > 1 LIMIT ${DAMAGED_MAX + 1}`;
 
-interface Name {
-  readonly namespace: number;
-  readonly key: Uint8Array;
-  readonly position: number;
-}
+type Name = Pick<DiskRow, "namespace" | "key" | "position">;
 
 interface DamagedRow {
   /** The raw namespace, key and place columns, whatever their types. */

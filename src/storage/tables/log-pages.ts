@@ -1,6 +1,6 @@
 import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../env/sqlite.ts";
+import { PAGE_BYTES } from "./schema.ts";
 
-const PAGE_BYTES = 4096;
 /** Bytes of a row's small columns and its framing within a page. */
 const ROW_OVERHEAD_BYTES = 64;
 /** Log pages that make a checkpoint due: 8 MiB, which blocks all requests for some 50 ms. */

@@ -17,11 +17,12 @@ import {
   parseZoneId,
 } from "../../../src/core/base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "../../../src/core/layout/layout.ts";
-import { firstLayout, withMembers, withNamespace } from "../../../src/core/layout/layout-rules.ts";
+import { firstLayout } from "../../../src/core/layout/layout-rules.ts";
 import { begunRound } from "../../../src/core/rebalance/round-steps.ts";
 import { withTargetLayout } from "../../../src/core/rebalance/target-layout.ts";
 import type { Crypto } from "../../../src/env/crypto.ts";
 import { expectGolden } from "../../support/golden.ts";
+import { withMembers, withNamespace } from "../../support/layout-at-once.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array =>
   new Uint8Array(createHash("sha256").update(bytes).digest());

@@ -6,13 +6,13 @@ import { BELONGS, REUNITING_META } from "../../../src/cluster/layout/layout-stor
 import { ADDRESS_BOOK } from "../../../src/cluster/members/address-book.ts";
 import { PeerError, type WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
-import { withNamespace } from "../../../src/core/layout/layout-rules.ts";
 import {
   ClusterWorld,
   formedWorld,
   MemoryMeta,
   type TestNode,
 } from "../../support/cluster-world.ts";
+import { withNamespace } from "../../support/layout-at-once.ts";
 
 function nodeAt(world: ClusterWorld, index: number): TestNode {
   const node = world.nodes[index];

@@ -2,9 +2,10 @@ import { describe, expect, test } from "bun:test";
 import { type PartitionId, parseClusterId, parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { compileLayout, hasOwnersOf } from "../../../src/core/layout/active-layout.ts";
 import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
-import { firstLayout, withMembers, withNamespace } from "../../../src/core/layout/layout-rules.ts";
+import { firstLayout } from "../../../src/core/layout/layout-rules.ts";
 import { buildRing, walk } from "../../../src/core/layout/ring.ts";
 import type { ShardOwners } from "../../../src/core/layout/shard-owners.ts";
+import { withMembers, withNamespace } from "../../support/layout-at-once.ts";
 import { member, nodeId, regionOf } from "../../support/placement-cases.ts";
 
 const hash = "0".repeat(64);

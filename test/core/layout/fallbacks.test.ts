@@ -7,7 +7,8 @@ import {
   mayBeFallback,
   nextFallback,
 } from "../../../src/core/layout/fallbacks.ts";
-import { firstLayout, withMembers, withNamespace } from "../../../src/core/layout/layout-rules.ts";
+import { firstLayout } from "../../../src/core/layout/layout-rules.ts";
+import { withMembers, withNamespace } from "../../support/layout-at-once.ts";
 import { member, nodeId, regionOf } from "../../support/placement-cases.ts";
 
 const [a, b, c, d] = [nodeId(0), nodeId(1), nodeId(2), nodeId(3)];

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { type NodeId, parseNamespaceId } from "../../../src/core/base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "../../../src/core/layout/layout.ts";
 import { validateLayout } from "../../../src/core/layout/layout-checks.ts";
-import { withNamespace } from "../../../src/core/layout/layout-rules.ts";
+import { withNamespace } from "../../support/layout-at-once.ts";
 import { hash, next, six } from "../../support/layout-cases.ts";
 import { nodeId } from "../../support/placement-cases.ts";
 

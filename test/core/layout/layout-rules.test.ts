@@ -4,12 +4,9 @@ import { MEMBERS_MAX, NAMESPACES_MAX, POLICIES_MAX } from "../../../src/core/bas
 import type { PartitionKeyRule } from "../../../src/core/base/partition-key.ts";
 import type { LayoutDocument, PlacementPolicy } from "../../../src/core/layout/layout.ts";
 import { validateLayout } from "../../../src/core/layout/layout-checks.ts";
-import {
-  withMembers,
-  withNamespace,
-  withoutNamespace,
-} from "../../../src/core/layout/layout-rules.ts";
+import { withoutNamespace } from "../../../src/core/layout/layout-rules.ts";
 import { legalSuccessor } from "../../../src/core/layout/layout-successor.ts";
+import { withMembers, withNamespace } from "../../support/layout-at-once.ts";
 import { first, hash, next, six } from "../../support/layout-cases.ts";
 import { member, nodeId, regionOf } from "../../support/placement-cases.ts";
 

@@ -4,13 +4,9 @@ import { parseClusterId } from "../../../src/core/base/ids.ts";
 import { atOnce } from "../../../src/core/base/steps.ts";
 import type { Assignment, LayoutDocument, LayoutMember } from "../../../src/core/layout/layout.ts";
 import { validateLayout } from "../../../src/core/layout/layout-checks.ts";
-import {
-  replaceMembers,
-  withMembers,
-  withNamespace,
-  withoutNamespace,
-} from "../../../src/core/layout/layout-rules.ts";
+import { replaceMembers, withoutNamespace } from "../../../src/core/layout/layout-rules.ts";
 import { legalSuccessor } from "../../../src/core/layout/layout-successor.ts";
+import { withMembers, withNamespace } from "../../support/layout-at-once.ts";
 import { first, hash, next, six } from "../../support/layout-cases.ts";
 import {
   applyChange,

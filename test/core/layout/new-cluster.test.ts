@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { type NodeId, parseClusterId, parseNodeId } from "../../../src/core/base/ids.ts";
 import { validateLayout } from "../../../src/core/layout/layout-checks.ts";
-import { withMembers, withNamespace } from "../../../src/core/layout/layout-rules.ts";
 import { layoutOfNewCluster } from "../../../src/core/layout/new-cluster.ts";
 import { withTargetLayout } from "../../../src/core/rebalance/target-layout.ts";
+import { withMembers, withNamespace } from "../../support/layout-at-once.ts";
 import { hash, next, six } from "../../support/layout-cases.ts";
 import { member, nodeId } from "../../support/placement-cases.ts";
 

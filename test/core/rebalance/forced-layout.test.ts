@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { atOnce } from "../../../src/core/base/steps.ts";
 import { validateLayout } from "../../../src/core/layout/layout-checks.ts";
-import { withMembers } from "../../../src/core/layout/layout-rules.ts";
 import { forcedLayout } from "../../../src/core/rebalance/forced-layout.ts";
+import { withMembers } from "../../support/layout-at-once.ts";
 import { first, hash, next } from "../../support/layout-cases.ts";
 import { member, nodeId } from "../../support/placement-cases.ts";
 

@@ -2,11 +2,11 @@ import { expect, test } from "bun:test";
 import type { PartitionId } from "../../../src/core/base/ids.ts";
 import { atOnce } from "../../../src/core/base/steps.ts";
 import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
-import { withMembers } from "../../../src/core/layout/layout-rules.ts";
 import { legalSuccessor } from "../../../src/core/layout/layout-successor.ts";
 import { lostShards, writtenOff } from "../../../src/core/rebalance/lost-shards.ts";
 import { begunRound, switchedRound } from "../../../src/core/rebalance/round-steps.ts";
 import { withTargetLayout } from "../../../src/core/rebalance/target-layout.ts";
+import { withMembers } from "../../support/layout-at-once.ts";
 import { first, hash, next } from "../../support/layout-cases.ts";
 import { member, nodeId } from "../../support/placement-cases.ts";
 

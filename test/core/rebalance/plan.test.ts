@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { withMembers } from "../../../src/core/layout/layout-rules.ts";
 import { forecast, isAtRest } from "../../../src/core/rebalance/plan.ts";
 import { withTargetLayout } from "../../../src/core/rebalance/target-layout.ts";
+import { withMembers } from "../../support/layout-at-once.ts";
 import { first, hash, next } from "../../support/layout-cases.ts";
 import { member, nodeId } from "../../support/placement-cases.ts";
 

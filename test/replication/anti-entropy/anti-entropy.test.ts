@@ -5,7 +5,6 @@ import { makeKey } from "../../../src/core/base/key.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../../src/core/base/limits.ts";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
 import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
-import { withNamespace } from "../../../src/core/layout/layout-rules.ts";
 import { encodeBody, encodeHead } from "../../../src/core/records/record-codec.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
@@ -19,6 +18,7 @@ import { rowsOfRange } from "../../../src/replication/anti-entropy/tree-ranges.t
 import { exchangeRecords } from "../../../src/replication/transfer/exchange-records.ts";
 import { encodePush } from "../../../src/replication/transfer/record-messages.ts";
 import { createTestHasher } from "../../support/hasher.ts";
+import { withNamespace } from "../../support/layout-at-once.ts";
 import { MESSAGES } from "../../support/peer-messages.ts";
 import { type FakeNode, fillDisk, ReplicationCluster } from "../../support/replication-cluster.ts";
 import { recordOf } from "../../support/store-bench.ts";

@@ -5,8 +5,8 @@ import { positionOf } from "../../../src/core/base/key.ts";
 import { ANTI_ENTROPY_SPLIT_ROWS } from "../../../src/core/base/limits.ts";
 import { namespaceIdFor } from "../../../src/core/base/partition-key.ts";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
-import { withNamespace } from "../../../src/core/layout/layout-rules.ts";
 import { createTestHasher } from "../../support/hasher.ts";
+import { withNamespace } from "../../support/layout-at-once.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 import { recordOf } from "../../support/store-bench.ts";
 

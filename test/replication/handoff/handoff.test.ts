@@ -3,13 +3,13 @@
 import { describe, expect, test } from "bun:test";
 import { HINT_AGE_MAX_MS } from "../../../src/core/base/limits.ts";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
-import { withMembers } from "../../../src/core/layout/layout-rules.ts";
 import { stableOwners } from "../../../src/core/layout/shard-owners.ts";
 import type { Clock } from "../../../src/env/clock.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { handoffWorker } from "../../../src/replication/handoff/handoff.ts";
 import { hintSideTable } from "../../../src/replication/replica/hint-rows.ts";
 import { done, HintCluster, held, valuesOf } from "../../support/hint-cluster.ts";
+import { withMembers } from "../../support/layout-at-once.ts";
 import type { FakeNode } from "../../support/replication-cluster.ts";
 
 const ONE = { consistency: { level: "one" } } as const;
