@@ -44,6 +44,10 @@ export class Cluster implements Membership {
   readonly settings: NamespaceSettingsStore;
   readonly rebalancer: RebalanceControl;
   readonly access: ClientAccess;
+  /** This node's wall clock against the median of its peers'. */
+  readonly clocks: ClockMonitor;
+  readonly time: TimeSource;
+  readonly lastBackup: LastBackup;
   readonly #options: ClusterOptions;
   readonly #parts: ClusterParts;
   readonly #tasks: BackgroundTasks;
@@ -67,6 +71,9 @@ export class Cluster implements Membership {
     this.settings = this.#parts.settings;
     this.rebalancer = this.#parts.rebalancer.orders;
     this.access = this.#parts.tokens;
+    this.clocks = this.#parts.clocks;
+    this.time = this.#parts.time;
+    this.lastBackup = this.#parts.lastBackup;
   }
 
   clusterId(): ClusterId | undefined {
@@ -168,22 +175,9 @@ export class Cluster implements Membership {
     return layouts.recovering ? { kind: "unknown" } : joining.outlook.current();
   }
 
-  /** This node's wall clock against the median of its peers'. */
-  get clocks(): ClockMonitor {
-    return this.#parts.clocks;
-  }
-
   /** This node's fsync time against its peers', as of the latest gossip round. */
   get disk(): DiskReport {
     return this.#parts.disk.report.disk;
-  }
-
-  get lastBackup(): LastBackup {
-    return this.#parts.lastBackup;
-  }
-
-  get time(): TimeSource {
-    return this.#parts.time;
   }
 
   members(): readonly MemberStatus[] {

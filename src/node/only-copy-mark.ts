@@ -14,7 +14,11 @@ export interface OnlyCopyData {
 /** The retry interval after a full disk. An attempt costs two small writes. */
 const AGAIN_MS = 10_000;
 
-/** REQUIRES: the cluster is not started yet, because the worker must see the layout that it announces at its start. */
+/**
+ * Keeps `onlyCopy` in the identity file true while some shard has no other owner. If the disk has space for a new
+ * layout but not for the identity file, the layout is adopted anyway and the mark is written later.
+ * REQUIRES: the cluster is not started yet, because the worker must see the layout that it announces at its start.
+ */
 export function onlyCopyWorkers(
   { nodeId, setOnlyCopy }: OnlyCopyData,
   logger: Logger,
@@ -22,61 +26,23 @@ export function onlyCopyWorkers(
   isDiskStalled: () => boolean = () => false,
 ): Worker[] {
   if (setOnlyCopy === undefined) return [];
-  const mark = new OnlyCopyMark(nodeId, logger, setOnlyCopy, isDiskStalled);
-  cluster.onLayout((layout) => mark.follow(layout));
-  return [mark];
-}
-
-/**
- * Keeps `onlyCopy` in the identity file true while some shard has no other owner. If the disk has space for a new
- * layout but not for the identity file, the layout is adopted anyway and the mark is written later.
- */
-class OnlyCopyMark implements Worker {
-  readonly name = "only-copy-mark";
-  readonly #self: NodeId;
-  readonly #logger: Logger;
-  readonly #write: (isOnlyCopy: boolean) => void;
-  readonly #isDiskStalled: () => boolean;
   /** The mark that could not be written yet; null when there is none. */
-  #owed: boolean | null = null;
-
-  /** `write`: DataDirectory.setOnlyCopy. */
-  constructor(
-    self: NodeId,
-    logger: Logger,
-    write: (isOnlyCopy: boolean) => void,
-    isDiskStalled: () => boolean,
-  ) {
-    this.#isDiskStalled = isDiskStalled;
-    this.#self = self;
-    this.#logger = logger;
-    this.#write = write;
-  }
-
-  follow(layout: ActiveLayout): void {
-    this.#set(isOnlyCopy(layout, this.#self));
-  }
-
-  step(): Promise<number> {
-    if (this.#owed !== null) this.#set(this.#owed);
-    return Promise.resolve(AGAIN_MS);
-  }
-
-  #set(isOnlyCopy: boolean): void {
-    if (this.#isDiskStalled()) {
+  let owed: boolean | null = null;
+  const mark = (isOnlyCopy: boolean): void => {
+    if (isDiskStalled()) {
       // The write would block the event loop until the disk responds.
-      this.#owed = isOnlyCopy;
+      owed = isOnlyCopy;
       return;
     }
-    const isFirst = this.#owed === null;
+    const isFirst = owed === null;
     try {
-      this.#write(isOnlyCopy);
-      this.#owed = null;
+      setOnlyCopy(isOnlyCopy);
+      owed = null;
     } catch (error) {
       if (!(error instanceof DataDirectoryError)) throw error;
-      this.#owed = isOnlyCopy;
+      owed = isOnlyCopy;
       if (!isFirst) return;
-      this.#logger.error("only-copy-not-written", {
+      logger.error("only-copy-not-written", {
         isOnlyCopy,
         reason: error.message,
         consequence: isOnlyCopy
@@ -84,5 +50,11 @@ class OnlyCopyMark implements Worker {
           : "until then, a start on a damaged database is refused",
       });
     }
-  }
+  };
+  cluster.onLayout((layout) => mark(isOnlyCopy(layout, nodeId)));
+  const step = (): Promise<number> => {
+    if (owed !== null) mark(owed);
+    return Promise.resolve(AGAIN_MS);
+  };
+  return [{ name: "only-copy-mark", step }];
 }

@@ -126,88 +126,40 @@ function batchResults(): Json {
 }
 
 function keyPaths(): Json {
-  return {
-    ...inBothKeyForms("/v1/kv/{ns}", {
-      get: getOperation("getKey", "Get a value", BYTES),
-      head: getOperation("headKey", "The headers of a get", null),
-      put: operation({
-        id: "putKey",
-        tag: "Keys",
-        summary: "Put a value",
-        description:
-          "With Gyre-Context, the write replaces the versions that the context covers. Without it, the write " +
-          "replaces what its coordinator holds. The response has a Gyre-Context only if the record then has a " +
-          "single sibling. If-Match is a lock between coordinators only in an atomic namespace.",
-        parameters: [
-          ...KEY_PATH,
-          ...WRITE_TERMS,
-          "ttl",
-          "expires",
-          "context",
-          "metadata",
-          ...WRITE_CONDITIONS,
-        ],
-        body: BYTES,
-        responses: { 204: response("Stored.", null, WRITE_HEADERS) },
-        problems: [400, 403, 404, 408, 409, 412, 413, 414, 415, 422, 429, 500, 503, 507],
-      }),
-      post: changeOperation(),
-      delete: operation({
-        id: "deleteKey",
-        tag: "Keys",
-        summary: "Delete a value",
-        description:
-          "Writes a tombstone. Idempotent: the status is 204 even if the key was missing.",
-        parameters: [...KEY_PATH, ...WRITE_TERMS, "context", ...WRITE_CONDITIONS],
-        responses: { 204: response("Deleted.", null, WRITE_HEADERS.slice(1)) },
-        problems: [400, 403, 404, 409, 412, 414, 422, 429, 500, 503, 507],
-      }),
+  return inBothKeyForms("/v1/kv/{ns}", {
+    get: getOperation("getKey", "Get a value", BYTES),
+    head: getOperation("headKey", "The headers of a get", null),
+    put: operation({
+      id: "putKey",
+      tag: "Keys",
+      summary: "Put a value",
+      description:
+        "With Gyre-Context, the write replaces the versions that the context covers. Without it, the write " +
+        "replaces what its coordinator holds. The response has a Gyre-Context only if the record then has a " +
+        "single sibling. If-Match is a lock between coordinators only in an atomic namespace.",
+      parameters: [
+        ...KEY_PATH,
+        ...WRITE_TERMS,
+        "ttl",
+        "expires",
+        "context",
+        "metadata",
+        ...WRITE_CONDITIONS,
+      ],
+      body: BYTES,
+      responses: { 204: response("Stored.", null, WRITE_HEADERS) },
+      problems: [400, 403, 404, 408, 409, 412, 413, 414, 415, 422, 429, 500, 503, 507],
     }),
-    "/v1/keys/{ns}": { get: listKeys() },
-    "/v1/batch/{ns}": {
-      post: operation({
-        id: "batch",
-        tag: "Keys",
-        summary: "Up to 1000 operations on keys",
-        description:
-          "The operations are independent. In a plain namespace each key may occur once; in the others, operations " +
-          "on one key run in order. Each result has the status of the equivalent single " +
-          "request. Omit optional fields; null is not allowed. The response has the request's type. " +
-          "In MessagePack, values are bytes instead of base64.",
-        parameters: ["ns", "consistency", "r", "w", "sloppy", "conflict", "session", "writeId"],
-        body: batchBody("BatchRequest"),
-        responses: { 200: batchResults() },
-        problems: [400, 403, 404, 408, 413, 415, 429, 500, 503],
-      }),
-    },
-  };
-}
-
-function listKeys(): Json {
-  return operation({
-    id: "listKeys",
-    tag: "Keys",
-    summary: "List keys in byte order",
-    description:
-      "Reads the owners of each partition that the consistency level needs, so a page is never partial.",
-    parameters: [
-      "ns",
-      ...LIST_RANGE,
-      "limit",
-      "cursor",
-      "listConsistency",
-      "conflict",
-      "listValues",
-      "session",
-    ],
-    responses: {
-      200: response(
-        "A page. A short or empty one need not be the last. MessagePack needs values=true.",
-        batchBody("KeyPage"),
-        ["Gyre-Session"],
-      ),
-    },
-    problems: [400, 403, 404, 414, 422, 429, 500, 503],
+    post: changeOperation(),
+    delete: operation({
+      id: "deleteKey",
+      tag: "Keys",
+      summary: "Delete a value",
+      description: "Writes a tombstone. Idempotent: the status is 204 even if the key was missing.",
+      parameters: [...KEY_PATH, ...WRITE_TERMS, "context", ...WRITE_CONDITIONS],
+      responses: { 204: response("Deleted.", null, WRITE_HEADERS.slice(1)) },
+      problems: [400, 403, 404, 409, 412, 414, 422, 429, 500, 503, 507],
+    }),
   });
 }
 
@@ -297,7 +249,7 @@ export function openApiDocument(version: string): Json {
     security: [{ clientToken: [] }],
     paths: {
       ...keyPaths(),
-      ...paths("Keys", WATCH_OPERATIONS),
+      ...paths("Keys", MULTI_KEY_OPERATIONS),
       ...paths("Namespaces", NAMESPACE_OPERATIONS),
       ...clusterPaths(),
       ...paths("Cluster", REBALANCE_OPERATIONS),
@@ -365,7 +317,44 @@ const STREAM: Json = {
   },
 };
 
-const WATCH_OPERATIONS: Operations = {
+const MULTI_KEY_OPERATIONS: Operations = {
+  "GET /v1/keys/{ns}": {
+    id: "listKeys",
+    summary: "List keys in byte order",
+    description:
+      "Reads the owners of each partition that the consistency level needs, so a page is never partial.",
+    parameters: [
+      "ns",
+      ...LIST_RANGE,
+      "limit",
+      "cursor",
+      "listConsistency",
+      "conflict",
+      "listValues",
+      "session",
+    ],
+    responses: {
+      200: response(
+        "A page. A short or empty one need not be the last. MessagePack needs values=true.",
+        batchBody("KeyPage"),
+        ["Gyre-Session"],
+      ),
+    },
+    problems: [400, 403, 404, 414, 422, 429, 500, 503],
+  },
+  "POST /v1/batch/{ns}": {
+    id: "batch",
+    summary: "Up to 1000 operations on keys",
+    description:
+      "The operations are independent. In a plain namespace each key may occur once; in the others, operations " +
+      "on one key run in order. Each result has the status of the equivalent single " +
+      "request. Omit optional fields; null is not allowed. The response has the request's type. " +
+      "In MessagePack, values are bytes instead of base64.",
+    parameters: ["ns", "consistency", "r", "w", "sloppy", "conflict", "session", "writeId"],
+    body: batchBody("BatchRequest"),
+    responses: { 200: batchResults() },
+    problems: [400, 403, 404, 408, 413, 415, 429, 500, 503],
+  },
   "GET /v1/watch/{ns}": {
     id: "watch",
     summary: "Watch a key or a prefix",

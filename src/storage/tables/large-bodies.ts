@@ -7,6 +7,7 @@
  * size of their values.
  */
 import { INLINE_BYTES_MAX } from "../../core/base/limits.ts";
+import type { DiskRow } from "../../env/disk.ts";
 import type { SqliteDatabase, SqliteStatement, SqlRow } from "../../env/sqlite.ts";
 import { bytesOf } from "./row-bytes.ts";
 
@@ -64,12 +65,7 @@ export class LargeBodies {
   }
 
   /** Returns the bytes to store in the row itself. */
-  put(row: {
-    readonly position: number;
-    readonly sequence: number;
-    readonly body: Uint8Array;
-    readonly valueBytes?: number | undefined;
-  }): Uint8Array {
+  put(row: Pick<DiskRow, "position" | "sequence" | "body" | "valueBytes">): Uint8Array {
     if (row.valueBytes === undefined && row.body.length <= INLINE_BYTES_MAX) return row.body;
     this.#put.run(row.sequence, row.position, row.body, row.valueBytes ?? null);
     return NO_BYTES;
