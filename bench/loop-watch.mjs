@@ -6,7 +6,8 @@ import { readFileSync } from "node:fs";
 import process from "node:process";
 import { isMainThread } from "node:worker_threads";
 
-const EVERY_MS = 5;
+/** A longer interval costs less processor time, and may miss that much of a stall. */
+const EVERY_MS = Number(process.env.LOOP_WATCH_MS ?? 5);
 const REPORT_FROM_MS = 5;
 
 /** This thread's time running and time waiting for a CPU, in ms. Linux only. */

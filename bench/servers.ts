@@ -24,7 +24,7 @@ const ROOT = fileURLToPath(new URL("../", import.meta.url));
 const LOOP_WATCH = fileURLToPath(new URL("loop-watch.mjs", import.meta.url));
 
 /** The kernel counts processor time in hundredths of a second. */
-const CLOCK_TICK_MS = 10;
+export const CLOCK_TICK_MS = 10;
 
 /** Offset from a node's client port to its peer port. */
 export const PEER_PORT = 50;
@@ -52,7 +52,7 @@ const children = new Set<ChildProcess>();
 const folders = new Set<string>();
 
 /** Kills the child when this process exits, including after an error or a signal. */
-function endWithThis(child: ChildProcess): void {
+export function endWithThis(child: ChildProcess): void {
   children.add(child);
   child.once("exit", () => children.delete(child));
 }
@@ -112,7 +112,7 @@ export class Server {
   }
 
   /** Resolves with the time to ready in ms, which it checks every `pollMs`. */
-  async start(pollMs = 20): Promise<number> {
+  async start(pollMs = 20, readyUrl = this.#readyUrl): Promise<number> {
     await assertFree(this.port);
     const startedMs = performance.now();
     const [program = "", ...args] = this.#command;
@@ -134,7 +134,7 @@ export class Server {
     });
     for (;;) {
       try {
-        const response = await fetch(this.#readyUrl);
+        const response = await fetch(readyUrl);
         await response.arrayBuffer();
         if (response.ok) return performance.now() - startedMs;
       } catch {

@@ -367,6 +367,7 @@ const BENCHMARKS = [
   "bench:atomic --stores gyre --seconds 1 --rounds 1 --warmup 1",
   "bench:backup-memory --keys 2000",
   "bench:bulk --seconds 1 --rounds 1 --keys 10000",
+  "bench:capacity --keys 5000 --times 1 --only rebuild,restart,add,restore",
   "bench:cold --setups one --keys 30000 --seconds 1",
   "bench:disk --stores node --only all-slow --seconds 1",
   "bench:gray --stores node --only frozen --seconds 1",
@@ -398,7 +399,7 @@ function benchmarkStep(size: Size): Step {
   return {
     name: "benchmarks",
     what: size("each benchmark at full size", "a second of each benchmark"),
-    minutes: 105,
+    minutes: 165,
     needs: ["history", "cc", "etcd", "strace"],
     isFirst: true,
     runs: BENCHMARKS.map((small) => {

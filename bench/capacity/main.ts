@@ -1,0 +1,205 @@
+/**
+ * Three nodes with one million and with ten million keys, through every operation that handles all rows. Prints each
+ * row of a Markdown table as its phase ends. Exits with 1 for wrong data or a broken limit (report.ts).
+ *
+ *     npm run bench:capacity [-- --keys 100000] [--times 1] [--only rebuild,add] [--runtime bun] [--filled DIR]
+ *
+ * docs/development/benchmarks.md describes the method. It needs Linux, and a C compiler for `cold`.
+ */
+import { existsSync, mkdirSync, statfsSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { readCommandLine } from "../../test/support/command-line.ts";
+import { SlowDisk } from "../cold/slow-disk.ts";
+import { runCommand, Workspace } from "../servers.ts";
+import { row } from "../usual.ts";
+import { Cluster, type Setup } from "./cluster.ts";
+import type { Comparison } from "./compare.ts";
+import { succeeded, Template, VALUE_BYTES } from "./files.ts";
+import { backUp, cleanUp, copyToFourth, rebuild, restart, restore } from "./phases.ts";
+import { brokenLimits, cellsOf, type Figures, type Result, TITLES } from "./report.ts";
+
+const AT_EACH_SIZE = ["rebuild", "restart", "backup", "add", "restore"] as const;
+const PHASES = [...AT_EACH_SIZE, "cold", "far"] as const;
+const FAR_ROUND_TRIP_MS = 200;
+/** A key's share of one database or backup, with a margin. */
+const FILE_BYTES_PER_KEY = 480;
+/** Four databases and a backup. */
+const FILES_MAX = 5;
+
+const values = await readCommandLine({
+  name: "npm run bench:capacity --",
+  description: "Rebuild, restart, backup, rebalance and restore with millions of keys",
+  options: {
+    keys: {
+      type: "count",
+      default: 1_000_000,
+      min: 100,
+      description: `The smaller size, in values of ${VALUE_BYTES} bytes`,
+    },
+    times: {
+      type: "count",
+      default: 10,
+      description: "The larger size, as a multiple. 1 omits it",
+    },
+    only: {
+      type: "choices",
+      of: PHASES,
+      default: PHASES.join(),
+      description: "Phases. restore includes backup, and far includes rebuild",
+    },
+    runtime: {
+      type: "choice",
+      of: ["node", "bun"],
+      default: "node",
+      description: "The nodes' runtime",
+    },
+    filled: {
+      type: "text",
+      hint: "DIR",
+      description: "Keep the filled databases here, and reuse them",
+    },
+    port: { type: "count", default: 7900, description: "First of the 100 ports used" },
+  },
+});
+
+const results: Result[] = [];
+const failures: string[] = [];
+
+function report(phase: string, keys: number, figures: Figures): void {
+  const result = { ...figures, phase, keys };
+  row(...cellsOf(result));
+  const broken = brokenLimits(result, results);
+  for (const text of broken) console.error(`  ${text}`);
+  failures.push(...broken);
+  results.push(result);
+}
+
+/** Reports the work between the phases on stderr. */
+async function step(done: string, work: Promise<unknown>): Promise<void> {
+  const beganMs = performance.now();
+  await work;
+  console.error(`  ${done} in ${((performance.now() - beganMs) / 1000).toFixed(1)} s`);
+}
+
+function requireSpace(folder: string, rows: number): void {
+  const { bavail, bsize } = statfsSync(folder);
+  const [neededGB, freeGB] = [(rows * FILE_BYTES_PER_KEY) / 1e9, (bavail * bsize) / 1e9];
+  if (neededGB <= freeGB) return;
+  console.error(
+    `Cannot write ${neededGB.toFixed(1)} GB to ${folder}: ${freeGB.toFixed(1)} GB are free.`,
+  );
+  console.error("Lower --keys or --times, or choose another disk with TMPDIR and --filled.");
+  process.exit(2);
+}
+
+/** Returns the cluster stopped. */
+async function filledCluster(template: Template, setup: Setup): Promise<Cluster> {
+  const cluster = new Cluster(setup);
+  const form = async (): Promise<void> => {
+    await cluster.start();
+    await cluster.settle();
+    await cluster.stop();
+  };
+  await Promise.all([form(), step(`prepared ${template.keys} keys`, template.write())]);
+  await step(
+    "filled the nodes",
+    template.install(cluster.members.map(({ directory }) => directory)),
+  );
+  return cluster;
+}
+
+async function verifyAndRemove(
+  cluster: Cluster,
+  template: Template,
+  equal: Comparison["equal"],
+): Promise<void> {
+  await cluster.stop();
+  const files = cluster.members.map(({ file }) => file);
+  await step("verified every copy", template.verify(files, equal));
+  cluster.workspace.remove();
+}
+
+/** The phases share one cluster, because each start of a node walks all its rows. */
+async function measureSize(
+  template: Template,
+  only: readonly (typeof PHASES)[number][],
+): Promise<void> {
+  if (!AT_EACH_SIZE.some((phase) => only.includes(phase))) return;
+  const { keys } = template;
+  const backups = new Workspace();
+  const folder = join(backups.path, "backup");
+  const cluster = await filledCluster(template, values);
+  const [, , third] = cluster.members;
+  const hasBackup = only.includes("backup") || only.includes("restore");
+  await cluster.start();
+  if (only.includes("rebuild")) {
+    report("rebuild", keys, await rebuild(cluster, keys, []));
+    await step("verified the rebuilt node", template.verify([third.file], "records"));
+  }
+  if (only.includes("restart")) report("restart", keys, await restart(cluster, keys));
+  if (!third.server.isRunning) await third.start();
+  if (hasBackup) report("backup", keys, await backUp(cluster, keys, folder));
+  if (only.includes("add")) {
+    report("add: copy", keys, await copyToFourth(cluster));
+    report("add: cleanup", keys, await cleanUp(cluster, keys));
+  }
+  await verifyAndRemove(cluster, template, "records");
+  if (only.includes("restore")) {
+    const empty = new Cluster(values);
+    await empty.start();
+    report("restore", keys, await restore(empty, keys, folder));
+    await verifyAndRemove(empty, template, "values");
+  } else if (hasBackup) {
+    await step("verified the backup", succeeded(runCommand(["verify", folder]), "gyre verify"));
+  }
+  backups.remove();
+}
+
+async function measureCold(template: Template): Promise<void> {
+  const cluster = await filledCluster(template, values);
+  const disks = cluster.members.map(({ server, file }) => {
+    const disk = new SlowDisk(values.runtime, file);
+    server.wrapper = [...server.wrapper, ...disk.wrapper];
+    return disk;
+  });
+  await cluster.start();
+  report("cold", template.keys, await rebuild(cluster, template.keys, disks));
+  await verifyAndRemove(cluster, template, "records");
+}
+
+async function measureFar(template: Template): Promise<void> {
+  const cluster = await filledCluster(template, { ...values, roundTripMs: FAR_ROUND_TRIP_MS });
+  await cluster.start();
+  report("far", template.keys, await rebuild(cluster, template.keys, []));
+  await verifyAndRemove(cluster, template, "records");
+}
+
+const { keys, times, only, filled = new Workspace().path } = values;
+mkdirSync(filled, { recursive: true });
+const smaller = new Template(filled, keys, "sorted");
+const larger = new Template(filled, keys * times, "sorted");
+// The disk's read-ahead would make a scan of a sorted file nearly free.
+const scattered = new Template(filled, keys, "random");
+
+const hasLarger = times > 1 && AT_EACH_SIZE.some((phase) => only.includes(phase));
+const rowsToFill = (template: Template, isUsed: boolean): number =>
+  isUsed && !existsSync(template.file) ? template.keys : 0;
+const newRows =
+  rowsToFill(smaller, true) +
+  rowsToFill(larger, hasLarger) +
+  rowsToFill(scattered, only.includes("cold"));
+const isSameDisk = statSync(filled).dev === statSync(tmpdir()).dev;
+requireSpace(tmpdir(), FILES_MAX * (hasLarger ? larger.keys : keys) + (isSameDisk ? newRows : 0));
+requireSpace(filled, newRows);
+
+row(...TITLES);
+row(...TITLES.map(() => "---"));
+await measureSize(smaller, only.includes("far") ? [...only, "rebuild"] : only);
+if (only.includes("cold")) await measureCold(scattered);
+if (only.includes("far")) await measureFar(smaller);
+if (hasLarger) await measureSize(larger, only);
+console.log(`\nThe data is correct. Broken limits: ${failures.length}`);
+for (const text of failures) console.log(`- ${text}`);
+process.exit(failures.length > 0 ? 1 : 0);
