@@ -228,6 +228,7 @@ export interface SimOptions {
   readonly partitionKeys?: PartitionKeyOptions;
   /** The rows that a list first asks of each node. So few force it to continue. */
   readonly listQuotaRows?: number;
+  readonly repairBytesPerSecond?: number;
   /** By default an fsync ends in the next turn. */
   readonly syncs?: SyncOptions;
   /** During the faults: the size of the windows of admission control, and the share of clients that leave. */

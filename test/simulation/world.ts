@@ -420,6 +420,9 @@ export class World {
       }),
       ...ringConfig(options),
       diskBytes: options.diskBytes,
+      ...(options.repairBytesPerSecond && {
+        antiEntropyBytesPerSecond: options.repairBytesPerSecond,
+      }),
       runRows: 1 + (options.seed % 3),
       ...(options.listQuotaRows && { listQuotaRows: options.listQuotaRows }),
       ...(options.syncs?.batchRecords && { batchRecordsMax: options.syncs.batchRecords }),

@@ -79,23 +79,25 @@ export const COPYING_SCHEDULES = [
     },
   },
   {
-    // C catches up. Some pages arrive after their keys were deleted and reaped.
+    // C catches up. Pages wait there for its rate limit, while their keys are deleted and reaped.
     name: "late-page",
     owners: [A, B, C],
     world: {
       ...MANY_KEYS,
+      repairBytesPerSecond: 4_000,
       requestTimeoutMs: 400,
       reaping: { messageLifeMs: 500, graceMs: 500, contextEntriesMax: 64 },
     },
     async play(stage) {
-      await writeAll(stage, [A, B]);
+      for (const key of stage.world.ledger.keys.values())
+        await stage.write([A, B], STRICT_READ, "put", { key, bytes: 8_000 });
       const late = stage.traffic.hold((one) => isLaterPage(one) && one.response !== null);
       stage.traffic.lose(({ kind, from }) => kind === "treeRoots" && from !== C);
       stage.noAntiEntropy.lift();
       await stage.until("pages are under way", () => late.met() > 0);
+      late.lift();
       await writeAll(stage, [A, B, C], "delete");
       await stage.until("the tombstones are reaped", () => rowsAt(stage, C) === 0);
-      late.lift();
       await stage.allow();
     },
   },
