@@ -375,8 +375,9 @@ export const SHARD_ROWS_SCANNED_MAX = 8192;
 export const SHARD_RESPONSES_MAX = 32;
 /** Batches of shards in flight per source, to hide round trips and keep both nodes working. */
 export const SHARD_COPIES_AT_ONCE = 4;
-/** Rows in one page of a pass in key order, and the pages in flight: 40,000 rows a second across 200 ms. */
+/** Rows in one page of a pass in key order. */
 export const RUN_ROWS_MAX = 2048;
+/** Its pages in flight: enough for 40,000 rows a second across 200 ms. */
 export const RUN_PAGES_AT_ONCE = 4;
 /** A pass reads its source's whole table, so it pays only if one in this many rows is wanted. */
 export const RUN_SPARSEST = 64;

@@ -39,6 +39,11 @@ const BUGS: readonly Mutation[] = [
         find: "if (mergeRecords(local, head) === local) {",
         replace: "if (local.siblings.length > 0) {",
       },
+      {
+        file: "src/replication/transfer/take-rows.ts",
+        find: "mergeRecords(mine, decodeHead(head)) !== mine",
+        replace: "mine.siblings.length === 0",
+      },
     ],
   },
   {
