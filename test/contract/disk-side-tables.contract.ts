@@ -76,6 +76,21 @@ export function diskSideTablesContract(name: string, makeFixture: () => DiskFixt
       expect([0, ...ids].map((id) => disk.namespaceAfter(id))).toEqual([...ids, null]);
     });
 
+    test("a masked scan returns the rows of the chosen partitions in key order, with their bodies", () => {
+      const quarter = 2 ** 50;
+      const edges = [4 * quarter - 1, 2 * quarter, 2 * quarter - 1, quarter, quarter - 1, 0];
+      const rows = edges.map((position, at) => row({ position, key: `k${at}` }));
+      commit(() => {
+        for (const one of rows) disk.put(one);
+      });
+      const range = { namespace: 1, start: new Uint8Array(0), end: null, limit: 9 };
+      const scan = (fields: object): unknown =>
+        disk.scanMasked({ ...range, mask: Uint8Array.of(0, 1, 0, 1), ...fields });
+      expect(scan({})).toEqual([rows[0], rows[2], rows[3]]);
+      expect(scan({ limit: 2 })).toEqual([rows[0], rows[2]]);
+      expect(scan({ start: utf8Encode("k2"), end: utf8Encode("k3") })).toEqual([rows[2]]);
+    });
+
     test("a row found by its position has everything but the body", () => {
       const { body: _, ...head } = row({ position: 7, key: "k" });
       commit(() => disk.put(row({ position: 7, key: "k" })));

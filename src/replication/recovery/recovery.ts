@@ -113,7 +113,8 @@ async function scanPeer(
   if (pulled === "interrupted") return;
   // A scan reads each local row, and also covers shards that the peer only gains or rebuilds.
   const isProven = pulled === "proven" && rebuilding.isEmpty && !layout.document.change?.round;
-  const ranges = isProven ? [] : resumes ? before.left : allOf(layout);
+  const unscanned = resumes ? before.left : allOf(layout);
+  const ranges = isProven ? [] : unscanned;
   const left = await mergeRanges(r, layout, peer, ranges, rebuilding, isStopping, pull);
   unfinished.set(peer, { left, rebuilding, generation, layout });
   // The rows that held up the scan have held up the comparison too.

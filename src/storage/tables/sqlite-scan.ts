@@ -40,8 +40,8 @@ function scanAbove(statements: Statements, range: DiskScan): DiskRowHead[] {
 
 export function scanMasked(statements: Statements, range: MaskedScan): DiskRow[] {
   const { namespace, start, end, mask, limit } = range;
-  const shift = Math.round(Math.log2(RING_POSITIONS / mask.length));
-  const rows = statements.scanMasked.all(namespace, start, end, mask, shift, limit);
+  const width = RING_POSITIONS / mask.length;
+  const rows = statements.scanMasked.all(namespace, start, end, mask, width, limit);
   return rows.map((row) => Object.assign(rowHead(namespace, row), { body: bytesOf(row["body"]) }));
 }
 

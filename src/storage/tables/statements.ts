@@ -50,7 +50,7 @@ const NAMESPACE_AFTER =
 
 /** No UTF-8 key begins with the byte 0xff. With a bare parameter as its limit, SQLite would plan each run anew. */
 const SCAN_MASKED = `SELECT key, place, sequence, head, body FROM record
-  WHERE namespace = ? AND key >= ? AND key < ifnull(?, x'ff') AND substr(?, (place >> ?) + 1, 1) = x'01'
+  WHERE namespace = ? AND key >= ? AND key < ifnull(?, x'ff') AND substr(?, place / CAST(? AS INTEGER) + 1, 1) = x'01'
   ORDER BY key LIMIT ? + 0`;
 
 function scanAboveSql(end: string): string {
