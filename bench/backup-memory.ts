@@ -36,7 +36,9 @@ const { runtime, keys: most } = await readCommandLine({
 const valueFor = (key: string): string => key.padEnd(100, key);
 
 function page(keys: number, cursor: string | null): string {
-  const [from, to] = [Number(cursor), Math.min(keys, Number(cursor) + PAGE_KEYS)];
+  // The first cursor is no number.
+  const from = Number(cursor) || 0;
+  const to = Math.min(keys, from + PAGE_KEYS);
   const head = {
     entries: to - from,
     cursor: to < keys ? `${to}` : null,

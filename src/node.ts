@@ -480,7 +480,7 @@ function createHttpApp(
     backup: backup === undefined ? null : () => backup(VERSION, () => store.commitNow()),
     clusterBackup: {
       syncAll: () => cluster.syncAll(),
-      page: (cursor) => backupPage(replication, cursor),
+      page: (cursor) => backupPage(replication, plane.backupRuns, cursor),
       positions: () => backupPositions(replication),
       changes: (since, cursor) => incrementPage(replication, since, cursor),
       noteSuccess: (intervalMs) => cluster.lastBackup.record(intervalMs),

@@ -1,6 +1,7 @@
 /** Reads lines and counted bytes from a source of chunks, holding one chunk at a time. */
 import { joinBytes } from "../core/base/bytes.ts";
 import { FormatError } from "../core/base/errors.ts";
+import { keptBytes } from "../core/base/slab.ts";
 
 const LINE_FEED = 0x0a;
 
@@ -53,9 +54,9 @@ export class ByteStream {
     else for await (const _ of this.parts(bytes));
   }
 
-  /** Exactly `bytes` bytes, in memory of their own. @throws as `parts` */
+  /** Exactly `bytes` bytes, which do not retain their chunk. @throws as `parts` */
   async copy(bytes: number): Promise<Uint8Array> {
-    if (bytes <= this.#chunk.length) return new Uint8Array(this.#take(bytes));
+    if (bytes <= this.#chunk.length) return keptBytes.copy(this.#take(bytes));
     const whole = new Uint8Array(bytes);
     let at = 0;
     for await (const part of this.parts(bytes)) {

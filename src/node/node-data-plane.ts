@@ -10,8 +10,8 @@ import { AntiEntropy } from "../replication/anti-entropy/anti-entropy.ts";
 import { scrubWorker } from "../replication/anti-entropy/scrub.ts";
 import { treeWorld } from "../replication/anti-entropy/tree-world.ts";
 import { GET } from "../replication/atomic/pass-message.ts";
-import { incrementHandlers } from "../replication/backup/read-changes.ts";
-import { windowHandlers } from "../replication/backup/read-window.ts";
+import { backupHandlers } from "../replication/backup/read-changes.ts";
+import { type RunReader, runReader } from "../replication/backup/read-run.ts";
 import { Coordinator } from "../replication/coordinator.ts";
 import { DataGuard } from "../replication/data-guard.ts";
 import { handoffWorker } from "../replication/handoff/handoff.ts";
@@ -45,6 +45,7 @@ export interface DataPlane {
   readonly gapCheck: GapCheck;
   readonly reaping: ReapingParts;
   readonly trees: Trees;
+  readonly backupRuns: RunReader;
   readonly antiEntropy: AntiEntropy;
   readonly rebalance: RebalanceWorker;
   readonly watchSources: WatchService;
@@ -82,7 +83,6 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const { syncHorizons } = reaping;
   const coordinator = new Coordinator(r);
   const guard = new DataGuard(r, () => cluster.encodedLayout());
-  const service = new PeerService(r, coordinator, guard);
   const { atomic } = coordinator;
   const expired = createExpiredValues(parts, r, coordinator);
   const watchSources = new WatchService(r, atomic, guard, awakeClock, config.changesRingKeys);
@@ -100,8 +100,9 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const copying = { isStopping, bytesPerSecond: config.copyBytesPerSecond, syncHorizons };
   const transfer = createShardTransfer({ r, trees, keyId, ...copying });
   const gapCheck = new GapCheck(r, transfer.mayHaveOrphans);
+  const backupRuns = runReader(r, trees);
   const handlers = [
-    ...service.handlers(),
+    ...new PeerService(r, coordinator, guard).handlers(),
     ...watchSources.handlers(),
     ...reaping.handlers(guard),
     ...expired.handlers(guard),
@@ -109,8 +110,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...new ActorsSeen(store, awakeClock).handlers(),
     ...antiEntropy.handlers(guard),
     ...transfer.handlers(guard),
-    ...windowHandlers(r, guard),
-    ...incrementHandlers(r, guard),
+    ...backupHandlers(r, backupRuns, guard),
   ];
   const repairWorkers = [trees.cursor, antiEntropy.worker(), scrub];
   const workers = (): Worker[] => [
@@ -133,6 +133,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     gapCheck,
     reaping,
     trees,
+    backupRuns,
     antiEntropy,
     rebalance: transfer.worker,
     watchSources,

@@ -375,7 +375,7 @@ export class Store implements RecordStore {
 
   scanPositions: RecordStore["scanPositions"] = (request) => this.#reader.scanPositions(request);
 
-  scanHeads: RecordStore["scanHeads"] = (request) => this.#reader.scanHeads(request);
+  scanHeads: RecordStore["scanHeads"] = (...request) => this.#reader.scanHeads(...request);
 
   scanRun: RecordStore["scanRun"] = (request) => this.#reader.scanRun(request);
 

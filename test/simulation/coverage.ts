@@ -306,6 +306,8 @@ export const STATE_GROUPS: readonly StateGroup[] = [
     states: {
       "backup begun": "backup begun",
       "backup completed": "backup completed and checked",
+      "backup completed in key order": "backup completed in key order",
+      "backup started over": "backup started over in ring order",
       "backup completed during faults": "backup completed before the faults ended",
       "backup while a key moved": "backup while a key's shard moved",
       "backup page failed": "page failed",

@@ -43,6 +43,8 @@ import { recordingLogger } from "./store-bench.ts";
 import type { VirtualClock } from "./virtual-clock.ts";
 
 const hasher = await createTestHasher();
+/** One promise, as in the real store: shared writes are grouped by it. */
+const DURABLE = Promise.resolve();
 
 function ignore(): void {
   // No-op fakes.
@@ -233,7 +235,7 @@ export class FakeStore implements RecordStore {
   }
 
   whenDurable(sequence: number): Promise<void> {
-    if (this.isDurable(sequence)) return Promise.resolve();
+    if (this.isDurable(sequence)) return DURABLE;
     this.#committed ??= Promise.withResolvers();
     return this.#committed.promise;
   }

@@ -55,8 +55,12 @@ export class LiveCluster {
   readonly #surroundings: Surroundings;
 
   /** Resolves when every node is ready. Clients reach the first node at `url`. */
-  static async start(port: number, regions: readonly string[]): Promise<LiveCluster> {
-    const cluster = new LiveCluster(port, regions);
+  static async start(
+    port: number,
+    regions: readonly string[],
+    changes: Partial<Surroundings> = {},
+  ): Promise<LiveCluster> {
+    const cluster = new LiveCluster(port, regions, { ...REAL_TIME, ...changes });
     await cluster.ready();
     return cluster;
   }

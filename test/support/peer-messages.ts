@@ -27,7 +27,7 @@ import {
 } from "../../src/replication/anti-entropy/exchange-messages.ts";
 import { PASS } from "../../src/replication/atomic/pass-message.ts";
 import { VOTE } from "../../src/replication/atomic/vote-message.ts";
-import { WINDOW } from "../../src/replication/backup/backup-messages.ts";
+import { BACKUP_RUN, WINDOW } from "../../src/replication/backup/backup-messages.ts";
 import {
   CHANGED_KEYS,
   KEY_ROWS,
@@ -102,6 +102,7 @@ export const MESSAGES = kindsOnly({
   pushAbort: PUSH_ABORT,
   pushEnd: PUSH_END,
   rowRun: ROW_RUN,
+  backupRun: BACKUP_RUN,
   manyHeldRows: MANY_HELD_ROWS,
   vote: VOTE,
   pass: PASS,

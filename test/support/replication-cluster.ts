@@ -40,8 +40,8 @@ import type { DeadlineEnv } from "../../src/env/env.ts";
 import { Scheduler } from "../../src/env/scheduler.ts";
 import { AntiEntropy } from "../../src/replication/anti-entropy/anti-entropy.ts";
 import { treeWorld } from "../../src/replication/anti-entropy/tree-world.ts";
-import { incrementHandlers } from "../../src/replication/backup/read-changes.ts";
-import { windowHandlers } from "../../src/replication/backup/read-window.ts";
+import { backupHandlers } from "../../src/replication/backup/read-changes.ts";
+import { type RunReader, runReader } from "../../src/replication/backup/read-run.ts";
 import { Coordinator } from "../../src/replication/coordinator.ts";
 import { DataGuard } from "../../src/replication/data-guard.ts";
 import { PeerService } from "../../src/replication/peer-service.ts";
@@ -94,6 +94,7 @@ export interface FakeNode {
   readonly replication: Replication;
   readonly coordinator: Coordinator;
   readonly trees: Trees;
+  readonly backupRuns: RunReader;
   readonly antiEntropy: AntiEntropy;
   readonly shardTransfer: ShardTransfer;
   readonly handlers: HandlersByName;
@@ -363,15 +364,15 @@ export class ReplicationCluster {
       isStopping: () => false,
       syncHorizons: () => Promise.resolve(true),
     });
+    const backupRuns = runReader(replication, trees);
     const handlers = byName([
       ...service.handlers(),
       ...antiEntropy.handlers(guard),
       ...shardTransfer.handlers(guard),
-      ...windowHandlers(replication, guard),
-      ...incrementHandlers(replication, guard),
+      ...backupHandlers(replication, backupRuns, guard),
     ]);
     const parts = { store, replication, coordinator, trees, antiEntropy, shardTransfer };
-    return { id: member.id, ...parts, handlers, sent };
+    return { id: member.id, ...parts, backupRuns, handlers, sent };
   }
 
   #membershipOf(self: NodeId, layout: ReturnType<typeof compileLayout>): Membership {

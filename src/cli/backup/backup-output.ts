@@ -1,6 +1,7 @@
 /** Writes the directory of a cluster backup, and the state that lets an unfinished one resume. */
 import { z } from "zod";
 import { joinBytes } from "../../core/base/bytes.ts";
+import { STARTING_OVER } from "../../core/records/backup-entry.ts";
 import { beginsAsWritten, readState, SummedWriter } from "../bulk/resume.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import { isoTime } from "../kit/output.ts";
@@ -49,7 +50,7 @@ export class BackupOutput {
   readonly state: State;
   readonly #platform: Platform;
   readonly #directory: string;
-  readonly #writer: SummedWriter;
+  #writer: SummedWriter;
 
   /**
    * Begins a backup. An unfinished one of the same cluster is continued with `resumes`, and otherwise replaced: its
@@ -98,19 +99,29 @@ export class BackupOutput {
 
   /** Leaves out the namespaces that were created after the start. */
   async add(page: Page, gaps: readonly string[]): Promise<void> {
+    if (page.cursor === STARTING_OVER.cursor) return await this.#startOver();
     const { state } = this;
     const entries = page.entries.filter(({ entry }) => state.totals[entry.namespace] !== undefined);
     await this.#writer.write(joinBytes(entries.map((entry) => entry.bytes)));
-    for (const {
-      entry: { namespace },
-      valueBytes,
-    } of entries) {
-      const { keys = 0, bytes: before = 0 } = state.totals[namespace] ?? {};
-      state.totals[namespace] = { keys: keys + 1, bytes: before + valueBytes };
+    for (const { entry, valueBytes } of entries) {
+      const { keys = 0, bytes: before = 0 } = state.totals[entry.namespace] ?? {};
+      state.totals[entry.namespace] = { keys: keys + 1, bytes: before + valueBytes };
     }
     this.addGaps(gaps);
     state.cursor = page.cursor;
     state.isRead = page.cursor === null;
+  }
+
+  /** The state is saved first, so that it never names more records than the file has. */
+  async #startOver(): Promise<void> {
+    const [platform, sum] = [this.#platform, this.#platform.sha256()];
+    const totals = noTotals(Object.keys(this.state.totals));
+    await this.#writer.close();
+    const empty = { totals, cursor: STARTING_OVER.cursor, bytes: 0, sum: sum.hex() };
+    await writeJson(platform, `${this.#directory}/${STATE_FILE}`, { ...this.state, ...empty });
+    const file = await platform.files.openWrite(`${this.#directory}/${RECORDS_FILE}`, 0, SECRET);
+    this.#writer = new SummedWriter(file, 0, sum);
+    Object.assign(this.state, empty);
   }
 
   addGaps(gaps: readonly string[]): void {
@@ -171,13 +182,17 @@ export class BackupOutput {
   }
 }
 
+function noTotals(ids: readonly (number | string)[]): State["totals"] {
+  return Object.fromEntries(ids.map((id) => [id, { keys: 0, bytes: 0 }]));
+}
+
 function newState(platform: Platform, catalog: Catalog, sum: Sha256): State {
   return {
     gyre: "cluster backup state",
     version: BACKUP_VERSION,
     cluster: catalog.clusterId,
     startedAtMs: Math.floor(platform.clock.wallMs()),
-    totals: Object.fromEntries(catalog.namespaces.map(({ id }) => [id, { keys: 0, bytes: 0 }])),
+    totals: noTotals(catalog.namespaces.map(({ id }) => id)),
     gaps: [],
     cursor: null,
     isRead: false,

@@ -3,15 +3,17 @@ import { GyreConnectionError } from "../../client/contract/errors.ts";
 import { utf8Decode } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import { BACKUP_LINE_BYTES_MAX } from "../../core/base/limits.ts";
-import type {
-  BackupGap,
-  BackupPageHead,
-  MemberPositions,
+import {
+  type BackupGap,
+  type BackupPageHead,
+  KEY_ORDER_START,
+  type MemberPositions,
+  STARTING_OVER,
 } from "../../core/records/backup-entry.ts";
 import { ByteStream } from "../../env/byte-stream.ts";
 import { terminalName } from "../kit/output.ts";
 import { type Namespace, type StoredEntry, storedEntries } from "./backup-files.ts";
-import { BACKUP_PATH, type Session } from "./backup-session.ts";
+import { BACKUP_PATH, isBadRequest, type Session } from "./backup-session.ts";
 
 const NAMESPACES_NAMED_MAX = 5;
 
@@ -20,13 +22,14 @@ export interface Page extends Omit<BackupPageHead, "entries"> {
 }
 
 /** @throws GyreError; GyreConnectionError, also for a response that was cut off. */
-export function fetchPage(
+export async function fetchPage(
   session: Session,
   cursor: string | null,
   since: MemberPositions | null,
 ): Promise<Page> {
-  const records = `${BACKUP_PATH}/records${cursor === null ? "" : `?cursor=${cursor}`}`;
-  return session.read(
+  const from = cursor ?? KEY_ORDER_START;
+  const records = `${BACKUP_PATH}/records${from === STARTING_OVER.cursor ? "" : `?cursor=${from}`}`;
+  const reading = session.read(
     async () => session.client,
     since === null ? records : `${BACKUP_PATH}/changes`,
     ({ body, endpoint }) =>
@@ -35,6 +38,11 @@ export function fetchPage(
       }),
     since === null ? undefined : { since, cursor },
   );
+  if (since !== null || !from.startsWith(KEY_ORDER_START)) return await reading;
+  const page = await reading.catch((why) => (isBadRequest(why) ? STARTING_OVER : reading));
+  if (cursor && page.cursor === STARTING_OVER.cursor && page.gaps.length === 0 && !session.isQuiet)
+    await session.platform.stderr.write("starting over in ring order, to rule out gaps\n");
+  return page;
 }
 
 async function readPage(body: Uint8Array): Promise<Page> {

@@ -172,12 +172,16 @@ async function guarded(
   const response = await client
     .send({ ...request, target, repeatable: true, accept: [200] })
     .catch(async (error: unknown) => {
-      // Another cluster may be why it was refused.
-      if (!isRetryable(error)) await guard().confirm();
+      // Another cluster may be why it was refused. A refused cursor needs no right to ask for the cluster's id.
+      if (!isRetryable(error) && !isBadRequest(error)) await guard().confirm();
       throw error;
     });
   await guard(response.headers.get("gyre-cluster")).confirm();
   return response;
+}
+
+export function isBadRequest(error: unknown): boolean {
+  return error instanceof GyreError && error.status === 400;
 }
 
 function ignoreUnauthorized(error: unknown): void {

@@ -2,10 +2,11 @@
  * The rules by which a restore point is taken of a cluster (docs/decisions/0086-restore-points.md). The simulator runs
  * this file as it is.
  */
-import type {
-  BackupPageHead,
-  BackupPositions,
-  MemberPositions,
+import {
+  type BackupPageHead,
+  type BackupPositions,
+  type MemberPositions,
+  STARTING_OVER,
 } from "../../core/records/backup-entry.ts";
 import type { Point, Position } from "./point.ts";
 
@@ -51,6 +52,7 @@ export async function takePoint(source: PointSource, parent: Parent | string): P
       return await takePoint(source, "more than a million keys have changed");
     }
     cursor = page.cursor;
+    if (cursor === STARTING_OVER.cursor) await source.begin(whyFull);
   } while (cursor !== null);
   // Tombstones may also have been reaped while the pages were read.
   const whyNot = since === null ? null : whyNoIncrement(parent, await source.positions());

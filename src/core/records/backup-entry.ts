@@ -2,10 +2,11 @@
  * One key of a cluster backup (docs/internals/backup-format.md): a line of JSON, followed by its siblings' values.
  * An entry has no vector clock. A restore makes a new one, so no dot of the old cluster can meet a dot of the new one.
  */
-import { hex32, utf8Decode, utf8Encode } from "../base/bytes.ts";
+import { hex32, utf8Decode, utf8Length, utf8Write } from "../base/bytes.ts";
 import { FormatError } from "../base/errors.ts";
 import { checkContentType, checkKeyText, checkMetadataText } from "../base/key-rules.ts";
 import { EXPIRES_AT_MAX_MS, STAMP_MAX, VALUE_BYTES_MAX } from "../base/limits.ts";
+import { bodyBytes } from "../base/slab.ts";
 import type { Sibling } from "./version.ts";
 
 export type BackupSibling = Pick<
@@ -43,6 +44,19 @@ export interface BackupPageHead {
   readonly incomplete?: readonly string[];
 }
 
+/** The cursor that begins a full backup in key order. All its cursors begin so, and 0.4.0 refuses them. */
+export const KEY_ORDER_START = "k";
+
+/** The page that voids all earlier ones. Its cursor is the start of the ring. */
+export const STARTING_OVER = {
+  status: "ok",
+  entries: [],
+  cursor: `0.0..${2 ** 44}`,
+  progress: 0,
+  gaps: [],
+  incomplete: [],
+} as const;
+
 /** A point in the history of one member's database. */
 export interface MemberPosition {
   /** In hex. */
@@ -77,7 +91,10 @@ const SIBLING_FIELDS = ["stamp", "deleted", "bytes", "hash", "type", "metadata",
 
 /** The entry's line, with its line feed. */
 export function encodeBackupEntry({ namespace, key, siblings }: BackupEntry): Uint8Array {
-  return utf8Encode(`${JSON.stringify({ namespace, key, siblings: siblings.map(siblingJson) })}\n`);
+  const line = `${JSON.stringify({ namespace, key, siblings: siblings.map(siblingJson) })}\n`;
+  const bytes = bodyBytes.take(utf8Length(line));
+  utf8Write(bytes, 0, line);
+  return bytes;
 }
 
 function siblingJson(sibling: BackupSibling): object {

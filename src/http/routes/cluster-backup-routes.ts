@@ -12,7 +12,11 @@ import {
   TOKENS_MAX,
   UPLOAD_BYTES,
 } from "../../core/base/limits.ts";
-import { type BackupPageHead, encodeBackupEntry } from "../../core/records/backup-entry.ts";
+import {
+  type BackupPageHead,
+  encodeBackupEntry,
+  KEY_ORDER_START,
+} from "../../core/records/backup-entry.ts";
 import { ByteStream } from "../../env/byte-stream.ts";
 import type { BackupPageOutcome } from "../../replication/backup/merge-page.ts";
 import { notFormed, refusalOfFailure } from "../../service/refusal.ts";
@@ -93,7 +97,7 @@ async function readRecords(
   { note }: AdminSteps,
 ): Promise<Response> {
   const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
-  note.series = { name: "", isFirst: cursor === null };
+  note.series = { name: "", isFirst: cursor === null || cursor === KEY_ORDER_START };
   return await pageResponse(deps, req, await deps.clusterBackup.page(cursor));
 }
 

@@ -1,19 +1,21 @@
-/** The peer message that reads a window of the ring for a cluster backup (docs/internals/protocol/data-messages.md). */
-import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
+/** The peer messages that read the rows of a full backup (docs/internals/protocol/data-messages.md). */
+import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import {
   asFields,
   readArray,
   readBoolean,
-  readBytes,
   readBytesOrNull,
   readInt,
 } from "../../cluster/peers/wire/wire-read.ts";
 import {
   boolean,
+  bytes,
+  count,
   int,
   list,
+  nullable,
+  struct,
   text,
-  type WireField,
   wireStruct,
 } from "../../cluster/peers/wire/wire-struct.ts";
 import { compareBytes } from "../../core/base/bytes.ts";
@@ -31,6 +33,8 @@ import { type DataMessage, dataMessage } from "../messages/declaration.ts";
 /** Corruption can make a key longer than any valid one. */
 export const ROW_KEY_BYTES_MAX = 4096;
 const ANY_LENGTH = Number.MAX_SAFE_INTEGER;
+/** In ring order and in key order, since namespace ids begin at 1. */
+export const BEFORE_ALL: PositionCursor = { position: 0, namespace: 0, keyBytes: new Uint8Array() };
 
 export interface WindowRequest {
   readonly layoutVersion: number;
@@ -68,15 +72,28 @@ export interface WindowResponse extends Completeness {
   readonly usedPercent: number;
 }
 
+/** `after` is in key order. All requests of one backup have the same `pass`. */
+export type RunRequest = Omit<WindowRequest, "to"> & { readonly pass: number };
+
+export interface RunResponse extends WindowResponse {
+  /** `counted`: the rows of the pass so far, or null if the node has missed some. */
+  readonly proof: Readonly<{ hasFailed: boolean; counted: number | null; stored: number }>;
+}
+
 export function shardName(policy: string, partition: number): string {
   return `${partition}/${policy}`;
 }
 
+export type KeyName = Pick<PositionCursor, "namespace" | "keyBytes">;
+
+/** Key order. */
+export function compareKeys(a: KeyName, b: KeyName): number {
+  return a.namespace - b.namespace || compareBytes(a.keyBytes, b.keyBytes);
+}
+
 /** Ring order. */
 export function compareCursors(a: PositionCursor, b: PositionCursor): number {
-  return (
-    a.position - b.position || a.namespace - b.namespace || compareBytes(a.keyBytes, b.keyBytes)
-  );
+  return a.position - b.position || compareKeys(a, b);
 }
 
 /** The earlier of two ends, where null is the end of the window. */
@@ -84,32 +101,20 @@ export function earlier<T>(a: T | null, b: T | null, order: (a: T, b: T) => numb
   return a === null || (b !== null && order(b, a) < 0) ? b : a;
 }
 
-function cursorFields({ position, namespace, keyBytes }: PositionCursor): WireValue[] {
-  return [position, namespace, keyBytes];
-}
+const cursor = struct<PositionCursor>({
+  position: int(0, RING_POSITIONS),
+  namespace: count,
+  keyBytes: bytes(ROW_KEY_BYTES_MAX),
+});
 
-function readCursor(fields: WireFields): PositionCursor {
-  return {
-    position: readInt(fields, 0, "position", 0, RING_POSITIONS),
-    namespace: readInt(fields, 1, "namespace", 0, Number.MAX_SAFE_INTEGER),
-    keyBytes: readBytes(fields, 2, "key", ROW_KEY_BYTES_MAX).slice(),
-  };
-}
-
-const cursor: WireField<PositionCursor> = {
-  read: (fields, index, name) => readCursor(asFields(fields[index], name)),
-  write: cursorFields,
-};
-
-export const WINDOW_REQUEST = wireStruct<WindowRequest>({
-  layoutVersion: int(1),
-  owned: boolean,
-  after: cursor,
-  to: int(0, RING_POSITIONS),
+const START = { layoutVersion: int(1), owned: boolean, after: cursor };
+const LIMITS = {
   rowsMax: int(1, BACKUP_PAGE_ROWS),
   bytesMax: int(1, BACKUP_PAGE_BYTES),
   senders: list(text(128), MEMBERS_MAX),
-});
+};
+const to = int(0, RING_POSITIONS);
+export const WINDOW_REQUEST = wireStruct<WindowRequest>({ ...START, to, ...LIMITS });
 
 export const WINDOW_RESPONSE: DataMessage<unknown, WindowResponse>["response"] = {
   encode: encodeWindowResponse,
@@ -118,15 +123,36 @@ export const WINDOW_RESPONSE: DataMessage<unknown, WindowResponse>["response"] =
 
 export const shardNames = list(text(128), ANY_LENGTH);
 
-export const WINDOW = dataMessage({
-  id: 56,
-  name: "window",
+/** All members read their part of a page under one layout. */
+export const PAGE_CHECKS = {
   onDiskFull: "nothing-stored",
   layout: "same-version",
   showsRows: true,
   recheck: true,
+} as const;
+
+export const WINDOW = dataMessage({
+  id: 56,
+  name: "window",
+  ...PAGE_CHECKS,
   request: WINDOW_REQUEST,
   response: WINDOW_RESPONSE,
+});
+
+const proof = struct({ hasFailed: boolean, counted: nullable(count), stored: count });
+
+export const BACKUP_RUN = dataMessage({
+  id: 98,
+  name: "backupRun",
+  ...PAGE_CHECKS,
+  request: wireStruct<RunRequest>({ ...START, pass: count, ...LIMITS }),
+  response: {
+    encode: (run: RunResponse) => [...encodeWindowResponse(run), proof.write(run.proof)],
+    decode: (fields, _, hasher, from): RunResponse => ({
+      ...decodeWindowResponse(hasher, fields, from),
+      proof: proof.read(fields, 5, "proof"),
+    }),
+  },
 });
 
 function encodeWindowResponse(response: WindowResponse): WireFields {
@@ -134,20 +160,21 @@ function encodeWindowResponse(response: WindowResponse): WireFields {
   const rows = response.rows.map((row) => {
     const { record } = row;
     const body = record === null || record.siblings.some(lacksValue) ? null : encodeBody(record);
-    return [...cursorFields(row), record === null ? null : encodeHead(record), body];
+    return [row.position, row.namespace, row.keyBytes, record && encodeHead(record), body];
   });
-  return [rows, end === null ? null : cursorFields(end), usedPercent, rebuilding, lacking];
+  return [rows, end && cursor.write(end), usedPercent, rebuilding, lacking];
 }
 
 /** @throws PeerError refused `bad_message` */
 function decodeWindowResponse(hasher: Hasher, fields: WireFields, from: NodeId): WindowResponse {
-  const rows = readArray(fields, 0, "rows", ANY_LENGTH).map((value): WindowRow => {
+  const rows = readArray(fields, 0, "rows", ANY_LENGTH).map((value, at, all): WindowRow => {
     const row = asFields(value, "row");
     const head = readBytesOrNull(row, 3, "head", ANY_LENGTH);
     const body = readBytesOrNull(row, 4, "body", ANY_LENGTH);
-    if (head === null) return { ...readCursor(row), record: null };
+    const { position, namespace, keyBytes } = cursor.read(all, at, "row");
+    if (head === null) return { position, namespace, keyBytes, record: null };
     const record = body === null ? readHead(row, 3) : decodeWireRecord(hasher, head, body, from);
-    return { ...readCursor(row), record };
+    return { position, namespace, keyBytes, record };
   });
   return {
     rows,

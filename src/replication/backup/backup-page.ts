@@ -1,10 +1,11 @@
-/** One page of a full backup: the merged records of a window of the ring, and what may be missing from them. */
-import { base64UrlDecode, base64UrlEncode } from "../../core/base/bytes.ts";
+/** One page of a full backup: the merged records of a range of keys or of the ring, and what may be missing. */
 import { RING_POSITIONS } from "../../core/base/key.ts";
-import { orNull } from "../../core/base/or-null.ts";
+import { KEY_ORDER_START, STARTING_OVER } from "../../core/records/backup-entry.ts";
 import type { PositionCursor } from "../../env/disk.ts";
-import { ROW_KEY_BYTES_MAX } from "./backup-messages.ts";
-import { gatherPage } from "./gather-page.ts";
+import { BACKUP_RUN, BEFORE_ALL, compareKeys, type RunRequest } from "./backup-messages.ts";
+import { GatheredRows, gatherPage } from "./gather-page.ts";
+import { readKeyCursor, writeKeyCursor } from "./increment-page.ts";
+import { MemberPoll, TOO_OLD } from "./member-poll.ts";
 import {
   type BackupPageOutcome,
   type Deps,
@@ -12,11 +13,13 @@ import {
   shardGaps,
   underLayout,
 } from "./merge-page.ts";
+import type { RunReader } from "./read-run.ts";
 
-const FIRST_WIDTH = RING_POSITIONS / 256;
 /** A window is sized to use this share of the nodes' limits, because rows beyond the earliest end are read again. */
 const USED_PERCENT = 75;
 const WIDTH_GROWTH_MAX = 8;
+/** The pass, its first layout version, a 1 for each storage member that was ever incomplete or else a 0, and a key. */
+const RUN_CURSOR = /^k(\d{1,10})\.(\d{1,15})\.([01]+)\.(.*)$/;
 
 interface Cursor {
   readonly after: PositionCursor;
@@ -24,16 +27,21 @@ interface Cursor {
   readonly width: number;
 }
 
-/** A cursor is a ring position, so it is valid on every node, under every layout, and for any time. */
-export async function backupPage(r: Deps, text: string | null): Promise<BackupPageOutcome> {
-  const cursor = text === null ? { after: before(0), width: FIRST_WIDTH } : readCursor(text);
+/** In ring order a cursor is a position, so it is valid on every node, under every layout, and for any time. */
+export async function backupPage(
+  r: Deps,
+  runs: RunReader,
+  text: string | null,
+): Promise<BackupPageOutcome> {
+  if (text?.startsWith(KEY_ORDER_START)) return await runPage(r, runs, text);
+  const cursor = readCursor(text ?? STARTING_OVER.cursor);
   if (cursor === null) return { status: "bad-cursor" };
   const to = Math.min(RING_POSITIONS, cursor.after.position + cursor.width);
   return await underLayout(r, async (layout) => {
     const gathered = await gatherPage(r, layout, cursor.after, to);
     const merged = await mergePage(r, layout, gathered);
     if (merged === null) return null;
-    const after = merged.end ?? before(to);
+    const after = merged.end ?? { ...BEFORE_ALL, position: to };
     const width = nextWidth(after.position - cursor.after.position, gathered.usedPercent);
     return {
       status: "ok",
@@ -46,9 +54,56 @@ export async function backupPage(r: Deps, text: string | null): Promise<BackupPa
   });
 }
 
-/** Sorts before every row at this position, since namespace ids begin at 1. */
-function before(position: number): PositionCursor {
-  return { position, namespace: 0, keyBytes: new Uint8Array(0) };
+/**
+ * In key order, a member's pages count only once it has counted all its rows (read-run.ts), so gaps are judged for the
+ * whole pass. If that proves too little, the backup starts over in ring order.
+ */
+async function runPage(r: Deps, own: RunReader, text: string): Promise<BackupPageOutcome> {
+  const [, id = r.env.random.below(2 ** 32), version, marks, key = ""] =
+    RUN_CURSOR.exec(text) ?? [];
+  const after = text === KEY_ORDER_START ? BEFORE_ALL : readKeyCursor(key);
+  if (after === null) return { status: "bad-cursor" };
+  return await underLayout(r, async (layout) => {
+    const poll = new MemberPoll(r, layout);
+    const gathered = new GatheredRows(poll, compareKeys);
+    const common = { ...gathered.limits, layoutVersion: layout.version, pass: Number(id), after };
+    const readHere = (request: RunRequest) => own(layout, request);
+    const ask = (owned: boolean, senders = poll.sound) =>
+      poll.pass(BACKUP_RUN, () => ({ ...common, owned, senders }), readHere);
+    // Hints and orphaned rows come first, as in gather-page.ts.
+    const [others, owners] = [await ask(false), await ask(true)];
+    const hasFailed = [...others.values(), ...owners.values()].some(({ proof }) => proof.hasFailed);
+    if (hasFailed || [...poll.problems.values()].includes(TOO_OLD)) return STARTING_OVER;
+    for (const responses of [others, owners]) gathered.add(responses);
+    const merged = await mergePage(r, layout, gathered);
+    if (merged === null) return null;
+    const gaps = [...shardGaps(layout, gathered, 0, RING_POSITIONS), ...merged.gaps];
+    const members = poll.storage.toSorted();
+    let [counted, stored] = [0, 0];
+    for (const [at, node] of members.entries()) {
+      const proof = owners.get(node)?.proof;
+      if (proof?.counted == null || marks?.[at] === "1" || merged.incomplete.includes(node))
+        poll.problems.set(node, "is unproven");
+      else [counted, stored] = [counted + proof.counted, stored + proof.stored];
+    }
+    const newMarks = members.map((node) => Number(poll.problems.has(node))).join("");
+    const firstVersion = Number(version ?? layout.version);
+    // Earlier layouts may have had other members and quorums.
+    const isProven =
+      firstVersion === layout.version
+        ? shardGaps(layout, gathered, 0, RING_POSITIONS).length === 0
+        : poll.problems.size === 0 && newMarks === marks;
+    const { entries, end } = merged;
+    if (!isProven) {
+      for (const value of entries.flatMap(({ values }) => values))
+        if ("close" in value) value.close();
+      // A caller that waits the gaps out repeats its cursor, and so keeps its pages.
+      return { ...STARTING_OVER, gaps };
+    }
+    const cursor = end && `k${id}.${firstVersion}.${newMarks}.${writeKeyCursor(end)}`;
+    const progress = end === null ? 1 : Math.min(1, counted / Math.max(1, stored));
+    return { status: "ok", entries, cursor, progress, gaps, incomplete: poll.incomplete };
+  });
 }
 
 function nextWidth(covered: number, usedPercent: number): number {
@@ -57,13 +112,11 @@ function nextWidth(covered: number, usedPercent: number): number {
 }
 
 function writeCursor({ after, width }: Cursor): string {
-  return `${after.position}.${after.namespace}.${base64UrlEncode(after.keyBytes)}.${width}`;
+  return `${after.position}.${writeKeyCursor(after)}.${width}`;
 }
 
 function readCursor(text: string): Cursor | null {
-  const match = /^(\d{1,16})\.(\d{1,15})\.([\w-]*)\.([1-9]\d{0,15})$/.exec(text);
-  const keyBytes = orNull(() => base64UrlDecode(match?.[3] ?? ""));
-  if (match === null || keyBytes === null || keyBytes.length > ROW_KEY_BYTES_MAX) return null;
-  const after = { position: Number(match[1]), namespace: Number(match[2]), keyBytes };
-  return after.position < RING_POSITIONS ? { after, width: Number(match[4]) } : null;
+  const [, position, key = "", width] = /^(\d{1,16})\.(.*)\.([1-9]\d{0,15})$/.exec(text) ?? [];
+  const name = Number(position) < RING_POSITIONS ? readKeyCursor(key) : null;
+  return name && { after: { ...name, position: Number(position) }, width: Number(width) };
 }

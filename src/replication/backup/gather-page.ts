@@ -56,7 +56,8 @@ export class GatheredRows {
     for (const [node, response] of responses) {
       this.end = earlier(this.end, response.end, this.#order);
       this.usedPercent = Math.max(this.usedPercent, response.usedPercent);
-      for (const row of response.rows) this.#rows.push({ ...row, node });
+      for (const { position, namespace, keyBytes, record } of response.rows)
+        this.#rows.push({ position, namespace, keyBytes, record, node });
     }
   }
 

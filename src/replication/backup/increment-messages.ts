@@ -14,25 +14,19 @@ import {
   text,
   wireStruct,
 } from "../../cluster/peers/wire/wire-struct.ts";
-import { bytesToHex, compareBytes, hexToBytes } from "../../core/base/bytes.ts";
+import { bytesToHex, hexToBytes } from "../../core/base/bytes.ts";
 import { BACKUP_PAGE_BYTES, BACKUP_PAGE_ROWS, MEMBERS_MAX } from "../../core/base/limits.ts";
 import type { MemberPosition } from "../../core/records/backup-entry.ts";
-import type { PositionCursor } from "../../env/disk.ts";
 import { dataMessage } from "../messages/declaration.ts";
 import {
   type Completeness,
+  type KeyName,
+  PAGE_CHECKS,
   ROW_KEY_BYTES_MAX,
   shardNames,
   WINDOW_RESPONSE,
   type WindowRequest,
 } from "./backup-messages.ts";
-
-export type KeyName = Pick<PositionCursor, "namespace" | "keyBytes">;
-
-/** Key order. */
-export function compareKeys(a: KeyName, b: KeyName): number {
-  return a.namespace - b.namespace || compareBytes(a.keyBytes, b.keyBytes);
-}
 
 export interface PositionResponse extends MemberPosition {
   readonly graceMs: number;
@@ -82,10 +76,7 @@ export const POSITION = dataMessage({
 export const CHANGED_KEYS = dataMessage({
   id: 84,
   name: "changedKeys",
-  onDiskFull: "nothing-stored",
-  layout: "same-version",
-  showsRows: true,
-  recheck: true,
+  ...PAGE_CHECKS,
   request: wireStruct<ChangedKeysRequest>({
     layoutVersion: int(1),
     owned: boolean,
@@ -105,10 +96,7 @@ export const CHANGED_KEYS = dataMessage({
 export const KEY_ROWS = dataMessage({
   id: 85,
   name: "keyRows",
-  onDiskFull: "nothing-stored",
-  layout: "same-version",
-  showsRows: true,
-  recheck: true,
+  ...PAGE_CHECKS,
   request: wireStruct<KeyRowsRequest>({
     layoutVersion: int(1),
     owned: boolean,

@@ -13,18 +13,18 @@ import {
   backupTombstone,
   type MemberPositions,
 } from "../../core/records/backup-entry.ts";
+import type { PositionCursor } from "../../env/disk.ts";
 import type { Needs } from "../replica/context.ts";
 import { keyOf } from "../replica/rows.ts";
-import { earlier, ROW_KEY_BYTES_MAX } from "./backup-messages.ts";
-import { GatheredRows } from "./gather-page.ts";
 import {
-  CHANGED_KEYS,
-  type ChangedKeysRequest,
+  BEFORE_ALL,
   compareKeys,
-  KEY_ROWS,
+  earlier,
   type KeyName,
-  POSITION,
-} from "./increment-messages.ts";
+  ROW_KEY_BYTES_MAX,
+} from "./backup-messages.ts";
+import { GatheredRows } from "./gather-page.ts";
+import { CHANGED_KEYS, type ChangedKeysRequest, KEY_ROWS, POSITION } from "./increment-messages.ts";
 import { MemberPoll, TOO_OLD } from "./member-poll.ts";
 import {
   type BackupPage,
@@ -36,8 +36,6 @@ import {
 } from "./merge-page.ts";
 import { readChangedKeys, readKeyRows, readPosition } from "./read-changes.ts";
 
-/** Namespace ids begin at 1. */
-const BEFORE_ALL: KeyName = { namespace: 0, keyBytes: new Uint8Array(0) };
 /** Hints and orphaned rows first, then the owners' rows. See gather-page.ts. */
 const NAMING_PASSES = [false, true] as const;
 const READING_PASSES = [false, true] as const;
@@ -57,11 +55,8 @@ export async function backupPositions(
   if (layout?.document.formed !== true) return null;
   const fromMs = Math.floor(r.clock.nowForExpiryMs());
   const poll = new MemberPoll(r, layout);
-  const responses = await poll.pass(
-    POSITION,
-    () => undefined,
-    () => readPosition(r),
-  );
+  const readHere = () => readPosition(r);
+  const responses = await poll.pass(POSITION, () => undefined, readHere);
   const members = poll.storage.toSorted().map((node) => {
     const response = responses.get(node);
     return [node, response ? { database: response.database, sequence: response.sequence } : null];
@@ -85,7 +80,7 @@ export async function incrementPage(
   since: MemberPositions,
   text: string | null,
 ): Promise<BackupPageOutcome> {
-  const after = text === null ? BEFORE_ALL : readCursor(text);
+  const after = text === null ? BEFORE_ALL : readKeyCursor(text);
   if (after === null) return { status: "bad-cursor" };
   return await underLayout(r, async (layout) => {
     // One poll for all four passes: a member that misses any of them counts as missing.
@@ -100,7 +95,7 @@ export async function incrementPage(
     return {
       status: "ok",
       entries: [...merged.entries, ...deletions(r, covered, merged.entries)],
-      cursor: end === null ? null : `${end.namespace}.${base64UrlEncode(end.keyBytes)}`,
+      cursor: end && writeKeyCursor(end),
       progress: end === null ? 1 : 0,
       gaps,
       incomplete: merged.incomplete,
@@ -153,11 +148,8 @@ async function readKeys(
   const { poll, limits } = gathered;
   for (const owned of READING_PASSES) {
     const request = { ...limits, layoutVersion: layout.version, owned, names, senders: poll.sound };
-    const responses = await poll.pass(
-      KEY_ROWS,
-      () => request,
-      (own) => readKeyRows(r, layout, own),
-    );
+    const readHere = () => readKeyRows(r, layout, request);
+    const responses = await poll.pass(KEY_ROWS, () => request, readHere);
     gathered.add(responses);
   }
 }
@@ -177,9 +169,13 @@ function deletions(
   });
 }
 
-function readCursor(text: string): KeyName | null {
+export function writeKeyCursor({ namespace, keyBytes }: KeyName): string {
+  return `${namespace}.${base64UrlEncode(keyBytes)}`;
+}
+
+export function readKeyCursor(text: string): PositionCursor | null {
   const match = /^(\d{1,15})\.([\w-]*)$/.exec(text);
   const keyBytes = orNull(() => base64UrlDecode(match?.[2] ?? ""));
   if (match === null || keyBytes === null || keyBytes.length > ROW_KEY_BYTES_MAX) return null;
-  return { namespace: Number(match[1]), keyBytes };
+  return { position: 0, namespace: Number(match[1]), keyBytes };
 }

@@ -26,6 +26,7 @@ import type { TakenValue } from "../../storage/contract/large-values.ts";
 import type { AtomicKeys } from "../atomic/atomic-keys.ts";
 import type { RequestPath } from "../bulk/bulk-path.ts";
 import type { SliceScheduler } from "../bulk/slice-scheduler.ts";
+import { recordRuns } from "../put/write-record.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
 import { stillOwns } from "../routing/still-owns.ts";
@@ -64,10 +65,12 @@ export async function loadEntries(
 
 /** Returns the first failure, after which no further entry starts. */
 async function loadGroup(
-  { r, reader, atomic }: LoadPath,
+  path: LoadPath,
   slices: SliceScheduler,
   group: readonly EntryToLoad[],
 ): Promise<Failure | null> {
+  const { r, atomic } = path;
+  const runs = recordRuns(r);
   let failure: Failure | null = null;
   await r.store.readAhead.rows(group, "write", ({ key }) => (stillOwns(r, key) ? key : null));
   await slices.run({
@@ -79,7 +82,7 @@ async function loadGroup(
       if (failure !== null) return;
       const given = group[index] as EntryToLoad;
       const isAtomic = r.membership.layout()?.namespaceById(given.key.namespace)?.kind === "atomic";
-      const load = () => (isAtomic ? loadAtomic(atomic, given) : loadEntry(r, reader, given));
+      const load = () => (isAtomic ? loadAtomic(atomic, given) : loadEntry(path, runs, given));
       const failed = await r.scheduler.run("restore", load, "entry");
       failure ??= failed;
     },

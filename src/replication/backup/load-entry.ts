@@ -11,8 +11,8 @@ import { highestOf, mergeContexts } from "../../core/records/context.ts";
 import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { EMPTY_RECORD, liveSiblings, newestStamp } from "../../core/records/record.ts";
 import type { CausalRecord, LargeValue, Sibling } from "../../core/records/version.ts";
-import type { Reader } from "../get/reader.ts";
-import { writeRecord } from "../put/write-record.ts";
+import type { RequestPath } from "../bulk/bulk-path.ts";
+import { type RecordRuns, writeRecord } from "../put/write-record.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
 import { loadedCounter } from "./load-counter.ts";
@@ -30,8 +30,8 @@ export interface EntryToLoad {
 
 /** Null once a majority of the key's owners has the entry. */
 export async function loadEntry(
-  r: Replication,
-  reader: Reader,
+  { r, gets }: RequestPath,
+  runs: RecordRuns,
   given: EntryToLoad,
 ): Promise<Failure | null> {
   const { key } = given;
@@ -40,7 +40,7 @@ export async function loadEntry(
   const timeoutMs = BACKUP_LOAD_TIMEOUT_MS;
   const deadlineMs = r.env.clock.monotonicMs() + timeoutMs;
   const get = { key, namespace, conflict: "siblings", session: null, timeoutMs } as const;
-  const found = await reader.get({ ...get, ...STRICT_QUORUM }, () => false);
+  const found = await gets.get(Object.assign(get, STRICT_QUORUM));
   if (found.status !== "ok") return found;
   const present = found.record ?? EMPTY_RECORD;
   const { hasher } = r.env;
@@ -52,7 +52,7 @@ export async function loadEntry(
           counterTimeMs(r.clock, present, null),
         )
       : recordOf(r, given, present);
-  const written = await writeRecord(r, { key, ...STRICT_QUORUM }, record, deadlineMs);
+  const written = await writeRecord(r, { key, ...STRICT_QUORUM }, record, deadlineMs, runs);
   return written.status === "ok" ? null : written;
 }
 
@@ -81,7 +81,11 @@ function recordOf(r: Replication, given: EntryToLoad, present: CausalRecord): Ca
     const renewed = Math.min(STAMP_MAX, epoch * 1000 + stamps.indexOf(sibling.stamp));
     const value = values[index] as Uint8Array | LargeValue;
     return {
-      ...sibling,
+      deleted: sibling.deleted,
+      valueBytes: sibling.valueBytes,
+      contentType: sibling.contentType,
+      metadata: sibling.metadata,
+      expiresAtMs: sibling.expiresAtMs,
       dot: { actor, epoch, counter: index + 1 },
       stamp: epoch === 0 ? sibling.stamp : renewed,
       value,

@@ -128,10 +128,8 @@ async function withValues(r: Deps, layout: ActiveLayout, one: Merged): Promise<M
   if (route === undefined) return one;
   const responses = new Map(one.copies.map(({ node, record }) => [node, { record, counts: true }]));
   const deadlineMs = r.env.clock.monotonicMs() + BACKUP_WINDOW_TIMEOUT_MS;
-  return {
-    ...one,
-    record: dataOf(await fetchValues(r, route, one.key, one.record, responses, deadlineMs)),
-  };
+  const fetched = await fetchValues(r, route, one.key, one.record, responses, deadlineMs);
+  return { ...one, record: dataOf(fetched) };
 }
 
 /** A write that was retried under its idempotency key appears once, as in a get. */
@@ -156,6 +154,7 @@ export function shardGaps(
   from: number,
   to: number,
 ): BackupGap[] {
+  if (gathered.poll.incomplete.length === 0) return [];
   const gaps: BackupGap[] = [];
   for (const policy of new Set(layout.document.namespaces.map((entry) => entry.policy))) {
     const nodes = new Map<string, BackupGap["nodes"][number]>();

@@ -19,8 +19,12 @@ import type { Needs } from "../replica/context.ts";
 import { hintTarget, hintUsage, sideRowsIfHints } from "../replica/hint-rows.ts";
 import { keyOf, noteUnreadable } from "../replica/rows.ts";
 import {
+  BACKUP_RUN,
   type Completeness,
+  compareKeys,
   earlier,
+  type KeyName,
+  WINDOW,
   type WindowResponse,
   type WindowRow,
 } from "./backup-messages.ts";
@@ -28,18 +32,18 @@ import {
   CHANGED_KEYS,
   type ChangedKeys,
   type ChangedKeysRequest,
-  compareKeys,
   KEY_ROWS,
-  type KeyName,
   type KeyRowsRequest,
   POSITION,
   type PositionResponse,
 } from "./increment-messages.ts";
+import type { RunReader } from "./read-run.ts";
 import {
   backupSlice,
   isRebuilding,
   lackingShards,
   readOwnersOf,
+  readWindow,
   toSend,
   type WindowDeps,
 } from "./read-window.ts";
@@ -55,8 +59,10 @@ interface Found {
   isDamaged: boolean;
 }
 
-export function incrementHandlers(r: ChangesDeps, guard: Guard): MessageHandlers {
+export function backupHandlers(r: ChangesDeps, runs: RunReader, guard: Guard): MessageHandlers {
   return [
+    guard.serve(WINDOW, (request) => readWindow(r, checkedLayout(r), request)),
+    guard.serve(BACKUP_RUN, (request) => runs(checkedLayout(r), request)),
     guard.serve(POSITION, () => readPosition(r)),
     guard.serve(CHANGED_KEYS, (request) => readChangedKeys(r, checkedLayout(r), request)),
     guard.serve(KEY_ROWS, (request) => readKeyRows(r, checkedLayout(r), request)),

@@ -1,5 +1,4 @@
 /** Reads this node's rows or hints in a window of the ring, for a cluster backup. */
-import type { MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NamespaceId, NodeId, PartitionId } from "../../core/base/ids.ts";
 import { positionOf, RING_POSITIONS } from "../../core/base/key.ts";
 import {
@@ -7,14 +6,14 @@ import {
   BACKUP_SLICE_HINTS,
   READ_VALUE_KEPT_MAX_MS,
 } from "../../core/base/limits.ts";
+import { orNull } from "../../core/base/or-null.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { largeBytesOf } from "../../core/records/large-value.ts";
 import { recordBytes, withoutValues } from "../../core/records/record.ts";
-import { decodeHead } from "../../core/records/record-codec.ts";
+import { decodeHead, decodeRecord, valuesIntact } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
-import type { PositionCursor } from "../../env/disk.ts";
-import type { PlacedRow } from "../../storage/contract/record-store.ts";
-import { checkedLayout, type Guard } from "../messages/declaration.ts";
+import type { PositionCursor, RowRange } from "../../env/disk.ts";
+import type { PlacedRow, PositionScanResponse } from "../../storage/contract/record-store.ts";
 import type { Needs } from "../replica/context.ts";
 import { hintTarget } from "../replica/hint-rows.ts";
 import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
@@ -22,18 +21,17 @@ import {
   compareCursors,
   earlier,
   shardName,
-  WINDOW,
   type WindowRequest,
   type WindowResponse,
   type WindowRow,
 } from "./backup-messages.ts";
 
 export type WindowDeps = Needs<"env" | "may" | "membership" | "rebuild" | "self" | "store"> &
-  Needs<"scheduler" | "underWay">;
+  Needs<"runRows" | "scheduler" | "underWay">;
 
 /** The next rows of one table. A row without `record` is not for this pass. */
 interface Slice {
-  readonly rows: readonly (PositionCursor & { readonly record?: CausalRecord | null })[];
+  readonly rows: readonly (PositionCursor & { readonly record: CausalRecord | null | undefined })[];
   /** Where the next slice begins; null at the end of the window. */
   readonly next: PositionCursor | null;
   readonly isDamaged?: boolean;
@@ -46,8 +44,22 @@ interface TableRead {
   readonly isDamaged: boolean;
 }
 
-export function windowHandlers(r: WindowDeps, guard: Guard): MessageHandlers {
-  return [guard.serve(WINDOW, (request) => readWindow(r, checkedLayout(r), request))];
+export type RowScan = Pick<PositionScanResponse, "rows" | "next">;
+
+/** Which rows are read, and in which order. */
+interface RowOrder extends Pick<WindowRequest, "after" | "rowsMax"> {
+  isNeeded?(): boolean;
+  rangeAfter(after: PositionCursor): RowRange;
+  scan(after: PositionCursor, limit: number): RowScan;
+}
+
+function ringOrder({ store }: WindowDeps, { after, to, owned, rowsMax }: WindowRequest): RowOrder {
+  return {
+    after,
+    rowsMax,
+    rangeAfter: (after) => ({ from: after.position, to, after, use: owned ? "read" : "head" }),
+    scan: (after, limit) => store.scanPositions({ from: after.position, to, after, limit }),
+  };
 }
 
 export function partitionAt({ partitions }: ActiveLayout, position: number): PartitionId {
@@ -62,41 +74,34 @@ export async function readWindow(
   r: WindowDeps,
   layout: ActiveLayout,
   request: WindowRequest,
-): Promise<WindowResponse> {
+  order: RowOrder = ringOrder(r, request),
+): Promise<WindowResponse & { readonly hasMoreHints: boolean }> {
   // Both are checked first: a rebuild that ends during the scan does not make the earlier slices complete.
   const lacking = request.owned ? lackingShards(r, layout, request.after.position, request.to) : [];
-  let rebuilding = isRebuilding(r);
+  const wasRebuilding = isRebuilding(r);
   // Hints come before rows, because handoff may turn a hint into a row of this node.
-  const hintTables = [...r.store.sideTableUsage().keys()].filter(
-    (name) => hintTarget(name) !== null,
-  );
-  const ahead = r.store.readAhead.window();
-  const tables = [
-    ...(request.owned ? [] : hintTables).map(
-      (name) => (after: PositionCursor) =>
-        backupSlice(r, () => hintSlice(r, name, after, request.to)),
-    ),
-    async (after: PositionCursor, limit: number) => {
-      await ahead.fill(
-        { from: after.position, to: request.to, after, use: request.owned ? "read" : "head" },
-        limit,
-      );
-      return backupSlice(r, (fitting) =>
-        rowSlice(r, layout, request, after, ahead.take(Math.min(fitting, limit))),
-      );
-    },
-  ];
+  const sideTables = request.owned ? [] : [...r.store.sideTableUsage().keys()];
+  const hintTables = sideTables.filter((name) => hintTarget(name) !== null);
+  const bytesMax = request.bytesMax / (hintTables.length + 1);
   const rows: WindowRow[] = [];
-  let end: PositionCursor | null = null;
-  let used = 0;
-  for (const table of tables) {
-    const read = await readTable(table, request, request.bytesMax / tables.length, rows);
-    end = earlier(end, read.end, compareCursors);
-    used = Math.max(used, read.used);
-    rebuilding ||= read.isDamaged;
+  const reads: TableRead[] = [];
+  for (const name of hintTables) {
+    const hints = (at: PositionCursor) => backupSlice(r, () => hintSlice(r, name, at, request.to));
+    reads.push(await readTable(hints, request, bytesMax, rows));
   }
-  rebuilding ||= isRebuilding(r);
-  return { rows, end, usedPercent: Math.ceil(100 * used), rebuilding, lacking };
+  const hasMoreHints = reads.some(({ end }) => end !== null);
+  const ahead = r.store.readAhead.window();
+  const table = async (after: PositionCursor, limit: number): Promise<Slice> => {
+    await ahead.fill(order.rangeAfter(after), limit);
+    return backupSlice(r, (fitting) =>
+      rowSlice(r, layout, request, order.scan(after, ahead.take(Math.min(fitting, limit)))),
+    );
+  };
+  if (order.isNeeded?.() ?? true) reads.push(await readTable(table, order, bytesMax, rows));
+  const end = reads.map(({ end }) => end).reduce((a, b) => earlier(a, b, compareCursors), null);
+  const usedPercent = Math.ceil(100 * Math.max(0, ...reads.map(({ used }) => used)));
+  const rebuilding = wasRebuilding || isRebuilding(r) || reads.some(({ isDamaged }) => isDamaged);
+  return { rows, end, usedPercent, rebuilding, lacking, hasMoreHints };
 }
 
 /** Reads durable rows when the scheduler allows it. */
@@ -129,7 +134,7 @@ export function lackingShards(
 /** Appends to `rows` until the window or a limit ends. */
 async function readTable(
   sliceAfter: (after: PositionCursor, limit: number) => Promise<Slice>,
-  { after, rowsMax }: WindowRequest,
+  { after, rowsMax }: RowOrder | WindowRequest,
   bytesMax: number,
   rows: WindowRow[],
 ): Promise<TableRead> {
@@ -139,10 +144,11 @@ async function readTable(
   for (let next = after; ; ) {
     const slice = await sliceAfter(next, rowsMax - count);
     isDamaged ||= slice.isDamaged === true;
-    for (const { record, ...cursor } of slice.rows) {
-      if (record !== undefined) rows.push({ ...cursor, record });
+    for (const row of slice.rows) {
+      const { record } = row;
+      if (record !== undefined) rows.push(row as WindowRow);
       bytes += record === undefined || record === null ? 0 : recordBytes(record);
-      if (++count >= rowsMax || bytes >= bytesMax) return { end: cursor, used: 1, isDamaged };
+      if (++count >= rowsMax || bytes >= bytesMax) return { end: row, used: 1, isDamaged };
     }
     if (slice.next === null) {
       return { end: null, used: Math.max(count / rowsMax, bytes / bytesMax), isDamaged };
@@ -171,17 +177,14 @@ function rowSlice(
   r: WindowDeps,
   layout: ActiveLayout,
   request: WindowRequest,
-  after: PositionCursor,
-  limit: number,
+  scan: RowScan,
 ): Slice {
-  const { to } = request;
-  const scan = r.store.scanPositions({ from: after.position, to, after, limit });
   const rows: Slice["rows"][number][] = [];
   let bytes = 0;
   for (const row of scan.rows) {
     const { position, namespace, keyBytes } = row;
     const record = recordOf(r, layout, request, row);
-    rows.push({ position, namespace, keyBytes, ...(record !== undefined && { record }) });
+    rows.push({ position, namespace, keyBytes, record });
     bytes += record === undefined || record === null ? 0 : recordBytes(record);
     if (bytes >= request.bytesMax) return { rows, next: { position, namespace, keyBytes } };
   }
@@ -207,7 +210,12 @@ function recordOf(
   const reads = readOwnersOf(layout, row);
   if (reads === null || reads.includes(r.self) !== owned) return undefined;
   const sends = !owned || senders.find((node) => reads.includes(node as NodeId)) === r.self;
-  if (row.state === "record" && !sends && r.may.countForAllRows) return decodeHead(row.head);
+  if (row.state === "record" && r.may.countForAllRows) {
+    const { head, body } = row;
+    if (!sends) return decodeHead(head);
+    const record = body?.length ? orNull(() => decodeRecord(head, body)) : null;
+    if (record && largeBytesOf(record) === 0 && valuesIntact(r.env.hasher, record)) return record;
+  }
   const key = keyOf(r, row.namespace, row.keyBytes);
   if (key === null || !r.may.countForRow(key)) return null;
   const stored = r.store.peek(key);

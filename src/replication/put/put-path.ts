@@ -46,7 +46,7 @@ interface Attempt {
   readonly isRetry: boolean;
 }
 
-interface WrittenAttempt extends Attempt, WrittenPut {}
+type WrittenAttempt = Attempt & WrittenPut & { readonly written: Written };
 
 interface Step {
   readonly plan: PutPlan;
@@ -64,13 +64,13 @@ export class PutPath {
   readonly #r: Deps;
   readonly #check: PutCheck;
   readonly #siblings: SiblingWarnings;
-  readonly #shared: SharedWrites<WrittenAttempt>;
+  readonly #shared: SharedWrites<WrittenAttempt, PutOutcome>;
 
   constructor(r: Deps, reader: Reader) {
     this.#r = r;
     this.#check = new PutCheck(r, reader);
     this.#siblings = new SiblingWarnings(r);
-    this.#shared = new SharedWrites(r, (put, sent) => this.#continueAlone(put, sent));
+    this.#shared = new SharedWrites(r, { done: putDone, alone: this.#continueAlone.bind(this) });
   }
 
   /** The owners and the quorum of the put under the current layout. */

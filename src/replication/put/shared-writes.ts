@@ -6,15 +6,14 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import { FALLBACK_AFTER_MIN_MS, HEAVY_RECORD_BYTES } from "../../core/base/limits.ts";
 import { NO_POSITION } from "../../core/collections/roster.ts";
+import type { AckCounts } from "../../core/layout/quorum.ts";
 import { encodeBody } from "../../core/records/record-codec.ts";
 import { decodeAck, WRITE } from "../messages/data-messages.ts";
 import { nullIfUnknownKind } from "../messages/refusals.ts";
 import type { Needs } from "../replica/context.ts";
-import type { PutOutcome, PutRequest } from "../replica/requests.ts";
 import type { Waiting } from "../replica/sweeper.ts";
 import { type PutPlan, withTermsOf } from "../routing/plan.ts";
 import { FanOut, type FanOutDeps, type Sent } from "./fan-out.ts";
-import { putDone } from "./put-outcomes.ts";
 import type { Written } from "./spread.ts";
 import {
   addOwners,
@@ -30,31 +29,34 @@ type Deps = FanOutDeps & Needs<"clock">;
 const GROUP_BYTES = 64 << 10;
 const NONE: readonly number[] = [];
 
-/** A put whose row is in the open commit batch. */
+/** A put whose row is in the open commit batch. Its sequence is 0 if this node does not own the key. */
 export interface WrittenPut {
-  readonly request: PutRequest;
+  readonly request: Pick<SliceRow, "key">;
   readonly plan: PutPlan;
-  readonly written: Written;
+  readonly written: Pick<Written, "record" | "head" | "sibling" | "sequence">;
   readonly deadlineMs: number;
 }
 
-/** How a put continues outside its group. `sent` is null if nothing was sent. */
-type Continue<Put> = (put: Put, sent: Sent | null) => Promise<PutOutcome>;
+interface Endings<Put extends WrittenPut, Outcome> {
+  done(r: Deps, request: Put["request"], written: Put["written"], acks: AckCounts): Outcome;
+  /** How a put continues outside its group. `sent` is null if nothing was sent. */
+  alone(put: Put, sent: Sent | null): Promise<Outcome>;
+}
 
-interface Member<Put> extends SliceRow {
+interface Member<Put, Outcome> extends SliceRow {
   readonly put: Put;
   /** With the terms of the put's first attempt. */
   readonly plan: PutPlan;
   acks: number;
   /** Null once the client has an outcome, or the promise of one. */
-  resolve: ((outcome: PutOutcome | Promise<PutOutcome>) => void) | null;
+  resolve: ((outcome: Outcome | Promise<Outcome>) => void) | null;
   hasLeft: boolean;
 }
 
 /** The rows of a group that one owner is to make durable. For this node, that is its own commit. */
-interface Delivery<Put> {
+interface Delivery<Put, Outcome> {
   readonly node: NodeId;
-  readonly members: Member<Put>[];
+  readonly members: Member<Put, Outcome>[];
   /** The owners of these rows, in the order of the ack's generations. */
   readonly owners: NodeId[];
   /** Null if no message was sent: to this node, or to a peer that takes single writes only. */
@@ -62,59 +64,59 @@ interface Delivery<Put> {
   ack: SliceAck | null;
 }
 
-export class SharedWrites<Put extends WrittenPut> {
+export class SharedWrites<Put extends WrittenPut, Outcome> {
   readonly #r: Deps;
-  readonly #continue: Continue<Put>;
+  readonly #endings: Endings<Put, Outcome>;
   /** The puts that wait for `#commit`. */
-  #waiting: Member<Put>[] = [];
+  #waiting: Member<Put, Outcome>[] = [];
   #commit: Promise<void> | null = null;
 
-  constructor(r: Deps, continueAlone: Continue<Put>) {
+  constructor(r: Deps, endings: Endings<Put, Outcome>) {
     this.#r = r;
-    this.#continue = continueAlone;
+    this.#endings = endings;
   }
 
-  /** REQUIRES: this node owns the key, and the record has no large value and may be sent before it is durable. */
-  add(put: Put): Promise<PutOutcome> {
+  /** REQUIRES: the record has no large value and may be sent before it is durable. */
+  add(put: Put): Promise<Outcome> {
     const commit = this.#r.store.beforeCommit();
     const { record, head, sibling } = put.written;
     const body = encodeBody(record);
     if (head.length + body.length > HEAVY_RECORD_BYTES) {
-      return commit.then(() => this.#continue(put, null));
+      return commit.then(() => this.#endings.alone(put, null));
     }
     if (commit !== this.#commit) {
-      const members: Member<Put>[] = [];
+      const members: Member<Put, Outcome>[] = [];
       this.#commit = commit;
       this.#waiting = members;
       void commit.then(() => this.#send(members));
     }
-    const { promise, resolve } = Promise.withResolvers<PutOutcome>();
+    const { promise, resolve } = Promise.withResolvers<Outcome>();
     const plan = withTermsOf(sibling, put.plan);
     const { key } = put.request;
     this.#waiting.push({ key, head, body, put, plan, acks: 0, resolve, hasLeft: false });
     return promise;
   }
 
-  #send(members: readonly Member<Put>[]): void {
+  #send(members: readonly Member<Put, Outcome>[]): void {
     const { env, store } = this.#r;
     if (members === this.#waiting) {
       this.#commit = null;
       this.#waiting = [];
     }
     const nowMs = env.clock.monotonicMs();
-    const groups: Group<Put>[] = [];
+    const groups: Group<Put, Outcome>[] = [];
     for (const member of members) {
       const { written, deadlineMs } = member.put;
       const isPending = !store.isDurable(written.sequence) && !store.isRolledBack(written.sequence);
       // The message of a group lives until its latest deadline, and its first check is this far away.
-      if (!isPending || deadlineMs - nowMs < FALLBACK_AFTER_MIN_MS) {
-        member.resolve?.(this.#continue(member.put, null));
+      if ((!isPending && written.sequence > 0) || deadlineMs - nowMs < FALLBACK_AFTER_MIN_MS) {
+        member.resolve?.(this.#endings.alone(member.put, null));
         continue;
       }
       const durable = store.whenDurable(written.sequence);
       let group = groups.find((one) => one.takes(member, durable));
       if (group === undefined) {
-        group = new Group(this.#r, this.#continue, member, durable, nowMs);
+        group = new Group(this.#r, this.#endings, member, durable, nowMs);
         groups.push(group);
       }
       group.add(member);
@@ -124,16 +126,16 @@ export class SharedWrites<Put extends WrittenPut> {
 }
 
 /** The puts of one namespace, layout and commit. */
-class Group<Put extends WrittenPut> implements Waiting {
+class Group<Put extends WrittenPut, Outcome> implements Waiting {
   position = NO_POSITION;
   dueMs: number;
   readonly #r: Deps;
-  readonly #continue: Continue<Put>;
-  readonly #first: Member<Put>;
+  readonly #endings: Endings<Put, Outcome>;
+  readonly #first: Member<Put, Outcome>;
   readonly #durable: Promise<void>;
   readonly #sentMs: number;
-  readonly #members: Member<Put>[] = [];
-  readonly #deliveries: Delivery<Put>[] = [];
+  readonly #members: Member<Put, Outcome>[] = [];
+  readonly #deliveries: Delivery<Put, Outcome>[] = [];
   /** For each delivery, the generation of its node that this node knew when it sent the rows. */
   readonly #known: number[] = [];
   #bytes = 0;
@@ -144,26 +146,26 @@ class Group<Put extends WrittenPut> implements Waiting {
 
   constructor(
     r: Deps,
-    continueAlone: Continue<Put>,
-    first: Member<Put>,
+    endings: Endings<Put, Outcome>,
+    first: Member<Put, Outcome>,
     durable: Promise<void>,
     nowMs: number,
   ) {
     this.#r = r;
-    this.#continue = continueAlone;
+    this.#endings = endings;
     this.#first = first;
     this.#durable = durable;
     this.#sentMs = nowMs;
     this.dueMs = nowMs + FALLBACK_AFTER_MIN_MS;
   }
 
-  takes({ key, plan }: Member<Put>, durable: Promise<void>): boolean {
+  takes({ key, plan }: Member<Put, Outcome>, durable: Promise<void>): boolean {
     if (this.#bytes >= GROUP_BYTES || this.#members.length === WRITE_SLICE_ROWS_MAX) return false;
     if (durable !== this.#durable || key.namespace !== this.#first.key.namespace) return false;
     return plan.route.layout === this.#first.plan.route.layout;
   }
 
-  add(member: Member<Put>): void {
+  add(member: Member<Put, Outcome>): void {
     const { deadlineMs } = member.put;
     if (deadlineMs < this.#firstDeadlineMs) this.#firstDeadlineMs = deadlineMs;
     if (deadlineMs > this.#lastDeadlineMs) this.#lastDeadlineMs = deadlineMs;
@@ -186,7 +188,7 @@ class Group<Put extends WrittenPut> implements Waiting {
     return at;
   }
 
-  #addDelivery(node: NodeId): Delivery<Put> {
+  #addDelivery(node: NodeId): Delivery<Put, Outcome> {
     const delivery = { node, members: [], owners: [], response: null, ack: null };
     this.#deliveries.push(delivery);
     this.#known.push(this.#r.actors.generationOf(node));
@@ -195,7 +197,7 @@ class Group<Put extends WrittenPut> implements Waiting {
 
   send(): void {
     const { actors, membership, self, sweeper } = this.#r;
-    const unusual: Delivery<Put>[] = [];
+    const unusual: Delivery<Put, Outcome>[] = [];
     for (const delivery of this.#deliveries) {
       const { node, owners } = delivery;
       const failed = (): void => this.#ended(delivery, null);
@@ -220,7 +222,7 @@ class Group<Put extends WrittenPut> implements Waiting {
   }
 
   /** Null, at once or later, if the peer needs a single write of each row. */
-  #write({ node, members, owners }: Delivery<Put>): Delivery<Put>["response"] {
+  #write({ node, members, owners }: Delivery<Put, Outcome>): Delivery<Put, Outcome>["response"] {
     const { channel, env, membership } = this.#r;
     const layoutVersion = this.#first.plan.route.layout.version;
     const { namespace } = this.#first.key;
@@ -242,7 +244,7 @@ class Group<Put extends WrittenPut> implements Waiting {
       );
   }
 
-  #ended(delivery: Delivery<Put>, ack: SliceAck | null): void {
+  #ended(delivery: Delivery<Put, Outcome>, ack: SliceAck | null): void {
     delivery.ack = ack;
     if (--this.#open === 0) this.#r.sweeper.delete(this);
     const isUsual =
@@ -258,11 +260,11 @@ class Group<Put extends WrittenPut> implements Waiting {
     return this.#known[this.#indexOf(node)] as number;
   }
 
-  #count(member: Member<Put>): void {
+  #count(member: Member<Put, Outcome>): void {
     if (member.hasLeft || ++member.acks !== member.plan.needed) return;
     const { request, written } = member.put;
     const acks = { primary: member.acks, fallback: 0, of: member.plan.route.owners.all.length };
-    member.resolve?.(putDone(this.#r, request, written, acks));
+    member.resolve?.(this.#endings.done(this.#r, request, written, acks));
     member.resolve = null;
   }
 
@@ -282,24 +284,24 @@ class Group<Put extends WrittenPut> implements Waiting {
   }
 
   /** A put that has its quorum continues too, so that an owner that has missed it gets a fallback. */
-  #handOver(member: Member<Put>): void {
+  #handOver(member: Member<Put, Outcome>): void {
     const { put, plan, key, resolve } = member;
     if (member.hasLeft || member.acks === plan.route.owners.all.length) return;
     member.hasLeft = true;
     member.resolve = null;
     const sent = this.#sentOf(member);
-    if (resolve !== null) resolve(this.#continue(put, sent));
+    if (resolve !== null) resolve(this.#endings.alone(put, sent));
     else void new FanOut(this.#r, plan, key, put.written, put.deadlineMs, sent).run();
   }
 
-  #sentOf(member: Member<Put>): Sent {
+  #sentOf(member: Member<Put, Outcome>): Sent {
     const { all } = member.plan.route.owners;
     return {
       atMs: this.#sentMs,
       known: all.map((owner) => this.#knownOf(owner)),
       durable: this.#durable,
       ackOf: (node) => {
-        const delivery = this.#deliveries[this.#indexOf(node)] as Delivery<Put>;
+        const delivery = this.#deliveries[this.#indexOf(node)] as Delivery<Put, Outcome>;
         const { members, owners, ack, response } = delivery;
         const ofRow = (found: SliceAck | null): readonly number[] | null =>
           found === null || found.skipped.some((at) => members[at] === member)

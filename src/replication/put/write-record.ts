@@ -2,42 +2,70 @@
 import type { Key } from "../../core/base/key.ts";
 import type { Consistency } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
+import { hasLargeValue } from "../../core/records/large-value.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
 import { LATE } from "../replica/sweeper.ts";
 import { type PutPlan, putPlanOf } from "../routing/plan.ts";
+import type { Sent } from "./fan-out.ts";
 import { diskFull, noAcks } from "./put-outcomes.ts";
+import { SharedWrites, type WrittenPut } from "./shared-writes.ts";
 import { spread } from "./spread.ts";
+
+type Outcome = { readonly status: "ok"; readonly acks: AckCounts } | Failure;
+
+interface RecordWrite extends WrittenPut {
+  readonly request: Readonly<{ key: Key; consistency: Consistency; sloppy: boolean }>;
+}
+
+/** Records that are written through it in one turn share their messages. */
+export type RecordRuns = SharedWrites<RecordWrite, Outcome>;
+
+export function recordRuns(r: Replication): RecordRuns {
+  return new SharedWrites<RecordWrite, Outcome>(r, {
+    done: (_r, _request, _written, acks) => ({ status: "ok", acks }),
+    alone: (write, sent) => sendAlone(r, write, sent),
+  });
+}
 
 /** REQUIRES: the record has siblings, and all their values. */
 export async function writeRecord(
   r: Replication,
-  request: { readonly key: Key; readonly consistency: Consistency; readonly sloppy: boolean },
+  request: RecordWrite["request"],
   record: CausalRecord,
   deadlineMs: number,
-): Promise<{ readonly status: "ok"; readonly acks: AckCounts } | Failure> {
-  const { key } = request;
-  const planNow = (): PutPlan | Failure =>
-    r.membership.refusesWrites() ? { status: "not-formed" } : putPlanOf(r, request);
-  const plan = planNow();
+  runs?: RecordRuns,
+): Promise<Outcome> {
+  const plan = planNow(r, request);
   if ("status" in plan) return plan;
   r.underWay.keep(record, deadlineMs);
   const head = encodeHead(record);
-  if (plan.route.owners.all.includes(r.self)) {
-    try {
-      const durable = r.store.whenDurable(r.replica.merge(key, record, head).sequence);
-      if ((await r.sweeper.until(deadlineMs, durable)) === LATE) return noAcks(plan, true);
-    } catch (error) {
-      return diskFull(r.self, error);
-    }
-  }
   // Only the request's quorum applies, not that of the put which made the sibling.
   const sibling = { ...(record.siblings[0] as Sibling), writeQuorum: 1, sloppy: true };
-  const written = { record, head, sibling };
-  const spreading = { keptFor: null, deadlineMs, durable: null };
-  const { isWon, acks, needed } = await spread(r, key, written, plan, planNow, spreading);
+  try {
+    const isOwner = plan.route.owners.all.includes(r.self);
+    const sequence = isOwner ? r.replica.merge(request.key, record, head).sequence : 0;
+    const write = { request, plan, written: { record, head, sibling, sequence }, deadlineMs };
+    return await (runs && !hasLargeValue(record) ? runs.add(write) : sendAlone(r, write, null));
+  } catch (error) {
+    return diskFull(r.self, error);
+  }
+}
+
+function planNow(r: Replication, request: RecordWrite["request"]): PutPlan | Failure {
+  return r.membership.refusesWrites() ? { status: "not-formed" } : putPlanOf(r, request);
+}
+
+/** @throws DiskFullError */
+async function sendAlone(r: Replication, write: RecordWrite, sent: Sent | null): Promise<Outcome> {
+  const { request, plan, written, deadlineMs } = write;
+  const durable = written.sequence > 0 && r.store.whenDurable(written.sequence);
+  if (durable && (await r.sweeper.until(deadlineMs, durable)) === LATE) return noAcks(plan, true);
+  const spreading = { keptFor: null, deadlineMs, durable: null, ...(sent && { sent }) };
+  const again = (): PutPlan | Failure => planNow(r, request);
+  const { isWon, acks, needed } = await spread(r, request.key, written, plan, again, spreading);
   if (isWon) return { status: "ok", acks };
   return { status: "quorum-not-reached", acks, needed, indeterminate: true };
 }

@@ -65,7 +65,10 @@ export type PlacedRow = {
   readonly keyBytes: Uint8Array;
   readonly position: number;
   readonly sequence: number;
-} & ({ readonly state: "record"; readonly head: Uint8Array } | { readonly state: "unknown" });
+} & (
+  | { readonly state: "record"; readonly head: Uint8Array; readonly body?: Uint8Array | undefined }
+  | { readonly state: "unknown" }
+);
 
 export interface PositionScanResponse {
   readonly rows: readonly PlacedRow[];
@@ -209,8 +212,8 @@ export interface RecordStore {
   scan(request: ScanRequest): { readonly rows: readonly ScannedRow[]; readonly sequence: number };
   /** Heads in ring order: (position, namespace, key). @throws SqliteError as `scan` */
   scanPositions(request: PositionScanRequest): PositionScanResponse;
-  /** Like `scan`, in key order, but the heads are verified and not decoded. */
-  scanHeads(request: ScanRequest): Pick<PositionScanResponse, "rows" | "sequence">;
+  /** Like `scan`, in key order, but the heads are verified and not decoded. Bodies are unverified, and may be empty. */
+  scanHeads(request: ScanRequest, withBodies?: boolean): Omit<PositionScanResponse, "next">;
   /** The readable rows of some partitions, in key order. @throws SqliteError as `scan` */
   scanRun(request: RunScan): Run;
   /** The lowest namespace id above this one that has a row; null if there is none. @throws SqliteError as `scan` */

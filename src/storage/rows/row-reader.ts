@@ -185,8 +185,9 @@ export class RowReader {
   }
 
   /** @throws SqliteError when pages cannot be read. */
-  scanHeads(request: ScanRequest): Pick<PositionScanResponse, "rows" | "sequence"> {
-    return this.#placed(this.#scanned(request));
+  scanHeads(request: ScanRequest, withBodies = false): Omit<PositionScanResponse, "next"> {
+    const whole = (): DiskRow[] => this.#disk.scanMasked({ ...request, mask: Uint8Array.of(1) });
+    return this.#placed(withBodies ? this.#pages.guard(whole) : this.#scanned(request));
   }
 
   /** @throws SqliteError when pages cannot be read. */
@@ -235,7 +236,7 @@ export class RowReader {
     return isSmall && valuesIntact(this.#hasher, record) ? body : null;
   }
 
-  #placed(found: readonly DiskRowHead[]): Pick<PositionScanResponse, "rows" | "sequence"> {
+  #placed(found: readonly (DiskRowHead & Partial<RowBytes>)[]): Omit<PositionScanResponse, "next"> {
     let newest = 0;
     const rows = found.map((row): PlacedRow => {
       const { namespace, key: keyBytes, position, sequence, head } = row;
@@ -244,7 +245,7 @@ export class RowReader {
         return { namespace, keyBytes, position, sequence, state: "unknown" };
       }
       if (sequence > newest) newest = sequence;
-      return { namespace, keyBytes, position, sequence, state: "record", head };
+      return { namespace, keyBytes, position, sequence, state: "record", head, body: row.body };
     });
     return { rows, sequence: newest };
   }

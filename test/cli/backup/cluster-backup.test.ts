@@ -17,7 +17,9 @@ const clusters: LiveCluster[] = [];
 afterAll(() => Promise.all(clusters.map((cluster) => cluster.stop())));
 
 async function start(...regions: string[]): Promise<LiveCluster> {
-  const cluster = await LiveCluster.start(7000 + clusters.length, regions);
+  const cluster = await LiveCluster.start(7000 + clusters.length, regions, {
+    config: { runRows: 20 },
+  });
   clusters.push(cluster);
   return cluster;
 }

@@ -256,7 +256,7 @@ test("a namespace that is created while a point is taken is in the next one", as
   const [source, s3] = [await start("home"), new FakeS3()];
   const run = machine(source, s3, async (request) => {
     const response = await source.server(request);
-    if (!request.target.endsWith("/records")) return response;
+    if (!request.target.endsWith("/records?cursor=k")) return response;
     await create(source, "late", {});
     await put(source, "late/k", "v");
     return response;

@@ -1,8 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import { BACKUP_PAGE_BYTES } from "../../../src/core/base/limits.ts";
-import type { BackupGap } from "../../../src/core/records/backup-entry.ts";
+import {
+  type BackupGap,
+  KEY_ORDER_START,
+  STARTING_OVER,
+} from "../../../src/core/records/backup-entry.ts";
 import { backupPage } from "../../../src/replication/backup/backup-page.ts";
-import type { BackupPage, BackupPageOutcome } from "../../../src/replication/backup/merge-page.ts";
+import type { BackupPage } from "../../../src/replication/backup/merge-page.ts";
 import type { SideRecord } from "../../../src/storage/contract/record-store.ts";
 import { done, type HintCluster } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes, readAll } from "../../support/large-cluster.ts";
@@ -11,24 +15,38 @@ import type { FakeNode } from "../../support/replication-cluster.ts";
 
 const THREE = ["eu", "us", "ap"];
 
-async function pagesAt(cluster: HintCluster, node: FakeNode): Promise<BackupPage[]> {
-  const pages: BackupPage[] = [];
-  let cursor: string | null = null;
+async function pageAt(
+  cluster: HintCluster,
+  node: FakeNode,
+  cursor: string | null,
+): Promise<BackupPage> {
+  const page = await cluster.settle(backupPage(node.replication, node.backupRuns, cursor));
+  if (page.status !== "ok") throw new Error(page.status);
+  return page;
+}
+
+async function pagesAt(
+  cluster: HintCluster,
+  node: FakeNode,
+  start: string | null,
+): Promise<BackupPage[]> {
+  let pages: BackupPage[] = [];
+  let cursor = start;
   do {
-    const page: BackupPageOutcome = await cluster.settle(backupPage(node.replication, cursor));
-    if (page.status !== "ok") throw new Error(page.status);
-    pages.push(page);
+    const page = await pageAt(cluster, node, cursor);
     cursor = page.cursor;
+    pages = cursor === STARTING_OVER.cursor ? [] : [...pages, page];
   } while (cursor !== null);
   return pages;
 }
 
 /** Each key with its siblings' values, `-` for a tombstone. A key that came twice would show twice. */
-async function backUp(
+async function backUpFrom(
+  start: string | null,
   cluster: HintCluster,
   node: FakeNode,
 ): Promise<{ keys: string[]; gaps: BackupGap[] }> {
-  const pages = await pagesAt(cluster, node);
+  const pages = await pagesAt(cluster, node, start);
   const keys = pages.flatMap(({ entries }) =>
     entries.map(({ entry, values }) => {
       const texts = values.map((value, at) =>
@@ -57,7 +75,12 @@ async function putOnFallbacks(cluster: HintCluster, key: string) {
   return { owners, others };
 }
 
-describe("the pages of a cluster backup", () => {
+describe.each([
+  ["ring", null, "window"],
+  ["key", KEY_ORDER_START, "backupRun"],
+])("the pages of a cluster backup in %s order", (_, start, message) => {
+  const backUp = (cluster: HintCluster, node: FakeNode) => backUpFrom(start, cluster, node);
+
   test("hold each live key once, and no deleted or expired one", async () => {
     const cluster = new LargeCluster();
     const want: string[] = [];
@@ -100,13 +123,13 @@ describe("the pages of a cluster backup", () => {
       };
       let asked = 0;
       cluster.also = (_from, _to, kind) => {
-        if (kind === "window" && asked++ === (pass - 1) * 5) handOff();
+        if (kind === message && asked++ === (pass - 1) * 5) handOff();
         return "deliver";
       };
-      const whole = `0.0..${2 ** 52}`;
-      const page = await cluster.settle(backupPage((owners[0] as FakeNode).replication, whole));
+      const whole = start ?? `0.0..${2 ** 52}`;
+      const page = await pageAt(cluster, owners[0] as FakeNode, whole);
       expect(asked).toBe(10);
-      expect((page as BackupPage).entries.map(({ entry }) => entry.key)).toEqual(["k"]);
+      expect(page.entries.map(({ entry }) => entry.key)).toEqual(["k"]);
     });
   }
 
@@ -145,6 +168,7 @@ describe("the pages of a cluster backup", () => {
   test("count neither a rebuilding node nor one of a release without backups", async () => {
     const cluster = new LargeCluster(THREE, { rebuilding: [1] });
     cluster.node(2).handlers.window = undefined as never;
+    cluster.node(2).handlers.backupRun = undefined as never;
     expect(problems((await backUp(cluster, cluster.node(0))).gaps)).toEqual([
       "1 is recovering from lost or damaged data",
       "2 runs a version without this kind of backup",
@@ -178,7 +202,7 @@ describe("the pages of a cluster backup", () => {
     const cluster = new LargeCluster();
     const value = largeBytes(1);
     for (let i = 0; i < 16; i++) await cluster.putLarge(cluster.node(0), `k${i}`, value);
-    const pages = await pagesAt(cluster, cluster.node(1));
+    const pages = await pagesAt(cluster, cluster.node(1), start);
     const entries = pages.flatMap((page) => page.entries);
     expect(new Set(entries.map(({ entry }) => entry.key)).size).toBe(16);
     expect(entries.length).toBe(16);
@@ -192,10 +216,122 @@ describe("the pages of a cluster backup", () => {
 
   test("refuse a cursor that no page gave", async () => {
     const cluster = new LargeCluster(THREE);
-    for (const cursor of ["", "x", "0.0..0", `${2 ** 52}.0..1`, "0.0.A.1", "-1.0..1"]) {
-      expect(await backupPage(cluster.node(0).replication, cursor)).toEqual({
+    for (const cursor of [
+      "",
+      "x",
+      "0.0..0",
+      `${2 ** 52}.0..1`,
+      "0.0.A.1",
+      "-1.0..1",
+      "kx",
+      "k1.1.2.1.",
+      "k1.1.0.1.A",
+    ]) {
+      expect(
+        await backupPage(cluster.node(0).replication, cluster.node(0).backupRuns, cursor),
+      ).toEqual({
         status: "bad-cursor",
       });
     }
+  });
+});
+
+describe("a pass in key order", () => {
+  const ALL = { consistency: { level: "all" } } as const;
+
+  /** Eight keys, two in a page. `next` reads one page. */
+  async function begin(cluster = new LargeCluster(THREE)) {
+    for (const { replication } of cluster.nodes) Object.assign(replication, { runRows: 2 });
+    for (let i = 0; i < 8; i++) await cluster.put(0, `k${i}`, "v", ALL);
+    const pages: BackupPage[] = [];
+    const cursor = (): string => pages.at(-1)?.cursor ?? KEY_ORDER_START;
+    const next = async () => pages.push(await pageAt(cluster, cluster.node(0), cursor()));
+    const finish = async (): Promise<string> => {
+      while (pages.at(-1)?.cursor?.startsWith(KEY_ORDER_START)) await next();
+      const keys = pages.flatMap(({ entries }) => entries.map(({ entry }) => entry.key));
+      return pages.at(-1)?.cursor === null ? keys.join("") : "starts over";
+    };
+    await next();
+    return { cluster, pages, next, finish };
+  }
+  const WHOLE = "k0k1k2k3k4k5k6k7";
+
+  test("reports the share of the rows as its progress", async () => {
+    const { pages, finish } = await begin();
+    expect(await finish()).toBe(WHOLE);
+    expect(pages.map(({ progress }) => progress)).toEqual([0.25, 0.5, 0.75, 1, 1]);
+  });
+
+  test("keeps its count while rows come and go on both sides of it, and pages are repeated", async () => {
+    const { cluster, pages, next, finish } = await begin();
+    await next();
+    await next();
+    pages.length = 1;
+    for (const key of ["a", "b", "k1", "z"]) await cluster.put(0, key, "v", ALL);
+    for (const { store } of cluster.nodes) {
+      const keys = [cluster.key("k0"), cluster.key("k7")];
+      store.remove(keys.map((key) => ({ key, sequence: store.read(key).sequence })));
+    }
+    expect(await finish()).toBe("k0k1k2k3k4k5k6z");
+  });
+
+  test.each([
+    [[1], WHOLE],
+    [[1, 2], "starts over"],
+  ])("in which the members %j each miss another page: %s", async (absent, outcome) => {
+    const { cluster, pages, next, finish } = await begin();
+    for (const index of absent) {
+      // The member counts the page, as if only its response were lost.
+      await next();
+      pages.pop();
+      cluster.leave(cluster.node(index));
+      await next();
+      cluster.comeBack(cluster.node(index));
+    }
+    expect(await finish()).toBe(outcome);
+  });
+
+  test("goes on after a gap that was waited out", async () => {
+    const { cluster, pages, next, finish } = await begin();
+    cluster.leave(cluster.node(1), cluster.node(2));
+    await next();
+    expect(pages.pop()?.gaps).toHaveLength(1);
+    cluster.comeBack(cluster.node(1), cluster.node(2));
+    expect(await finish()).toBe(WHOLE);
+  });
+
+  test("starts over if the members have lost its count", async () => {
+    const { cluster, finish } = await begin();
+    for (let i = 0; i < 8; i++) await pageAt(cluster, cluster.node(0), `k${100 + i}.1.000.0.`);
+    expect(await finish()).toBe("starts over");
+  });
+
+  test("starts over if one member runs 0.4.0", async () => {
+    const { cluster, finish } = await begin();
+    cluster.node(2).handlers.backupRun = undefined as never;
+    expect(await finish()).toBe("starts over");
+  });
+
+  test.each([
+    [[], WHOLE],
+    [[5], "starts over"],
+  ])("under a new layout, without the members %j: %s", async (absent, outcome) => {
+    const cluster = new LargeCluster();
+    const ring = new RebalancingRing(cluster);
+    ring.give([0, 1, 2]);
+    const { finish } = await begin(cluster);
+    ring.begin([1, 2, 3]);
+    ring.adopt();
+    cluster.leave(...absent.map((index) => cluster.node(index)));
+    expect(await finish()).toBe(outcome);
+  });
+
+  test("starts over if a member's hints do not fit a page", async () => {
+    const { cluster, finish } = await begin(new LargeCluster());
+    const { owners, others } = cluster.positions("z");
+    cluster.leave(...owners);
+    await cluster.putLarge(others[0] as FakeNode, "z", new Uint8Array(BACKUP_PAGE_BYTES / 8));
+    cluster.comeBack(...owners);
+    expect(await finish()).toBe("starts over");
   });
 });

@@ -57,7 +57,9 @@ test("a list and a cluster backup have the live values and nothing else", async 
   const entries: BackupPage["entries"][number][] = [];
   let cursor: string | null = null;
   do {
-    const page: BackupPageOutcome = await c.settle(backupPage(c.node(0).replication, cursor));
+    const page: BackupPageOutcome = await c.settle(
+      backupPage(c.node(0).replication, c.node(0).backupRuns, cursor),
+    );
     if (page.status !== "ok") throw new Error(page.status);
     entries.push(...page.entries);
     cursor = page.cursor;

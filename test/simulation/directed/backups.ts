@@ -1,7 +1,8 @@
 /** Schedules about cluster backups. */
 import { parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { makeKey, positionOf } from "../../../src/core/base/key.ts";
-import { WINDOW_REQUEST } from "../../../src/replication/backup/backup-messages.ts";
+import { KEY_ORDER_START } from "../../../src/core/records/backup-entry.ts";
+import { BACKUP_RUN, WINDOW_REQUEST } from "../../../src/replication/backup/backup-messages.ts";
 import { isHintSideTable } from "../holdings.ts";
 import { Backups } from "../workload/backups.ts";
 import { A, C, type Schedule, Z } from "./schedule.ts";
@@ -25,9 +26,13 @@ function separate(stage: Stage, nodes: readonly number[]): Rule {
 }
 
 /** Returns a function that tells whether the backup is complete. */
-function beginBackup({ world }: Stage, at: number): () => boolean {
+function beginBackup(
+  { world }: Stage,
+  at: number,
+  cursor: string | null = KEY_ORDER_START,
+): () => boolean {
   const backups = new Backups(world);
-  backups.begin([world.node(at)]);
+  backups.begin([world.node(at)], cursor);
   return () => backups.open === 0;
 }
 
@@ -54,12 +59,25 @@ export async function handOff(stage: Stage, blocked: Rule): Promise<void> {
 }
 
 function asksForHintsOfKey({ world, key }: Stage, { kind, fields }: Message): boolean {
+  if (kind === "backupRun")
+    return !BACKUP_RUN.request.decode(fields, world.hasher, world.node(A).id).owned;
   if (kind !== "window") return false;
   const { owned, after, to } = WINDOW_REQUEST.decode(fields);
   const position = positionOf(
     makeKey(world.hasher, parseNamespaceId(key.namespace), key.name).hash,
   );
   return !owned && after.position <= position && position < to;
+}
+
+/** The fallbacks hand the write off and drop it, while the backup's request for their hints is in flight. */
+async function handOffMeanwhile(stage: Stage, cursor: string | null): Promise<void> {
+  const handoff = await writeToFallbacks(stage);
+  const late = stage.traffic.hold((message) => asksForHintsOfKey(stage, message));
+  const isComplete = beginBackup(stage, rolesOf(stage).owners[0], cursor);
+  await stage.until("the backup asks for the hints", () => late.met() > 0);
+  await handOff(stage, handoff);
+  late.lift();
+  await stage.expect("the backup is complete", isComplete);
 }
 
 export const BACKUP_SCHEDULES = [
@@ -73,19 +91,16 @@ export const BACKUP_SCHEDULES = [
     },
   },
   {
-    // The fallbacks hand the write off and drop it, while the backup's request for their hints is in flight.
     name: "handoff-meanwhile",
     owners: null,
     world: WORLD,
-    async play(stage) {
-      const handoff = await writeToFallbacks(stage);
-      const late = stage.traffic.hold((message) => asksForHintsOfKey(stage, message));
-      const isComplete = beginBackup(stage, rolesOf(stage).owners[0]);
-      await stage.until("the backup asks for the hints", () => late.met() > 0);
-      await handOff(stage, handoff);
-      late.lift();
-      await stage.expect("the backup is complete", isComplete);
-    },
+    play: (stage) => handOffMeanwhile(stage, null),
+  },
+  {
+    name: "handoff-meanwhile-in-key-order",
+    owners: null,
+    world: WORLD,
+    play: (stage) => handOffMeanwhile(stage, KEY_ORDER_START),
   },
   {
     // Z and C form a region, which owns one copy of each shard. Cut off, it acknowledges a write with one fallback.

@@ -12,7 +12,7 @@ const REAPING = {
   requestTimeoutMs: 500,
   reaping: { messageLifeMs: 700, graceMs: 6_000, contextEntriesMax: 0 },
 };
-const PAGE_MESSAGES = ["window", "changedKeys", "keyRows"];
+const PAGE_MESSAGES = ["window", "backupRun", "changedKeys", "keyRows"];
 
 /** Takes the points of a schedule, at one node. */
 class Points {

@@ -7,6 +7,7 @@ const INCREMENT = "src/replication/backup/increment-page.ts";
 const POINT = "src/cli/repository/take-point.ts";
 const POLL = "src/replication/backup/member-poll.ts";
 const READ = "src/replication/backup/read-window.ts";
+const PAGE = "src/replication/backup/backup-page.ts";
 
 export const BACKUP_MUTATIONS: readonly Mutation[] = [
   {
@@ -15,8 +16,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     checker: "backups",
     schedule: "hints-only",
     file: READ,
-    find: "...(request.owned ? [] : hintTables).map(",
-    replace: "...[].map(",
+    find: "for (const name of hintTables) {",
+    replace: "for (const name of []) {",
   },
   {
     name: "backup: owners are read before hints",
@@ -27,6 +28,26 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     find: "await pass({ to, owned: false, senders: [] });",
     replace: "await pass({ to, owned: true, senders: poll.sound });",
     also: [{ file: GATHER, find: "to: until, owned: true,", replace: "to: until, owned: false," }],
+  },
+  {
+    name: "backup: in key order, owners are read before hints",
+    rule: "Hints are read first",
+    checker: "backups",
+    schedule: "handoff-meanwhile-in-key-order",
+    file: PAGE,
+    find: "[others, owners] = [await ask(false), await ask(true)]",
+    replace: "[owners, others] = [await ask(true), await ask(false)]",
+  },
+  {
+    name: "backup: a page is skipped",
+    rule: "A page begins where the last one ended",
+    checker: "backups",
+    profile: "backup",
+    seed: 1,
+    file: PAGE,
+    find: "return await runPage(r, runs, text);",
+    replace:
+      "return await runPage(r, runs, text).then((page) => text === KEY_ORDER_START && page.cursor?.startsWith(text) ? runPage(r, runs, page.cursor) : page);",
   },
   {
     name: "backup: only owners count as missing",
@@ -52,9 +73,9 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     checker: "backups",
     schedule: "missed-delete",
     file: READ,
-    find: "if (record !== undefined) rows.push({ ...cursor, record });",
+    find: "if (record !== undefined) rows.push(row as WindowRow);",
     replace:
-      "if (record !== undefined && !record?.siblings.every((one) => one.deleted)) rows.push({ ...cursor, record });",
+      "if (record !== undefined && !record?.siblings.every((one) => one.deleted)) rows.push(row);",
   },
   {
     name: "increment: positions are taken last",

@@ -1,5 +1,6 @@
 /** An operator who takes cluster backups: each page from a random node, and again after a failure or a gap. */
 
+import { KEY_ORDER_START, STARTING_OVER } from "../../../src/core/records/backup-entry.ts";
 import { type BackedUpKey, BackupPromise } from "../checkers/backups.ts";
 import { urlOf } from "../client-call.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
@@ -41,17 +42,19 @@ export class Backups {
     const { clock, nodes, nowMs, options } = this.#world;
     this.#faultsEndMs = nowMs + durationMs;
     for (let left = options.backups ?? 0; left > 0; left--) {
-      clock.after(this.#random.between(0, durationMs), () => this.begin(nodes));
+      // Commands up to 0.4.0 begin without a cursor, in ring order.
+      const cursor = (options.seed + left) % 4 === 0 ? null : KEY_ORDER_START;
+      clock.after(this.#random.between(0, durationMs), () => this.begin(nodes, cursor));
     }
   }
 
   /** The backup goes on until it is complete, and is then checked. */
-  begin(servers: readonly SimNode[]): void {
+  begin(servers: readonly SimNode[], cursor: string | null): void {
     const id = this.#begun++;
     this.#open++;
     this.#world.count("backup begun");
     const promise = new BackupPromise(this.#world, `backup ${id}`);
-    this.#ask({ id, servers, random: this.#random.fork(), promise, entries: [], cursor: null });
+    this.#ask({ id, servers, random: this.#random.fork(), promise, entries: [], cursor });
   }
 
   #askLater(backup: Backup, withinMs: number): void {
@@ -88,6 +91,12 @@ export class Backups {
       this.#askLater(backup, RETRY_MAX_MS);
       return;
     }
+    if (page.cursor === STARTING_OVER.cursor) {
+      world.count("backup started over");
+      backup.entries.length = 0;
+    }
+    if (page.cursor === null && backup.cursor?.startsWith(KEY_ORDER_START))
+      world.count("backup completed in key order");
     backup.entries.push(...page.entries);
     backup.cursor = page.cursor;
     if (page.cursor !== null) {

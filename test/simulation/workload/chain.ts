@@ -4,7 +4,11 @@ import {
   type PointSource,
   takePoint,
 } from "../../../src/cli/repository/take-point.ts";
-import type { BackupPositions, MemberPositions } from "../../../src/core/records/backup-entry.ts";
+import {
+  type BackupPositions,
+  KEY_ORDER_START,
+  type MemberPositions,
+} from "../../../src/core/records/backup-entry.ts";
 import { BackupPromise } from "../checkers/backups.ts";
 import { urlOf } from "../client-call.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
@@ -161,7 +165,7 @@ export class Chain {
       promise.excuseLosses();
       const page = pageOf(
         since === null
-          ? await this.#ask(`${PATH}/records`, cursor === null ? "" : `cursor=${cursor}`)
+          ? await this.#ask(`${PATH}/records`, `cursor=${cursor ?? KEY_ORDER_START}`)
           : await this.#ask(`${PATH}/changes`, "", JSON.stringify({ since, cursor })),
       );
       promise.excuseLosses();

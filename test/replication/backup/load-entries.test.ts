@@ -1,0 +1,57 @@
+import { expect, test } from "bun:test";
+import { joinBytes, utf8Encode } from "../../../src/core/base/bytes.ts";
+import { backupTombstone, encodeBackupEntry } from "../../../src/core/records/backup-entry.ts";
+import { ByteStream } from "../../../src/env/byte-stream.ts";
+import { createTestHasher } from "../../support/hasher.ts";
+import { LargeCluster } from "../../support/large-cluster.ts";
+import { RebalancingRing } from "../../support/rebalancing-ring.ts";
+
+const hasher = await createTestHasher();
+const KEYS = 100;
+
+/** The nodes 0 to 2 own all keys. */
+function threeOwners(): LargeCluster {
+  const cluster = new LargeCluster();
+  new RebalancingRing(cluster).give([0, 1, 2]);
+  return cluster;
+}
+
+async function load(cluster: LargeCluster, at: number): Promise<string> {
+  const value = utf8Encode("v");
+  const live = { deleted: false, valueBytes: 1, valueHash: hasher.hash64(value) };
+  const siblings = [{ ...backupTombstone(1), ...live }];
+  const lines = Array.from({ length: KEYS }, (_, i) =>
+    encodeBackupEntry({ namespace: 1, key: `k${i}`, siblings }),
+  );
+  const stream = ByteStream.of(joinBytes(lines.flatMap((line) => [line, value])));
+  const { status } = await cluster.settle(cluster.node(at).coordinator.load("restore", stream));
+  await cluster.clock.run(cluster.clock.monotonicMs() + 100);
+  return status;
+}
+
+const rowsIn = ({ nodes }: LargeCluster): number[] => nodes.map(({ store }) => store.usage().rows);
+
+test.each([0, 4])("a restore through node %d reads and writes in runs", async (at) => {
+  const cluster = threeOwners();
+  expect(await load(cluster, at)).toBe("ok");
+  expect(rowsIn(cluster)).toEqual([KEYS, KEYS, KEYS, 0, 0, 0]);
+  expect(cluster.node(at).sent.length).toBeLessThan(KEYS / 2);
+});
+
+test.each([0, 4])("a run through node %d needs a majority, and can be repeated", async (at) => {
+  const cluster = threeOwners();
+  let refusing = [cluster.node(1).id, cluster.node(2).id];
+  cluster.also = (_, to, kind) =>
+    refusing.includes(to) && kind.startsWith("write") ? "refuse" : "deliver";
+  expect(await load(cluster, at)).toBe("quorum-not-reached");
+  refusing = [cluster.node(2).id];
+  expect(await load(cluster, at)).toBe("ok");
+  expect(rowsIn(cluster)).toEqual([KEYS, KEYS, 0, 0, 0, 0]);
+});
+
+test("owners that take no runs get single writes", async () => {
+  const cluster = threeOwners();
+  for (const at of [1, 2]) cluster.released.add(cluster.node(at).id);
+  expect(await load(cluster, 4)).toBe("ok");
+  expect(rowsIn(cluster)).toEqual([KEYS, KEYS, KEYS, 0, 0, 0]);
+});
