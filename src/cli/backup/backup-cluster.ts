@@ -16,7 +16,7 @@ import { CompleteReads, reportSuccess } from "./complete-reads.ts";
 import { describeBackup, summaryOf } from "./verify-backup.ts";
 
 const PROGRESS_STEPS = 1000;
-const RESUME = "run the command again, with --resume to keep what it has read";
+const RESUME = "run the command again, with --resume to keep what it has read if possible";
 
 interface BackupFlags extends SessionFlags {
   readonly "allow-gaps"?: boolean | undefined;

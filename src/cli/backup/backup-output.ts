@@ -1,7 +1,7 @@
 /** Writes the directory of a cluster backup, and the state that lets an unfinished one resume. */
 import { z } from "zod";
 import { joinBytes } from "../../core/base/bytes.ts";
-import { STARTING_OVER } from "../../core/records/backup-entry.ts";
+import { KEY_ORDER_START, STARTING_OVER } from "../../core/records/backup-entry.ts";
 import { beginsAsWritten, readState, SummedWriter } from "../bulk/resume.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import { isoTime } from "../kit/output.ts";
@@ -39,6 +39,8 @@ const STATE = z.strictObject({
   gaps: z.array(z.string()),
   /** Null before the first page and after the last. */
   cursor: z.string().nullable(),
+  /** Makes 0.4.0 refuse the state. It would keep the earlier pages when the backup starts over. */
+  mayStartOver: z.literal(true).optional(),
   isRead: z.boolean(),
   /** The valid length of the records, and their SHA-256. Resuming truncates the rest. */
   bytes: z.int(),
@@ -109,6 +111,7 @@ export class BackupOutput {
     }
     this.addGaps(gaps);
     state.cursor = page.cursor;
+    state.mayStartOver = page.cursor?.startsWith(KEY_ORDER_START) || undefined;
     state.isRead = page.cursor === null;
   }
 

@@ -118,7 +118,10 @@ export const PARAMETERS: Json = {
   }),
   expiries: query("expiries", "Send `delete` when a value expires.", { ...BOOLEAN, default: true }),
   lastEventId: header("Last-Event-ID", "The id of the last `sync` event, to resume from there."),
-  backupCursor: query("cursor", "From the previous page, or k to begin in key order."),
+  backupCursor: query(
+    "cursor",
+    "From the previous page, or k to begin in key order. A page with the cursor 0.0..17592186044416 voids all earlier ones.",
+  ),
   restore: {
     ...query("restore", "Random, and the same throughout a restore.", matching("^[0-9a-f]{32}$")),
     required: true,

@@ -30,7 +30,7 @@ export interface EntryToLoad {
 
 /** Null once a majority of the key's owners has the entry. */
 export async function loadEntry(
-  { r, gets }: RequestPath,
+  { r, gets, reader }: RequestPath,
   runs: RecordRuns,
   given: EntryToLoad,
 ): Promise<Failure | null> {
@@ -40,7 +40,10 @@ export async function loadEntry(
   const timeoutMs = BACKUP_LOAD_TIMEOUT_MS;
   const deadlineMs = r.env.clock.monotonicMs() + timeoutMs;
   const get = { key, namespace, conflict: "siblings", session: null, timeoutMs } as const;
-  const found = await gets.get(Object.assign(get, STRICT_QUORUM));
+  let found = await gets.get(Object.assign(get, STRICT_QUORUM));
+  // Heads suffice, so a value that is lost must not stop the restore that replaces it.
+  if (found.status !== "ok" && r.env.clock.monotonicMs() < deadlineMs)
+    found = await reader.get({ ...get, ...STRICT_QUORUM }, () => false);
   if (found.status !== "ok") return found;
   const present = found.record ?? EMPTY_RECORD;
   const { hasher } = r.env;

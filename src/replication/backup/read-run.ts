@@ -4,6 +4,7 @@
  */
 import { keyAfter } from "../../core/base/bytes.ts";
 import { RING_POSITIONS } from "../../core/base/key.ts";
+import { BACKUP_NODE_ROWS_MIN } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import type { PlacedRow, ScanRequest } from "../../storage/contract/record-store.ts";
@@ -44,7 +45,7 @@ export function runReader(r: WindowDeps, trees: Trees): RunReader {
     const ring = { ...request, after: BEFORE_ALL, to: RING_POSITIONS };
     const response = await readWindow(r, layout, ring, {
       after,
-      rowsMax: isAhead ? 1 : (r.runRows ?? request.rowsMax),
+      rowsMax: r.runRows ?? (isAhead ? BACKUP_NODE_ROWS_MIN : request.rowsMax),
       isNeeded: () => owned || mayHoldOthers(r, trees, layout),
       rangeAfter,
       scan: (from, limit) => count(r, pass, from, scan(r, from, limit, senders[0] === r.self)),

@@ -291,6 +291,15 @@ describe("a pass in key order", () => {
     expect(await finish()).toBe(outcome);
   });
 
+  test("of twelve members keeps large pages after a repeated one", async () => {
+    const cluster = new LargeCluster(Array.from({ length: 12 }, () => "eu"));
+    for (let i = 0; i < 100; i++) await cluster.put(0, `k${i}`, "v", ALL);
+    const start = `k7.1.${"0".repeat(12)}.0.`;
+    await pageAt(cluster, cluster.node(0), start);
+    const pages = await pagesAt(cluster, cluster.node(0), start);
+    expect(pages.map(({ entries }) => entries.length)).toEqual([100]);
+  });
+
   test("goes on after a gap that was waited out", async () => {
     const { cluster, pages, next, finish } = await begin();
     cluster.leave(cluster.node(1), cluster.node(2));
