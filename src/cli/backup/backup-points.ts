@@ -1,6 +1,8 @@
 /** `gyre backup --cluster REPOSITORY`: adds a restore point, once or on a schedule, and applies the retention. */
+
 import { hideTokens } from "../../core/access/access-token.ts";
 import { watchForStop } from "../bulk/bulk-command.ts";
+import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { explainClientError } from "../kit/client-errors.ts";
 import { parseDuration } from "../kit/duration.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
@@ -23,29 +25,19 @@ import { describeGaps } from "./verify-backup.ts";
 const EVERY_MAX_MS = 24 * 86_400_000;
 
 export const POINT_ARGS = {
-  incremental: {
-    type: "boolean",
-    description: "With --cluster: keep a repository of restore points there, and add one",
-  },
-  full: {
-    type: "boolean",
-    description: "Add a full restore point, which needs no earlier one",
-  },
-  every: {
-    type: "string",
-    valueHint: "TIME",
-    description: "Keep running, and add a restore point this often, as in 15m",
-  },
-  keep: {
-    type: "string",
-    valueHint: "TIME",
-    description: "Delete the restore points that no time within this period needs, as in 30d",
-  },
-  "encrypt-to": {
-    type: "string",
-    valueHint: "KEYS",
-    description: "Encrypt restore points to these public age keys, separated by commas",
-  },
+  incremental: booleanFlag(
+    "With --cluster: keep a repository of restore points there, and add one",
+  ),
+  full: booleanFlag("Add a full restore point, which needs no earlier one"),
+  every: valueFlag("TIME", "Keep running, and add a restore point this often, as in 15m"),
+  keep: valueFlag(
+    "TIME",
+    "Delete the restore points that no time within this period needs, as in 30d",
+  ),
+  "encrypt-to": valueFlag(
+    "KEYS",
+    "Encrypt restore points to these public age keys, separated by commas",
+  ),
 } as const;
 
 interface PointFlags extends SessionFlags {

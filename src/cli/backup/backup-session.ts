@@ -10,6 +10,7 @@ import { isRetryable } from "../bulk/bulk-target.ts";
 import { withRetries } from "../bulk/resume.ts";
 import { guardCluster, type TargetGuard } from "../bulk/target-guard.ts";
 import { connectAsAdmin } from "../kit/admin-key.ts";
+import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { type Backoff, createBackoff } from "../kit/backoff.ts";
 import { connect, getJson, givenToken, jsonOf, timeOf, urlsOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
@@ -27,14 +28,12 @@ export const CHECKPOINT_INTERVAL_MS = 1_000;
 export const REQUESTS_AT_ONCE = 4;
 
 export const SESSION_ARGS = {
-  "cluster-secret-file": {
-    type: "string",
-    valueHint: "FILE",
-    description:
-      "On an open cluster, in place of an admin token: read or load access tokens with this secret",
-  },
+  "cluster-secret-file": valueFlag(
+    "FILE",
+    "On an open cluster, in place of an admin token: read or load access tokens with this secret",
+  ),
   ...RETRY_ARG,
-  quiet: { type: "boolean", description: "Print only the summary, no progress" },
+  quiet: booleanFlag("Print only the summary, no progress"),
 } as const;
 
 export interface SessionFlags extends BulkFlags {

@@ -1,6 +1,6 @@
 import { BACKUP_INTERVAL_MAX_MS } from "../../core/base/backup-age.ts";
 import { backupData, type Manifest } from "../../offline/data-tools.ts";
-import { type ParsedArgs, refuseFlags } from "../kit/arguments.ts";
+import { booleanFlag, type ParsedArgs, refuseFlags, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { type ConnectionFlags, connect, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
 import { parseDuration } from "../kit/duration.ts";
@@ -22,49 +22,31 @@ import { yieldingProgress } from "./verify.ts";
 const ONLINE_TIMEOUT_DEFAULT_MS = 3_600_000;
 
 const ARGS = {
-  cluster: {
-    type: "string",
-    valueHint: "PLACE",
-    description: "Write all data of the cluster to a directory here, or to s3://BUCKET/PREFIX",
-  },
+  cluster: valueFlag(
+    "PLACE",
+    "Write all data of the cluster to a directory here, or to s3://BUCKET/PREFIX",
+  ),
   ...POINT_ARGS,
-  interval: {
-    type: "string",
-    valueHint: "TIME",
-    description: "With --cluster: tell the cluster how often cron or a timer runs this, as in 6h",
-  },
-  list: {
-    type: "string",
-    valueHint: "PLACE",
-    description: "List the restore points of a repository",
-  },
-  "allow-gaps": {
-    type: "boolean",
-    description: "With --cluster: go on although nodes that are missing may hold further writes",
-  },
-  resume: {
-    type: "boolean",
-    description:
-      "With --cluster: continue an unfinished backup, which then lacks writes since its first start",
-  },
+  interval: valueFlag(
+    "TIME",
+    "With --cluster: tell the cluster how often cron or a timer runs this, as in 6h",
+  ),
+  list: valueFlag("PLACE", "List the restore points of a repository"),
+  "allow-gaps": booleanFlag(
+    "With --cluster: go on although nodes that are missing may hold further writes",
+  ),
+  resume: booleanFlag(
+    "With --cluster: continue an unfinished backup, which then lacks writes since its first start",
+  ),
   ...SESSION_ARGS,
-  data: { type: "string", valueHint: "DIR", description: "Data directory of a stopped node" },
-  to: {
-    type: "string",
-    valueHint: "DIR",
-    description: "With --data: the destination, a new or empty directory",
-  },
-  "with-secret": {
-    type: "boolean",
-    description: "With --data: include the secret that the node generated for itself",
-  },
+  data: valueFlag("DIR", "Data directory of a stopped node"),
+  to: valueFlag("DIR", "With --data: the destination, a new or empty directory"),
+  "with-secret": booleanFlag("With --data: include the secret that the node generated for itself"),
   ...SERVER_ARGS,
-  "timeout-ms": {
-    type: "string",
-    valueHint: "MS",
-    description:
-      "How long to wait for a node or a silent bucket (default: 120000; for a node's backup, 3600000)",
-  },
+  "timeout-ms": valueFlag(
+    "MS",
+    "How long to wait for a node or a silent bucket (default: 120000; for a node's backup, 3600000)",
+  ),
   ...JSON_ARG,
 } as const;
 

@@ -1,6 +1,7 @@
 /** Lists the restore points of a repository, and chooses one by the flags of `gyre restore` and `gyre verify`. */
+
 import { type BulkFlags, retryBudgetMsOf } from "../bulk/bulk-command.ts";
-import { refuseFlags } from "../kit/arguments.ts";
+import { refuseFlags, valueFlag } from "../kit/arguments.ts";
 import { timeoutMsOf } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { humanBytes, isoTime, printJson, table } from "../kit/output.ts";
@@ -18,21 +19,9 @@ import { hasFile } from "./backup-files.ts";
 import { TIMEOUT_DEFAULT_MS } from "./backup-session.ts";
 
 export const CHOICE_ARGS = {
-  at: {
-    type: "string",
-    valueHint: "TIME",
-    description: "The newest restore point that had ended by then, as in 2026-03-01T09:00Z",
-  },
-  point: {
-    type: "string",
-    valueHint: "ID",
-    description: "This restore point, even if it has gaps",
-  },
-  "identity-file": {
-    type: "string",
-    valueHint: "FILE",
-    description: "The secret age key for encrypted restore points",
-  },
+  at: valueFlag("TIME", "The newest restore point that had ended by then, as in 2026-03-01T09:00Z"),
+  point: valueFlag("ID", "This restore point, even if it has gaps"),
+  "identity-file": valueFlag("FILE", "The secret age key for encrypted restore points"),
 } as const;
 
 export interface ChoiceFlags extends BulkFlags {

@@ -1,6 +1,8 @@
 /** `gyre prune`, and the same step after `gyre backup --keep`. It writes no object, so it works on a full bucket. */
+
 import { RETRY_ARG } from "../bulk/bulk-command.ts";
 import type { ParsedArgs } from "../kit/arguments.ts";
+import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { explainClientError } from "../kit/client-errors.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
@@ -30,16 +32,11 @@ const ARGS = {
     required: true,
     description: "a directory, or s3://BUCKET/PREFIX",
   },
-  keep: {
-    type: "string",
-    valueHint: "TIME",
-    description: "Every time within this period stays restorable, as in 30d",
-  },
-  "dry-run": { type: "boolean", description: "Show what would be deleted, and delete nothing" },
-  unfinished: {
-    type: "boolean",
-    description: "Also delete recent unfinished full points. Only while no backup is running",
-  },
+  keep: valueFlag("TIME", "Every time within this period stays restorable, as in 30d"),
+  "dry-run": booleanFlag("Show what would be deleted, and delete nothing"),
+  unfinished: booleanFlag(
+    "Also delete recent unfinished full points. Only while no backup is running",
+  ),
   ...SERVER_ARGS,
   url: { ...SERVER_ARGS.url, description: "Also consult the clock of this cluster (GYRE_URL)" },
   "timeout-ms": {

@@ -1,5 +1,6 @@
 import { type DirectoryReport, verifyData } from "../../offline/data-tools.ts";
 import { RETRY_ARG } from "../bulk/bulk-command.ts";
+import { valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
@@ -44,11 +45,7 @@ export function verifyCommand(platform: Platform): Command {
       },
       ...CHOICE_ARGS,
       ...RETRY_ARG,
-      "timeout-ms": {
-        type: "string",
-        valueHint: "MS",
-        description: "How long to wait for a silent bucket (default: 120000)",
-      },
+      "timeout-ms": valueFlag("MS", "How long to wait for a silent bucket (default: 120000)"),
       ...JSON_ARG,
     },
     run: async (args) => {

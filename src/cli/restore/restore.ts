@@ -4,7 +4,7 @@ import { SESSION_ARGS } from "../backup/backup-session.ts";
 import { holdingsNote } from "../backup/holdings-note.ts";
 import { CHOICE_ARGS, isRepository, refuseChoice } from "../backup/list-points.ts";
 import { openBackup } from "../backup/verify-backup.ts";
-import { refuseFlags } from "../kit/arguments.ts";
+import { booleanFlag, refuseFlags, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
@@ -20,43 +20,27 @@ const NO_SPACE = /\b(?:ENOSPC|EDQUOT|EFBIG)\b|disk is full/;
 
 const CLUSTER_ARGS = {
   ...SERVER_ARGS,
-  "timeout-ms": {
-    type: "string",
-    valueHint: "MS",
-    description: "Timeout per request (default: 120000)",
-  },
+  "timeout-ms": valueFlag("MS", "Timeout per request (default: 120000)"),
   namespace: {
     type: "string",
     alias: "n",
     valueHint: "NAME",
     description: "Restore only this namespace",
   },
-  prefix: {
-    type: "string",
-    valueHint: "TEXT",
-    description:
-      "With --namespace: restore only the keys with this prefix, of which it must hold none",
-  },
-  into: {
-    type: "string",
-    valueHint: "NAME",
-    description: "With --namespace: its name in the cluster",
-  },
-  "map-policy": {
-    type: "string",
-    valueHint: "OLD:NEW",
-    description: "Give namespaces another placement policy, as in 'eu=2,us=1:default n=5:n=3'",
-  },
-  "with-tokens": {
-    type: "boolean",
-    description: "Also restore the access tokens, after which every request needs one",
-  },
-  resume: {
-    type: "string",
-    valueHint: "FILE",
-    description:
-      "The journal that lets a restore resume (default: in the backup; for a repository, here)",
-  },
+  prefix: valueFlag(
+    "TEXT",
+    "With --namespace: restore only the keys with this prefix, of which it must hold none",
+  ),
+  into: valueFlag("NAME", "With --namespace: its name in the cluster"),
+  "map-policy": valueFlag(
+    "OLD:NEW",
+    "Give namespaces another placement policy, as in 'eu=2,us=1:default n=5:n=3'",
+  ),
+  "with-tokens": booleanFlag("Also restore the access tokens, after which every request needs one"),
+  resume: valueFlag(
+    "FILE",
+    "The journal that lets a restore resume (default: in the backup; for a repository, here)",
+  ),
   ...SESSION_ARGS,
 } as const;
 
@@ -78,16 +62,13 @@ export function restoreCommand(platform: Platform): Command {
       },
       ...CLUSTER_ARGS,
       ...CHOICE_ARGS,
-      data: {
-        type: "string",
-        valueHint: "DIR",
-        description: "For a node's backup: the data directory to create; it must be new or empty",
-      },
-      "whole-cluster": {
-        type: "boolean",
-        description:
-          "Treat the backup's layout as the newest. Only when restoring every node, never while one runs on its own data",
-      },
+      data: valueFlag(
+        "DIR",
+        "For a node's backup: the data directory to create; it must be new or empty",
+      ),
+      "whole-cluster": booleanFlag(
+        "Treat the backup's layout as the newest. Only when restoring every node, never while one runs on its own data",
+      ),
       "new-cluster": {
         type: "string",
         valueHint: "NAME",
