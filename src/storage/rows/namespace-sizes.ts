@@ -204,7 +204,8 @@ function addTo(to: Counts, id: number, partition: number, keys: number, bytes: n
   const packed = list[at];
   if (packed === undefined || (packed & (PARTITIONS_MAX - 1)) !== partition) {
     list.splice(at, 0, keys * PARTITIONS_MAX + partition, bytes);
-    to.set(id, list);
+    // An array grows by half. Most lists are short, so a copy without spare room is cheap.
+    to.set(id, list.length <= 256 ? list.slice() : list);
     return list.length === 2 ? 1 + LIST_COUNTS : 1;
   }
   list[at] = packed + keys * PARTITIONS_MAX;
