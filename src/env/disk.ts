@@ -172,7 +172,7 @@ export interface Disk {
    */
   put(row: DiskRow, replacedBytes?: number | null): void;
   delete(namespace: number, key: Uint8Array): void;
-  /** In key order (bytewise), at most `limit`. */
+  /** In key order (bytewise), at most `limit`. The rows may share a buffer, so copy what is kept for long. */
   scan(range: DiskScan): DiskRowHead[];
   /** Like `scan`, with the bodies that are stored in the row. An empty one has to be read with `get`. */
   scanMasked(range: MaskedScan): DiskRow[];

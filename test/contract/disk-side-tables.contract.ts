@@ -91,6 +91,22 @@ export function diskSideTablesContract(name: string, makeFixture: () => DiskFixt
       expect(scan({ start: utf8Encode("k2"), end: utf8Encode("k3") })).toEqual([rows[2]]);
     });
 
+    test("long scans return every byte of short and long heads", () => {
+      const rows = [1, 255, 4000, 4100, 70_000, 2].map((length, at) => ({
+        ...row({ position: 2 ** 52 - 1 - at, key: `k${at}` }),
+        head: Uint8Array.from({ length }, (_, i) => i),
+      }));
+      commit(() => {
+        for (const one of rows) disk.put(one);
+      });
+      const range = { namespace: 1, start: new Uint8Array(0), end: null, limit: 100 };
+      expect(disk.scanMasked({ ...range, mask: Uint8Array.of(1) })).toEqual(rows);
+      expect(disk.scan({ ...range, reverse: false })).toMatchObject(
+        rows.map(({ body: _, ...head }) => head),
+      );
+      expect(disk.scan({ ...range, namespace: 2, reverse: false })).toEqual([]);
+    });
+
     test("a row found by its position has everything but the body", () => {
       const { body: _, ...head } = row({ position: 7, key: "k" });
       commit(() => disk.put(row({ position: 7, key: "k" })));

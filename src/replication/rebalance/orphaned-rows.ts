@@ -47,8 +47,7 @@ interface OrphanedRow extends RowHead {
   readonly sequence: number;
   /** The write's W. At least this many owners must hold the row. */
   readonly needed: number;
-  /** The row's owners, as in ShardOwners.writes. */
-  readonly sets: readonly (readonly NodeId[])[];
+  readonly owners: Route["owners"];
   /** Owners whose durable record covers this row. */
   readonly holders: Set<NodeId>;
 }
@@ -264,7 +263,7 @@ export class OrphanedRows implements Worker {
     rowsThrottle.used(rows.length);
     const byOwner = new Map<NodeId, OrphanedRow[]>();
     for (const row of rows) {
-      for (const owner of new Set(row.sets.flat())) {
+      for (const owner of row.owners.all) {
         if (r.membership.liveness(owner) === "down") {
           this.#failures.set(owner, obstacle("no-response", owner));
           continue;
@@ -299,8 +298,8 @@ export class OrphanedRows implements Worker {
     const { r } = this.#parts;
     // If shards have moved again, the owners that responded may no longer be the right ones.
     if (r.membership.layout()?.moved !== layout.moved) return;
-    const going = rows.filter(({ sets, needed, holders }) =>
-      sets.every((set) => {
+    const going = rows.filter(({ owners, needed, holders }) =>
+      owners.writes.every((set) => {
         const most = Math.max(majorityOf(set.length), Math.min(needed, set.length));
         return set.filter((owner) => holders.has(owner)).length >= most;
       }),
@@ -341,8 +340,8 @@ function orphanedRow(
 ): OrphanedRow {
   const { siblings } = decodeHead(head);
   const needed = siblings.reduce((most, { writeQuorum }) => Math.max(most, writeQuorum), 1);
-  const sets = (routeOf(layout, key) as Route).owners.writes;
-  return { key, head, sequence, needed, sets, holders: new Set() };
+  const { owners } = routeOf(layout, key) as Route;
+  return { key, head, sequence, needed, owners, holders: new Set() };
 }
 
 /**

@@ -9,14 +9,20 @@ import type {
   PositionScan,
 } from "../../env/disk.ts";
 import { SqliteError, type SqliteStatement, type SqlRow } from "../../env/sqlite.ts";
+import { unpackRows } from "./packed-rows.ts";
 import { bytesOf, numberOf, unpackHead } from "./row-bytes.ts";
 import type { Statements } from "./statements.ts";
 
 const NO_BYTES = new Uint8Array(0);
+const PACKED_ROWS_MIN = 16;
 
 export function scanKeys(statements: Statements, range: DiskScan): DiskRowHead[] {
   if (range.afterSequence !== undefined || range.skip !== undefined) {
     return scanAbove(statements, range);
+  }
+  if (range.end === null && !range.reverse && range.limit >= PACKED_ROWS_MIN) {
+    const packed = statements.scanPacked.get(range.namespace, range.start, range.limit);
+    return unpackRows(range.namespace, packed as SqlRow, statements.get);
   }
   const statement = statements.scan[
     (range.reverse ? 2 : 0) + (range.end === null ? 0 : 1)
@@ -41,8 +47,8 @@ function scanAbove(statements: Statements, range: DiskScan): DiskRowHead[] {
 export function scanMasked(statements: Statements, range: MaskedScan): DiskRow[] {
   const { namespace, start, end, mask, limit } = range;
   const width = RING_POSITIONS / mask.length;
-  const rows = statements.scanMasked.all(namespace, start, end, mask, width, limit);
-  return rows.map((row) => Object.assign(rowHead(namespace, row), { body: bytesOf(row["body"]) }));
+  const packed = statements.scanMasked.get(namespace, start, end, mask, width, limit);
+  return unpackRows(namespace, packed as SqlRow, statements.get);
 }
 
 /** @throws SqliteError "disordered" if a corrupt row has misled the search. */

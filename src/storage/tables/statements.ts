@@ -1,5 +1,6 @@
 import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../env/sqlite.ts";
 import { bodyBytesIn, bodyIn } from "./large-bodies.ts";
+import { packedSql } from "./packed-rows.ts";
 import { LOCAL_BYTES } from "./row-bytes.ts";
 
 /** Every statement of the disk, prepared once for the life of the connection. */
@@ -16,6 +17,7 @@ export interface Statements {
   /** Forwards, above a sequence and with an offset: open and bounded. */
   readonly scanAbove: readonly SqliteStatement[];
   readonly scanMasked: SqliteStatement;
+  readonly scanPacked: SqliteStatement;
   readonly namespaceAfter: SqliteStatement;
   /** From the start of a position range, and after a row. */
   readonly scanPositions: readonly SqliteStatement[];
@@ -48,14 +50,13 @@ const SIDE_ROWS_AFTER = `SELECT ${SIDE_ROW_COLUMNS} FROM aside
 const NAMESPACE_AFTER =
   "SELECT CAST(namespace AS REAL) AS id FROM record WHERE namespace > ? ORDER BY namespace LIMIT 1";
 
-/** No UTF-8 key begins with the byte 0xff. With a bare parameter as its limit, SQLite would plan each run anew. */
-const SCAN_MASKED = `SELECT key, place, sequence, head, body FROM record
-  WHERE namespace = ? AND key >= ? AND key < ifnull(?, x'ff') AND substr(?, place / CAST(? AS INTEGER) + 1, 1) = x'01'
-  ORDER BY key LIMIT ? + 0`;
+const FROM_KEY = "namespace = ? AND key >= ?";
+/** No UTF-8 key begins with the byte 0xff. */
+const MASKED = `${FROM_KEY} AND key < ifnull(?, x'ff') AND substr(?, place / CAST(? AS INTEGER) + 1, 1) = x'01'`;
 
 function scanAboveSql(end: string): string {
   return `SELECT key, place, sequence, head FROM record
-    WHERE namespace = ? AND key >= ?${end} AND sequence > ? ORDER BY key LIMIT ? OFFSET ?`;
+    WHERE namespace = ? AND key >= ?${end} AND sequence > ? ORDER BY key LIMIT ? + 0 OFFSET ? + 0`;
 }
 
 export function prepareStatements(database: SqliteDatabase): Statements {
@@ -94,14 +95,10 @@ export function prepareStatements(database: SqliteDatabase): Statements {
        ON CONFLICT DO UPDATE SET sequence = excluded.sequence, head = excluded.head, body = excluded.body`,
     ),
     delete: database.prepare("DELETE FROM record WHERE namespace = ? AND key = ?"),
-    scan: [
-      scan("", "ASC"),
-      scan(" AND key < ?", "ASC"),
-      scan("", "DESC"),
-      scan(" AND key < ?", "DESC"),
-    ],
+    scan: ["ASC", "DESC"].flatMap((order) => [scan("", order), scan(" AND key < ?", order)]),
     scanAbove: ["", " AND key < ?"].map((end) => database.prepare(scanAboveSql(end))),
-    scanMasked: database.prepare(SCAN_MASKED),
+    scanMasked: database.prepare(packedSql(MASKED, "bodies")),
+    scanPacked: database.prepare(packedSql(FROM_KEY, "heads")),
     namespaceAfter: database.prepare(NAMESPACE_AFTER),
     scanPositions: [
       scanPositions("named.place >= ?"),

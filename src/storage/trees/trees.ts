@@ -310,7 +310,7 @@ export class Trees implements RowObserver {
       // The position itself may be corrupt. The row's true partition then differs, which is not a bug.
       const partition = shape.partitionOf(hash);
       build.unreadable.add(partition);
-      const { namespace, keyBytes } = row;
+      const [namespace, keyBytes] = [row.namespace, row.keyBytes.slice()];
       build.leftOut.set(nameOf(namespace, keyBytes), { namespace, keyBytes, partition });
       this.#options.onUnreadable(row);
       return;
