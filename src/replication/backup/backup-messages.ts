@@ -76,7 +76,7 @@ export interface WindowResponse extends Completeness {
 export type RunRequest = Omit<WindowRequest, "to"> & { readonly pass: number };
 
 export interface RunResponse extends WindowResponse {
-  /** `counted`: the rows of the pass so far, or null if the node has missed some. */
+  /** `counted`: the rows of the pass so far, or null if the node cannot vouch for its earlier pages. */
   readonly proof: Readonly<{ hasFailed: boolean; counted: number | null; stored: number }>;
 }
 

@@ -55,8 +55,8 @@ export async function backupPage(
 }
 
 /**
- * In key order, a member's pages count only once it has counted all its rows (read-run.ts), so gaps are judged for the
- * whole pass. If that proves too little, the backup starts over in ring order.
+ * In key order, a member's pages count only once it has counted all its rows (pass-counts.ts). If one cannot, gaps are
+ * judged anew for the whole pass. If that proves too little, the backup starts over in ring order.
  */
 async function runPage(r: Deps, own: RunReader, text: string): Promise<BackupPageOutcome> {
   const [, id = r.env.random.below(2 ** 32), version, marks, key = ""] =
@@ -78,22 +78,27 @@ async function runPage(r: Deps, own: RunReader, text: string): Promise<BackupPag
     const merged = await mergePage(r, layout, gathered);
     if (merged === null) return null;
     const gaps = [...shardGaps(layout, gathered, 0, RING_POSITIONS), ...merged.gaps];
+    const { entries, end } = merged;
     const members = poll.storage.toSorted();
-    let [counted, stored] = [0, 0];
-    for (const [at, node] of members.entries()) {
-      const proof = owners.get(node)?.proof;
-      if (proof?.counted == null || marks?.[at] === "1" || merged.incomplete.includes(node))
-        poll.problems.set(node, "is unproven");
+    const incomplete = new Set(merged.incomplete);
+    let [counted, stored, counting] = [0, 0, 0];
+    for (const [node, { proof }] of owners) {
+      if (proof.counted === null) incomplete.add(node);
       else [counted, stored] = [counted + proof.counted, stored + proof.stored];
+      counting += Number(proof.counted !== null);
     }
+    for (const [at, node] of members.entries())
+      if (incomplete.has(node) || marks?.[at] === "1") poll.problems.set(node, "is unproven");
     const newMarks = members.map((node) => Number(poll.problems.has(node))).join("");
     const firstVersion = Number(version ?? layout.version);
+    // A silent member may still return before the last page.
+    const awaited = end === null || gaps.length > 0 ? members.length : owners.size;
+    const hasAllCounts = counting === awaited && members.length === (marks ?? newMarks).length;
     // Earlier layouts may have had other members and quorums.
     const isProven =
-      firstVersion === layout.version
-        ? shardGaps(layout, gathered, 0, RING_POSITIONS).length === 0
-        : poll.problems.size === 0 && newMarks === marks;
-    const { entries, end } = merged;
+      hasAllCounts ||
+      (firstVersion === layout.version &&
+        shardGaps(layout, gathered, 0, RING_POSITIONS).length === 0);
     if (!isProven) {
       for (const value of entries.flatMap(({ values }) => values))
         if ("close" in value) value.close();
@@ -102,7 +107,7 @@ async function runPage(r: Deps, own: RunReader, text: string): Promise<BackupPag
     }
     const cursor = end && `k${id}.${firstVersion}.${newMarks}.${writeKeyCursor(end)}`;
     const progress = end === null ? 1 : Math.min(1, counted / Math.max(1, stored));
-    return { status: "ok", entries, cursor, progress, gaps, incomplete: poll.incomplete };
+    return { status: "ok", entries, cursor, progress, gaps, incomplete: [...incomplete] };
   });
 }
 

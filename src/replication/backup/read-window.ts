@@ -16,7 +16,7 @@ import type { PositionCursor, RowRange } from "../../env/disk.ts";
 import type { PlacedRow, PositionScanResponse } from "../../storage/contract/record-store.ts";
 import type { Needs } from "../replica/context.ts";
 import { hintTarget } from "../replica/hint-rows.ts";
-import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
+import { COLD_SLICE_ROWS, committed, fetchBodies, keyOf, noteUnreadable } from "../replica/rows.ts";
 import {
   compareCursors,
   earlier,
@@ -50,6 +50,8 @@ export type RowScan = Pick<PositionScanResponse, "rows" | "next">;
 interface RowOrder extends Pick<WindowRequest, "after" | "rowsMax"> {
   isNeeded?(): boolean;
   rangeAfter(after: PositionCursor): RowRange;
+  /** For a range that does not fetch the bodies outside its rows. */
+  heads?(after: PositionCursor, limit: number): readonly PlacedRow[];
   scan(after: PositionCursor, limit: number): RowScan;
 }
 
@@ -93,8 +95,15 @@ export async function readWindow(
   const ahead = r.store.readAhead.window();
   const table = async (after: PositionCursor, limit: number): Promise<Slice> => {
     await ahead.fill(order.rangeAfter(after), limit);
+    const take = (rows: number): number => ahead.take(Math.min(rows, limit));
+    const fetched = order.heads && r.store.readAhead.isActive ? take(COLD_SLICE_ROWS) : 0;
+    if (fetched > 0) {
+      const heads = r.scheduler.timed("backup", () => order.heads?.(after, fetched) ?? []);
+      const sent = heads.filter((row) => contentOf(r, layout, request, row) === "values");
+      await fetchBodies(r, sent);
+    }
     return backupSlice(r, (fitting) =>
-      rowSlice(r, layout, request, order.scan(after, ahead.take(Math.min(fitting, limit)))),
+      rowSlice(r, layout, request, order.scan(after, fetched || take(fitting))),
     );
   };
   if (order.isNeeded?.() ?? true) reads.push(await readTable(table, order, bytesMax, rows));
@@ -183,7 +192,8 @@ function rowSlice(
   let bytes = 0;
   for (const row of scan.rows) {
     const { position, namespace, keyBytes } = row;
-    const record = recordOf(r, layout, request, row);
+    const content = contentOf(r, layout, request, row);
+    const record = content === "nothing" ? undefined : recordOf(r, row, content === "values");
     rows.push({ position, namespace, keyBytes, record });
     bytes += record === undefined || record === null ? 0 : recordBytes(record);
     if (bytes >= request.bytesMax) return { rows, next: { position, namespace, keyBytes } };
@@ -200,16 +210,21 @@ export function readOwnersOf(
   return policy === undefined ? null : layout.owners(policy, partitionAt(layout, position)).reads;
 }
 
-/** Undefined for a row that is not for this pass, and null for one that is unreadable. */
-function recordOf(
+/** What this node sends of the row. */
+function contentOf(
   r: WindowDeps,
   layout: ActiveLayout,
   { owned, senders }: WindowRequest,
   row: PlacedRow,
-): CausalRecord | null | undefined {
+): "nothing" | "head" | "values" {
   const reads = readOwnersOf(layout, row);
-  if (reads === null || reads.includes(r.self) !== owned) return undefined;
+  if (reads === null || reads.includes(r.self) !== owned) return "nothing";
   const sends = !owned || senders.find((node) => reads.includes(node as NodeId)) === r.self;
+  return sends ? "values" : "head";
+}
+
+/** Null for a row that is unreadable. */
+function recordOf(r: WindowDeps, row: PlacedRow, sends: boolean): CausalRecord | null {
   if (row.state === "record" && r.may.countForAllRows) {
     const { head, body } = row;
     if (!sends) return decodeHead(head);

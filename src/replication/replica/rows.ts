@@ -3,9 +3,12 @@ import { utf8Decode } from "../../core/base/bytes.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
+import { INLINE_BYTES_MAX } from "../../core/base/limits.ts";
 import { recordDescends } from "../../core/records/record.ts";
+import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
+import type { PlacedRow, RunRow } from "../../storage/contract/record-store.ts";
 import type { Needs } from "./context.ts";
 import { sideRowsIfHints, withHints } from "./hint-rows.ts";
 
@@ -50,6 +53,20 @@ export async function committedScan<T>(
   });
   await Promise.all(commits);
   return isRolledBack ? scan((read) => committed(r, read)) : result;
+}
+
+/** The rows of a slice whose bodies are read ahead. */
+export const COLD_SLICE_ROWS = 128;
+
+/** Reads ahead the bodies that lie outside their rows, and so not in key order. */
+export function fetchBodies(
+  r: Needs<"env" | "store">,
+  rows: readonly (PlacedRow | RunRow)[],
+): Promise<void> {
+  const bytesOf = (head: Uint8Array): number =>
+    decodeHead(head).siblings.reduce((sum, { valueBytes }) => sum + valueBytes, 0);
+  const outside = rows.filter((row) => "head" in row && bytesOf(row.head) > INLINE_BYTES_MAX);
+  return r.store.readAhead.rows(outside, "read", (row) => keyOf(r, row.namespace, row.keyBytes));
 }
 
 /** True if this node's own row covers the record and is durable. */

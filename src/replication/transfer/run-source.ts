@@ -1,21 +1,19 @@
 /** The source side of a pass: reads pages of rows in key order (row-run.ts). */
 import { LRUCache } from "lru-cache";
 import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
-import { INLINE_BYTES_MAX, SHARD_RESPONSE_MS } from "../../core/base/limits.ts";
+import { SHARD_RESPONSE_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { decodeHead } from "../../core/records/record-codec.ts";
 import type { Work } from "../../env/scheduler.ts";
 import { isDamage } from "../../env/sqlite.ts";
 import type { RowName, Run, RunRow, RunScan } from "../../storage/contract/record-store.ts";
 import { notReady } from "../messages/refusals.ts";
-import { committedScan, keyOf } from "../replica/rows.ts";
+import { COLD_SLICE_ROWS, committedScan, fetchBodies } from "../replica/rows.ts";
 import { shardsOf } from "../replica/shard-set.ts";
 import { FIRST_ROW, type RunPage, type RunRequest } from "./row-run.ts";
 import { refuseIfStopping, type TransferParts } from "./transfer-parts.ts";
 
 /** A stream that was evicted begins again where its requester says. */
 const STREAMS_MAX = 64;
-const COLD_SLICE_ROWS = 128;
 
 type Wanted = Omit<RunRequest, "layoutVersion" | "stream">;
 
@@ -82,9 +80,9 @@ export function readRun(
         const scan: Omit<RunScan, "limit"> = { namespace, start: at, mask, content, ...limits };
         await ahead.fill({ ...scan, end: null, reverse: false });
         const isCold = content === "bodies" && r.store.readAhead.isActive;
-        const fetched = isCold
-          ? await fetchBodies(r, { ...scan, limit: ahead.take(COLD_SLICE_ROWS) })
-          : 0;
+        const fetched = isCold ? ahead.take(COLD_SLICE_ROWS) : 0;
+        const heads = (): Run => r.store.scanRun({ ...scan, limit: fetched, content: "heads" });
+        if (isCold) await fetchBodies(r, r.scheduler.timed(work, heads).rows);
         const slice = (fitting: number): Run | Promise<Run> => {
           refuseIfStopping({ isStopping });
           return read(() => r.store.scanRun({ ...scan, limit: fetched || ahead.take(fitting) }));
@@ -102,16 +100,4 @@ export function readRun(
   }).catch((error: unknown) => {
     throw isDamage(error) ? notReady("a page of the database is damaged") : error;
   });
-}
-
-/** Reads ahead the bodies that lie outside their rows, and so not in key order. Returns the scan's limit. */
-async function fetchBodies(r: TransferParts["r"], scan: RunScan): Promise<number> {
-  const { rows } = r.scheduler.timed("send-rows", () =>
-    r.store.scanRun({ ...scan, content: "heads" }),
-  );
-  const bytesOf = ({ head }: RunRow): number =>
-    decodeHead(head).siblings.reduce((sum, { valueBytes }) => sum + valueBytes, 0);
-  const outside = rows.filter((row) => bytesOf(row) > INLINE_BYTES_MAX);
-  await r.store.readAhead.rows(outside, "read", (row) => keyOf(r, row.namespace, row.keyBytes));
-  return scan.limit;
 }

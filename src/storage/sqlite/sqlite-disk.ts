@@ -9,6 +9,7 @@ import {
   type SideRow,
 } from "../../env/disk.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
+import { BACKUP_PASSES_META } from "../contract/meta-names.ts";
 import { SqlitePages } from "../read-ahead/sqlite-pages.ts";
 import { isDamage, MalformedRows } from "../repair/malformed-rows.ts";
 import { isSpillFailure } from "../repair/spill.ts";
@@ -195,7 +196,7 @@ export class SqliteDisk implements Disk {
     this.#timedScan(() => scanKeys(this.#statements, range), range.skip);
 
   scanMasked: Disk["scanMasked"] = (range) =>
-    this.#malformed.read(() => scanMasked(this.#statements, range));
+    this.#timedScan(() => scanMasked(this.#statements, range), range.limit);
 
   namespaceAfter: Disk["namespaceAfter"] = (namespace) =>
     this.#malformed.read(() => namespaceAfter(this.#statements, namespace));
@@ -203,7 +204,7 @@ export class SqliteDisk implements Disk {
   scanPositions: Disk["scanPositions"] = (scan) =>
     this.#timedScan(() => scanPositions(this.#statements, scan));
 
-  #timedScan(scan: () => DiskRowHead[], skipped = 0): DiskRowHead[] {
+  #timedScan<Row extends DiskRowHead>(scan: () => Row[], skipped = 0): Row[] {
     const beganMs = this.#options.readAhead?.clock.monotonicMs() ?? 0;
     const rows = this.#malformed.read(scan);
     this.pages?.times.noteStatement(beganMs, rows.length + skipped, 0);
@@ -290,6 +291,8 @@ export class SqliteDisk implements Disk {
     if (counted === null) return false;
     this.#space.isPointerMapDamaged = counted.isPointerMapDamaged;
     this.begin(true);
+    // The repair or the new count may conceal that rows were hidden from a backup.
+    this.deleteMeta(BACKUP_PASSES_META);
     this.#counter.count(counted, commits);
     this.commit();
     return true;

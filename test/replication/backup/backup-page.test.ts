@@ -276,18 +276,17 @@ describe("a pass in key order", () => {
   });
 
   test.each([
-    [[1], WHOLE],
-    [[1, 2], "starts over"],
-  ])("in which the members %j each miss another page: %s", async (absent, outcome) => {
-    const { cluster, pages, next, finish } = await begin();
+    [[1, 2], [], WHOLE],
+    [[1], [1], WHOLE],
+    [[1], [2], "starts over"],
+  ])("in which %j each miss a page, and %j the rest: %s", async (absent, gone, outcome) => {
+    const { cluster, next, finish } = await begin();
     for (const index of absent) {
-      // The member counts the page, as if only its response were lost.
-      await next();
-      pages.pop();
       cluster.leave(cluster.node(index));
       await next();
       cluster.comeBack(cluster.node(index));
     }
+    cluster.leave(...gone.map((index) => cluster.node(index)));
     expect(await finish()).toBe(outcome);
   });
 
