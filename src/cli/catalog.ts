@@ -11,7 +11,7 @@ import { didYouMean } from "./kit/suggest.ts";
 type Table<Entry> = Readonly<Record<string, Entry>>;
 
 /** The import path must be a literal, so that bundlers find it. */
-type CommandEntry = () => Promise<(platform: Platform) => Command>;
+type CommandEntry = (platform: Platform) => Promise<Command>;
 
 interface GroupEntry {
   readonly description: string;
@@ -72,13 +72,13 @@ const CATALOG: Table<CommandEntry | GroupEntry> = {
   import: async () => (await import("./import/import.ts")).importCommand,
   export: async () => (await import("./bulk/export.ts")).exportCommand,
   bench: async () => (await import("./bench/bench.ts")).benchCommand,
-  verify: async () => (await import("./backup/verify.ts")).verifyCommand,
-  backup: async () => (await import("./backup/backup.ts")).backupCommand,
-  restore: async () => (await import("./restore/restore.ts")).restoreCommand,
-  prune: async () => (await import("./backup/prune.ts")).pruneCommand,
-  completions: async () => {
+  verify: async (platform) => (await import("./backup/verify.ts")).verifyCommand(platform),
+  backup: async (platform) => (await import("./backup/backup.ts")).backupCommand(platform),
+  restore: async (platform) => (await import("./restore/restore.ts")).restoreCommand(platform),
+  prune: async (platform) => (await import("./backup/prune.ts")).pruneCommand(platform),
+  completions: async (platform) => {
     const { completionsCommand } = await import("./help/completions.ts");
-    return (platform) => completionsCommand(platform, () => loadAll(platform));
+    return completionsCommand(() => loadAll(platform));
   },
 };
 
@@ -168,7 +168,7 @@ async function load(
   name: string,
   entry: CommandEntry | GroupEntry,
 ): Promise<Command | Group> {
-  if (!("commands" in entry)) return (await entry())(platform);
-  const makers = await Promise.all(Object.values(entry.commands).map((each) => each()));
-  return { name, description: entry.description, commands: makers.map((make) => make(platform)) };
+  if (!("commands" in entry)) return await entry(platform);
+  const commands = await Promise.all(Object.values(entry.commands).map((each) => each(platform)));
+  return { name, description: entry.description, commands };
 }

@@ -36,12 +36,12 @@ export async function runCli(argv: readonly string[], system: Platform): Promise
     program = ["gyre", ...path].join(" ");
     const wantsHelp = isHelp || asksForHelp(rest);
     isStreaming = STREAMING.has(path.join(" "));
-    const command = await load(isStreaming ? streaming : platform);
+    const command = await load(platform);
     if ("commands" in command) {
       await platform.stdout.write(groupHelp(command));
       return wantsHelp ? EXIT.done : EXIT.usage;
     }
-    if (!wantsHelp) return await command.run(rest);
+    if (!wantsHelp) return await command.run(rest, isStreaming ? streaming : platform);
     await platform.stdout.write(commandHelp(command));
     return EXIT.done;
   } catch (error) {

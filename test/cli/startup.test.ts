@@ -22,7 +22,7 @@ test("the program starts without the code of any command, and without the node's
   expect(loaded).toContain("cli/catalog.ts");
   expect(loaded).toContain("client/client.ts");
   const commands = loaded.filter((path) =>
-    readFileSync(new URL(`../${path}`, ENTRY), "utf8").includes("return makeCommand("),
+    readFileSync(new URL(`../${path}`, ENTRY), "utf8").includes("makeCommand({"),
   );
   expect(commands).toEqual([]);
   expect(

@@ -2,7 +2,7 @@
 
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import { booleanFlag, type ParsedArgs } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import {
   CONSISTENCY_ARG,
   connect,
@@ -72,19 +72,17 @@ const ARGS = {
 
 type Args = ParsedArgs<typeof ARGS>;
 
-export function benchCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "bench",
-    description: "Measure throughput and latency with a YCSB workload",
-    args: ARGS,
-    examples: [
-      "gyre bench --records 1000 --seconds 1",
-      "gyre bench --workload b --rate 100 --records 100 --seconds 1 --warmup-seconds 1",
-      "gyre bench --workload c --consistency one --records 100 --seconds 1 --warmup-seconds 0 --json",
-    ],
-    run: (args) => bench(platform, args),
-  });
-}
+export const benchCommand = makeCommand({
+  name: "bench",
+  description: "Measure throughput and latency with a YCSB workload",
+  args: ARGS,
+  examples: [
+    "gyre bench --records 1000 --seconds 1",
+    "gyre bench --workload b --rate 100 --records 100 --seconds 1 --warmup-seconds 1",
+    "gyre bench --workload c --consistency one --records 100 --seconds 1 --warmup-seconds 0 --json",
+  ],
+  run: (args, platform) => bench(platform, args),
+});
 
 function workloadOf(args: Args): WorkloadOptions {
   return {

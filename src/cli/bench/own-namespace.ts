@@ -6,7 +6,7 @@ import { bytesToHex } from "../../core/base/bytes.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { certificateFault, explainClientError } from "../kit/client-errors.ts";
 import { commandLineFor } from "../kit/command-line.ts";
-import { type ConnectionFlags, jsonOf, sendGet } from "../kit/connection.ts";
+import { type ConnectionFlags, putJson, sendGet } from "../kit/connection.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { NamespaceView } from "../kit/views.ts";
@@ -44,15 +44,7 @@ export class OwnNamespace {
   async create(settings: object): Promise<NamespaceView> {
     this.#mayExist = true;
     try {
-      const response = await this.#client.send({
-        method: "PUT",
-        target: this.#target,
-        repeatable: true,
-        accept: [200, 201],
-        headers: { "content-type": "application/json" },
-        body: JSON.stringify(settings),
-      });
-      return jsonOf(response);
+      return await putJson(this.#client, this.#target, settings);
     } catch (error) {
       this.#mayExist = mayHaveActed(error);
       if (!(error instanceof GyreError) || ![401, 403].includes(error.status)) throw error;

@@ -1,9 +1,9 @@
 /** Identifies the store that a bulk command targets, so that it never resumes against a different one. */
 
-import type { GyreClient, HttpResponse } from "../../client/client.ts";
+import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { isTransient } from "../kit/backoff.ts";
-import { getJson, jsonOf } from "../kit/connection.ts";
+import { getJson, jsonOf, sendGet } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
 import type { NamespaceView } from "../kit/views.ts";
 
@@ -37,7 +37,7 @@ export async function findTargetAndLimit(
   client: GyreClient,
   namespace: string,
 ): Promise<FoundTarget> {
-  const response = await get(client, `/v1/namespaces/${encodeURIComponent(namespace)}`);
+  const response = await sendGet(client, `/v1/namespaces/${encodeURIComponent(namespace)}`);
   const { id, requestsPerSecondPerNode: rateLimit = null } =
     jsonOf<Partial<NamespaceView>>(response);
   if (typeof id !== "number") throw new CliError("The server did not report the namespace's id");
@@ -48,7 +48,7 @@ export async function findTargetAndLimit(
 /** @throws GyreError; GyreConnectionError, also while the node belongs to no cluster. */
 export async function findCluster(client: GyreClient): Promise<string> {
   try {
-    const response = await get(client, "/v1/cluster");
+    const response = await sendGet(client, "/v1/cluster");
     const { clusterId } = jsonOf<Record<string, unknown>>(response);
     if (typeof clusterId === "string") return clusterId;
     const cause = new Error("it has not joined a cluster yet");
@@ -57,10 +57,6 @@ export async function findCluster(client: GyreClient): Promise<string> {
     if (error instanceof GyreError && error.code === "forbidden") return CLUSTER_UNKNOWN;
     throw error;
   }
-}
-
-function get(client: GyreClient, target: string): Promise<HttpResponse> {
-  return client.send({ method: "GET", target, repeatable: true, accept: [200] });
 }
 
 /** Passes if the kind cannot be read now: the store refuses each put to a counter too. @throws CliError */

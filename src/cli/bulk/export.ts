@@ -1,6 +1,6 @@
 import { booleanFlag, optionalOperand, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
 import { ignoringClosedPipe } from "../kit/closed-pipe.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, CONSISTENCY_ARG, connect, namespaceOf } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
@@ -39,14 +39,12 @@ const ARGS = {
 
 type ExportFlags = ParsedArgs<typeof ARGS>;
 
-export function exportCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "export",
-    description: "Export all keys as NDJSON or as wrangler's bulk JSON",
-    args: ARGS,
-    run: (args) => exportKeys(platform, args),
-  });
-}
+export const exportCommand = makeCommand({
+  name: "export",
+  description: "Export all keys as NDJSON or as wrangler's bulk JSON",
+  args: ARGS,
+  run: (args, platform) => exportKeys(platform, args),
+});
 
 async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitCode> {
   const startedMs = platform.clock.monotonicMs();
@@ -103,19 +101,19 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
   await progress.end(`${end.items} keys`);
   if (!end.complete) throw new CliError(`Stopped after ${end.items} keys${output.resumeHint}`);
   await output.finish();
-  const { bytes, sum } = output.written();
+  const { items, leftOut } = end;
+  const { bytes, sum: sha256 } = output.written();
   const seconds = (platform.clock.monotonicMs() - startedMs) / 1000;
-  await summarize({ ...platform, stdout: ignoringClosedPipe(platform.stdout) }, flags, {
-    format,
-    items: end.items,
-    leftOut: end.leftOut,
-    bytes,
-    sha256: sum,
-    seconds,
-  });
+  const summary = { format, items, leftOut, bytes, sha256, seconds };
+  if (flags.json === true)
+    await printJson({ ...platform, stdout: ignoringClosedPipe(platform.stdout) }, summary);
+  const rest = leftOut === 0 ? "" : `, and ${leftOut} left out that ${format} does not accept`;
+  await platform.stderr.write(
+    `${counted(items, "key")}${rest}, ${humanBytes(bytes)} of ${format} in ${seconds.toFixed(1)} s; sha256 ${sha256}\n`,
+  );
   const warning = itemFormat.warning(bytes);
   if (warning !== null) await platform.stderr.write(`${warning}\n`);
-  return end.leftOut === 0 ? EXIT.done : EXIT.failed;
+  return leftOut === 0 ? EXIT.done : EXIT.failed;
 }
 
 /** Lossless, so it never omits a key. */
@@ -123,25 +121,3 @@ const NDJSON: ItemFormat = {
   textOf: (key, value, index) => formatItem("ndjson", key, value, index === 0),
   warning: () => null,
 };
-
-interface ExportSummary {
-  readonly format: BulkFormat;
-  readonly items: number;
-  readonly leftOut: number;
-  readonly bytes: number;
-  readonly sha256: string;
-  readonly seconds: number;
-}
-
-async function summarize(
-  platform: Platform,
-  flags: ExportFlags,
-  summary: ExportSummary,
-): Promise<void> {
-  if (flags.json === true) await printJson(platform, summary);
-  const { items, leftOut, bytes, format, seconds, sha256 } = summary;
-  const rest = leftOut === 0 ? "" : `, and ${leftOut} left out that ${format} does not accept`;
-  await platform.stderr.write(
-    `${counted(items, "key")}${rest}, ${humanBytes(bytes)} of ${format} in ${seconds.toFixed(1)} s; sha256 ${sha256}\n`,
-  );
-}

@@ -4,7 +4,7 @@ import type { GyreClient } from "../../client/client.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { nodesNamed, plainName } from "../../core/text/node-names.ts";
 import { booleanFlag, optionalOperand } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import {
   CONNECTION_ARGS,
   type ConnectionFlags,
@@ -23,40 +23,35 @@ import { surveyMembers } from "./member-survey.ts";
 import { readState } from "./read-state.ts";
 import { judgeStop, type Verdict } from "./stop-checks.ts";
 
-export function canStopCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster can-stop",
-    description: "Say whether a node can be stopped now, as for an upgrade",
-    args: {
-      node: optionalOperand("a prefix of its id, or its address (default: the node at --url)"),
-      wait: booleanFlag("Wait until it can"),
-      ...GIVE_UP_ARG,
-      "allow-unchecked": booleanFlag(
-        "Accept older members that are up, but cannot be asked from here",
-      ),
-      ...CONNECTION_ARGS,
-      ...JSON_ARG,
-    },
-    examples: [
-      "gyre cluster can-stop 129b5f54",
-      "gyre cluster can-stop --wait --give-up-after 10m",
-    ],
-    run: async (args) => {
-      const waitMs = waitMsOf(args);
-      if (args.node === undefined && urlsOf(platform, args).length > 1) {
-        throw usageError("Name the node to stop: any of several servers may respond");
-      }
-      const allowsUnchecked = args["allow-unchecked"] === true;
-      const check = checker(platform, args, await connect(platform, args), allowsUnchecked);
-      const verdict = await waitFor(platform, waitMs, check);
-      const canStop = verdict.obstacles.length === 0;
-      if (args.json === true) {
-        await printJson(platform, { ...verdict, node: verdict.node?.id ?? null, canStop });
-      } else await platform.stdout.write(render(verdict));
-      return canStop ? EXIT.done : EXIT.failed;
-    },
-  });
-}
+export const canStopCommand = makeCommand({
+  name: "cluster can-stop",
+  description: "Say whether a node can be stopped now, as for an upgrade",
+  args: {
+    node: optionalOperand("a prefix of its id, or its address (default: the node at --url)"),
+    wait: booleanFlag("Wait until it can"),
+    ...GIVE_UP_ARG,
+    "allow-unchecked": booleanFlag(
+      "Accept older members that are up, but cannot be asked from here",
+    ),
+    ...CONNECTION_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre cluster can-stop 129b5f54", "gyre cluster can-stop --wait --give-up-after 10m"],
+  run: async (args, platform) => {
+    const waitMs = waitMsOf(args);
+    if (args.node === undefined && urlsOf(platform, args).length > 1) {
+      throw usageError("Name the node to stop: any of several servers may respond");
+    }
+    const allowsUnchecked = args["allow-unchecked"] === true;
+    const check = checker(platform, args, await connect(platform, args), allowsUnchecked);
+    const verdict = await waitFor(platform, waitMs, check);
+    const canStop = verdict.obstacles.length === 0;
+    if (args.json === true) {
+      await printJson(platform, { ...verdict, node: verdict.node?.id ?? null, canStop });
+    } else await platform.stdout.write(render(verdict));
+    return canStop ? EXIT.done : EXIT.failed;
+  },
+});
 
 /** Returns one round of checks. All rounds are about the node that the first one found. */
 function checker(

@@ -3,73 +3,63 @@
 import { backupAgeMaxMs } from "../../core/base/backup-age.ts";
 import { OBSERVER_ARGS, observe } from "../kit/admin-key.ts";
 import { valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { commandLineFor } from "../kit/command-line.ts";
 import { givenToken, JSON_ARG } from "../kit/connection.ts";
 import { parseDuration } from "../kit/duration.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson, terminalName } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
 import { clusterFindings, uncheckedNotes } from "./cluster-checks.ts";
 import { CHECKS, type Check, type Examined, type Finding } from "./finding.ts";
-import { httpsFindings } from "./https-checks.ts";
-import { nodeFindings } from "./node-checks.ts";
+import { httpsFindings, nodeFindings } from "./node-checks.ts";
 import { placementFindings } from "./placement-checks.ts";
 import { quotaFindings, readQuotaUsage, uncheckedQuotas } from "./quota-checks.ts";
 import { readUnlessUnjoined } from "./unjoined-check.ts";
 
-export function doctorCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "doctor",
-    description: "Find what is wrong or risky in a cluster, and how to mend it",
-    args: {
-      "backup-within": valueFlag(
-        "DURATION",
-        "How old the last cluster backup may be (default: by its interval, or 26h)",
-      ),
-      ignore: valueFlag("CHECK,...", "Leave out these checks, for a risk that you have accepted"),
-      ...OBSERVER_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre doctor", "gyre doctor --backup-within 1h --ignore encryption --json"],
-    run: async (args) => {
-      const ignored = parseChecks(args.ignore);
-      const withinMs = parseDuration("--backup-within", args["backup-within"]);
-      const report = async (all: Finding[], unchecked: string[], members: number) => {
-        const findings = all
-          .filter(({ check }) => !ignored.includes(check))
-          .sort((a, b) => urgency(a) - urgency(b));
-        if (args.json === true) await printJson(platform, { findings, unchecked });
-        else await platform.stdout.write(render(findings, unchecked, members));
-        return findings.some(({ severity }) => severity === "serious") ? EXIT.failed : EXIT.done;
-      };
-      const state = await observe(platform, args, async (client) => {
-        const found = await readUnlessUnjoined(client);
-        if ("check" in found) return found;
-        const quotas = ignored.includes("quotas") ? [] : await readQuotaUsage(client, found);
-        return { ...found, quotas };
-      });
-      if ("check" in state) return report([state], ["the cluster, until this node is ready"], 0);
-      const examined: Examined = {
-        ...state,
-        hasToken: (await givenToken(platform, args)) !== undefined,
-        nowMs: platform.clock.wallMs(),
-        backupAgeMaxMs: withinMs ?? backupAgeMaxMs(state.cluster.backupIntervalMs ?? null),
-        commandLine: commandLineFor(platform, args),
-      };
-      const checks = [
-        clusterFindings,
-        nodeFindings,
-        httpsFindings,
-        placementFindings,
-        quotaFindings,
-      ];
-      const findings = checks.flatMap((find) => find(examined));
-      const unchecked = [...uncheckedNotes(examined), ...uncheckedQuotas(examined)];
-      return report(findings, unchecked, examined.members.length);
-    },
-  });
-}
+export const doctorCommand = makeCommand({
+  name: "doctor",
+  description: "Find what is wrong or risky in a cluster, and how to mend it",
+  args: {
+    "backup-within": valueFlag(
+      "DURATION",
+      "How old the last cluster backup may be (default: by its interval, or 26h)",
+    ),
+    ignore: valueFlag("CHECK,...", "Leave out these checks, for a risk that you have accepted"),
+    ...OBSERVER_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre doctor", "gyre doctor --backup-within 1h --ignore encryption --json"],
+  run: async (args, platform) => {
+    const ignored = parseChecks(args.ignore);
+    const withinMs = parseDuration("--backup-within", args["backup-within"]);
+    const report = async (all: Finding[], unchecked: string[], members: number) => {
+      const findings = all
+        .filter(({ check }) => !ignored.includes(check))
+        .sort((a, b) => urgency(a) - urgency(b));
+      if (args.json === true) await printJson(platform, { findings, unchecked });
+      else await platform.stdout.write(render(findings, unchecked, members));
+      return findings.some(({ severity }) => severity === "serious") ? EXIT.failed : EXIT.done;
+    };
+    const state = await observe(platform, args, async (client) => {
+      const found = await readUnlessUnjoined(client);
+      if ("check" in found) return found;
+      const quotas = ignored.includes("quotas") ? [] : await readQuotaUsage(client, found);
+      return { ...found, quotas };
+    });
+    if ("check" in state) return report([state], ["the cluster, until this node is ready"], 0);
+    const examined: Examined = {
+      ...state,
+      hasToken: (await givenToken(platform, args)) !== undefined,
+      nowMs: platform.clock.wallMs(),
+      backupAgeMaxMs: withinMs ?? backupAgeMaxMs(state.cluster.backupIntervalMs ?? null),
+      commandLine: commandLineFor(platform, args),
+    };
+    const checks = [clusterFindings, nodeFindings, httpsFindings, placementFindings, quotaFindings];
+    const findings = checks.flatMap((find) => find(examined));
+    const unchecked = [...uncheckedNotes(examined), ...uncheckedQuotas(examined)];
+    return report(findings, unchecked, examined.members.length);
+  },
+});
 
 /** @throws CliError (usage) */
 function parseChecks(text: string | undefined): Check[] {

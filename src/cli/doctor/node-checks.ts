@@ -235,3 +235,34 @@ function rebuilding(node: NodeView, { commandLine }: Examined): Finding | null {
     command: commandLine("status"),
   };
 }
+
+/** The checks of the certificates that members show to HTTPS clients. */
+export function httpsFindings({ members, nowMs }: Examined): Finding[] {
+  return members
+    .filter(({ state }) => state !== "down")
+    .flatMap((node) => [httpsExpiry(node, nowMs) ?? [], refusedHttpsFiles(node) ?? []].flat());
+}
+
+function httpsExpiry(node: NodeView, nowMs: number): Finding | null {
+  const atMs = node.https?.expiresAtMs;
+  if (atMs === undefined || atMs - nowMs >= CERTIFICATE_LEFT_MS.warning) return null;
+  return {
+    check: "certificates",
+    severity: atMs - nowMs < CERTIFICATE_LEFT_MS.serious ? "serious" : "warning",
+    problem: `The HTTPS certificate of ${nameOf(node)} ${atMs < nowMs ? "expired" : "expires"} at ${isoTime(atMs)}`,
+    advice:
+      "Replace the files of --https-cert and --https-key, which needs no restart: see docs/operations/https.md. If certbot issues them, on that machine:",
+    command: "certbot renew",
+  };
+}
+
+function refusedHttpsFiles(node: NodeView): Finding | null {
+  if (node.https?.isReloadRefused !== true) return null;
+  return {
+    check: "certificates",
+    severity: "serious",
+    problem: `The HTTPS certificate files of ${nameOf(node)} are unusable, so a restart would fail or lock out its clients`,
+    advice: "It still serves the previous certificate. Its log says why, on that machine:",
+    command: "journalctl --unit 'gyre*' --grep https-certificate-refused",
+  };
+}

@@ -2,7 +2,7 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { NOT_ADMITTED } from "../../core/text/admission-text.ts";
-import { jsonOf } from "../kit/connection.ts";
+import { jsonOf, sendGet } from "../kit/connection.ts";
 import type { ClusterState, Finding } from "./finding.ts";
 import { readState } from "./read-state.ts";
 
@@ -56,8 +56,7 @@ function notReady(reason: string): Finding {
 /** Null if the node is ready, or if a proxy responds in its place. */
 async function whyNotReady(client: GyreClient): Promise<string | null> {
   try {
-    const request = { method: "GET", target: "/readyz", repeatable: true } as const;
-    const response = await client.send({ ...request, accept: [200, 503] });
+    const response = await sendGet(client, "/readyz", [200, 503]);
     if (response.status === 200) return null;
     const { detail } = jsonOf<{ readonly detail?: unknown } | null>(response) ?? {};
     return typeof detail === "string" ? detail : null;

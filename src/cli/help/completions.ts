@@ -3,7 +3,6 @@
 import { operand } from "../kit/arguments.ts";
 import { type Command, type Group, makeCommand } from "../kit/command.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
-import type { Platform } from "../kit/platform.ts";
 import { completionWords } from "./completion-words.ts";
 import { bash } from "./completions-bash.ts";
 import { fish } from "./completions-fish.ts";
@@ -11,16 +10,13 @@ import { zsh } from "./completions-zsh.ts";
 
 const SCRIPTS = { bash, zsh, fish };
 
-export function completionsCommand(
-  platform: Platform,
-  loadAll: () => Promise<readonly (Command | Group)[]>,
-): Command {
+export function completionsCommand(loadAll: () => Promise<readonly (Command | Group)[]>): Command {
   return makeCommand({
     name: "completions",
     description: "Print a completion script for bash, zsh or fish",
     args: { shell: operand("bash, zsh or fish") },
     examples: ["source <(gyre completions bash)"],
-    run: async ({ shell }) => {
+    run: async ({ shell }, platform) => {
       if (!Object.hasOwn(SCRIPTS, shell)) {
         throw usageError(`Cannot complete for ${JSON.stringify(shell)}, want bash, zsh or fish`);
       }

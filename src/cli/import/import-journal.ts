@@ -13,7 +13,13 @@ import type { RawItem } from "../bulk/bulk-item.ts";
 import { type BulkTarget, differenceOf } from "../bulk/bulk-target.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform, Sha256 } from "../kit/platform.ts";
-import { expectJournal, foreignJournal, JournalFile, unreadableJournal } from "./journal-file.ts";
+import {
+  expectJournal,
+  foreignJournal,
+  JournalFile,
+  type JournalFileOptions,
+  unreadableJournal,
+} from "./journal-file.ts";
 
 const HEADER = z.strictObject({
   gyre: z.literal("import journal"),
@@ -30,6 +36,8 @@ interface Run extends z.infer<typeof RUN> {
   /** The lowest `line` among this run and all that follow it in the input. */
   readonly oldest: number;
 }
+
+type Recorded = { readonly runs: Run[]; readonly reached: number };
 
 const SUM_DIGITS = 32;
 const NEWLINE = new Uint8Array([0x0a]);
@@ -78,13 +86,12 @@ export async function openJournal(
   const before = isTrusted
     ? { runs, reached: 0, keepBytes: new TextEncoder().encode(whole).length }
     : { runs: [], reached, keepBytes: 0 };
-  const file = new JournalFile(platform, path, {
+  return new FileJournal(platform, path, {
+    ...before,
     header: { version: 2, ...target, ...(before.reached === 0 ? {} : { reached }) },
-    keepBytes: before.keepBytes,
     isNamed: isTrusted,
     isKept: whole !== "",
   });
-  return new FileJournal(platform, file, before.runs, before.reached);
 }
 
 export const NO_JOURNAL: ImportJournal = {
@@ -101,11 +108,7 @@ export const NO_JOURNAL: ImportJournal = {
   remove: () => Promise.resolve(),
 };
 
-function parseJournal(
-  path: string,
-  text: string,
-  target: BulkTarget,
-): { readonly runs: Run[]; readonly reached: number } {
+function parseJournal(path: string, text: string, target: BulkTarget): Recorded {
   const [first, ...lines] = text.trimEnd().split("\n");
   try {
     const header = HEADER.parse(JSON.parse(first ?? ""));
@@ -128,26 +131,22 @@ function parseJournal(
   }
 }
 
-class FileJournal implements ImportJournal {
+class FileJournal extends JournalFile implements ImportJournal {
   readonly acknowledgedBefore: number;
   readonly reached: number;
   readonly #platform: Platform;
-  readonly #file: JournalFile;
   /** The remaining runs to skip, in input order. */
   readonly #runs: Run[];
   #confirmed = 0;
   #sum: Sha256 | null = null;
 
-  constructor(platform: Platform, file: JournalFile, runs: Run[], reached: number) {
+  constructor(platform: Platform, path: string, options: JournalFileOptions & Recorded) {
+    super(platform, path, options);
+    const { runs, reached } = options;
     this.#platform = platform;
-    this.#file = file;
     this.#runs = runs;
     this.reached = reached;
     this.acknowledgedBefore = runs.reduce((count, run) => count + run.to - run.from + 1, 0);
-  }
-
-  get isKept(): boolean {
-    return this.#file.isKept;
   }
 
   get confirmed(): number {
@@ -185,21 +184,13 @@ class FileJournal implements ImportJournal {
 
   #changed(run: Run, where = ""): CliError {
     return new CliError(
-      `The items ${run.from} to ${run.to}${where} differ from those recorded in the journal ${this.#file.path}: ` +
+      `The items ${run.from} to ${run.to}${where} differ from those recorded in the journal ${this.path}: ` +
         "the file has changed. Remove the journal to start over",
     );
   }
 
   record(items: readonly RawItem[]): Promise<void> {
-    return this.#file.append(runsOf(this.#platform, items));
-  }
-
-  close(): Promise<void> {
-    return this.#file.close();
-  }
-
-  remove(): Promise<void> {
-    return this.#file.remove();
+    return this.append(runsOf(this.#platform, items));
   }
 }
 

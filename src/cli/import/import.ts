@@ -9,7 +9,7 @@ import {
 import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
 import { booleanFlag, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
 import { createBackoff } from "../kit/backoff.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import {
   CONNECTION_ARGS,
   CONSISTENCY_ARG,
@@ -44,14 +44,12 @@ const ARGS = {
 
 type ImportFlags = ParsedArgs<typeof ARGS>;
 
-export function importCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "import",
-    description: "Import keys from JSON, CSV, Workers KV, Redis, Deno KV or unstorage",
-    args: ARGS,
-    run: (args) => runCommand(platform, args),
-  });
-}
+export const importCommand = makeCommand({
+  name: "import",
+  description: "Import keys from JSON, CSV, Workers KV, Redis, Deno KV or unstorage",
+  args: ARGS,
+  run: (args, platform) => runCommand(platform, args),
+});
 
 interface Settings
   extends Pick<

@@ -1,7 +1,7 @@
 /** `add`, `touch` and `take`: the commands that only atomic keys have, or counters too. */
 
 import { operand, valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { parseExpires, parseTtl } from "../kit/expiry.ts";
 import { printJson, terminalText } from "../kit/output.ts";
@@ -35,91 +35,83 @@ function expiryArgs(when: string) {
   } as const;
 }
 
-export function addCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "add",
-    description: "Add to an atomic key or a counter, and print the sum",
-    args: {
-      ...KEY_ARG,
-      amount: {
-        type: "positional",
-        required: false,
-        valueHint: "INTEGER",
-        description: "the amount, which may be negative (default: 1)",
-      },
-      min: valueFlag("N", "Fail if the sum would be less"),
-      max: valueFlag("N", "Fail if the sum would be greater"),
-      ...expiryArgs(", if this creates the key"),
-      ...CHANGE_ARGS,
+export const addCommand = makeCommand({
+  name: "add",
+  description: "Add to an atomic key or a counter, and print the sum",
+  args: {
+    ...KEY_ARG,
+    amount: {
+      type: "positional",
+      required: false,
+      valueHint: "INTEGER",
+      description: "the amount, which may be negative (default: 1)",
     },
-    examples: [
-      "gyre namespace create stock --kind atomic --if-missing",
-      "gyre add apples 5 -n stock",
-      "gyre add apples -2 --min 0 -n stock",
-    ],
-    run: async (args) => {
-      const by = parseInteger("the amount", args.amount) ?? 1;
-      const bounds = { min: parseInteger("--min", args.min), max: parseInteger("--max", args.max) };
-      const options = { ...writeOptionsOf(args), ...bounds, ...(await expiryOf(platform, args)) };
-      const result = await withClient(platform, args, (client) =>
-        client.add(args.key, by, options),
-      );
-      if (args.json === true) await printJson(platform, { key: args.key, ...result });
-      else await platform.stdout.write(`${result.value}\n`);
-      return EXIT.done;
-    },
-  });
-}
+    min: valueFlag("N", "Fail if the sum would be less"),
+    max: valueFlag("N", "Fail if the sum would be greater"),
+    ...expiryArgs(", if this creates the key"),
+    ...CHANGE_ARGS,
+  },
+  examples: [
+    "gyre namespace create stock --kind atomic --if-missing",
+    "gyre add apples 5 -n stock",
+    "gyre add apples -2 --min 0 -n stock",
+  ],
+  run: async (args, platform) => {
+    const by = parseInteger("the amount", args.amount) ?? 1;
+    const bounds = { min: parseInteger("--min", args.min), max: parseInteger("--max", args.max) };
+    const options = { ...writeOptionsOf(args), ...bounds, ...(await expiryOf(platform, args)) };
+    const result = await withClient(platform, args, (client) => client.add(args.key, by, options));
+    if (args.json === true) await printJson(platform, { key: args.key, ...result });
+    else await platform.stdout.write(`${result.value}\n`);
+    return EXIT.done;
+  },
+});
 
-export function touchCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "touch",
-    description: "Give an atomic key a new expiry",
-    args: { ...KEY_ARG, ...expiryArgs(""), ...ATOMIC_ARGS },
-    examples: [
-      "gyre namespace create logins --kind atomic --if-missing",
-      "gyre put ann signed-in --ttl 60 -n logins",
-      "gyre touch ann --ttl 3600 -n logins",
-    ],
-    run: async (args) => {
-      const expiry = await expiryOf(platform, args);
-      if (expiry === null) throw usageError("Missing --ttl or --expires: the new expiry");
-      const result = await withClient(platform, args, (client) =>
-        client.touch(args.key, { ...writeOptionsOf(args), ...expiry }),
-      );
-      if (result === undefined) return await missing(platform, args);
-      if (args.json === true) await printJson(platform, { key: args.key, ...result });
-      return EXIT.done;
-    },
-  });
-}
+export const touchCommand = makeCommand({
+  name: "touch",
+  description: "Give an atomic key a new expiry",
+  args: { ...KEY_ARG, ...expiryArgs(""), ...ATOMIC_ARGS },
+  examples: [
+    "gyre namespace create logins --kind atomic --if-missing",
+    "gyre put ann signed-in --ttl 60 -n logins",
+    "gyre touch ann --ttl 3600 -n logins",
+  ],
+  run: async (args, platform) => {
+    const expiry = await expiryOf(platform, args);
+    if (expiry === null) throw usageError("Missing --ttl or --expires: the new expiry");
+    const result = await withClient(platform, args, (client) =>
+      client.touch(args.key, { ...writeOptionsOf(args), ...expiry }),
+    );
+    if (result === undefined) return await missing(platform, args);
+    if (args.json === true) await printJson(platform, { key: args.key, ...result });
+    return EXIT.done;
+  },
+});
 
-export function takeCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "take",
-    description: "Delete an atomic key, and write its value to stdout",
-    args: { ...KEY_ARG, ...ATOMIC_ARGS },
-    examples: [
-      "gyre namespace create codes --kind atomic --if-missing",
-      "gyre put reset:ann 493817 -n codes",
-      "gyre take reset:ann -n codes",
-    ],
-    run: async (args) => {
-      const { key } = args;
-      // The value is printed before the session file is saved, because nothing can fetch it again.
-      return await withClient(platform, args, async (client) => {
-        const value = await client.take(key, writeOptionsOf(args));
-        if (value === undefined) return await missing(platform, args);
-        const output = platform.stdout.isTerminal ? terminalText(value.bytes) : value.bytes;
-        // For the same reason a binary value is shown as JSON on a terminal, where `get` would refuse it.
-        if (args.json === true || output === undefined) {
-          await printJson(platform, { key, ...valueFields(value), revision: value.revision });
-        } else await platform.stdout.write(output);
-        return EXIT.done;
-      });
-    },
-  });
-}
+export const takeCommand = makeCommand({
+  name: "take",
+  description: "Delete an atomic key, and write its value to stdout",
+  args: { ...KEY_ARG, ...ATOMIC_ARGS },
+  examples: [
+    "gyre namespace create codes --kind atomic --if-missing",
+    "gyre put reset:ann 493817 -n codes",
+    "gyre take reset:ann -n codes",
+  ],
+  run: async (args, platform) => {
+    const { key } = args;
+    // The value is printed before the session file is saved, because nothing can fetch it again.
+    return await withClient(platform, args, async (client) => {
+      const value = await client.take(key, writeOptionsOf(args));
+      if (value === undefined) return await missing(platform, args);
+      const output = platform.stdout.isTerminal ? terminalText(value.bytes) : value.bytes;
+      // For the same reason a binary value is shown as JSON on a terminal, where `get` would refuse it.
+      if (args.json === true || output === undefined) {
+        await printJson(platform, { key, ...valueFields(value), revision: value.revision });
+      } else await platform.stdout.write(output);
+      return EXIT.done;
+    });
+  },
+});
 
 async function missing(
   platform: Platform,

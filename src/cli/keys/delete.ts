@@ -5,7 +5,7 @@ import { pagesOf } from "../../client/operations/pages.ts";
 import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
 import { booleanFlag, optionalOperand, valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { connect, namespaceOf, timeOf } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
@@ -20,50 +20,48 @@ const NOTED_SECONDS_MIN = 5;
 /** Flags that apply only to a single key. */
 const ONE_KEY_FLAGS = ["w", "context", "if-match", "if-none-match", "idempotency-key"] as const;
 
-export function deleteCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "delete",
-    description: "Delete a key, or all keys with a prefix",
-    args: {
-      key: optionalOperand("the key, such as cart:7"),
-      prefix: valueFlag("TEXT", "Delete all keys with this prefix"),
-      all: booleanFlag("Delete all keys of the namespace"),
-      yes: booleanFlag("Do not ask for confirmation"),
-      ...WRITE_ARGS,
-    },
-    examples: ["gyre delete greeting", "gyre delete --prefix tmp/ --yes"],
-    run: async (args) => {
-      const client = await connect(platform, args);
-      const prefix = prefixOf(args);
-      if (prefix !== undefined) {
-        refuseOneKeyFlags(args);
-        const found = await findTargetAndLimit(client, namespaceOf(platform, args));
-        const wanted = {
-          prefix,
-          namespace: found.target.namespace,
-          guard: guardAndPace(platform, client, found, "No further keys were deleted"),
-          consistency: args.consistency,
-          isConfirmed: args.yes === true,
-        };
-        const { deleted, failed } = await withSession(platform, client, args.session, (session) =>
-          deletePrefix(platform, session, wanted),
-        );
-        if (args.json === true) await printJson(platform, { deleted, failed });
-        else await platform.stderr.write(summary(deleted, failed));
-        return failed === 0 ? EXIT.done : EXIT.failed;
-      }
-      if (args.key === undefined)
-        throw usageError("Missing KEY: the key to delete, or --prefix TEXT, or --all");
-      const { key } = args;
-      const result = await write(platform, client, args, (session, options) =>
-        session.delete(key, options),
+export const deleteCommand = makeCommand({
+  name: "delete",
+  description: "Delete a key, or all keys with a prefix",
+  args: {
+    key: optionalOperand("the key, such as cart:7"),
+    prefix: valueFlag("TEXT", "Delete all keys with this prefix"),
+    all: booleanFlag("Delete all keys of the namespace"),
+    yes: booleanFlag("Do not ask for confirmation"),
+    ...WRITE_ARGS,
+  },
+  examples: ["gyre delete greeting", "gyre delete --prefix tmp/ --yes"],
+  run: async (args, platform) => {
+    const client = await connect(platform, args);
+    const prefix = prefixOf(args);
+    if (prefix !== undefined) {
+      refuseOneKeyFlags(args);
+      const found = await findTargetAndLimit(client, namespaceOf(platform, args));
+      const wanted = {
+        prefix,
+        namespace: found.target.namespace,
+        guard: guardAndPace(platform, client, found, "No further keys were deleted"),
+        consistency: args.consistency,
+        isConfirmed: args.yes === true,
+      };
+      const { deleted, failed } = await withSession(platform, client, args.session, (session) =>
+        deletePrefix(platform, session, wanted),
       );
-      if (args.json === true) await printJson(platform, { key: args.key, ...result });
-      else if (result.siblings > 0) await platform.stderr.write(siblingsNote(result.siblings));
-      return EXIT.done;
-    },
-  });
-}
+      if (args.json === true) await printJson(platform, { deleted, failed });
+      else await platform.stderr.write(summary(deleted, failed));
+      return failed === 0 ? EXIT.done : EXIT.failed;
+    }
+    if (args.key === undefined)
+      throw usageError("Missing KEY: the key to delete, or --prefix TEXT, or --all");
+    const { key } = args;
+    const result = await write(platform, client, args, (session, options) =>
+      session.delete(key, options),
+    );
+    if (args.json === true) await printJson(platform, { key: args.key, ...result });
+    else if (result.siblings > 0) await platform.stderr.write(siblingsNote(result.siblings));
+    return EXIT.done;
+  },
+});
 
 function summary(deleted: number, failed: number): string {
   const all = deleted + failed;

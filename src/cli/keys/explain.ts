@@ -3,36 +3,33 @@ import { TERM_STEPS } from "../../core/atomic/columns.ts";
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { operand } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, getJson, JSON_ARG, namespaceOf } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
 import { humanBytes, isoTime, printJson, table, terminalName } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
 
 type ExplainView = Api<"Explanation">;
 type OwnerView = ExplainView["owners"][number];
 type SiblingView = NonNullable<OwnerView["siblings"]>[number];
 
-export function explainCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "explain",
-    description: "Show where a key lives and what each of its replicas holds",
-    args: {
-      key: operand("the key, such as cart:7"),
-      ...CONNECTION_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre explain greeting"],
-    run: async (args) => {
-      const namespace = namespaceOf(platform, args);
-      const target = keyTarget(`/v1/cluster/explain/${encodeURIComponent(namespace)}`, args.key);
-      const view = await getJson<ExplainView>(await connect(platform, args), target);
-      if (args.json === true) await printJson(platform, view);
-      else await platform.stdout.write(render(namespace, args.key, view));
-      return EXIT.done;
-    },
-  });
-}
+export const explainCommand = makeCommand({
+  name: "explain",
+  description: "Show where a key lives and what each of its replicas holds",
+  args: {
+    key: operand("the key, such as cart:7"),
+    ...CONNECTION_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre explain greeting"],
+  run: async (args, platform) => {
+    const namespace = namespaceOf(platform, args);
+    const target = keyTarget(`/v1/cluster/explain/${encodeURIComponent(namespace)}`, args.key);
+    const view = await getJson<ExplainView>(await connect(platform, args), target);
+    if (args.json === true) await printJson(platform, view);
+    else await platform.stdout.write(render(namespace, args.key, view));
+    return EXIT.done;
+  },
+});
 
 function render(namespace: string, key: string, view: ExplainView): string {
   const isAtomic = view.owners.some(({ atomic }) => atomic !== undefined);

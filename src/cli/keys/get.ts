@@ -4,7 +4,7 @@ import { toBase64 } from "../../client/contract/wire.ts";
 import { readGetResponse } from "../../client/encoding/responses.ts";
 import { STALE_SECONDS_MAX } from "../../core/base/limits.ts";
 import { booleanFlag, operand, valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import {
   CONFLICT_ARG,
   CONNECTION_ARGS,
@@ -18,37 +18,35 @@ import type { Platform } from "../kit/platform.ts";
 import { SESSION_ARG, withClient } from "../kit/session.ts";
 import { getInParts, type PartsRequest } from "../kit/value-parts.ts";
 
-export function getCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "get",
-    description: "Write the value of a key to stdout",
-    args: {
-      key: operand("the key, such as cart:7"),
-      ...CONNECTION_ARGS,
-      ...CONSISTENCY_ARG,
-      r: valueFlag("N", "Replicas that must respond, instead of --consistency"),
-      stale: valueFlag("SECONDS", "Accept a result from the node's cache, up to this old"),
-      ...CONFLICT_ARG,
-      ...SESSION_ARG,
-      json: booleanFlag("Write value, metadata, context and siblings as JSON"),
-    },
-    examples: ["gyre get greeting", "gyre get photo > photo.png"],
-    run: async (args) => {
-      const r = parseCount("--r", args.r, 1, 1000);
-      const { key, consistency, conflict } = args;
-      const terms = { consistency, conflict, r, stale: parseStale(args.stale) };
-      return await withClient(platform, args, async (client) => {
-        if (args.json !== true && !platform.stdout.isTerminal) {
-          const namespace = namespaceOf(platform, args);
-          return await copyValue(platform, client, { key, namespace, ...terms });
-        }
-        const result = await client.get(key, terms);
-        if (args.json === true) return await printAsJson(platform, key, result);
-        return await printValue(platform, key, result);
-      });
-    },
-  });
-}
+export const getCommand = makeCommand({
+  name: "get",
+  description: "Write the value of a key to stdout",
+  args: {
+    key: operand("the key, such as cart:7"),
+    ...CONNECTION_ARGS,
+    ...CONSISTENCY_ARG,
+    r: valueFlag("N", "Replicas that must respond, instead of --consistency"),
+    stale: valueFlag("SECONDS", "Accept a result from the node's cache, up to this old"),
+    ...CONFLICT_ARG,
+    ...SESSION_ARG,
+    json: booleanFlag("Write value, metadata, context and siblings as JSON"),
+  },
+  examples: ["gyre get greeting", "gyre get photo > photo.png"],
+  run: async (args, platform) => {
+    const r = parseCount("--r", args.r, 1, 1000);
+    const { key, consistency, conflict } = args;
+    const terms = { consistency, conflict, r, stale: parseStale(args.stale) };
+    return await withClient(platform, args, async (client) => {
+      if (args.json !== true && !platform.stdout.isTerminal) {
+        const namespace = namespaceOf(platform, args);
+        return await copyValue(platform, client, { key, namespace, ...terms });
+      }
+      const result = await client.get(key, terms);
+      if (args.json === true) return await printAsJson(platform, key, result);
+      return await printValue(platform, key, result);
+    });
+  },
+});
 
 function parseStale(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;

@@ -4,7 +4,7 @@ import { pagesOf } from "../../client/operations/pages.ts";
 import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace } from "../bulk/target-guard.ts";
 import { booleanFlag, valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import {
   CONFLICT_ARG,
   CONNECTION_ARGS,
@@ -23,58 +23,56 @@ const PAGE_KEYS = 1000;
 /** Lines are written together up to this length: a system call for each key would cost more than the listing. */
 const BUFFER_LENGTH = 64 * 1024;
 
-export function listCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "list",
-    description: "List keys in byte order, one per line",
-    args: {
-      prefix: valueFlag("TEXT", "Only keys with this prefix"),
-      start: valueFlag("KEY", "Start at this key (inclusive)"),
-      end: valueFlag("KEY", "Stop before this key"),
-      reverse: booleanFlag("List in descending order"),
-      limit: valueFlag("N", "Maximum number of keys (default: all)"),
-      values: booleanFlag("Print each key's value too, after a tab"),
-      count: booleanFlag("Print only the number of keys"),
-      ...CONNECTION_ARGS,
-      consistency: {
-        ...CONSISTENCY_ARG.consistency,
-        description: "How many replicas of each key must respond (default: quorum)",
-      },
-      ...CONFLICT_ARG,
-      json: booleanFlag("One JSON object per line: name, size, expiration, metadata"),
+export const listCommand = makeCommand({
+  name: "list",
+  description: "List keys in byte order, one per line",
+  args: {
+    prefix: valueFlag("TEXT", "Only keys with this prefix"),
+    start: valueFlag("KEY", "Start at this key (inclusive)"),
+    end: valueFlag("KEY", "Stop before this key"),
+    reverse: booleanFlag("List in descending order"),
+    limit: valueFlag("N", "Maximum number of keys (default: all)"),
+    values: booleanFlag("Print each key's value too, after a tab"),
+    count: booleanFlag("Print only the number of keys"),
+    ...CONNECTION_ARGS,
+    consistency: {
+      ...CONSISTENCY_ARG.consistency,
+      description: "How many replicas of each key must respond (default: quorum)",
     },
-    examples: [
-      "gyre list --prefix user/ --limit 10",
-      "gyre list --prefix user/ --values",
-      "gyre list --prefix user/ --count",
-    ],
-    run: async (args) => {
-      if (args.count === true && args.values === true)
-        throw usageError("Give --count or --values, not both");
-      const client = await connect(platform, args);
-      const limit =
-        parseCount("--limit", args.limit, 1, Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY;
-      const options = {
-        namespace: namespaceOf(platform, args),
-        prefix: args.prefix,
-        start: args.start,
-        end: args.end,
-        reverse: args.reverse === true ? true : undefined,
-        consistency: args.consistency,
-        conflict: args.conflict,
-        values: args.values,
-      };
-      if (args.count === true)
-        return await printCount(platform, listKeys(platform, client, options, limit), limit, args);
-      const keys = listKeys(platform, client, options, limit);
-      const count = await printKeys(platform, keys, limit, args.json === true);
-      // On a terminal, no output at all looks like a failure.
-      if (count === 0 && platform.stdout.isTerminal)
-        await platform.stderr.write(`no such keys in the namespace ${options.namespace}\n`);
-      return EXIT.done;
-    },
-  });
-}
+    ...CONFLICT_ARG,
+    json: booleanFlag("One JSON object per line: name, size, expiration, metadata"),
+  },
+  examples: [
+    "gyre list --prefix user/ --limit 10",
+    "gyre list --prefix user/ --values",
+    "gyre list --prefix user/ --count",
+  ],
+  run: async (args, platform) => {
+    if (args.count === true && args.values === true)
+      throw usageError("Give --count or --values, not both");
+    const client = await connect(platform, args);
+    const limit =
+      parseCount("--limit", args.limit, 1, Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY;
+    const options = {
+      namespace: namespaceOf(platform, args),
+      prefix: args.prefix,
+      start: args.start,
+      end: args.end,
+      reverse: args.reverse === true ? true : undefined,
+      consistency: args.consistency,
+      conflict: args.conflict,
+      values: args.values,
+    };
+    if (args.count === true)
+      return await printCount(platform, listKeys(platform, client, options, limit), limit, args);
+    const keys = listKeys(platform, client, options, limit);
+    const count = await printKeys(platform, keys, limit, args.json === true);
+    // On a terminal, no output at all looks like a failure.
+    if (count === 0 && platform.stdout.isTerminal)
+      await platform.stderr.write(`no such keys in the namespace ${options.namespace}\n`);
+    return EXIT.done;
+  },
+});
 
 /** Returns the number of keys. */
 async function printKeys(

@@ -9,7 +9,7 @@ import {
   refuseFlags,
   valueFlag,
 } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, namespaceOf, parseCount } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { checkPath } from "../kit/paths.ts";
@@ -38,33 +38,31 @@ const ARGS = {
 
 type Args = ParsedArgs<typeof ARGS>;
 
-export function watchCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "watch",
-    description: "Print the changes of a key or a prefix as they happen",
-    args: ARGS,
-    examples: [
-      "gyre watch --prefix flag: --state --values",
-      "gyre watch --prefix user/ --json --resume users.position --until-synced",
-    ],
-    run: async (args) => {
-      checkFlags(args);
-      const stop = new AbortController();
-      const forgetSignals = platform.onStopSignal(() => stop.abort());
-      try {
-        await print(platform, args, follow(platform, args, stop.signal), stop.signal);
-      } catch (error) {
-        if (!stop.signal.aborted) throw explain(error, args);
-      } finally {
-        forgetSignals();
-      }
-      // A script that waits for a change must not take an interruption for one.
-      if (stop.signal.aborted && (args.limit !== undefined || args["until-synced"]))
-        throw new CliError("Interrupted before the watch was complete");
-      return EXIT.done;
-    },
-  });
-}
+export const watchCommand = makeCommand({
+  name: "watch",
+  description: "Print the changes of a key or a prefix as they happen",
+  args: ARGS,
+  examples: [
+    "gyre watch --prefix flag: --state --values",
+    "gyre watch --prefix user/ --json --resume users.position --until-synced",
+  ],
+  run: async (args, platform) => {
+    checkFlags(args);
+    const stop = new AbortController();
+    const forgetSignals = platform.onStopSignal(() => stop.abort());
+    try {
+      await print(platform, args, follow(platform, args, stop.signal), stop.signal);
+    } catch (error) {
+      if (!stop.signal.aborted) throw explain(error, args);
+    } finally {
+      forgetSignals();
+    }
+    // A script that waits for a change must not take an interruption for one.
+    if (stop.signal.aborted && (args.limit !== undefined || args["until-synced"]))
+      throw new CliError("Interrupted before the watch was complete");
+    return EXIT.done;
+  },
+});
 
 function checkFlags(args: Args): void {
   if (args.key === "") throw usageError("The KEY is empty: omit it to watch all keys");

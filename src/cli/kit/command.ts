@@ -1,6 +1,7 @@
 /** The definition of a command: arguments, help and action. */
 import { type ArgsDef, type ParsedArgs, parseArguments } from "./arguments.ts";
 import type { ExitCode } from "./errors.ts";
+import type { Platform } from "./platform.ts";
 
 export interface Command {
   /** As typed after `gyre`: one word, or two as in `namespace list`. */
@@ -13,7 +14,7 @@ export interface Command {
   readonly hiddenFlags: readonly string[];
   /** Complete command lines for the help. */
   readonly examples: readonly string[];
-  run(rawArgs: readonly string[]): Promise<ExitCode>;
+  run(rawArgs: readonly string[], platform: Platform): Promise<ExitCode>;
 }
 
 /** Two-word commands that share their first word, such as `namespace`. */
@@ -23,27 +24,18 @@ export interface Group {
   readonly commands: readonly Command[];
 }
 
-export interface CommandDefinition<Args extends ArgsDef> {
+export interface CommandDefinition<Args extends ArgsDef> extends Partial<Omit<Command, "run">> {
   readonly name: string;
   readonly description: string;
-  readonly details?: string;
   readonly args: Args;
-  readonly hiddenFlags?: readonly string[];
-  readonly examples?: readonly string[];
-  run(args: ParsedArgs<Args>): Promise<ExitCode>;
+  run(args: ParsedArgs<Args>, platform: Platform): Promise<ExitCode>;
 }
 
 export function makeCommand<const Args extends ArgsDef>(
   definition: CommandDefinition<Args>,
 ): Command {
-  const { name, description, details = "", args, hiddenFlags = [], examples = [] } = definition;
-  return {
-    name,
-    description,
-    details,
-    args,
-    hiddenFlags,
-    examples,
-    run: async (rawArgs) => await definition.run(parseArguments(rawArgs, args, hiddenFlags)),
-  };
+  const { details = "", args, hiddenFlags = [], examples = [] } = definition;
+  const run: Command["run"] = async (rawArgs, platform) =>
+    await definition.run(parseArguments(rawArgs, args, hiddenFlags), platform);
+  return { ...definition, details, hiddenFlags, examples, run };
 }

@@ -185,6 +185,12 @@ export async function getJson<T>(client: GyreClient, target: string): Promise<T>
   return jsonOf(await sendGet(client, target));
 }
 
+export async function putJson<T>(client: GyreClient, target: string, value: object): Promise<T> {
+  const content = { headers: { "content-type": "application/json" }, body: JSON.stringify(value) };
+  const request = { method: "PUT", target, repeatable: true, accept: [200, 201] } as const;
+  return jsonOf(await client.send({ ...request, ...content }));
+}
+
 /** Undefined when the flag was not given. @throws CliError (usage) */
 export function parseCount(
   flag: string,

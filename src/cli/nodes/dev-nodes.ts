@@ -43,21 +43,18 @@ export async function startProcess(
   return started;
 }
 
-/**
- * Resolves with true once the node knows a layout with all expected nodes; from then on its directory belongs to that
- * cluster. Resolves with false if aborted first. @throws CliError as untilReady
- */
-export async function untilFormed(
+/** Resolves with true once the node's view passes the check, or false if aborted first. @throws as untilReady */
+export async function untilSees(
   platform: Platform,
   started: DevProcess,
   aborted: () => boolean,
+  check: (view: ClusterView) => boolean,
 ): Promise<boolean> {
   return await poll(platform, started, aborted, async () => {
     const cluster = await tryFetch(platform, `${started.node.url}/v1/cluster`);
     if (cluster?.status === 401) return await isReady(platform, started.node);
     if (cluster === undefined || !cluster.ok) return false;
-    const { layout } = (await cluster.json()) as ClusterView;
-    return layout.formed;
+    return check((await cluster.json()) as ClusterView);
   });
 }
 
@@ -76,22 +73,6 @@ export async function untilReady(
 /** Needs no access token, so it is also the fallback check after a 401. */
 async function isReady(platform: Platform, node: DevNode): Promise<boolean> {
   return (await tryFetch(platform, `${node.url}/readyz`))?.ok === true;
-}
-
-/** Resolves when the node sees `expected` members up. @throws CliError as untilReady */
-export async function untilSeesAll(
-  platform: Platform,
-  started: DevProcess,
-  expected: number,
-  aborted: () => boolean,
-): Promise<void> {
-  await poll(platform, started, aborted, async () => {
-    const cluster = await tryFetch(platform, `${started.node.url}/v1/cluster`);
-    if (cluster?.status === 401) return await isReady(platform, started.node);
-    if (cluster === undefined || !cluster.ok) return false;
-    const { nodes } = (await cluster.json()) as ClusterView;
-    return nodes.filter((node) => node.state === "up").length >= expected;
-  });
 }
 
 /** Checks once more after an abort, so that progress since the last poll still counts. */

@@ -2,13 +2,14 @@
 import { shellWord } from "../../core/text/shell-word.ts";
 import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
+import type { ClusterView } from "../kit/views.ts";
 import {
   type DevProcess,
   describeEnd,
   isRemoved,
   stopAll,
-  untilFormed,
   untilReady,
+  untilSees,
 } from "./dev-nodes.ts";
 import type { DevPlan } from "./dev-plan.ts";
 import { registerNode, unregisterNode } from "./dev-registry.ts";
@@ -37,8 +38,10 @@ export async function announce(
   stop: StopRequest,
 ): Promise<void> {
   const aborted = () => stop.asked;
+  // Once the node knows a layout with all expected nodes, its directory belongs to that cluster.
+  const isFormed = ({ layout }: ClusterView) => layout.formed;
   // Save before announcing: a user who stops this run now must not be able to start another shape on these directories.
-  if (!plan.settings.created && (await untilFormed(platform, started, aborted)))
+  if (!plan.settings.created && (await untilSees(platform, started, aborted, isFormed)))
     await writeSettings(platform, plan.directory, { ...plan.settings, created: true });
   await untilReady(platform, started, aborted);
   if (stop.asked) return;

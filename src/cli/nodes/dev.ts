@@ -1,12 +1,13 @@
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { booleanFlag, valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { CliError, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted } from "../kit/output.ts";
 import { checkPath, warnOfNodeDirectory } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
+import type { ClusterView } from "../kit/views.ts";
 import { addNode } from "./dev-add.ts";
-import { type DevProcess, startProcess, stopAll, untilSeesAll } from "./dev-nodes.ts";
+import { type DevProcess, startProcess, stopAll, untilSees } from "./dev-nodes.ts";
 import { checkPorts, findRunning } from "./dev-obstacles.ts";
 import {
   type DevFlags,
@@ -21,50 +22,48 @@ import { announceMember, listenForStop, watchUntilStopped } from "./dev-watch.ts
 
 const SECRET_BYTES = 32;
 
-export function devCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "dev",
-    description: "Run a whole cluster on this machine, one process per node",
-    args: {
-      nodes: valueFlag("N", "Number of nodes (default: 6)"),
-      regions: valueFlag("NAME,...", "Regions, assigned round robin (default: eu,us,ap)"),
-      port: valueFlag(
-        "PORT",
-        "Client port of node 1; the others follow, and peer ports are 1000 higher (default: 7101)",
-      ),
-      data: { ...valueFlag("DIR", "Data directory; node N uses DIR/N"), default: "data" },
-      wan: valueFlag("MS", "One-way delay between regions in milliseconds (default: 0)"),
-      runtime: valueFlag("NAME", "node, bun or deno (default: the runtime of this command)"),
-      only: valueFlag("N", "Restart only node N of the cluster in DIR"),
-      add: booleanFlag("Add a node to the running cluster in DIR"),
-    },
-    run: async (args) => {
-      await checkPath(platform, "--data", args.data);
-      await warnOfNodeDirectory(platform, args.data);
-      const earlier = await readSettings(platform, args.data);
-      if (args.only !== undefined && earlier === undefined) {
-        throw usageError(
-          `Cannot start node ${args.only} alone: ${args.data} holds no gyre dev cluster (see --data)`,
-        );
-      }
-      const flags: DevFlags = args;
-      if (args.add === true) {
-        refuseShape(args);
-        const { runtime } = flags;
-        const more = withOneMore(args.data, earlier);
-        const plan = makePlan(args.data, { runtime }, more, platform.runtime);
-        return await addNode(platform, plan);
-      }
-      const plan = makePlan(args.data, flags, earlier, platform.runtime);
-      // Use the ports of the previous run, regardless of --port.
-      const before =
-        earlier === undefined ? [] : makePlan(args.data, {}, earlier, platform.runtime).nodes;
-      return args.only === undefined
-        ? await runCluster(platform, plan, before)
-        : await runOne(platform, plan, before, args.only);
-    },
-  });
-}
+export const devCommand = makeCommand({
+  name: "dev",
+  description: "Run a whole cluster on this machine, one process per node",
+  args: {
+    nodes: valueFlag("N", "Number of nodes (default: 6)"),
+    regions: valueFlag("NAME,...", "Regions, assigned round robin (default: eu,us,ap)"),
+    port: valueFlag(
+      "PORT",
+      "Client port of node 1; the others follow, and peer ports are 1000 higher (default: 7101)",
+    ),
+    data: { ...valueFlag("DIR", "Data directory; node N uses DIR/N"), default: "data" },
+    wan: valueFlag("MS", "One-way delay between regions in milliseconds (default: 0)"),
+    runtime: valueFlag("NAME", "node, bun or deno (default: the runtime of this command)"),
+    only: valueFlag("N", "Restart only node N of the cluster in DIR"),
+    add: booleanFlag("Add a node to the running cluster in DIR"),
+  },
+  run: async (args, platform) => {
+    await checkPath(platform, "--data", args.data);
+    await warnOfNodeDirectory(platform, args.data);
+    const earlier = await readSettings(platform, args.data);
+    if (args.only !== undefined && earlier === undefined) {
+      throw usageError(
+        `Cannot start node ${args.only} alone: ${args.data} holds no gyre dev cluster (see --data)`,
+      );
+    }
+    const flags: DevFlags = args;
+    if (args.add === true) {
+      refuseShape(args);
+      const { runtime } = flags;
+      const more = withOneMore(args.data, earlier);
+      const plan = makePlan(args.data, { runtime }, more, platform.runtime);
+      return await addNode(platform, plan);
+    }
+    const plan = makePlan(args.data, flags, earlier, platform.runtime);
+    // Use the ports of the previous run, regardless of --port.
+    const before =
+      earlier === undefined ? [] : makePlan(args.data, {}, earlier, platform.runtime).nodes;
+    return args.only === undefined
+      ? await runCluster(platform, plan, before)
+      : await runOne(platform, plan, before, args.only);
+  },
+});
 
 /** A running cluster already has its shape. */
 function refuseShape(flags: DevFlags & { readonly only?: string | undefined }): void {
@@ -102,9 +101,9 @@ async function runCluster(
     if (!stop.asked)
       await writeSettings(platform, plan.directory, { ...plan.settings, created: true });
     const members = processes.filter(({ hasLeft }) => !hasLeft);
-    await Promise.all(
-      members.map((started) => untilSeesAll(platform, started, members.length, () => stop.asked)),
-    );
+    const areAllUp = ({ nodes }: ClusterView) =>
+      nodes.filter(({ state }) => state === "up").length >= members.length;
+    await Promise.all(members.map((each) => untilSees(platform, each, () => stop.asked, areAllUp)));
   } catch (error) {
     stop.asked = true;
     await stopAll(platform, processes);

@@ -3,8 +3,8 @@ import type { ServeOption } from "../../config/config-option.ts";
 import { flagName, SERVE_OPTION_KEYS, SERVE_OPTIONS } from "../../config/config-options.ts";
 import { findPathSlip } from "../../config/config-slips.ts";
 import { sleep } from "../../env/worker.ts";
-import { type ArgDef, type ArgsDef, valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { type ArgDef, type ArgsDef, booleanFlag, valueFlag } from "../kit/arguments.ts";
+import { makeCommand } from "../kit/command.ts";
 import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { checkSuspiciousPath, clusterDirectoryWarnings } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -12,29 +12,27 @@ import type { Platform } from "../kit/platform.ts";
 /** How long a shutdown waits for requests in flight and the last commit. */
 const STOP_TIMEOUT_MS = 15_000;
 
-export function serveCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "serve",
-    description: "Run one node of a cluster",
-    args: serveArgs(),
-    hiddenFlags: SERVE_OPTION_KEYS.filter(isInternal).map(flagName),
-    run: async (args) => {
-      const flags: Record<string, string | boolean> = {};
-      for (const key of SERVE_OPTION_KEYS) {
-        const given = args[flagName(key)];
-        if (typeof given === "string" || typeof given === "boolean") flags[key] = given;
-      }
-      const file = await readConfigFile(platform, args["config"]);
-      const { environment } = platform;
-      const config = resolveServeConfig({ flags, environment, file });
-      const warnings = [...(file?.warnings ?? []), ...config.warnings];
-      for (const path of config.suspiciousPaths)
-        warnings.push(await checkSuspiciousPath(platform, path));
-      warnings.push(...(await clusterDirectoryWarnings(platform, config.dataDirectory)));
-      return await runUntilStopped(platform, { ...config, warnings });
-    },
-  });
-}
+export const serveCommand = makeCommand({
+  name: "serve",
+  description: "Run one node of a cluster",
+  args: serveArgs(),
+  hiddenFlags: SERVE_OPTION_KEYS.filter(isInternal).map(flagName),
+  run: async (args, platform) => {
+    const flags: Record<string, string | boolean> = {};
+    for (const key of SERVE_OPTION_KEYS) {
+      const given = args[flagName(key)];
+      if (typeof given === "string" || typeof given === "boolean") flags[key] = given;
+    }
+    const file = await readConfigFile(platform, args["config"]);
+    const { environment } = platform;
+    const config = resolveServeConfig({ flags, environment, file });
+    const warnings = [...(file?.warnings ?? []), ...config.warnings];
+    for (const path of config.suspiciousPaths)
+      warnings.push(await checkSuspiciousPath(platform, path));
+    warnings.push(...(await clusterDirectoryWarnings(platform, config.dataDirectory)));
+    return await runUntilStopped(platform, { ...config, warnings });
+  },
+});
 
 function isInternal(key: (typeof SERVE_OPTION_KEYS)[number]): boolean {
   const option: ServeOption<unknown> = SERVE_OPTIONS[key];
@@ -52,9 +50,7 @@ function serveArgs(): ArgsDef {
       option.fallback === null || option.hint === "" ? "" : ` (default: ${option.fallback})`;
     const description = option.help + fallback;
     args[flagName(key)] =
-      option.hint === ""
-        ? { type: "boolean", description }
-        : { type: "string", valueHint: option.hint, description };
+      option.hint === "" ? booleanFlag(description) : valueFlag(option.hint, description);
   }
   return args;
 }

@@ -18,12 +18,11 @@ import type { Api } from "../../http/openapi/api.ts";
 import { findTarget } from "../bulk/bulk-target.ts";
 import { guardTarget } from "../bulk/target-guard.ts";
 import { booleanFlag, operand } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { commandLineFor } from "../kit/command-line.ts";
-import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
+import { connect, getJson, JSON_ARG, putJson, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson, WIDTH_MAX } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
 import type { ClusterUsageView, NamespaceView } from "../kit/views.ts";
 import { bodyOf, FIXED_ARGS, kindColumn, parseRule, SETTING_ARGS } from "./namespace-settings.ts";
 import { namespaceFacts, namespaceTable } from "./namespace-table.ts";
@@ -40,35 +39,33 @@ interface Listing extends Omit<Api<"Namespaces">, "namespaces"> {
   readonly namespaces: readonly NamespaceView[];
 }
 
-export function namespaceListCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "namespace list",
-    description: "Show all namespaces with their usage, quotas and settings",
-    details:
-      "Usage needs a token with the right metrics. SIZE is one copy of the live keys and values, and EXPIRED what expired ones still take. QUOTA says NEAR from 80%, and ABOVE while writes are refused.",
-    args: {
-      wide: booleanFlag(`Show all columns, not only those that fit ${WIDTH_MAX} characters`),
-      ...SERVER_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre namespace list"],
-    run: async (args) => {
-      const client = await connect(platform, args);
-      const view = await getJson<Listing>(client, "/v1/namespaces");
-      const usage = hasRight(permitIn(view), "metrics") ? await readUsage(client) : null;
-      const namespaces = withUsage(view.namespaces, usage);
-      if (args.json === true)
-        await printJson(platform, { ...view, namespaces, missing: usage?.missing });
-      else {
-        const { text, isCut } = namespaceTable(namespaces, args.wide === true);
-        await platform.stdout.write(text);
-        if (isCut) await platform.stderr.write("--wide shows the other settings\n");
-      }
-      await platform.stderr.write(missingNote(usage?.missing ?? []));
-      return EXIT.done;
-    },
-  });
-}
+export const namespaceListCommand = makeCommand({
+  name: "namespace list",
+  description: "Show all namespaces with their usage, quotas and settings",
+  details:
+    "Usage needs a token with the right metrics. SIZE is one copy of the live keys and values, and EXPIRED what expired ones still take. QUOTA says NEAR from 80%, and ABOVE while writes are refused.",
+  args: {
+    wide: booleanFlag(`Show all columns, not only those that fit ${WIDTH_MAX} characters`),
+    ...SERVER_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre namespace list"],
+  run: async (args, platform) => {
+    const client = await connect(platform, args);
+    const view = await getJson<Listing>(client, "/v1/namespaces");
+    const usage = hasRight(permitIn(view), "metrics") ? await readUsage(client) : null;
+    const namespaces = withUsage(view.namespaces, usage);
+    if (args.json === true)
+      await printJson(platform, { ...view, namespaces, missing: usage?.missing });
+    else {
+      const { text, isCut } = namespaceTable(namespaces, args.wide === true);
+      await platform.stdout.write(text);
+      if (isCut) await platform.stderr.write("--wide shows the other settings\n");
+    }
+    await platform.stderr.write(missingNote(usage?.missing ?? []));
+    return EXIT.done;
+  },
+});
 
 /** Asking for usage in vain would put a refusal in the audit log. */
 function permitIn({ grants }: Listing): Permit {
@@ -76,152 +73,143 @@ function permitIn({ grants }: Listing): Permit {
   return complete === undefined ? EVERYTHING : permitOf("", complete);
 }
 
-export function namespaceShowCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "namespace show",
-    description: "Show the usage, quota and settings of one namespace",
-    details:
-      "Usage needs a token with the right metrics, or with read and list for the whole namespace.",
-    args: { ...NAME_ARG, ...SERVER_ARGS, ...JSON_ARG },
-    examples: ["gyre namespace show default"],
-    run: async (args) => {
-      const name = checkedName(args.name);
-      const client = await connect(platform, args);
+export const namespaceShowCommand = makeCommand({
+  name: "namespace show",
+  description: "Show the usage, quota and settings of one namespace",
+  details:
+    "Usage needs a token with the right metrics, or with read and list for the whole namespace.",
+  args: { ...NAME_ARG, ...SERVER_ARGS, ...JSON_ARG },
+  examples: ["gyre namespace show default"],
+  run: async (args, platform) => {
+    const name = checkedName(args.name);
+    const client = await connect(platform, args);
+    const view = await find(client, name);
+    if (view === undefined) throw missing(name);
+    const mayAsk =
+      view.protected !== undefined &&
+      mayReadUsage(permitIn(await getJson(client, "/v1/namespaces")), name);
+    const usage = mayAsk ? await readUsage(client, name) : null;
+    const [shown] = withUsage([view], usage);
+    if (args.json === true) await printJson(platform, { ...shown, missing: usage?.missing });
+    else await platform.stdout.write(namespaceFacts(shown ?? view));
+    await platform.stderr.write(missingNote(usage?.missing ?? []));
+    return EXIT.done;
+  },
+});
+
+export const namespaceCreateCommand = makeCommand({
+  name: "namespace create",
+  description: "Create a namespace",
+  args: {
+    ...NAME_ARG,
+    ...FIXED_ARGS,
+    ...SETTING_ARGS,
+    "if-missing": booleanFlag("Succeed without changes if the namespace exists"),
+    ...SERVER_ARGS,
+    ...JSON_ARG,
+  },
+  examples: [
+    "gyre namespace create shop --conflict siblings",
+    "gyre namespace create sessions --policy n=2 --default-ttl-seconds 86400",
+    "gyre namespace create locks --kind atomic",
+    "gyre namespace create hits --kind counters --window-seconds 60",
+    "gyre namespace create users --partition-key-delimiter : --partition-key-depth 2",
+  ],
+  run: async (args, platform) => {
+    const name = checkedName(args.name);
+    const body = bodyOf(args);
+    const client = await connect(platform, args);
+    const present = await find(client, name);
+    if (present !== undefined && args["if-missing"] !== true) {
+      throw new CliError(
+        `The namespace ${name} already exists. To change its settings: ${commandLineFor(platform, args)(`namespace set ${name}`)}`,
+      );
+    }
+    if (present !== undefined) {
+      refuseOtherKind(present, body);
+      refuseOtherRule(present, parseRule(args));
+    }
+    const view = present ?? (await put(client, name, body));
+    if (args.json === true) await printJson(platform, view);
+    else
+      await platform.stderr.write(
+        present === undefined ? `created the namespace ${name}\n` : `${name} already exists\n`,
+      );
+    return EXIT.done;
+  },
+});
+
+export const namespaceSetCommand = makeCommand({
+  name: "namespace set",
+  description: "Change the given settings of a namespace",
+  args: { ...NAME_ARG, ...FIXED_ARGS, ...SETTING_ARGS, ...SERVER_ARGS, ...JSON_ARG },
+  // These are fixed at creation. Accepting the flags gets the user the server's reason, not "unknown flag".
+  hiddenFlags: Object.keys(FIXED_ARGS),
+  examples: [
+    "gyre namespace set shop --consistency local-quorum --strict true",
+    "gyre namespace set shop --bytes-max 10GiB --requests-per-second-per-node 500",
+  ],
+  run: async (args, platform) => {
+    const name = checkedName(args.name);
+    const body = bodyOf(args);
+    if (Object.keys(body).length === 0) {
+      const flags = Object.keys(SETTING_ARGS).map((flag) => `--${flag}`);
+      throw usageError(`Nothing to change: give one of ${flags.join(", ")}`);
+    }
+    const client = await connect(platform, args);
+    // A PUT would create a namespace from a mistyped name.
+    if ((await find(client, name)) === undefined) throw missing(name);
+    const view = await put(client, name, body);
+    if (args.json === true) await printJson(platform, view);
+    else await platform.stdout.write(namespaceFacts(view));
+    return EXIT.done;
+  },
+});
+
+export const namespaceDeleteCommand = makeCommand({
+  name: "namespace delete",
+  description: "Delete a namespace with all its keys",
+  args: {
+    ...NAME_ARG,
+    yes: booleanFlag("Do not ask for confirmation"),
+    ...SERVER_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre namespace delete shop --yes"],
+  run: async (args, platform) => {
+    const name = checkedName(args.name);
+    const client = await connect(platform, args);
+    if (args.yes !== true) {
       const view = await find(client, name);
       if (view === undefined) throw missing(name);
-      const mayAsk =
-        view.protected !== undefined &&
-        mayReadUsage(permitIn(await getJson(client, "/v1/namespaces")), name);
-      const usage = mayAsk ? await readUsage(client, name) : null;
-      const [shown] = withUsage([view], usage);
-      if (args.json === true) await printJson(platform, { ...shown, missing: usage?.missing });
-      else await platform.stdout.write(namespaceFacts(shown ?? view));
-      await platform.stderr.write(missingNote(usage?.missing ?? []));
-      return EXIT.done;
-    },
-  });
-}
-
-export function namespaceCreateCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "namespace create",
-    description: "Create a namespace",
-    args: {
-      ...NAME_ARG,
-      ...FIXED_ARGS,
-      ...SETTING_ARGS,
-      "if-missing": booleanFlag("Succeed without changes if the namespace exists"),
-      ...SERVER_ARGS,
-      ...JSON_ARG,
-    },
-    examples: [
-      "gyre namespace create shop --conflict siblings",
-      "gyre namespace create sessions --policy n=2 --default-ttl-seconds 86400",
-      "gyre namespace create locks --kind atomic",
-      "gyre namespace create hits --kind counters --window-seconds 60",
-      "gyre namespace create users --partition-key-delimiter : --partition-key-depth 2",
-    ],
-    run: async (args) => {
-      const name = checkedName(args.name);
-      const body = bodyOf(args);
-      const client = await connect(platform, args);
-      const present = await find(client, name);
-      if (present !== undefined && args["if-missing"] !== true) {
+      if (view.protected === true)
         throw new CliError(
-          `The namespace ${name} already exists. To change its settings: ${commandLineFor(platform, args)(`namespace set ${name}`)}`,
+          `The namespace ${name} is protected. To allow deleting it: ${commandLineFor(platform, args)(`namespace set ${name} --protected false`)}`,
         );
-      }
-      if (present !== undefined) {
-        refuseOtherKind(present, body);
-        refuseOtherRule(present, parseRule(args));
-      }
-      const view = present ?? (await put(client, name, body));
-      if (args.json === true) await printJson(platform, view);
-      else
-        await platform.stderr.write(
-          present === undefined ? `created the namespace ${name}\n` : `${name} already exists\n`,
-        );
-      return EXIT.done;
-    },
-  });
-}
-
-export function namespaceSetCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "namespace set",
-    description: "Change the given settings of a namespace",
-    args: { ...NAME_ARG, ...FIXED_ARGS, ...SETTING_ARGS, ...SERVER_ARGS, ...JSON_ARG },
-    // These are fixed at creation. Accepting the flags gets the user the server's reason, not "unknown flag".
-    hiddenFlags: Object.keys(FIXED_ARGS),
-    examples: [
-      "gyre namespace set shop --consistency local-quorum --strict true",
-      "gyre namespace set shop --bytes-max 10GiB --requests-per-second-per-node 500",
-    ],
-    run: async (args) => {
-      const name = checkedName(args.name);
-      const body = bodyOf(args);
-      if (Object.keys(body).length === 0) {
-        const flags = Object.keys(SETTING_ARGS).map((flag) => `--${flag}`);
-        throw usageError(`Nothing to change: give one of ${flags.join(", ")}`);
-      }
-      const client = await connect(platform, args);
-      // A PUT would create a namespace from a mistyped name.
-      if ((await find(client, name)) === undefined) throw missing(name);
-      const view = await put(client, name, body);
-      if (args.json === true) await printJson(platform, view);
-      else await platform.stdout.write(namespaceFacts(view));
-      return EXIT.done;
-    },
-  });
-}
-
-export function namespaceDeleteCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "namespace delete",
-    description: "Delete a namespace with all its keys",
-    args: {
-      ...NAME_ARG,
-      yes: booleanFlag("Do not ask for confirmation"),
-      ...SERVER_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre namespace delete shop --yes"],
-    run: async (args) => {
-      const name = checkedName(args.name);
-      const client = await connect(platform, args);
-      if (args.yes !== true) {
-        const view = await find(client, name);
-        if (view === undefined) throw missing(name);
-        if (view.protected === true)
-          throw new CliError(
-            `The namespace ${name} is protected. To allow deleting it: ${commandLineFor(platform, args)(`namespace set ${name} --protected false`)}`,
-          );
-        const guard = guardTarget(client, await findTarget(client, name), "Nothing was deleted");
-        const what = `the namespace ${name} with ${await keysOf(client, name)}`;
-        if (!platform.stdin.isTerminal)
-          throw usageError(`Would delete ${what}: confirm with --yes`);
-        if (!(await platform.confirm(`Delete ${what}?`))) throw new CliError("Nothing was deleted");
-        await guard.confirm();
-      }
-      const { headers } = await client.send({
-        method: "DELETE",
-        target: targetOf(name),
-        // A retry would report a missing namespace even if the first attempt deleted it.
-        repeatable: false,
-        accept: [204],
-      });
-      if (args.json === true) await printJson(platform, { deleted: name });
-      else await platform.stderr.write(`deleted the namespace ${name}\n`);
-      const tokens = headers.get("gyre-tokens");
-      if (tokens !== null) {
-        await platform.stderr.write(
-          `These access tokens would still be valid for a new namespace ${name}: ${tokens}. Revoke them with \`gyre token revoke ID\`\n`,
-        );
-      }
-      return EXIT.done;
-    },
-  });
-}
+      const guard = guardTarget(client, await findTarget(client, name), "Nothing was deleted");
+      const what = `the namespace ${name} with ${await keysOf(client, name)}`;
+      if (!platform.stdin.isTerminal) throw usageError(`Would delete ${what}: confirm with --yes`);
+      if (!(await platform.confirm(`Delete ${what}?`))) throw new CliError("Nothing was deleted");
+      await guard.confirm();
+    }
+    const { headers } = await client.send({
+      method: "DELETE",
+      target: targetOf(name),
+      // A retry would report a missing namespace even if the first attempt deleted it.
+      repeatable: false,
+      accept: [204],
+    });
+    if (args.json === true) await printJson(platform, { deleted: name });
+    else await platform.stderr.write(`deleted the namespace ${name}\n`);
+    const tokens = headers.get("gyre-tokens");
+    if (tokens !== null) {
+      await platform.stderr.write(
+        `These access tokens would still be valid for a new namespace ${name}: ${tokens}. Revoke them with \`gyre token revoke ID\`\n`,
+      );
+    }
+    return EXIT.done;
+  },
+});
 
 /** With --if-missing, a script must not go on to take locks in a plain namespace of that name. */
 function refuseOtherKind(present: NamespaceView, asked: Readonly<Record<string, unknown>>): void {
@@ -271,15 +259,7 @@ async function find(client: GyreClient, name: string): Promise<NamespaceView | u
 
 async function put(client: GyreClient, name: string, body: object): Promise<NamespaceView> {
   try {
-    const response = await client.send({
-      method: "PUT",
-      target: targetOf(name),
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify(body),
-      repeatable: true,
-      accept: [200, 201],
-    });
-    return jsonOf(response);
+    return await putJson(client, targetOf(name), body);
   } catch (error) {
     if (!(error instanceof GyreError)) throw error;
     // An older node names a field, which the user has not typed.

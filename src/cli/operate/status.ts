@@ -6,13 +6,12 @@ import type { Api } from "../../http/openapi/api.ts";
 import { OBSERVER_ARGS, observe } from "../kit/admin-key.ts";
 import { booleanFlag } from "../kit/arguments.ts";
 import { explainClientError } from "../kit/client-errors.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { getJson, JSON_ARG, jsonOf, sendGet, urlsOf } from "../kit/connection.ts";
 import { formatDuration } from "../kit/duration.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
 import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
 import { type ClusterView, type NamespaceView, type NodeView, versionOf } from "../kit/views.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { policyText } from "./namespace-settings.ts";
@@ -22,39 +21,36 @@ type RestoreView = Api<"Cluster">["restore"];
 type ReapingView = Api<"Cluster">["reaping"];
 type AntiEntropyView = Api<"Cluster">["antiEntropy"];
 
-export function statusCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "status",
-    description: "Show the nodes, the layout and the namespaces of a cluster",
-    args: {
-      check: booleanFlag("Exit with 1 unless every node is up and no link is cut"),
-      wait: booleanFlag("Wait until --check passes and every node is ready"),
-      ...GIVE_UP_ARG,
-      ...OBSERVER_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre status", "gyre status --check", "gyre status --wait --give-up-after 5m"],
-    run: async (args) => {
-      const waits = args.wait === true;
-      const read = async (client: GyreClient) => {
-        const cluster = await getJson<ClusterView>(client, "/v1/cluster");
-        const obstacles = [...failedChecks(cluster), ...(waits ? notReady(cluster) : [])];
-        return { cluster, namespaces: await readNamespaces(client), obstacles };
-      };
-      const { cluster, namespaces, obstacles } = await waitFor(platform, waitMsOf(args), () =>
-        observe(platform, args, read),
-      ).catch((error: unknown) => {
-        throw args.check === true && !waits ? withHintToWait(error) : error;
-      });
-      if (args.json === true) await printJson(platform, { ...cluster, namespaces });
-      else
-        await platform.stdout.write(render(cluster, namespaces, urlsOf(platform, args)[0] ?? ""));
-      const [obstacle] = obstacles;
-      if (obstacle !== undefined && (args.check === true || waits)) throw new CliError(obstacle);
-      return EXIT.done;
-    },
-  });
-}
+export const statusCommand = makeCommand({
+  name: "status",
+  description: "Show the nodes, the layout and the namespaces of a cluster",
+  args: {
+    check: booleanFlag("Exit with 1 unless every node is up and no link is cut"),
+    wait: booleanFlag("Wait until --check passes and every node is ready"),
+    ...GIVE_UP_ARG,
+    ...OBSERVER_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre status", "gyre status --check", "gyre status --wait --give-up-after 5m"],
+  run: async (args, platform) => {
+    const waits = args.wait === true;
+    const read = async (client: GyreClient) => {
+      const cluster = await getJson<ClusterView>(client, "/v1/cluster");
+      const obstacles = [...failedChecks(cluster), ...(waits ? notReady(cluster) : [])];
+      return { cluster, namespaces: await readNamespaces(client), obstacles };
+    };
+    const { cluster, namespaces, obstacles } = await waitFor(platform, waitMsOf(args), () =>
+      observe(platform, args, read),
+    ).catch((error: unknown) => {
+      throw args.check === true && !waits ? withHintToWait(error) : error;
+    });
+    if (args.json === true) await printJson(platform, { ...cluster, namespaces });
+    else await platform.stdout.write(render(cluster, namespaces, urlsOf(platform, args)[0] ?? ""));
+    const [obstacle] = obstacles;
+    if (obstacle !== undefined && (args.check === true || waits)) throw new CliError(obstacle);
+    return EXIT.done;
+  },
+});
 
 function failedChecks({ layout, nodes }: ClusterView): string[] {
   // A node without a cluster lists only itself, as up.

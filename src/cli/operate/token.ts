@@ -3,12 +3,11 @@ import { CLUSTER_RIGHTS } from "../../core/access/permit.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { ADMIN_ARGS, connectAsAdmin } from "../kit/admin-key.ts";
 import { operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { getJson, JSON_ARG, jsonOf } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { parseExpires } from "../kit/expiry.ts";
 import { isoTime, printJson, table, terminalName } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
 
 type GrantView = Api<"CreatedToken">["grants"][number];
 type NotEnforcing = Pick<Api<"RevokedToken">, "away" | "tooOld" | "openAnyway">;
@@ -16,57 +15,55 @@ type TokenView = Api<"Tokens">["tokens"][number];
 
 const KEY_RIGHTS = "read,list,write";
 
-export function tokenCreateCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "token create",
-    description: "Create an access token; it is printed only once",
-    args: {
-      name: optionalOperand("a label that says what it is for"),
-      namespace: {
-        ...valueFlag("NAME,...", "Namespaces that it grants access to; '*' for all"),
-        alias: "n",
-      },
-      prefix: valueFlag("TEXT", "Only keys with this prefix"),
-      allow: valueFlag(
-        "RIGHT,...",
-        `Any of read, list, write (includes delete), or of the cluster-wide metrics, backup, admin (default: ${KEY_RIGHTS})`,
-      ),
-      expires: valueFlag(
-        "TIME",
-        "Expire at this time: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
-      ),
-      ...ADMIN_ARGS,
-      ...JSON_ARG,
+export const tokenCreateCommand = makeCommand({
+  name: "token create",
+  description: "Create an access token; it is printed only once",
+  args: {
+    name: optionalOperand("a label that says what it is for"),
+    namespace: {
+      ...valueFlag("NAME,...", "Namespaces that it grants access to; '*' for all"),
+      alias: "n",
     },
-    examples: [
-      "gyre token create operator --allow admin",
-      "gyre token create nightly --allow backup",
-      "gyre token create web --namespace shop --allow read,write --prefix cart: > web-token",
-    ],
-    run: async (args) => {
-      const expiry = parseExpires(args.expires);
-      const grants = grantsOf(args.allow, args.namespace, args.prefix);
-      const name = args.name ?? "";
-      const client = await connectAsAdmin(platform, args);
-      const response = await client.send({
-        method: "POST",
-        target: "/v1/tokens",
-        headers: { "content-type": "application/json" },
-        body: JSON.stringify({ name, grants, expires: expiry?.unixSeconds }),
-        // A retry could leave a second token whose secret is lost.
-        repeatable: false,
-        accept: [201],
-      });
-      const created = jsonOf<Api<"CreatedToken">>(response);
-      if (args.json === true) await printJson(platform, created);
-      else await platform.stdout.write(`${created.token}\n`);
-      await platform.stderr.write(
-        [expiry?.note ?? "", prefixNote(args.prefix), ...createdNotes(created)].join(""),
-      );
-      return EXIT.done;
-    },
-  });
-}
+    prefix: valueFlag("TEXT", "Only keys with this prefix"),
+    allow: valueFlag(
+      "RIGHT,...",
+      `Any of read, list, write (includes delete), or of the cluster-wide metrics, backup, admin (default: ${KEY_RIGHTS})`,
+    ),
+    expires: valueFlag(
+      "TIME",
+      "Expire at this time: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
+    ),
+    ...ADMIN_ARGS,
+    ...JSON_ARG,
+  },
+  examples: [
+    "gyre token create operator --allow admin",
+    "gyre token create nightly --allow backup",
+    "gyre token create web --namespace shop --allow read,write --prefix cart: > web-token",
+  ],
+  run: async (args, platform) => {
+    const expiry = parseExpires(args.expires);
+    const grants = grantsOf(args.allow, args.namespace, args.prefix);
+    const name = args.name ?? "";
+    const client = await connectAsAdmin(platform, args);
+    const response = await client.send({
+      method: "POST",
+      target: "/v1/tokens",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ name, grants, expires: expiry?.unixSeconds }),
+      // A retry could leave a second token whose secret is lost.
+      repeatable: false,
+      accept: [201],
+    });
+    const created = jsonOf<Api<"CreatedToken">>(response);
+    if (args.json === true) await printJson(platform, created);
+    else await platform.stdout.write(`${created.token}\n`);
+    await platform.stderr.write(
+      [expiry?.note ?? "", prefixNote(args.prefix), ...createdNotes(created)].join(""),
+    );
+    return EXIT.done;
+  },
+});
 
 /** Leaves unknown rights for the server to refuse. @throws CliError (usage) */
 function grantsOf(
@@ -118,21 +115,19 @@ function notEnforcingNotes({ away, tooOld, openAnyway }: NotEnforcing): string[]
   ];
 }
 
-export function tokenListCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "token list",
-    description: "Show all access tokens, without their secrets",
-    args: { ...ADMIN_ARGS, ...JSON_ARG },
-    examples: ["gyre token list"],
-    run: async (args) => {
-      const client = await connectAsAdmin(platform, args);
-      const view = await getJson<Api<"Tokens">>(client, "/v1/tokens");
-      if (args.json === true) await printJson(platform, view);
-      else await platform.stdout.write(tokenTable(view.tokens, platform.clock.wallMs()));
-      return EXIT.done;
-    },
-  });
-}
+export const tokenListCommand = makeCommand({
+  name: "token list",
+  description: "Show all access tokens, without their secrets",
+  args: { ...ADMIN_ARGS, ...JSON_ARG },
+  examples: ["gyre token list"],
+  run: async (args, platform) => {
+    const client = await connectAsAdmin(platform, args);
+    const view = await getJson<Api<"Tokens">>(client, "/v1/tokens");
+    if (args.json === true) await printJson(platform, view);
+    else await platform.stdout.write(tokenTable(view.tokens, platform.clock.wallMs()));
+    return EXIT.done;
+  },
+});
 
 function tokenTable(tokens: readonly TokenView[], nowMs: number): string {
   if (tokens.length === 0) return "There are no access tokens\n";
@@ -161,36 +156,34 @@ function grantText({ allow, namespace, prefix }: GrantView): string {
   return `${rights} in ${place}${prefix === undefined ? "" : `, keys ${terminalName(prefix)}...`}`;
 }
 
-export function tokenRevokeCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "token revoke",
-    description: "Revoke an access token permanently, on all nodes",
-    args: {
-      id: operand("its id, as `gyre token list` shows it"),
-      ...ADMIN_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre token revoke 5f0c81d2ab34e697"],
-    run: async (args) => {
-      // Also accept the form used in messages, and a whole token: the finder of a leaked token has nothing else.
-      const id = /^(?:gyre_)?([0-9a-f]{16})(?:_.*)?$/.exec(args.id)?.[1];
-      if (id === undefined) {
-        throw usageError("Cannot use this id: want 16 hex digits, as `gyre token list` shows them");
-      }
-      const client = await connectAsAdmin(platform, args);
-      const target = `/v1/tokens/${id}`;
-      const response = await client.send({
-        method: "DELETE",
-        target,
-        repeatable: true,
-        accept: [200],
-      });
-      const revoked = jsonOf<Api<"RevokedToken">>(response);
-      if (args.json === true) await printJson(platform, revoked);
-      await platform.stderr.write(
-        [`revoked gyre_${id}_...\n`, ...notEnforcingNotes(revoked)].join(""),
-      );
-      return EXIT.done;
-    },
-  });
-}
+export const tokenRevokeCommand = makeCommand({
+  name: "token revoke",
+  description: "Revoke an access token permanently, on all nodes",
+  args: {
+    id: operand("its id, as `gyre token list` shows it"),
+    ...ADMIN_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre token revoke 5f0c81d2ab34e697"],
+  run: async (args, platform) => {
+    // Also accept the form used in messages, and a whole token: the finder of a leaked token has nothing else.
+    const id = /^(?:gyre_)?([0-9a-f]{16})(?:_.*)?$/.exec(args.id)?.[1];
+    if (id === undefined) {
+      throw usageError("Cannot use this id: want 16 hex digits, as `gyre token list` shows them");
+    }
+    const client = await connectAsAdmin(platform, args);
+    const target = `/v1/tokens/${id}`;
+    const response = await client.send({
+      method: "DELETE",
+      target,
+      repeatable: true,
+      accept: [200],
+    });
+    const revoked = jsonOf<Api<"RevokedToken">>(response);
+    if (args.json === true) await printJson(platform, revoked);
+    await platform.stderr.write(
+      [`revoked gyre_${id}_...\n`, ...notEnforcingNotes(revoked)].join(""),
+    );
+    return EXIT.done;
+  },
+});

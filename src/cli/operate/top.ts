@@ -3,7 +3,7 @@ import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
 import { booleanFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { connect, getJson, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { printJson, table, terminalName, WIDTH_MAX } from "../kit/output.ts";
@@ -16,28 +16,26 @@ const REFRESH_MS = 2_000;
 const KEYS_SHOWN = 8;
 const OTHERS_SHOWN = 4;
 
-export function topCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "top",
-    description: "Show the busiest keys, partition keys, namespaces and tokens, live",
-    details:
-      "It needs an admin token, because keys can be secrets. The rates cover the last 5 to 15 seconds. Those of keys and tokens are estimated from samples, and include refused requests. --json has more rows, and long keys in full.",
-    args: {
-      once: booleanFlag("Print once and exit, as without a terminal"),
-      ...SERVER_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre top --once"],
-    run: async (args) => {
-      const client = await connect(platform, args);
-      if (args.json === true) await printJson(platform, await readTop(client));
-      else if (args.once === true || !platform.stdout.isTerminal)
-        await platform.stdout.write(await readScreen(client));
-      else await follow(platform, client, await readScreen(client));
-      return EXIT.done;
-    },
-  });
-}
+export const topCommand = makeCommand({
+  name: "top",
+  description: "Show the busiest keys, partition keys, namespaces and tokens, live",
+  details:
+    "It needs an admin token, because keys can be secrets. The rates cover the last 5 to 15 seconds. Those of keys and tokens are estimated from samples, and include refused requests. --json has more rows, and long keys in full.",
+  args: {
+    once: booleanFlag("Print once and exit, as without a terminal"),
+    ...SERVER_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre top --once"],
+  run: async (args, platform) => {
+    const client = await connect(platform, args);
+    if (args.json === true) await printJson(platform, await readTop(client));
+    else if (args.once === true || !platform.stdout.isTerminal)
+      await platform.stdout.write(await readScreen(client));
+    else await follow(platform, client, await readScreen(client));
+    return EXIT.done;
+  },
+});
 
 /** Until a stop signal. An outage is shown, and does not end it. */
 async function follow(platform: Platform, client: GyreClient, first: string): Promise<void> {

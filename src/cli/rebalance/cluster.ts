@@ -1,12 +1,11 @@
 /** `gyre cluster ...`: rebalances a running cluster. The operator's guide is docs/operations/rebalancing.md. */
 
 import { booleanFlag, operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { commandLineFor } from "../kit/command-line.ts";
 import { connect, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { humanBytes, printJson } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
 import { COPIES_ARGS, policiesOf } from "./copies.ts";
 import { changeText, planText } from "./render.ts";
 import {
@@ -37,72 +36,63 @@ const LOSS_ARG = {
   "accept-loss": booleanFlag("Proceed even if data is lost, with what the remaining nodes have"),
 } as const;
 
-export function clusterRingCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster ring",
-    description: "Show the shards of each node and the progress of a rebalance",
-    args: { ...WAIT_ARG, ...SERVER_ARGS, ...JSON_ARG },
-    examples: ["gyre cluster ring", "gyre cluster ring --wait"],
-    run: async (args) => {
-      const isJson = args.json === true;
-      const view =
-        args.wait === true
-          ? await waitForRing(platform, args, isJson)
-          : await readChange(await connect(platform, args));
-      if (isJson) await printJson(platform, view);
-      else await platform.stdout.write(changeText(view, commandLineFor(platform, args)));
-      return EXIT.done;
-    },
-  });
-}
+export const clusterRingCommand = makeCommand({
+  name: "cluster ring",
+  description: "Show the shards of each node and the progress of a rebalance",
+  args: { ...WAIT_ARG, ...SERVER_ARGS, ...JSON_ARG },
+  examples: ["gyre cluster ring", "gyre cluster ring --wait"],
+  run: async (args, platform) => {
+    const isJson = args.json === true;
+    const view =
+      args.wait === true
+        ? await waitForRing(platform, args, isJson)
+        : await readChange(await connect(platform, args));
+    if (isJson) await printJson(platform, view);
+    else await platform.stdout.write(changeText(view, commandLineFor(platform, args)));
+    return EXIT.done;
+  },
+});
 
-export function clusterPlanCommand(platform: Platform): Command {
-  const nodes = (description: string) => valueFlag("NODE,...", description);
-  return makeCommand({
-    name: "cluster plan",
-    description: "Show what a rebalance would move, without starting it",
-    args: {
-      join: booleanFlag("Add the nodes that are waiting to join (the default without other flags)"),
-      leave: nodes("Running nodes that hand off their data and leave"),
-      remove: nodes("Nodes that will never return"),
-      replace: valueFlag("NODE=NEW,...", "NEW takes the place of NODE"),
-      stay: nodes("Nodes that should stay instead of leaving"),
-      ...COPIES_ARGS,
-      ...FEWER_COPIES_ARG,
-      ...LOSS_ARG,
-      ...SERVER_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre cluster plan", "gyre cluster plan --leave 129b5f54"],
-    run: async (args) => {
-      const order: Order = {
-        ...(args.join === true ? { join: true } : {}),
-        ...(args.leave === undefined ? {} : { leave: args.leave.split(",") }),
-        ...(args.remove === undefined ? {} : { remove: args.remove.split(",") }),
-        ...(args.stay === undefined ? {} : { stay: args.stay.split(",") }),
-        ...(args.replace === undefined ? {} : { replace: args.replace.split(",").map(pair) }),
-        ...policiesOf("--copies", args.copies, args.policy),
-        ...(args["accept-fewer-copies"] === true ? { acceptFewerCopies: true } : {}),
-        ...(args["accept-loss"] === true ? { acceptLoss: true } : {}),
-      };
-      const plan = await makePlan(await connect(platform, args), order).catch(unchanged);
-      if (typeof plan === "string") {
-        if (args.json === true) await printJson(platform, { id: null, reason: plan });
-        else await platform.stderr.write(`nothing to do: ${plan}\n`);
-        return EXIT.done;
-      }
-      if (args.json === true) {
-        await printJson(platform, plan);
-        return EXIT.done;
-      }
-      const commandLine = commandLineFor(platform, args);
-      await platform.stdout.write(
-        `${planText(plan)}\nNothing has changed yet. To apply it: ${commandLine(`cluster apply ${plan.id}`)}\n`,
-      );
+export const clusterPlanCommand = makeCommand({
+  name: "cluster plan",
+  description: "Show what a rebalance would move, without starting it",
+  args: {
+    join: booleanFlag("Add the nodes that are waiting to join (the default without other flags)"),
+    leave: valueFlag("NODE,...", "Running nodes that hand off their data and leave"),
+    remove: valueFlag("NODE,...", "Nodes that will never return"),
+    replace: valueFlag("NODE=NEW,...", "NEW takes the place of NODE"),
+    stay: valueFlag("NODE,...", "Nodes that should stay instead of leaving"),
+    ...COPIES_ARGS,
+    ...FEWER_COPIES_ARG,
+    ...LOSS_ARG,
+    ...SERVER_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre cluster plan", "gyre cluster plan --leave 129b5f54"],
+  run: async (args, platform) => {
+    const order: Order = {
+      ...(args.join === true ? { join: true } : {}),
+      ...(args.leave === undefined ? {} : { leave: args.leave.split(",") }),
+      ...(args.remove === undefined ? {} : { remove: args.remove.split(",") }),
+      ...(args.stay === undefined ? {} : { stay: args.stay.split(",") }),
+      ...(args.replace === undefined ? {} : { replace: args.replace.split(",").map(pair) }),
+      ...policiesOf("--copies", args.copies, args.policy),
+      ...(args["accept-fewer-copies"] === true ? { acceptFewerCopies: true } : {}),
+      ...(args["accept-loss"] === true ? { acceptLoss: true } : {}),
+    };
+    const plan = await makePlan(await connect(platform, args), order).catch(unchanged);
+    if (typeof plan === "string") {
+      if (args.json === true) await printJson(platform, { id: null, reason: plan });
+      else await platform.stderr.write(`nothing to do: ${plan}\n`);
       return EXIT.done;
-    },
-  });
-}
+    }
+    const apply = commandLineFor(platform, args)(`cluster apply ${plan.id}`);
+    const hint = `Nothing has changed yet. To apply it: ${apply}`;
+    if (args.json === true) await printJson(platform, plan);
+    else await platform.stdout.write(`${planText(plan)}\n${hint}\n`);
+    return EXIT.done;
+  },
+});
 
 function pair(text: string): { readonly node: string; readonly by: string } {
   const [, node, by] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
@@ -110,135 +100,118 @@ function pair(text: string): { readonly node: string; readonly by: string } {
   throw usageError(`Cannot use --replace ${JSON.stringify(text)}, want NODE=NEW`);
 }
 
-export function clusterApplyCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster apply",
-    description: "Apply a plan from `gyre cluster plan`",
-    args: {
-      plan: operand("the id of the plan"),
-      ...WAIT_ARG,
-      ...SERVER_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre cluster apply join@3f9a0c1b --wait"],
-    run: async (args) => {
-      const outcome = await applyPlan(await connect(platform, args), args.plan).catch(unchanged);
-      return await finish(platform, args, outcome ?? "submitted");
-    },
-  });
-}
+export const clusterApplyCommand = makeCommand({
+  name: "cluster apply",
+  description: "Apply a plan from `gyre cluster plan`",
+  args: {
+    plan: operand("the id of the plan"),
+    ...WAIT_ARG,
+    ...SERVER_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre cluster apply join@3f9a0c1b --wait"],
+  run: async (args, platform) => {
+    const outcome = await applyPlan(await connect(platform, args), args.plan).catch(unchanged);
+    return await finish(platform, args, outcome ?? "submitted");
+  },
+});
 
 const STOPPED = "stopped: leaving nodes stay, and data that has moved stays where it is";
 
-export function clusterAbortCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster abort",
-    description: "Stop the current rebalance until the next plan is applied",
-    args: { ...SERVER_ARGS, ...JSON_ARG },
-    examples: ["gyre cluster abort"],
-    run: async (args) => {
-      const outcome = await abortChange(await connect(platform, args)).catch(unchanged);
-      return await finish(platform, args, outcome ?? STOPPED);
-    },
-  });
-}
+export const clusterAbortCommand = makeCommand({
+  name: "cluster abort",
+  description: "Stop the current rebalance until the next plan is applied",
+  args: { ...SERVER_ARGS, ...JSON_ARG },
+  examples: ["gyre cluster abort"],
+  run: async (args, platform) => {
+    const outcome = await abortChange(await connect(platform, args)).catch(unchanged);
+    return await finish(platform, args, outcome ?? STOPPED);
+  },
+});
 
-export function clusterLeaveCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster leave",
-    description: "Let running nodes hand off their data and leave",
-    args: { ...NODES_ARG, ...FEWER_COPIES_ARG, ...ORDER_ARGS },
-    examples: [
-      "gyre cluster leave 129b5f54 --wait",
-      "gyre cluster leave http://10.0.0.4:7070 --yes",
-    ],
-    run: async (args) =>
-      await submitOrder(platform, args, "Let these nodes leave?", {
-        leave: args.nodes.split(","),
-        acceptFewerCopies: args["accept-fewer-copies"] === true,
-      }),
-  });
-}
+export const clusterLeaveCommand = makeCommand({
+  name: "cluster leave",
+  description: "Let running nodes hand off their data and leave",
+  args: { ...NODES_ARG, ...FEWER_COPIES_ARG, ...ORDER_ARGS },
+  examples: ["gyre cluster leave 129b5f54 --wait", "gyre cluster leave http://10.0.0.4:7070 --yes"],
+  run: async (args, platform) =>
+    await submitOrder(platform, args, "Let these nodes leave?", {
+      leave: args.nodes.split(","),
+      acceptFewerCopies: args["accept-fewer-copies"] === true,
+    }),
+});
 
-export function clusterRemoveCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster remove",
-    description: "Remove nodes that will never return; the others rebuild their copies",
-    args: { ...NODES_ARG, ...FEWER_COPIES_ARG, ...LOSS_ARG, ...ORDER_ARGS },
-    examples: ["gyre cluster remove 129b5f54 --wait"],
-    run: async (args) =>
-      await submitOrder(platform, args, "Remove these nodes permanently?", {
-        remove: args.nodes.split(","),
-        acceptFewerCopies: args["accept-fewer-copies"] === true,
-        acceptLoss: args["accept-loss"] === true,
-      }),
-  });
-}
+export const clusterRemoveCommand = makeCommand({
+  name: "cluster remove",
+  description: "Remove nodes that will never return; the others rebuild their copies",
+  args: { ...NODES_ARG, ...FEWER_COPIES_ARG, ...LOSS_ARG, ...ORDER_ARGS },
+  examples: ["gyre cluster remove 129b5f54 --wait"],
+  run: async (args, platform) =>
+    await submitOrder(platform, args, "Remove these nodes permanently?", {
+      remove: args.nodes.split(","),
+      acceptFewerCopies: args["accept-fewer-copies"] === true,
+      acceptLoss: args["accept-loss"] === true,
+    }),
+});
 
-export function clusterReplaceCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster replace",
-    description: "Replace a node, which may be dead, with a new one",
-    args: {
-      node: operand(`the old node: ${NODE_HINT}`),
-      new: operand("the new node, which has joined or is waiting to"),
-      ...LOSS_ARG,
-      ...ORDER_ARGS,
-    },
-    examples: ["gyre cluster replace 129b5f54 809c6ac8 --wait"],
-    run: async (args) =>
-      await submitOrder(platform, args, "Replace it?", {
-        replace: [{ node: args.node, by: args.new }],
-        acceptLoss: args["accept-loss"] === true,
-      }),
-  });
-}
+export const clusterReplaceCommand = makeCommand({
+  name: "cluster replace",
+  description: "Replace a node, which may be dead, with a new one",
+  args: {
+    node: operand(`the old node: ${NODE_HINT}`),
+    new: operand("the new node, which has joined or is waiting to"),
+    ...LOSS_ARG,
+    ...ORDER_ARGS,
+  },
+  examples: ["gyre cluster replace 129b5f54 809c6ac8 --wait"],
+  run: async (args, platform) =>
+    await submitOrder(platform, args, "Replace it?", {
+      replace: [{ node: args.node, by: args.new }],
+      acceptLoss: args["accept-loss"] === true,
+    }),
+});
 
-export function clusterForceCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster force",
-    description:
-      "Recover from the loss of most voters, or of a restored cluster's member; run it at one node only",
-    args: {
-      lost: optionalOperand("nodes that will never return; separate several with commas"),
-      ...ORDER_ARGS,
-    },
-    examples: ["gyre cluster force 129b5f54,809c6ac8 --url http://127.0.0.1:7070"],
-    run: async (args) => {
-      await confirmed(
-        platform,
-        args,
-        "Data held only by lost nodes is gone. Continue from this node?",
+export const clusterForceCommand = makeCommand({
+  name: "cluster force",
+  description:
+    "Recover from the loss of most voters, or of a restored cluster's member; run it at one node only",
+  args: {
+    lost: optionalOperand("nodes that will never return; separate several with commas"),
+    ...ORDER_ARGS,
+  },
+  examples: ["gyre cluster force 129b5f54,809c6ac8 --url http://127.0.0.1:7070"],
+  run: async (args, platform) => {
+    await confirmed(
+      platform,
+      args,
+      "Data held only by lost nodes is gone. Continue from this node?",
+    );
+    const lost = args.lost === undefined ? [] : args.lost.split(",");
+    const outcome = await forceLayout(await connect(platform, args), lost).catch(unchanged);
+    return await finish(platform, args, outcome ?? "forced");
+  },
+});
+
+export const clusterRateCommand = makeCommand({
+  name: "cluster rate",
+  description: "Set how fast nodes copy data during a rebalance",
+  args: {
+    rate: operand("bytes per second for each node, such as 16MiB"),
+    ...SERVER_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre cluster rate 16MiB"],
+  run: async (args, platform) => {
+    const bytesPerSecond = parseRate(args.rate);
+    await setCopyRate(await connect(platform, args), bytesPerSecond).catch(unchanged);
+    if (args.json === true) await printJson(platform, { bytesPerSecond });
+    else
+      await platform.stderr.write(
+        `each node copies up to ${humanBytes(bytesPerSecond)} per second until it restarts\n`,
       );
-      const lost = args.lost === undefined ? [] : args.lost.split(",");
-      const outcome = await forceLayout(await connect(platform, args), lost).catch(unchanged);
-      return await finish(platform, args, outcome ?? "forced");
-    },
-  });
-}
-
-export function clusterRateCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster rate",
-    description: "Set how fast nodes copy data during a rebalance",
-    args: {
-      rate: operand("bytes per second for each node, such as 16MiB"),
-      ...SERVER_ARGS,
-      ...JSON_ARG,
-    },
-    examples: ["gyre cluster rate 16MiB"],
-    run: async (args) => {
-      const bytesPerSecond = parseRate(args.rate);
-      await setCopyRate(await connect(platform, args), bytesPerSecond).catch(unchanged);
-      if (args.json === true) await printJson(platform, { bytesPerSecond });
-      else
-        await platform.stderr.write(
-          `each node copies up to ${humanBytes(bytesPerSecond)} per second until it restarts\n`,
-        );
-      return EXIT.done;
-    },
-  });
-}
+    return EXIT.done;
+  },
+});
 
 const UNITS: Readonly<Record<string, number>> = { "": 1, K: 1024, M: 1024 ** 2, G: 1024 ** 3 };
 

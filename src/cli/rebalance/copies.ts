@@ -1,10 +1,9 @@
 /** `gyre cluster copies`: changes the replication factor or the regions of a placement policy. */
 
 import { operand, valueFlag } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { usageError } from "../kit/errors.ts";
 import { parsePlacement } from "../kit/placement.ts";
-import type { Platform } from "../kit/platform.ts";
 import type { Order } from "./requests.ts";
 import { FEWER_COPIES_ARG, ORDER_ARGS, submitOrder } from "./submit.ts";
 
@@ -33,21 +32,19 @@ export function policiesOf(
   throw usageError(`Cannot use --policy ${policy} alone: give its new placement with --copies`);
 }
 
-export function clusterCopiesCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "cluster copies",
-    description: "Change the replication factor or the regions of the copies, and rebalance",
-    args: {
-      copies: operand("3, or by region as eu=2,us=1"),
-      ...POLICY_ARG,
-      ...FEWER_COPIES_ARG,
-      ...ORDER_ARGS,
-    },
-    examples: ["gyre cluster copies 3 --wait", "gyre cluster copies eu=1,us=1 --policy n=2 --yes"],
-    run: async (args) =>
-      await submitOrder(platform, args, "Change the placement policy?", {
-        ...policiesOf("the copies", args.copies, args.policy),
-        acceptFewerCopies: args["accept-fewer-copies"] === true,
-      }),
-  });
-}
+export const clusterCopiesCommand = makeCommand({
+  name: "cluster copies",
+  description: "Change the replication factor or the regions of the copies, and rebalance",
+  args: {
+    copies: operand("3, or by region as eu=2,us=1"),
+    ...POLICY_ARG,
+    ...FEWER_COPIES_ARG,
+    ...ORDER_ARGS,
+  },
+  examples: ["gyre cluster copies 3 --wait", "gyre cluster copies eu=1,us=1 --policy n=2 --yes"],
+  run: async (args, platform) =>
+    await submitOrder(platform, args, "Change the placement policy?", {
+      ...policiesOf("the copies", args.copies, args.policy),
+      acceptFewerCopies: args["accept-fewer-copies"] === true,
+    }),
+});

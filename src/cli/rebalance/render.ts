@@ -1,6 +1,7 @@
 /** Renders rebalance plans and progress for people. */
 
-import { describeNode, ownAddress } from "../../core/text/node-names.ts";
+import { describeNode, idPrefix, ownAddress } from "../../core/text/node-names.ts";
+import type { CommandLine } from "../kit/command-line.ts";
 import { counted, humanBytes, table } from "../kit/output.ts";
 import { placementText } from "../kit/placement.ts";
 import type { ChangeView } from "../kit/views.ts";
@@ -9,15 +10,11 @@ import type { MemberView, PlanView } from "./requests.ts";
 /** Only the largest moves are shown: in a big cluster every node sends something to every other. */
 const MOVES_SHOWN_MAX = 12;
 
-export function shortOf(id: string): string {
-  return id.slice(0, 8);
-}
-
 /** The plan, without the hint on how to apply it. */
 export function planText(plan: PlanView): string {
   const { policies, members, moves, warnings } = plan;
   const rows = members.map((member) => [
-    shortOf(member.id),
+    idPrefix(member.id),
     ownAddress(member, members) || "(unknown)",
     member.region,
     member.change ?? "stays",
@@ -33,7 +30,7 @@ export function planText(plan: PlanView): string {
     moveText(plan),
     ...largest.map(
       ({ from, to, units: count, bytes: size }) =>
-        `  ${from === null ? "new copy" : shortOf(from)} -> ${to === null ? "dropped" : shortOf(to)}  ${counted(count, "shard")}, ${humanBytes(size)}`,
+        `  ${from === null ? "new copy" : idPrefix(from)} -> ${to === null ? "dropped" : idPrefix(to)}  ${counted(count, "shard")}, ${humanBytes(size)}`,
     ),
     ...(others === 0 ? [] : [`  and ${counted(others, "smaller move")}; --json shows them all`]),
     ...warnings.map((warning) => `Warning: ${warning}`),
@@ -90,11 +87,11 @@ export function sumOf(
 }
 
 /** The output of `gyre cluster ring`. */
-export function changeText(view: ChangeView, commandLine: (words: string) => string): string {
+export function changeText(view: ChangeView, commandLine: CommandLine): string {
   const { members } = view;
   const isCopying = members.some((member) => member.unitsToCopy > 0);
   const rows = members.map((member) => [
-    shortOf(member.id),
+    idPrefix(member.id),
     ownAddress(member, members) || "(unknown)",
     member.isHeard ? member.role : `${member.role}, silent`,
     String(member.units),
@@ -161,10 +158,10 @@ export function waitNote(view: ChangeView): string {
   if (waits === null || first === undefined) return "";
   const more = others.length === 0 ? "" : ` and ${counted(others.length, "other")}`;
   const reason = isBlocked(view) ? "blocked, unreachable" : waits.why.replace("-", " ");
-  return `${reason}: ${shortOf(first)}${more}`;
+  return `${reason}: ${idPrefix(first)}${more}`;
 }
 
-function waitLines(view: ChangeView, commandLine: (words: string) => string): readonly string[] {
+function waitLines(view: ChangeView, commandLine: CommandLine): readonly string[] {
   const { waits, members, stalls = [] } = view;
   if (view.state === "paused") return [`To continue, see ${commandLine("cluster plan")}`];
   if (stalls.length > 0) {
@@ -184,7 +181,7 @@ function waitLines(view: ChangeView, commandLine: (words: string) => string): re
     `Waiting for ${named.join(", ")} ${reason}`.replace(" which", ", which"),
     ...(isBlocked(view)
       ? [
-          `Start it again. If it will never return: ${commandLine(`cluster remove ${shortOf(first)}`)}`,
+          `Start it again. If it will never return: ${commandLine(`cluster remove ${idPrefix(first)}`)}`,
           `To stop the rebalance: ${commandLine("cluster abort")}`,
         ]
       : []),
@@ -196,23 +193,23 @@ function orphanedRowLines({ members }: ChangeView): readonly string[] {
     .filter(({ leftOvers: orphanedRows }) => orphanedRows > 0)
     .map(({ id, leftOvers: orphanedRows }) => {
       const rows = counted(orphanedRows, "row");
-      return `${shortOf(id)} still has ${rows} of shards that have moved. It drops them once the new owners have them\n`;
+      return `${idPrefix(id)} still has ${rows} of shards that have moved. It drops them once the new owners have them\n`;
     });
 }
 
 /** Unreachable nodes that block nothing, but leave their shards with fewer copies. */
-function silentLines(view: ChangeView, commandLine: (words: string) => string): readonly string[] {
+function silentLines(view: ChangeView, commandLine: CommandLine): readonly string[] {
   const silent = view.members.filter(({ isHeard, role }) => !isHeard && role === "stays");
   if (silent.length === 0 || isBlocked(view)) return [];
   return silent.map(({ id }) => {
-    const remove = commandLine(`cluster remove ${shortOf(id)}`);
-    return `${shortOf(id)} is not responding. Start it again; if it will never return: ${remove}\n`;
+    const remove = commandLine(`cluster remove ${idPrefix(id)}`);
+    return `${idPrefix(id)} is not responding. Start it again; if it will never return: ${remove}\n`;
   });
 }
 
 function newcomerLines(
   { members, newcomers }: ChangeView,
-  commandLine: (words: string) => string,
+  commandLine: CommandLine,
 ): readonly string[] {
   if (newcomers.length === 0) return [];
   const lines = newcomers.map((newcomer) => {

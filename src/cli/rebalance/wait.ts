@@ -1,6 +1,7 @@
 /** Waits for a rebalance to end, and shows its progress. */
 
 import type { GyreClient } from "../../client/client.ts";
+import { idPrefix } from "../../core/text/node-names.ts";
 import { sleep } from "../../env/worker.ts";
 import { findCluster } from "../bulk/bulk-target.ts";
 import { guardCluster } from "../bulk/target-guard.ts";
@@ -11,7 +12,7 @@ import { counted, humanBytes } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
 import type { ChangeView } from "../kit/views.ts";
-import { durationText, isBlocked, shareDone, shortOf, sumOf, waitNote } from "./render.ts";
+import { durationText, isBlocked, shareDone, sumOf, waitNote } from "./render.ts";
 import { type MemberView, readChange } from "./requests.ts";
 import { TimeLeft } from "./time-left.ts";
 
@@ -120,7 +121,7 @@ class RoleTracker {
     for (const [id, role] of this.#roles) {
       if (here.has(id) === (role === "joins")) continue;
       const outcome = role === "joins" ? "has not joined" : "stays";
-      throw new CliError(`The rebalance was reverted: node ${shortOf(id)} ${outcome}`);
+      throw new CliError(`The rebalance was reverted: node ${idPrefix(id)} ${outcome}`);
     }
   }
 }

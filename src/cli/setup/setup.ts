@@ -1,6 +1,6 @@
 /** `gyre setup`: installs and starts this machine's node (docs/decisions/0099-setup.md). */
 import { refuseFlags } from "../kit/arguments.ts";
-import { type Command, makeCommand } from "../kit/command.ts";
+import { makeCommand } from "../kit/command.ts";
 import { shellLine } from "../kit/command-line.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";
@@ -16,37 +16,34 @@ import { checkPortsFree, startService, systemdFault, unitState } from "./service
 /** Exists from the first change until the restart, so that the run after an interrupted one still restarts. */
 const RESTART_DUE = "/run/gyre-restart-due";
 
-export function setupCommand(platform: Platform): Command {
-  return makeCommand({
-    name: "setup",
-    description: "Install and start this machine's node as a service",
-    details:
-      "Installs the program, the systemd units, the options and the cluster secret. Run it again to correct " +
-      "an option, renew the certificate or upgrade. It never overwrites a secret or data.",
-    args: SETUP_ARGS,
-    examples: [
-      "gyre setup --peers 10.0.0.1,10.0.0.2,10.0.0.3 --region eu",
-      "gyre setup --join-token - --region us",
-    ],
-    run: async (args) => {
-      const isDryRun = args["dry-run"] === true;
-      const isPrintOnly = args["print-join-token"] === true;
-      const others = Object.keys(SETUP_ARGS).filter((name) => name !== "print-join-token");
-      if (isPrintOnly) refuseFlags(args, others, "does not go with --print-join-token");
-      if (args.peers !== undefined)
-        refuseFlags(args, ["join-token"], "does not go with --peers: the token has the peers");
-      if ((args["https-cert"] === undefined) !== (args["https-key"] === undefined))
-        throw usageError("Give both --https-cert and --https-key, or neither");
-      if (args.address === undefined) refuseFlags(args, ["behind-nat"], "needs --address");
-      const machine = await platform.openMachine();
-      await checkMachine(platform, machine, isDryRun);
-      if (isPrintOnly)
-        await printJoinToken(platform, await makePlan(platform, machine, args, true));
-      else await setUp(platform, machine, args, isDryRun);
-      return EXIT.done;
-    },
-  });
-}
+export const setupCommand = makeCommand({
+  name: "setup",
+  description: "Install and start this machine's node as a service",
+  details:
+    "Installs the program, the systemd units, the options and the cluster secret. Run it again to correct " +
+    "an option, renew the certificate or upgrade. It never overwrites a secret or data.",
+  args: SETUP_ARGS,
+  examples: [
+    "gyre setup --peers 10.0.0.1,10.0.0.2,10.0.0.3 --region eu",
+    "gyre setup --join-token - --region us",
+  ],
+  run: async (args, platform) => {
+    const isDryRun = args["dry-run"] === true;
+    const isPrintOnly = args["print-join-token"] === true;
+    const others = Object.keys(SETUP_ARGS).filter((name) => name !== "print-join-token");
+    if (isPrintOnly) refuseFlags(args, others, "does not go with --print-join-token");
+    if (args.peers !== undefined)
+      refuseFlags(args, ["join-token"], "does not go with --peers: the token has the peers");
+    if ((args["https-cert"] === undefined) !== (args["https-key"] === undefined))
+      throw usageError("Give both --https-cert and --https-key, or neither");
+    if (args.address === undefined) refuseFlags(args, ["behind-nat"], "needs --address");
+    const machine = await platform.openMachine();
+    await checkMachine(platform, machine, isDryRun);
+    if (isPrintOnly) await printJoinToken(platform, await makePlan(platform, machine, args, true));
+    else await setUp(platform, machine, args, isDryRun);
+    return EXIT.done;
+  },
+});
 
 async function checkMachine(
   platform: Platform,
