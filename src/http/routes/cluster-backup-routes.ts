@@ -39,7 +39,7 @@ import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
 import { namespaceJson } from "./namespace-routes.ts";
-import { type AdminRoute, type HttpParts, type Route, routesWith } from "./route.ts";
+import { type HttpParts, type Route, routesWith } from "./route.ts";
 
 const PATH = "/v1/cluster/backup";
 /** A position takes about 110 bytes. */
@@ -52,18 +52,17 @@ export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
   const tokens = `${PATH}/tokens`;
   return [
     route("GET", PATH, "backup", readCatalog),
-    route("GET", records, "backup", readRecords, "cluster.backup"),
+    routesWith(deps, ["cursor"])("GET", records, "backup", readRecords, "cluster.backup"),
     route("GET", `${PATH}/positions`, "backup", readPositions),
     route("POST", `${PATH}/changes`, "backup", readChanges, "cluster.backup"),
     route("POST", `${PATH}/success`, "backup", noteSuccess, "cluster.backup-success"),
-    route("POST", records, "admin", loadRecords, "cluster.restore"),
+    routesWith(deps, ["restore"])("POST", records, "admin", loadRecords, "cluster.restore"),
     route("GET", tokens, "backup-always", readTokens, "token.backup"),
     route("POST", tokens, "admin-always", loadTokens, "token.restore"),
   ];
 }
 
 async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  parseQuery(req.query, []);
   const unreached = await deps.clusterBackup.syncAll();
   const document = deps.membership.layout()?.document;
   if (document?.formed !== true) throw notFormed();
@@ -102,7 +101,6 @@ async function readRecords(
 }
 
 async function readPositions(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  parseQuery(req.query, []);
   const positions = await deps.clusterBackup.positions();
   if (positions === null) throw notFormed();
   return backupJson(deps, req, positions satisfies Api<"BackupPositions">);
@@ -113,14 +111,12 @@ async function readChanges(
   req: HttpRequest,
   { note }: AdminSteps,
 ): Promise<Response> {
-  parseQuery(req.query, []);
   const { since, cursor } = await readAdminBody(req, backupChangesBody(), CHANGES_BODY_BYTES_MAX);
   note.series = { name: "changes", isFirst: cursor === null };
   return await pageResponse(deps, req, await deps.clusterBackup.changes(since, cursor));
 }
 
 async function noteSuccess(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  parseQuery(req.query, []);
   const { intervalMs } = await readAdminBody(req, backupSuccessBody());
   if (deps.membership.layout()?.document.formed !== true) throw notFormed();
   const lastBackupMs = deps.clusterBackup.noteSuccess(intervalMs);
@@ -205,7 +201,6 @@ async function loadRecords(
 
 /** The caller may have read the catalog from another node, so this one catches up too. */
 async function readTokens(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  parseQuery(req.query, []);
   const { access, clusterBackup } = deps;
   const unreached = await clusterBackup.syncAll();
   const tokens = access
@@ -219,7 +214,6 @@ async function loadTokens(
   req: HttpRequest,
   { note }: AdminSteps,
 ): Promise<Response> {
-  parseQuery(req.query, []);
   const { tokens } = await readAdminBody(req, storedTokensBody());
   note.changes = { tokens: tokens.map(({ id }) => id) };
   if (membership.layout() === undefined) throw notFormed();
@@ -240,20 +234,19 @@ async function loadTokens(
 
 /** `POST /v1/cluster/accept-gaps`: continues without the shards that no backup of a restored cluster held. */
 export function acceptGapsRoute({ deps }: HttpParts): Route {
-  const handler: AdminRoute["handler"] = async (req, _permit, { note }) => {
-    parseQuery(req.query, []);
-    const { gaps } = deps.nodeInfo().restore;
-    note.changes = { gaps };
-    const obstacle = await deps.acceptGaps();
-    if (obstacle === null)
-      return jsonResponse(req, 200, { accepted: gaps } satisfies Api<"AcceptedGaps">);
-    throw unavailable(obstacle);
-  };
-  return {
-    method: "POST",
-    path: "/v1/cluster/accept-gaps",
-    access: "admin",
-    audit: "cluster.accept-gaps",
-    handler,
-  };
+  const route = routesWith(deps);
+  return route("POST", "/v1/cluster/accept-gaps", "admin", acceptGaps, "cluster.accept-gaps");
+}
+
+async function acceptGaps(
+  deps: HttpDeps,
+  req: HttpRequest,
+  { note }: AdminSteps,
+): Promise<Response> {
+  const { gaps } = deps.nodeInfo().restore;
+  note.changes = { gaps };
+  const obstacle = await deps.acceptGaps();
+  if (obstacle === null)
+    return jsonResponse(req, 200, { accepted: gaps } satisfies Api<"AcceptedGaps">);
+  throw unavailable(obstacle);
 }

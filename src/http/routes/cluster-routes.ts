@@ -10,7 +10,6 @@ import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { EXPLAIN_PREFIX } from "../message/paths.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseKeyPath } from "../request/key-path.ts";
-import { parseQuery } from "../request/target.ts";
 import { type HttpParts, type KeyParts, type KeyRoute, type Route, routesWith } from "./route.ts";
 
 /** True while the cluster forms, during a rebalance, and until leaving nodes have left. */
@@ -52,7 +51,6 @@ export function clusterRoutes({ deps }: HttpParts): readonly Route[] {
 
 /** Works without a layout too, because tools poll it while a node joins. */
 function readCluster(deps: HttpDeps, req: HttpRequest): Response {
-  parseQuery(req.query, []);
   const { membership, nodeInfo, access } = deps;
   const document = membership.layout()?.document;
   const info = nodeInfo();
@@ -110,7 +108,6 @@ function nodeJson(deps: HttpDeps, member: MemberStatus): Api<"Cluster">["nodes"]
 
 /** Owners are indexes into `nodes`, which keeps the response small for 16,384 partitions. */
 function readRing(deps: HttpDeps, req: HttpRequest): Response {
-  parseQuery(req.query, []);
   const document = deps.membership.layout()?.document;
   if (document === undefined) throw notFormed();
   const nodes = document.members.map((member) => member.id);
@@ -131,7 +128,6 @@ function readRing(deps: HttpDeps, req: HttpRequest): Response {
 }
 
 async function readTraffic(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  parseQuery(req.query, []);
   return jsonResponse(req, 200, {
     nodes: await deps.traffic(),
   } satisfies Api<"Traffic">);

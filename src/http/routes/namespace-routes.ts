@@ -30,7 +30,6 @@ import { badRequest, HttpProblem } from "../message/problem.ts";
 import { namespaceBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
-import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
 import {
@@ -64,7 +63,6 @@ function documentOf(deps: HttpDeps): LayoutDocument {
 
 /** Lists the namespaces that the caller may see, and the grants of a token that does not allow everything. */
 function list(deps: HttpDeps, req: HttpRequest, _steps: AdminSteps, permit: Permit): Response {
-  parseQuery(req.query, []);
   const document = documentOf(deps);
   const namespaces = document.namespaces
     .filter(({ name }) => maySeeSettings(permit, name))
@@ -82,7 +80,6 @@ async function get(
   steps: AdminSteps,
   permit: Permit,
 ): Promise<Response> {
-  parseQuery(req.query, []);
   const name = pathTail(req, NAMESPACES_PREFIX);
   if (!maySeeSettings(permit, name)) demandNamespace(permit, name, KEY_RIGHTS);
   const view = await steps.findNamespace(name);
@@ -97,7 +94,6 @@ async function get(
 
 /** Creates the namespace, or changes only the settings that the body names. `If-None-Match: *` only creates. */
 async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise<Response> {
-  parseQuery(req.query, []);
   const name = pathTail(req, NAMESPACES_PREFIX);
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) throw badRequest(parsed.reason);
@@ -157,7 +153,6 @@ function tokensFor(deps: HttpDeps, namespace: string): Record<string, string> {
 }
 
 async function remove(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  parseQuery(req.query, []);
   const name = pathTail(req, NAMESPACES_PREFIX);
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) throw badRequest(parsed.reason);

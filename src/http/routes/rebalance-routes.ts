@@ -11,7 +11,6 @@ import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";
 import { applyBody, copyRateBody, forceBody, orderBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
-import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
 import { findNodes, parseOrder, parsePlanId, planIdText } from "./rebalance-order.ts";
@@ -30,19 +29,17 @@ export function rebalanceRoutes({ deps }: HttpParts): readonly Route[] {
 }
 
 /** @throws HttpProblem 503 until the cluster has formed. */
-function rebalancerOf(deps: HttpDeps, req: HttpRequest): RebalanceControl {
-  parseQuery(req.query, []);
-  const { membership, rebalancer } = deps;
+function rebalancerOf({ membership, rebalancer }: HttpDeps): RebalanceControl {
   if (membership.layout()?.document.formed !== true) throw notFormed();
   return rebalancer;
 }
 
 async function view(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  return jsonResponse(req, 200, (await rebalancerOf(deps, req).view()) satisfies Api<"Change">);
+  return jsonResponse(req, 200, (await rebalancerOf(deps).view()) satisfies Api<"Change">);
 }
 
 async function makePlan(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  const rebalancer = rebalancerOf(deps, req);
+  const rebalancer = rebalancerOf(deps);
   const nodes = deps.membership.members();
   const departed = rebalancer.departed();
   const order = parseOrder(await readAdminBody(req, orderBody()), nodes, departed);
@@ -54,7 +51,7 @@ async function makePlan(deps: HttpDeps, req: HttpRequest): Promise<Response> {
 }
 
 async function apply(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {
-  const rebalancer = rebalancerOf(deps, req);
+  const rebalancer = rebalancerOf(deps);
   const { plan } = await readAdminBody(req, applyBody());
   const { order, id } = parsePlanId(plan, [...deps.membership.members(), ...rebalancer.departed()]);
   note.changes = { plan };
@@ -62,18 +59,18 @@ async function apply(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Pr
 }
 
 async function abort(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  return orderedResponse(req, await rebalancerOf(deps, req).abort());
+  return orderedResponse(req, await rebalancerOf(deps).abort());
 }
 
 async function force(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {
-  const rebalancer = rebalancerOf(deps, req);
+  const rebalancer = rebalancerOf(deps);
   const { lost } = await readAdminBody(req, forceBody());
   note.changes = { lost };
   return orderedResponse(req, await rebalancer.force(findNodes(lost, deps.membership.members())));
 }
 
 async function setRate(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {
-  const rebalancer = rebalancerOf(deps, req);
+  const rebalancer = rebalancerOf(deps);
   const { bytesPerSecond } = await readAdminBody(req, copyRateBody());
   note.changes = { bytesPerSecond };
   return orderedResponse(req, await rebalancer.setCopyRate(bytesPerSecond));

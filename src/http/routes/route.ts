@@ -2,6 +2,7 @@ import type { Permit } from "../../core/access/permit.ts";
 import type { Access, Auth } from "../auth/auth.ts";
 import type { HttpDeps, KeyDeps } from "../message/deps.ts";
 import type { HttpRequest } from "../message/http-request.ts";
+import { parseQuery } from "../request/target.ts";
 import type { Representations } from "../response/representation.ts";
 import type { AdminSteps } from "./administer.ts";
 
@@ -42,8 +43,8 @@ export interface HttpParts extends KeyParts {
   readonly deps: HttpDeps;
 }
 
-/** Returns a function that declares administrative routes, whose handlers get `deps` first. */
-export function routesWith(deps: HttpDeps) {
+/** Declares administrative routes, whose handlers get `deps` first. They refuse all query options but `options`. */
+export function routesWith(deps: HttpDeps, options: readonly string[] = []) {
   return (
     method: Route["method"],
     path: string,
@@ -51,7 +52,10 @@ export function routesWith(deps: HttpDeps) {
     handle: (deps: HttpDeps, req: HttpRequest, steps: AdminSteps, permit: Permit) => HandlerResult,
     audit?: string | null,
   ): AdminRoute => {
-    const handler: AdminRoute["handler"] = (req, permit, steps) => handle(deps, req, steps, permit);
+    const handler: AdminRoute["handler"] = (req, permit, steps) => {
+      parseQuery(req.query, options);
+      return handle(deps, req, steps, permit);
+    };
     return { method, path, access, audit, handler };
   };
 }

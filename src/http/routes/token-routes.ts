@@ -20,7 +20,6 @@ import { badRequest, HttpProblem } from "../message/problem.ts";
 import { tokenBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
-import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
 import { type HttpParts, type Route, routesWith } from "./route.ts";
@@ -35,14 +34,12 @@ export function tokenRoutes({ deps }: HttpParts): readonly Route[] {
 }
 
 function list(deps: HttpDeps, req: HttpRequest): Response {
-  parseQuery(req.query, []);
   return jsonResponse(req, 200, {
     tokens: deps.access.all().map(tokenJson),
   } satisfies Api<"Tokens">);
 }
 
 async function create(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {
-  parseQuery(req.query, []);
   const { access, env, membership } = deps;
   const body = await readAdminBody(req, tokenBody());
   note.changes = body;
@@ -85,7 +82,6 @@ async function create(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): P
 }
 
 async function revoke(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {
-  parseQuery(req.query, []);
   const id = pathTail(req, TOKENS_PREFIX);
   if (!isTokenId(id)) {
     throw badRequest("Cannot read the token id: want 16 hex digits, as in GET /v1/tokens");
