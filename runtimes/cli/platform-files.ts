@@ -8,6 +8,7 @@ import type { CliFiles, FileWriter, Sha256 } from "../../src/cli/kit/platform.ts
 import { destinationFault } from "../system/destination-fault.ts";
 import { FileSyncs } from "../system/file-syncs.ts";
 import { makeDirectoryAsync, syncDirectoryIfPossible } from "../system/make-directory.ts";
+import { unlessMissing } from "../system/unless-missing.ts";
 
 const READ_CHUNK_BYTES = 256 * 1024;
 
@@ -164,13 +165,4 @@ export async function named<T>(act: string, path: string, run: () => Promise<T>)
 function reasonOf(error: unknown): string {
   const message = error instanceof Error ? error.message : String(error);
   return /^E[A-Z]+: (.+?), [a-z]+( '.*)?$/s.exec(message)?.[1] ?? message;
-}
-
-async function unlessMissing<T>(access: Promise<T>): Promise<T | undefined> {
-  try {
-    return await access;
-  } catch (error) {
-    if ((error as { readonly code?: unknown } | null)?.code === "ENOENT") return undefined;
-    throw error;
-  }
 }

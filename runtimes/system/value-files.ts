@@ -11,6 +11,7 @@ import { FileSyncs } from "./file-syncs.ts";
 import { lackOfSpace } from "./free-space.ts";
 import { makeDirectoryAsync, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
+import { unlessMissing } from "./unless-missing.ts";
 
 const openDescriptor = promisify(fs.open);
 const readDescriptor = promisify(fs.read);
@@ -42,13 +43,8 @@ export function openValueFiles(directory: string, isSynced: boolean): ValueFiles
       onSpareThread("read", pathOf(name), () => readPart(pathOf(name), at, length)),
     sizeBytes: (name) => statSync(pathOf(name), { throwIfNoEntry: false })?.size,
     remove: (name) => withNamedErrors("remove", pathOf(name), () => removeInParts(pathOf(name))),
-    markDamaged: async (name) => {
-      try {
-        await onWriteThread(() => rename(pathOf(name), `${pathOf(name)}.damaged`));
-      } catch (error) {
-        if (!isMissing(error)) throw error;
-      }
-    },
+    markDamaged: (name) =>
+      unlessMissing(onWriteThread(() => rename(pathOf(name), `${pathOf(name)}.damaged`))),
     names: () => namesIn(directory),
   };
 }
@@ -128,7 +124,7 @@ class WrittenFile implements ValueFile {
 
 /** Only opening and reading can wait for the disk. Each other hand-over to a thread would cost a turn for nothing. */
 async function readPart(path: string, at: number, length: number): Promise<Uint8Array | undefined> {
-  const file = await openIfThere(path);
+  const file = await unlessMissing(openDescriptor(path, "r"));
   if (file === undefined) return undefined;
   try {
     const wanted = Math.max(0, Math.min(length, fstatSync(file).size - at));
@@ -143,24 +139,11 @@ async function readPart(path: string, at: number, length: number): Promise<Uint8
   }
 }
 
-async function openIfThere(path: string): Promise<number | undefined> {
-  try {
-    return await openDescriptor(path, "r");
-  } catch (error) {
-    if (isMissing(error)) return undefined;
-    throw error;
-  }
-}
-
 async function* namesIn(directory: string): AsyncIterable<string> {
-  let entries: Awaited<ReturnType<typeof opendir>>;
-  try {
-    entries = await opendir(directory);
-  } catch (error) {
-    if (isMissing(error)) return;
+  const entries = await unlessMissing(opendir(directory)).catch((error: unknown) => {
     throw nameOpenFiles(error);
-  }
-  for await (const { name } of entries) if (NAME.test(name)) yield name;
+  });
+  for await (const { name } of entries ?? []) if (NAME.test(name)) yield name;
 }
 
 function onSpareThread<T>(act: "read" | "write", path: string, run: () => Promise<T>): Promise<T> {
@@ -178,10 +161,6 @@ async function withNamedErrors<T>(act: string, path: string, run: () => Promise<
     if (lack === undefined) throw nameOpenFiles(cause);
     throw new DiskFullError(`Cannot ${act} ${path}: ${lack}`, { cause });
   }
-}
-
-function isMissing(error: unknown): boolean {
-  return (error as { readonly code?: unknown } | null)?.code === "ENOENT";
 }
 
 /** The process frees one file at a time. */

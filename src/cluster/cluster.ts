@@ -17,6 +17,7 @@ import type { Outlook } from "./layout/join-outlook.ts";
 import { memberStatuses } from "./layout/member-status.ts";
 import { saveAddressBook } from "./members/address-book.ts";
 import type { LastBackup } from "./members/last-backup.ts";
+import { draw } from "./members/member-list.ts";
 import type { DiskReport } from "./members/member-report.ts";
 import type {
   CreateNamespaceOutcome,
@@ -269,19 +270,10 @@ export class Cluster implements Membership {
   }
 
   async #fetchFromSome(): Promise<void> {
-    const { recovery } = this.#parts;
-    await Promise.allSettled(this.#somePeers().map((node) => recovery.fetchFrom(node)));
-  }
-
-  #somePeers(): NodeId[] {
-    const { random } = this.#options.env;
-    const up = [...this.#parts.members.others()].filter((member) => member.state === "up");
-    const some: NodeId[] = [];
-    while (some.length < REFRESH_PEERS && up.length > 0) {
-      const [peer] = up.splice(random.below(up.length), 1);
-      if (peer !== undefined) some.push(peer.entry.id);
-    }
-    return some;
+    const { recovery, members } = this.#parts;
+    const up = [...members.others()].filter((member) => member.state === "up");
+    const peers = draw(this.#options.env, up, REFRESH_PEERS);
+    await Promise.allSettled(peers.map(({ entry }) => recovery.fetchFrom(entry.id)));
   }
 
   /** Creates a cluster if the node has none, no `--join` and no `--founders`, then starts the background tasks. */

@@ -1,6 +1,6 @@
 /** The options of the HTTPS listener for clients. */
 import { ConfigError } from "./config-error.ts";
-import { fileOption, hostAndPort, option } from "./config-option.ts";
+import { fileOption, hostAndPort, option, type ValuesOf } from "./config-option.ts";
 import type { ListenAddress } from "./config-values.ts";
 
 const DEFAULT_LISTEN: ListenAddress = { host: "0.0.0.0", port: 7443 };
@@ -25,12 +25,7 @@ export interface HttpsConfig {
   readonly choosesUrl: boolean;
 }
 
-interface HttpsValues {
-  readonly httpsCert: string | undefined;
-  readonly httpsKey: string | undefined;
-  readonly httpsListen: ListenAddress | undefined;
-  readonly advertise: string | undefined;
-}
+type HttpsValues = ValuesOf<typeof HTTPS_OPTIONS> & { readonly advertise: string | undefined };
 
 /** Null if none of the options is set. @throws ConfigError if a file is missing from them. */
 export function httpsOf(values: HttpsValues): HttpsConfig | null {

@@ -48,3 +48,10 @@ export function choice<const T extends string>(hint: string, ...names: [T, ...T[
   const want = names.join(", ").replace(/, (?=\w+$)/, " or ");
   return { schema: z.enum(names), want, hint };
 }
+
+/** The parsed values of a table of options. One without a fallback may be undefined. */
+export type ValuesOf<Options extends Record<string, ServeOption<unknown>>> = {
+  readonly [Key in keyof Options]:
+    | z.output<Options[Key]["schema"]>
+    | (Options[Key]["fallback"] extends string ? never : undefined);
+};

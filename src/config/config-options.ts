@@ -15,6 +15,7 @@ import {
   milliseconds,
   option,
   switchOption,
+  type ValuesOf,
 } from "./config-option.ts";
 import { PEER_TLS_OPTIONS } from "./config-peer-tls.ts";
 import {
@@ -273,14 +274,8 @@ export const SERVE_OPTIONS = {
 
 export type ServeOptionKey = keyof typeof SERVE_OPTIONS;
 
-type ValueOf<Option> = Option extends { readonly schema: z.ZodType<infer Value> } ? Value : never;
-
 /** Parsed values; undefined only for options without a default. */
-export type ServeValues = {
-  readonly [Key in ServeOptionKey]: (typeof SERVE_OPTIONS)[Key]["fallback"] extends string
-    ? ValueOf<(typeof SERVE_OPTIONS)[Key]>
-    : ValueOf<(typeof SERVE_OPTIONS)[Key]> | undefined;
-};
+export type ServeValues = ValuesOf<typeof SERVE_OPTIONS>;
 
 export const SERVE_OPTION_KEYS = Object.keys(SERVE_OPTIONS) as readonly ServeOptionKey[];
 

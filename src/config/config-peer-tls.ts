@@ -1,6 +1,6 @@
 /** The options for TLS between nodes. */
 import { ConfigError } from "./config-error.ts";
-import { choice, fileOption, option, switchOption } from "./config-option.ts";
+import { choice, fileOption, option, switchOption, type ValuesOf } from "./config-option.ts";
 
 export const PEER_TLS_OPTIONS = {
   peerTls: option({
@@ -33,16 +33,8 @@ export type PeerTlsOptions =
   | (PeerTlsConfig & { readonly isAuto?: boolean })
   | { readonly isAuto: true; readonly allowsPlain: boolean };
 
-interface PeerTlsValues {
-  readonly peerTls: "auto" | undefined;
-  readonly peerCert: string | undefined;
-  readonly peerKey: string | undefined;
-  readonly peerCa: string | undefined;
-  readonly peerAllowPlain: boolean;
-}
-
 /** Null if none of the options is set. @throws ConfigError if one lacks another that it needs. */
-export function peerTlsOf(values: PeerTlsValues): PeerTlsOptions | null {
+export function peerTlsOf(values: ValuesOf<typeof PEER_TLS_OPTIONS>): PeerTlsOptions | null {
   const { peerCert, peerKey, peerCa, peerAllowPlain: allowsPlain } = values;
   const isAuto = values.peerTls === "auto";
   if (peerCert !== undefined && peerKey !== undefined && peerCa !== undefined) {

@@ -29,10 +29,7 @@ export function healthMetrics({
     gauge("disk_free_bytes", "Free space on the data directory's disk.", freeBytes),
   ];
   return [
-    {
-      ...gauge("build_info", "Always 1. The labels describe this node.", 1),
-      labels: { version, runtime },
-    },
+    gauge("build_info", "Always 1. The labels describe this node.", 1, { version, runtime }),
     gauge("ready", "1 while /readyz returns 200.", isReady ? 1 : 0),
     counter(
       "unclean_starts",
@@ -62,25 +59,21 @@ function linkMetrics(self: NodeId, members: readonly MemberStatus[]): Metric[] {
 function memberMetrics(members: readonly MemberStatus[]): Metric[] {
   const byState = (["up", "suspect", "down"] as const).map((state) => {
     const count = members.filter((member) => member.state === state).length;
-    return { ...gauge("members", "Members, as this node sees them.", count), labels: { state } };
+    return gauge("members", "Members, as this node sees them.", count, { state });
   });
   const versions = members.map(({ version }) => versionText(version));
   const byVersion = [...new Set(versions)].sort().map((version) => {
     const count = versions.filter((each) => each === version).length;
-    return {
-      ...gauge("member_versions", "Members that run this version.", count),
-      labels: { version },
-    };
+    return gauge("member_versions", "Members that run this version.", count, { version });
   });
   const down = members
     .filter(({ state }) => state === "down")
-    .map(({ id, peerUrl, isStopped }) => ({
-      ...gauge("member_down", "1 for each member that this node sees down.", 1),
-      labels: {
+    .map(({ id, peerUrl, isStopped }) =>
+      gauge("member_down", "1 for each member that this node sees down.", 1, {
         member: id.slice(0, 8),
         address: peerUrl,
         reason: isStopped === true ? "stopped" : "failed",
-      },
-    }));
+      }),
+    );
   return [...byState, ...byVersion, ...down];
 }

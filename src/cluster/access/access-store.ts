@@ -17,6 +17,7 @@ import {
   bytes,
   checked,
   coded,
+  type Decoded,
   flag,
   int,
   list,
@@ -55,20 +56,8 @@ const NO_PART = PARTS;
 /** Each side of a network partition may have created the maximum. */
 const ROWS_MAX = 2 * TOKENS_MAX;
 
-interface Tokens {
-  readonly openness: Openness;
-  readonly rows: readonly TokenRow[];
-}
-
-interface TokensRequest extends Tokens {
-  readonly part: number;
-}
-
-interface TokensResponse extends Tokens {
-  readonly sums: readonly Uint8Array[];
-  readonly mayLackTokens: boolean;
-  readonly evictedUntilMs: number | undefined;
-}
+type TokensRequest = Decoded<typeof TOKENS.request>;
+type TokensResponse = Readonly<ReturnType<typeof TOKENS.response.decode>>;
 
 const SHARED_FIELDS = {
   openness: ordinal(OPENNESS),
@@ -80,8 +69,8 @@ export const TOKENS = controlMessage({
   id: 26,
   name: "tokens",
   onDiskFull: "maybe-stored",
-  request: wireStruct<TokensRequest>({ ...SHARED_FIELDS, part: int(0, NO_PART) }),
-  response: wireStruct<TokensResponse>({
+  request: wireStruct({ ...SHARED_FIELDS, part: int(0, NO_PART) }),
+  response: wireStruct({
     openness: SHARED_FIELDS.openness,
     sums: checked(
       list(bytes(ACCESS_DIGEST_BYTES), PARTS),

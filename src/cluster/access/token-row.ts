@@ -13,6 +13,7 @@ import {
   TOKEN_NAME_CHARACTERS_MAX,
   TOKENS_MAX,
 } from "../../core/base/limits.ts";
+import { orNull } from "../../core/base/or-null.ts";
 import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import {
   asFields,
@@ -54,11 +55,8 @@ export function decodeRow(value: WireValue | undefined): TokenRow {
 
 /** Whether peers would accept the row, and this version can read it. */
 export function isSoundRow(row: TokenRow): boolean {
-  try {
-    return decodeContent(decodeRow(encodeRow(row)).body).digest.length === DIGEST_BYTES;
-  } catch {
-    return false;
-  }
+  const content = orNull(() => decodeContent(decodeRow(encodeRow(row)).body));
+  return content?.digest.length === DIGEST_BYTES;
 }
 
 /** Merges two rows with the same id. If two tokens collide on an id, all nodes keep the same one. */

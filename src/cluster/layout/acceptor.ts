@@ -11,6 +11,7 @@ import { PeerError, type WireValue } from "../peers/wire/peer-channel.ts";
 import { NONCE_MAX } from "../peers/wire/probe-message.ts";
 import { asFields, BadMessageError, readInt } from "../peers/wire/wire-read.ts";
 import {
+  type Decoded,
   int,
   nodeId,
   noFields,
@@ -27,11 +28,7 @@ import type { AdoptedLayout, LayoutStore } from "./layout-store.ts";
  * Ballots are ordered by round, then node, then nonce. The nonce is random for each attempt, so a proposer that lost
  * its disk, and with it its last round number, does not use one ballot for two values.
  */
-export interface Ballot {
-  readonly round: number;
-  readonly node: NodeId;
-  readonly nonce: number;
-}
+export type Ballot = Decoded<typeof ballotField>;
 
 export function compareBallots(a: Ballot, b: Ballot): number {
   if (a.round !== b.round) return a.round - b.round;
@@ -40,7 +37,7 @@ export function compareBallots(a: Ballot, b: Ballot): number {
 }
 
 const BALLOT = { round: int(1, 2 ** 48), node: nodeId, nonce: int(0, NONCE_MAX) };
-const ballotField = struct<Ballot>(BALLOT, 3, "ballot.");
+const ballotField = struct(BALLOT, 3, "ballot.");
 
 /** @throws BadMessageError */
 export function decodeBallot(value: WireValue | undefined): Ballot {
@@ -66,9 +63,7 @@ interface PrepareRequest {
   readonly ballot: Ballot;
 }
 
-interface AcceptRequest extends PrepareRequest {
-  readonly value: Uint8Array;
-}
+type AcceptRequest = Decoded<typeof ACCEPT.request>;
 
 const PREPARE_FIELDS = {
   version: int(2),
@@ -96,7 +91,7 @@ export const ACCEPT = controlMessage({
   id: 22,
   name: "accept",
   onDiskFull: "nothing-stored",
-  request: wireStruct<AcceptRequest>({ ...PREPARE_FIELDS, value: layoutBytes }),
+  request: wireStruct({ ...PREPARE_FIELDS, value: layoutBytes }),
   response: noFields,
 });
 

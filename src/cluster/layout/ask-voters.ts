@@ -9,7 +9,6 @@ interface Proposing<T> {
   readonly decide: () => Promise<T>;
   /** Asks one voter to propose. @throws PeerError; DiskFullError */
   readonly ask: (voter: NodeId, timeoutMs: number) => Promise<T>;
-  readonly unavailable: (reason: string) => T;
 }
 
 /**
@@ -18,8 +17,8 @@ interface Proposing<T> {
  */
 export async function askVoters<T extends { readonly status: string }>(
   { env: { clock }, members, self, layouts }: Uses<"env" | "members" | "self" | "layouts">,
-  { deadlineMs, decide, ask, unavailable }: Proposing<T>,
-): Promise<T> {
+  { deadlineMs, decide, ask }: Proposing<T>,
+): Promise<T | Unavailable> {
   const current = layouts.current();
   if (current === undefined) return unavailable("This node has no layout yet");
   if (current.document.voters.includes(self)) return decide();
@@ -29,7 +28,7 @@ export async function askVoters<T extends { readonly status: string }>(
     if (member === undefined || member.state === "down") return 2;
     return member.entry.region === region ? 0 : 1;
   };
-  let outcome = unavailable("No voter can be reached");
+  let outcome: T | Unavailable = unavailable("No voter can be reached");
   for (const voter of [...current.document.voters].sort((a, b) => rank(a) - rank(b))) {
     const timeoutMs = deadlineMs - clock.monotonicMs();
     if (timeoutMs <= 0) break;
@@ -43,4 +42,10 @@ export async function askVoters<T extends { readonly status: string }>(
     if (outcome.status !== "unavailable") break;
   }
   return outcome;
+}
+
+type Unavailable = { readonly status: "unavailable"; readonly reason: string };
+
+export function unavailable(reason: string): Unavailable {
+  return { status: "unavailable", reason };
 }

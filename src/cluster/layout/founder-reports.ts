@@ -7,6 +7,7 @@ import { controlMessage } from "../peers/wire/control-message.ts";
 import type { PeerError } from "../peers/wire/peer-channel.ts";
 import {
   count,
+  type Decoded,
   list,
   nodeId,
   nullable,
@@ -18,10 +19,7 @@ import {
 } from "../peers/wire/wire-struct.ts";
 
 /** A founder's durable promise to help create no other cluster than this one, by this node. */
-export interface Reservation {
-  readonly clusterId: ClusterId;
-  readonly creator: NodeId;
-}
+export type Reservation = Decoded<typeof reservationField>;
 
 export interface FoundersRequest {
   readonly founders: readonly string[];
@@ -44,7 +42,7 @@ export interface FounderReport {
 
 const clusterId = parsed(32, parseClusterId);
 const founders = list(text(ADDRESS_CHARACTERS_MAX), FOUNDERS_MAX);
-export const reservationField = struct<Reservation>({ clusterId, creator: nodeId });
+export const reservationField = struct({ clusterId, creator: nodeId });
 
 /** The only message that a node serves before it belongs to a cluster. */
 export const FOUNDERS = controlMessage({

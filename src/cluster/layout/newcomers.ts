@@ -5,7 +5,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
-import type { MemberList } from "../members/member-list.ts";
+import type { Uses } from "./consensus-parts.ts";
 import { lackedFeature } from "./layout-features.ts";
 
 /** Why the node could not read the layout, worded for its operator. Null if it can. */
@@ -15,9 +15,7 @@ export function versionObstacle(document: LayoutDocument, entry: MemberEntry): s
   return `The cluster has ${feature.name}, and this node's version does not support them: upgrade it`;
 }
 
-export interface NewcomersParts {
-  readonly self: NodeId;
-  readonly members: MemberList;
+export interface NewcomersParts extends Uses<"self" | "members"> {
   /** Whether any member is known to hold a row. */
   readonly holdsData: () => boolean;
 }

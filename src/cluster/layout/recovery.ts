@@ -13,6 +13,7 @@ import { PeerError } from "../peers/wire/peer-channel.ts";
 import {
   boolean,
   count,
+  type Decoded,
   int,
   nullable,
   optional,
@@ -46,18 +47,14 @@ interface WitnessReport {
   readonly former?: MemberEntry | null | undefined;
 }
 
-interface LayoutRequest {
-  readonly generation: number;
-  readonly version: number;
-  readonly purpose: "fetch" | "recover";
-}
+type LayoutRequest = Decoded<typeof LAYOUT.request>;
 
 export const LAYOUT = controlMessage({
   id: 19,
   name: "layout",
   onDiskFull: "nothing-stored",
   skipsBarrier: "request",
-  request: wireStruct<LayoutRequest>({
+  request: wireStruct({
     generation: int(0, 0xffff_ffff),
     version: count,
     purpose: ordinal(["fetch", "recover"]),

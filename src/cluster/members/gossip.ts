@@ -31,7 +31,7 @@ import {
   type MemberEntry,
   memberEntry,
 } from "./member-entry.ts";
-import type { Member, MemberParts } from "./member-list.ts";
+import { draw, type Member, type MemberParts } from "./member-list.ts";
 import type { Reachability } from "./reachability.ts";
 import type { Suspicion } from "./suspicion.ts";
 
@@ -263,17 +263,11 @@ export class Gossip {
       else if (member.entry.region === region) near.push(member);
       else far.push(member);
     }
-    const targets: Member[] = [];
-    const take = (from: Member[]): void => {
-      const [taken] = from.splice(env.random.below(from.length), 1);
-      if (taken !== undefined) targets.push(taken);
-    };
-    if (far.length > 0) take(far);
-    const rest = near.concat(far);
-    while (targets.length < GOSSIP_FANOUT && rest.length > 0) take(rest);
+    const targets = draw(env, far, 1);
+    targets.push(...draw(env, near.concat(far), GOSSIP_FANOUT - targets.length));
     // If no member is up, always try one that is down.
     const callDown = targets.length === 0 || env.random.below(DEAD_CALL_ONE_IN) === 0;
-    if (callDown && down.length > 0) take(down);
+    if (callDown) targets.push(...draw(env, down, 1));
     return targets;
   }
 }

@@ -141,3 +141,9 @@ export class MemberList {
     return members.slice(0, limit).map((member) => member.entry);
   }
 }
+
+/** Removes up to `count` random items from the pool, and returns them. */
+export function draw<T>({ random }: Env, pool: T[], count: number): T[] {
+  const length = Math.min(count, pool.length);
+  return Array.from({ length }, () => pool.splice(random.below(pool.length), 1)[0] as T);
+}

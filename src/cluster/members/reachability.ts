@@ -9,7 +9,7 @@ import { PeerError } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, REACH_PROBE_MS, UNREACHABLE_PROBES } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
-import type { MemberParts } from "./member-list.ts";
+import { draw, type MemberParts } from "./member-list.ts";
 
 export interface ReachabilityParts extends MemberParts {
   /** Whether the node is in the layout. */
@@ -136,10 +136,7 @@ export class Reachability {
     const others = [...members.others()]
       .filter(({ entry, state }) => entry.id !== node && state === "up" && isMember(entry.id))
       .map(({ entry }) => entry.id);
-    const helpers: NodeId[] = [];
-    while (helpers.length < PROBE_HELPERS && others.length > 0) {
-      helpers.push(...others.splice(env.random.below(others.length), 1));
-    }
+    const helpers = draw(env, others, PROBE_HELPERS);
     const reports = await Promise.allSettled(
       helpers.map((helper) => call(channel, helper, PROBE, node, REQUEST)),
     );

@@ -14,7 +14,7 @@ import { call } from "../peers/wire/control-message.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, PROBE_TIMEOUT_MS, SUSPICION_TICK_MS } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
-import type { Member, MemberParts } from "./member-list.ts";
+import { draw, type Member, type MemberParts } from "./member-list.ts";
 
 export interface SuspicionParts extends MemberParts {
   readonly detector: FailureDetector;
@@ -145,13 +145,8 @@ export class Suspicion {
       const overdue = member.state !== "up" || detector.overdue(member.entry.id, nowMs, 0);
       (overdue ? suspect : lively).push(member);
     }
-    const helpers: Member[] = [];
-    for (const pool of [lively, suspect]) {
-      while (helpers.length < PROBE_HELPERS && pool.length > 0) {
-        helpers.push(...pool.splice(env.random.below(pool.length), 1));
-      }
-    }
-    return helpers;
+    const helpers = draw(env, lively, PROBE_HELPERS);
+    return [...helpers, ...draw(env, suspect, PROBE_HELPERS - helpers.length)];
   }
 
   async #ask(helper: NodeId, accused: MemberEntry): Promise<WitnessReport> {

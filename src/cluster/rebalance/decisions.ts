@@ -9,7 +9,7 @@ import { isAtRest } from "../../core/rebalance/plan.ts";
 import { stoppedRebalance } from "../../core/rebalance/round-steps.ts";
 import { type TargetLayout, withTargetLayout } from "../../core/rebalance/target-layout.ts";
 import { inTurns } from "../../env/worker.ts";
-import { askVoters } from "../layout/ask-voters.ts";
+import { askVoters, unavailable } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import { encodeLayout } from "../layout/layout-codec.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
@@ -55,7 +55,6 @@ export class RebalanceDecisions {
       deadlineMs,
       decide: () => this.#decide(proposal, deadlineMs),
       ask: (voter, timeoutMs) => this.#forward(voter, proposal, timeoutMs),
-      unavailable,
     });
   }
 
@@ -211,8 +210,4 @@ export const ALL_DONE =
 
 export function invalid(reason: string): OrderRefusal {
   return { status: "invalid", reason };
-}
-
-export function unavailable(reason: string): OrderRefusal {
-  return { status: "unavailable", reason };
 }

@@ -6,6 +6,7 @@ import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { forcedLayout } from "../../core/rebalance/forced-layout.ts";
 import type { NamedNode } from "../../core/text/node-names.ts";
 import { inTurns } from "../../env/worker.ts";
+import { unavailable } from "../layout/ask-voters.ts";
 import type { JoinAdmission } from "../layout/join-admission.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import {
@@ -23,7 +24,7 @@ import type {
   RebalanceOrder,
   RebalanceView,
 } from "./control.ts";
-import { ALL_DONE, invalid, type RebalanceDecisions, unavailable } from "./decisions.ts";
+import { ALL_DONE, invalid, type RebalanceDecisions } from "./decisions.ts";
 import type { RebalanceDriver } from "./driver.ts";
 import { crowded, planOf, prepareTarget } from "./forecast.ts";
 import type { RebalanceMonitor, RebalanceMonitorParts } from "./monitor.ts";

@@ -9,6 +9,7 @@ import type { WireFields } from "../peers/wire/peer-channel.ts";
 import { readInt } from "../peers/wire/wire-read.ts";
 import {
   boolean,
+  type Decoded,
   entries,
   int,
   list,
@@ -44,13 +45,9 @@ const STATUSES = ["ordered", "unchanged", "invalid", "moved-on", "unavailable"] 
 export const REASON_CHARACTERS_MAX = 4_000;
 
 /** A voter's response to a proposal. */
-export interface Verdict {
-  readonly status: (typeof STATUSES)[number];
-  readonly reason: string;
-  readonly layout: Uint8Array | null;
-}
+export type Verdict = Decoded<typeof VERDICT>;
 
-export const VERDICT = wireStruct<Verdict>({
+export const VERDICT = wireStruct({
   status: ordinal(STATUSES),
   reason: text(REASON_CHARACTERS_MAX),
   layout: nullable(layoutBytes),

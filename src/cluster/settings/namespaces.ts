@@ -7,7 +7,7 @@ import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.t
 import { withNamespaceInSteps, withoutNamespace } from "../../core/layout/layout-rules.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { inTurns } from "../../env/worker.ts";
-import { askVoters } from "../layout/ask-voters.ts";
+import { askVoters, unavailable } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import {
   decodePolicy,
@@ -184,7 +184,6 @@ export class Namespaces {
       deadlineMs,
       decide: () => this.#decide(proposal, deadlineMs),
       ask: (voter, timeoutMs) => this.#forward(voter, proposal, timeoutMs),
-      unavailable,
     });
   }
 
@@ -245,10 +244,6 @@ function* apply(
       : withoutNamespace(document, proposal.name, hash);
   if (step.status === "next") return { document: step.document };
   return { status: step.status, reason: "reason" in step ? step.reason : "" };
-}
-
-function unavailable(reason: string): Outcome {
-  return { status: "unavailable", reason };
 }
 
 function encodeProposal(proposal: Proposal): WireFields {

@@ -109,7 +109,7 @@ export class SettingsStore implements NamespaceSettingsStore {
         names,
         deadlineMs,
         deliver: async (node) => {
-          const [theirs] = await this.#send(node, [row], 0, 0);
+          const [theirs] = await this.#send(node, { rows: [row], part: 0, parts: 0 });
           return theirs === undefined ? [] : laterSettings(theirs, row);
         },
       });
@@ -167,7 +167,7 @@ export class SettingsStore implements NamespaceSettingsStore {
     const parts = partsFor(this.#parts.layouts.known()?.document.namespaces.length ?? 0);
     for (let part = 0; part < parts; part++) {
       const rows = this.#sorted().filter((row) => row.namespace % parts === part);
-      await this.#send(node, rows.slice(0, SETTINGS_ROWS_MAX), part, parts);
+      await this.#send(node, { rows: rows.slice(0, SETTINGS_ROWS_MAX), part, parts });
     }
   }
 
@@ -185,7 +185,7 @@ export class SettingsStore implements NamespaceSettingsStore {
     const rows: SettingsRow[] = [];
     try {
       for (let part = 0; part < parts; part++) {
-        rows.push(...(await this.#ask(node, [], part, parts, SETTINGS_PATIENCE_MS)));
+        rows.push(...(await this.#ask(node, { rows: [], part, parts }, SETTINGS_PATIENCE_MS)));
       }
     } catch (error) {
       env.logger.warn("layout-without-settings", { node, error: String(error) });
@@ -221,13 +221,8 @@ export class SettingsStore implements NamespaceSettingsStore {
   }
 
   /** Sends rows to a peer, then merges and returns the later rows in its response. @throws PeerError */
-  async #send(
-    node: NodeId,
-    rows: readonly SettingsRow[],
-    part: number,
-    parts: number,
-  ): Promise<readonly SettingsRow[]> {
-    const newer = await this.#ask(node, rows, part, parts);
+  async #send(node: NodeId, request: SettingsRequest): Promise<readonly SettingsRow[]> {
+    const newer = await this.#ask(node, request);
     for (const row of newer) this.#take(row);
     return newer;
   }
@@ -235,13 +230,11 @@ export class SettingsStore implements NamespaceSettingsStore {
   /** Like `#send`, but merges nothing. @throws PeerError */
   #ask(
     node: NodeId,
-    rows: readonly SettingsRow[],
-    part: number,
-    parts: number,
+    request: SettingsRequest,
     timeoutMs = SETTINGS_TIMEOUT_MS / 2,
   ): Promise<readonly SettingsRow[]> {
     const options = { timeoutMs, lane: "batch" } as const;
-    return call(this.#parts.channel, node, SETTINGS, { rows, part, parts }, options);
+    return call(this.#parts.channel, node, SETTINGS, request, options);
   }
 
   /**

@@ -18,7 +18,7 @@ import {
 } from "../peers/wire/wire-struct.ts";
 
 /** What is counted of a namespace's operations. Each is either let in, or refused for one of the last three reasons. */
-export const OPERATION_COUNTS = [
+const OPERATION_COUNTS = [
   "reads",
   "writes",
   "lists",
@@ -26,8 +26,9 @@ export const OPERATION_COUNTS = [
   "quotaExceeded",
   "overloaded",
 ] as const;
+type CountName = (typeof OPERATION_COUNTS)[number];
 
-export type OperationCounts = Readonly<Record<(typeof OPERATION_COUNTS)[number], number>>;
+export type OperationCounts = Readonly<Record<CountName, number>>;
 
 export interface UsageRequest {
   /** Null for all. */
@@ -70,14 +71,7 @@ export const USAGE = controlMessage({
         namespace: count,
         keys: count,
         bytes: count,
-        perSecond: struct<OperationCounts>({
-          reads: rate,
-          writes: rate,
-          lists: rate,
-          rateLimited: rate,
-          quotaExceeded: rate,
-          overloaded: rate,
-        }),
+        perSecond: struct<OperationCounts>(countsOf(() => rate)),
         expiredBytes: optional(count),
       }),
       NAMESPACES_MAX,
@@ -126,6 +120,6 @@ export function busiest(all: Iterable<HotSpot>, limit: number): HotSpot[] {
     .slice(0, limit);
 }
 
-export function countsOf(countOf: (name: keyof OperationCounts) => number): OperationCounts {
+export function countsOf<T>(countOf: (name: CountName) => T): Readonly<Record<CountName, T>> {
   return Object.fromEntries(OPERATION_COUNTS.map((name) => [name, countOf(name)])) as never;
 }

@@ -56,8 +56,8 @@ export function counter(name: string, help: string, value: number): Metric {
   return { type: "counter", name: `gyre_${name}_total`, help, value };
 }
 
-export function gauge(name: string, help: string, value: number): Metric {
-  return { type: "gauge", name: `gyre_${name}`, help, value };
+export function gauge(name: string, help: string, value: number, labels?: MetricLabels): Metric {
+  return { type: "gauge", name: `gyre_${name}`, help, value, ...(labels && { labels }) };
 }
 
 /** Collects durations for a histogram in seconds. */

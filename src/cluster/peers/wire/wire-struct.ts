@@ -29,6 +29,11 @@ export interface WireField<T> {
   write(value: T): WireValue;
 }
 
+/** The value that a codec or a field reads, so that its declaration need not be repeated as a type. */
+export type Decoded<Codec> = Codec extends WireCodec<infer T> | WireField<infer T>
+  ? Readonly<T>
+  : never;
+
 type Declaration<T> = { readonly [Name in keyof T]-?: WireField<T[Name]> };
 
 // ---- whole requests and responses ----------------------------------------------------------------------------------
