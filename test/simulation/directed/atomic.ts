@@ -152,7 +152,25 @@ export const ATOMIC_SCHEDULES = [
     },
   },
   {
-    // The same without the loss: the promise alone must stop A.
+    // B lacks a write, and C has lost it. While C rebuilds, the two must not make a majority for an add.
+    name: "vote-while-rebuilding",
+    owners: [A, B, C],
+    world: { ...ATOMIC_WORLD, requestTimeoutMs: 1_000 },
+    async play(stage) {
+      const { traffic } = stage;
+      await begin(stage);
+      traffic.lose(votes(A, B));
+      await stage.write([A]);
+      hideRows(stage, A);
+      stage.loseDatabase(C);
+      await stage.allow();
+      traffic.lose(votes(B, A));
+      await stage.beginAtomic(B, { op: "add", by: 1 })();
+      await stage.beginRead(B)();
+    },
+  },
+  {
+    // Like promise-rebuilt without the loss: the promise alone must stop A.
     name: "promise-kept",
     owners: [A, B, C],
     world: ATOMIC_WORLD,

@@ -57,7 +57,7 @@ const BUGS: readonly Mutation[] = [
   {
     name: "a rebuilding owner counts in rounds",
     rule: "Only owners with complete data count",
-    seed: 270,
+    schedule: "vote-while-rebuilding",
     file: TALLY,
     find: "isYes(voter) && voter.vote?.counts !== false",
     replace: "isYes(voter)",

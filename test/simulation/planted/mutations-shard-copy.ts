@@ -193,8 +193,9 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
     also: [
       {
         file: "src/replication/rebalance/orphaned-rows.ts",
-        find: "as Route).owners.writes;",
-        replace: "as Route).owners.writes.slice(-1);",
+        find: "needed, owners, holders: new Set()",
+        replace:
+          "needed, owners: { all: owners.writes.at(-1), writes: owners.writes.slice(-1) }, holders: new Set()",
       },
     ],
   },
