@@ -9,12 +9,14 @@ import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { createClient, type GyreClient } from "../../src/client/client.ts";
-import { DevCluster, freeDevPort, gyreCommand } from "../harness/dev-cluster.ts";
+import { DevCluster, gyreCommand } from "../harness/dev-cluster.ts";
 import { type BrowserPage, CHROMIUM, openPage } from "../support/chromium.ts";
 import { one, userOf } from "../support/page-user.ts";
 
 const MANUAL = resolve(import.meta.dirname, "../../docs/operations");
 const NODES = 6;
+/** That of `npm start`, so that the pictures match the commands beside them. */
+const PORT = 7101;
 const SIZES = { narrow: [390, 780], wide: [1_200, 680] } as const;
 /** Nearly fills the first minute of the charts. */
 const TRAFFIC_MS = 52_000;
@@ -122,11 +124,10 @@ async function captureRegionDown(page: BrowserPage, cluster: DevCluster): Promis
 
 if (CHROMIUM === undefined) throw new Error("Cannot take a screenshot: install Chromium or Chrome");
 const data = mkdtempSync(join(tmpdir(), "gyre-screenshot-"));
-const port = await freeDevPort(NODES);
 const cluster = new DevCluster({
   runtime: "bun",
   data,
-  port,
+  port: PORT,
   nodes: NODES,
   flags: ["--wan", "20"],
 });
