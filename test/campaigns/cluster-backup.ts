@@ -97,7 +97,8 @@ async function backUp(
     for (const prefix of ["added-", REGISTER]) {
       for (const [key, value] of await contentsOf(url, prefix)) before.set(key, value);
     }
-    await gyre(options, source.nodes, "backup", "--cluster", directory, "--url", url);
+    const said = await gyre(options, source.nodes, "backup", "--cluster", directory, "--url", url);
+    if (said.includes("starting over")) faults.push("the backup started over in ring order");
     if (!(await isMoving())) faults.push("the rebalance ended before the backup");
     return before;
   } finally {
@@ -201,7 +202,7 @@ async function gyre(
   { runtime, say }: BackupOptions,
   nodes: ServeCluster["nodes"],
   ...argv: string[]
-): Promise<void> {
+): Promise<string> {
   const nodePeak = () => Math.max(...nodes.map(({ pid }) => peakMib(pid)));
   const nodesBefore = nodePeak();
   const { output, seconds, mib } = await measureCommand(runtime, argv);
@@ -210,6 +211,7 @@ async function gyre(
       ? ""
       : `; that of the largest node rose from ${nodesBefore} to ${nodePeak()} MiB`;
   say(`${output}gyre ${argv[0]}: ${seconds.toFixed(1)} s, peak memory ${mib} MiB${ofNodes}`);
+  return output;
 }
 
 async function main(): Promise<number> {

@@ -39,10 +39,7 @@ export async function fetchPage(
     since === null ? undefined : { since, cursor },
   );
   if (since !== null || !from.startsWith(KEY_ORDER_START)) return await reading;
-  const page = await reading.catch((why) => (isBadRequest(why) ? STARTING_OVER : reading));
-  if (cursor && page.cursor === STARTING_OVER.cursor && page.gaps.length === 0 && !session.isQuiet)
-    await session.platform.stderr.write("starting over in ring order, to rule out gaps\n");
-  return page;
+  return await reading.catch((why) => (isBadRequest(why) ? STARTING_OVER : reading));
 }
 
 async function readPage(body: Uint8Array): Promise<Page> {

@@ -1,6 +1,10 @@
 /** Repeats the reads of a cluster backup until nothing may be missing from them, and reports the success. */
 import { GyreError } from "../../client/contract/errors.ts";
-import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
+import {
+  type BackupPositions,
+  type MemberPositions,
+  STARTING_OVER,
+} from "../../core/records/backup-entry.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { jsonOf } from "../kit/connection.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
@@ -31,15 +35,18 @@ export class CompleteReads {
   }
 
   /** Without `since`, a page of a full backup. */
-  page(
+  async page(
     namespaces: readonly Namespace[],
     cursor: string | null,
     since: MemberPositions | null = null,
   ): Promise<Read<Page>> {
-    return this.#complete(
+    const read = await this.#complete(
       () => fetchPage(this.#session, cursor, since),
       ({ gaps }) => gaps.flatMap((gap) => describeGap(gap, namespaces)),
     );
+    if (cursor !== null && read.value.cursor === STARTING_OVER.cursor && !this.#session.isQuiet)
+      await this.#session.platform.stderr.write("starting over in ring order, to rule out gaps\n");
+    return read;
   }
 
   /** A cluster without tokens has no admin token either, and needs none for a backup. */

@@ -139,6 +139,12 @@ async function* piecesOf(segments: readonly Segment[]): AsyncGenerator<Uint8Arra
   let gathered: Uint8Array[] = [];
   let bytes = 0;
   for (const segment of segments) {
+    // Awaiting each of many short segments would cost more than copying it.
+    if (segment instanceof Uint8Array && bytes + segment.length < PIECE_BYTES) {
+      gathered.push(segment);
+      bytes += segment.length;
+      continue;
+    }
     const parts = segment instanceof Uint8Array ? [segment] : readSegment(segment);
     for await (const part of parts) {
       gathered.push(part);

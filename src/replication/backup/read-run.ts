@@ -32,7 +32,6 @@ export function runReader(r: WindowDeps, trees: Trees): RunReader {
       rowsMax: r.runRows ?? (isAhead ? BACKUP_NODE_ROWS_MIN : request.rowsMax),
       isNeeded: () => owned || mayHoldOthers(r, trees, layout),
       rangeAfter,
-      heads: (from, limit) => scan(r, from, limit, false).rows,
       scan: (from, limit) => {
         const found = scan(r, from, limit, senders[0] === r.self);
         if (count?.add(from, found, r.store.usage().rows) === false) isBehind = true;

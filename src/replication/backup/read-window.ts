@@ -16,7 +16,7 @@ import type { PositionCursor, RowRange } from "../../env/disk.ts";
 import type { PlacedRow, PositionScanResponse } from "../../storage/contract/record-store.ts";
 import type { Needs } from "../replica/context.ts";
 import { hintTarget } from "../replica/hint-rows.ts";
-import { COLD_SLICE_ROWS, committed, fetchBodies, keyOf, noteUnreadable } from "../replica/rows.ts";
+import { bytesOutside, committed, fetchBodies, keyOf, noteUnreadable } from "../replica/rows.ts";
 import {
   compareCursors,
   earlier,
@@ -50,8 +50,6 @@ export type RowScan = Pick<PositionScanResponse, "rows" | "next">;
 interface RowOrder extends Pick<WindowRequest, "after" | "rowsMax"> {
   isNeeded?(): boolean;
   rangeAfter(after: PositionCursor): RowRange;
-  /** For a range that does not fetch the bodies outside its rows. */
-  heads?(after: PositionCursor, limit: number): readonly PlacedRow[];
   scan(after: PositionCursor, limit: number): RowScan;
 }
 
@@ -92,25 +90,37 @@ export async function readWindow(
     reads.push(await readTable(hints, request, bytesMax, rows));
   }
   const hasMoreHints = reads.some(({ end }) => end !== null);
-  const ahead = r.store.readAhead.window();
-  const table = async (after: PositionCursor, limit: number): Promise<Slice> => {
-    await ahead.fill(order.rangeAfter(after), limit);
-    const take = (rows: number): number => ahead.take(Math.min(rows, limit));
-    const fetched = order.heads && r.store.readAhead.isActive ? take(COLD_SLICE_ROWS) : 0;
-    if (fetched > 0) {
-      const heads = r.scheduler.timed("backup", () => order.heads?.(after, fetched) ?? []);
-      const sent = heads.filter((row) => contentOf(r, layout, request, row) === "values");
-      await fetchBodies(r, sent);
-    }
-    return backupSlice(r, (fitting) =>
-      rowSlice(r, layout, request, order.scan(after, fetched || take(fitting))),
-    );
-  };
+  const table = rowSlices(r, layout, request, order);
   if (order.isNeeded?.() ?? true) reads.push(await readTable(table, order, bytesMax, rows));
   const end = reads.map(({ end }) => end).reduce((a, b) => earlier(a, b, compareCursors), null);
   const usedPercent = Math.ceil(100 * Math.max(0, ...reads.map(({ used }) => used)));
   const rebuilding = wasRebuilding || isRebuilding(r) || reads.some(({ isDamaged }) => isDamaged);
   return { rows, end, usedPercent, rebuilding, lacking, hasMoreHints };
+}
+
+function rowSlices(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  request: WindowRequest,
+  order: RowOrder,
+): (after: PositionCursor, limit: number) => Promise<Slice> {
+  const ahead = r.store.readAhead.window();
+  const needsBody = (row: PlacedRow): boolean =>
+    contentOf(r, layout, request, row) === "values" && bytesOutside(row) > 0;
+  return async (after, limit) => {
+    const range = order.rangeAfter(after);
+    await ahead.fill(range, limit);
+    // A range of the ring has fetched its bodies too.
+    const isCold = "namespace" in range && r.store.readAhead.isActive;
+    const found = await backupSlice(r, (fitting) => {
+      const scan = order.scan(after, ahead.take(Math.min(fitting, limit)));
+      return isCold && scan.rows.some(needsBody) ? scan.rows : rowSlice(r, layout, request, scan);
+    });
+    if ("next" in found) return found;
+    await fetchBodies(r, found.filter(needsBody), request.bytesMax);
+    // The rows may have changed meanwhile.
+    return backupSlice(r, () => rowSlice(r, layout, request, order.scan(after, found.length)));
+  };
 }
 
 /** Reads durable rows when the scheduler allows it. */

@@ -3,7 +3,7 @@ import { utf8Decode } from "../../core/base/bytes.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
-import { INLINE_BYTES_MAX } from "../../core/base/limits.ts";
+import { INLINE_BYTES_MAX, LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import { recordDescends } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -55,17 +55,26 @@ export async function committedScan<T>(
   return isRolledBack ? scan((read) => committed(r, read)) : result;
 }
 
-/** The rows of a slice whose bodies are read ahead. */
-export const COLD_SLICE_ROWS = 128;
+/** The size of a body that lies outside its row, where the read-ahead of a range of keys misses it; or else 0. */
+export function bytesOutside(row: PlacedRow | RunRow): number {
+  if (!("head" in row) || row.body?.length) return 0;
+  const bytes = decodeHead(row.head).siblings.reduce((sum, { valueBytes }) => sum + valueBytes, 0);
+  return bytes > INLINE_BYTES_MAX ? bytes : 0;
+}
 
-/** Reads ahead the bodies that lie outside their rows, and so not in key order. */
+/** Reads those bodies ahead, as far as they fit a response. */
 export function fetchBodies(
   r: Needs<"env" | "store">,
   rows: readonly (PlacedRow | RunRow)[],
+  bytesMax: number,
 ): Promise<void> {
-  const bytesOf = (head: Uint8Array): number =>
-    decodeHead(head).siblings.reduce((sum, { valueBytes }) => sum + valueBytes, 0);
-  const outside = rows.filter((row) => "head" in row && bytesOf(row.head) > INLINE_BYTES_MAX);
+  let bytesLeft = bytesMax;
+  const outside = rows.filter((row) => {
+    const bytes = bytesLeft > 0 ? bytesOutside(row) : 0;
+    // A large value is a file, and its body only names it.
+    if (bytes <= LARGE_VALUE_BYTES) bytesLeft -= bytes;
+    return bytes > 0;
+  });
   return r.store.readAhead.rows(outside, "read", (row) => keyOf(r, row.namespace, row.keyBytes));
 }
 

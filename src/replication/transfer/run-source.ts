@@ -7,13 +7,14 @@ import type { Work } from "../../env/scheduler.ts";
 import { isDamage } from "../../env/sqlite.ts";
 import type { RowName, Run, RunRow, RunScan } from "../../storage/contract/record-store.ts";
 import { notReady } from "../messages/refusals.ts";
-import { COLD_SLICE_ROWS, committedScan, fetchBodies } from "../replica/rows.ts";
+import { committedScan, fetchBodies } from "../replica/rows.ts";
 import { shardsOf } from "../replica/shard-set.ts";
 import { FIRST_ROW, type RunPage, type RunRequest } from "./row-run.ts";
 import { refuseIfStopping, type TransferParts } from "./transfer-parts.ts";
 
 /** A stream that was evicted begins again where its requester says. */
 const STREAMS_MAX = 64;
+const COLD_SLICE_ROWS = 128;
 
 type Wanted = Omit<RunRequest, "layoutVersion" | "stream">;
 
@@ -82,7 +83,7 @@ export function readRun(
         const isCold = content === "bodies" && r.store.readAhead.isActive;
         const fetched = isCold ? ahead.take(COLD_SLICE_ROWS) : 0;
         const heads = (): Run => r.store.scanRun({ ...scan, limit: fetched, content: "heads" });
-        if (isCold) await fetchBodies(r, r.scheduler.timed(work, heads).rows);
+        if (isCold) await fetchBodies(r, r.scheduler.timed(work, heads).rows, bytesLeft);
         const slice = (fitting: number): Run | Promise<Run> => {
           refuseIfStopping({ isStopping });
           return read(() => r.store.scanRun({ ...scan, limit: fetched || ahead.take(fitting) }));

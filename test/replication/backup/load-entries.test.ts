@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { joinBytes, utf8Encode } from "../../../src/core/base/bytes.ts";
 import { backupTombstone, encodeBackupEntry } from "../../../src/core/records/backup-entry.ts";
+import { withoutValues } from "../../../src/core/records/record.ts";
 import { ByteStream } from "../../../src/env/byte-stream.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { LargeCluster } from "../../support/large-cluster.ts";
@@ -54,4 +55,18 @@ test("owners that take no runs get single writes", async () => {
   for (const at of [1, 2]) cluster.released.add(cluster.node(at).id);
   expect(await load(cluster, 4)).toBe("ok");
   expect(rowsIn(cluster)).toEqual([KEYS, KEYS, KEYS, 0, 0, 0]);
+});
+
+test("a present value that cannot be fetched does not stop a restore", async () => {
+  const cluster = threeOwners();
+  await cluster.put(0, "k0", "lost", { consistency: { level: "all" } });
+  for (const { store } of cluster.nodes.slice(0, 3)) {
+    const read = store.read.bind(store);
+    store.read = (key) => {
+      const found = read(key);
+      return found.state === "record" ? { ...found, record: withoutValues(found.record) } : found;
+    };
+  }
+  expect((await cluster.get(4, "k0")).status).toBe("quorum-not-reached");
+  expect(await load(cluster, 4)).toBe("ok");
 });
