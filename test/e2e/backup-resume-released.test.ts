@@ -66,7 +66,7 @@ describe.skipIf(released === null)("an interrupted backup", () => {
     await interrupt(today, "new");
     await expect(resume(old, "new")).rejects.toThrow("choose a new directory");
     await cluster.node(0).stop();
-    await cluster.node(0).start();
+    await cluster.restart(0);
     expect((await resume(today, "new")).stderr).not.toContain("starting over");
     expect(JSON.parse((await run(old, "verify", "new")).stdout)).toMatchObject({ keys: KEYS });
   });

@@ -424,6 +424,28 @@ describe("orphaned rows", () => {
     for (const i of [1, 2, 3]) expect(rowsAt(i, 2)).toBe(ROWS);
   });
 
+  test("are compared as a run, and only those that differ are looked up", async () => {
+    const { store, handlers, replication } = c.node(1);
+    const keys = Array.from({ length: ROWS }, (_, i) => `k${i}`).sort();
+    const keyAt = (at: number) => c.key(keys[at] as string);
+    const head = (counter: number) => encodeHead(recordOf(hasher, counter, "v"));
+    const flat = keys.slice(0, 600).flatMap((key, at) => [1, key, head(at === 7 ? 2 : 1)]);
+    store.rows.delete(keyAt(100).id);
+    store.unreadable.add(keyAt(200).id);
+    replication.replica.merge(keyAt(300), recordOf(hasher, 2, "newer"));
+    replication.replica.merge(c.key(`${keys[400]}-new`), recordOf(hasher, 1, "v"));
+    store.commit();
+    const [peek, lookedUp] = [store.peek.bind(store), [] as number[]];
+    store.peek = (key) => {
+      lookedUp.push(keys.indexOf(key.text));
+      return peek(key);
+    };
+    const context = { from: c.node(0).id, timeoutMs: 1_000, diesMs: MESSAGE_LIFE_MS };
+    const response = handlers.manyHeldRows?.([ring.document.version, flat], context);
+    expect(await c.settle(Promise.resolve(response))).toEqual([7, 100, 200]);
+    expect(lookedUp).toEqual([7, 100, 200, 300]);
+  });
+
   test("are not confirmed by an owner whose shards move while it checks them", async () => {
     const rows = Array.from({ length: 600 }, (_, i) => c.node(1).store.rows.get(c.key(`k${i}`).id));
     const flat = rows.flatMap((row) => (row ? [1, row.key.text, encodeHead(row.record)] : []));
