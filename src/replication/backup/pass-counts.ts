@@ -93,7 +93,11 @@ export class PassCounts {
     if (known === undefined && compareKeys(after, BEFORE_ALL) > 0) return undefined;
     this.#counts.delete(name);
     this.#counts.set(name, known ?? new PassCount());
-    if (known === undefined) this.#save();
+    if (known !== undefined) return known;
+    // Finished passes release the rows of their last page.
+    for (const count of this.#counts.values())
+      if (count.through === AFTER_ALL) count.begin(AFTER_ALL);
+    this.#save();
     return this.#counts.get(name);
   }
 

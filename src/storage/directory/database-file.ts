@@ -1,7 +1,12 @@
 import { utf8Decode } from "../../core/base/bytes.ts";
 import type { Files } from "../../env/files.ts";
 import { SqliteError } from "../../env/sqlite.ts";
-import { NODE_META, RESTORED_MARK, RESTORED_META } from "../contract/meta-names.ts";
+import {
+  BACKUP_PASSES_META,
+  NODE_META,
+  RESTORED_MARK,
+  RESTORED_META,
+} from "../contract/meta-names.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { openLogFile, persistLog } from "../sqlite/log-file.ts";
 import { openSqliteDisk } from "../sqlite/open-sqlite-disk.ts";
@@ -175,6 +180,7 @@ export class DatabaseFile {
       disk.abandon();
       return this.#openExisting(state);
     }
+    if (!isTrusted && (isSound || !mayDiscard)) this.#write(() => forgetBackups(disk));
     // The running node repairs the pointer map. If it stops first, the next start must find the damage again.
     if (disk.isPointerMapDamaged) disk.suspect();
     else this.#nextStart.clearCheck();
@@ -428,4 +434,12 @@ class Evidence {
       if (this.#files.exists(file)) this.#files.rename(file, aside + suffix);
     }
   }
+}
+
+/** A repair or a new row count may conceal that rows were hidden from a running backup. */
+function forgetBackups(disk: SqliteDisk): void {
+  if (disk.getMeta(BACKUP_PASSES_META) === undefined) return;
+  disk.begin(true);
+  disk.deleteMeta(BACKUP_PASSES_META);
+  disk.commit();
 }

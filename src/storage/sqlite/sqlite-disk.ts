@@ -9,7 +9,6 @@ import {
   type SideRow,
 } from "../../env/disk.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
-import { BACKUP_PASSES_META } from "../contract/meta-names.ts";
 import { SqlitePages } from "../read-ahead/sqlite-pages.ts";
 import { isDamage, MalformedRows } from "../repair/malformed-rows.ts";
 import { isSpillFailure } from "../repair/spill.ts";
@@ -291,8 +290,6 @@ export class SqliteDisk implements Disk {
     if (counted === null) return false;
     this.#space.isPointerMapDamaged = counted.isPointerMapDamaged;
     this.begin(true);
-    // The repair or the new count may conceal that rows were hidden from a backup.
-    this.deleteMeta(BACKUP_PASSES_META);
     this.#counter.count(counted, commits);
     this.commit();
     return true;

@@ -19,8 +19,8 @@ export function packedSql(where: string, content: "heads" | "bodies"): string {
       ${content === "bodies" ? blob("body") : "x''"} AS b FROM record WHERE ${where} ORDER BY key LIMIT ? + 0)`;
 }
 
-/** The rows are views of one buffer. `get` looks up the heads that were left out. */
-export function unpackRows(namespace: number, packed: SqlRow, get: SqliteStatement): DiskRow[] {
+/** The rows are views of one buffer. `heads` looks up the heads that were left out. */
+export function unpackRows(namespace: number, packed: SqlRow, heads: SqliteStatement): DiskRow[] {
   const numbers = (JSON.parse(`[${packed["numbers"] ?? ""}]`) as number[]).values();
   const bytes = bytesOf(packed["bytes"]);
   let end = 0;
@@ -33,7 +33,7 @@ export function unpackRows(namespace: number, packed: SqlRow, get: SqliteStateme
   for (const position of numbers) {
     const sequence = numbers.next().value as number;
     const [key, column, body] = [nextBytes(), nextBytes(), nextBytes()];
-    const whole = column.length > 0 ? column : get.get(namespace, key)?.["head"];
+    const whole = column.length > 0 ? column : heads.get(namespace, key)?.["head"];
     const { headSum, minted, head } = unpackHead(whole);
     rows.push({ namespace, key, position, sequence, headSum, minted, head, body });
   }

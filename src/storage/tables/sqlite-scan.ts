@@ -22,7 +22,7 @@ export function scanKeys(statements: Statements, range: DiskScan): DiskRowHead[]
   }
   if (range.end === null && !range.reverse && range.limit >= PACKED_ROWS_MIN) {
     const packed = statements.scanPacked.get(range.namespace, range.start, range.limit);
-    return unpackRows(range.namespace, packed as SqlRow, statements.get);
+    return unpackRows(range.namespace, packed as SqlRow, statements.getHead);
   }
   const statement = statements.scan[
     (range.reverse ? 2 : 0) + (range.end === null ? 0 : 1)
@@ -48,7 +48,7 @@ export function scanMasked(statements: Statements, range: MaskedScan): DiskRow[]
   const { namespace, start, end, mask, limit } = range;
   const width = RING_POSITIONS / mask.length;
   const packed = statements.scanMasked.get(namespace, start, end, mask, width, limit);
-  return unpackRows(namespace, packed as SqlRow, statements.get);
+  return unpackRows(namespace, packed as SqlRow, statements.getHead);
 }
 
 /** @throws SqliteError "disordered" if a corrupt row has misled the search. */

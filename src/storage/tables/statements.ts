@@ -9,6 +9,8 @@ export interface Statements {
   readonly commit: SqliteStatement;
   readonly rollback: SqliteStatement;
   readonly get: SqliteStatement;
+  /** Leaves the body unread, which may be malformed. */
+  readonly getHead: SqliteStatement;
   readonly size: SqliteStatement;
   readonly put: SqliteStatement;
   readonly delete: SqliteStatement;
@@ -86,6 +88,7 @@ export function prepareStatements(database: SqliteDatabase): Statements {
     get: database.prepare(
       "SELECT place, sequence, head, body FROM record WHERE namespace = ? AND key = ?",
     ),
+    getHead: database.prepare("SELECT head FROM record WHERE namespace = ? AND key = ?"),
     size: database.prepare(
       `SELECT length(head) - ${LOCAL_BYTES} + ${bodyBytesIn("record")} AS bytes FROM record
        WHERE namespace = ? AND key = ?`,
