@@ -193,7 +193,7 @@ function orphanedRowLines({ members }: ChangeView): readonly string[] {
     .filter(({ leftOvers: orphanedRows }) => orphanedRows > 0)
     .map(({ id, leftOvers: orphanedRows }) => {
       const rows = counted(orphanedRows, "row");
-      return `${idPrefix(id)} still has ${rows} of shards that have moved. It drops them once the new owners have them\n`;
+      return `${idPrefix(id)} still has ${rows} of shards that have moved. It drops them after the last round at the latest\n`;
     });
 }
 

@@ -116,6 +116,7 @@ export class OrphanedRows implements Worker {
       const isMany = (rows: number): boolean =>
         rows >= Math.max(r.runRows ?? ORPHANED_ROWS_AT_ONCE, r.store.usage().rows / RUN_SPARSEST);
       if (isMany(this.#rows)) {
+        if (mayWaitForLastRound(this.#parts, layout)) return REST_MS;
         await this.#handOverInKeyOrder(layout);
         if (this.#isOver(layout)) return 1;
         await inTurns(r.env.clock, this.#check(layout));
@@ -330,6 +331,20 @@ export class OrphanedRows implements Worker {
     if (failure === null) this.#failures.delete(owner);
     else this.#failures.set(owner, failure);
   }
+}
+
+/**
+ * A pass after each round would rewrite most pages of the table each time, and slow down the next copy. But a node that
+ * is full or receives shards needs the space.
+ */
+function mayWaitForLastRound({ r }: TransferParts, layout: ActiveLayout): boolean {
+  const round = layout.document.change?.round;
+  if (!round || r.store.isTight) return false;
+  for (const [policy, shards] of Object.entries(round.next))
+    for (const [partition, next] of shards)
+      if (next.includes(r.self) && !layout.owners(policy, partition).writes[0].includes(r.self))
+        return false;
+  return true;
 }
 
 /** REQUIRES: the key's namespace exists. */

@@ -2,7 +2,9 @@
 
 import { beforeEach, describe, expect, test } from "bun:test";
 import { PeerError, type WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
+import type { PartitionId } from "../../../src/core/base/ids.ts";
 import { COPY_ROW_BYTES, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
+import { begunRound } from "../../../src/core/rebalance/round-steps.ts";
 import { encodeHead } from "../../../src/core/records/record-codec.ts";
 import { sleep } from "../../../src/env/worker.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
@@ -384,6 +386,29 @@ describe("orphaned rows", () => {
     expect(await handOver()).toBe(IDLE_SLICE_ROWS);
     expect(c.node(0).store.rows.size).toBe(0);
     expect(c.node(0).sent.length).toBeLessThanOrEqual(9);
+  });
+
+  test("wait while another round is under way, and go after it", async () => {
+    c.node(0).store.isTight = false;
+    ring.begin([1, 2]);
+    ring.adopt();
+    await handOver();
+    expect(c.node(0).store.rows.size).toBe(ROWS);
+    ring.giveUp();
+    ring.adopt();
+    await handOver();
+    expect(c.node(0).store.rows.size).toBe(0);
+  });
+
+  test.each(["is full", "gets a shard"])("do not wait on a node that %s", async (reason) => {
+    const isFull = reason === "is full";
+    const next = (isFull ? [1, 2] : [0, 1, 2]).map((index) => c.node(index).id);
+    const moving = { default: new Map([[0 as PartitionId, next]]) };
+    c.node(0).store.isTight = isFull;
+    ring.decide(begunRound(ring.document, moving, "a".repeat(64)));
+    ring.adopt();
+    await handOver();
+    expect(c.node(0).shardTransfer.worker.work().orphanedRows).toBe(0);
   });
 
   test("are read in key order", async () => {
