@@ -65,8 +65,10 @@ export async function copyToFourth(cluster: Cluster): Promise<Figures> {
     return Boolean(plan);
   });
   const rows = (): Promise<number> => fourth.metric("rows");
+  // The layout is also stable between two rounds.
   const isStable = async (): Promise<boolean> =>
-    JSON.parse((await first.request("/v1/cluster")).text).layout.state === "stable";
+    JSON.parse((await first.request("/v1/cluster")).text).layout.state === "stable" &&
+    JSON.parse((await first.request("/v1/cluster/change")).text).unitsLeft === 0;
   return measure(cluster, async () => {
     const { ok, text } = await first.request("/v1/cluster/apply", { plan });
     assert.ok(ok, `Cannot apply the plan: ${text}`);
