@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { BACKUP_PASSES_META } from "../../../src/storage/contract/meta-names.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -96,6 +97,33 @@ for (const driver of await sqliteDrivers()) {
       ]);
       expect(forgotten).toBe(false);
       expect(readFileSync(join(path, "gyre.db"))).toHaveLength(before.length);
+    });
+
+    /** Gives the header a list of free pages that begins past the end of the file. */
+    function breakFreeList(bytes: Buffer): void {
+      bytes.writeUInt32BE(bytes.length, 32);
+      bytes.writeUInt32BE(1, 36);
+    }
+
+    test.each([
+      ["no other damage", nothing, true],
+      ["a broken page", breakPage, false],
+      ["a broken list of free pages", breakFreeList, false],
+    ])("makes an only copy with %s forget its running backups", (_, damage, isWhole) => {
+      const passes = new Uint8Array([1]);
+      fill();
+      run(({ store }) => store.setMetaSoon(BACKUP_PASSES_META, passes), true);
+      change(flipValue);
+      run((bench) => {
+        expect(bench.store.meta.get(BACKUP_PASSES_META)).toEqual(passes);
+        meetIt(bench);
+      }, true);
+      change(damage);
+      const { events } = run(({ store, values }) => {
+        expect(store.meta.get(BACKUP_PASSES_META)).toBeUndefined();
+        expect(values(name(8))).toEqual([textOf(8)]);
+      }, true);
+      expect(events[0]).toEqual(["database-checked", isWhole]);
     });
 
     test("reveals a broken page that no read has hit: the node rebuilds from co-owners", () => {
