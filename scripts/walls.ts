@@ -44,7 +44,7 @@ function main(): void {
     for (const plant of all) writeFileSync(join(copy, plant.file), plant.text);
     const reports = {
       tsc: reportOfTsc(copy),
-      biome: reportOfBiome(copy),
+      biome: reportOfBiome(copy, all),
       knip: reportOfKnip(copy),
       tidy: reportOfTidy(copy),
     };
@@ -96,8 +96,9 @@ function reportOfTsc(copy: string): Report {
     .map((line) => line.replace(/^([^(]+)\(\d+,\d+\): /, "$1: "));
 }
 
-function reportOfBiome(copy: string): Report {
-  const { stdout } = run(copy, "biome", ["check", "--reporter=github", "--max-diagnostics=none"]);
+function reportOfBiome(copy: string, plants: readonly Plant[]): Report {
+  const flags = ["--reporter=github", "--max-diagnostics=none"];
+  const { stdout } = run(copy, "biome", ["check", ...flags, ...plants.map(({ file }) => file)]);
   return [...stdout.matchAll(/^::error title=([^,]+),file=([^,]+),/gm)].map(
     ([, rule, file]) => `${relative(copy, file ?? "")}: ${rule}`,
   );
