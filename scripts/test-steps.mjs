@@ -18,21 +18,27 @@ const DENO = ["deno", "run", "-A"];
 
 /** Unit tests of the adapters, which differ from one runtime to the next. */
 const ADAPTER_TESTS = ["test/contract/", "test/runtime/"];
-/** The storage drivers, and one file that Bun skips. The browser tests, which Bun skips too, are left to `full`. */
-const QUICK_ON_NODE = ["test/contract/", "test/released/public-names.test.ts"];
+/** The storage drivers. The other tests that Bun skips are left to `full`. */
+const QUICK_ON_NODE = ["test/contract/"];
 /** These use no platform API, and the simulator runs their code on Node. The gate runs them only on Bun. */
-const ONLY_ON_BUN = ["test/cluster/", "test/replication/"];
+const ONLY_ON_BUN = ["test/cluster/", "test/replication/", "test/service/", "test/simulation/"];
 /** These check the repository's text, so a second runtime would only repeat them. */
-const TEXT_TESTS = ["test/documents.test.ts", "test/simulation/planted/", "test/tidy.test.ts"];
+const TEXT_TESTS = ["test/documents.test.ts", "test/tidy.test.ts"];
 /** Long unit tests of files and sockets. `full` runs them on Bun and on Node. */
 const SLOW_ON_BOTH = [
   "test/cli/entry.test.ts",
+  "test/full-disk-reads.test.ts",
   "test/released/released-data.test.ts",
+  "test/runtime/bucket-fetch.test.ts",
+  "test/runtime/drain.test.ts",
   "test/runtime/embedded.test.ts",
   "test/runtime/https.test.ts",
   "test/runtime/peer-tls.test.ts",
+  "test/runtime/platform-spawn.test.ts",
   "test/runtime/warm-up.test.ts",
   "test/storage/kill.test.ts",
+  "test/storage/rows/namespace-sizes.test.ts",
+  "test/storage/space/database-renewal.test.ts",
 ];
 /** Exhaustive or long unit tests of logic. `full` runs them on Bun. */
 const SLOW_ON_BUN = [
@@ -40,30 +46,49 @@ const SLOW_ON_BUN = [
   "test/adapters/keyspace.test.ts",
   "test/adapters/large-values.test.ts",
   "test/cli/backup/cluster-backup.test.ts",
+  "test/cli/backup/restorable-points.test.ts",
+  "test/cli/bench/bench.test.ts",
   "test/cli/bulk/export.test.ts",
   "test/cli/bulk/long-values.test.ts",
+  "test/cli/doctor/can-stop.test.ts",
   "test/cli/doctor/doctor.test.ts",
   "test/cli/restore/restore-points.test.ts",
+  "test/cli/sources/workers-kv.test.ts",
+  "test/client/coalesce-differential.test.ts",
   "test/client/list-values.test.ts",
+  "test/client/lock.test.ts",
+  "test/client/prefix-model.test.ts",
+  "test/client/rate-limit-keys.test.ts",
   "test/cluster/layout/admission.test.ts",
   "test/cluster/layout/join-outlook.test.ts",
   "test/cluster/layout/layout-decisions.test.ts",
   "test/cluster/members/link-monitor.test.ts",
   "test/cluster/members/liveness.test.ts",
   "test/cluster/members/membership-chaos.test.ts",
+  "test/cluster/rebalance/driver.test.ts",
   "test/cluster/rebalance/orders.test.ts",
   "test/cluster/rebalance/stalls.test.ts",
+  "test/cluster/settings/namespace-kinds.test.ts",
+  "test/cluster/settings/settings.test.ts",
+  "test/cluster/usage/usage-poll.test.ts",
   "test/deploy/deploy.test.ts",
   "test/deploy/kubernetes.test.ts",
   "test/fuzz/fuzz.test.ts",
+  "test/properties/placement.test.ts",
   "test/replication/anti-entropy/anti-entropy.test.ts",
   "test/replication/anti-entropy/huge-partition-key.test.ts",
   "test/replication/backup/increment-page.test.ts",
   "test/replication/bulk/large-batches.test.ts",
+  "test/replication/list/list.test.ts",
+  "test/replication/reaping/expired-values.test.ts",
+  "test/replication/reaping/quiet-tracker.test.ts",
   "test/replication/transfer/bulk-transfer.test.ts",
   "test/replication/watch/hub.test.ts",
   "test/replication/watch/narrow.test.ts",
   "test/resizing.test.ts",
+  "test/service/admission/standing-queue.test.ts",
+  "test/service/namespace-limiter.test.ts",
+  "test/simulation/founding/founding.test.ts",
   "test/storage/directory/crash-points.test.ts",
   "test/storage/repair/key-order.test.ts",
 ];
@@ -96,15 +121,13 @@ const LONG_E2E_FILES = [
   "test/e2e/backups-during-rebalance.test.ts",
   "test/e2e/documented-ring.test.ts",
   "test/e2e/kubernetes.test.ts",
+  "test/e2e/package.test.ts",
 ];
 /**
  * Likewise single tests, by patterns for their names. A shorter test of the same subject stays in the gate.
  * A test that stores data for the later tests of its file cannot be listed here.
  */
 const LONG_E2E_TESTS = [
-  "the package installs from the repository's git URL",
-  "does so on Node 22",
-  "loads a working client in Jest",
   "a rolling restart on (bun|deno)",
   "loses no acknowledged write of three nodes",
   "is never served, and repaired from the others",
@@ -113,6 +136,7 @@ const LONG_E2E_TESTS = [
   "never see more than two siblings in 10000 rewrites",
   "lose no large value, and tear none",
   "large values on bun",
+  "at a node of version 0.2.0 it asks for an upgrade",
 ];
 /** The gate upgrades from the oldest release and from the newest. It still opens the data of all (test/released/). */
 const MIDDLE_UPGRADES = ["a cluster of 0.[23].0(.watch)? is upgraded"];
@@ -160,7 +184,7 @@ export const STEPS = {
   walls: { command: ["node", "scripts/walls.ts"], count: countLastLine, ...LOW_PRIORITY },
   work: { command: ["node", "test/work/main.ts"], count: countLastLine },
   "sim-quick": {
-    command: [...SIMULATE, "--profile", "smoke", "--seeds", "40", "--jobs", "1"],
+    command: [...SIMULATE, "--profile", "smoke", "--seeds", "20", "--jobs", "1"],
     count: countLastLine,
   },
   sim: {
@@ -177,7 +201,7 @@ export const STEPS = {
   "e2e-upgrade": e2e("e2e-upgrade", UPGRADE_E2E),
   "e2e-upgrade-short": e2e("e2e-upgrade-short", UPGRADE_E2E, MIDDLE_UPGRADES),
   conformance: {
-    command: ["node", "scripts/conformance.mjs", "--short"],
+    command: ["node", "scripts/conformance.mjs", "--short", "--runtime", "node"],
     count: countLastLine,
     ...BUNDLED,
   },
