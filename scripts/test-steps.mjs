@@ -21,7 +21,7 @@ const ADAPTER_TESTS = ["test/contract/", "test/runtime/"];
 /** The storage drivers. The other tests that Bun skips are left to `full`. */
 const QUICK_ON_NODE = ["test/contract/"];
 /** These use no platform API, and the simulator runs their code on Node. The gate runs them only on Bun. */
-const ONLY_ON_BUN = ["test/cluster/", "test/replication/", "test/service/", "test/simulation/"];
+const ONLY_ON_BUN = ["test/cluster/", "test/replication/", "test/simulation/"];
 /** These check the repository's text, so a second runtime would only repeat them. */
 const TEXT_TESTS = ["test/documents.test.ts", "test/tidy.test.ts"];
 /** Long unit tests of files and sockets. `full` runs them on Bun and on Node. */
@@ -184,7 +184,7 @@ export const STEPS = {
   walls: { command: ["node", "scripts/walls.ts"], count: countLastLine, ...LOW_PRIORITY },
   work: { command: ["node", "test/work/main.ts"], count: countLastLine },
   "sim-quick": {
-    command: [...SIMULATE, "--profile", "smoke", "--seeds", "20", "--jobs", "1"],
+    command: [...SIMULATE, "--profile", "smoke", "--seeds", "40", "--jobs", "1"],
     count: countLastLine,
   },
   sim: {
