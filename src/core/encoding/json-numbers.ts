@@ -42,8 +42,8 @@ export class WrittenNumber extends Number {
  */
 export type KeptNumbers = "value" | "notation";
 
-/** Most texts have no number that needs preserving, and parse three times as fast without a reviver. */
-const MAY_BE_KEPT = /[\d.]{16}|\d[.eE]|-0/;
+/** A reviver makes parsing three times as slow. The delimiters keep the digits of hashes and base64 from matching. */
+const MAY_BE_KEPT = /(?:^|[:,[])\s*(?=-0|-?\d{16}|-?\d+[.eE])[-+.\deE]+\s*(?:$|[,\]}])/;
 
 /**
  * Like JSON.parse. If the runtime does not expose source text (older browsers), all numbers are plain.

@@ -24,6 +24,24 @@ const OTHER_NOTATION = [
 const PLAIN = ["0", "-1", "42", "0.5", "9007199254740992", "1e+21", "1e-7", "5e-324"];
 
 describe("parseJson", () => {
+  test("finds a number between any delimiters and white space", () => {
+    const places = ["#", " # ", "[#]", "[\n#\r,1]", '["a",\t# ]', '{"a": #,"b":1}', '{"a":#\n}'];
+    for (const number of ["-0", "1.0", "-1E+3", "1e-2", "9007199254740993", "-9007199254740993"])
+      for (const text of places.map((place) => place.replace("#", number)))
+        expect(JSON.stringify(parseJson(text, "notation"))).toBe(text.replace(/\s/g, ""));
+  });
+
+  test("needs no reviver for the digits of keys, hashes and base64", () => {
+    const text = '[{"key":"user:1e5","etag":"1234567890123456","context":"a-0b7E","status":200}]';
+    const { parse } = JSON;
+    JSON.parse = (...given) => given;
+    try {
+      expect(parseJson(text, "notation")).toEqual([text]);
+    } finally {
+      JSON.parse = parse;
+    }
+  });
+
   test("preserves every number as written, wherever it appears", () => {
     for (const number of [...BEYOND, ...OTHER_NOTATION, ...PLAIN]) {
       for (const text of [number, `[${number},"${number}",{"n":[${number}]}]`, `{"n":${number}}`])
