@@ -6,7 +6,7 @@
  *
  * docs/development/benchmarks.md describes the method. It needs Linux, and a C compiler for `cold`.
  */
-import { existsSync, mkdirSync, statfsSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, statfsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -22,6 +22,7 @@ import { brokenLimits, cellsOf, type Figures, type Result, TITLES } from "./repo
 
 const AT_EACH_SIZE = ["rebuild", "restart", "backup", "add", "restore"] as const;
 const PHASES = [...AT_EACH_SIZE, "cold", "far"] as const;
+type Phases = readonly (typeof PHASES)[number][];
 const FAR_ROUND_TRIP_MS = 200;
 /** A key's share of one database or backup, with a margin. */
 const FILE_BYTES_PER_KEY = 480;
@@ -47,7 +48,7 @@ const values = await readCommandLine({
       type: "choices",
       of: PHASES,
       default: PHASES.join(),
-      description: "Phases. restore includes backup, and far includes rebuild",
+      description: "Phases. restore includes backup unless one was kept, and far includes rebuild",
     },
     runtime: {
       type: "choice",
@@ -58,7 +59,7 @@ const values = await readCommandLine({
     filled: {
       type: "text",
       hint: "DIR",
-      description: "Keep the filled databases here, and reuse them",
+      description: "Keep the filled databases and their backups here, and reuse them",
     },
     port: { type: "count", default: 7900, description: "First of the 100 ports used" },
   },
@@ -122,17 +123,10 @@ async function verifyAndRemove(
 }
 
 /** The phases share one cluster, because each start of a node walks all its rows. */
-async function measureSize(
-  template: Template,
-  only: readonly (typeof PHASES)[number][],
-): Promise<void> {
-  if (!AT_EACH_SIZE.some((phase) => only.includes(phase))) return;
+async function measureFilled(template: Template, only: Phases, backup: string): Promise<void> {
   const { keys } = template;
-  const backups = new Workspace();
-  const folder = join(backups.path, "backup");
   const cluster = await filledCluster(template, values);
   const [, , third] = cluster.members;
-  const hasBackup = only.includes("backup") || only.includes("restore");
   await cluster.start();
   if (only.includes("rebuild")) {
     report("rebuild", keys, await rebuild(cluster, keys, []));
@@ -140,21 +134,31 @@ async function measureSize(
   }
   if (only.includes("restart")) report("restart", keys, await restart(cluster, keys));
   if (!third.server.isRunning) await third.start();
-  if (hasBackup) report("backup", keys, await backUp(cluster, keys, folder));
+  if (only.includes("backup")) {
+    rmSync(backup, { recursive: true, force: true });
+    report("backup", keys, await backUp(cluster, keys, backup));
+  }
   if (only.includes("add")) {
     report("add: copy", keys, await copyToFourth(cluster));
     report("add: cleanup", keys, await cleanUp(cluster, keys));
   }
   await verifyAndRemove(cluster, template, "records");
+}
+
+async function measureSize(template: Template, asked: Phases): Promise<void> {
+  const backup = `${template.file}.backup`;
+  const isKept = existsSync(template.file) && existsSync(join(backup, "SHA256SUMS"));
+  const only: Phases = asked.includes("restore") && !isKept ? [...asked, "backup"] : asked;
+  if (AT_EACH_SIZE.some((phase) => phase !== "restore" && only.includes(phase)))
+    await measureFilled(template, only, backup);
   if (only.includes("restore")) {
     const empty = new Cluster(values);
     await empty.start();
-    report("restore", keys, await restore(empty, keys, folder));
+    report("restore", template.keys, await restore(empty, template.keys, backup));
     await verifyAndRemove(empty, template, "values");
-  } else if (hasBackup) {
-    await step("verified the backup", succeeded(runCommand(["verify", folder]), "gyre verify"));
+  } else if (only.includes("backup")) {
+    await step("verified the backup", succeeded(runCommand(["verify", backup]), "gyre verify"));
   }
-  backups.remove();
 }
 
 async function measureCold(template: Template): Promise<void> {
@@ -192,7 +196,7 @@ const newRows =
   rowsToFill(scattered, only.includes("cold"));
 const isSameDisk = statSync(filled).dev === statSync(tmpdir()).dev;
 requireSpace(tmpdir(), FILES_MAX * (hasLarger ? larger.keys : keys) + (isSameDisk ? newRows : 0));
-requireSpace(filled, newRows);
+requireSpace(filled, newRows + (hasLarger ? larger.keys : 0) + keys);
 
 row(...TITLES);
 row(...TITLES.map(() => "---"));
