@@ -218,6 +218,8 @@ export interface Disk {
   readonly maintenanceDue: boolean;
   /** The log is within its limits, so a checkpoint that is due may be put off. */
   readonly mayDeferMaintenance?: boolean;
+  /** As a multiple of the size at which a checkpoint is always due. */
+  readonly logSize?: number;
   /**
    * Checkpoints the write-ahead log. The work is bounded and outside any commit, so no response waits for it. REQUIRES
    * no open transaction. Throws like `commit`, but never DiskFullError.

@@ -9,6 +9,7 @@ import { type Disk, DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { Logger } from "../../env/logger.ts";
 import { SqliteError } from "../../env/sqlite.ts";
+import { CheckpointPace } from "./checkpoint-pace.ts";
 import { CommitSyncs } from "./commit-syncs.ts";
 import { RolledBack } from "./rolled-back.ts";
 
@@ -30,10 +31,6 @@ export interface CommitBatchOptions {
 }
 
 const DURABLE = Promise.resolve();
-/** A checkpoint blocks the event loop for this many fsyncs: of the log, the database and the log's new header. */
-const CHECKPOINT_FSYNCS = 3;
-/** The share of the time that those may take. */
-const CHECKPOINT_SHARE = 0.05;
 
 /**
  * Group commit. Writes share a transaction, which is committed at the end of the first event-loop turn in which no
@@ -56,12 +53,12 @@ export class CommitBatch {
   readonly #options: CommitBatchOptions;
   readonly #rolledBack = new RolledBack();
   readonly #syncs: CommitSyncs;
+  readonly #pace: CheckpointPace;
   #last: number;
   /** Sequences up to this one are not open. */
   #committed: number;
   /** The highest committed sequence that was not rolled back. */
   #kept: number;
-  #checkpointedMs = Number.NEGATIVE_INFINITY;
   /** The error of the last transaction that ran out of space. */
   #full = new DiskFullError("no space");
   #closed = false;
@@ -82,6 +79,7 @@ export class CommitBatch {
     this.#disk = options.disk;
     this.#clock = options.clock;
     this.#options = options;
+    this.#pace = new CheckpointPace(options.disk, options.clock);
     this.#last = options.disk.lastSequence();
     this.#committed = this.#last;
     this.#kept = this.#last;
@@ -413,9 +411,7 @@ export class CommitBatch {
   /** A checkpoint is due, and would not block behind an fsync that is under way. */
   get #mayCheckpoint(): boolean {
     if (this.#syncs.isBusy || !this.#disk.maintenanceDue) return false;
-    const restMs = (CHECKPOINT_FSYNCS * this.#syncs.fsyncMs) / CHECKPOINT_SHARE;
-    const isEarly = this.#clock.monotonicMs() < this.#checkpointedMs + restMs;
-    return !isEarly || this.#disk.mayDeferMaintenance !== true;
+    return !this.#pace.mayPutOff(this.#syncs.fsyncMs);
   }
 
   readonly #maintain = (): void => {
@@ -424,11 +420,10 @@ export class CommitBatch {
     if (this.#mayCheckpoint) {
       this.commitOpen();
       try {
-        this.#disk.maintain();
+        this.#pace.checkpoint();
       } catch (error) {
         this.#options.failStop("cannot checkpoint the log", error);
       }
-      this.#checkpointedMs = this.#clock.monotonicMs();
       // The checkpoint has synced the log, so this fsync says nothing about the disk's speed.
       this.#syncs.start(false);
     } else if (!this.#syncs.isBusy) this.end();

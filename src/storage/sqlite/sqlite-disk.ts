@@ -311,6 +311,10 @@ export class SqliteDisk implements Disk {
     return !this.#space.isTight && this.#log.mayGrow();
   }
 
+  get logSize(): number {
+    return this.#log.size;
+  }
+
   get isTight(): boolean {
     return this.#space.isTight;
   }

@@ -46,6 +46,10 @@ export class LogPages {
     return this.#databasePages() - this.#checkpointedPages < this.#duePages;
   }
 
+  get size(): number {
+    return this.#pages / DUE_PAGES;
+  }
+
   begin(): void {
     this.#open = 0;
   }

@@ -312,6 +312,50 @@ test("the time of each fsync is reported, and the age of one that hangs", () => 
   expect([times, store.syncPendingMs, store.counters.commitMs]).toEqual([[100], 0, 100]);
 });
 
+describe("the longest checkpoint under a bulk load", () => {
+  /** Each commit adds a quarter of the size that is due. A checkpoint of that size takes `pagesMs` for its pages. */
+  function longest(fsyncMs: number, pagesMs: number): { size: number; ms: number } {
+    let size = 0;
+    let most = { size, ms: 0 };
+    const { commit, clock, endFsync } = slowStore(
+      {},
+      {
+        get logSize() {
+          return size;
+        },
+        get maintenanceDue() {
+          return size >= 1;
+        },
+        get mayDeferMaintenance() {
+          return size < 8;
+        },
+        maintain() {
+          const ms = 3 * fsyncMs + size * pagesMs;
+          if (ms > most.ms) most = { size, ms };
+          clock.nowMs += ms;
+          size = 0;
+        },
+      },
+    );
+    for (let i = 0; i < 600; i++) {
+      commit("k");
+      size += 0.25;
+      endFsync(fsyncMs);
+      while (clock.endTurn() > 0);
+    }
+    return most;
+  }
+
+  test("stays short on a disk that writes scattered pages slowly", () => {
+    expect(longest(20, 150)).toEqual({ size: 1, ms: 210 });
+    expect(longest(20, 24)).toEqual({ size: 2.25, ms: 114 });
+  });
+
+  test("has the whole log if its fsyncs take most of the time", () => {
+    expect([longest(20, 2).size, longest(300, 50).size]).toEqual([8, 8]);
+  });
+});
+
 describe("checkpoints in 600 fsyncs", () => {
   function checkpoints(fsyncMs: number, mayDeferMaintenance: boolean): number {
     let count = 0;
