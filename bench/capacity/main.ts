@@ -26,8 +26,7 @@ type Phases = readonly (typeof PHASES)[number][];
 const FAR_ROUND_TRIP_MS = 200;
 /** A key's share of one database or backup, with a margin. */
 const FILE_BYTES_PER_KEY = 480;
-/** Four databases and a backup. */
-const FILES_MAX = 5;
+const DATABASES_MAX = 4;
 
 const values = await readCommandLine({
   name: "npm run bench:capacity --",
@@ -145,13 +144,22 @@ async function measureFilled(template: Template, only: Phases, backup: string): 
   await verifyAndRemove(cluster, template, "records");
 }
 
+function backupOf({ file }: Template): string {
+  return `${file}.backup`;
+}
+
+function hasKeptBackup(template: Template): boolean {
+  return existsSync(template.file) && existsSync(join(backupOf(template), "SHA256SUMS"));
+}
+
 async function measureSize(template: Template, asked: Phases): Promise<void> {
-  const backup = `${template.file}.backup`;
-  const isKept = existsSync(template.file) && existsSync(join(backup, "SHA256SUMS"));
-  const only: Phases = asked.includes("restore") && !isKept ? [...asked, "backup"] : asked;
+  const backup = backupOf(template);
+  const only: Phases =
+    asked.includes("restore") && !hasKeptBackup(template) ? [...asked, "backup"] : asked;
   if (AT_EACH_SIZE.some((phase) => phase !== "restore" && only.includes(phase)))
     await measureFilled(template, only, backup);
   if (only.includes("restore")) {
+    if (!only.includes("backup")) console.error(`  restoring the kept ${backup}`);
     const empty = new Cluster(values);
     await empty.start();
     report("restore", template.keys, await restore(empty, template.keys, backup));
@@ -190,13 +198,21 @@ const scattered = new Template(filled, keys, "random");
 const hasLarger = times > 1 && AT_EACH_SIZE.some((phase) => only.includes(phase));
 const rowsToFill = (template: Template, isUsed: boolean): number =>
   isUsed && !existsSync(template.file) ? template.keys : 0;
+const hasBackups = only.includes("backup") || only.includes("restore");
+const rowsToBackUp = (template: Template, isUsed: boolean): number =>
+  isUsed && !hasKeptBackup(template) ? template.keys : 0;
 const newRows =
+  rowsToBackUp(smaller, hasBackups) +
+  rowsToBackUp(larger, hasBackups && hasLarger) +
   rowsToFill(smaller, true) +
   rowsToFill(larger, hasLarger) +
   rowsToFill(scattered, only.includes("cold"));
 const isSameDisk = statSync(filled).dev === statSync(tmpdir()).dev;
-requireSpace(tmpdir(), FILES_MAX * (hasLarger ? larger.keys : keys) + (isSameDisk ? newRows : 0));
-requireSpace(filled, newRows + (hasLarger ? larger.keys : 0) + keys);
+requireSpace(
+  tmpdir(),
+  DATABASES_MAX * (hasLarger ? larger.keys : keys) + (isSameDisk ? newRows : 0),
+);
+requireSpace(filled, newRows);
 
 row(...TITLES);
 row(...TITLES.map(() => "---"));
