@@ -5,7 +5,7 @@ import type { Disk } from "../../env/disk.ts";
 const FSYNCS = 3;
 /** The share of the time that those may take. */
 const FSYNCS_SHARE = 0.05;
-/** The time that a checkpoint may take for its pages, besides those fsyncs. Or half of theirs, if that is more. */
+/** What the pages of a `logSize` of 1 usually take. They may take this long, or half as long as the fsyncs. */
 const PAGES_MS = 50;
 
 /** Puts checkpoints off while fsyncs are slow, but only as long as their size does not make them much longer. */
@@ -13,7 +13,7 @@ export class CheckpointPace {
   readonly #disk: Disk;
   readonly #clock: Clock;
   #endedMs = Number.NEGATIVE_INFINITY;
-  /** The `logSize` that the last checkpoint handled in a millisecond. */
+  /** The `logSize` that the last checkpoint handled in a millisecond. Too low if it was small, or an fsync slow. */
   #speed = Number.POSITIVE_INFINITY;
 
   constructor(disk: Disk, clock: Clock) {
@@ -24,7 +24,8 @@ export class CheckpointPace {
   mayPutOff(fsyncMs: number): boolean {
     const fixedMs = FSYNCS * fsyncMs;
     if (this.#clock.monotonicMs() >= this.#endedMs + fixedMs / FSYNCS_SHARE) return false;
-    const sizeMax = Math.max(1, this.#speed * (fixedMs + Math.max(PAGES_MS, fixedMs / 2)));
+    const pagesMs = Math.max(PAGES_MS, fixedMs / 2);
+    const sizeMax = Math.max(pagesMs / PAGES_MS, this.#speed * (fixedMs + pagesMs));
     return (this.#disk.logSize ?? 0) < sizeMax && this.#disk.mayDeferMaintenance === true;
   }
 

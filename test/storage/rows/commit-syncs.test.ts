@@ -314,7 +314,11 @@ test("the time of each fsync is reported, and the age of one that hangs", () => 
 
 describe("the longest checkpoint under a bulk load", () => {
   /** Each commit adds a quarter of the size that is due. A checkpoint of that size takes `pagesMs` for its pages. */
-  function longest(fsyncMs: number, pagesMs: number): { size: number; ms: number } {
+  function longest(
+    fsyncMs: number,
+    pagesMs: number,
+    fixedMs = 3 * fsyncMs,
+  ): { size: number; ms: number } {
     let size = 0;
     let most = { size, ms: 0 };
     const { commit, clock, endFsync } = slowStore(
@@ -330,7 +334,7 @@ describe("the longest checkpoint under a bulk load", () => {
           return size < 8;
         },
         maintain() {
-          const ms = 3 * fsyncMs + size * pagesMs;
+          const ms = fixedMs + size * pagesMs;
           if (ms > most.ms) most = { size, ms };
           clock.nowMs += ms;
           size = 0;
@@ -353,6 +357,10 @@ describe("the longest checkpoint under a bulk load", () => {
 
   test("has the whole log if its fsyncs take most of the time", () => {
     expect([longest(20, 2).size, longest(300, 50).size]).toEqual([8, 8]);
+  });
+
+  test("still grows on a slow disk whose fsyncs often take twice their estimate", () => {
+    expect(longest(200, 1, 1_200).size).toBe(6);
   });
 });
 
