@@ -42,6 +42,8 @@ jobs:
         # test/evidence/evidence.test.ts checks that each step is here, and that each job fits its timeout.
         steps:
           - benchmarks
+          - capacity
+          - capacity-restore
           - kills,power-cuts,corruptions
           - fuzz,founders,simulator,planted-bugs,unit-tests,e2e-on-disk,conformance,https
           - monitoring,s3,helm,setup,systemd

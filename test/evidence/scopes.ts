@@ -58,6 +58,8 @@ const CONFORMANCE = ["test/conformance/**"];
 export const SCOPES: Readonly<Record<string, Scope>> = {
   // After a late fix, the gate's work budget guards speed.
   benchmarks: { covers: [] },
+  capacity: { covers: [] },
+  "capacity-restore": { covers: [] },
   kills: { covers: STORAGE, sample: "seed-1" },
   "power-cuts": { covers: STORAGE, sample: "seed-5" },
   corruptions: { covers: STORAGE, sample: "seed-1" },

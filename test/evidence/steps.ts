@@ -1,5 +1,6 @@
 /** Everything that must pass before a release, besides the gate. */
 import process from "node:process";
+import { VERSION } from "../../src/node/node-config.ts";
 import { NEMESES } from "../chaos/nemeses.ts";
 import { COMMITS } from "../harness/versions.ts";
 import { PROFILES } from "../simulation/profile.ts";
@@ -367,7 +368,6 @@ const BENCHMARKS = [
   "bench:atomic --stores gyre --seconds 1 --rounds 1 --warmup 1",
   "bench:backup-memory --keys 2000",
   "bench:bulk --seconds 1 --rounds 1 --keys 10000",
-  "bench:capacity --keys 5000 --times 1 --only rebuild,restart,add,restore",
   "bench:cold --setups one --keys 30000 --seconds 1",
   "bench:disk --stores node --only all-slow --seconds 1",
   "bench:gray --stores node --only frozen --seconds 1",
@@ -411,11 +411,31 @@ function benchmarkStep(size: Size): Step {
   };
 }
 
+/** As one run, `bench:capacity` would exceed a run's timeout, and as one step that of a weekly job. */
+function capacitySteps(size: Size): Step[] {
+  const args = size(`--filled .cache/capacity-${VERSION}`, "--keys 5000 --times 1");
+  const step = (name: string, what: string, minutes: number, runs: string[]): Step => ({
+    name,
+    what: `${what} of ${size("one and ten million", "5,000")} keys`,
+    minutes,
+    needs: ["cc"],
+    isFirst: true,
+    runs: runs.map((only) => npm(only.replace(",", "-"), `bench:capacity --only ${only} ${args}`)),
+    figures: [],
+  });
+  const phases = [...size(["cold,far"], []), "rebuild,restart", "backup,add"];
+  return [
+    step("capacity", "a rebuild, restart, backup and rebalance", 140, phases),
+    step("capacity-restore", "a restore", 110, ["restore"]),
+  ];
+}
+
 /** After the benchmarks come the steps that share the machine, and then the others in this order. */
 export function stepsOf(isSmall: boolean, folder: string): readonly Step[] {
   const size: Size = (full, small) => (isSmall ? small : full);
   return [
     benchmarkStep(size),
+    ...capacitySteps(size),
     ...storageSteps(size),
     ...simulatorSteps(size),
     ...suiteSteps(size),
