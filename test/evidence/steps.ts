@@ -399,7 +399,7 @@ function benchmarkStep(size: Size): Step {
   return {
     name: "benchmarks",
     what: size("each benchmark at full size", "a second of each benchmark"),
-    minutes: 165,
+    minutes: 105,
     needs: ["history", "cc", "etcd", "strace"],
     isFirst: true,
     runs: BENCHMARKS.map((small) => {
