@@ -29,7 +29,6 @@ export class CheckpointPace {
     return (this.#disk.logSize ?? 0) < sizeMax && this.#disk.mayDeferMaintenance === true;
   }
 
-  /** @throws like Disk.maintain */
   checkpoint(): void {
     const size = this.#disk.logSize ?? 0;
     const beganMs = this.#clock.monotonicMs();
