@@ -43,7 +43,7 @@ export class WrittenNumber extends Number {
 export type KeptNumbers = "value" | "notation";
 
 /** A reviver makes parsing three times as slow. The delimiters keep the digits of hashes and base64 from matching. */
-const MAY_BE_KEPT = /(?:^|[:,[])\s*(?=-0|-?\d{16}|-?\d+[.eE])[-+.\deE]+\s*(?:$|[,\]}])/;
+const MAY_BE_KEPT = /(^|[\s:,[])(?=-0|-?\d{16}|-?\d+[.eE])[-+.\w]+($|[\s,\]}])/;
 
 /**
  * Like JSON.parse. If the runtime does not expose source text (older browsers), all numbers are plain.
