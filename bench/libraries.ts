@@ -5,6 +5,9 @@
  *
  *     npm run bench:libraries [-- --rounds 20]
  */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { Load } from "./load.ts";
 import { type Server, Workspace } from "./servers.ts";
@@ -48,15 +51,23 @@ async function gains(clusters: readonly Server[][], method: "GET" | "PUT"): Prom
 }
 
 const workspace = new Workspace();
-const clusters = ["nothing", ...Object.keys(PARTS)].map((part, i) =>
-  workspace.cluster("node", part, port + 5 * i, {
+const clusters: Server[][] = [];
+for (const [i, part] of ["nothing", ...Object.keys(PARTS)].entries()) {
+  const proof = join(workspace.path, `${part}-swapped`);
+  const swap = new URL(
+    `libraries/swap.ts?${new URLSearchParams({ part, proof })}`,
+    import.meta.url,
+  );
+  const servers = workspace.cluster("node", part, port + 5 * i, {
     logLevel: "error",
-    runtimeFlags: ["--import", new URL(`libraries/swap.ts?${part}`, import.meta.url).href],
-  }),
-);
-for (const servers of clusters) {
+    // A bundle has no modules to swap.
+    root: fileURLToPath(new URL("../", import.meta.url)),
+    runtimeFlags: ["--import", swap.href],
+  });
   await Promise.all(servers.map((server) => server.start()));
+  if (part in PARTS && !existsSync(proof)) throw new Error(`The nodes did not import ${part}.ts`);
   await new Load({ ...loadOn(servers, "PUT", 0), isFill: true }).run();
+  clusters.push(servers);
 }
 const puts = await gains(clusters, "PUT");
 const gets = await gains(clusters, "GET");

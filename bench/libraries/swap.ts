@@ -1,10 +1,18 @@
-/** Preload with `--import swap.ts?NAME` to replace the node's module NAME.ts with the one in this folder. */
+/**
+ * Preload with `--import swap.ts?part=NAME&proof=FILE` to replace the node's module NAME.ts with the one in this
+ * folder. FILE is created once that has happened.
+ */
+import { writeFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 
-const name = `/${new URL(import.meta.url).search.slice(1)}.ts`;
+const { part, proof = "" } = Object.fromEntries(new URL(import.meta.url).searchParams);
+const name = `/${part}.ts`;
 const instead = new URL(`.${name}`, import.meta.url).href;
 
 registerHooks({
-  resolve: (specifier, context, next) =>
-    next(specifier.endsWith(name) ? instead : specifier, context),
+  resolve: (specifier, context, next) => {
+    if (!specifier.endsWith(name)) return next(specifier, context);
+    writeFileSync(proof, "");
+    return next(instead, context);
+  },
 });
