@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { type SqliteDriver, SqliteError } from "../../../src/env/sqlite.ts";
 import { BACKUP_PASSES_META } from "../../../src/storage/contract/meta-names.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
@@ -27,6 +28,26 @@ afterEach(() => temporary.remove());
 const name = (i: number): string => `key-${i}`;
 /** Too large for the page of its row. */
 const textOf = (i: number): string => `value ${i}. ${"x".repeat(2_000)}`;
+
+/** Its disk is full whenever the running backups are deleted. */
+function keepingBackups(driver: SqliteDriver): SqliteDriver {
+  const open: SqliteDriver["open"] = (file, options) => {
+    const database = driver.open(file, options);
+    const prepare = database.prepare.bind(database);
+    database.prepare = (sql) => {
+      const statement = prepare(sql);
+      const run = statement.run.bind(statement);
+      statement.run = (...values) => {
+        if (sql.startsWith("DELETE") && values[0] === BACKUP_PASSES_META)
+          throw new SqliteError("full", "database or disk is full");
+        run(...values);
+      };
+      return statement;
+    };
+    return database;
+  };
+  return { name: driver.name, open };
+}
 
 for (const driver of await sqliteDrivers()) {
   /** Returns what the start logged. */
@@ -124,6 +145,18 @@ for (const driver of await sqliteDrivers()) {
         expect(values(name(8))).toEqual([textOf(8)]);
       }, true);
       expect(events[0]).toEqual(["database-checked", isWhole]);
+    });
+
+    test("fails a start that cannot forget the running backups, and the next start forgets them", () => {
+      fill();
+      run(({ store }) => store.setMetaSoon(BACKUP_PASSES_META, new Uint8Array([1])), true);
+      change(flipValue);
+      run(meetIt, true);
+      expect(() => openTestDirectory(keepingBackups(driver), path)).toThrow("write to database");
+      run(({ store, values }) => {
+        expect(store.meta.get(BACKUP_PASSES_META)).toBeUndefined();
+        expect(values(name(8))).toEqual([textOf(8)]);
+      }, true);
     });
 
     test("reveals a broken page that no read has hit: the node rebuilds from co-owners", () => {
