@@ -2,7 +2,7 @@ import process from "node:process";
 import type BetterSqlite3 from "better-sqlite3";
 import type { SqliteDriver, SqlValue } from "../../src/env/sqlite.ts";
 import { Flush } from "./flush.ts";
-import { type LibraryStatement, openSqlite } from "./sqlite-connection.ts";
+import { createDriver, type LibraryStatement } from "./sqlite-connection.ts";
 
 /** The addon segfaults on an older Node-API, so check before loading it. */
 const NODE_API_MIN = 10;
@@ -25,25 +25,16 @@ export async function loadBetterSqlite(nativeBinding?: object): Promise<SqliteDr
     timeout: 0,
     ...(nativeBinding !== undefined && { nativeBinding }),
   } as object as BetterSqlite3.Options;
-  const probe = new Database(":memory:", options);
-  const { version } = probe.prepare("SELECT sqlite_version() AS version").get() as {
-    version: string;
-  };
-  probe.close();
-  return {
-    name: `better-sqlite3, SQLite ${version}`,
-    open: (path, { readOnly } = { readOnly: false }) =>
-      openSqlite(path, { readOnly }, () => {
-        const database = new Database(path, { ...options, readonly: readOnly });
-        return {
-          exec: (sql) => database.exec(sql),
-          prepare: (sql) => database.prepare(sql) as LibraryStatement,
-          close: () => void database.close(),
-          backup: (to, beforeSlice) => copyInSlices(database, to, beforeSlice),
-          tidyRow: makeBlobsPlain,
-        };
-      }),
-  };
+  return createDriver("better-sqlite3", (path, readOnly) => {
+    const database = new Database(path, { ...options, readonly: readOnly });
+    return {
+      exec: (sql) => database.exec(sql),
+      prepare: (sql) => database.prepare(sql) as LibraryStatement,
+      close: () => void database.close(),
+      backup: (to, beforeSlice) => copyInSlices(database, to, beforeSlice),
+      tidyRow: makeBlobsPlain,
+    };
+  });
 }
 
 /**

@@ -1,22 +1,17 @@
 import type { Database, Statement } from "bun:sqlite";
 import process from "node:process";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
-import { type LibraryDatabase, openSqlite } from "./sqlite-connection.ts";
+import { createDriver, type LibraryDatabase } from "./sqlite-connection.ts";
 
 /** The driver on Bun. It has no incremental backup. */
 export function loadBunSqlite(): Promise<SqliteDriver> {
   // Not an import, which would fail when an application is bundled for Node.
   const { Database } = process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite");
-  const probe = new Database(":memory:");
-  const row = probe.query("SELECT sqlite_version() AS version").get() as { version: string };
-  probe.close();
-  return Promise.resolve({
-    name: `bun:sqlite, SQLite ${row.version}`,
-    open: (path, { readOnly } = { readOnly: false }) => {
-      const how = readOnly ? { readonly: true } : { create: true, readwrite: true };
-      return openSqlite(path, { readOnly }, () => closingStatements(new Database(path, how)));
-    },
+  const driver = createDriver("bun:sqlite", (path, readOnly) => {
+    const how = readOnly ? { readonly: true } : { create: true, readwrite: true };
+    return closingStatements(new Database(path, how));
   });
+  return Promise.resolve(driver);
 }
 
 /** A statement that is left open would keep the file open, and locked, until it is garbage-collected. */

@@ -2,6 +2,7 @@ import { closeSync, openSync } from "node:fs";
 import {
   IN_MEMORY,
   type SqliteDatabase,
+  type SqliteDriver,
   type SqliteStatement,
   type SqlRow,
   type SqlValue,
@@ -30,14 +31,22 @@ export interface LibraryDatabase {
 /** Keeps open databases reachable: the libraries close a garbage-collected one, which would release its file lock. */
 const openConnections = new Set<SqliteDatabase>();
 
-/** @throws SqliteError */
-export function openSqlite(
-  path: string,
-  { readOnly }: { readonly readOnly: boolean },
-  open: () => LibraryDatabase,
-): SqliteDatabase {
-  if (!readOnly && path !== IN_MEMORY) makeOwnersFile(path);
-  return new SqliteConnection(open, () => hasSpaceBeside(path));
+/** Opens a database at once, and so throws the library's own error if that does not work. */
+export function createDriver(
+  library: string,
+  open: (path: string, readOnly: boolean) => LibraryDatabase,
+): SqliteDriver {
+  const probe = open(IN_MEMORY, false);
+  const { version } = probe.prepare("SELECT sqlite_version() AS version").get() as SqlRow;
+  probe.close();
+  return {
+    name: `${library}, SQLite ${version}`,
+    open: (path, { readOnly } = { readOnly: false }) => {
+      if (!readOnly && path !== IN_MEMORY) makeOwnersFile(path);
+      const hasSpace = (): boolean => hasSpaceBeside(path);
+      return new SqliteConnection(() => open(path, readOnly), hasSpace);
+    },
+  };
 }
 
 class SqliteConnection implements SqliteDatabase {

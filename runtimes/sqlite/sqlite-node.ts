@@ -1,6 +1,6 @@
 import process from "node:process";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
-import { openSqlite } from "./sqlite-connection.ts";
+import { createDriver } from "./sqlite-connection.ts";
 
 /**
  * The driver on Deno, and the fallback on Node where better-sqlite3 does not load.
@@ -13,14 +13,14 @@ export async function loadNodeSqlite(): Promise<SqliteDriver> {
       { cause },
     );
   });
-  const probe = new DatabaseSync(":memory:");
-  const row = probe.prepare("SELECT sqlite_version() AS version").get() as { version: string };
-  probe.close();
-  return {
-    name: `node:sqlite, SQLite ${row.version}`,
-    // Its own backup is not used: it runs on another thread with the same connection, and a concurrent write sometimes
-    // makes it fail with "not an error" (Node 24.21).
-    open: (path, { readOnly } = { readOnly: false }) =>
-      openSqlite(path, { readOnly }, () => new DatabaseSync(path, { readOnly })),
-  };
+  class Database extends DatabaseSync {
+    /** Deno's `exec` stops at a statement's first row, and this pragma yields a row for each page that it frees. */
+    override exec(sql: string): void {
+      if (sql.startsWith("PRAGMA incremental_vacuum")) this.prepare(sql).all();
+      else super.exec(sql);
+    }
+  }
+  // Its own backup is not used: it runs on another thread with the same connection, and a concurrent write sometimes
+  // makes it fail with "not an error" (Node 24.21).
+  return createDriver("node:sqlite", (path, readOnly) => new Database(path, { readOnly }));
 }
