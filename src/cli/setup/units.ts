@@ -22,7 +22,8 @@ RequiresMountsFor=%S/private/gyre %S/private/gyre-%i
 Type=exec
 ExecStart=/usr/local/bin/gyre serve
 EnvironmentFile=/etc/gyre/gyre.env
-Environment=GYRE_DATA=%S/gyre GYRE_LOG_FORMAT=json UV_THREADPOOL_SIZE=32
+Environment=GYRE_DATA=%S/gyre GYRE_LOG_FORMAT=json
+Environment=UV_THREADPOOL_SIZE=32
 Environment=GYRE_CLUSTER_SECRET_FILE=/run/credentials/%n/cluster-secret
 LoadCredential=cluster-secret:/etc/gyre/cluster-secret
 

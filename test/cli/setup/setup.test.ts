@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { readVariables } from "../../../src/cli/setup/options-file.ts";
+import { HTTPS_DROP_IN } from "../../../src/cli/setup/paths.ts";
 import { ADMISSION_DUE } from "../../../src/core/text/admission-text.ts";
 import { commandsUntilPut, pageBlocks } from "../../harness/production-page.ts";
 import { createFakeHost, expectRefusal, type FakeHost } from "../../support/cli-machine.ts";
@@ -264,6 +265,23 @@ describe("running again", () => {
     expect(await host.setup()).toBe(0);
     const texts = [OPTIONS_FILE, `${UNIT}.old`, PROGRAM].map(host.text);
     expect(texts).toEqual([options, "# edited", "version 1"]);
+  });
+
+  test.each([
+    ["gyre.service", UNIT],
+    ["gyre-backup.service", "/etc/systemd/system/gyre-backup.service"],
+    ["gyre-https.conf", HTTPS_DROP_IN],
+  ])("replaces a %s with the lines of all released versions", async (name, path) => {
+    const released: string[] = JSON.parse(fileText("test/released/unit-lines.json"))[name];
+    const host = createFakeHost();
+    await host.setup(...FIRST, ...HTTPS);
+    const today = host.text(path);
+    host.write(path, released.join("\n"));
+    expect(await host.setup(...FIRST, ...HTTPS)).toBe(0);
+    expect(host.text(path)).toBe(today);
+    // A new setting is added to that file, and none is ever removed from it.
+    const settings = today.replaceAll("/run/credentials/%n/", "%d/").match(/^[^#\n].*/gm);
+    expect(settings?.filter((line) => !released.includes(line))).toEqual([]);
   });
 
   test("never overwrites a secret, and makes none for existing data", async () => {
