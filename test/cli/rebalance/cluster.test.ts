@@ -43,6 +43,20 @@ function leaving(shardsCopied: number, more: Partial<RebalanceView> = {}): Rebal
 }
 const GONE: RebalanceView = { ...SETTLED, layoutVersion: 8, members: SETTLED.members.slice(0, 1) };
 
+describe("gyre cluster accept-gaps", () => {
+  test("needs a confirmation", async () => {
+    expect(await platform.run("cluster", "accept-gaps")).toBe(2);
+    expect(platform.errText()).toContain("confirm with --yes");
+  });
+
+  test("says that no gaps remain, also as JSON", async () => {
+    expect(await platform.run("cluster", "accept-gaps", "--yes")).toBe(0);
+    expect(platform.errText()).toBe("no gaps remain\n");
+    expect(await platform.run("cluster", "accept-gaps", "--yes", "--json")).toBe(0);
+    expect(JSON.parse(platform.outText())).toEqual({ accepted: { count: 0, partitions: {} } });
+  });
+});
+
 describe("gyre cluster ring", () => {
   test("shows a settled ring", async () => {
     expect(await platform.run("cluster", "ring")).toBe(0);
