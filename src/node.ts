@@ -406,6 +406,7 @@ function createService(
     staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
     limitUnits: config.limitUnits,
+    receiptLifeMs: config.receipts?.lifeMs,
     signals: admissionSignals(base, store, plane),
     confirmedWallMs: () => cluster.clocks.confirmedWallMs(),
     nowForStartMs: (seen) => plane.replication.clock.nowForStartMs(seen),

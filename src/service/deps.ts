@@ -26,6 +26,8 @@ export interface ServiceDeps {
   readonly signals: AdmissionSignals;
   /** Replaces ADMISSION_LIMIT_UNITS. */
   readonly limitUnits?: (() => number) | undefined;
+  /** Replaces RECEIPT_LIFE_MS. */
+  readonly receiptLifeMs?: number | undefined;
   readonly staleCacheBytes: number;
   /** This node's wall clock; null until it is known to be close to the clocks of its peers. */
   readonly confirmedWallMs: () => number | null;

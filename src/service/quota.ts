@@ -31,7 +31,7 @@ import { NOT_ADMITTED, quotaExceeded, type Refusal, refusalOfFailure } from "./r
 import type { NamespaceView } from "./targets.ts";
 import type { ValueAllowance } from "./value-intake.ts";
 
-type Parts = Pick<ServiceParts, "env" | "store" | "usedBytes" | "nowForExpiryMs">;
+type Parts = Pick<ServiceParts, "env" | "store" | "usedBytes" | "nowForExpiryMs" | "receiptLifeMs">;
 type Write = Omit<PutRequest, "content">;
 type Refuse = (indeterminate?: boolean) => Refusal;
 
@@ -151,7 +151,8 @@ class QuotaGuard {
     // Otherwise a late copy of a write that got 412 could still be applied.
     if (!atomicConditionsHold(write, null)) return true;
     const nowMs = this.#parts.nowForExpiryMs();
-    return record !== null || nowMs - (retry.issuedMs ?? nowMs) > RECEIPT_LIFE_MS;
+    const { receiptLifeMs = RECEIPT_LIFE_MS } = this.#parts;
+    return record !== null || nowMs - (retry.issuedMs ?? nowMs) > receiptLifeMs;
   }
 
   /** The bytes of the values that a put replaces, which it may take. -1 if it would create the key. */
