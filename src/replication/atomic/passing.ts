@@ -51,7 +51,7 @@ export class Passing {
     // An owner that responds to other messages may be busy with this one. One that does not is left early.
     const waiting = {
       position: NO_POSITION,
-      dueMs: Math.min(endMs, nowMs + (untilOverdueMs > 0 ? untilOverdueMs : overdueMs)),
+      dueMs: Math.min(endMs, nowMs + (r.lag.isOverdue(node) ? overdueMs : untilOverdueMs)),
       tick: (atMs: number): void => {
         waiting.dueMs = Math.min(endMs, atMs + CHECK_EVERY_MS);
         // Leaving early must not force the next owner to write, or two owners could swap and compete.

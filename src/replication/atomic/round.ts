@@ -16,10 +16,8 @@ import { decodeVote, encodeVoteMessage, VOTE } from "./vote-message.ts";
 import { type Choice, VoteTally } from "./vote-tally.ts";
 
 export type RoundDeps = Voter &
-  Needs<"adoptRefusal" | "channel" | "env" | "isSilent" | "lag" | "membership" | "patienceMs"> &
-  Needs<
-    "graceMs" | "patienceMaxMs" | "receipts" | "region" | "self" | "sweeper" | "time" | "usualMs"
-  >;
+  Needs<"adoptRefusal" | "channel" | "env" | "graceMs" | "isSilent" | "lag" | "membership"> &
+  Needs<"patienceMs" | "patienceMaxMs" | "receipts" | "region" | "sweeper" | "time" | "usualMs">;
 
 export interface Question {
   readonly key: Key;

@@ -65,12 +65,13 @@ export class Router implements ProposerHost {
 
   /** Undefined if every owner has been tried. */
   #writerOf({ request: { key, hops }, tried, wasOutvoted }: Job, route: Route): NodeId | undefined {
-    const r = this.single;
+    const { single: r, terms } = this;
     const { reads } = route.owners;
     const mayWrite = reads.includes(r.self) && r.may.showRows;
     if (hops >= HOPS_MAX && !mayWrite) return undefined;
     // Owners that keep competing for a key delay the writes passed to them, which makes further owners propose too.
-    if (hops >= HOPS_MAX && !wasOutvoted) return r.self;
+    // A fit owner passes only to earlier ones, so the job cannot circle.
+    if (hops >= HOPS_MAX && !wasOutvoted && !(this.isFit && terms.hasRival(key))) return r.self;
     if (mayWrite && this.isFit && this.#hasClaim(key)) return r.self;
     const untried = reads.filter((owner) => owner !== r.self && !tried.includes(owner));
     if (!mayWrite) {
@@ -98,11 +99,8 @@ export class Router implements ProposerHost {
   }
 
   #proposerOf(key: Key): KeyProposer {
-    let proposer = this.#proposers.get(key.id);
-    if (proposer === undefined) {
-      proposer = new KeyProposer(this, key);
-      this.#proposers.set(key.id, proposer);
-    }
+    const proposer = this.#proposers.get(key.id) ?? new KeyProposer(this, key);
+    this.#proposers.set(key.id, proposer);
     return proposer;
   }
 

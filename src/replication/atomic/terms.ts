@@ -23,7 +23,6 @@ export class Terms {
   /** Rule 5: the term lasts while this node's own row shows its last ballot and no higher promise. */
   isHeld(key: Key, row: CausalRecord | null): boolean {
     const ballot = this.#ballots.get(key.id);
-    if (ballot === undefined) return false;
     return ballotOf(row) === ballot && promiseOf(row) === termOf(ballot);
   }
 
@@ -42,9 +41,14 @@ export class Terms {
     this.#servedMs.set(key.id, this.#r.env.clock.monotonicMs());
   }
 
-  /** No other owner seems to be writing. A lost round or a pass shows that one is, even if the stamps look old. */
+  /** A lost round or a pass has lately shown that another owner writes, even if the stamps look old. */
+  hasRival(key: Key): boolean {
+    return this.isContended(key) || this.#isRecent(this.#servedMs.get(key.id));
+  }
+
+  /** No other owner seems to be writing. */
   isCold(key: Key, row: CausalRecord | null): boolean {
-    if (this.isContended(key) || this.#isRecent(this.#servedMs.get(key.id))) return false;
+    if (this.hasRival(key)) return false;
     const { clock } = this.#r;
     return row === null || clock.nowForExpiryMs() - termOf(newestStamp(row)) > ATOMIC_COLD_MS;
   }

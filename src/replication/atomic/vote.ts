@@ -8,7 +8,7 @@ import type { Needs } from "../replica/context.ts";
 import type { Route } from "../routing/route.ts";
 
 export type Voter = Needs<"actors" | "clock" | "counters" | "lifeMs" | "may" | "reapHorizon"> &
-  Needs<"rebuild" | "replica" | "store">;
+  Needs<"rebuild" | "replica" | "self" | "store">;
 
 export interface Vote {
   /** The row's promise before the merge. For a prepare, at least the term of the shard's reap horizon. */

@@ -137,6 +137,19 @@ export const GRAY_SCHEDULES = [
     play: (stage) => sufferAll(stage, besideWriter(stage), ["flapping peer", "cut link"]),
   },
   {
+    // A disputed get is the first request that the writer owes. Its round ends just as the writer becomes overdue.
+    name: "pass-after-dispute",
+    owners: null,
+    world: { ...ATOMIC_REGIONS, nodes: 3, regions: 1, copies: 3 },
+    play(stage) {
+      const scene = besideWriter(stage);
+      const third = stage.key.owners[2] as number;
+      const adds = Array.from({ length: 4 }, () => ["add", third] as const);
+      const requests = [...adds, ["get", scene.node] as const];
+      return sufferAll(stage, { ...scene, requests }, ["cut link"]);
+    },
+  },
+  {
     name: "silent-receiver-of-passes",
     owners: [A, B, C],
     world: ATOMIC_REGIONS,
@@ -148,13 +161,21 @@ export const GRAY_SCHEDULES = [
     owners: [A, B, C, D],
     world: { ...ATOMIC_REGIONS, nodes: 5, network: { ...REGIONS.network, farMs: AROUND_Z_MS } },
     async play(stage) {
-      const trial = await beginTrial(stage, sceneOf(stage.key, Z, stage.key.owners[0] as number));
-      let isLate = true;
+      const writer = stage.key.owners[0] as number;
+      stage.traffic.liftAll();
+      // Owners also compete for a key that nobody has written lately.
+      await stage.beginAtomic(writer, { op: "add", by: 1 })();
+      const trial = await beginTrial(stage, sceneOf(stage.key, Z, writer));
+      let isLate = false;
       stage.traffic.hold(({ kind, from }) => isLate && kind === "pass" && from === Z);
-      await trial.settle(1_400);
-      isLate = false;
-      await trial.settle(2_100);
-      await trial.goOn("forced writers", 600);
+      // Even owners that never give way sometimes stop competing, so one trial shows too little.
+      for (let repeat = 0; repeat < 2; repeat++) {
+        isLate = true;
+        await trial.settle(1_400);
+        isLate = false;
+        await trial.settle(1_500);
+        await trial.goOn("forced writers", 600);
+      }
     },
   },
   {
@@ -205,7 +226,8 @@ export const GRAY_SCHEDULES = [
       await stage.allow(undefined, 4_000);
       stall.lift();
       await stalled();
-      await stage.writeInTurn(A, 20);
+      // Percentiles are up to 31 samples late.
+      await stage.writeInTurn(A, 40);
       let isSilent = true;
       traffic.hold((message) => isSilent && votes(A, B, C)(message));
       stage.beginWrite([A]);

@@ -159,7 +159,7 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "latency",
     schedule: "forced-writers",
     file: "src/replication/atomic/router.ts",
-    find: "hops >= HOPS_MAX && !wasOutvoted",
+    find: "hops >= HOPS_MAX && !wasOutvoted && !(this.isFit && terms.hasRival(key))",
     replace: "hops >= HOPS_MAX",
   },
   {
@@ -170,5 +170,14 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/atomic/passing.ts",
     find: "if (atMs >= endMs || r.lag.isOverdue(node)) moveOn();",
     replace: "if (atMs >= endMs) moveOn();",
+  },
+  {
+    name: "gray: a pass waits anew for an owner that is just becoming overdue",
+    rule: "A pass is left when its owner is overdue",
+    checker: "latency",
+    schedule: "pass-after-dispute",
+    file: "src/replication/atomic/passing.ts",
+    find: "r.lag.isOverdue(node) ? overdueMs",
+    replace: "untilOverdueMs <= 0 ? overdueMs",
   },
 ];
