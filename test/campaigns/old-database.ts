@@ -1,12 +1,10 @@
 /** Creates a database in the style of the first releases, which a running node compacts into a new file. */
-import { existsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { until } from "../harness/requests.ts";
 
 const FREE_BYTES = 64 * 1024 * 1024;
-/** Roughly how long the copy takes under a campaign's load. */
-const COPY_MS = 4_000;
-const LATE_MS_MAX = 30_000;
+const WAIT_MS = 120_000;
 /** Time from the emptied WAL to the first writes to the new file. */
 const SWAP_MS = 100;
 
@@ -21,17 +19,35 @@ export function makeOld(data: string): void {
   }
 }
 
-/** Resolves during the copy or, half of the time, while the copy replaces the database. */
-export async function duringRenewal(data: string, below: (limit: number) => number): Promise<void> {
-  const isThere = (): boolean => existsSync(`${data}/gyre.db.smaller`);
-  await until("a node to copy its database", () => (isThere() ? true : undefined));
-  const isLate = below(2) === 0;
-  const giveUpAt = performance.now() + (isLate ? LATE_MS_MAX : below(COPY_MS));
-  // The WAL is emptied last. Poll fast, because the window lasts only milliseconds.
-  const isEmpty = (): boolean =>
-    statSync(`${data}/gyre.db-wal`, { throwIfNoEntry: false })?.size === 0;
-  while (isThere() && performance.now() < giveUpAt && !(isLate && isEmpty())) {
-    await new Promise((wake) => setTimeout(wake, isLate ? 1 : 10));
-  }
+export type Moment = "during the copy" | "at the swap";
+
+function sizeOf(path: string): number | undefined {
+  return statSync(path, { throwIfNoEntry: false })?.size;
+}
+
+export async function renewalBegun(data: string): Promise<void> {
+  await until("a node to copy its database", () => sizeOf(`${data}/gyre.db.smaller`), WAIT_MS, 1);
+}
+
+/** Resolves at a random point of the copy or, if `isLate`, while the copy replaces the database. */
+export async function duringRenewal(
+  data: string,
+  isLate: boolean,
+  below: (limit: number) => number,
+): Promise<Moment> {
+  const usedBytes = statSync(`${data}/gyre.db`).size - FREE_BYTES;
+  const cutAtBytes = isLate ? Number.POSITIVE_INFINITY : below(Math.max(1, usedBytes));
+  let hasLogged = false;
+  const reached = (): Moment | undefined => {
+    const copiedBytes = sizeOf(`${data}/gyre.db.smaller`);
+    // The WAL is emptied last.
+    const isLogEmpty = !sizeOf(`${data}/gyre.db-wal`);
+    if (copiedBytes === undefined || (hasLogged && isLogEmpty)) return "at the swap";
+    hasLogged ||= !isLogEmpty;
+    return copiedBytes >= cutAtBytes ? "during the copy" : undefined;
+  };
+  // Poll fast, because the swap lasts only milliseconds.
+  const moment = await until("the copy to advance", reached, WAIT_MS, 1);
   if (isLate) await new Promise((wake) => setTimeout(wake, below(SWAP_MS)));
+  return moment;
 }

@@ -25,12 +25,14 @@ import { until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { NO_WARM_UP, Totals } from "./campaign.ts";
-import { duringRenewal, makeOld } from "./old-database.ts";
+import { duringRenewal, type Moment, makeOld, renewalBegun } from "./old-database.ts";
 import { RegisterLoad } from "./register-load.ts";
 
 const ACKS_BEFORE_CUT_MAX = 500;
 /** Enough writes to grow the WAL past the checkpoint threshold of 8 MiB. */
 const ACKS_BEFORE_LATE_CUT_MAX = 5_000;
+/** Enough rows that their copy lasts until the writers have found the restarted node. */
+const ACKS_OF_FILL = 3_000;
 /** Long enough for every periodic commit of a node to meet the fsync that hangs. */
 const HANG_MS = 4_500;
 const PUT_EVERY_MS = 100;
@@ -102,6 +104,8 @@ class PowerCuts {
   readonly #cluster: ServeCluster;
   readonly #load: RegisterLoad;
   readonly #totals: Totals;
+  /** Of the cuts that followed writes during a renewal. */
+  readonly #moments = new Set<Moment>();
   #unsynced = 0;
   #lost = 0;
   #withLoss = 0;
@@ -115,11 +119,15 @@ class PowerCuts {
   }
 
   async run(): Promise<PowerCutFigures> {
+    const isRenewal = this.#options.renewal === true;
+    if (isRenewal) await this.#load.writeUntil(0, ACKS_OF_FILL, () => Promise.resolve());
     let cuts = 0;
     while (cuts < this.#options.cuts) {
       await this.#round(++cuts);
       if (this.#options.untilLoss === true && this.#withLoss > 0) break;
     }
+    if (isRenewal && this.#moments.size < Math.min(cuts, 2))
+      throw new Error("The cuts did not meet both a copy and a swap beside writes");
     return {
       cuts,
       cutsWithLoss: this.#withLoss,
@@ -137,13 +145,10 @@ class PowerCuts {
     const missingBefore = load.missing.length;
     const acknowledgedBefore = load.acknowledged.length;
     const acksMax = round % 5 === 0 ? ACKS_BEFORE_LATE_CUT_MAX : ACKS_BEFORE_CUT_MAX;
-    if (this.#options.renewal === true) await this.#makeOld();
     if (this.#options.failures === true) await this.#failFsync(round % 2 === 0);
     else {
       await load.writeUntil(round, 1 + load.below(acksMax), async () => {
-        if (this.#options.renewal === true) {
-          await duringRenewal(this.#cluster.dataOf(0), (limit) => load.below(limit));
-        }
+        if (this.#options.renewal === true) await this.#reachRenewal(round % 2 === 0);
         await this.#killAll();
       });
     }
@@ -212,16 +217,24 @@ class PowerCuts {
     }
   }
 
-  async #makeOld(): Promise<void> {
+  /** An idle node copies its database as soon as it starts. So the writers go on through the restart. */
+  async #reachRenewal(isLate: boolean): Promise<void> {
+    const load = this.#load;
     for (const [index, node] of this.#cluster.nodes.entries()) {
       node.signal("SIGTERM");
       await node.ended;
       const data = this.#cluster.dataOf(index);
       rmSync(`${data}.unsynced`, { recursive: true, force: true });
       makeOld(data);
-      await this.#cluster.restart(index);
     }
-    await this.#cluster.untilAllUp();
+    const data = this.#cluster.dataOf(0);
+    const restarts = this.#cluster.nodes.map((_, index) => this.#cluster.restart(index));
+    await Promise.all([renewalBegun(data), ...restarts]);
+    const before = load.acknowledged.length;
+    const moment = await duringRenewal(data, isLate, (limit) => load.below(limit));
+    const writes = load.acknowledged.length - before;
+    if (writes > 0) this.#moments.add(moment);
+    this.#options.say?.(`cutting ${moment}, after ${writes} writes beside the copy`);
   }
 
   #dropUnsynced(cut: Cut): { readonly unsynced: number; readonly lost: number } {
