@@ -73,7 +73,9 @@ export class KeyProposer {
           await this.#sampleClocks(route);
           continue;
         }
-        const footing = this.#heldFooting() ?? (await this.#prepare(route, time));
+        const row = ownRow(this.#r, this.#key);
+        if (this.#host.terms.yieldIfTaken(this.#key, row)) break;
+        const footing = this.#heldFooting(row) ?? (await this.#prepare(route, time));
         const lost = "status" in footing ? footing : await this.#write(footing);
         if (lost !== null) await this.#rest(lost, route);
       }
@@ -96,8 +98,7 @@ export class KeyProposer {
   }
 
   /** Null if this node does not hold the term, or has used up its steps. */
-  #heldFooting(): Footing | null {
-    const base = ownRow(this.#r, this.#key);
+  #heldFooting(base: CausalRecord | null): Footing | null {
     if (!this.#host.terms.isHeld(this.#key, base)) return null;
     const ballot = ballotOf(base) + 1;
     return ballot % TERM_STEPS === 0 ? null : { base, ballot };
@@ -174,16 +175,14 @@ export class KeyProposer {
     jobs: readonly Job[],
     route: Route,
     record: CausalRecord,
-    { knownBallot, choiceOf, isThrifty }: Pick<Question, "knownBallot" | "choiceOf" | "isThrifty">,
+    question: Pick<Question, "knownBallot" | "choiceOf" | "isThrifty">,
   ): ReturnType<typeof runRound> {
     const r = jobs.every(({ request }) => request.isBulk) ? this.#host.bulk : this.#r;
     return runRound(r, {
       key: this.#key,
       route,
       proposal: { record, head: encodeHead(record) },
-      knownBallot,
-      choiceOf,
-      isThrifty,
+      ...question,
       deadlineMs: jobs.reduce((latestMs, { dueMs }) => Math.max(latestMs, dueMs), 0),
       setbacks: this.#setbacks,
     });
@@ -203,7 +202,11 @@ export class KeyProposer {
       if (lost.status !== "disk-full") continue;
       job.fail({ status: "disk-full", disk: lost.full.map((node) => `node ${node}`).join(", ") });
     }
-    if (lost.status === "outvoted") await sleep(r.env.clock, contentionMs(r, route));
+    if (lost.status === "outvoted") {
+      // Only the jobs that are routed back to this node need to wait.
+      for (const job of this.#queue.splice(0)) this.#host.reroute(job);
+      await sleep(r.env.clock, contentionMs(r, route));
+    }
     if (lost.status === "unavailable") await sleep(r.env.clock, setbackMs(this.#setbacks++));
     for (const job of this.#queue.splice(0)) this.#host.reroute(job);
     this.isResting = false;

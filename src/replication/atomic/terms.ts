@@ -26,6 +26,14 @@ export class Terms {
     return ballotOf(row) === ballot && promiseOf(row) === termOf(ballot);
   }
 
+  /** Whether a rival has just ended this node's term. Taking a new one at once would outvote the rival's write. */
+  yieldIfTaken(key: Key, row: CausalRecord | null): boolean {
+    const ballot = this.#ballots.get(key.id) ?? Number.POSITIVE_INFINITY;
+    if (promiseOf(row) <= termOf(ballot) || this.isCold(key, row)) return false;
+    this.lost(key, true);
+    return true;
+  }
+
   won(key: Key, ballot: number): void {
     this.#ballots.set(key.id, ballot);
   }

@@ -163,8 +163,6 @@ export const GRAY_SCHEDULES = [
     async play(stage) {
       const writer = stage.key.owners[0] as number;
       stage.traffic.liftAll();
-      // Owners also compete for a key that nobody has written lately.
-      await stage.beginAtomic(writer, { op: "add", by: 1 })();
       const trial = await beginTrial(stage, sceneOf(stage.key, Z, writer));
       let isLate = false;
       stage.traffic.hold(({ kind, from }) => isLate && kind === "pass" && from === Z);
