@@ -1,6 +1,4 @@
-/**
- * This node's hints for absent owners. It accepts new ones up to a budget, and never drops one that it has accepted.
- */
+/** This node's hints for absent owners. It accepts new ones up to a budget, and never drops an accepted one. */
 
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
