@@ -32,6 +32,8 @@ const GROWTH_MAX = 0.1;
 const ROW_LIFE_MAX_SECONDS = 600;
 /** Rows that stay level mean nothing if the cluster refuses the load. */
 const FAILED_SHARE_MAX = 0.01;
+/** Nor if a busy machine has lowered the peak so far that any reaper would keep up. */
+const ROWS_PER_SECOND_MIN = 500;
 const LASTING_KEYS = Array.from({ length: 10 }, (_, i) => `online:lasting-${i}`);
 const MEASURES = ["rows", "file bytes", "memory bytes"] as const;
 
@@ -199,6 +201,8 @@ try {
   const mirror = await second.mirror("online:");
   const perSecond = (await measurePeak(clients)) / 2;
   console.log(`half of the peak: ${Math.round(perSecond * ROWS_PER_VISIT)} new rows a second`);
+  if (perSecond * ROWS_PER_VISIT < ROWS_PER_SECOND_MIN)
+    throw new Error(`The run needs ${ROWS_PER_SECOND_MIN} rows a second. Use a less busy machine.`);
   await Promise.all([
     load(clients, perSecond, minutes * 60_000),
     observe(perSecond, minutes * 60_000),
