@@ -113,7 +113,9 @@ describe("a data directory", () => {
     expect(await second.stop()).toBe(0);
     const lines = second.output.split("\n").filter((line) => line.startsWith("{"));
     const events = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
-    expect(events.filter((event) => event["level"] === "warning")).toMatchObject([
+    const warnings = events.filter((event) => event["level"] === "warning");
+    // Whether a node stalls depends on the machine.
+    expect(warnings.filter((event) => event["event"] !== "process-stalled")).toMatchObject([
       { event: "unknown-variable", name: "GYRE_REGOIN", didYouMean: "GYRE_REGION" },
       { event: "doubtful-path" },
     ]);
