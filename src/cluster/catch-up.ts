@@ -6,11 +6,10 @@ import type { ClusterParts } from "./cluster-parts.ts";
 import type { Membership } from "./members/membership.ts";
 import { PeerError } from "./peers/wire/peer-channel.ts";
 
-/**
- * How long unresponsive peers are retried. They may just be slow, and a revocation must arrive before the first request
- * is served. After this time an isolated node continues with what it has.
- */
+/** How long silent peers are retried, since they may be slow and know of a revocation. Then the node serves anyway. */
 const PATIENCE_MS = 10_000;
+/** A message to a slow peer may never be sent, above all the first one, which waits for the handshake. */
+const SLOW_CODES: unknown[] = ["timeout", "expired", "overloaded", "peer_failing", "rehello"];
 const PAUSE_MS = 100;
 const BEHIND_RETRIES = 10;
 
@@ -22,7 +21,7 @@ export function catchUp(parts: ClusterParts, all: boolean): Promise<void> {
   const { self, env } = parts.options;
   const voters = parts.layouts.current()?.document.voters ?? [];
   const isUp = (node: NodeId): boolean => parts.members.get(node)?.state === "up";
-  const isDown = (node: NodeId): boolean => parts.members.get(node)?.state === "down";
+  const isDown = (node: NodeId): boolean => !all && parts.members.get(node)?.state === "down";
   const others = voters.filter((node) => node !== self && (all || isUp(node)));
   const endMs = env.clock.monotonicMs() + PATIENCE_MS;
   let missing = majorityOf(voters.length) - (voters.includes(self) ? 1 : 0);
@@ -56,7 +55,8 @@ async function fetchMissed(
       const { outcome, code } = error instanceof PeerError ? error : {};
       // A `--join` seed may know the peer's new address.
       const isSought = code === "no_address" && !joining.isDone;
-      if ((outcome !== "timeout" && !isSought) || !isWorthAsking()) return false;
+      const isSlow = outcome === "timeout" || SLOW_CODES.includes(code);
+      if (!(isSlow || isSought) || !isWorthAsking()) return false;
       await sleep(clock, PAUSE_MS);
     }
   }

@@ -151,6 +151,30 @@ describe("a revoked token", () => {
     expect((await get(cluster.node(2), token)).status).toBe(401);
     expect((await get(cluster.node(2), admin)).status).toBe(200);
   });
+
+  test("is not accepted by a restarted node whose peers are late with the handshake", async () => {
+    const token = await createToken("late", "--namespace", "*", "--allow", "read");
+    const peers = [cluster.node(0), cluster.node(1)];
+    cluster.node(2).signal("SIGKILL");
+    await cluster.node(2).ended;
+    await revoke(token, [cluster.node(2)]);
+    for (const peer of peers) peer.signal("SIGSTOP");
+    const restarting = cluster.restart(2);
+    const headers = { authorization: `Bearer ${token}` };
+    const read = () => ask(`${cluster.node(2).url}/v1/kv/default/x?consistency=one`, { headers });
+    const statuses = new Set<number>();
+    try {
+      await until("the node to listen", () => read().catch(() => undefined));
+      // Beyond the timeouts of a first message and its handshake, and well within the node's ten seconds.
+      const endMs = performance.now() + 3_000;
+      while (performance.now() < endMs) statuses.add((await read()).status);
+    } finally {
+      for (const peer of peers) peer.signal("SIGCONT");
+      await restarting;
+    }
+    expect([...statuses]).toEqual([503]);
+    expect((await get(cluster.node(2), token)).status).toBe(401);
+  });
 });
 
 test("no log, metric or refusal shows a token, a secret or a value", async () => {
