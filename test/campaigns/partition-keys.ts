@@ -134,7 +134,14 @@ async function replaceOwner(trial: Trial, source: ServeCluster): Promise<void> {
   await until("the new node to ask to join", async () =>
     (await changeOf(url)).newcomers.length > 0 ? true : undefined,
   );
-  await orderRing(url, { join: true, leave: [leaver] });
+  // A plan counts a listed node only if it responds to a probe in time, and is refused without it.
+  await until("a plan to count the new node", () =>
+    orderRing(url, { join: true, leave: [leaver] }).then(
+      () => true,
+      (error: Error) =>
+        /only 2 would be left/.test(error.message) ? undefined : Promise.reject(error),
+    ),
+  );
   await untilSettled(url, 3, trial.say);
   const { owners } = await explain(url, NAMESPACE, trial.missed);
   const staying = await Promise.all(source.nodes.slice(1).map((node) => idOf(node.url)));
