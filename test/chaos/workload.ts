@@ -15,6 +15,7 @@ import { call } from "./call.ts";
 import type { ChaosNode } from "./chaos-node.ts";
 import { type Group, type History, NONE } from "./history.ts";
 import { type Asked, type Client, KeyClient, type KeyState, type Known } from "./key-client.ts";
+import { SessionSize } from "./session-size.ts";
 
 interface Rules {
   readonly keys: number;
@@ -39,6 +40,8 @@ const BATCH_GROUPS = ["strict", "sloppy", "session", "set"] as const;
 const BATCH_CLIENTS = 2;
 /** Further keys of each group that only batches use, so that most batches are large enough to run in slices. */
 const BATCH_KEYS = 80;
+/** Still enough for slices, and few enough for a session to track. */
+const SESSION_BATCH_KEYS = 48;
 const LIST_PAGE_KEYS = 40;
 
 export interface WorkloadOptions {
@@ -96,7 +99,9 @@ export class Workload {
     for (const group of BATCH_GROUPS) {
       this.#batchKeys.set(
         group,
-        Array.from({ length: BATCH_KEYS }, () => this.#newKey(group)),
+        Array.from({ length: group === "session" ? SESSION_BATCH_KEYS : BATCH_KEYS }, () =>
+          this.#newKey(group),
+        ),
       );
     }
     for (let i = 0; i < BATCH_CLIENTS; i++) this.#running.push(this.#runBatches(i));
@@ -175,7 +180,7 @@ export class Workload {
   async #runBatches(index: number): Promise<void> {
     const { nodes, random } = this.#options;
     let process = this.#processes++;
-    let session = { id: process, token: "new" };
+    let session = { id: process, token: "new", size: new SessionSize() };
     for (let turn = index; !this.#stopped; turn++) {
       const group = BATCH_GROUPS[turn % BATCH_GROUPS.length] as Group;
       const { reads, writes } = this.#rules[group];
@@ -191,10 +196,11 @@ export class Workload {
         return { state, known, isDelete };
       });
       const writing = this.#askOneOf(nodes, writes, client);
-      const outcomes = planned.length === 0 ? [] : await this.#client.writeBatch(planned, writing);
-      if (outcomes.includes("info")) {
+      const written = planned.length === 0 ? [] : await this.#client.writeBatch(planned, writing);
+      for (const { key, hasReplacedAll } of written) client.session?.size.add(key, hasReplacedAll);
+      if (session.size.mayHaveEvicted || written.some(({ outcome }) => outcome === "info")) {
         process = this.#processes++;
-        session = { id: process, token: "new" };
+        session = { id: process, token: "new", size: new SessionSize() };
       }
       await pause(SLOW_PAUSE_MS_MAX * random());
     }
