@@ -112,7 +112,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "a namespace change": time(DECISION_TIMEOUT_MS),
   "a list cursor": time(CURSOR_LIFE_MS),
   "an unused key in a session": time(core.SESSION_LIFE_MS),
-  "keys in a session": count(core.SESSION_ENTRIES_MAX),
+  "entries in a session": count(core.SESSION_ENTRIES_MAX),
   "minimum retention of tombstones and expired values": time(core.GRACE_DEFAULT_MS),
   "work of one kind in flight, in small puts": count(core.ADMISSION_LIMIT_UNITS),
   "share of its timeout that a request may queue": count(100 - core.ADMISSION_FINISH_PERCENT, "%"),

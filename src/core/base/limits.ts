@@ -222,7 +222,7 @@ export const TOUCHED_SLOTS = 2 ** 20;
 export const TOKEN_ENTRIES_MAX = 256;
 /** Bytes of a decoded sealed context: servers accept header lines of this size. Larger: 422. */
 export const TOKEN_BYTES_MAX = 8 * KIB;
-/** Keys that a session tracks. More: the least recently used key is evicted and loses its session guarantees. */
+/** Entries of a session. A key with siblings can take several. More: the least recently used entry is evicted. */
 export const SESSION_ENTRIES_MAX = 64;
 /** Bytes of a decoded session: 8 KiB as text, half of what servers accept as headers. More: LRU eviction. */
 export const SESSION_BYTES_MAX = 6 * KIB;
