@@ -103,9 +103,7 @@ export interface HealthThreadData {
 }
 /** The thread first sends its port or its failure to listen, then questions. */
 export type HealthMessage =
-  | { readonly port: number }
-  | { readonly failure: string }
-  | HealthQuestion;
+  { readonly port: number } | { readonly failure: string } | HealthQuestion;
 export interface HealthQuestion {
   readonly question: number;
   readonly path: string;

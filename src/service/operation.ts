@@ -70,11 +70,7 @@ export interface AdminOperation extends Omit<Described<"admin", null>, "namespac
 }
 
 export type Operation =
-  | KeyOperation
-  | ListOperation
-  | WatchOperation
-  | BatchOperation
-  | AdminOperation;
+  KeyOperation | ListOperation | WatchOperation | BatchOperation | AdminOperation;
 
 export type ClientOperation = Exclude<Operation, AdminOperation>;
 

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import * as ast from "typescript/unstable/ast";
+import * as ast from "typescript/ast";
 import {
   API,
   type Checker,
@@ -13,7 +13,7 @@ import {
   SignatureKind,
   SymbolFlags,
   type Type,
-} from "typescript/unstable/sync";
+} from "typescript/sync";
 
 const TODAY = join(import.meta.dirname, "../..");
 const LOG_LEVELS = ["debug", "info", "warn", "error"];
@@ -40,7 +40,7 @@ export function namesInSources(root: string, entries: Readonly<Record<string, st
   const api = new API({ cwd: root });
   try {
     const config = writeConfig(directory, root);
-    const project = api.updateSnapshot({ openProjects: [config] }).getProject(config);
+    const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config);
     if (project === undefined) throw new Error(`Cannot load the sources in ${root}`);
     return new SourceScan(project, root).run(entries);
   } finally {

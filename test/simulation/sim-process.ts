@@ -6,10 +6,7 @@ import type { SeededRandom } from "./seeded-random.ts";
 
 /** Where in its next turn an armed process dies. */
 export type CrashPoint =
-  | "before-commit-of-dot"
-  | "before-commit-of-row"
-  | "after-commit"
-  | "after-send";
+  "before-commit-of-dot" | "before-commit-of-row" | "after-commit" | "after-send";
 
 export const CRASH_POINTS: readonly CrashPoint[] = [
   "before-commit-of-dot",

@@ -3,8 +3,7 @@ import { usageError } from "./errors.ts";
 
 /** As in the HTTP API. */
 export type Placement =
-  | { readonly n: number }
-  | { readonly regions: Readonly<Record<string, number>> };
+  { readonly n: number } | { readonly regions: Readonly<Record<string, number>> };
 
 /** `what` names the argument in the message. @throws CliError (usage) */
 export function parsePlacement(what: string, given: string): Placement {

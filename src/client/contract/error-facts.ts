@@ -2,12 +2,7 @@
 
 /** Why a condition failed. Reading the key and trying again helps only for `changed`. */
 export type PreconditionReason =
-  | "changed"
-  | "absent"
-  | "exists"
-  | "several_values"
-  | "altered_etag"
-  | "out_of_range";
+  "changed" | "absent" | "exists" | "several_values" | "altered_etag" | "out_of_range";
 
 /** What any error may have. */
 export interface ErrorFacts {

@@ -160,8 +160,7 @@ export interface CallOptions {
 
 /** A replication factor, or one for each region. */
 export type Placement =
-  | { readonly n: number }
-  | { readonly regions: Readonly<Record<string, number>> };
+  { readonly n: number } | { readonly regions: Readonly<Record<string, number>> };
 
 /** A key's partition key is its beginning, up to and including the `depth`-th delimiter. */
 export interface PartitionKeyRule {

@@ -11,10 +11,7 @@ import type { LinksReport, MemberReport } from "./member-report.ts";
 
 /** `unavailable`: why the outcome is unknown. */
 export type DeleteNamespaceOutcome =
-  | "deleted"
-  | "not-found"
-  | "is-default"
-  | { readonly unavailable: string };
+  "deleted" | "not-found" | "is-default" | { readonly unavailable: string };
 
 export type Liveness = "up" | "suspect" | "down";
 

@@ -94,11 +94,9 @@ export type OrderRefusal = {
 };
 
 export type PlanOutcome =
-  | { readonly status: "planned"; readonly plan: RebalancePlan }
-  | OrderRefusal;
+  { readonly status: "planned"; readonly plan: RebalancePlan } | OrderRefusal;
 export type OrderOutcome =
-  | { readonly status: "ordered"; readonly layoutVersion: number }
-  | OrderRefusal;
+  { readonly status: "ordered"; readonly layoutVersion: number } | OrderRefusal;
 
 /** A member's part in the running rebalance. */
 export interface RebalanceMemberView extends NamedNode {

@@ -6,8 +6,7 @@ import { isWellFormed, utf8Length } from "./bytes.ts";
 import { CONTENT_TYPE_BYTES_MAX, KEY_BYTES_MAX, METADATA_BYTES_MAX } from "./limits.ts";
 
 export type Parsed =
-  | { readonly ok: true; readonly text: string }
-  | { readonly ok: false; readonly reason: string };
+  { readonly ok: true; readonly text: string } | { readonly ok: false; readonly reason: string };
 
 const NAMESPACE = /^[a-z0-9][a-z0-9_-]{0,62}$/;
 /** Fast path for most keys: characters that no URL parser treats specially in a path. No dot, no backslash. */

@@ -242,8 +242,7 @@ function* addNamespace(
 }
 
 type Named =
-  | { readonly name: string; readonly policy: PlacementPolicy }
-  | { readonly reason: string };
+  { readonly name: string; readonly policy: PlacementPolicy } | { readonly reason: string };
 
 function findNamed(current: LayoutDocument, name: string): Named {
   const policy = own(current.policies, name);

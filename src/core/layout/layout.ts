@@ -9,8 +9,7 @@ import type { ClusterId, NamespaceId, NodeId, PartitionId, RegionId, ZoneId } fr
  * copies per region.
  */
 export type PlacementPolicy =
-  | { readonly n: number }
-  | { readonly regions: Readonly<Record<string, number>> };
+  { readonly n: number } | { readonly regions: Readonly<Record<string, number>> };
 
 export interface LayoutMember {
   readonly id: NodeId;

@@ -38,8 +38,7 @@ interface EndpointOf<Label, Given> {
 
 /** An endpoint for keys calls one operation of the service. */
 export type Endpoint =
-  | EndpointOf<Exclude<OperationLabel, "other">, Call>
-  | EndpointOf<"other", AdminCall>;
+  EndpointOf<Exclude<OperationLabel, "other">, Call> | EndpointOf<"other", AdminCall>;
 
 export type Methods = Partial<Readonly<Record<"GET" | "PUT" | "POST" | "DELETE", Endpoint>>>;
 

@@ -43,8 +43,7 @@ export interface BackupPage extends Required<Omit<BackupPageHead, "entries">> {
 
 /** `busy`: the layout or a record changed too often. */
 export type BackupPageOutcome =
-  | BackupPage
-  | { readonly status: "bad-cursor" | "not-formed" | "busy" };
+  BackupPage | { readonly status: "bad-cursor" | "not-formed" | "busy" };
 
 interface Merged {
   readonly key: Key;

@@ -30,12 +30,7 @@ import type { Needs } from "../replica/context.ts";
  * `stale_layout`.
  */
 export type LayoutCheck =
-  | "key-owners"
-  | "range-owners"
-  | "same-version"
-  | "own-version"
-  | "in-handler"
-  | "none";
+  "key-owners" | "range-owners" | "same-version" | "own-version" | "in-handler" | "none";
 
 export interface Checks {
   readonly layout: LayoutCheck;

@@ -32,8 +32,7 @@ export interface GetRequest extends KeyRequest {
 
 /** `any` is `*`. Weak tags match nothing and are not sent to other nodes. They only explain a failed condition. */
 export type EntityTags =
-  | { readonly any: true }
-  | { readonly tags: readonly string[]; readonly weak?: readonly string[] };
+  { readonly any: true } | { readonly tags: readonly string[]; readonly weak?: readonly string[] };
 
 /**
  * What a put writes. The coordinator makes a sibling of it. A delete is a tombstone with empty value, type and

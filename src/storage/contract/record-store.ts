@@ -120,8 +120,7 @@ export interface SideRecord {
 
 /** `unknown`: the row exists but is unreadable. Its name may be damaged too. */
 export type SideRowFound =
-  | ({ readonly state: "record" } & SideRecord)
-  | ({ readonly state: "unknown" } & SideRowVersion);
+  ({ readonly state: "record" } & SideRecord) | ({ readonly state: "unknown" } & SideRowVersion);
 
 export interface SideRowVersion {
   readonly sideTable: string;

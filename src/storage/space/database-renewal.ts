@@ -188,7 +188,6 @@ export class DatabaseRenewal {
         // A log that reappeared after a power cut would be applied to the new file.
         files.sync(log);
       } catch (cause) {
-        // biome-ignore lint/style/useErrorCause: the cause is the third argument
         throw new SqliteError("io", `the copy could not be synced: ${String(cause)}`, { cause });
       }
     }
