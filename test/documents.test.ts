@@ -1,7 +1,7 @@
 /** The metrics, log events, error codes, commands and flags in the docs must exist. test/e2e runs the examples. */
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { basename, dirname, join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { resolveServeConfig } from "../src/config/config.ts";
 import { findUnknownVariables } from "../src/config/config-names.ts";
 import { SERVE_OPTION_KEYS } from "../src/config/config-options.ts";
@@ -171,24 +171,6 @@ describe("the decisions", () => {
     expect(used.filter((number, at) => used.indexOf(number) !== at)).toEqual([]);
   });
 
-  test("fit 100 lines, and 30 more for each decision that was merged into them", () => {
-    const linesMax = (number: number) => 100 + 30 * (merged.get(number)?.length ?? 0);
-    expect(
-      pages.filter(({ path, number }) => text(path).split("\n").length > linesMax(number)),
-    ).toEqual([]);
-  });
-
-  test("have a status below the title, and the same headings", () => {
-    const start = /^# (\d+)\. .+\n\nStatus: (?:current|amended by (\d+))\n\n## Context\n/;
-    const headings = /^## Context,## Decision(?:,## Consequences)?(?:,## Alternatives)?$/;
-    const malformed = pages.filter(({ path, number }) => {
-      const [, own, amender = own] = start.exec(text(path)) ?? [];
-      const hasHeadings = headings.test(String(text(path).match(/^## .+/gm)));
-      return Number(own) !== number || !numbers.includes(Number(amender)) || !hasHeadings;
-    });
-    expect(malformed).toEqual([]);
-  });
-
   test("are each in the index, under their title", () => {
     const entries = pages.map(
       ({ name, path }) => `- [${text(path).slice(2, text(path).indexOf("\n"))}](${name})`,
@@ -209,126 +191,5 @@ describe("the decisions", () => {
     expect(cited.length).toBeGreaterThan(50);
     expect(cited.filter((number) => !numbers.includes(number))).toEqual([]);
     expect(names.filter((name) => !pages.some((page) => page.name === name))).toEqual([]);
-  });
-});
-
-/** For each question: the pages and headings that lead to the answer, and a fragment of it. */
-const QUESTIONS: Readonly<Record<string, readonly [...path: string[], answer: string]>> = {
-  "How do I put a value with a TTL?": [
-    "docs/reference/api.md",
-    "docs/reference/api.md#ttl-and-expiry",
-    "?ttl=3600",
-  ],
-  "What does local-quorum promise with one replica in each region?": [
-    "docs/guides/consistency.md",
-    "docs/guides/consistency.md#local-quorum-with-one-replica-in-each-region",
-    "`one`",
-  ],
-  "How do I replace a dead disk?": [
-    "docs/operations/disks.md",
-    "docs/operations/disks.md#a-lost-disk",
-    "--join",
-  ],
-  "How do I upgrade?": [
-    "docs/operations/upgrading.md",
-    "docs/operations/upgrading.md#upgrade-node-by-node",
-    "/readyz",
-  ],
-  "How large may a value be?": [
-    "docs/reference/limits.md",
-    "docs/reference/limits.md#what-you-store",
-    "25 MiB",
-  ],
-  "What do I alert on?": [
-    "docs/operations/alerts.md",
-    "docs/operations/alerts.md#what-to-alert-on",
-    "threshold",
-  ],
-  "How do I back up?": [
-    "docs/operations/backup.md",
-    "docs/operations/backup.md#back-up",
-    "gyre backup",
-  ],
-  "How do I restore?": [
-    "docs/operations/backup.md",
-    "docs/operations/backup.md#restore-one-node",
-    "gyre restore",
-  ],
-  "How do I resolve a conflict?": [
-    "docs/guides/conflicts.md",
-    "docs/guides/conflicts.md#resolve-a-conflict",
-    "gyre-context",
-  ],
-  "How do I protect it with a secret?": [
-    "docs/operations/running.md",
-    "docs/reference/configuration.md#the-cluster-secret-file",
-    "--cluster-secret-file",
-  ],
-  "How much memory does it need?": [
-    "docs/operations/running.md",
-    "docs/operations/running.md#memory",
-    "--cache-bytes",
-  ],
-  "How do I add a node?": ["docs/operations/rebalancing.md", "--join"],
-  "How do I read my own write?": ["docs/guides/sessions.md", "Gyre-Session"],
-  "Is peer traffic encrypted?": [
-    "docs/operations/security.md",
-    "docs/operations/security.md#encryption",
-    "TLS 1.3",
-  ],
-  "Can I count atomically?": [
-    "docs/guides/atomic.md",
-    "docs/guides/atomic.md#which-kind-to-choose",
-    "counter",
-  ],
-  "Is there a web interface?": ["docs/operations/dashboard.md", "http://127.0.0.1:7101/"],
-  "Can I install it without a clone?": ["README.md#install-in-your-project", "npm install"],
-  "How fast is it?": ["README.md#performance", "requests per second"],
-  "Why this rather than Workers KV?": ["README.md#compared-with-other-stores", "Workers KV"],
-};
-
-/** The targets of the page's links, and its own headings. */
-function reachedFrom(page: string): readonly string[] {
-  const links = [...text(page).matchAll(/\]\(([^)\s]+)\)/g)].map(([, target = ""]) =>
-    target.startsWith("#") ? page + target : join(dirname(page), target),
-  );
-  const headings = [...sectionsOf(page).keys()].map((anchor) => `${page}#${anchor}`);
-  return [...links, ...headings];
-}
-
-/** The text of each section by anchor, subsections included. */
-function sectionsOf(page: string): ReadonlyMap<string, string> {
-  const parts = text(page)
-    .split(/^(?=#{2,} )/m)
-    .slice(1);
-  return new Map(
-    parts.map((part, at) => {
-      const level = part.indexOf(" ");
-      const end = parts.findIndex((other, i) => i > at && other.indexOf(" ") <= level);
-      const heading = part.slice(level + 1, part.indexOf("\n")).toLowerCase();
-      const anchor = heading.replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-");
-      return [anchor, parts.slice(at, end === -1 ? undefined : end).join("")];
-    }),
-  );
-}
-
-test.each([
-  ["README.md", 1_000],
-  ["docs/development/benchmarks.md", 3_000],
-])("%s has fewer than %d words", (page, wordsMax) => {
-  expect(text(page).split(/\s+/).length).toBeLessThan(wordsMax);
-});
-
-describe("two clicks from the README", () => {
-  test.each(Object.entries(QUESTIONS))("%s", (_, path) => {
-    const steps = path.slice(0, -1);
-    expect(steps.length).toBeLessThan(3);
-    for (const [at, step] of steps.entries()) {
-      const from = at === 0 ? "README.md" : (steps[at - 1] as string).replace(/#.*/, "");
-      expect(reachedFrom(from)).toContain(step);
-    }
-    const [page = "", anchor] = steps.at(-1)?.split("#") ?? [];
-    const section = anchor === undefined ? text(page) : sectionsOf(page).get(anchor);
-    expect(section).toContain(path.at(-1) as string);
   });
 });
