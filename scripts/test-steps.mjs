@@ -149,7 +149,7 @@ const LONG_E2E_TESTS = [
   "at a node of version 0.2.0 it asks for an upgrade",
 ];
 /** The gate upgrades from the oldest release and from the newest. It still opens the data of all (test/released/). */
-const MIDDLE_UPGRADES = ["a cluster of 0.[23].0(.watch)? is upgraded"];
+const MIDDLE_UPGRADES = ["a cluster of 0.[234].0(.watch)? is upgraded"];
 /** Hundreds of processes start in these steps, so they run a bundle (scripts/cached-bundle.ts). */
 const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 

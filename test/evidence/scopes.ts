@@ -94,6 +94,6 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   packages: { covers: REPLICATION, sample: "once" },
   "chaos-node": { covers: REPLICATION, sample: "mixed" },
   "chaos-bun": { covers: REPLICATION, sample: "mixed" },
-  "chaos-upgrade": { covers: [...REPLICATION, ...FORMATS], sample: "0.4.0" },
+  "chaos-upgrade": { covers: [...REPLICATION, ...FORMATS], sample: "0.5.0" },
   "chaos-atomic-watch": { covers: [...REPLICATION, "src/client/"], sample: "atomic-node" },
 };

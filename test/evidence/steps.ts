@@ -334,7 +334,7 @@ function operationSteps(size: Size): Step[] {
       "upgrade",
       "a rolling upgrade from each older version, under load",
       19,
-      size("", "--from 0.4.0"),
+      size("", "--from 0.5.0"),
       ["history"],
     ),
     step(

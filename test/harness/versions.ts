@@ -10,6 +10,8 @@ export const COMMITS = {
   "0.3.0": "9f30aa9a",
   /** Adds founders, HTTPS and `gyre setup`, with the storage formats of 0.3.0. */
   "0.4.0": "b1c74776",
+  /** Adds passes in key order, read-ahead and a fixed user under systemd, with the storage formats of 0.3.0. */
+  "0.5.0": "bcfb43b9",
 } as const;
 
 /** Returns the commit of a released version, and any other text as it is. */

@@ -9,6 +9,7 @@ import {
   RELEASE_0_2,
   RELEASE_0_3,
   RELEASE_0_4,
+  RELEASE_0_5,
   RELEASE_KINDS,
   RELEASES,
   type ReleasedProgram,
@@ -24,6 +25,7 @@ const FORMATS = {
   [RELEASE_KINDS]: 5,
   [RELEASE_0_3]: 6,
   [RELEASE_0_4]: 6,
+  [RELEASE_0_5]: 6,
 } as const;
 
 async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS): Promise<string> {
