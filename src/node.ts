@@ -53,7 +53,7 @@ import { backupPositions, incrementPage } from "./replication/backup/increment-p
 import { localRead } from "./replication/get/local-read.ts";
 import type { ReadResponse } from "./replication/messages/data-messages.ts";
 import { quarantinePage } from "./replication/reaping/quarantine.ts";
-import { setApart } from "./replication/recovery/set-apart.ts";
+import { giveWayTo } from "./replication/recovery/set-apart.ts";
 import { type Counters, requestsOf } from "./replication/replica/counters.ts";
 import { hintUsage } from "./replication/replica/hint-rows.ts";
 import { isHeldElsewhere } from "./replication/routing/held-elsewhere.ts";
@@ -316,7 +316,7 @@ function createMembership(
       config,
       mayVote: () => !dataPlane.get().copyCheck.isPending,
       blocksWrites: () => dataPlane.get().copyCheck.blocksWrites,
-      onReplaced: () => setApart(dataPlane.get().replication, () => undefined),
+      onReplaced: (other) => giveWayTo(dataPlane.get().replication, other),
       onRemoved,
       load: () => {
         const { keys, bytes } = store.usage();
@@ -350,7 +350,7 @@ function createMembership(
   return cluster;
 }
 
-function processReport({ data, tls, https, scheduler, dataPlane }: Base): ProcessReport {
+function processReport({ data, tls, https, scheduler, cluster, dataPlane }: Base): ProcessReport {
   const { bytes = 0, freeBytes = 0 } = data.freeSpace?.() ?? {};
   return {
     version: VERSION,
@@ -366,6 +366,7 @@ function processReport({ data, tls, https, scheduler, dataPlane }: Base): Proces
           },
     isReapingBehind: dataPlane.get().reaping.reaper.isBehind,
     isRebuilding: dataPlane.get().replication.rebuild.any,
+    outdated: dataPlane.get().replication.rebuild.outdated.report(cluster.get().layout()),
     hasClients: scheduler.hasClients,
     https: https
       ? { expiresAtMs: https.expiresAtMs, isReloadRefused: https.isReloadRefused }

@@ -323,7 +323,7 @@ groups:
         expr: gyre_restore_gaps > 0
         labels: { severity: warning }
         annotations:
-          summary: "No restored backup held {{ $value }} shards of {{ $labels.instance }}"
+          summary: "{{ $value }} shards of {{ $labels.instance }} lack data after a restore or a rollback"
           runbook_url: docs/operations/alerts.md#gyrerestoregaps
       - alert: GyreWatchesStalling
         expr: increase(gyre_watch_stalls_total[2m]) > 0

@@ -1,5 +1,6 @@
 /** Handlers for the peer messages of membership. */
 
+import type { NodeId } from "../core/base/ids.ts";
 import { TOKENS } from "./access/access-store.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
 import { ACCEPT, PREPARE, refusal } from "./layout/acceptor.ts";
@@ -9,6 +10,7 @@ import { JOIN } from "./layout/joining.ts";
 import { DECIDED, decodeLayout } from "./layout/layout-codec.ts";
 import { LAYOUT } from "./layout/recovery.ts";
 import { GOSSIP } from "./members/gossip.ts";
+import { processOf } from "./members/identity.ts";
 import { serve } from "./peers/wire/control-message.ts";
 import type { MessageHandlers } from "./peers/wire/peer-channel.ts";
 import { PROBE } from "./peers/wire/probe-message.ts";
@@ -23,7 +25,7 @@ export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
     serve(PROBE, (target, { from }) => {
       const isForTwin = target === parts.options.self && parts.firstContact.interceptsProbe(from);
       if (isForTwin) throw refusal("not_ready", "Is checking whether its id is taken");
-      return suspicion.respond(target);
+      return target === from ? describeNamesake(parts, from) : suspicion.respond(target);
     }),
     serve(JOIN, (entry, { from }) => joining.respond(entry, from)),
     serve(FOUNDERS, (request, { from }) => founding.respond(request, from)),
@@ -56,4 +58,11 @@ export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
       throw refusal("not_ready", "Not in a cluster yet");
     },
   ]);
+}
+
+/** For a process that asks whether another one has its id. Its operator needs to know where that one runs. */
+async function describeNamesake({ suspicion, members }: ClusterParts, node: NodeId) {
+  const known = await suspicion.respond(node);
+  const entry = members.get(node)?.entry;
+  return entry?.nonce === known.nonce ? { ...processOf(entry), ...known } : known;
 }

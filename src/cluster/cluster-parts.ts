@@ -28,10 +28,10 @@ import { VOTER_REQUEST } from "./members/cluster-limits.ts";
 import { DiskMonitor } from "./members/disk-monitor.ts";
 import { FirstContact } from "./members/first-contact.ts";
 import { Gossip } from "./members/gossip.ts";
-import { ProcessIdentity } from "./members/identity.ts";
+import { type OtherProcess, ProcessIdentity, processOf } from "./members/identity.ts";
 import { LastBackup } from "./members/last-backup.ts";
 import { LinkMonitor } from "./members/link-monitor.ts";
-import type { Liveliness, MemberEntry } from "./members/member-entry.ts";
+import type { MemberEntry } from "./members/member-entry.ts";
 import { MemberList } from "./members/member-list.ts";
 import type { MemberReport } from "./members/member-report.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
@@ -88,9 +88,9 @@ export class ClusterParts {
     const { env, meta, channel, self, config, hasRows } = options;
     this.options = options;
     // Identity, and what this node has stored.
-    this.identity = new ProcessIdentity(env, meta, options.incarnation, () => {
+    this.identity = new ProcessIdentity(env, meta, options.incarnation, (other) => {
       if (this.clusterId !== undefined) this.layouts.beginReunion();
-      options.onReplaced();
+      options.onReplaced(other);
     });
     this.disk = new DiskMonitor(env.logger);
     this.lastBackup = new LastBackup(meta, () => this.clocks.agreed().passedMs);
@@ -257,7 +257,7 @@ export class ClusterParts {
   }
 
   /** The rows must be quarantined before any is served, and only a restart can do that. */
-  #foundFormer(former: Liveliness): void {
+  #foundFormer(former: OtherProcess): void {
     if (!this.identity.foundFormer(former, this.layouts.recovering)) return;
     this.options.env.failStop("another process was this node after this database was last used");
   }
@@ -297,7 +297,7 @@ export class ClusterParts {
 
   #makeMembers(self: NodeId, detector: FailureDetector): MemberList {
     return new MemberList(self, detector, {
-      onSelf: (entry) => this.identity.observe(entry, this.layouts.recovering),
+      onSelf: (entry) => this.identity.observe(processOf(entry), this.layouts.recovering),
       onAddress: () => {
         this.addressesChanged = true;
       },

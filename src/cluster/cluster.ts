@@ -16,6 +16,7 @@ import { newClusterId } from "./layout/founding.ts";
 import type { Outlook } from "./layout/join-outlook.ts";
 import { memberStatuses } from "./layout/member-status.ts";
 import { saveAddressBook } from "./members/address-book.ts";
+import type { OtherProcess } from "./members/identity.ts";
 import type { LastBackup } from "./members/last-backup.ts";
 import { draw } from "./members/member-list.ts";
 import type { DiskReport } from "./members/member-report.ts";
@@ -174,6 +175,11 @@ export class Cluster implements Membership {
     const { layouts, joining } = this.#parts;
     // It is a member already, and its log has other advice.
     return layouts.recovering ? { kind: "unknown" } : joining.outlook.current();
+  }
+
+  /** The last process that a peer remembers under this node's id from before this one. */
+  get predecessor(): OtherProcess | null {
+    return this.#parts.identity.predecessor;
   }
 
   /** This node's fsync time against its peers', as of the latest gossip round. */

@@ -1,4 +1,6 @@
 /** Builds what works on a node's rows: the coordinator, the handlers of peer messages, and the background repair. */
+
+import type { OtherProcess } from "../cluster/members/identity.ts";
 import type { Keyring } from "../cluster/peers/auth/keyring.ts";
 import type { MessageHandlers } from "../cluster/peers/wire/peer-channel.ts";
 import type { RebalanceWorker } from "../cluster/rebalance/work.ts";
@@ -24,6 +26,7 @@ import { introductions } from "../replication/recovery/actors-in-use.ts";
 import { ActorsSeen } from "../replication/recovery/actors-seen.ts";
 import { CopyCheck } from "../replication/recovery/copy-check.ts";
 import { GapCheck } from "../replication/recovery/gap-check.ts";
+import { outdatedGapsWorker } from "../replication/recovery/outdated-gaps.ts";
 import { recoveryWorker } from "../replication/recovery/recovery.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import { noteUnreadable } from "../replication/replica/rows.ts";
@@ -74,9 +77,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     mayBeCopy: () => check.get().isPending,
     reapHorizon: (policy, partition) => horizons.get().of(policy, partition),
   });
-  // At its first start a node has no earlier state to be rolled back to.
-  const waits = config.waitForCoOwners === true && parts.data.incarnation > 1;
-  const copyCheck = check.set(new CopyCheck(r, () => cluster.beginRecovery(), awakeClock, waits));
+  const copyCheck = check.set(createCopyCheck(parts, r));
   const { contextEntriesMax, reapRoundKeys } = config;
   const reaping = createReaping(r, awakeClock, r.graceMs, contextEntriesMax, reapRoundKeys);
   horizons.set(reaping.reaping.horizons);
@@ -125,6 +126,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...transfer.workers,
     // Only a restore leaves anything to check.
     ...(r.gaps.isChecking || r.gaps.any ? [gapCheck] : []),
+    ...(r.rebuild.outdated.isSet ? [outdatedGapsWorker(r, () => predecessorElsewhere(parts))] : []),
   ];
   return {
     replication: r,
@@ -141,6 +143,25 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     handlers,
     workers,
   };
+}
+
+function createCopyCheck(
+  { config, data, cluster, awakeClock }: DataPlaneParts,
+  r: Replication,
+): CopyCheck {
+  // At its first start a node has no earlier state to be rolled back to.
+  const waits = config.waitForCoOwners === true && data.incarnation > 1;
+  const onCopy = (isAtStart: boolean): void => {
+    // A process that has been serving was outdated by one that came after it.
+    r.rebuild.outdated.set(isAtStart ? cluster.predecessor : null);
+    cluster.beginRecovery();
+  };
+  return new CopyCheck(r, onCopy, awakeClock, waits);
+}
+
+/** One at this node's own address may be an earlier process on this very directory. */
+function predecessorElsewhere({ cluster, config }: DataPlaneParts): OtherProcess | null {
+  return cluster.predecessor?.peerUrl === config.peerUrl ? null : cluster.predecessor;
 }
 
 function storageWorkers({ scheduler, store, data }: DataPlaneParts): Worker[] {

@@ -21,7 +21,10 @@ import type { Store } from "../storage/store.ts";
 import type { FsyncTimes } from "./fsync-times.ts";
 
 export function nodeMetrics(parts: {
-  readonly replication: Pick<Replication, "counters" | "gaps" | "rebuild" | "scheduler">;
+  readonly replication: Pick<
+    Replication,
+    "counters" | "gaps" | "membership" | "rebuild" | "scheduler"
+  >;
   readonly store: Store;
   readonly client: PeerClient;
   readonly clocks: ClockMonitor;
@@ -38,8 +41,9 @@ export function nodeMetrics(parts: {
     ...rebuildMetrics(parts.replication.rebuild),
     gauge(
       "restore_gaps",
-      "Shards that no backup of the restored cluster held. Reads of their keys fail.",
-      parts.replication.gaps.shards.size,
+      "Shards that no restored backup held, or that an outdated database cannot rebuild. Reads of their keys fail.",
+      parts.replication.gaps.shards.size +
+        parts.replication.rebuild.outdated.gaps(parts.replication.membership.layout()).size,
     ),
     gauge("reap_backlog_seconds", "How long due rows wait to be reaped.", reaper.backlogMs / 1000),
     gauge("reaping_behind", "1 while that backlog is too long.", reaper.isBehind ? 1 : 0),

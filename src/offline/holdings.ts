@@ -1,4 +1,5 @@
 /** Works out which shards a backup holds. It reads only meta rows that every release has written. */
+
 import { decodeLayout } from "../cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
 import type { NodeId } from "../core/base/ids.ts";
@@ -6,6 +7,7 @@ import { orNull } from "../core/base/or-null.ts";
 import { compileLayout } from "../core/layout/active-layout.ts";
 import { isAtRest } from "../core/rebalance/plan.ts";
 import { copiedRound } from "../replication/replica/new-shards.ts";
+import { OUTDATED_META, outdatedGapsIn } from "../replication/replica/outdated-mark.ts";
 import {
   CHECKING_META,
   encodeShards,
@@ -36,6 +38,7 @@ export function holdingsMeta(
   const rows = new Map([[LACKING_META, lacking === undefined ? null : encodeShards(lacking)]]);
   if (cluster === "running") return rows;
   rows.set(GAPS_META, null);
+  rows.set(OUTDATED_META, null);
   rows.set(CHECKING_META, cluster === "restored" ? new Uint8Array([1]) : null);
   return rows;
 }
@@ -51,12 +54,14 @@ function examine(
   const layout = compileLayout(document);
   const hasCopied = document.change?.round?.id === copiedRound(meta);
   const unconfirmed = meta.get(REBUILDING_META) === undefined ? unconfirmedIn(meta) : null;
+  const outdated = outdatedGapsIn(meta, layout, node);
   const [held, incomplete, lacking] = [new ShardSet(), new ShardSet(), new ShardSet()];
   for (const [policy, partition] of shardsOf(layout)) {
     const { writes, all } = layout.owners(policy, partition);
     const isOwner = all.includes(node);
     const hasArrived = writes[0].includes(node) || (isOwner && hasCopied);
-    const isHeld = hasArrived && unconfirmed?.has(policy, partition) === false;
+    const isGap = unconfirmed?.has(policy, partition) !== false || outdated.has(policy, partition);
+    const isHeld = hasArrived && !isGap;
     (isHeld ? held : lacking).add(policy, partition, layout.partitions);
     if (isOwner && !isHeld) incomplete.add(policy, partition, layout.partitions);
   }

@@ -14,7 +14,7 @@ import { SingleRequests } from "./bulk/single-requests.ts";
 import { SliceScheduler } from "./bulk/slice-scheduler.ts";
 import { addToCounter, counterReader, deleteCounter } from "./counters/counter-requests.ts";
 import { explainKey } from "./get/explain.ts";
-import { isMissedQuorum, withGaps } from "./get/gap-failure.ts";
+import { isMissedQuorum, withGaps, withOutdated } from "./get/gap-failure.ts";
 import { readHere } from "./get/read-here.ts";
 import { listKeys } from "./list/list.ts";
 import { READ_AHEAD_SHARE } from "./messages/travel-time.ts";
@@ -117,6 +117,7 @@ export class Coordinator implements ReplicatedStore {
     try {
       const startMs = this.#r.env.clock.monotonicMs();
       const outcome = await this.#put(request);
+      if (outcome.status === "quorum-not-reached") return withOutdated(this.#r, outcome, request);
       // Nothing was stored: the shard moved away from the coordinator while it checked the put's condition.
       if (outcome.status === "not-formed" && this.#takesWrites()) {
         const timeoutMs = request.timeoutMs - (this.#r.env.clock.monotonicMs() - startMs);

@@ -40,6 +40,7 @@ import {
   hintsFull,
   namespaceNotFound,
   notFormed,
+  outdatedDatabase,
   tooOld,
 } from "./messages/refusals.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
@@ -117,8 +118,10 @@ export class PeerService {
     context: MessageContext,
     isSecondTry = false,
   ): WireFields | Promise<WireFields> {
-    const { owners } = this.#guard.owner(message.key);
+    const route = this.#guard.owner(message.key);
+    const { owners } = route;
     if (this.#r.membership.refusesWrites()) throw notFormed();
+    if (!this.#r.may.acknowledge(route)) throw outdatedDatabase();
     if (!message.isFetched && hasForeignValue(message.record)) {
       return this.#fetchFirst(WRITE, message, context, (own) => this.#merge(own, context));
     }

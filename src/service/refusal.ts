@@ -178,12 +178,17 @@ function listShortfallOf({ shards, of, down, rebuilding, worksAtOne }: ListShort
   );
 }
 
-function restoreNote({
+function gapsNote({
   gaps,
+  outdated,
   waitsFor,
 }: Extract<Failure, { status: "quorum-not-reached" }>): string {
   if (gaps !== undefined) {
     return `. The cluster was restored from backups that lack the shards ${gaps} (policy/partitions): restore other backups, or run \`gyre cluster accept-gaps\``;
+  }
+  if (outdated !== undefined) {
+    const nodes = outdated.map((id) => id.slice(0, 8)).join(", ");
+    return `. Owners that run on an outdated database, and may lack writes: ${nodes}. See \`gyre status\``;
   }
   if (waitsFor === undefined) return "";
   return `. The cluster was restored and is waiting for the members ${waitsFor.join(", ")}: see \`gyre status\``;
@@ -243,7 +248,7 @@ export function refusalOfFailure(
       const message = indeterminate
         ? `${shortfall}. It may or may not take effect: ${advice}`
         : shortfall;
-      return new Refusal("quorum_not_reached", message + restoreNote(failure), {
+      return new Refusal("quorum_not_reached", message + gapsNote(failure), {
         indeterminate,
         needed,
         acks,

@@ -5,6 +5,7 @@ import { versionText } from "../../core/text/version-text.ts";
 import { NO_EXPIRY_MS } from "../../env/peer-tls-status.ts";
 import { formatDuration } from "../kit/duration.ts";
 import { nameOf } from "../kit/links.ts";
+import { outdatedNotes } from "../kit/outdated.ts";
 import { counted, isoTime } from "../kit/output.ts";
 import { versionOf } from "../kit/views.ts";
 import { isBlocked, waitNote } from "../rebalance/render.ts";
@@ -12,10 +13,13 @@ import { type Examined, type Finding, some } from "./finding.ts";
 
 export function clusterFindings(examined: Examined): Finding[] {
   const checks = [
-    ...[formation, restore, open, openAnyway],
+    ...[formation, restore, outdated, open, openAnyway],
     ...[rebalance, backup, encryption, versions],
   ];
-  return [...checks.flatMap((check) => check(examined) ?? []), ...waiting(examined)];
+  return [
+    ...checks.flatMap((check): Finding | Finding[] => check(examined) ?? []),
+    ...waiting(examined),
+  ];
 }
 
 /** What could not be examined, so that silence is not taken for health. */
@@ -91,6 +95,16 @@ function restore({ cluster, commandLine }: Examined): Finding | null {
     advice: "Restore from other backups, or continue without that data:",
     command: commandLine("cluster accept-gaps"),
   };
+}
+
+function outdated({ members, commandLine }: Examined): Finding[] {
+  const command = commandLine("cluster accept-gaps");
+  return outdatedNotes(members).map((note) => ({
+    check: "restore",
+    severity: "serious",
+    ...note,
+    command,
+  }));
 }
 
 function open({ cluster, members, change, hasToken, commandLine }: Examined): Finding | null {

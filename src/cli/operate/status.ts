@@ -11,6 +11,7 @@ import { getJson, JSON_ARG, jsonOf, sendGet, urlsOf } from "../kit/connection.ts
 import { formatDuration } from "../kit/duration.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
+import { outdatedLines, outdatedNotes } from "../kit/outdated.ts";
 import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import { type ClusterView, type NamespaceView, type NodeView, versionOf } from "../kit/views.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
@@ -62,6 +63,7 @@ function failedChecks({ layout, nodes }: ClusterView): string[] {
   return [
     ...(missing.length === 0 ? [] : [`Not every node is up: ${missing.join(", ")}`]),
     ...(links.length === 0 ? [] : [`Not every link works. ${links.join(". ")}`]),
+    ...outdatedNotes(nodes).map(({ problem }) => problem),
   ];
 }
 
@@ -149,6 +151,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     ...(cluster.antiEntropy === undefined ? [] : [repairLine(cluster.antiEntropy)]),
     ...(cluster.reaping === undefined ? [] : reapingLines(cluster.reaping)),
     ...(cluster.restore === undefined ? [] : restoreLines(cluster.restore)),
+    ...outdatedLines(nodes),
     ...backupLines(cluster),
     `Namespaces: ${namespaces.map((namespace) => namespace.name + policyNote(namespace)).join(", ") || "none yet"}`,
     "",

@@ -1,7 +1,9 @@
 /** What the composition root (node.ts) gives to membership. */
+
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
+import type { OtherProcess } from "../members/identity.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { ProcessReport, ReadsReport, SpaceReport } from "../members/member-report.ts";
 import type { PeerChannel } from "../peers/wire/peer-channel.ts";
@@ -84,7 +86,7 @@ export interface ClusterOptions {
    * Called when another process runs, or ran, under this node's id, and so has acknowledged writes that this database
    * lacks. Leaves a durable mark for the next start. This process acknowledges nothing more. @throws DiskFullError
    */
-  readonly onReplaced: () => void;
+  readonly onReplaced: (other: OtherProcess) => void;
   /** Called when the cluster removes this node, and at every later start. The node has nothing left to serve. */
   readonly onRemoved: () => void;
   /** False while this node checks with its peers whether its database was rolled back, and so forgot promises. */

@@ -3,12 +3,14 @@
  * restored backup or a copied directory, started beside its live node, would pass for that node's next start and put it
  * out of service. The check is a `probe` of this node's own id, which every version supports.
  */
+
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/worker.ts";
 import { PeerError, type WireFields } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_TIMEOUT_MS } from "./cluster-limits.ts";
+import type { OtherProcess } from "./identity.ts";
 import { compareLiveliness, type Liveliness } from "./member-entry.ts";
 
 /** The peer waits PROBE_TIMEOUT_MS for the other process. The rest is for the network. */
@@ -30,9 +32,9 @@ export interface FirstContactParts {
   readonly isRestored: () => boolean;
   readonly isSuperseded: () => boolean;
   /** A peer reaches another process with this node's id, or keeps receiving its heartbeats. */
-  readonly onTwin: (twin: Liveliness, reporter: NodeId) => void;
+  readonly onTwin: (twin: OtherProcess, reporter: NodeId) => void;
   /** A peer remembers a process with this id, earlier or later, that it cannot reach. */
-  readonly onFormer: (former: Liveliness) => void;
+  readonly onFormer: (former: OtherProcess) => void;
   /** A peer in this node's cluster has responded. */
   readonly onAccepted: () => void;
   readonly onWrongCluster: (url: string, reason: string) => void;

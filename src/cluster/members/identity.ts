@@ -6,16 +6,35 @@ import type { Env } from "../../env/env.ts";
 import type { LogFields } from "../../env/logger.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import { INCARNATION_RISES_MAX } from "./cluster-limits.ts";
-import type { Liveliness } from "./member-entry.ts";
+import type { Liveliness, MemberEntry } from "./member-entry.ts";
 
 const INCARNATION = "cluster/incarnation";
-const ADVICE =
-  "Two processes must not share a node id. To test a backup, use `gyre restore BACKUP --data DIR --new-cluster NAME`. " +
-  "If this process should be the node, stop the other one and restart this one";
+const KEEP_OTHER =
+  "Keep the other process, which has the later writes, and stop this one for good. " +
+  "To test a backup, use `gyre restore BACKUP --data DIR --new-cluster NAME`";
+const KEEP_THIS =
+  "The other process runs on an outdated database. Keep this one: stop the other for good, restart this one, " +
+  "and see `gyre status`";
 export const COPY_ADVICE =
   "another process was this node after this database was last used: a backup, a copy or a newer directory. " +
   "The node stops now. After a restart it uses a new actor id, and quarantines its rows until it has checked " +
-  "them against the other replicas";
+  "them against the other replicas. Shards without another owner then fail until an operator decides: see `gyre status`";
+
+/** What a peer has told of another process with this node's id. Nodes up to 0.5.0 tell less. */
+export interface OtherProcess extends Liveliness {
+  readonly peerUrl?: string | undefined;
+  /** It knows that its own database is outdated. */
+  readonly isOutdated?: boolean | undefined;
+}
+
+export function processOf(entry: MemberEntry): OtherProcess {
+  const { incarnation, nonce, counter, peerUrl, report } = entry;
+  return { incarnation, nonce, counter, peerUrl, isOutdated: Boolean(report?.process?.outdated) };
+}
+
+function whichToKeep({ isOutdated }: OtherProcess): string {
+  return isOutdated === true ? KEEP_THIS : KEEP_OTHER;
+}
 
 export class ProcessIdentity {
   readonly #env: Env;
@@ -26,11 +45,17 @@ export class ProcessIdentity {
   #counter = 0;
   #rises = 0;
   #superseded = false;
-  #successor: Liveliness | null = null;
-  readonly #onReplaced: () => void;
+  #successor: OtherProcess | null = null;
+  #predecessor: OtherProcess | null = null;
+  readonly #onReplaced: (other: OtherProcess) => void;
 
   /** `incarnation` is raised above any that this database has used. For `onReplaced` see ClusterOptions. */
-  constructor(env: Env, meta: MetaStore, incarnation: number, onReplaced: () => void) {
+  constructor(
+    env: Env,
+    meta: MetaStore,
+    incarnation: number,
+    onReplaced: (other: OtherProcess) => void,
+  ) {
     this.#onReplaced = onReplaced;
     this.#env = env;
     this.#meta = meta;
@@ -55,8 +80,13 @@ export class ProcessIdentity {
   }
 
   /** The later process of which gossip has told, until a peer has reached it. It may have ended long ago. */
-  get unconfirmedSuccessor(): Liveliness | null {
+  get unconfirmedSuccessor(): OtherProcess | null {
     return this.#successor;
+  }
+
+  /** The last process that a peer remembers under this id from before this one. */
+  get predecessor(): OtherProcess | null {
+    return this.#predecessor;
   }
 
   beat(): void {
@@ -68,22 +98,21 @@ export class ProcessIdentity {
    * database. It acknowledges nothing yet, so it may raise its counter instead of yielding to its former self. That
    * includes an equal counter: a backup that is restored twice repeats the same numbers.
    */
-  observe(other: Liveliness & { readonly peerUrl?: string }, isRecovering: boolean): void {
+  observe(other: OtherProcess, isRecovering: boolean): void {
     if (!this.#isLater(other) || this.#rose(other, isRecovering)) return;
     this.#successor = other;
     this.#giveWay(other, "superseded-by-another-process", {
-      otherAddress: other.peerUrl,
-      advice: `another process with this node's id started later and has replaced this one. If it has ended, this one exits shortly. ${ADVICE}`,
+      advice: `another process with this node's id started later and has replaced this one. If it has ended, this one exits shortly. ${whichToKeep(other)}`,
     });
   }
 
   /** `reporter` reached another process with this id. The other process wins. */
-  foundTwin(twin: Liveliness, reporter: NodeId): void {
+  foundTwin(twin: OtherProcess, reporter: NodeId): void {
     this.#successor = null;
     if (this.#superseded) return;
     this.#giveWay(twin, "node-id-in-use", {
       teller: reporter,
-      advice: `this node is already running elsewhere, so this process will not serve. ${ADVICE}`,
+      advice: `this node is already running elsewhere, so this process will not serve. ${whichToKeep(twin)}`,
     });
   }
 
@@ -91,7 +120,9 @@ export class ProcessIdentity {
    * A peer remembers an unreachable process with this id. True if that process was later than this one: this database
    * then lacks its writes and promises, which the next start repairs.
    */
-  foundFormer(former: Liveliness, isRecovering: boolean): boolean {
+  foundFormer(former: OtherProcess, isRecovering: boolean): boolean {
+    const isNewest = former.incarnation > (this.#predecessor?.incarnation ?? 0);
+    if (isNewest && former.nonce !== this.nonce) this.#predecessor = former;
     if (!this.#isLater(former) || this.#rose(former, isRecovering)) return false;
     this.#giveWay(former, "database-is-a-copy", { advice: COPY_ADVICE });
     return true;
@@ -110,13 +141,18 @@ export class ProcessIdentity {
     return true;
   }
 
-  #giveWay(other: Liveliness, event: string, fields: LogFields): void {
+  #giveWay(other: OtherProcess, event: string, fields: LogFields): void {
     this.#superseded = true;
     const { incarnation } = this;
     const otherIncarnation = other.incarnation;
-    this.#env.logger.error(event, { incarnation, otherIncarnation, ...fields });
+    this.#env.logger.error(event, {
+      incarnation,
+      otherIncarnation,
+      otherAddress: other.peerUrl,
+      ...fields,
+    });
     try {
-      this.#onReplaced();
+      this.#onReplaced(other);
       // Save last: the next start outranks the other process, and would not learn that its database is stale.
       this.#save(Math.max(incarnation, otherIncarnation));
       // This process serves nothing more, and may be about to exit.

@@ -2,7 +2,10 @@
  * What a member reports about itself, mostly for the operator. It travels in the member's gossip entry, and no routing
  * or layout decision depends on it.
  */
+
 import type { NodeId } from "../../core/base/ids.ts";
+import { POLICIES_MAX } from "../../core/base/limits.ts";
+import type { LaterState } from "../../core/text/outdated-advice.ts";
 import type { HttpsStatus } from "../../env/https-status.ts";
 import type { PeerTlsStatus } from "../../env/peer-tls-status.ts";
 import {
@@ -16,7 +19,7 @@ import {
   struct,
   text,
 } from "../peers/wire/wire-struct.ts";
-import { KNOWN_MEMBERS_MAX } from "./cluster-limits.ts";
+import { ADDRESS_CHARACTERS_MAX, KNOWN_MEMBERS_MAX } from "./cluster-limits.ts";
 
 export interface DiskReport {
   /** The typical duration of a recent fsync; null if there were too few. */
@@ -27,6 +30,13 @@ export interface DiskReport {
 }
 
 export type PeerTlsReport = Pick<PeerTlsStatus, "expiresAtMs" | "allowsPlain" | "isReloadRefused">;
+
+/** A database that knows that a later state of its node has existed (replication/replica/outdated-mark.ts). */
+export interface OutdatedReport extends LaterState {
+  /** The number of shards that it does not serve, and their placement policies. */
+  readonly shards: number;
+  readonly policies: readonly string[];
+}
 
 export interface ProcessReport {
   readonly version: string;
@@ -42,6 +52,8 @@ export interface ProcessReport {
   readonly https?: HttpsStatus | null | undefined;
   /** Version 0.4.0 neither reports nor relays it. */
   readonly isReapingBehind?: boolean | undefined;
+  /** Version 0.5.0 neither reports nor relays it. */
+  readonly outdated?: OutdatedReport | null | undefined;
 }
 
 /** The links from a member to the others. */
@@ -108,6 +120,18 @@ export function newestReport(report: MemberReport, other: MemberReport): MemberR
 
 const durationMs = nullable(number(0));
 const VERSION_CHARACTERS_MAX = 64;
+const POLICY_CHARACTERS_MAX = 256;
+
+export const outdatedFields = {
+  otherPeerUrl: nullable(text(ADDRESS_CHARACTERS_MAX)),
+  wasOtherOutdated: boolean,
+};
+
+const outdatedReport = struct<OutdatedReport>({
+  ...outdatedFields,
+  shards: count,
+  policies: list(text(POLICY_CHARACTERS_MAX), POLICIES_MAX),
+});
 
 const processReport = struct<ProcessReport>({
   version: text(VERSION_CHARACTERS_MAX),
@@ -120,6 +144,7 @@ const processReport = struct<ProcessReport>({
   hasClients: optional(boolean),
   https: optional(nullable(struct<HttpsStatus>({ expiresAtMs: count, isReloadRefused: boolean }))),
   isReapingBehind: optional(boolean),
+  outdated: optional(nullable(outdatedReport)),
 });
 
 /** A later version may name more nodes than this one. */

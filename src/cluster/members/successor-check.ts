@@ -35,11 +35,12 @@ export class SuccessorCheck {
     const asked = [...members.others()].map(({ entry }) => this.#misses(entry.id, successor));
     const isMissed = (await Promise.all(asked)).includes(true);
     if (isMissed && this.#newest === before && identity.unconfirmedSuccessor !== null) {
-      const numbers = {
+      const fields = {
         incarnation: identity.incarnation,
         otherIncarnation: successor.incarnation,
+        otherAddress: successor.peerUrl,
       };
-      env.logger.error("database-is-a-copy", { ...numbers, advice: COPY_ADVICE });
+      env.logger.error("database-is-a-copy", { ...fields, advice: COPY_ADVICE });
       env.failStop("another process was this node after this database was last used");
     }
     return SECOND_PROBE_MS;

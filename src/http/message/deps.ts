@@ -81,7 +81,7 @@ export interface HttpDeps extends KeyDeps {
   readonly clusterBackup: ClusterBackup;
   /** Returns undefined for an invalid cursor. */
   readonly quarantine: (cursor: string | null) => QuarantinePage | undefined;
-  /** Gives up the gaps of a restore on all members. Resolves to why some did not, or null. */
+  /** Gives up the gaps on all members. Resolves to why some did not, or null. */
   readonly acceptGaps: () => Promise<string | null>;
   /** Pulls the newest layout from peers. */
   readonly refreshLayout: () => Promise<void>;

@@ -49,9 +49,9 @@ export const REBALANCE_OPERATIONS: Operations = {
   },
   "POST /v1/cluster/accept-gaps": {
     id: "acceptGaps",
-    summary: "After a whole-cluster restore, continue without the shards that no backup held",
+    summary: "Continue without the data that a whole-cluster restore or an outdated database lacks",
     description:
-      "Their missing keys then return 404 instead of 503. `restore` of GET /v1/cluster lists the gaps. " +
+      "Their missing keys then return 404 instead of 503. `restore` and each node's `outdated` in GET /v1/cluster show the gaps. " +
       "503 while a storage member is down or still compares the backups. It can be repeated.",
     responses: { 200: response("No member has gaps any more.", json("AcceptedGaps")) },
     problems: [400, 403, 503],

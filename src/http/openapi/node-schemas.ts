@@ -37,7 +37,13 @@ export function nodeSchemas({ text, int, flag } = primitives()) {
         .optional()
         .describe("The shards in the backup. Absent if the node has not joined a cluster."),
     }),
-    AcceptedGaps: z.object({ accepted: shardList() }),
+    AcceptedGaps: z.object({
+      accepted: shardList().describe("The gaps of a restore."),
+      outdated: z
+        .array(text)
+        .optional()
+        .describe("The nodes that had gaps of an outdated database, if any."),
+    }),
   };
 }
 
@@ -55,6 +61,17 @@ export function restore({ text } = primitives()) {
       namespaces: z.array(text),
     })
     .describe("The shards that no backup held, after a whole-cluster restore.");
+}
+
+export function outdated({ text, int, flag } = primitives()) {
+  return z
+    .object({
+      shards: int,
+      namespaces: z.array(text),
+      otherPeerUrl: text.nullable().describe("Where another process ran as this node, if known."),
+      wasOtherOutdated: flag.describe("That process was outdated itself."),
+    })
+    .describe("Present while its database is outdated, and has shards that it cannot rebuild.");
 }
 
 export function disk({ number, flag } = primitives()) {

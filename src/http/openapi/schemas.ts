@@ -6,7 +6,16 @@ import { z } from "zod";
 import { STALL_CAUSES } from "../../cluster/rebalance/stall-causes.ts";
 import * as admin from "./admin-bodies.ts";
 import { keySchemas, watchSchemas } from "./key-schemas.ts";
-import { disk, https, links, nodeSchemas, peerTls, reaping, restore } from "./node-schemas.ts";
+import {
+  disk,
+  https,
+  links,
+  nodeSchemas,
+  outdated,
+  peerTls,
+  reaping,
+  restore,
+} from "./node-schemas.ts";
 import type { Json } from "./operation.ts";
 import { list, optional, primitives } from "./primitives.ts";
 import { usageSchemas } from "./usage-schemas.ts";
@@ -157,6 +166,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         https: https().optional(),
         isRebuilding: flag.optional().describe("It may lack writes, and does not count in reads."),
         isReapingBehind: flag.optional().describe("Present while it has a long reaping backlog."),
+        outdated: outdated().optional(),
         isReady: flag.optional().describe("Its `/readyz` returns 200. Absent like `links`."),
         links: links().optional(),
       }),

@@ -232,7 +232,7 @@ async function loadTokens(
   }
 }
 
-/** `POST /v1/cluster/accept-gaps`: continues without the shards that no backup of a restored cluster held. */
+/** `POST /v1/cluster/accept-gaps`: continues without the data that a restore or an outdated database lacks. */
 export function acceptGapsRoute({ deps }: HttpParts): Route {
   const route = routesWith(deps);
   return route("POST", "/v1/cluster/accept-gaps", "admin", acceptGaps, "cluster.accept-gaps");
@@ -244,9 +244,13 @@ async function acceptGaps(
   { note }: AdminSteps,
 ): Promise<Response> {
   const { gaps } = deps.nodeInfo().restore;
-  note.changes = { gaps };
+  const nodes = deps.membership
+    .members()
+    .flatMap(({ id, report }) => ((report?.process?.outdated?.shards ?? 0) > 0 ? id : []));
+  const outdated = nodes.length === 0 ? {} : { outdated: nodes };
+  note.changes = { gaps, ...outdated };
   const obstacle = await deps.acceptGaps();
   if (obstacle === null)
-    return jsonResponse(req, 200, { accepted: gaps } satisfies Api<"AcceptedGaps">);
+    return jsonResponse(req, 200, { accepted: gaps, ...outdated } satisfies Api<"AcceptedGaps">);
   throw unavailable(obstacle);
 }

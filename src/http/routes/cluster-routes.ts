@@ -103,7 +103,21 @@ function nodeJson(deps: HttpDeps, member: MemberStatus): Api<"Cluster">["nodes"]
     ...(member.report !== undefined && reportJson(member.report)),
     ...(member.report?.serving !== undefined && { isReady: member.report.serving.isReady }),
     ...(member.links !== undefined && { links: member.links }),
+    ...outdatedJson(deps, member),
   };
+}
+
+function outdatedJson(
+  { membership }: HttpDeps,
+  { report }: MemberStatus,
+): Pick<Api<"Cluster">["nodes"][number], "outdated"> {
+  const outdated = report?.process?.outdated;
+  if (!outdated || outdated.shards === 0) return {};
+  const { policies, ...rest } = outdated;
+  const namespaces = (membership.layout()?.document.namespaces ?? [])
+    .filter(({ policy }) => policies.includes(policy))
+    .map(({ name }) => name);
+  return { outdated: { ...rest, namespaces } };
 }
 
 /** Owners are indexes into `nodes`, which keeps the response small for 16,384 partitions. */

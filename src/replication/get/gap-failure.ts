@@ -11,12 +11,38 @@ export function isMissedQuorum(outcome: { readonly status: string }): outcome is
   return outcome.status === "quorum-not-reached";
 }
 
-/** Names the gaps of a restore, or the members that it waits for, when a get or (without a key) a list fails. */
-export function withGaps(
-  { gaps, membership }: Needs<"gaps" | "membership">,
+/** A list has no key. */
+interface Asked {
+  readonly namespace: NamespaceEntry;
+  readonly key?: Key;
+}
+
+/** Names the owners whose outdated databases have gaps in the request's namespace, as far as gossip has told. */
+export function withOutdated(
+  { membership }: Needs<"membership">,
   failure: MissedQuorum,
-  { namespace: { policy }, key }: { readonly namespace: NamespaceEntry; readonly key?: Key },
+  { namespace: { policy }, key }: Asked,
 ): MissedQuorum {
+  const layout = membership.layout();
+  const owners = layout && key && routeOf(layout, key)?.owners.all;
+  const outdated = membership
+    .members()
+    .filter(({ report }) => report?.process?.outdated?.policies.includes(policy))
+    .map(({ id }) => id)
+    .filter((id) => owners?.includes(id) ?? true);
+  return outdated.length === 0 ? failure : { ...failure, outdated };
+}
+
+/** Names the gaps, or the members that a restore waits for, when a get or a list fails. */
+export function withGaps(
+  r: Needs<"gaps" | "membership">,
+  missed: MissedQuorum,
+  asked: Asked,
+): MissedQuorum {
+  const { gaps, membership } = r;
+  const { policy } = asked.namespace;
+  const { key } = asked;
+  const failure = withOutdated(r, missed, asked);
   const layout = membership.layout();
   const other = gaps.waitsFor.length === 0 ? failure : { ...failure, waitsFor: gaps.waitsFor };
   if (layout === undefined || !gaps.shards.hasPolicy(policy)) return other;

@@ -13,6 +13,10 @@ export function diskStalled(): PeerError {
   return new PeerError("refused", "overloaded", "This node's disk is stalled");
 }
 
+export function outdatedDatabase(): PeerError {
+  return notReady("this node's database is outdated");
+}
+
 export function notReady(reason: string): PeerError {
   return new PeerError("refused", "not_ready", `Cannot do that yet: ${reason}`);
 }

@@ -30,6 +30,7 @@ type Deps = RecordMerge &
     | "adoptRefusal"
     | "clock"
     | "hints"
+    | "may"
     | "isSilent"
     | "heavyMs"
     | "patienceMs"
@@ -121,6 +122,7 @@ export class PutPath {
     const keptFor = this.#fallbackFor(plan, asFallback);
     if (keptFor === undefined) return Promise.resolve({ status: "not-formed" });
     if (keptFor !== null && this.#r.hints.isFull) return Promise.resolve({ status: "overloaded" });
+    if (!this.#r.may.acknowledge(plan.route)) return Promise.resolve(noAcks(plan, false));
     const written = this.#write(put, plan, keptFor, deadlineMs);
     const isWritten = written.status === "written";
     if (isWritten && keptFor === null && this.#maySendBeforeSync(written, plan.route)) {

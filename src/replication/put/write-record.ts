@@ -40,6 +40,7 @@ export async function writeRecord(
 ): Promise<Outcome> {
   const plan = planNow(r, request);
   if ("status" in plan) return plan;
+  if (!r.may.acknowledge(plan.route)) return noAcks(plan, false);
   r.underWay.keep(record, deadlineMs);
   const head = encodeHead(record);
   // Only the request's quorum applies, not that of the put which made the sibling.

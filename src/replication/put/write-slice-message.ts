@@ -16,7 +16,7 @@ import {
   type OwnerCount,
 } from "../messages/data-messages.ts";
 import { dataMessage } from "../messages/declaration.ts";
-import { notFormed } from "../messages/refusals.ts";
+import { notFormed, outdatedDatabase } from "../messages/refusals.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import type { Route } from "../routing/route.ts";
 
@@ -94,13 +94,17 @@ function decodeSliceAck(fields: WireFields, owners: number): SliceAck {
 
 /** REQUIRES: the message's layout version was admitted. @throws PeerError, DiskFullError */
 export function handleWriteSlice(
-  r: RecordMerge & Needs<"actors">,
+  r: RecordMerge & Needs<"actors" | "may">,
   guard: { owner(key: Key): Route },
   { rows }: WriteSliceMessage,
   from: NodeId,
 ): Promise<WireFields> {
   const owners: NodeId[] = [];
-  for (const { key } of rows) addOwners(owners, guard.owner(key).owners.all);
+  for (const { key } of rows) {
+    const route = guard.owner(key);
+    if (!r.may.acknowledge(route)) throw outdatedDatabase();
+    addOwners(owners, route.owners.all);
+  }
   if (r.membership.refusesWrites()) throw notFormed();
   const sequences: number[] = [];
   const skipped: number[] = [];

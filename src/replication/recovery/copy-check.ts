@@ -44,7 +44,7 @@ const ASK_LATE_AGAIN_MS = 500;
 export class CopyCheck implements Worker {
   readonly name = "copy-check";
   readonly #r: Deps;
-  readonly #onCopy: () => void;
+  readonly #onCopy: (isAtStart: boolean) => void;
   /**
    * The database's numbers when it was opened. Each member gets these until its first response, however late, because
    * progress made since then would hide a rollback.
@@ -68,7 +68,12 @@ export class CopyCheck implements Worker {
    * @param clock never overestimates a duration. The clock of `r` jumps when the wall clock is set at boot.
    * @param waitsForCoOwners the startup check lasts until every co-owner has responded.
    */
-  constructor(r: Deps, onCopy: () => void, clock: MachineClock, waitsForCoOwners = false) {
+  constructor(
+    r: Deps,
+    onCopy: (isAtStart: boolean) => void,
+    clock: MachineClock,
+    waitsForCoOwners = false,
+  ) {
     this.#coOwnerWait = waitsForCoOwners ? new CoOwnerWait(r) : null;
     this.#r = r;
     this.#onCopy = onCopy;
@@ -176,12 +181,13 @@ export class CopyCheck implements Worker {
   #giveUp(): never {
     const { env } = this.#r;
     this.#isCopy = true;
-    setApart(this.#r, this.#onCopy);
+    setApart(this.#r, () => this.#onCopy(this.#isAsking));
     this.#r.store.meta.syncNow();
     env.logger.error("database-is-a-copy", {
       advice:
         "this database was rolled back, or is an outdated copy. The node exits. After a restart it uses a new actor " +
-        "id, and holds its rows back until it has checked them with the other replicas. " +
+        "id, and holds its rows back until it has checked them with the other replicas. Shards without another " +
+        "owner then fail until an operator decides: see `gyre status`. " +
         "Restore backups with `gyre restore`; never copy a data directory.",
     });
     return env.failStop("this database was rolled back, or is a copy of one that went on");

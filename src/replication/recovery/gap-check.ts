@@ -112,10 +112,24 @@ export class GapCheck implements Worker {
   #acceptHere(): void {
     const { gaps, env } = this.#r;
     if (gaps.isChecking) throw new PeerError("refused", "not_ready", "Still comparing the backups");
+    this.#acceptOutdated();
     if (gaps.shards.isEmpty) return;
     const shards = gaps.shards.toString();
     gaps.update(new ShardSet());
     env.logger.warn("restore-gaps-accepted", { shards });
+  }
+
+  /** The same command ends the gaps of an outdated database (replica/outdated-mark.ts). @throws as #acceptHere */
+  #acceptOutdated(): void {
+    const { env, membership, rebuild } = this.#r;
+    if (!rebuild.outdated.isSet) return;
+    const layout = membership.layout();
+    if (layout === undefined) throw new PeerError("refused", "not_ready", "No layout yet");
+    const gaps = rebuild.outdated.gaps(layout);
+    // A rebuild that is still under way may find some, of which the operator has not been told.
+    if (gaps.isEmpty) return;
+    rebuild.outdated.clear();
+    env.logger.warn("outdated-gaps-accepted", { shards: gaps.toString() });
   }
 
   /** @throws PeerError */

@@ -22,7 +22,7 @@ import { actorId } from "../messages/data-messages.ts";
 import { dataMessage } from "../messages/declaration.ts";
 import type { KnownActor } from "../replica/actor-book.ts";
 import type { Needs } from "../replica/context.ts";
-import { ShardSet, shardSet } from "../replica/shard-set.ts";
+import { ShardSet, shardSet, shardsOf } from "../replica/shard-set.ts";
 
 type Deps = Needs<"actors" | "channel" | "env" | "membership" | "rebuild">;
 type Responder = Deps & Needs<"gaps">;
@@ -66,11 +66,16 @@ export function handleIntroduction(
   return { isNewest, shards, book };
 }
 
-/** To a peer, a shard that may be a gap of a restore is the same as one that is rebuilding. */
+/** To a peer, a shard that may be a gap is the same as one that is rebuilding. */
 function incompleteShards({ rebuild, gaps }: Responder, layout: ActiveLayout): ShardSet {
   const shards = rebuild.shards(layout);
   for (const [policy, partition] of gaps.owned(layout)) {
     shards.add(policy, partition, layout.partitions);
+  }
+  if (!rebuild.outdated.isSet) return shards;
+  for (const [policy, partition] of shardsOf(layout)) {
+    if (rebuild.outdated.isGap({ layout, policy, partition }))
+      shards.add(policy, partition, layout.partitions);
   }
   return shards;
 }

@@ -1,3 +1,4 @@
+import type { OtherProcess } from "../../cluster/members/identity.ts";
 import { RESTORED_MARK, RESTORED_META } from "../../storage/contract/meta-names.ts";
 import type { Needs } from "../replica/context.ts";
 
@@ -17,4 +18,12 @@ export function setApart(r: Deps, also: () => void): void {
   store.renewActor();
   actors.renewed(store.actorId);
   counters.actorsRenewed++;
+}
+
+/** Sets the database apart because `other` runs, or ran, as this node. @throws DiskFullError */
+export function giveWayTo(r: Deps & Needs<"gaps">, other: OtherProcess): void {
+  setApart(r, () => {
+    // A whole-cluster restore has given up all later states, of which a gateway that kept running may still tell.
+    if (!r.gaps.isChecking) r.rebuild.outdated.set(other);
+  });
 }

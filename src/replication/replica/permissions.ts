@@ -55,12 +55,14 @@ export class Permissions {
    * Count towards a quorum for every shard: none is rebuilding or still to be copied. See countForRow for single rows.
    */
   get countForAllShards(): boolean {
-    if (this.#gaps.any) return false;
+    if (this.#gaps.any || this.#rebuild.outdated.isSet) return false;
     return !this.#rebuild.any && !this.#newShards.lacksAny(this.#layout());
   }
 
   /** Count to a quorum for the keys of this shard. */
-  countForShard({ layout, policy, partition }: ShardInLayout): boolean {
+  countForShard(shard: ShardInLayout): boolean {
+    const { layout, policy, partition } = shard;
+    if (this.#rebuild.outdated.isGap(shard)) return false;
     if (this.#gaps.isUnconfirmed(policy, partition)) return false;
     return (
       !this.#rebuild.of(layout, policy, partition) &&
@@ -68,17 +70,24 @@ export class Permissions {
     );
   }
 
+  /** Acknowledge a write to this shard as its owner. */
+  acknowledge(shard: ShardInLayout): boolean {
+    return !this.#rebuild.outdated.isGap(shard);
+  }
+
   /** Count in scans of the shards for which it is read. Shards that it is still copying are not among them. */
   get countForScans(): boolean {
     return !this.#rebuild.any;
   }
 
-  /** Count in scans of this namespace after a restore: all its shards on this node are confirmed. */
+  /** Count in scans of this namespace: none of its shards on this node may be a gap. */
   countForNamespace(namespace: number): boolean {
-    if (!this.#gaps.any) return true;
+    const { outdated } = this.#rebuild;
+    if (!this.#gaps.any && !outdated.isSet) return true;
     const layout = this.#layout();
     if (layout === undefined) return false;
     const scanned = layout.namespaceById(namespace as NamespaceId)?.policy;
+    if (scanned !== undefined && outdated.gaps(layout).hasPolicy(scanned)) return false;
     for (const [policy] of this.#gaps.owned(layout)) if (policy === scanned) return false;
     return true;
   }

@@ -13,6 +13,7 @@ import { blockOf } from "../../core/layout/consistency.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import { REBUILDING_META } from "../../storage/contract/meta-names.ts";
+import { OutdatedMark } from "./outdated-mark.ts";
 import { ShardSet, shardsOf } from "./shard-set.ts";
 
 /** Followed by the namespace's number, a slash and the key in hex. */
@@ -60,7 +61,16 @@ interface Heard {
 /** A peer that is itself rebuilding is scanned this often before it is given up, as its rebuild may be about to end. */
 const REBUILDING_PEER_ATTEMPTS = 2;
 
+/** See RebuildState.#stateOf. */
+type ShardState = "rebuilding" | "trusted" | "all-heard" | "gap";
+
+function isIncomplete(state: ShardState): boolean {
+  return state === "rebuilding" || state === "gap";
+}
+
 export class RebuildState {
+  /** Set if the rebuild makes up for a later state of this node. It outlasts the rebuild if that leaves gaps. */
+  readonly outdated: OutdatedMark;
   readonly #meta: MetaStore;
   readonly #logger: Logger;
   readonly #self: NodeId;
@@ -88,6 +98,7 @@ export class RebuildState {
     this.#meta = parts.meta;
     this.#logger = parts.logger;
     this.#self = parts.self;
+    this.outdated = new OutdatedMark(parts.meta, parts.self);
     const isStored = parts.meta.get(REBUILDING_META) !== undefined;
     // A copy marks its rows as restored before it marks the rebuild, and may have been killed in between.
     this.#everywhere = parts.forgotten || isStored || this.#holdsApart();
@@ -198,7 +209,7 @@ export class RebuildState {
   of(layout: ActiveLayout, policy: string, partition: PartitionId): boolean {
     if (!this.#everywhere) return false;
     this.#restartIfAdopted(layout);
-    return this.#stateOf(layout, policy, partition) === "rebuilding";
+    return isIncomplete(this.#stateOf(layout, policy, partition));
   }
 
   /** The shards that this node is rebuilding. */
@@ -207,7 +218,7 @@ export class RebuildState {
     if (!this.#everywhere) return shards;
     this.#restartIfAdopted(layout);
     for (const [policy, partition] of this.#ownShards(layout)) {
-      if (this.#stateOf(layout, policy, partition) !== "rebuilding") continue;
+      if (!isIncomplete(this.#stateOf(layout, policy, partition))) continue;
       shards.add(policy, partition, layout.partitions);
     }
     return shards;
@@ -249,17 +260,30 @@ export class RebuildState {
   endIfPossible(layout: ActiveLayout): void {
     this.#restartIfAdopted(layout);
     let allRebuilding = 0;
+    const gaps = new ShardSet();
     for (const [policy, partition] of this.#ownShards(layout)) {
       const state = this.#stateOf(layout, policy, partition);
       if (state === "rebuilding") return;
       if (state === "all-heard") allRebuilding++;
+      if (state === "gap") gaps.add(policy, partition, layout.partitions);
     }
+    if (gaps.isEmpty && this.#mayLackLayouts(layout)) return;
+    this.outdated.endRebuild(gaps);
     if (allRebuilding > 0) this.#logger.error("all-owners-in-doubt", { units: allRebuilding });
     // The disk goes first, as it may be full. Otherwise the next start would rebuild again.
     this.#meta.delete(REBUILDING_META);
     this.#everywhere = false;
     this.#heard.clear();
     this.#logger.info("doubt-ended", { layoutVersion: layout.version });
+  }
+
+  /**
+   * An outdated database may own nothing under its own layout, and shards under the cluster's. A scan needs the same
+   * layout on both sides, so one is enough to tell.
+   */
+  #mayLackLayouts(layout: ActiveLayout): boolean {
+    if (!this.outdated.isSet || layout.member(this.#self)?.role !== "storage") return false;
+    return this.#heard.size === 0 && this.unheard(layout).length > 0;
   }
 
   /** Earlier scans stay valid under a new layout unless shards have moved. A new namespace has lost nothing. */
@@ -279,17 +303,16 @@ export class RebuildState {
    * A shard is `trusted` once enough current owners that are not rebuilding were scanned to intersect every majority.
    * The current owners are used in every phase of a rebalance round, since the next ones may be incomplete until it
    * ends. If too few owners are intact, the rebuild ends when all others were scanned, rebuilding ones twice
-   * (`all-heard`, logged as an error). A sole owner's ends at once. REQUIRES: #restartIfAdopted was called.
+   * (`all-heard`, logged as an error). A sole owner's ends at once. If no other owner is intact and this database
+   * is outdated, the shard is a `gap` instead, which still does not count afterwards.
+   * REQUIRES: #restartIfAdopted was called.
    */
-  #stateOf(
-    layout: ActiveLayout,
-    policy: string,
-    partition: PartitionId,
-  ): "rebuilding" | "trusted" | "all-heard" {
+  #stateOf(layout: ActiveLayout, policy: string, partition: PartitionId): ShardState {
     if (this.#holdsApart()) return "rebuilding";
     const [present] = layout.owners(policy, partition).writes;
     const { others, needed } = othersOf(present, this.#self, layout.lost);
-    if (others.length === 0) return "all-heard";
+    const withoutSource = this.outdated.isSet ? "gap" : "all-heard";
+    if (others.length === 0) return withoutSource;
     let trusted = 0;
     let settled = 0;
     for (const owner of others) {
@@ -299,7 +322,8 @@ export class RebuildState {
       else if (heard.times >= REBUILDING_PEER_ATTEMPTS) settled++;
     }
     if (trusted >= needed) return "trusted";
-    return trusted + settled < others.length ? "rebuilding" : "all-heard";
+    if (trusted + settled < others.length) return "rebuilding";
+    return trusted === 0 ? withoutSource : "all-heard";
   }
 }
 

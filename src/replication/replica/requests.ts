@@ -91,6 +91,8 @@ export type Failure =
       readonly gaps?: string;
       /** The members that the restored cluster is still waiting for. */
       readonly waitsFor?: readonly string[];
+      /** The owners that do not serve what the request needed, because their databases are outdated. */
+      readonly outdated?: readonly string[];
       readonly list?: ListShortfall;
     }
   /** A quorum responded, but without what the session has seen of the key. Nothing was stored. */
