@@ -9,6 +9,8 @@ import { databaseTagOf, type Position } from "./position.ts";
 interface Standing {
   readonly follower: Follower;
   heard: Heard | null;
+  /** What the follower had heard when a pass found the source rebuilding. That poll may have been for other ranges. */
+  refuted: Heard | null;
   /** The follower's progress is this watcher's too. */
   isJoined: boolean;
   /** A pass that began when the follower served the watcher is running, and nothing has been missed since. */
@@ -64,6 +66,7 @@ export class Progress {
     if (to === null || to.database !== follower.position?.database) return false;
     const standing = this.#standingAt(follower);
     this.#advance(standing, to, heard);
+    if (heard === null) standing.refuted = follower.heard;
     // Rule 11.
     if (standing.isJoining) standing.isJoined = true;
     return true;
@@ -119,14 +122,15 @@ export class Progress {
   #standingAt(follower: Follower): Standing {
     const known = this.#standings.get(follower.source);
     if (known?.follower === follower) return known;
-    const standing = { follower, heard: null, isJoined: false, isJoining: false };
+    const standing = { follower, heard: null, refuted: null, isJoined: false, isJoining: false };
     this.#standings.set(follower.source, standing);
     return standing;
   }
 
   #catchUpWith(standing: Standing): Standing {
     const { position, heard } = standing.follower;
-    if (standing.isJoined && position !== null) this.#advance(standing, position, heard);
+    if (!standing.isJoined || position === null) return standing;
+    this.#advance(standing, position, heard === standing.refuted ? null : heard);
     return standing;
   }
 
