@@ -26,7 +26,9 @@ export const statusCommand = makeCommand({
   name: "status",
   description: "Show the nodes, the layout and the namespaces of a cluster",
   args: {
-    check: booleanFlag("Exit with 1 unless every node is up and no link is cut"),
+    check: booleanFlag(
+      "Exit with 1 unless every node is up, no link is cut and no database is outdated",
+    ),
     wait: booleanFlag("Wait until --check passes and every node is ready"),
     ...GIVE_UP_ARG,
     ...OBSERVER_ARGS,
