@@ -34,7 +34,7 @@ function readMark(meta: Pick<MetaStore, "get">): Mark | null {
   return stored === undefined ? null : MARK.decode(decode(stored) as WireFields);
 }
 
-/** Sole ownership is judged under each layout: the later state may have adopted layouts that this node has yet to hear of. */
+/** Sole ownership is judged under each layout, because this node may have yet to hear of the newest. */
 function gapsOf(mark: Mark | null, layout: ActiveLayout, self: NodeId): ShardSet {
   if (mark === null) return NO_SHARDS;
   const gaps = new ShardSet();
