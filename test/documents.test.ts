@@ -2,6 +2,8 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
+import { generatePages } from "../scripts/reference/pages.ts";
+import { createClient } from "../src/client/client.ts";
 import { resolveServeConfig } from "../src/config/config.ts";
 import { findUnknownVariables } from "../src/config/config-names.ts";
 import { SERVE_OPTION_KEYS } from "../src/config/config-options.ts";
@@ -34,6 +36,25 @@ function isMetric(series: string): boolean {
 }
 
 describe("the pages", () => {
+  test("that are generated match the code", async () => {
+    const stale = [...(await generatePages())]
+      .filter(([path, generated]) => text(path) !== generated)
+      .map(([path]) => `${path} is stale: run \`npm run build:reference\``);
+    expect(stale).toEqual([]);
+  });
+
+  test("list every method of the client", () => {
+    const client = createClient({ endpoints: "http://127.0.0.1:7070" });
+    // `time` is for the adapters, and not in the type `GyreClient`.
+    const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(client)).filter(
+      (name) => name !== "constructor" && name !== "time",
+    );
+    const [, rest = ""] = text("docs/guides/client.md").split("| to | call |");
+    const [table = ""] = rest.split("\n\n");
+    expect(methods.length).toBeGreaterThan(20);
+    expect(methods.filter((name) => !table.includes(`\`${name}(`))).toEqual([]);
+  });
+
   test("name only metrics that exist", () => {
     const names = PAGES.flatMap((page) => text(page).match(/\bgyre_[a-z_]+/g) ?? []);
     expect(names.length).toBeGreaterThan(20);

@@ -127,13 +127,15 @@ status=$(tail -n 1 '${faults}.curl')
 
 /**
  * Points a script at this test's addresses and files, and stubs commands that run until they are stopped. A curl
- * comment that starts with a status code sets the expected status.
+ * comment that starts with a status code sets the expected status. The README's clone is left out, since its URL is a
+ * placeholder.
  */
 function here(script: string): string {
   const urlOf = (number: number) => cluster.node(number).url;
   return script
     .replaceAll(/http:\/\/127\.0\.0\.1:710([123])/g, (_, number) => urlOf(Number(number)))
     .replaceAll("http://127.0.0.1:7070", urlOf(1))
+    .replaceAll(/^git clone URL .*$/gm, "")
     .replaceAll("npx gyre ", "gyre ")
     .replaceAll("-g gyre-https", '-g "$(id -g)"')
     .replaceAll("https://gyre.example", urlOf(1))
