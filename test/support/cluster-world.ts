@@ -112,6 +112,7 @@ export type Interference = (
   to: number,
   kind: MessageName,
   isResponse: boolean,
+  bytes: number,
 ) => number | null | undefined;
 
 const RELEASED_ENTRY_FIELDS = 15;
@@ -419,13 +420,14 @@ export class ClusterWorld {
           return;
         }
         const response = await this.#respond(node, kind, request, self, options.timeoutMs);
-        const delayMs = this.interfere(index, from, kind, true);
+        const bytes = response instanceof PeerError ? 0 : encode(response).length;
+        const delayMs = this.interfere(index, from, kind, true, bytes);
         if (delayMs === null || !node.running) return;
         clock.after(delayMs ?? this.latencyMs, () =>
           settle(() => (response instanceof PeerError ? reject(response) : resolve(response))),
         );
       };
-      const delayMs = this.interfere(from, index, kind, false);
+      const delayMs = this.interfere(from, index, kind, false, request.length);
       // On the target's clock: a stalled process reads its socket late.
       if (delayMs !== null) {
         const network = target.running ? target.clock : this.clock;

@@ -2,7 +2,7 @@
 
 import { replicationFactor } from "../../core/layout/layout.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
-import { ADDRESS_TAKEN, cutPeers, cutText, nameOf } from "../kit/links.ts";
+import { ADDRESS_TAKEN, cutPeers, cutText, dropsLarge, nameOf } from "../kit/links.ts";
 import { humanBytes, isoTime } from "../kit/output.ts";
 import type { NodeView } from "../kit/views.ts";
 import type { Examined, Finding } from "./finding.ts";
@@ -78,10 +78,25 @@ function links(node: NodeView, { members }: Examined): Finding | null {
     check: "links",
     severity: "serious",
     problem: `Member ${nameOf(node)} ${text}, although both ends are up`,
-    advice:
-      "Stop no other node. Check firewalls, routes and DNS between them. On the first one's machine, this must connect:",
-    command: `curl --verbose --globoff --max-time 5 ${shellWord(peer?.peerUrl ?? "PEER_URL")}`,
+    ...(peer !== undefined && dropsLarge(node, peer)
+      ? {
+          advice:
+            "Stop no other node. Small packets arrive, but writes and repair fail. Lower the MTU of both machines to that of the path, or let ICMP through. With an MTU of 1500, this must get replies on the first one's machine:",
+          command: fullSizePing(peer),
+        }
+      : {
+          advice:
+            "Stop no other node. Check firewalls, routes, MTU and DNS between them. On the first one's machine, this must connect:",
+          command: `curl --verbose --globoff --max-time 5 ${shellWord(peer?.peerUrl ?? "PEER_URL")}`,
+        }),
   };
+}
+
+/** Sends packets of 1,500 bytes, of which the headers take 28, or 48 with IPv6. */
+function fullSizePing({ peerUrl = "" }: NodeView): string {
+  const host = URL.canParse(peerUrl) ? new URL(peerUrl).hostname : "HOST";
+  const isIpv6 = host.startsWith("[");
+  return `ping -c 3 -M do -s ${isIpv6 ? 1452 : 1472} ${shellWord(isIpv6 ? host.slice(1, -1) : host)}`;
 }
 
 function severityOf(freeShare: number): Finding["severity"] {

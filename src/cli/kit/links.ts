@@ -16,11 +16,18 @@ export function cutPeers(node: NodeView, nodes: readonly NodeView[]): NodeView[]
   return (node.links?.cut ?? []).flatMap((id) => nodes.find((each) => each.id === id) ?? []);
 }
 
+/** Whether small packets from `node` do reach the peer, and only large ones are lost. */
+export function dropsLarge(node: NodeView, peer: NodeView): boolean {
+  return node.links?.dropsLarge?.includes(peer.id) === true;
+}
+
 /** Such as `cannot reach 809c6ac8 (http://10.0.0.2:7071)`. Null if the node reports no cut link. */
 export function cutText(node: NodeView, nodes: readonly NodeView[]): string | null {
   const count = node.links?.cutCount ?? 0;
   if (count === 0) return null;
-  const names = cutPeers(node, nodes).map(nameOf);
+  const names = cutPeers(node, nodes).map(
+    (peer) => nameOf(peer) + (dropsLarge(node, peer) ? " with large packets (MTU)" : ""),
+  );
   if (names.length === 0) return `cannot reach ${counted(count, "member")}`;
   const more = count - names.length;
   return `cannot reach ${names.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;

@@ -72,7 +72,8 @@ function withLinks(status: MemberStatus, isDown: (node: NodeId) => boolean): Mem
   if (links === undefined) return status;
   const cut = links.cut.filter((node) => !isDown(node));
   const cutCount = links.cutCount - (links.cut.length - cut.length);
-  return { ...status, links: { ...links, cut, cutCount } };
+  const dropsLarge = links.dropsLarge?.filter((node) => !isDown(node));
+  return { ...status, links: { ...links, cut, cutCount, ...(dropsLarge && { dropsLarge }) } };
 }
 
 /** The last running node keeps routing to the others, since the fault may be its own. The operator must still know. */

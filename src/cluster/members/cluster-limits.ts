@@ -39,6 +39,16 @@ export const LINK_CUT_MS = 10_000;
 export const LINK_RESTORED_PROBES = 3;
 /** Further probes of links wait for the next gossip round. Enough for MEMBERS_MAX within LINK_IDLE_MS. */
 export const LINK_PROBES_PER_ROUND_MAX = 128;
+/** The padding of a large probe. It exceeds a jumbo frame, so the probe fills a packet on any usual network. */
+export const LARGE_PROBE_BYTES = 9_216;
+/** How long a large probe waits, and how often it is repeated while it fails. Enough for a link of 20 kbit/s. */
+export const LARGE_PROBE_MS = 4_000;
+/** How often a working link gets a large probe. In a cluster of more than eight members, it gets fewer. */
+export const LARGE_PROBE_INTERVAL_MS = 30_000;
+/** A link counts as cut after it has lost this many large probes in a row, and carried a small one beside each. */
+export const LARGE_PROBES_LOST = 3;
+/** Further large probes wait for the next gossip round. Only a node that has just started has so many to send. */
+export const LARGE_PROBES_PER_ROUND_MAX = 32;
 /** A member's report names this many of its cut links, and counts the rest. */
 export const LINKS_NAMED_MAX = 8;
 /** It names this many unconfirmed links: enough to tell whether one leads to another node than a given one. */

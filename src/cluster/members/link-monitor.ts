@@ -7,6 +7,8 @@ import { stallMs } from "../../core/layout/failure-detector.ts";
 import { PeerError } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import {
+  LARGE_PROBE_BYTES,
+  LARGE_PROBES_PER_ROUND_MAX,
   LINK_CUT_MS,
   LINK_IDLE_MS,
   LINK_PROBES_PER_ROUND_MAX,
@@ -16,26 +18,31 @@ import {
   UNCONFIRMED_NAMED_MAX,
   UNREACHABLE_PROBES,
 } from "./cluster-limits.ts";
+import { LargeProbes, type ProbeParts } from "./large-probes.ts";
 import type { Member, MemberParts } from "./member-list.ts";
 import type { LinksReport } from "./member-report.ts";
 
 const ADVICE =
-  "that member is up, but this node cannot reach it: check firewalls, routes and DNS between the two, and stop no " +
+  "that member is up, but this node cannot reach it: check firewalls, routes, MTU and DNS between the two, and stop no " +
   "other node until then (docs/operations/troubleshooting.md)";
+
+const DROPS_LARGE = {
+  reason: `small probes arrive, but those of ${LARGE_PROBE_BYTES} bytes do not`,
+  advice:
+    "the link drops large packets, so writes and repair fail on it: check the MTU of both machines and of any tunnel " +
+    "between them, and stop no other node until then (docs/operations/troubleshooting.md)",
+};
 
 const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
 
-export interface LinkMonitorParts extends MemberParts {
-  /** The other members of the layout. */
-  readonly peers: () => readonly NodeId[];
-  /** Rises whenever this process is found to have stalled. */
-  readonly stalls: () => number;
-}
+export type LinkMonitorParts = MemberParts & ProbeParts;
 
 /** The way from this node to one process of a member. */
 interface Link {
   readonly nonce: number;
+  /** For small messages. */
   state: "unconfirmed" | "working" | "cut";
+  readonly large: LargeProbes;
   /** Infinite while a probe is under way. */
   probeAtMs: number;
   /** Failed probes in a row, and when the first was sent. */
@@ -57,17 +64,20 @@ export class LinkMonitor {
 
   report(): LinksReport {
     const cut: NodeId[] = [];
+    const dropsLarge: NodeId[] = [];
     const unconfirmed: NodeId[] = [];
     for (const node of this.#parts.peers()) {
       const member = this.#parts.members.get(node);
-      const state = member && this.#linkTo(member)?.state;
-      if (state === "cut") cut.push(node);
-      else if (state !== "working") unconfirmed.push(node);
+      const link = member && this.#linkTo(member);
+      if (link?.state === "cut") cut.push(node);
+      else if (link?.large.state === "dropped") dropsLarge.push(node);
+      else if (link?.state !== "working" || link.large.state !== "passing") unconfirmed.push(node);
     }
     return {
-      cut: cut.slice(0, LINKS_NAMED_MAX),
-      cutCount: cut.length,
+      cut: [...dropsLarge, ...cut].slice(0, LINKS_NAMED_MAX),
+      cutCount: dropsLarge.length + cut.length,
       unconfirmed: unconfirmed.slice(0, UNCONFIRMED_NAMED_MAX),
+      ...(dropsLarge.length > 0 && { dropsLarge: dropsLarge.slice(0, LINKS_NAMED_MAX) }),
     };
   }
 
@@ -75,8 +85,12 @@ export class LinkMonitor {
   note(member: Member, hasResponded: boolean): void {
     const link = this.#linkTo(member);
     if (link === undefined || link.state === "cut") return;
-    if (hasResponded) this.#onResponse(member, link);
-    else if (link.failures === 0 && Number.isFinite(link.probeAtMs)) link.probeAtMs = 0;
+    if (hasResponded) {
+      this.#onResponse(member, link);
+      return;
+    }
+    if (link.failures === 0 && Number.isFinite(link.probeAtMs)) link.probeAtMs = 0;
+    link.large.hasten();
   }
 
   /** Starts the probes that are due, without waiting for them. Call once per gossip round. */
@@ -86,14 +100,21 @@ export class LinkMonitor {
     const current = new Set(peers());
     for (const node of this.#links.keys()) if (!current.has(node)) this.#links.delete(node);
     const due: [Member, Link][] = [];
+    const largeDue: [Member, Link][] = [];
     for (const node of current) {
       const member = members.get(node);
       const link = member && this.#linkTo(member);
-      if (member && link && link.probeAtMs <= nowMs) due.push([member, link]);
+      if (member === undefined || link === undefined) continue;
+      if (link.probeAtMs <= nowMs) due.push([member, link]);
+      if (link.state === "working" && link.large.dueMs <= nowMs) largeDue.push([member, link]);
     }
     due.sort(([, a], [, b]) => a.probeAtMs - b.probeAtMs);
     for (const [member, link] of due.slice(0, LINK_PROBES_PER_ROUND_MAX)) {
       void this.#probe(member, link);
+    }
+    largeDue.sort(([, a], [, b]) => a.large.dueMs - b.large.dueMs);
+    for (const [member, link] of largeDue.slice(0, LARGE_PROBES_PER_ROUND_MAX)) {
+      void this.#probeLarge(member, link);
     }
   }
 
@@ -108,6 +129,7 @@ export class LinkMonitor {
     const link: Link = {
       nonce,
       state: "unconfirmed",
+      large: new LargeProbes(this.#parts, id),
       // In a small cluster, gossip confirms it before that.
       probeAtMs: this.#parts.env.clock.monotonicMs() + REACH_PROBE_MS,
       failures: 0,
@@ -152,6 +174,17 @@ export class LinkMonitor {
     env.logger.warn("link-cut", { node: id, address, reason: failure.message, advice: ADVICE });
   }
 
+  async #probeLarge(member: Member, link: Link): Promise<void> {
+    const { logger } = this.#parts.env;
+    const wasDropped = link.large.state === "dropped";
+    await link.large.probe();
+    const isDropped = link.large.state === "dropped";
+    if (this.#linkTo(member) !== link || isDropped === wasDropped) return;
+    const fields = { node: member.entry.id, address: member.entry.peerUrl };
+    if (isDropped) logger.warn("link-cut", { ...fields, ...DROPS_LARGE });
+    else logger.info("link-restored", fields);
+  }
+
   #onFailure(link: Link, sentMs: number): void {
     const nowMs = this.#parts.env.clock.monotonicMs();
     if (link.state === "working") link.state = "unconfirmed";
@@ -168,7 +201,9 @@ export class LinkMonitor {
     link.suspectedMs = Number.POSITIVE_INFINITY;
     if (link.state === "cut") {
       if (++link.responses < LINK_RESTORED_PROBES) return;
-      logger.info("link-restored", { node: entry.id, address: entry.peerUrl });
+      if (link.large.state !== "dropped") {
+        logger.info("link-restored", { node: entry.id, address: entry.peerUrl });
+      }
     }
     link.state = "working";
     if (Number.isFinite(link.probeAtMs)) link.probeAtMs = clock.monotonicMs() + LINK_IDLE_MS;

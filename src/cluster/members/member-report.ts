@@ -63,6 +63,8 @@ export interface LinksReport {
   readonly cutCount: number;
   /** Some of the others that are down, have not responded yet, or failed the last probe. */
   readonly unconfirmed: readonly NodeId[];
+  /** Those of `cut` that only small packets reach. Absent if there is none. Version 0.5.0 does not relay it. */
+  readonly dropsLarge?: readonly NodeId[] | undefined;
 }
 
 /** What stops writes although the disk shows free bytes. */
@@ -153,7 +155,12 @@ const nodeIds = list(nodeId, KNOWN_MEMBERS_MAX);
 const servingReport = struct<ServingReport>({
   sequence: count,
   isReady: boolean,
-  links: struct<LinksReport>({ cut: nodeIds, cutCount: count, unconfirmed: nodeIds }),
+  links: struct<LinksReport>({
+    cut: nodeIds,
+    cutCount: count,
+    unconfirmed: nodeIds,
+    dropsLarge: optional(nodeIds),
+  }),
   space: optional(struct<SpaceReport>({ isFull: boolean, freeInodesPercent: nullable(count) })),
 });
 

@@ -123,6 +123,10 @@ export function links({ text, int } = primitives()) {
       unconfirmed: z
         .array(text)
         .describe("Up to two others that are down, have not responded yet, or failed a probe."),
+      dropsLarge: z
+        .array(text)
+        .optional()
+        .describe("Those of `cut` that only small packets reach, usually because of the MTU."),
     })
     .describe("Absent for a node that is down, or runs 0.3.0 or older.");
 }

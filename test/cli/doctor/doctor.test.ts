@@ -5,75 +5,23 @@ import type { Finding } from "../../../src/cli/doctor/finding.ts";
 import type { DiskPages } from "../../../src/env/disk.ts";
 import { NO_EXPIRY_MS } from "../../../src/env/peer-tls-status.ts";
 import type { NodeConfig } from "../../../src/node/node-config.ts";
-import type { NodeOptions } from "../../../src/node.ts";
 import { Reaper } from "../../../src/replication/reaping/reaper.ts";
 import { SimDisk } from "../../simulation/sim-disk.ts";
 import { SimValueFiles } from "../../simulation/sim-value-files.ts";
 import { createFakePlatform } from "../../support/cli-platform.ts";
 import { DistantCluster } from "../../support/distant-cluster.ts";
-import { LIVE_SECRET } from "../../support/live-cluster.ts";
-
-const DAY_MS = 86_400_000;
-const GIB = 2 ** 30;
-const REGIONS = ["eu", "us", "ap"];
-
-type Adjust = (options: NodeOptions, index: number) => NodeOptions;
-
-/** A production node: its own zone and address, a certificate, and half of its disk free. */
-const healthy: Adjust = (options, index) => ({
-  ...options,
-  config: { ...options.config, zone: `z${index}`, peerUrl: `http://10.0.0.1:${index + 1}` },
-  data: { ...options.data, freeSpace: () => ({ bytes: 100 * GIB, freeBytes: 50 * GIB }) },
-  tls: {
-    trouble: () => null,
-    failedHandshakes: 0,
-    allowsPlain: false,
-    isReloadRefused: false,
-    expiresAtMs: options.env.clock.wallMs() + 90 * DAY_MS,
-  },
-});
+import {
+  type Adjust,
+  DAY_MS,
+  GIB,
+  onSecond,
+  REGIONS,
+  start,
+} from "../../support/examined-cluster.ts";
 
 const configured =
   (config: Partial<NodeConfig>): Adjust =>
   (options) => ({ ...options, config: { ...options.config, ...config } });
-
-const onSecond =
-  (adjust: Adjust): Adjust =>
-  (options, index) =>
-    index === 1 ? adjust(options, index) : options;
-
-/** A cluster with a token and a backup, unless `isBare`. */
-async function start(adjust: Adjust = (options) => options, regions = REGIONS, isBare = false) {
-  const cluster = await DistantCluster.start(regions, 2, {}, (options, index) =>
-    adjust(healthy(options, index), index),
-  );
-  const environment: Record<string, string> = {};
-  const run = async (...argv: string[]) => {
-    const platform = Object.assign(createFakePlatform(), { clock: cluster.clock, environment });
-    platform.servers.set(cluster.live.url, cluster.live.server);
-    platform.stored.set("secret", new TextEncoder().encode(LIVE_SECRET));
-    const code = await cluster.settle(platform.run(...argv));
-    return { code, out: platform.outText(), err: platform.errText() };
-  };
-  const succeed = async (...argv: string[]) => {
-    const { code, out, err } = await run(...argv);
-    expect([code, code === 0 ? "" : err]).toEqual([0, ""]);
-    return out;
-  };
-  const examine = async (...flags: string[]) => {
-    const { code, out } = await run("doctor", "--json", ...flags);
-    const { findings } = JSON.parse(out) as { findings: Finding[] };
-    expect(code).toBe(findings.some(({ severity }) => severity === "serious") ? 1 : 0);
-    return findings.map(({ severity, check, problem }) => `${severity} ${check}: ${problem}`);
-  };
-  if (!isBare) {
-    const create = ["token", "create", "operator", "--allow", "admin"];
-    environment["GYRE_TOKEN"] = await succeed(...create, "--cluster-secret-file", "secret");
-    await succeed("backup", "--cluster", "backups", "--incremental");
-  }
-  const idOf = (index: number) => cluster.live.nodes[index]?.nodeId.slice(0, 8) ?? "";
-  return { cluster, run, succeed, examine, idOf, environment };
-}
 
 const like = (...patterns: RegExp[]) => patterns.map((pattern) => expect.stringMatching(pattern));
 
@@ -176,34 +124,6 @@ test("an HTTPS certificate is reported from another member when it expires or is
   expect(await after(13)).toContain(`warning ${subject} expires at`);
   expect(await after(-1)).toContain(`serious ${subject} expired at`);
   expect(await after(15, true)).toMatch(/^serious certificates: The HTTPS .* are unusable/);
-});
-
-test("a link that is cut in one direction shows in doctor, status and the metrics", async () => {
-  const { cluster, run, succeed, examine, idOf, environment } = await start();
-  cluster.cut.add("1>2");
-  await cluster.pass(30_000);
-  const cut = `cannot reach ${idOf(2)} (http://10.0.0.1:3)`;
-  expect(await examine()).toEqual([
-    `serious links: Member ${idOf(1)} (http://10.0.0.1:2) ${cut}, although both ends are up`,
-  ]);
-  expect(await succeed("status")).toContain(`\nNode ${idOf(1)} ${cut}\n`);
-  expect(await run("status", "--check")).toMatchObject({
-    code: 1,
-    err: expect.stringContaining(cut),
-  });
-  const headers = { authorization: `Bearer ${environment["GYRE_TOKEN"]?.trim()}` };
-  const scrape = async (at: number) => {
-    const text = cluster.live.fetch("/metrics", { headers }, at).then((got) => got.text());
-    return (await cluster.settle(text)).match(/^gyre_(?:cut_links|link_cut).*/gm)?.join("\n");
-  };
-  expect([await scrape(1), await scrape(2)]).toEqual([
-    `gyre_cut_links 1\ngyre_link_cut{member="${idOf(2)}",address="http://10.0.0.1:3"} 1`,
-    "gyre_cut_links 0",
-  ]);
-  cluster.cut.clear();
-  await cluster.pass(15_000);
-  expect(await examine()).toEqual([]);
-  await succeed("status", "--check");
 });
 
 test("two members that die together leave no quorum", async () => {

@@ -49,8 +49,9 @@ test("a link that carries no gossip is probed, and found to be cut", async () =>
   const peer = nodeAt(world, 1).id;
   const member = { entry: { id: peer, nonce: 1 }, state: "up", roseMs: 0 } as Member;
   let [probes, isCut] = [0, false];
-  const send = (): Promise<never[]> => {
-    probes++;
+  const send = (_node: unknown, _kind: unknown, fields: unknown[]): Promise<never[]> => {
+    const isLarge = fields.length > 1;
+    if (!isLarge) probes++;
     return isCut ? Promise.reject(new Error("No route")) : Promise.resolve([]);
   };
   const logger = { warn: () => undefined };
@@ -77,15 +78,15 @@ test("a link that carries no gossip is probed, and found to be cut", async () =>
   expect(links.report().cut).toEqual([peer]);
 });
 
-test("a small healthy cluster sends no probe", async () => {
+test("a small healthy cluster sends only a large probe on each link, twice a minute", async () => {
   const world = await steadyWorld(5);
-  let probes = 0;
-  world.interfere = (_from, _to, kind) => {
-    if (kind === "probe") probes++;
+  const probes = { small: 0, large: 0 };
+  world.interfere = (_from, _to, kind, isResponse, bytes) => {
+    if (kind === "probe" && !isResponse) probes[bytes > 9_000 ? "large" : "small"]++;
     return undefined;
   };
-  await world.runFor(40_000);
-  expect(probes).toBe(0);
+  await world.runFor(60_000);
+  expect(probes).toEqual({ small: 0, large: 2 * 5 * 4 });
 });
 
 test("a node that reaches nobody names a few members, and counts all", async () => {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { LARGE_PROBE_BYTES } from "../../../src/cluster/members/cluster-limits.ts";
 import { parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { type ClusterWorld, formedWorld, type TestNode } from "../../support/cluster-world.ts";
 
@@ -178,8 +179,9 @@ describe("failure detection", () => {
     nodeAt(world, 2).clock.stall(6_000);
     await world.runFor(5_900);
     let asked = 0;
-    world.interfere = (from, _to, kind, isResponse) => {
-      if (from === 2 && kind === "probe" && !isResponse) asked++;
+    world.interfere = (from, _to, kind, isResponse, bytes) => {
+      // Large probes are routine, and accuse nobody.
+      if (from === 2 && kind === "probe" && !isResponse && bytes < LARGE_PROBE_BYTES) asked++;
       return undefined;
     };
     await world.runFor(5_000);

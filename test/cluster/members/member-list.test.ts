@@ -111,7 +111,7 @@ test("a report may have fields of a later version", () => {
       [300.5, null, true, 1024],
       5,
       ["9.9.9", 8, 4, [7, true, false, 1], true, false, [6, true, 1], true, 1],
-      [1, true, [[NODE], 9, [], 1], [true, 3, 1], 1],
+      [1, true, [[NODE], 9, [], [NODE], 1], [true, 3, 1], 1],
       [4, 900, 1],
       [2, true, 1],
       1,
@@ -122,7 +122,7 @@ test("a report may have fields of a later version", () => {
   const serving = {
     sequence: 1,
     isReady: true,
-    links: { cut: [NODE], cutCount: 9, unconfirmed: [] },
+    links: { cut: [NODE], cutCount: 9, unconfirmed: [], dropsLarge: [NODE] },
     space: { isFull: true, freeInodesPercent: 3 },
   };
   expect(decodeEntry(later)).toEqual(
