@@ -136,6 +136,8 @@ export interface NodeOptions {
   readonly https?: HttpsStatus;
   /** Absent in the simulator. */
   readonly processStats?: () => ProcessStats;
+  /** How the volume of the data directory fails; null while it works. Absent where there are no files. */
+  readonly diskFault?: () => string | null;
   /** Counted from before the data was opened, which may log errors too. */
   readonly logged?: Pick<CountingLogger, "collect">;
 }
@@ -251,7 +253,7 @@ function createBase(options: NodeOptions): Base {
     scheduler: new Scheduler(env.clock, () => requestsOf(dataPlane.get().replication.counters)),
     fsyncs: new FsyncTimes(env.clock),
     reads: new ReadMonitor(env.clock),
-    space: new SpaceMonitor(env.clock, options.data.freeSpace),
+    space: new SpaceMonitor(env.clock, options.data.freeSpace, options.diskFault),
     process: options.processStats && new ProcessMetrics(env.clock, options.processStats),
     cluster: new Late(),
     dataPlane,
@@ -332,7 +334,7 @@ function createMembership(
         return base.reads.sample(store.counters, isServing);
       },
       isReady: () =>
-        readiness(base.cluster.get(), data.nodeId, dataPlane.get().copyCheck, base.tls).ready,
+        readiness(base.cluster.get(), data.nodeId, dataPlane.get().copyCheck, base).ready,
       hasRows: () => store.usage().rows > 0,
       actorIsNew: data.forgotten === true,
     },
@@ -427,7 +429,7 @@ function createHttpApp(
   const cluster = options.cluster.get();
   const { config, env, data, keyring } = options;
   const { backup } = data;
-  const ready = () => readiness(cluster, data.nodeId, plane.copyCheck, options.tls);
+  const ready = () => readiness(cluster, data.nodeId, plane.copyCheck, options);
   const shared = {
     env,
     keyring,

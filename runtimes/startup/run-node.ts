@@ -17,6 +17,7 @@ import {
   WATCH_PATH,
 } from "../../src/node.ts";
 import { openData } from "../../src/offline/open-data.ts";
+import { IDENTITY_FILES } from "../../src/storage/directory/identity-file.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import { listenHttps } from "../http-server/listen-node.ts";
 import type { ClientFetch, Listener } from "../http-server/listener.ts";
@@ -26,6 +27,8 @@ import { freeSpaceAt } from "../system/disk-size.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
 import { processStats } from "../system/process-stats.ts";
 import { createSystemFiles } from "../system/system-files.ts";
+import { VOLUME_CHECK_MS, VolumeMonitor } from "../system/volume-monitor.ts";
+import { VolumeProbe } from "../system/volume-probe.ts";
 import { type HttpsCertificate, openHttpsCertificate } from "../tls/https-certificate.ts";
 import { urlNamedBy } from "../tls/https-credentials.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
@@ -34,8 +37,6 @@ import { warmUpIfDue, warmUpWhileWaiting } from "./warm-up.ts";
 
 /** For the messages that peers had already queued when they learned of the stop. */
 const PEERS_SETTLE_MS = 100;
-/** An idle node notices within this time that its data directory was replaced. */
-const PATH_CHECK_MS = 1_000;
 
 export interface World {
   readonly env: Omit<Env, "transport">;
@@ -84,6 +85,7 @@ export async function runNode(
   try {
     const { https, url } = await openHttps(config, env, opened);
     const health = await openHealth(config, logger, opened);
+    const probe = new VolumeProbe(dataDirectory, IDENTITY_FILES);
     const data = openData({
       path: dataDirectory,
       files,
@@ -91,12 +93,14 @@ export async function runNode(
       durability: config.node.durability,
       readAhead: config.readAhead,
       freeSpace: () => freeSpaceAt(dataDirectory),
+      recentSpace: probe.space,
       ...(config.backupDirectory !== null && { backupDirectory: resolve(config.backupDirectory) }),
       onLongStep: health.onLongStep,
       ...env,
     });
     const closeData = { stop: data.close, abandon: data.abandon };
-    opened.push(closeData, monitorPath(env, data.checkPath));
+    const volume = monitorVolume(env, probe, data.checkPath);
+    opened.push(closeData, volume);
     const secrets = readSecrets(config, files, data.ownSecret);
     const tls =
       config.peerTls && (await PeerTls.open(config.peerTls, env, { crypto: env.crypto, secrets }));
@@ -114,6 +118,7 @@ export async function runNode(
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
       processStats,
+      diskFault: volume.fault,
       logged: logger,
       ...(tls !== null && { tls }),
       ...(https !== null && { https }),
@@ -220,15 +225,27 @@ async function openHttps(
   return { https, url: given.choosesUrl ? urlNamedBy(https.chain[0].x509, url) : url };
 }
 
-/** Commits use open descriptors, so they would go on in a directory that the next start does not find. */
-function monitorPath({ clock, logger }: World["env"], check: () => void): Opened {
-  const step = (): Promise<number> => {
-    check();
-    return Promise.resolve(PATH_CHECK_MS);
+/** Checks the path too. Commits use open descriptors, so they would go on in a directory that the next start does not find. */
+function monitorVolume(
+  { clock, logger }: World["env"],
+  volume: VolumeProbe,
+  checkPath: () => void,
+): Opened & { fault(): string | null } {
+  let isStopped = false;
+  const probe = async (reads: boolean): Promise<void> => {
+    await volume.examine();
+    // This blocks, so it waits until the volume has just responded.
+    if (!isStopped) checkPath();
+    if (reads) await volume.read();
   };
-  const worker = startWorker(clock, logger, { name: "data-path", step }, PATH_CHECK_MS);
+  const monitor = new VolumeMonitor({ logger, probe });
+  const worker = startWorker(clock, logger, monitor, VOLUME_CHECK_MS);
+  const abandon = (): Promise<void> => {
+    isStopped = true;
+    return worker.stop();
+  };
   // SQLite removes its log by path when it closes.
-  return { stop: () => worker.stop().then(check), abandon: () => worker.stop() };
+  return { stop: () => abandon().then(checkPath), abandon, fault: () => monitor.fault };
 }
 
 function withWan(transport: Transport, clock: Env["clock"], config: ServeConfig): Transport {

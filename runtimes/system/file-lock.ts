@@ -2,6 +2,7 @@
 import { existsSync, linkSync, rmSync, statSync } from "node:fs";
 import { LockedError } from "../../src/env/files.ts";
 import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../src/env/sqlite.ts";
+import { nameDiskFault } from "./disk-fault.ts";
 
 /** The first round creates the file and the second locks it. More are needed only in a race with a stopping process. */
 const LOCK_ROUNDS_MAX = 16;
@@ -66,7 +67,7 @@ export function idOf(path: string): string | undefined {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === "ENOENT" || code === "ENOTDIR") return undefined;
-    throw error;
+    throw nameDiskFault(error);
   }
 }
 

@@ -7,6 +7,7 @@ import { promisify } from "node:util";
 import { DiskFullError } from "../../src/env/disk.ts";
 import { onWriteThread, spareThreads } from "../../src/env/spare-threads.ts";
 import type { ValueFile, ValueFiles } from "../../src/env/value-files.ts";
+import { nameDiskFault } from "./disk-fault.ts";
 import { FileSyncs } from "./file-syncs.ts";
 import { lackOfSpace } from "./free-space.ts";
 import { makeDirectoryAsync, syncDirectoryAsync } from "./make-directory.ts";
@@ -41,7 +42,7 @@ export function openValueFiles(directory: string, isSynced: boolean): ValueFiles
       }),
     read: (name, at, length) =>
       onSpareThread("read", pathOf(name), () => readPart(pathOf(name), at, length)),
-    sizeBytes: (name) => statSync(pathOf(name), { throwIfNoEntry: false })?.size,
+    sizeBytes: (name) => sizeOf(pathOf(name)),
     remove: (name) => withNamedErrors("remove", pathOf(name), () => removeInParts(pathOf(name))),
     markDamaged: (name) =>
       unlessMissing(onWriteThread(() => rename(pathOf(name), `${pathOf(name)}.damaged`))),
@@ -139,6 +140,14 @@ async function readPart(path: string, at: number, length: number): Promise<Uint8
   }
 }
 
+function sizeOf(path: string): number | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false })?.size;
+  } catch (error) {
+    throw nameDiskFault(error);
+  }
+}
+
 async function* namesIn(directory: string): AsyncIterable<string> {
   const entries = await unlessMissing(opendir(directory)).catch((error: unknown) => {
     throw nameOpenFiles(error);
@@ -152,13 +161,13 @@ function onSpareThread<T>(act: "read" | "write", path: string, run: () => Promis
   );
 }
 
-/** @throws DiskFullError if the disk is full, or OpenFilesError; rethrows other errors. */
+/** @throws DiskFullError if the disk is full, OpenFilesError or DiskFaultError; rethrows other errors. */
 async function withNamedErrors<T>(act: string, path: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (cause) {
     const lack = lackOfSpace(cause);
-    if (lack === undefined) throw nameOpenFiles(cause);
+    if (lack === undefined) throw nameDiskFault(nameOpenFiles(cause));
     throw new DiskFullError(`Cannot ${act} ${path}: ${lack}`, { cause });
   }
 }

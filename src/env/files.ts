@@ -106,3 +106,8 @@ export class LockedError extends Error {
 export class OpenFilesError extends Error {
   override readonly name = "OpenFilesError";
 }
+
+/** The device or the file system has failed, as with EIO. That may pass, and proves no damage. */
+export class DiskFaultError extends Error {
+  override readonly name = "DiskFaultError";
+}

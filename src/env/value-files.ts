@@ -1,7 +1,7 @@
 /**
  * Storage for large values, one file each. Unlike the database, it does not block the event loop. A name is 24 hex
  * digits and is never reused. A writer may leave a file unfinished, and nothing refers to such a file.
- * Whatever opens a file may throw OpenFilesError.
+ * Whatever opens a file may throw OpenFilesError, and reads and writes may throw DiskFaultError.
  */
 export interface ValueFiles {
   /** Creates a new file (0600). @throws DiskFullError */

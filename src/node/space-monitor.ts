@@ -1,5 +1,5 @@
-/** Finds a disk that refuses writes although it shows free bytes: it may lack inodes, or have reached a quota. */
-import type { SpaceReport } from "../cluster/members/member-report.ts";
+/** Finds a disk that refuses writes although it shows free bytes: it may lack inodes, have reached a quota, or fail. */
+import { DISK_FAULT_CHARACTERS_MAX, type SpaceReport } from "../cluster/members/member-report.ts";
 import { gauge, type Metric } from "../core/base/metrics.ts";
 import type { Clock } from "../env/clock.ts";
 import type { DiskSpace } from "../env/disk.ts";
@@ -10,10 +10,12 @@ const FULL_FOR_MS = 5 * 60_000;
 export class SpaceMonitor {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #space: (() => DiskSpace) | undefined;
+  readonly #fault: (() => string | null) | undefined;
   #refusedWrites = 0;
   #fullUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Pick<Clock, "monotonicMs">, space: (() => DiskSpace) | undefined) {
+  constructor(clock: Pick<Clock, "monotonicMs">, space: (() => DiskSpace) | undefined, fault?: () => string | null) {
+    this.#fault = fault;
     this.#clock = clock;
     this.#space = space;
   }
@@ -25,7 +27,13 @@ export class SpaceMonitor {
     this.#refusedWrites = refusedWrites;
     const { inodes = 0, freeInodes = 0 } = this.#space?.() ?? {};
     const percent = inodes === 0 ? null : Math.min(100, Math.floor((100 * freeInodes) / inodes));
-    return { isFull: nowMs < this.#fullUntilMs, freeInodesPercent: percent };
+    const fault = this.#fault?.()?.slice(0, DISK_FAULT_CHARACTERS_MAX).toWellFormed();
+    return {
+      isFull: nowMs < this.#fullUntilMs,
+      freeInodesPercent: percent,
+      isOutOfInodes: inodes > 0 && freeInodes === 0,
+      ...(fault !== undefined && { fault }),
+    };
   }
 
   collect(): Metric[] {

@@ -3,7 +3,7 @@ import type { AtomicRefusal } from "../core/atomic/operations.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { DiskFullError } from "../env/disk.ts";
-import { OpenFilesError } from "../env/files.ts";
+import { DiskFaultError, OpenFilesError } from "../env/files.ts";
 import type { Failure, ListShortfall } from "../replication/replica/requests.ts";
 
 export type RefusalCode =
@@ -25,6 +25,7 @@ export type RefusalCode =
   | "session_not_reached"
   | "not_formed"
   | "not_ready"
+  | "unavailable"
   | "overloaded"
   | "rate_limited"
   | "quota_exceeded"
@@ -70,6 +71,11 @@ export class Refusal extends Error {
 export function refusalOf(error: unknown): Refusal | null {
   if (error instanceof Refusal) return error;
   if (error instanceof OpenFilesError) return overloaded(`${error.message}, or use another node`);
+  if (error instanceof DiskFaultError) {
+    const message = `This node's disk has failed: ${error.message}. Use another node`;
+    // It may have come at any step of a write.
+    return new Refusal("unavailable", message, { indeterminate: true });
+  }
   if (!(error instanceof DiskFullError)) return null;
   const message = `This node's disk is full: ${error.message}. Free some space, or use another node`;
   return new Refusal("disk_full", message);

@@ -12,11 +12,12 @@ import {
 } from "../core/base/limits.ts";
 import type { Consistency } from "../core/layout/consistency.ts";
 import type { Env } from "../env/env.ts";
+import { DiskFaultError } from "../env/files.ts";
 import { within } from "../env/worker.ts";
 import type { PutContent, UploadWriter } from "../replication/replica/requests.ts";
 import { callerOf, type KeyOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
-import { overloaded, Refusal } from "./refusal.ts";
+import { notReady, overloaded, Refusal } from "./refusal.ts";
 
 export type ReceivedValue = Pick<PutContent, "value" | "bodyDigest">;
 
@@ -115,7 +116,10 @@ export class ValueIntake {
   /** Waits for as long as the work or the queue ahead of it moves. `close` abandons a refused file. @throws Refusal */
   async #watch<T>(writer: UploadWriter, work: Promise<T>): Promise<T> {
     const { env, requestTimeoutMs } = this.#parts;
-    const wrapped = work.then((result) => ({ result }));
+    const wrapped = work.then(
+      (result) => ({ result }),
+      (error: unknown) => this.#refuseIfDiskFault(error),
+    );
     do {
       const done = await within(env.clock, CHECK_MS, wrapped);
       if (done !== undefined) return done.result;
@@ -123,6 +127,15 @@ export class ValueIntake {
     } while (writer.stalledMs() < timeoutForBytesMs(requestTimeoutMs, this.#bytes));
     throw overloaded(
       "This node's disk has stalled, and did not store the value. Nothing was stored; use another node",
+    );
+  }
+
+  /** The put itself has not begun, so its client may safely send it to another node. Rethrows other errors. */
+  #refuseIfDiskFault(error: unknown): never {
+    if (!(error instanceof DiskFaultError)) throw error;
+    this.#parts.env.logger.error("value-not-stored", { error: error.message });
+    throw notReady(
+      `This node's disk has failed: ${error.message}. Nothing was stored; use another node`,
     );
   }
 

@@ -9,6 +9,7 @@ export const CHECKS = [
   "members",
   "links",
   "restore",
+  "disk-health",
   "disk-space",
   "quotas",
   "clocks",

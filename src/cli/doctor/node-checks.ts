@@ -18,6 +18,7 @@ export function nodeFindings(examined: Examined): Finding[] {
       ? [down(examined, node)]
       : [
           links,
+          diskFault,
           diskSpace,
           inodes,
           diskSpeed,
@@ -99,6 +100,18 @@ function fullSizePing({ peerUrl = "" }: NodeView): string {
   return `ping -c 3 -M do -s ${isIpv6 ? 1452 : 1472} ${shellWord(isIpv6 ? host.slice(1, -1) : host)}`;
 }
 
+function diskFault(node: NodeView): Finding | null {
+  if (node.disk?.fault === undefined) return null;
+  return {
+    check: "disk-health",
+    severity: "serious",
+    problem: `Member ${nameOf(node)} is not ready, because its disk fails: ${node.disk.fault}`,
+    advice:
+      "Stop no other node. Check that its volume is still attached. If the disk is lost, see docs/operations/disks.md. On that machine:",
+    command: "dmesg --level err,warn && findmnt -T DATA_DIR",
+  };
+}
+
 function severityOf(freeShare: number): Finding["severity"] {
   return freeShare < FREE_SHARE.serious ? "serious" : "warning";
 }
@@ -147,10 +160,11 @@ function isRelievedByNewNode({ role }: NodeView, { ring }: Examined): boolean {
 function inodes(node: NodeView): Finding | null {
   const percent = node.disk?.freeInodesPercent ?? 100;
   if (percent / 100 >= FREE_SHARE.warning) return null;
+  const free = node.disk?.isOutOfInodes === true ? "no free inodes" : `${percent} % of its inodes free`;
   return {
     check: "disk-space",
     severity: severityOf(percent / 100),
-    problem: `The disk of ${nameOf(node)} has ${percent} % of its inodes free, and each value above 256 KiB needs one`,
+    problem: `The disk of ${nameOf(node)} has ${free}, and each value above 256 KiB needs one`,
     advice:
       "Enlarge the file system, or move other files off it. To see which has many, on that machine:",
     command: "du --inodes --one-file-system --max-depth 2 MOUNT_POINT",

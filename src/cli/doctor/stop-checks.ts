@@ -84,6 +84,7 @@ function problemOf(
   if (unreachable !== undefined) return `is unreachable. ${unreachable}`;
   if (state !== "up") return `is ${state}`;
   if (member.isRebuilding === true) return "is rebuilding its data";
+  if (member.disk?.fault !== undefined) return `has a failing disk: ${member.disk.fault}`;
   if (member.isReady === false) return "is not ready";
   if (links === undefined) return null;
   // A link to the node that stops is lost anyway.

@@ -12,7 +12,7 @@ import { formatDuration } from "../kit/duration.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
 import { outdatedLines, outdatedNotes } from "../kit/outdated.ts";
-import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
+import { bootsText, counted, humanBytes, isoTime, printJson, table, terminalName } from "../kit/output.ts";
 import { type ClusterView, type NamespaceView, type NodeView, versionOf } from "../kit/views.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { policyText } from "./namespace-settings.ts";
@@ -27,7 +27,7 @@ export const statusCommand = makeCommand({
   description: "Show the nodes, the layout and the namespaces of a cluster",
   args: {
     check: booleanFlag(
-      "Exit with 1 unless every node is up, no link is cut and no database is outdated",
+      "Exit with 1 if a node is down, a link is cut, a disk is unusable or a database is outdated",
     ),
     wait: booleanFlag("Wait until --check passes and every node is ready"),
     ...GIVE_UP_ARG,
@@ -62,9 +62,11 @@ function failedChecks({ layout, nodes }: ClusterView): string[] {
     .filter(({ state }) => state !== "up")
     .map((node) => `${node.id.slice(0, 8)} (${stateText(node)})`);
   const links = linkLines(nodes);
+  const disks = nodes.flatMap(unusableDiskLines);
   return [
     ...(missing.length === 0 ? [] : [`Not every node is up: ${missing.join(", ")}`]),
     ...(links.length === 0 ? [] : [`Not every link works. ${links.join(". ")}`]),
+    ...(disks.length === 0 ? [] : [`Not every disk works. ${disks.join(". ")}`]),
     ...outdatedNotes(nodes).map(({ problem }) => problem),
   ];
 }
@@ -147,6 +149,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     ),
     ...nodes.flatMap(troubleLines),
     ...linkLines(nodes),
+    ...nodes.flatMap(unusableDiskLines),
     ...nodes.flatMap(diskLines),
     ...openLines(nodes),
     ...hintLines(nodes),
@@ -174,6 +177,8 @@ function stateText(node: NodeView): string {
     ...(inLayout === false ? ["not joined"] : []),
     ...((links?.cutCount ?? 0) > 0 ? ["cut link"] : []),
     ...(clockIsOff === true ? ["clock off"] : []),
+    ...(disk?.fault === undefined ? [] : ["disk failing"]),
+    ...(disk?.isOutOfInodes === true ? ["no inodes"] : []),
     ...(disk?.isFull === true ? ["disk full"] : []),
     ...(disk?.isSlow === true ? ["slow disk"] : []),
   ].join(", ");
@@ -196,6 +201,13 @@ function linkLines(nodes: readonly NodeView[]): string[] {
     const text = cutText(node, nodes);
     return text === null ? [] : [`Node ${node.id.slice(0, 8)} ${text}`];
   });
+}
+
+function unusableDiskLines({ id, disk }: NodeView): string[] {
+  const name = `Node ${id.slice(0, 8)}`;
+  if (disk?.fault !== undefined) return [`${name}: its disk fails: ${terminalName(disk.fault)}`];
+  if (disk?.isOutOfInodes !== true) return [];
+  return [`${name}: its disk has no free inodes, so it cannot store values above 256 KiB`];
 }
 
 function diskLines({ id, disk }: NodeView): string[] {

@@ -73,6 +73,10 @@ export interface SpaceReport {
   readonly isFull: boolean;
   /** Rounded down. Null if the file system has no limit, or does not tell. */
   readonly freeInodesPercent: number | null;
+  /** Not one is free, which 0 % does not tell. Version 0.5.0 neither reports nor relays this and `fault`. */
+  readonly isOutOfInodes?: boolean | undefined;
+  /** How its volume fails. Absent while that works. */
+  readonly fault?: string | undefined;
 }
 
 /** Whether a member can serve requests. Version 0.3.0 drops this part when it relays a report. */
@@ -123,6 +127,8 @@ export function newestReport(report: MemberReport, other: MemberReport): MemberR
 const durationMs = nullable(number(0));
 const VERSION_CHARACTERS_MAX = 64;
 const POLICY_CHARACTERS_MAX = 256;
+/** The sender cuts a longer text. */
+export const DISK_FAULT_CHARACTERS_MAX = 200;
 
 export const outdatedFields = {
   otherPeerUrl: nullable(text(ADDRESS_CHARACTERS_MAX)),
@@ -161,7 +167,7 @@ const servingReport = struct<ServingReport>({
     unconfirmed: nodeIds,
     dropsLarge: optional(nodeIds),
   }),
-  space: optional(struct<SpaceReport>({ isFull: boolean, freeInodesPercent: nullable(count) })),
+  space: optional(struct<SpaceReport>({ isFull: boolean, freeInodesPercent: nullable(count), isOutOfInodes: optional(boolean), fault: optional(text(DISK_FAULT_CHARACTERS_MAX)) })),
 });
 
 /** All lists take new fields at their end, which older nodes ignore. */

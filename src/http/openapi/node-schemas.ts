@@ -74,7 +74,7 @@ export function outdated({ text, int, flag } = primitives()) {
     .describe("Present while its database is outdated, and has shards that it cannot rebuild.");
 }
 
-export function disk({ number, flag } = primitives()) {
+export function disk({ number, flag, text } = primitives()) {
   return z
     .object({
       fsyncMs: number.nullable().describe("A typical recent fsync. Null if there were too few."),
@@ -87,6 +87,8 @@ export function disk({ number, flag } = primitives()) {
       freeInodesPercent: number.nullable().optional().describe("Null if it has no known limit."),
       isReadBound: flag.optional().describe("Requests kept waiting for its reads lately."),
       isFull: flag.optional().describe("It has refused a write within the last five minutes."),
+      isOutOfInodes: flag.optional().describe("No inode is free, so no file can be created."),
+      fault: text.optional().describe("Why the node cannot use it. Absent while it works."),
     })
     .describe("Absent for a node that is down, or too old to report it.");
 }

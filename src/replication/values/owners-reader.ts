@@ -8,7 +8,7 @@ import {
 } from "../../core/base/limits.ts";
 import { equalDots } from "../../core/records/context.ts";
 import type { LargeValue, Sibling } from "../../core/records/version.ts";
-import { OpenFilesError } from "../../env/files.ts";
+import { DiskFaultError, OpenFilesError } from "../../env/files.ts";
 import { sleep } from "../../env/worker.ts";
 import { DamagedValueError } from "../../storage/contract/large-values.ts";
 import { decodeReadResponse, encodeRead, READ } from "../messages/data-messages.ts";
@@ -48,8 +48,8 @@ export class OwnersReader implements ValueReader {
   #release: (() => void) | null = null;
   /** Nodes at which the value could not be read in this pass. */
   readonly #failed = new Set<NodeId>();
-  /** Set if the local file could not be opened. */
-  #lackOfFiles: OpenFilesError | null = null;
+  /** Set if the local file could not be opened or read. */
+  #localError: OpenFilesError | DiskFaultError | null = null;
   /** The running search for another source, which concurrent reads share. */
   #finding: Promise<void> | null = null;
 
@@ -137,7 +137,7 @@ export class OwnersReader implements ValueReader {
   }
 
   #lost(): ValueLostError {
-    if (this.#lackOfFiles !== null) return new ValueLostError(this.#lackOfFiles.message);
+    if (this.#localError !== null) return new ValueLostError(this.#localError.message);
     return new ValueLostError(
       `Cannot read the value: no owner sent a piece of it within ${this.#pieceTimeoutMs} ms. Get the key again`,
     );
@@ -170,7 +170,7 @@ export class OwnersReader implements ValueReader {
 
   /** Drops a source that failed. Rethrows unexpected errors. */
   #gaveUp(source: Source, error: unknown): void {
-    if (error instanceof OpenFilesError) this.#lackOfFiles = error;
+    if (error instanceof OpenFilesError || error instanceof DiskFaultError) this.#localError = error;
     else if (!(error instanceof PeerError || error instanceof DamagedValueError)) throw error;
     // A concurrent read may have moved on to the next source already.
     if (this.#source !== source) return;

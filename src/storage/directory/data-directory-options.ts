@@ -38,6 +38,8 @@ export interface DataDirectoryOptions {
    * reserved for deletes on a full disk, and database files from the first releases never shrink.
    */
   readonly freeSpace?: () => DiskSpace;
+  /** The same as of about a second ago, for periodic work: it never waits for a disk that hangs. */
+  readonly recentSpace?: () => DiskSpace;
 }
 
 export interface DatabaseFileOptions extends DataDirectoryOptions {

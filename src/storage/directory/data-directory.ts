@@ -34,7 +34,7 @@ export interface DataDirectory {
   /** Records for later starts whether some rows exist on no other node. Durable when it returns. */
   setOnlyCopy(isOnlyCopy: boolean): void;
   readonly disk: Disk;
-  /** Absent if the runtime cannot measure free space. */
+  /** May be a second old. Absent if the runtime cannot measure free space. */
   readonly freeSpace?: () => DiskSpace;
   /** The files of large values. Removals during a backup are deferred until it ends. */
   readonly values: ValueFiles;
@@ -104,11 +104,12 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
   }
 }
 
-function spaceOf({ clock, files, random, logger, path, freeSpace }: DataDirectoryOptions): Space {
+function spaceOf(options: DataDirectoryOptions): Space {
+  const { clock, files, random, logger, path, freeSpace, recentSpace } = options;
   if (freeSpace === undefined) return {};
   return {
     reserve: new Reserve(files, random, `${path}/reserve`, reserveBytesOf(freeSpace().bytes)),
-    renewal: { clock, files, logger, freeSpace },
+    renewal: { clock, files, logger, freeSpace: recentSpace ?? freeSpace },
   };
 }
 
@@ -178,7 +179,7 @@ function openLocked(
     missingValues: search,
     incarnation: file.identity.boots,
     forgotten: state === "behind" ? "rows" : mayHaveForgotten(state),
-    ...(options.freeSpace !== undefined && { freeSpace: options.freeSpace }),
+    ...(options.freeSpace !== undefined && { freeSpace: options.recentSpace ?? options.freeSpace }),
     ownSecret: () => ownSecret(files, random, `${path}/secret`),
     backup: async (version, commitNow) => {
       if (backingUp) throw new DataDirectoryError("Cannot back up now: another backup is running");

@@ -111,7 +111,7 @@ test("a report may have fields of a later version", () => {
       [300.5, null, true, 1024],
       5,
       ["9.9.9", 8, 4, [7, true, false, 1], true, false, [6, true, 1], true, 1],
-      [1, true, [[NODE], 9, [], [NODE], 1], [true, 3, 1], 1],
+      [1, true, [[NODE], 9, [], [NODE], 1], [true, 3, false, "EIO", 1], 1],
       [4, 900, 1],
       [2, true, 1],
       1,
@@ -123,7 +123,7 @@ test("a report may have fields of a later version", () => {
     sequence: 1,
     isReady: true,
     links: { cut: [NODE], cutCount: 9, unconfirmed: [], dropsLarge: [NODE] },
-    space: { isFull: true, freeInodesPercent: 3 },
+    space: { isFull: true, freeInodesPercent: 3, isOutOfInodes: false, fault: "EIO" },
   };
   expect(decodeEntry(later)).toEqual(
     entryOf({
