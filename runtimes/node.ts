@@ -1,6 +1,7 @@
-/** Gyre on Node. Imports only node: modules until the version has been checked. */
+/** Gyre on Node. Depends only on node: modules until the version has been checked. */
 import process from "node:process";
 import { setFlagsFromString } from "node:v8";
+import { processLimit, threadPoolSize } from "./startup/thread-pool-size.ts";
 
 /** The first version with node:sqlite, the fallback where better-sqlite3 cannot be loaded. */
 const NODE_MIN = [22, 13] as const;
@@ -10,10 +11,22 @@ function isSupported(version: string): boolean {
   return major > NODE_MIN[0] || (major === NODE_MIN[0] && minor >= NODE_MIN[1]);
 }
 
+function sizeThreadPool(): void {
+  const asked = process.env["UV_THREADPOOL_SIZE"];
+  const limit = processLimit();
+  const size = threadPoolSize(asked, limit);
+  if (Number(asked) > size) {
+    process.stderr.write(
+      `gyre: Using ${size} threads instead of UV_THREADPOOL_SIZE=${asked}, because only ${limit} processes are allowed\n`,
+    );
+  }
+  process.env["UV_THREADPOOL_SIZE"] = String(size);
+}
+
 async function main(): Promise<never> {
-  // For read-ahead. libuv reads the variable when it first needs a thread, which older Nodes may have done.
+  // libuv reads the variable when it first needs a thread, which older Nodes may have done.
   const maySizePool = Number.parseInt(process.versions.node, 10) >= 24;
-  if (maySizePool && process.argv[2] === "serve") process.env["UV_THREADPOOL_SIZE"] ??= "32";
+  if (maySizePool && process.argv[2] === "serve") sizeThreadPool();
   // With plenty of memory, V8 would let the heap grow fourfold between garbage collections.
   setFlagsFromString("--heap-growing-percent=100");
   // Little outlives a request, so one thread scavenges it faster than helper threads can be scheduled.

@@ -87,7 +87,7 @@ export interface Files {
   freeGradually(path: string, unlink: () => void): void;
   /** Removes recursively, without blocking the event loop. Does nothing if the directory is missing. */
   removeDirectory(path: string): Promise<void>;
-  /** The device and inode that the path leads to, or undefined if there is nothing. Opens no descriptor. */
+  /** The `device:inode` that the path leads to, or undefined if there is nothing. Opens no descriptor. */
   idOf(path: string): string | undefined;
   /** Whether any process has this SQLite database open. Changes neither the file nor its log, and drops no lock. */
   isDatabaseOpen(path: string): boolean;

@@ -91,6 +91,22 @@ export function diskSideTablesContract(name: string, makeFixture: () => DiskFixt
       expect(scan({ start: utf8Encode("k2"), end: utf8Encode("k3") })).toEqual([rows[2]]);
     });
 
+    // SQLite does not promise the order in which group_concat packs them.
+    test("long scans return rows in key order, whatever order they were stored in", () => {
+      const rows = Array.from({ length: 600 }, (_, at) =>
+        row({ position: (at * 7_919) % 601, key: `k${1_000 + at}` }),
+      );
+      commit(() => {
+        for (const one of rows.toSorted((a, b) => a.position - b.position)) disk.put(one);
+      });
+      const range = { namespace: 1, start: new Uint8Array(0), end: null, limit: 500 };
+      const first = rows.slice(0, 500);
+      expect(disk.scanMasked({ ...range, mask: Uint8Array.of(1) })).toEqual(first);
+      expect(disk.scan({ ...range, reverse: false })).toMatchObject(
+        first.map(({ body: _, ...head }) => head),
+      );
+    });
+
     test("long scans return every byte of short and long heads", () => {
       const rows = [1, 255, 4000, 4100, 70_000, 2].map((length, at) => ({
         ...row({ position: 2 ** 52 - 1 - at, key: `k${at}` }),

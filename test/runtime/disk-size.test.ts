@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
-import { freeSpaceAt } from "../../runtimes/system/disk-size.ts";
+import { freeSpaceAt, spaceOf } from "../../runtimes/system/disk-size.ts";
 import { lackOfSpace } from "../../runtimes/system/free-space.ts";
 
 test("the disk of a directory reports its size on this runtime", () => {
@@ -18,6 +18,13 @@ test("an exhausted quota is a lack of space, although libuv has no name for it",
   expect([EDQUOT, ENOSPC, EIO].map((errno) => lackOfSpace({ errno: -errno }))).toEqual([
     ...[expect.stringContaining("quota"), expect.stringContaining("inodes"), undefined],
   ]);
+});
+
+test("blocks are counted in fragments, where the best transfer size is larger, as on virtiofs", () => {
+  const counts = { blocks: 10, bavail: 4, files: 0, ffree: 0 };
+  const space = { bytes: 40_960, freeBytes: 16_384 };
+  expect(spaceOf({ ...counts, bsize: 2 ** 20, frsize: 4_096 })).toEqual(space);
+  expect(spaceOf({ ...counts, bsize: 4_096 })).toEqual(space);
 });
 
 test("a missing directory has a disk of unknown size", () => {

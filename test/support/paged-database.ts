@@ -1,5 +1,5 @@
 /** Real database files with rows of every shape, for the tests of read-ahead. */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { KEY_BYTES_MAX } from "../../src/core/base/limits.ts";
 import type { PositionCursor } from "../../src/env/disk.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
@@ -26,12 +26,25 @@ export function randomName(random: SeededRandom): PositionCursor {
   return { position, namespace: random.pick(NAMESPACES), keyBytes };
 }
 
+/** No SQL sets their number, so this changes the header of an empty database, and where its page's content begins. */
+function createWithReservedBytes(driver: SqliteDriver, path: string, reservedBytes: number): void {
+  const database = driver.open(path);
+  database.exec(`PRAGMA page_size=${PAGE_BYTES}; PRAGMA auto_vacuum=INCREMENTAL; VACUUM`);
+  database.close();
+  const bytes = readFileSync(path);
+  bytes.writeUInt8(reservedBytes, 20);
+  bytes.writeUInt16BE(PAGE_BYTES - reservedBytes, 105);
+  writeFileSync(path, bytes);
+}
+
 export function pagedDatabase(
   driver: SqliteDriver,
   path: string,
   random: SeededRandom,
   rows: number,
+  reservedBytes = 0,
 ): PagedDatabase {
+  if (reservedBytes > 0) createWithReservedBytes(driver, path, reservedBytes);
   const database = driver.open(path);
   configureConnection(database, "process");
   database.exec("PRAGMA synchronous=OFF");
@@ -72,6 +85,7 @@ export function pagedDatabase(
 
 export function pagesIn(bytes: Uint8Array, onRead?: (count: number) => void): PageSource {
   return {
+    usableBytes: PAGE_BYTES - (bytes[20] ?? 0),
     recent: new Map(),
     read: (page, count) => {
       onRead?.(count);

@@ -5,6 +5,7 @@ import type { SqliteDriver } from "../../env/sqlite.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
 import { DataDirectoryError, DirectoryLostError, failure } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
+import { VALUES_DIRECTORY } from "./values-directory.ts";
 
 /** File access that throws DirectoryLostError once the path no longer leads to the locked directory. */
 export type LockedAccess = Pick<DataDirectoryOptions, "files" | "driver">;
@@ -19,6 +20,8 @@ export class DirectoryLock {
   readonly #lockId: string | undefined;
   /** The database that this process opened last. */
   #databaseId: string | undefined;
+  /** The device of `values`, when that last existed. */
+  #valuesDevice: string | undefined;
   #lost: DirectoryLostError | null = null;
 
   /**
@@ -32,6 +35,7 @@ export class DirectoryLock {
       this.#directoryId = files.idOf(path);
       this.#lock = takeLock(parts, makeSpace);
       this.#lockId = files.idOf(`${path}/lock`);
+      this.#valuesDevice = this.#deviceOfValues();
     } catch (cause) {
       if (cause instanceof LockedError) throw inUseError(path, cause);
       const remedy = "Make it readable and writable for this user.";
@@ -52,10 +56,8 @@ export class DirectoryLock {
   /** Calls `failStop` if the path leads elsewhere, or ever did. @throws DirectoryLostError without `failStop`. */
   readonly check = (): void => {
     if (this.#lost !== null) throw this.#lost;
-    if (this.#isInPlace()) return;
-    const reason =
-      `${this.#parts.path} is no longer the data directory that this process locked: a disk was mounted or unmounted ` +
-      "there, or it was moved, replaced or emptied. Put the right directory at that path, and start again";
+    const reason = this.#whatWasReplaced();
+    if (reason === null) return;
     this.#lost = new DirectoryLostError(reason);
     this.#parts.failStop?.(reason, PATH_REPLACED);
     throw this.#lost;
@@ -63,6 +65,29 @@ export class DirectoryLock {
 
   release(): void {
     this.#lock.release();
+  }
+
+  #whatWasReplaced(): string | null {
+    const { path } = this.#parts;
+    if (!this.#isInPlace()) {
+      return (
+        `${path} is no longer the data directory that this process locked: a disk was mounted or unmounted ` +
+        "there, or it was moved, replaced or emptied. Put the right directory at that path, and start again"
+      );
+    }
+    const device = this.#deviceOfValues();
+    this.#valuesDevice ??= device;
+    if (device === undefined || device === this.#valuesDevice) return null;
+    return (
+      `A disk was mounted or unmounted at ${path}/${VALUES_DIRECTORY}, which hides this node's large values. ` +
+      "Undo that, and start again"
+    );
+  }
+
+  /** Not its inode: the directory may be made anew, and some file systems renumber one that nobody holds open. */
+  #deviceOfValues(): string | undefined {
+    const { path, files } = this.#parts;
+    return files.idOf(`${path}/${VALUES_DIRECTORY}`)?.split(":")[0];
   }
 
   #isInPlace(): boolean {

@@ -17,9 +17,6 @@ export interface Payload {
 }
 
 const [INDEX_INTERIOR, TABLE_INTERIOR, INDEX_LEAF, TABLE_LEAF] = [2, 5, 10, 13];
-const LOCAL_BYTES_MIN = Math.floor(((PAGE_BYTES - 12) * 32) / 255) - 23;
-const INDEX_LOCAL_BYTES_MAX = Math.floor(((PAGE_BYTES - 12) * 64) / 255) - 23;
-const TABLE_LOCAL_BYTES_MAX = PAGE_BYTES - 35;
 /** By serial type. The types 8 and 9 are the constants 0 and 1. */
 const INTEGER_BYTES = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
 
@@ -50,10 +47,13 @@ export class BTreePage {
   readonly cells: number;
   readonly #bytes: Uint8Array;
   readonly #headerBytes: number;
+  readonly #usableBytes: number;
 
-  constructor(bytes: Uint8Array) {
+  /** `usableBytes`: see PageSource. */
+  constructor(bytes: Uint8Array, usableBytes: number = PAGE_BYTES) {
     const type = bytes[0];
     this.#bytes = bytes;
+    this.#usableBytes = usableBytes;
     this.isLeaf = type === INDEX_LEAF || type === TABLE_LEAF;
     this.hasRowids = type === TABLE_INTERIOR || type === TABLE_LEAF;
     this.#headerBytes = this.isLeaf ? 8 : 12;
@@ -93,16 +93,18 @@ export class BTreePage {
   payload(cell: number): Payload {
     const bytes = this.#firstVarint(cell);
     if (this.hasRowids) varintAt(this.#bytes, varintEnd);
-    const localMax = this.hasRowids ? TABLE_LOCAL_BYTES_MAX : INDEX_LOCAL_BYTES_MAX;
+    const usable = this.#usableBytes;
+    const localMin = Math.floor(((usable - 12) * 32) / 255) - 23;
+    const localMax = this.hasRowids ? usable - 35 : Math.floor(((usable - 12) * 64) / 255) - 23;
     let localBytes = bytes;
     if (bytes > localMax)
-      localBytes = LOCAL_BYTES_MIN + ((bytes - LOCAL_BYTES_MIN) % (PAGE_BYTES - 4));
-    if (localBytes > localMax) localBytes = LOCAL_BYTES_MIN;
+      localBytes = localMin + ((bytes - localMin) % (usable - 4));
+    if (localBytes > localMax) localBytes = localMin;
     const end = varintEnd + localBytes;
     return {
       local: this.#bytes.subarray(varintEnd, end),
       overflow: localBytes < bytes ? unsignedAt(this.#bytes, end, 4) : 0,
-      overflowPages: Math.ceil((bytes - localBytes) / (PAGE_BYTES - 4)),
+      overflowPages: Math.ceil((bytes - localBytes) / (usable - 4)),
     };
   }
 

@@ -13,6 +13,8 @@ const RUN_PAGES_MAX = 32;
 const ENTRIES_PER_VISIT = 16;
 
 export interface PageSource {
+  /** A page's size without the bytes that the file reserves at its end, as files of macOS's SQLite may. */
+  readonly usableBytes: number;
   /** Pages are numbered from 1. Returns fewer bytes at the end of the file. */
   read(page: number, count: number): Promise<Uint8Array>;
   /** Interior pages that were used so recently that SQLite's own cache has them too. */
@@ -165,7 +167,7 @@ export class PageReader {
       const count = Math.min(left, 2 * run, RUN_PAGES_MAX);
       this.#visit(first, count);
       const bytes = await this.#source.read(first, count);
-      entry ??= concatBytes(local, bytes.subarray(4, PAGE_BYTES));
+      entry ??= concatBytes(local, bytes.subarray(4, this.#source.usableBytes));
       for (run = 0; run < count && next === first + run; run++)
         next = unsignedAt(bytes, run * PAGE_BYTES, 4);
     }
@@ -178,7 +180,7 @@ export class PageReader {
   }
 
   async #load(number: number): Promise<BTreePage> {
-    const page = new BTreePage(await this.#source.read(number, 1));
+    const page = new BTreePage(await this.#source.read(number, 1), this.#source.usableBytes);
     if (!page.isLeaf) this.#source.recent.set(number, page);
     return page;
   }

@@ -21,6 +21,9 @@ const LOOKUPS_AT_ONCE = 16;
 /** Of one key, which has a hint for each absent owner. */
 const SIDE_ROWS_MAX = 8;
 
+/** Where the file's header says how many bytes of each page are reserved. */
+const RESERVED_BYTES_AT = 20;
+
 const ROOTS = `SELECT name, rootpage FROM main.sqlite_schema
   WHERE name IN ('record', 'record_place', 'large_body', 'aside')`;
 type Roots = Readonly<Record<"record" | "record_place" | "large_body" | "aside", number>>;
@@ -41,6 +44,8 @@ export class SqlitePages implements DiskPages {
   readonly #isInTransaction: () => boolean;
   #recent: LRUCache<number, BTreePage> | null = null;
   #file: PageFile | null = null;
+  /** Of the open file. Null until its header has been read. */
+  #usableBytes: number | null = null;
   #roots: Roots | null = null;
   #forgetAtMs = 0;
 
@@ -55,6 +60,7 @@ export class SqlitePages implements DiskPages {
   connectionClosed(): void {
     this.#file?.close();
     this.#file = null;
+    this.#usableBytes = null;
     this.#roots = null;
   }
 
@@ -64,7 +70,7 @@ export class SqlitePages implements DiskPages {
     isBackground: boolean,
   ): Promise<void> {
     const roots = this.#currentRoots();
-    const reader = new PageReader(this.#source(isBackground), VISITS_PER_SEARCH);
+    const reader = new PageReader(await this.#source(isBackground), VISITS_PER_SEARCH);
     const key = [namespace, keyBytes];
     if (use === "side-row") {
       const end = [namespace, keyAfter(keyBytes)];
@@ -90,7 +96,7 @@ export class SqlitePages implements DiskPages {
   async readRange(range: RowRange, limit: number, isBackground: boolean): Promise<void> {
     const roots = this.#currentRoots();
     const visits = VISITS_PER_SEARCH + VISITS_PER_SCANNED_ROW * limit;
-    const reader = new PageReader(this.#source(isBackground), visits);
+    const reader = new PageReader(await this.#source(isBackground), visits);
     if ("namespace" in range) {
       const { namespace, reverse } = range;
       const end = range.end === null ? [namespace + 1] : [namespace, range.end];
@@ -133,11 +139,15 @@ export class SqlitePages implements DiskPages {
     return this.#roots;
   }
 
-  #source(isBackground: boolean): PageSource {
+  async #source(isBackground: boolean): Promise<PageSource> {
     const { clock, open } = this.#options;
     this.#file ??= (open as () => PageFile)();
     this.#recent ??= new LRUCache({ max: RECENT_PAGES });
     const file = this.#file;
+    const recent = this.#recent;
+    const usableBytes =
+      this.#usableBytes ?? PAGE_BYTES - ((await file.read(RESERVED_BYTES_AT, 1, isBackground))[0] ?? 0);
+    if (file === this.#file) this.#usableBytes = usableBytes;
     const read = async (page: number, count: number): Promise<Uint8Array> => {
       const at = (page - 1) * PAGE_BYTES;
       const beganMs = clock.monotonicMs();
@@ -147,6 +157,6 @@ export class SqlitePages implements DiskPages {
       this.readMs += clock.monotonicMs() - beganMs;
       return bytes;
     };
-    return { read, recent: this.#recent };
+    return { usableBytes, read, recent };
   }
 }

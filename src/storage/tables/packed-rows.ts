@@ -11,7 +11,12 @@ const integer = (column: string): string => `iif(typeof(${column}) = 'integer', 
 const blob = (column: string): string =>
   `iif(typeof(${column}) = 'blob' AND length(${column}) <= ${COLUMN_BYTES_MAX}, ${column}, x'')`;
 
-/** The last parameter is the limit. If it stood alone, SQLite would plan each run anew. */
+/**
+ * The last parameter is the limit. If it stood alone, SQLite would plan each run anew.
+ *
+ * `group_concat` takes the rows in the order of the subquery, which SQLite does not promise. An ORDER BY inside it would
+ * sort them again, so a test checks the order on each driver instead.
+ */
 export function packedSql(where: string, content: "heads" | "bodies"): string {
   return `SELECT CAST(group_concat(k || h || b, '') AS BLOB) AS bytes,
       group_concat(p || ',' || s || ',' || length(k) || ',' || length(h) || ',' || length(b)) AS numbers

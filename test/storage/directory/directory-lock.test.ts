@@ -98,6 +98,19 @@ for (const driver of await sqliteDrivers()) {
       });
     }
 
+    test("is also one whose values lie under a new mount, but not one whose values were made anew", async () => {
+      let isMounted = false;
+      const idOf: Files["idOf"] = (file) =>
+        isMounted && file.endsWith("/values") ? "999999:2" : files.idOf(file);
+      const data = openTestDirectory(driver, path, "power", { ...files, idOf });
+      await (await data.values.create(VALUE)).end();
+      renameSync(join(path, "values"), join(path, "moved"));
+      await (await data.values.create(VALUE)).end();
+      isMounted = true;
+      await expect(data.values.read(VALUE, 0, 1)).rejects.toThrow("hides this node's large values");
+      data.abandon();
+    });
+
     test("keeps its identity if it arrives right after a check", () => {
       const before = contentsOf(other);
       const write: Files["write"] = (...given) => {

@@ -54,10 +54,10 @@ function queryParts(
   }
 }
 
-function fileWith(rows: number) {
+function fileWith(rows: number, reserved = 0) {
   const random = new SeededRandom(SEED * 10_000 + rows);
-  const path = join(directory.path, `${rows}.db`);
-  const { bytes, names, roots } = pagedDatabase(driver, path, random, rows);
+  const path = join(directory.path, `${rows}-${reserved}.db`);
+  const { bytes, names, roots } = pagedDatabase(driver, path, random, rows, reserved);
   const database = driver.open(path, { readOnly: true });
   afterAll(() => database.close());
   const statements = prepareStatements(database);
@@ -98,10 +98,11 @@ function fileWith(rows: number) {
 }
 
 describe.each([
-  { rows: 4, depth: 1, runs: 4 },
-  { rows: 1_000, depth: 4, runs: 25 },
-])("a file of $rows rows", ({ rows, depth, runs }) => {
-  const { random, roots, statements, name, range, expectEnough, reader } = fileWith(rows);
+  { rows: 4, reserved: 0, depth: 1, runs: 4 },
+  { rows: 1_000, reserved: 0, depth: 4, runs: 25 },
+  { rows: 1_000, reserved: 12, depth: 4, runs: 10 },
+])("a file of $rows rows, with $reserved reserved bytes in each page", ({ rows, reserved, depth, runs }) => {
+  const { random, roots, statements, name, range, expectEnough, reader } = fileWith(rows, reserved);
 
   test("a search finds the row that SQL finds", async () => {
     for (let run = 0; run < 5 * runs; run++) {
