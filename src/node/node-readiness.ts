@@ -9,10 +9,14 @@ export function readiness(
   cluster: Cluster,
   self: NodeId,
   copyCheck: Pick<CopyCheck, "isPending" | "awaited">,
-  { tls, diskFault }: { readonly tls?: PeerTlsStatus; readonly diskFault?: () => string | null } = {},
+  {
+    tls,
+    diskFault,
+  }: { readonly tls?: PeerTlsStatus; readonly diskFault?: () => string | null } = {},
 ): { ready: boolean; reason?: string } {
   const fault = diskFault?.() ?? null;
-  if (fault !== null) return { ready: false, reason: `the disk of the data directory fails: ${fault}` };
+  if (fault !== null)
+    return { ready: false, reason: `the disk of the data directory fails: ${fault}` };
   const trouble = cluster.trouble() ?? tls?.trouble(otherMembers(cluster, self)) ?? null;
   if (trouble !== null) return { ready: false, reason: trouble };
   const layout = cluster.layout();

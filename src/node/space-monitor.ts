@@ -14,7 +14,11 @@ export class SpaceMonitor {
   #refusedWrites = 0;
   #fullUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Pick<Clock, "monotonicMs">, space: (() => DiskSpace) | undefined, fault?: () => string | null) {
+  constructor(
+    clock: Pick<Clock, "monotonicMs">,
+    space: (() => DiskSpace) | undefined,
+    fault?: () => string | null,
+  ) {
     this.#fault = fault;
     this.#clock = clock;
     this.#space = space;

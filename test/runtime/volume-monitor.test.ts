@@ -85,14 +85,17 @@ test("only the errors of a failed volume are disk faults", () => {
   expect(codes.filter(isFault)).toEqual(["EIO", "ESTALE", "ENOTCONN"]);
 });
 
-test.skipIf(!existsSync("/proc/self/mem"))("a probe fails only if no file can be read", async () => {
-  const path = newDirectory();
-  symlinkSync(UNREADABLE, join(path, "bad"));
-  writeFileSync(join(path, "good"), "text");
-  await new VolumeProbe(path, ["bad", "good"]).read();
-  await new VolumeProbe(path, ["missing"]).read();
-  await expect(new VolumeProbe(path, ["bad", "bad"]).read()).rejects.toThrow(DiskFaultError);
-});
+test.skipIf(!existsSync("/proc/self/mem"))(
+  "a probe fails only if no file can be read",
+  async () => {
+    const path = newDirectory();
+    symlinkSync(UNREADABLE, join(path, "bad"));
+    writeFileSync(join(path, "good"), "text");
+    await new VolumeProbe(path, ["bad", "good"]).read();
+    await new VolumeProbe(path, ["missing"]).read();
+    await expect(new VolumeProbe(path, ["bad", "bad"]).read()).rejects.toThrow(DiskFaultError);
+  },
+);
 
 test("a probe reports the space as of its last look, without asking the disk", async () => {
   const path = newDirectory();

@@ -160,7 +160,8 @@ function isRelievedByNewNode({ role }: NodeView, { ring }: Examined): boolean {
 function inodes(node: NodeView): Finding | null {
   const percent = node.disk?.freeInodesPercent ?? 100;
   if (percent / 100 >= FREE_SHARE.warning) return null;
-  const free = node.disk?.isOutOfInodes === true ? "no free inodes" : `${percent} % of its inodes free`;
+  const free =
+    node.disk?.isOutOfInodes === true ? "no free inodes" : `${percent} % of its inodes free`;
   return {
     check: "disk-space",
     severity: severityOf(percent / 100),

@@ -12,7 +12,15 @@ import { formatDuration } from "../kit/duration.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
 import { outdatedLines, outdatedNotes } from "../kit/outdated.ts";
-import { bootsText, counted, humanBytes, isoTime, printJson, table, terminalName } from "../kit/output.ts";
+import {
+  bootsText,
+  counted,
+  humanBytes,
+  isoTime,
+  printJson,
+  table,
+  terminalName,
+} from "../kit/output.ts";
 import { type ClusterView, type NamespaceView, type NodeView, versionOf } from "../kit/views.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { policyText } from "./namespace-settings.ts";

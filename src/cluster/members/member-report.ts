@@ -167,7 +167,14 @@ const servingReport = struct<ServingReport>({
     unconfirmed: nodeIds,
     dropsLarge: optional(nodeIds),
   }),
-  space: optional(struct<SpaceReport>({ isFull: boolean, freeInodesPercent: nullable(count), isOutOfInodes: optional(boolean), fault: optional(text(DISK_FAULT_CHARACTERS_MAX)) })),
+  space: optional(
+    struct<SpaceReport>({
+      isFull: boolean,
+      freeInodesPercent: nullable(count),
+      isOutOfInodes: optional(boolean),
+      fault: optional(text(DISK_FAULT_CHARACTERS_MAX)),
+    }),
+  ),
 });
 
 /** All lists take new fields at their end, which older nodes ignore. */

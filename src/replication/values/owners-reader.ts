@@ -170,7 +170,8 @@ export class OwnersReader implements ValueReader {
 
   /** Drops a source that failed. Rethrows unexpected errors. */
   #gaveUp(source: Source, error: unknown): void {
-    if (error instanceof OpenFilesError || error instanceof DiskFaultError) this.#localError = error;
+    if (error instanceof OpenFilesError || error instanceof DiskFaultError)
+      this.#localError = error;
     else if (!(error instanceof PeerError || error instanceof DamagedValueError)) throw error;
     // A concurrent read may have moved on to the next source already.
     if (this.#source !== source) return;

@@ -97,8 +97,7 @@ export class BTreePage {
     const localMin = Math.floor(((usable - 12) * 32) / 255) - 23;
     const localMax = this.hasRowids ? usable - 35 : Math.floor(((usable - 12) * 64) / 255) - 23;
     let localBytes = bytes;
-    if (bytes > localMax)
-      localBytes = localMin + ((bytes - localMin) % (usable - 4));
+    if (bytes > localMax) localBytes = localMin + ((bytes - localMin) % (usable - 4));
     if (localBytes > localMax) localBytes = localMin;
     const end = varintEnd + localBytes;
     return {

@@ -146,7 +146,8 @@ export class SqlitePages implements DiskPages {
     const file = this.#file;
     const recent = this.#recent;
     const usableBytes =
-      this.#usableBytes ?? PAGE_BYTES - ((await file.read(RESERVED_BYTES_AT, 1, isBackground))[0] ?? 0);
+      this.#usableBytes ??
+      PAGE_BYTES - ((await file.read(RESERVED_BYTES_AT, 1, isBackground))[0] ?? 0);
     if (file === this.#file) this.#usableBytes = usableBytes;
     const read = async (page: number, count: number): Promise<Uint8Array> => {
       const at = (page - 1) * PAGE_BYTES;

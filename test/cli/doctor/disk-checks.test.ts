@@ -41,7 +41,9 @@ test("the check fails once the last inode is gone, before any write is refused",
     code: 1,
     err: expect.stringContaining(`Node ${idOf(1)}: its disk has no free inodes`),
   });
-  expect(await examine()).toEqual([expect.stringMatching("^serious disk-space: .* no free inodes")]);
+  expect(await examine()).toEqual([
+    expect.stringMatching("^serious disk-space: .* no free inodes"),
+  ]);
 });
 
 test("a disk error is no bug: a large put is refused, and a get reads another owner", async () => {
@@ -70,5 +72,7 @@ test("a disk error is no bug: a large put is refused, and a get reads another ow
     detail: expect.stringContaining("EIO"),
   });
   const got = await ask({});
-  expect([got.status, (await cluster.settle(got.arrayBuffer())).byteLength]).toEqual([200, 300_000]);
+  expect([got.status, (await cluster.settle(got.arrayBuffer())).byteLength]).toEqual([
+    200, 300_000,
+  ]);
 });

@@ -101,94 +101,100 @@ describe.each([
   { rows: 4, reserved: 0, depth: 1, runs: 4 },
   { rows: 1_000, reserved: 0, depth: 4, runs: 25 },
   { rows: 1_000, reserved: 12, depth: 4, runs: 10 },
-])("a file of $rows rows, with $reserved reserved bytes in each page", ({ rows, reserved, depth, runs }) => {
-  const { random, roots, statements, name, range, expectEnough, reader } = fileWith(rows, reserved);
+])(
+  "a file of $rows rows, with $reserved reserved bytes in each page",
+  ({ rows, reserved, depth, runs }) => {
+    const { random, roots, statements, name, range, expectEnough, reader } = fileWith(
+      rows,
+      reserved,
+    );
 
-  test("a search finds the row that SQL finds", async () => {
-    for (let run = 0; run < 5 * runs; run++) {
-      const { namespace, keyBytes } = name();
-      const { entry, path } = await reader().find(roots.record, [namespace, keyBytes]);
-      const row = statements.get.get(namespace, keyBytes);
-      const found: unknown = entry && columnsOf(entry, 4).slice(2);
-      expect(found).toEqual(row ? [row["place"], row["sequence"]] : null);
-      expect(path.length).toBeGreaterThanOrEqual(depth);
-    }
-  });
+    test("a search finds the row that SQL finds", async () => {
+      for (let run = 0; run < 5 * runs; run++) {
+        const { namespace, keyBytes } = name();
+        const { entry, path } = await reader().find(roots.record, [namespace, keyBytes]);
+        const row = statements.get.get(namespace, keyBytes);
+        const found: unknown = entry && columnsOf(entry, 4).slice(2);
+        expect(found).toEqual(row ? [row["place"], row["sequence"]] : null);
+        expect(path.length).toBeGreaterThanOrEqual(depth);
+      }
+    });
 
-  test("a scan finds the rows that SQL finds, in the same order", async () => {
-    for (let run = 0; run < 3 * runs; run++) {
-      const scan = range();
-      const { namespace, reverse, limit } = scan;
-      const end = scan.end === null ? [namespace + 1] : [namespace, scan.end];
-      const entries = await reader().scan(
-        roots.record,
-        { start: [namespace, scan.start], end, reverse },
-        limit,
-      );
-      const expected = scanKeys(statements, scan).map(({ sequence }) => sequence);
-      expect(entries.map((entry) => columnsOf(entry, 4)[3])).toEqual(expected);
-    }
-  });
+    test("a scan finds the rows that SQL finds, in the same order", async () => {
+      for (let run = 0; run < 3 * runs; run++) {
+        const scan = range();
+        const { namespace, reverse, limit } = scan;
+        const end = scan.end === null ? [namespace + 1] : [namespace, scan.end];
+        const entries = await reader().scan(
+          roots.record,
+          { start: [namespace, scan.start], end, reverse },
+          limit,
+        );
+        const expected = scanKeys(statements, scan).map(({ sequence }) => sequence);
+        expect(entries.map((entry) => columnsOf(entry, 4)[3])).toEqual(expected);
+      }
+    });
 
-  test("the fetched pages suffice for a get, with its large body and side rows", async () => {
-    for (let run = 0; run < 2 * runs; run++) {
-      const row = name();
-      const fetched = await expectEnough(
-        (pages) =>
-          Promise.all([pages.readRow(row, "read", false), pages.readRow(row, "side-row", false)]),
-        ({ get, sideRowsOf }, database) => {
-          const found = get.get(row.namespace, row.keyBytes);
-          return [
-            found && new LargeBodies(database).complete(found),
-            sideRowsOf.all(row.namespace, row.keyBytes),
-          ];
-        },
-      );
-      expect(fetched).toBeLessThan(200);
-    }
-  });
+    test("the fetched pages suffice for a get, with its large body and side rows", async () => {
+      for (let run = 0; run < 2 * runs; run++) {
+        const row = name();
+        const fetched = await expectEnough(
+          (pages) =>
+            Promise.all([pages.readRow(row, "read", false), pages.readRow(row, "side-row", false)]),
+          ({ get, sideRowsOf }, database) => {
+            const found = get.get(row.namespace, row.keyBytes);
+            return [
+              found && new LargeBodies(database).complete(found),
+              sideRowsOf.all(row.namespace, row.keyBytes),
+            ];
+          },
+        );
+        expect(fetched).toBeLessThan(200);
+      }
+    });
 
-  test("an insert or a removal also fetches its path in the index", async () => {
-    const sql =
-      "SELECT 1 FROM record INDEXED BY record_place WHERE (place, namespace, key) >= (?, ?, ?) LIMIT 1";
-    for (let run = 0; run < runs / 2; run++) {
-      const row = name();
-      const use = statements.get.get(row.namespace, row.keyBytes) ? "remove" : "write";
-      await expectEnough(
-        (pages) => pages.readRow(row, use, false),
-        (_, database) => database.prepare(sql).all(row.position, row.namespace, row.keyBytes),
-      );
-    }
-  });
+    test("an insert or a removal also fetches its path in the index", async () => {
+      const sql =
+        "SELECT 1 FROM record INDEXED BY record_place WHERE (place, namespace, key) >= (?, ?, ?) LIMIT 1";
+      for (let run = 0; run < runs / 2; run++) {
+        const row = name();
+        const use = statements.get.get(row.namespace, row.keyBytes) ? "remove" : "write";
+        await expectEnough(
+          (pages) => pages.readRow(row, use, false),
+          (_, database) => database.prepare(sql).all(row.position, row.namespace, row.keyBytes),
+        );
+      }
+    });
 
-  test("the fetched pages suffice for a scan in key order", async () => {
-    for (let run = 0; run < runs; run++) {
-      const scan = range();
-      await expectEnough(
-        (pages) => pages.readRange(scan, scan.limit, false),
-        (sql) => scanKeys(sql, scan),
-      );
-    }
-  });
+    test("the fetched pages suffice for a scan in key order", async () => {
+      for (let run = 0; run < runs; run++) {
+        const scan = range();
+        await expectEnough(
+          (pages) => pages.readRange(scan, scan.limit, false),
+          (sql) => scanKeys(sql, scan),
+        );
+      }
+    });
 
-  test("the fetched pages suffice for a scan in ring order", async () => {
-    for (let run = 0; run < runs; run++) {
-      const first = name();
-      const from = first.position;
-      const to = from + random.pick([1, 2 ** 17, 2 ** 48]);
-      const scan = {
-        from,
-        to,
-        after: random.chance(0.5) ? first : null,
-        limit: random.pick([1, 5, 20]),
-      };
-      await expectEnough(
-        (pages) => pages.readRange({ ...scan, use: "head" }, scan.limit, true),
-        (sql) => scanPositions(sql, scan),
-      );
-    }
-  });
-});
+    test("the fetched pages suffice for a scan in ring order", async () => {
+      for (let run = 0; run < runs; run++) {
+        const first = name();
+        const from = first.position;
+        const to = from + random.pick([1, 2 ** 17, 2 ** 48]);
+        const scan = {
+          from,
+          to,
+          after: random.chance(0.5) ? first : null,
+          limit: random.pick([1, 5, 20]),
+        };
+        await expectEnough(
+          (pages) => pages.readRange({ ...scan, use: "head" }, scan.limit, true),
+          (sql) => scanPositions(sql, scan),
+        );
+      }
+    });
+  },
+);
 
 test("a scan of damaged pages with hundreds of cells decodes a bounded number of them", async () => {
   let decoded = 0;
