@@ -16,8 +16,7 @@ import {
   PEER_LISTENER_LIMITS,
   WATCH_PATH,
 } from "../../src/node.ts";
-import { openData } from "../../src/offline/open-data.ts";
-import { IDENTITY_FILES } from "../../src/storage/directory/identity-file.ts";
+import { openData, PROBED_FILES } from "../../src/offline/open-data.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import { listenHttps } from "../http-server/listen-node.ts";
 import type { ClientFetch, Listener } from "../http-server/listener.ts";
@@ -85,16 +84,12 @@ export async function runNode(
   try {
     const { https, url } = await openHttps(config, env, opened);
     const health = await openHealth(config, logger, opened);
-    const probe = new VolumeProbe(dataDirectory, IDENTITY_FILES);
+    const probe = new VolumeProbe(dataDirectory, PROBED_FILES);
     const data = openData({
-      path: dataDirectory,
+      ...dataOptions(config, dataDirectory),
       files,
       driver: sqlite,
-      durability: config.node.durability,
-      readAhead: config.readAhead,
-      freeSpace: () => freeSpaceAt(dataDirectory),
       recentSpace: probe.space,
-      ...(config.backupDirectory !== null && { backupDirectory: resolve(config.backupDirectory) }),
       onLongStep: health.onLongStep,
       ...env,
     });
@@ -157,6 +152,16 @@ export async function runNode(
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
     throw error;
   }
+}
+
+function dataOptions({ node, readAhead, backupDirectory }: ServeConfig, path: string) {
+  return {
+    path,
+    durability: node.durability,
+    readAhead,
+    freeSpace: () => freeSpaceAt(path),
+    ...(backupDirectory !== null && { backupDirectory: resolve(backupDirectory) }),
+  };
 }
 
 function endings(
@@ -225,7 +230,10 @@ async function openHttps(
   return { https, url: given.choosesUrl ? urlNamedBy(https.chain[0].x509, url) : url };
 }
 
-/** Checks the path too. Commits use open descriptors, so they would go on in a directory that the next start does not find. */
+/**
+ * Checks the path too: commits use open descriptors, so they would go on in a directory that the next start does not
+ * find.
+ */
 function monitorVolume(
   { clock, logger }: World["env"],
   volume: VolumeProbe,

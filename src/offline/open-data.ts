@@ -9,8 +9,12 @@ import type { ValueFiles } from "../env/value-files.ts";
 import type { NodeData } from "../node.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/directory/data-directory.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
+import { IDENTITY_FILES } from "../storage/directory/identity-file.ts";
 import { openSqliteDisk } from "../storage/sqlite/open-sqlite-disk.ts";
 import { holdingsOf } from "./holdings.ts";
+
+/** Small files that a node never locks, so that it may read them to see whether its disk works. */
+export const PROBED_FILES: readonly string[] = IDENTITY_FILES;
 
 /** @throws DataDirectoryError with advice for the operator. */
 export function openData(options: DataDirectoryOptions): DataDirectory {
