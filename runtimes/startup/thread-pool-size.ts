@@ -1,4 +1,4 @@
-/** Sizes libuv's thread pool for a node. Imports only node: modules, because it runs before anything may use the pool. */
+/** Sizes libuv's thread pool for a node. Imports only node: modules, because it must run before the pool starts. */
 import { readFileSync } from "node:fs";
 
 /** For read-ahead. */

@@ -7,8 +7,9 @@ import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 
 /**
  * Returns false, changing nothing, while there are temporary tables: SQLite would drop them. A renewal has some, and so
- * spills throughout. The directory, that of the file `beside`, is a setting of the whole process, because SQLite has none
- * for one connection. Its manual warns of other threads, but the pragma and the naming of temporary files share a mutex.
+ * spills throughout. The directory, that of the file `beside`, is a setting of the whole process, because SQLite has
+ * none for one connection. Its manual warns of other threads, but the pragma and the naming of temporary files share a
+ * mutex.
  * REQUIRES no open transaction. @throws SqliteError
  */
 export function setSpilling(database: SqliteDatabase, isOn: boolean, beside?: string): boolean {

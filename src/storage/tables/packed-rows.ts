@@ -14,8 +14,8 @@ const blob = (column: string): string =>
 /**
  * The last parameter is the limit. If it stood alone, SQLite would plan each run anew.
  *
- * `group_concat` takes the rows in the order of the subquery, which SQLite does not promise. An ORDER BY inside it would
- * sort them again, so a test checks the order on each driver instead.
+ * `group_concat` takes the rows in the order of the subquery, which SQLite does not promise. An ORDER BY inside it
+ * would sort them again, so a test checks the order on each driver instead.
  */
 export function packedSql(where: string, content: "heads" | "bodies"): string {
   return `SELECT CAST(group_concat(k || h || b, '') AS BLOB) AS bytes,
