@@ -5,17 +5,20 @@
  * / 78, this transport 33 / 29 / 43).
  */
 import { Buffer } from "node:buffer";
-import { connect, type Socket } from "node:net";
+import { connect, isIP, type LookupFunction, type Socket } from "node:net";
 import { freeBytes } from "../../src/env/free-bytes.ts";
 import {
   type PeerRequest,
   type StreamReader,
   type Transport,
   TransportError,
+  type TransportFailure,
   type UpgradeResponse,
 } from "../../src/env/transport.ts";
 import { takeBytes } from "../system/send-slab.ts";
+import { systemClock } from "../system/system-clock.ts";
 import type { PeerTls, TlsAttempt } from "../tls/peer-tls.ts";
+import { HostResolver, type ResolverParts } from "./host-resolver.ts";
 import {
   HEAD_BYTES_MAX,
   parseResponseHead,
@@ -27,7 +30,7 @@ import {
 } from "./peer-head.ts";
 import { plain, UpgradedSocket } from "./upgraded-socket.ts";
 
-export interface NetTransportOptions {
+export interface NetTransportOptions extends Partial<ResolverParts> {
   /** A larger response fails the request. */
   readonly responseBytesMax: number;
   /** Per peer. Each connection carries one request at a time, and further requests queue. */
@@ -43,6 +46,7 @@ export interface NetTransport extends Required<Transport> {
 const CONNECTIONS_MAX = 256;
 /** Queued requests per peer. Further ones fail unsent. */
 const WAITING_MAX = 1_024;
+/** From when the address is known. */
 const CONNECT_TIMEOUT_MS = 3_000;
 /** Shorter than the idle timeout of the peer's listener, so that no request races with its close. */
 const IDLE_MS = 30_000;
@@ -55,6 +59,8 @@ const NEW_CONNECTION = { deadForMs: Number.POSITIVE_INFINITY };
 
 export function createNetTransport(options: NetTransportOptions): NetTransport {
   const pools = new Map<string, Pool>();
+  const { clock = systemClock, logger, lookUp } = options;
+  const resolver = new HostResolver({ clock, logger, lookUp });
   const sweep = setInterval(() => {
     for (const pool of pools.values()) pool.closeIdle(performance.now() - IDLE_MS);
   }, SWEEP_MS);
@@ -67,7 +73,7 @@ export function createNetTransport(options: NetTransportOptions): NetTransport {
         const message = `Cannot call a peer, want http://host:port: ${request.url}`;
         return Promise.reject(new TransportError(message, { sent: false }));
       }
-      pool = new Pool(address, options);
+      pool = new Pool(address, resolver, options);
       pools.set(request.url, pool);
     }
     return pool.call(request, reader);
@@ -78,6 +84,7 @@ export function createNetTransport(options: NetTransportOptions): NetTransport {
     close: () => {
       clearInterval(sweep);
       for (const pool of pools.values()) pool.close();
+      resolver.close();
     },
   };
 }
@@ -95,6 +102,7 @@ interface PendingRequest {
 /** The connections to one peer. */
 class Pool {
   readonly address: Address;
+  readonly resolver: HostResolver;
   readonly responseBytesMax: number;
   readonly tls: PeerTls | null;
   /** Whether the next connection begins with TLS. */
@@ -105,9 +113,10 @@ class Pool {
   readonly #idle: OutgoingConnection[] = [];
   #waiting: PendingRequest[] = [];
 
-  constructor(address: Address, options: NetTransportOptions) {
+  constructor(address: Address, resolver: HostResolver, options: NetTransportOptions) {
     const { connectionsMax = CONNECTIONS_MAX, responseBytesMax, tls = null } = options;
     this.address = address;
+    this.resolver = resolver;
     this.#connectionsMax = connectionsMax;
     this.responseBytesMax = responseBytesMax;
     this.tls = tls;
@@ -137,7 +146,7 @@ class Pool {
     if (idle !== undefined) idle.start(pending);
     else if (this.#open.size < this.#connectionsMax) this.#connect(pending);
     else if (this.#waiting.length < WAITING_MAX) this.#waiting.push(pending);
-    else fail(pending, "Cannot call peer: too many requests are waiting for a connection", false);
+    else fail(pending, "Cannot call peer: too many requests are waiting for a connection");
   }
 
   release(connection: OutgoingConnection): void {
@@ -165,8 +174,7 @@ class Pool {
   close(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
-    for (const pending of waiting)
-      fail(pending, "Cannot call peer: the transport is closed", false);
+    for (const pending of waiting) fail(pending, "Cannot call peer: the transport is closed");
     for (const connection of [...this.#open]) connection.close();
   }
 
@@ -182,19 +190,22 @@ class Pool {
       return;
     }
     this.#waiting = this.#waiting.filter((other) => other !== pending);
-    fail(pending, "Cannot call peer: timed out waiting for a connection", false);
+    fail(pending, "Cannot call peer: timed out waiting for a connection");
   }
 }
 
 function fail(
   pending: PendingRequest,
   message: string,
-  sent: boolean,
-  cause?: unknown,
-  isTls = false,
+  failure: TransportFailure = { sent: false },
 ): void {
   clearTimeout(pending.timer);
-  pending.reject(new TransportError(message, { sent, cause, isTls }));
+  pending.reject(new TransportError(message, failure));
+}
+
+/** A name with several addresses fails with an error for each, and has no message of its own. */
+function messageOf(error: Error): string {
+  return error instanceof AggregateError ? error.errors.map(messageOf).join(", ") : error.message;
 }
 
 /** One socket, with one request at a time until it is upgraded. */
@@ -202,7 +213,11 @@ class OutgoingConnection {
   lastUsedMs = 0;
   readonly #pool: Pool;
   #socket: Socket;
-  readonly #connectTimer: ReturnType<typeof setTimeout>;
+  #connectTimer: ReturnType<typeof setTimeout> | undefined;
+  /** Set while the connection waits for the addresses of its host. */
+  #cancelLookup: (() => void) | null = null;
+  /** Set if the latest lookup had failed when the connection began. */
+  #dnsFailure: string | null = null;
   /** Set if TLS is configured but this connection is plain. */
   readonly #unusedTls: PeerTls | null;
   readonly #tlsReloads: number | undefined;
@@ -225,13 +240,35 @@ class OutgoingConnection {
     const tls = pool.speaksTls ? pool.tls : null;
     this.#unusedTls = tls === null ? pool.tls : null;
     this.#tlsReloads = pool.tls?.reloads;
-    this.#attempt = tls?.connect(pool.address);
-    this.#socket = this.#attempt?.socket ?? connect({ host, port, noDelay: true });
+    // With autoSelectFamily, the socket asks for all addresses and tries them in turn.
+    const lookup = { lookup: this.#lookup, autoSelectFamily: true };
+    this.#attempt = tls?.connect(pool.address, lookup);
+    this.#socket = this.#attempt?.socket ?? connect({ host, port, noDelay: true, ...lookup });
+    if (isIP(host) !== 0) this.#startConnectTimer();
+    this.#listen(this.#socket);
+  }
+
+  /** Called by each new socket, unless the host is an IP address. */
+  readonly #lookup: LookupFunction = (host, _options, done) => {
+    clearTimeout(this.#connectTimer);
+    if (this.#closed) return;
+    this.#cancelLookup = this.#pool.resolver.resolve(host, ({ addresses, failure }) => {
+      this.#cancelLookup = null;
+      if (addresses.length === 0) {
+        this.#end(`${failure}`, { isDns: true });
+        return;
+      }
+      this.#dnsFailure = failure;
+      this.#startConnectTimer();
+      done(null, [...addresses]);
+    });
+  };
+
+  #startConnectTimer(): void {
     this.#connectTimer = setTimeout(
       () => this.close("connecting took too long"),
       CONNECT_TIMEOUT_MS,
     );
-    this.#listen(this.#socket);
   }
 
   #listen(socket: Socket): void {
@@ -240,7 +277,7 @@ class OutgoingConnection {
       clearTimeout(this.#connectTimer);
     });
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
-    socket.on("error", (error) => this.#onLost(socket, error.message, error));
+    socket.on("error", (error) => this.#onLost(socket, messageOf(error), error));
     socket.on("end", () => this.#onLost(socket, "the peer closed the connection"));
     socket.on("close", () => this.#onLost(socket, "the connection was closed"));
   }
@@ -257,7 +294,7 @@ class OutgoingConnection {
     this.#attempt = fallback;
     this.#socket = fallback.socket;
     socket.destroy();
-    this.#connectTimer.refresh();
+    if (isIP(this.#pool.address.host) !== 0) this.#connectTimer?.refresh();
     this.#listen(fallback.socket);
     if (this.#pending !== null) this.start(this.#pending);
   }
@@ -284,14 +321,24 @@ class OutgoingConnection {
 
   /** Destroys the socket. A request in flight fails, and counts as unsent only if the socket never connected. */
   close(reason = "closed", cause?: unknown, isTls = false): void {
+    if (this.#cancelLookup !== null) {
+      const { host } = this.#pool.address;
+      this.#end(`the DNS lookup of ${host} has not ended yet (${reason})`, { isDns: true });
+    } else if (this.#dnsFailure !== null && !this.#connected) {
+      this.#end(`${this.#dnsFailure}, and at its last address: ${reason}`, { cause, isDns: true });
+    } else this.#end(reason, { cause, isTls });
+  }
+
+  #end(reason: string, failure: Omit<TransportFailure, "sent">): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.#cancelLookup?.();
     clearTimeout(this.#connectTimer);
     const pending = this.#pending;
     this.#pending = null;
     this.#socket.destroy();
     if (pending !== null)
-      fail(pending, `Call to peer failed: ${reason}`, this.#connected, cause, isTls);
+      fail(pending, `Call to peer failed: ${reason}`, { ...failure, sent: this.#connected });
     this.#pool.forget(this);
   }
 
@@ -381,7 +428,9 @@ class OutgoingConnection {
     if (head.keepsConnection && !upgrades && !switches && isCurrent()) this.#pool.release(this);
     else this.close();
     if (upgrades) this.#pool.speaksTls = true;
-    pending.resolve({ status, auth, body: plain(whole ?? Buffer.alloc(0), head.bodyBytes) });
+    const response = { status, auth, body: plain(whole ?? Buffer.alloc(0), head.bodyBytes) };
+    const dnsFailure = this.#dnsFailure;
+    pending.resolve(dnsFailure === null ? response : { ...response, dnsFailure });
   }
 }
 

@@ -59,6 +59,8 @@ export interface StartedNode {
   abandon(): Promise<void>;
 }
 
+const { peerBytesMax } = BODY_LIMITS;
+
 /** An open resource, and the two ways to close it. */
 interface Opened {
   stop(): void | Promise<void>;
@@ -99,7 +101,7 @@ export async function runNode(
     const secrets = readSecrets(config, files, data.ownSecret);
     const tls =
       config.peerTls && (await PeerTls.open(config.peerTls, env, { crypto: env.crypto, secrets }));
-    const transport = createNetTransport({ responseBytesMax: BODY_LIMITS.peerBytesMax, tls });
+    const transport = createNetTransport({ responseBytesMax: peerBytesMax, tls, logger });
     const closeTransport = (): void => {
       tls?.close();
       transport.close();

@@ -1,17 +1,12 @@
 import { Buffer } from "node:buffer";
 import { closeSync, openSync, read, readSync } from "node:fs";
-import { availableParallelism } from "node:os";
 import process from "node:process";
 import type { PageFile } from "../../src/env/files.ts";
-import { LIBUV_THREADS, readAheadThreads } from "../../src/env/spare-threads.ts";
+import { readAheadThreads } from "../../src/env/spare-threads.ts";
+import { poolSize } from "./thread-pool.ts";
 
 /** Deno reads through a duplicate of the descriptor, and closing that drops SQLite's lock on the file. */
 export const CAN_READ_AHEAD = process.versions["deno"] === undefined;
-
-function poolSize(): number {
-  const usual = process.versions["bun"] === undefined ? LIBUV_THREADS : availableParallelism();
-  return Number(process.env["UV_THREADPOOL_SIZE"]) || usual;
-}
 
 /** Implements Files.openPages. */
 export function openPageFile(path: string): PageFile {

@@ -3,7 +3,7 @@
  * be signed by the cluster's authority; its names are not checked, because node addresses change. Authentication with
  * the cluster secret still applies on top.
  */
-import { isIP, type Socket } from "node:net";
+import { isIP, type Socket, type TcpNetConnectOpts } from "node:net";
 import type { Server, TLSSocket } from "node:tls";
 import type { PeerTlsOptions } from "../../src/config/config-peer-tls.ts";
 import type { Env } from "../../src/env/env.ts";
@@ -38,6 +38,9 @@ interface Peer {
   readonly host: string;
   readonly port: number;
 }
+
+/** How a socket gets from a host name to an address. */
+export type LookupOptions = Required<Pick<TcpNetConnectOpts, "lookup" | "autoSelectFamily">>;
 
 export class PeerTls implements PeerTlsStatus {
   readonly allowsPlain: boolean;
@@ -83,23 +86,23 @@ export class PeerTls implements PeerTlsStatus {
   }
 
   /** With both kinds of certificate, tries the derived one first. */
-  connect(peer: Peer): TlsAttempt {
-    return this.#attempt(peer, this.#derived);
+  connect(peer: Peer, lookup: LookupOptions): TlsAttempt {
+    return this.#attempt(peer, lookup, this.#derived);
   }
 
-  #attempt(peer: Peer, derived: DerivedCredentials | null): TlsAttempt {
+  #attempt(peer: Peer, lookup: LookupOptions, derived: DerivedCredentials | null): TlsAttempt {
     const { url, host, port } = peer;
     const offer = derived && { ALPNProtocols: [AUTO_PROTOCOL, derived.issuer] };
     // For proxies that route by name. SNI allows neither an address nor a trailing dot (RFC 6066, 3).
     const name = isIP(host) === 0 && { servername: host.replace(/\.$/, "") };
-    const to = { host, port, ...name, ...offer };
+    const to = { host, port, ...lookup, ...name, ...offer };
     const socket = tlsClient(this.#pems(derived), to).setNoDelay(true);
     const hasFallback = derived !== null && this.#files !== null;
     return {
       socket,
       fallback: () =>
         hasFallback && verifyError(socket) !== null && !usesAuto(socket)
-          ? this.#attempt(peer, null)
+          ? this.#attempt(peer, lookup, null)
           : null,
       failure: this.failures.observe(url, socket, derived !== null),
     };

@@ -24,3 +24,21 @@ export function readAheadThreads(
   const permits = readers;
   return (act, isBackground) => permits.take(act, isBackground ? LAST_RANK : 0);
 }
+
+/** Shared like `readers`. */
+let lookups: Semaphore | undefined;
+
+/**
+ * A name lookup may hold its thread for many seconds, so lookups get a quarter of the pool, out of the share of
+ * read-ahead. In a pool of fewer than four threads, one lookup would be that whole share, and so it runs beside it.
+ * A name's first lookup goes ahead of those that only refresh an address.
+ */
+export function lookupThreads(
+  pool: number,
+): <T>(act: () => Promise<T>, isFirst: boolean) => Promise<T> {
+  lookups ??= new Semaphore(Math.max(1, Math.floor(pool / 4)));
+  const permits = lookups;
+  const onThread = readAheadThreads(pool);
+  return (act, isFirst) =>
+    permits.take(pool < LIBUV_THREADS ? act : () => onThread(act, false), isFirst ? 0 : 1);
+}

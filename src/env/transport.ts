@@ -24,6 +24,8 @@ export interface PeerResponse {
   readonly auth: string;
   /** Owned by the receiver, which may free a large body once it has read or sent it. */
   readonly body: Uint8Array;
+  /** Set if the request went to the last address of a name, because of this. Someone else may have that address now. */
+  readonly dnsFailure?: string;
 }
 
 /** A node's response to a peer's request. */
@@ -60,16 +62,26 @@ export interface UpgradeResponse extends PeerResponse {
   readonly socket?: StreamSocket;
 }
 
+export interface TransportFailure {
+  readonly sent: boolean;
+  readonly cause?: unknown;
+  readonly isTls?: boolean;
+  readonly isDns?: boolean;
+}
+
 /** The request failed. `sent` is false only if it is certain that no byte of it reached the peer. */
 export class TransportError extends Error {
   override readonly name = "TransportError";
   readonly sent: boolean;
   /** The TLS handshake failed, and the message says why. */
   readonly isTls: boolean;
-  constructor(message: string, options: { sent: boolean; cause?: unknown; isTls?: boolean }) {
+  /** The peer's name has no current address, and the message says why. The peer itself may be well. */
+  readonly isDns: boolean;
+  constructor(message: string, options: TransportFailure) {
     super(message, { cause: options.cause });
     this.sent = options.sent;
     this.isTls = options.isTls ?? false;
+    this.isDns = options.isDns ?? false;
   }
 }
 

@@ -160,6 +160,24 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     expect(said.some((line) => line.startsWith("peer-without-tls"))).toBe(from === "plain");
   });
 
+  test("connects to a name's last address, and still sends the name", async () => {
+    const { url, passed } = await listening(await tlsOf("strict"));
+    let lookups = 0;
+    const lookUp = () =>
+      lookups++ === 0
+        ? Promise.resolve([{ address: "127.0.0.1", family: 4 }])
+        : Promise.reject(new Error("no name server"));
+    // With both kinds of certificate, each connection is made twice.
+    const tls = await auto([OLD], "node");
+    const hurried = { ...systemClock, monotonicMs: () => performance.now() * 1e6 };
+    const transport = createNetTransport({ responseBytesMax: 1e6, tls, lookUp, clock: hurried });
+    undo.push(() => transport.close());
+    const named = url.replace("127.0.0.1", "peer.invalid");
+    const request = { url: named, path: "/", auth: "a", body: Buffer.from("x"), timeoutMs: 30_000 };
+    expect([(await transport.call(request)).status, lookups]).toEqual([200, 2]);
+    expect(passed().match(/peer\.invalid/g)?.length).toBe(2);
+  });
+
   test("is refused where one of two has none and the other wants it", async () => {
     const strict = await listening(await tlsOf("strict"));
     expect(await calling(strict.url, null)("x".repeat(200_000))).toBe("426 ");

@@ -33,7 +33,7 @@ export function nodeFindings(examined: Examined): Finding[] {
 }
 
 function down({ cluster, members, commandLine }: Examined, node: NodeView): Finding {
-  const reason = node.refused ?? node.unreachable;
+  const reason = node.refused ?? node.dnsFailure ?? node.unreachable;
   const id = node.id.slice(0, 8);
   const problem = `Member ${nameOf(node)} in ${node.region}/${node.zone} is down${reason === undefined ? "" : `. ${reason}`}`;
   // Such as a pod with a new volume.

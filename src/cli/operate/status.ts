@@ -196,11 +196,12 @@ function troubleLines({
   id,
   unreachable,
   refused,
+  dnsFailure,
   isAddressTaken,
   notAdmitted,
 }: NodeView): string[] {
   if (notAdmitted !== undefined) return [`Node ${id.slice(0, 8)} is not admitted: ${notAdmitted}`];
-  const reason = isAddressTaken === true ? ADDRESS_TAKEN : (refused ?? unreachable);
+  const reason = isAddressTaken === true ? ADDRESS_TAKEN : (refused ?? dnsFailure ?? unreachable);
   return reason === undefined ? [] : [`Node ${id.slice(0, 8)}: ${reason}`];
 }
 

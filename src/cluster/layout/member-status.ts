@@ -61,8 +61,12 @@ export function memberStatuses(
     all.every(({ peerUrl, state }) => peerUrl !== status.peerUrl || state === "down")
       ? { ...status, isAddressTaken: true }
       : status;
+  const withDns = (status: MemberStatus): MemberStatus => {
+    const dnsFailure = reachability.dnsFailure(status.id);
+    return dnsFailure === null ? status : { ...status, dnsFailure };
+  };
   return all
-    .map((status) => withLinks(withAddress(status), isDown))
+    .map((status) => withLinks(withDns(withAddress(status)), isDown))
     .sort((a, b) => (a.region === b.region ? compare(a.id, b.id) : compare(a.region, b.region)));
 }
 

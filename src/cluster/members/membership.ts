@@ -25,6 +25,8 @@ export interface MemberStatus
   readonly refused?: string;
   /** Set if it is down, and a node that is neither a member nor joining responds at its peer address. */
   readonly isAddressTaken?: true;
+  /** Set if this node does not reach it, and cannot look up the name in its peer address. */
+  readonly dnsFailure?: string;
   /** Set if it announced its stop, as for a restart. Its state is then "down". */
   readonly isStopped?: true;
   /** Null if it is too old to report it. Absent while its report has not arrived. */

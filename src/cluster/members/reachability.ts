@@ -28,6 +28,9 @@ interface Unanswered {
 /** The codes with which two running nodes refuse each other until an operator acts. */
 const MISMATCHES = new Set(["unauthorized", "wrong_option", "wrong_cluster"]);
 
+/** The codes of requests that were given up before any attempt to connect had ended. */
+const UNTRIED = new Set(["peer_failing", "expired"]);
+
 const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
 
 export class Reachability {
@@ -35,6 +38,7 @@ export class Reachability {
   readonly #unanswered = new Map<NodeId, Unanswered>();
   readonly #refusals = new Map<NodeId, string>();
   readonly #displaced = new Set<NodeId>();
+  readonly #dnsFailures = new Map<NodeId, string>();
 
   constructor(parts: ReachabilityParts) {
     this.#parts = parts;
@@ -55,6 +59,11 @@ export class Reachability {
     return this.#displaced.has(node);
   }
 
+  /** Why this node found no current address for the member at the last attempt. Null if it did. */
+  dnsFailure(node: NodeId): string | null {
+    return this.#dnsFailures.get(node) ?? null;
+  }
+
   /** Records whether the node has responded to a request, or else the error. */
   note(node: NodeId, hasResponded: boolean, error?: unknown): void {
     const code = error instanceof PeerError ? error.code : undefined;
@@ -65,6 +74,10 @@ export class Reachability {
     if (error instanceof PeerError && MISMATCHES.has(error.code) && this.#parts.isMember(node)) {
       this.#refusals.set(node, `It and this node refuse each other. ${error.message}`);
     } else this.#refusals.delete(node);
+    if (error instanceof PeerError && code === "dns" && this.#parts.isMember(node))
+      this.#dnsFailures.set(node, error.message);
+    else if (hasResponded || (code !== undefined && !UNTRIED.has(code)))
+      this.#dnsFailures.delete(node);
     const heartbeat = this.#parts.members.get(node)?.entry;
     if (hasResponded || heartbeat === undefined) this.#unanswered.delete(node);
     else if (!this.#unanswered.has(node)) {

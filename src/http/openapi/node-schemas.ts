@@ -145,3 +145,19 @@ export function reaping({ text, int } = primitives()) {
     quarantinedRows: int,
   });
 }
+
+/** The fields that say why a member is not reached. */
+export function whyUnreached({ text, flag } = primitives()) {
+  return {
+    unreachable: text.optional().describe("Why a running node cannot be reached by its peers"),
+    refused: text
+      .optional()
+      .describe("Why a running member is refused: its version, secret or options do not fit."),
+    dnsFailure: text
+      .optional()
+      .describe("Set if the responding node does not reach it, and cannot look up its name"),
+    isAddressTaken: flag
+      .optional()
+      .describe("It is down, and a node outside this cluster responds at its peer address."),
+  };
+}

@@ -15,6 +15,7 @@ import {
   peerTls,
   reaping,
   restore,
+  whyUnreached,
 } from "./node-schemas.ts";
 import type { Json } from "./operation.ts";
 import { list, optional, primitives } from "./primitives.ts";
@@ -140,13 +141,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         role: text,
         url: text,
         state: z.enum(["up", "suspect", "down"]),
-        unreachable: text.optional().describe("Why a running node cannot be reached by its peers"),
-        refused: text
-          .optional()
-          .describe("Why a running member is refused: its version, secret or options do not fit."),
-        isAddressTaken: flag
-          .optional()
-          .describe("It is down, and a node outside this cluster responds at its peer address."),
+        ...whyUnreached(),
         incarnation: int,
         keys: int,
         bytes: int,

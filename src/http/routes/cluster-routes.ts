@@ -89,6 +89,7 @@ function nodeJson(deps: HttpDeps, member: MemberStatus): Api<"Cluster">["nodes"]
     ...(member.unreachable !== undefined && { unreachable: member.unreachable }),
     ...(member.refused !== undefined && { refused: member.refused }),
     ...(member.isAddressTaken === true && { isAddressTaken: true }),
+    ...(member.dnsFailure !== undefined && { dnsFailure: member.dnsFailure }),
     incarnation: member.incarnation,
     keys: member.keys,
     bytes: member.bytes,

@@ -315,6 +315,11 @@ export class PeerCaller {
       throw notSent(cause);
     }
     const session = readHelloResponse(identity, hello, response);
+    if (response.dnsFailure !== undefined && (session === undefined || session === "wrong_node")) {
+      // Whoever has inherited the address says nothing about the peer, its secret or its options.
+      const reason = `${response.dnsFailure}, and its last address does not respond as this peer`;
+      throw new PeerError("unreachable", "dns", `Cannot reach peer at ${url}: ${reason}`);
+    }
     if (session === "wrong_node") {
       throw new PeerError(
         "unreachable",
@@ -424,7 +429,9 @@ export class PeerCaller {
 function transportFailure(url: string, cause: unknown): PeerError {
   const unsent = cause instanceof TransportError && !cause.sent;
   const outcome = unsent ? "unreachable" : "timeout";
-  const code = cause instanceof TransportError && cause.isTls ? "tls" : outcome;
+  let code: string = outcome;
+  if (cause instanceof TransportError && cause.isTls) code = "tls";
+  if (cause instanceof TransportError && cause.isDns) code = "dns";
   return new PeerError(outcome, code, `Cannot reach peer at ${url}: ${String(cause)}`, {
     cause,
   });
