@@ -4,7 +4,13 @@ import { join, resolve } from "node:path";
 
 const ROOT = resolve(import.meta.dirname, "..");
 
-const FILES = ["gyre.service", "gyre-backup.service", "gyre-https.conf", "gyre-user.conf"];
+const FILES = [
+  "gyre.service",
+  "gyre-backup.service",
+  "gyre-disk@.service",
+  "gyre-https.conf",
+  "gyre-user.conf",
+];
 const entries = FILES.map((name) => {
   const text = readFileSync(join(ROOT, "deploy", name), "utf8");
   return `  "${name}": \`${text.replaceAll(/[\\`]|\$(?=\{)/g, "\\$&")}\`,\n`;

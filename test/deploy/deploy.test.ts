@@ -343,6 +343,9 @@ describe("gyre.service", () => {
       const user = readFileSync(join(DEPLOY, "gyre-user.conf"), "utf8");
       writeFileSync(join(directory, "gyre.service.d", "10-user.conf"), user);
       verify(directory, "gyre.service");
+      const wait = readFileSync(join(DEPLOY, "gyre-disk@.service"), "utf8");
+      writeFileSync(join(directory, "gyre-disk@.service"), wait);
+      verify(directory, "gyre-disk@var-lib-gyre.service");
       const backups = readFileSync(join(DEPLOY, "gyre-backup.service"), "utf8");
       writeFileSync(join(directory, "gyre-backup.service"), runnable(backups));
       verify(directory, "gyre-backup.service");

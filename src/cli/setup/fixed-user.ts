@@ -3,10 +3,10 @@ import type { Machine } from "../kit/machine.ts";
 import type { CliFiles } from "../kit/platform.ts";
 import { type Change, running, step, withoutRestart, writingIfChanged } from "./change.ts";
 import { unitChanges } from "./changes.ts";
+import { diskDropIn, withWait } from "./disk-units.ts";
 import { environmentOf, readDropIns, type Setting, valuesOf, wordsOf } from "./drop-ins.ts";
 import {
   checkMounted,
-  diskDropIn,
   FSTAB,
   isWithin,
   type Mounts,
@@ -24,6 +24,7 @@ import {
   PRIVATE_DIRECTORY,
   type UnitName,
   userDropIn,
+  WAIT_UNIT,
 } from "./paths.ts";
 import type { Plan } from "./plan.ts";
 import { checkLinkHasData, hasData, type Move, NO_MOVE, planMove } from "./private-directory.ts";
@@ -69,8 +70,10 @@ export async function userChanges(
       ? await unitChanges(files, machine, userDropIn("gyre"), "gyre-user.conf")
       : []),
   ];
+  const needsWait = disk !== "/" || move.isMounting || mounts.ownBind !== null;
   const changes = [
     ...(await backupChanges(files, machine)).map(withoutRestart),
+    ...(needsWait ? await waitChanges(files, machine, mounts) : []).map(withoutRestart),
     ...(obstacle === null ? await accountChanges(machine, "gyre", plan.dropIns, owned) : []),
     ...(isHeld || move.changes.length > 0
       ? await whileHeld(files, machine, switchOver)
@@ -87,7 +90,7 @@ export async function userChanges(
       ? ` To mount it at ${DATA_DIRECTORY} instead, delete ${BIND_UNIT}.`
       : "";
     warnings.push(
-      `${FSTAB} does not list ${source}. After a reboot, the node starts only if its disk is mounted there.${remedy}`,
+      `${FSTAB} does not list ${source}. After a reboot, the node waits five minutes for its disk to be mounted there, and does not start without it.${remedy}`,
     );
   }
   return { changes, warnings };
@@ -128,6 +131,18 @@ async function findDisk(
   if (isMoving && isWithin(config.dataDirectory, DATA_DIRECTORY))
     await checkLinkHasData(files, machine, mounts);
   return mountPointOf(after, isMoving ? data.replace(PRIVATE_DIRECTORY, DATA_DIRECTORY) : data);
+}
+
+/** The unit that waits for a disk comes before the files that require it. */
+async function waitChanges(
+  files: CliFiles,
+  machine: Machine,
+  { ownBind }: Mounts,
+): Promise<readonly Change[]> {
+  return [
+    ...(await unitChanges(files, machine, WAIT_UNIT, "gyre-disk@.service")),
+    ...(ownBind === null ? [] : await writingIfChanged(machine, BIND_UNIT, withWait(ownBind))),
+  ];
 }
 
 /** Neither a reboot nor `systemctl start` can start the node between these changes. */

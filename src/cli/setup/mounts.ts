@@ -1,10 +1,11 @@
-/** Finds the disk that holds the data, and makes the unit depend on it. */
+/** Finds the disk that holds the data, and checks that it is mounted. */
 import { shellLine } from "../kit/command-line.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";
 import type { CliFiles } from "../kit/platform.ts";
+import { assertedMountPoint, type OwnBind, parseOwnBind } from "./disk-units.ts";
 import { readVariables } from "./options-file.ts";
-import { DISK_DROP_IN, UNIT_DIRECTORY } from "./paths.ts";
+import { BIND_UNIT, DISK_DROP_IN, UNIT_DIRECTORY } from "./paths.ts";
 
 export const FSTAB = "/etc/fstab";
 
@@ -13,20 +14,22 @@ export interface Mounts {
   readonly mounted: readonly string[];
   /** The mount points that the machine's configuration expects, each with the file that names it. */
   readonly expected: ReadonlyMap<string, string>;
+  readonly ownBind: OwnBind | null;
 }
 
 export async function readMounts(files: CliFiles): Promise<Mounts> {
   const textOf = async (path: string) => (await files.readText(path)) ?? "";
   const expected = new Map<string, string>();
-  const asserted = readVariables(await textOf(DISK_DROP_IN))["AssertPathIsMountPoint"];
-  if (asserted !== undefined) expected.set(asserted.replaceAll("%%", "%"), DISK_DROP_IN);
+  const asserted = assertedMountPoint(await textOf(DISK_DROP_IN));
+  if (asserted !== undefined) expected.set(asserted, DISK_DROP_IN);
   for (const point of mountPointsIn(await textOf(FSTAB))) expected.set(point, FSTAB);
   for (const { name } of await files.list(UNIT_DIRECTORY)) {
     const path = `${UNIT_DIRECTORY}/${name}`;
     const where = name.endsWith(".mount") && readVariables(await textOf(path))["Where"];
     if (where) expected.set(where, path);
   }
-  return { mounted: mountPointsIn(await textOf("/proc/self/mounts")), expected };
+  const mounted = mountPointsIn(await textOf("/proc/self/mounts"));
+  return { mounted, expected, ownBind: parseOwnBind(await textOf(BIND_UNIT)) };
 }
 
 /** `table` has the format of fstab(5). */
@@ -53,30 +56,31 @@ export async function resolvePath(machine: Machine, path: string): Promise<strin
   return resolved;
 }
 
-/** @throws CliError if a disk belongs at or above one of the paths, and is not mounted. */
+/**
+ * `mounted` includes what this run will mount.
+ * @throws CliError if a disk belongs at or above one of the paths, and is not mounted.
+ */
 export async function checkMounted(
   machine: Machine,
-  { mounted, expected }: Mounts,
+  { mounted, expected, ownBind }: Mounts,
   paths: readonly string[],
 ): Promise<void> {
   for (const [point, file] of expected) {
     const real = await resolvePath(machine, point);
-    if (point === "/" || mounted.includes(real)) continue;
-    if (!paths.some((path) => isWithin(path, real))) continue;
-    const how = file === FSTAB ? ` (${shellLine(["mount", point])})` : "";
-    throw new CliError(
-      `${file} expects a disk at ${point}, and none is mounted there, so the node would start without its data. ` +
-        `Mount the disk${how}, and run this again. If the node no longer uses that disk, remove it from that file`,
-    );
+    if (point === "/" || !paths.some((path) => isWithin(path, real))) continue;
+    if (file === BIND_UNIT && ownBind !== null) {
+      // Setup writes this unit while its mount point is still a link, which must not be followed.
+      if (!mounted.includes(ownBind.disk)) throw missingDisk(file, ownBind.disk, null);
+      if (!mounted.includes(point)) throw missingDisk(file, point, ["systemctl", "start", point]);
+    } else if (!mounted.includes(real))
+      throw missingDisk(file, point, file === FSTAB ? ["mount", point] : null);
   }
 }
 
-/** The assertion also covers disks that systemd does not mount, such as those of ZFS or of a script. */
-export function diskDropIn(mountPoint: string): string {
-  const path = mountPoint.replaceAll("%", "%%");
-  return `# Written by \`gyre setup\`: the node waits for the disk with its data, and does not start without it.
-[Unit]
-RequiresMountsFor=${JSON.stringify(path)}
-AssertPathIsMountPoint=${path}
-`;
+function missingDisk(file: string, point: string, command: readonly string[] | null): CliError {
+  const how = command === null ? "" : ` (${shellLine(command)})`;
+  return new CliError(
+    `${file} expects a disk at ${point}, and none is mounted there, so the node would start without its data. ` +
+      `Mount the disk${how}, and run this again. If the node no longer uses that disk, remove it from that file`,
+  );
 }

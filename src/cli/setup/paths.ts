@@ -13,6 +13,7 @@ export const BACKUP_OPTIONS_FILE = "/etc/gyre/backup.env";
 /** Holds the data of a unit without the drop-in gyre-user.conf. `DATA_DIRECTORY` is then a link to it. */
 export const PRIVATE_DIRECTORY = "/var/lib/private/gyre";
 export const BIND_UNIT = `${UNIT_DIRECTORY}/var-lib-gyre.mount`;
+export const WAIT_UNIT = `${UNIT_DIRECTORY}/gyre-disk@.service`;
 
 export type UnitName = "gyre" | "gyre-backup";
 

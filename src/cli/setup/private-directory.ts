@@ -6,6 +6,7 @@ import { CliError } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";
 import type { CliFiles } from "../kit/platform.ts";
 import { type Change, running, step, writingIfChanged } from "./change.ts";
+import { bindUnit } from "./disk-units.ts";
 import { FSTAB, type Mounts, mountPointOf, resolvePath } from "./mounts.ts";
 import { BIND_UNIT, DATA_DIRECTORY, DISK_DROP_IN, PRIVATE_DIRECTORY } from "./paths.ts";
 
@@ -63,8 +64,12 @@ export async function planMove(
     return { changes, isMounting: false };
   }
   const create = () => machine.installDirectory(DATA_DIRECTORY, { mode: 0o700 });
+  // An earlier run may have written the unit, and the operator may have added to it since.
+  const hasUnit = mounts.ownBind?.disk === disk && mounts.ownBind.source === source;
   const changes = [
-    ...(followsLink ? [] : await writingIfChanged(machine, BIND_UNIT, bindUnit(source, disk))),
+    ...(followsLink || hasUnit
+      ? []
+      : await writingIfChanged(machine, BIND_UNIT, bindUnit(source, disk))),
     ...unlink,
     step(`create the mount point ${DATA_DIRECTORY}`, create),
     running(machine, ["mount", "--bind", source, DATA_DIRECTORY]),
@@ -116,17 +121,4 @@ async function isLeftBehind(
       `With the node stopped, put the files that it should use into ${DATA_DIRECTORY}, ` +
       `rename ${PRIVATE_DIRECTORY}, and run this again. Nothing was changed`,
   );
-}
-
-function bindUnit(source: string, disk: string): string {
-  return `# Written by \`gyre setup\`, which found the node's disk at ${disk}. Delete this file if you mount it at ${DATA_DIRECTORY}.
-[Unit]
-AssertPathIsMountPoint=${disk.replaceAll("%", "%%")}
-
-[Mount]
-What=${source.replaceAll("%", "%%")}
-Where=${DATA_DIRECTORY}
-Type=none
-Options=bind,nofail
-`;
 }

@@ -142,6 +142,28 @@ SystemCallErrorNumber=EPERM
 [Install]
 WantedBy=multi-user.target
 `,
+  "gyre-disk@.service": `# Waits until a disk is mounted, whoever mounts it: systemd, ZFS or a script. The instance is the mount point, as
+# \`systemd-escape --path\` prints it. \`gyre setup\` installs this file, and for a disk at /var/lib/gyre this drop-in:
+#
+#   /etc/systemd/system/gyre.service.d/10-disk.conf     [Unit]
+#                                                       Requires=gyre-disk@var-lib-gyre.service
+#                                                       After=gyre-disk@var-lib-gyre.service
+#
+# This unit does not stay active, so it runs before every start of the node. That includes automatic restarts, for
+# which systemd 254 and later skip assertions.
+[Unit]
+Description=Wait for Gyre's disk at %f
+After=network-online.target time-sync.target
+# The timeout below begins after that of /etc/fstab.
+RequiresMountsFor=%f
+StartLimitIntervalSec=0
+
+# No sandbox: its own mounts could pass for the disk.
+[Service]
+Type=oneshot
+ExecStart=:/bin/sh -c 'mountpoint -q "$1" || echo "No disk is mounted at $1 yet"; until mountpoint -q "$1"; do sleep 1; done' sh %f
+TimeoutStartSec=5min
+`,
   "gyre-https.conf": `# HTTPS for clients on port 7443: a drop-in for gyre.service. See docs/operations/https.md.
 #
 #   /etc/systemd/system/gyre.service.d/https.conf     this file

@@ -144,3 +144,8 @@ export class Guest {
     this.until(`curl -fs 127.0.0.1:${port}/readyz`);
   }
 }
+
+/** A command that succeeds while the unit of that name waits for its disk. */
+export function awaitsDisk(instance: string): string {
+  return `[ "$(systemctl show -P ActiveState gyre-disk@${instance}.service)" = activating ]`;
+}

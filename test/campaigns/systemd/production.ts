@@ -4,10 +4,11 @@ import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pageBlocks, systemdBlock } from "../../harness/production-page.ts";
 import { ADDRESSES, type Machines } from "../setup/machines.ts";
-import type { Guest } from "./guest.ts";
+import { awaitsDisk, type Guest } from "./guest.ts";
 
 const [GUEST, ...OTHERS] = ADDRESSES;
 const AUTHORIZED = 'curl -fsS -H "Authorization: Bearer $GYRE_TOKEN"';
+const SLOW_RESTART = "/etc/systemd/system/gyre.service.d/slow-restart.conf";
 const NODE_ID = "grep nodeId /var/lib/gyre/identity.json";
 
 export async function goToProduction(
@@ -77,10 +78,21 @@ async function reboot(guest: Guest, expectSameNode: () => void): Promise<void> {
   guest.until("journalctl --boot --unit gyre | grep 'Dependency failed'");
   guest.mustFail("gyre setup", /expects a disk at \/var\/lib\/gyre/);
   guest.must("cp /etc/fstab fstab; sed -i /gyre/d /etc/fstab; systemctl daemon-reload");
-  guest.mustFail("systemctl start gyre", /Assertion failed/);
+  guest.must("systemctl start --no-block gyre");
+  guest.until(awaitsDisk("var-lib-gyre"));
   expectNoStart();
   await guest.attachDisk();
-  guest.must("sed s/=20s/=5min/ fstab > /etc/fstab; systemctl daemon-reload; systemctl start gyre");
+  guest.until("mount /dev/vdb /var/lib/gyre");
+  expectSameNode();
+
+  // An automatic restart waits too.
+  guest.must(`printf '[Service]\\nRestartSec=20s\\n' > ${SLOW_RESTART}; systemctl daemon-reload
+    systemctl kill --signal=KILL gyre`);
+  guest.until("umount /var/lib/gyre");
+  guest.until(awaitsDisk("var-lib-gyre"));
+  assert.equal(guest.must("ls -A /var/lib/gyre"), "");
+  guest.must(`mount /dev/vdb /var/lib/gyre; rm ${SLOW_RESTART}
+    sed s/=20s/=5min/ fstab > /etc/fstab; systemctl daemon-reload`);
   expectSameNode();
 }
 

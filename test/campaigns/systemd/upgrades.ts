@@ -1,7 +1,7 @@
 /** Upgrades installations of 0.4.0, which have a dynamic user. Each is a cluster of one, so no peer can hide a loss. */
 import assert from "node:assert/strict";
 import { systemdBlock } from "../../harness/production-page.ts";
-import type { Guest } from "./guest.ts";
+import { awaitsDisk, type Guest } from "./guest.ts";
 
 const NEW = "/opt/payload/release/gyre-*-node-linux-*";
 const UNITS = "/etc/systemd/system";
@@ -80,6 +80,14 @@ export async function convertWithPrivateDisk(guest: Guest): Promise<void> {
   guest.until("systemctl is-active network-online.target");
   assert.equal(guest.must("systemctl show -P ExecMainPID gyre"), "0");
   await guest.attachDisk();
+  expectData();
+
+  // From here on a script mounts the disk, long after the boot.
+  guest.must("sed -i /gyre/d /etc/fstab");
+  await guest.boot("with-disk");
+  guest.until(awaitsDisk("var-lib-private-gyre"));
+  assert.equal(guest.must("systemctl show -P ExecMainPID gyre; ls -A /var/lib/gyre"), "0");
+  guest.must("mount /dev/vdb /var/lib/private/gyre");
   expectData();
 }
 

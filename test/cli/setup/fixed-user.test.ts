@@ -9,11 +9,13 @@ import {
   PRIVATE_DIRECTORY as PRIVATE,
   SECRET_FILE,
   userDropIn,
+  WAIT_UNIT,
 } from "../../../src/cli/setup/paths.ts";
 import { UNITS } from "../../../src/cli/setup/units.ts";
 import { createFakeHost, expectRefusal } from "../../support/cli-machine.ts";
 
 const UNIT = "/etc/systemd/system/gyre.service";
+const ABOVE = "/var/lib/private";
 const FIRST = ["--peers", "10.0.0.1", "--region", "eu"];
 
 interface Directory {
@@ -36,11 +38,12 @@ class OldMachine {
   changesLeft = Number.POSITIVE_INFINITY;
   readonly #fstab: string | null;
 
-  /** `fstab` is the mount point of the data disk in that file. */
-  constructor(fstab: string | null) {
+  /** `fstab` is the mount point of the data disk in that file, or else in a script. */
+  constructor(fstab: string | null, isListed = true) {
     this.#fstab = fstab;
-    this.directories.set("/var/lib", EMPTY).set(PRIVATE, fstab === null ? NODE : STRAY);
-    if (fstab !== null)
+    const isOwnDisk = fstab === DATA || fstab === PRIVATE;
+    this.directories.set("/var/lib", EMPTY).set(PRIVATE, isOwnDisk ? STRAY : NODE);
+    if (fstab !== null && isListed)
       this.host.write("/etc/fstab", `#x /var/lib y\nLABEL=d\t${fstab}/ ext4 nofail\n`);
     this.host.write(UNIT, UNITS["gyre.service"].replace("/run/credentials/%n", "%d"));
     this.host.write(OPTIONS_FILE, "GYRE_REGION=eu\n");
@@ -127,21 +130,25 @@ class OldMachine {
 }
 
 describe.each([
-  ["the system's disk", null, []],
-  ["a disk mounted through the link", DATA, [DATA]],
-  ["a disk mounted at the private directory", PRIVATE, [PRIVATE, DATA]],
-])("data of 0.4.0 on %s", (_name, fstab, mounted) => {
+  ["the system's disk", null, true, []],
+  ["a disk mounted through the link", DATA, true, [DATA]],
+  ["a disk mounted at the private directory", PRIVATE, true, [PRIVATE, DATA]],
+  ["a disk that a script mounts there", PRIVATE, false, [PRIVATE, DATA]],
+  // Setup once took its own bind unit for a missing disk here.
+  ["a disk above the private directory", ABOVE, true, [ABOVE, DATA]],
+])("data of 0.4.0 on %s", (_name, fstab, isListed, mounted) => {
   test.each([false, true])(
     "is converted, wherever setup is interrupted (reboot: %j)",
     async (reboots) => {
       for (let changes = 0; ; changes++) {
-        const old = new OldMachine(fstab);
+        const old = new OldMachine(fstab, isListed);
         old.changesLeft = changes;
         const code = await old.host.setup();
         if (reboots) old.reboot();
         // A unit that can start has the node's data, and the kind of user that fits the directory.
         if (!old.has(HOLD_DROP_IN))
           expect([old.at(DATA), old.hasLink]).toEqual([NODE, !old.has(userDropIn("gyre"))]);
+        if (old.has(BIND_UNIT) || old.has(DISK_DROP_IN)) expect(old.has(WAIT_UNIT)).toBe(true);
         old.changesLeft = Number.POSITIVE_INFINITY;
         expect([await old.host.setup(), old.host.unitState]).toEqual([0, "active"]);
         expect([old.at(DATA), old.hasLink, [...old.mounts.keys()]]).toEqual([
@@ -159,6 +166,64 @@ describe.each([
       }
     },
   );
+});
+
+describe("a node that 0.5.0 has converted with a bind unit", () => {
+  const OWN_LINE = "After=unlock.service\n";
+  const waitFor = (name: string) =>
+    `Requires=gyre-disk@${name}.service\nAfter=gyre-disk@${name}.service\n`;
+
+  async function converted(): Promise<OldMachine> {
+    const old = new OldMachine(PRIVATE, false);
+    expect(await old.host.setup()).toBe(0);
+    old.host.platform.stored.delete(WAIT_UNIT);
+    old.host.write(
+      BIND_UNIT,
+      `# Written by \`gyre setup\`, which found the node's disk at ${PRIVATE}. Delete this file if you mount it at ${DATA}.\n` +
+        `[Unit]\nAssertPathIsMountPoint=${PRIVATE}\n${OWN_LINE}\n[Mount]\nWhat=${PRIVATE}\nWhere=${DATA}\nType=none\nOptions=bind,nofail\n`,
+    );
+    old.host.write(
+      DISK_DROP_IN,
+      `[Unit]\nRequiresMountsFor="${DATA}"\nAssertPathIsMountPoint=${DATA}\n`,
+    );
+    return old;
+  }
+
+  test.each([true, false])(
+    "learns to wait for its disk, and keeps the operator's lines (bound at boot: %j)",
+    async (isBound) => {
+      const old = await converted();
+      const { host } = old;
+      if (!isBound) old.mounts.delete(DATA);
+      const starts = host.starts + (isBound ? 0 : 1);
+      expect([await host.setup(), old.at(DATA), host.starts]).toEqual([0, NODE, starts]);
+      expect(host.text(WAIT_UNIT)).toBe(UNITS["gyre-disk@.service"]);
+      expect(host.text(DISK_DROP_IN)).toContain(waitFor("var-lib-gyre"));
+      const bind = host.text(BIND_UNIT);
+      expect(bind).toContain(`[Unit]\n${waitFor("var-lib-private-gyre")}`);
+      expect(bind).toContain(OWN_LINE);
+      expect([await host.setup(), host.text(BIND_UNIT)]).toEqual([0, bind]);
+    },
+  );
+
+  test("is refused without its disk, or with stray files where that belongs", async () => {
+    const old = await converted();
+    old.mounts.clear();
+    await expectRefusal(old.host, () => old.host.setup(), `expects a disk at ${PRIVATE},`);
+    old.mounts.set(PRIVATE, NODE);
+    old.directories.set(DATA, STRAY);
+    await expectRefusal(old.host, () => old.host.setup(), "has too");
+  });
+});
+
+test("a mount unit of the operator's is neither changed nor taken for setup's", async () => {
+  const old = new OldMachine(null);
+  expect(await old.host.setup()).toBe(0);
+  const unit = `[Unit]\nAssertPathIsMountPoint=/mnt\n[Mount]\nWhat=/mnt/gyre\nWhere=${DATA}\n`;
+  old.host.write(BIND_UNIT, unit);
+  await expectRefusal(old.host, () => old.host.setup(), `expects a disk at ${DATA},`);
+  old.mounts.set(DATA, NODE);
+  expect([await old.host.setup(), old.host.text(BIND_UNIT)]).toEqual([0, unit]);
 });
 
 test("the fixed user takes over the id of the dynamic one", async () => {
