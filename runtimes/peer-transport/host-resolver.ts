@@ -4,7 +4,7 @@
  * A lookup cannot be cancelled, and may outlast any connection: with a dead first name server, each takes 5 s. So a
  * lookup belongs to its name. One runs at a time, connections wait for it only while that is useful, and its result
  * serves the next connection however late it comes. A failure never erases the addresses, not even "no such name",
- * which name servers also say while they restart. Using an outdated address is safe, because a hello proves who is there.
+ * which name servers also say while they restart. An outdated address is safe: a hello proves who is there.
  */
 import { ADDRCONFIG, type LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";
