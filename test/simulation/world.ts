@@ -527,6 +527,8 @@ export class World {
     if (ROT_ERRORS.has(event)) return forgetRowMs > 0;
     if (FULL_ERRORS.has(event)) return diskFullMs > 0;
     if (event === "database-is-a-copy") return this.setBacks.isSetBack(index);
+    if (event === "database-outdated")
+      return this.options.copies === 1 && this.setBacks.wasSetBack(index);
     // Rows may already be corrupt when they are set apart.
     if (event === "restored-row-unreadable") {
       return forgetRowMs > 0 && this.setBacks.wasSetBack(index);

@@ -5,7 +5,9 @@ import { DOCUMENT } from "../../../src/cluster/layout/layout-store.ts";
 import { holdingsMeta, holdingsOf } from "../../../src/offline/holdings.ts";
 import { outdatedGapsWorker } from "../../../src/replication/recovery/outdated-gaps.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
+import { giveWayTo } from "../../../src/replication/recovery/set-apart.ts";
 import { OUTDATED_META, OutdatedMark } from "../../../src/replication/replica/outdated-mark.ts";
+import { CHECKING_META, RestoreGaps } from "../../../src/replication/replica/restore-gaps.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 
@@ -78,3 +80,13 @@ test("a backup does not hold the gaps, and only a restore into the running clust
   expect(holdingsMeta(store.meta, id, "running").has(OUTDATED_META)).toBe(false);
   expect(holdingsMeta(store.meta, id, "restored").get(OUTDATED_META)).toBeNull();
 });
+
+test.each([false, true])(
+  "a later process sets the mark unless the whole cluster is being restored: %p",
+  (isRestored) => {
+    const { replication, store, id } = new ReplicationCluster(["eu"], 1).node(0);
+    if (isRestored) store.meta.set(CHECKING_META, new Uint8Array([1]));
+    giveWayTo({ ...replication, gaps: new RestoreGaps(store.meta, id) }, OTHER);
+    expect(replication.rebuild.outdated.isSet).toBe(!isRestored);
+  },
+);

@@ -1,8 +1,54 @@
 /** Schedules about machines that are rolled back to a snapshot (src/replication/recovery/copy-check.ts) or restored. */
+
+import type { DiskImage } from "../sim-disk.ts";
 import { STRICT_READ } from "../terms.ts";
+import { askNode, isServing } from "../workload/backup-requests.ts";
 import { A, B, C, type Schedule, Z } from "./schedule.ts";
+import type { Stage } from "./stage.ts";
+
+/** Starts A on this disk, and waits until a peer has told it that a later state has existed. */
+async function revert(stage: Stage, image: DiskImage): Promise<void> {
+  const { world } = stage;
+  world.node(A).disk.putBack(image);
+  world.setBacks.wentBack(world.node(A));
+  world.boot(A);
+  await stage.expect("A detects its rollback", () => !world.setBacks.isSetBack(A));
+  await stage.untilMissed();
+}
+
+async function acceptGaps(stage: Stage): Promise<void> {
+  const request = new Request("http://127.0.0.1/v1/cluster/accept-gaps", { method: "POST" });
+  let status = 0;
+  const { process } = stage.world.node(Z);
+  if (!isServing(process)) throw new Error("Z does not run");
+  askNode(stage.world, process, request, (reply) => {
+    status = reply.status;
+  });
+  await stage.until("the gaps are accepted", () => status === 200);
+}
 
 export const ROLLBACK_SCHEDULES = [
+  {
+    // A, the only owner, runs on an outdated directory for a while. The operator then returns to the later one.
+    name: "outdated-sole-owner",
+    owners: [A],
+    play: async (stage) => {
+      const { world } = stage;
+      const { disk } = world.node(A);
+      const outdated = disk.image();
+      await stage.write([A]);
+      await stage.allow();
+      world.crash(A);
+      const later = disk.image();
+      await revert(stage, outdated);
+      await stage.read([A]);
+      await stage.tryWrite([A]);
+      world.crash(A);
+      await revert(stage, later);
+      await acceptGaps(stage);
+      await stage.read([A]);
+    },
+  },
   {
     // A is restored and acknowledges a write. Then it is rolled back to the last state of its former database.
     name: "former-database",
