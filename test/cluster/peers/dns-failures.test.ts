@@ -30,6 +30,22 @@ test("a failed lookup has its own code", async () => {
   expect(await write({}, () => Promise.reject(error))).toEqual(BLAMES_DNS);
 });
 
+test("a message that gives up before its hello learns of the lookup from the previous hello", async () => {
+  const clock = new VirtualClock();
+  const wire = new TestWire();
+  makeNode({ id: BOB, clock, wire });
+  const { client } = makeNode({ id: ALICE, clock, wire });
+  const codes: string[] = [];
+  for (const isDns of [true, false, false]) {
+    const error = new TransportError(dnsFailure, { sent: false, isDns });
+    wire.wire = ({ timeoutMs }) =>
+      new Promise((_, reject) => void clock.after(timeoutMs, () => reject(error)));
+    client.sendTo(urlOf(BOB), MESSAGES.write, [0], 2_000).catch(({ code }) => codes.push(code));
+    await clock.run(clock.monotonicMs() + 10_000);
+  }
+  expect(codes).toEqual(["expired", "dns", "expired"]);
+});
+
 test("a peer is reached at its last address", async () => {
   expect(await write({}, toLastAddress)).toEqual([7]);
 });

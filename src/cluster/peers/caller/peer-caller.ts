@@ -68,6 +68,8 @@ export class PeerCaller {
   #isClosed = false;
   #opening: Promise<void> | undefined;
   #greeting: Promise<void> | undefined;
+  /** Set if the previous hello failed for lack of an address. */
+  #dnsFailure: PeerError | null = null;
   /** The session's peer and address. At another address, another process may have the same id. */
   #reached = "";
   #url = "";
@@ -161,6 +163,10 @@ export class PeerCaller {
   async #openNew(): Promise<void> {
     try {
       await this.#hello();
+      this.#dnsFailure = null;
+    } catch (error) {
+      this.#dnsFailure = error instanceof PeerError && error.code === "dns" ? error : null;
+      throw error;
     } finally {
       this.#opening = undefined;
     }
@@ -190,7 +196,8 @@ export class PeerCaller {
     return new Promise((resolve, reject) => {
       const timer = this.#options.env.clock.after(timeoutMs, () => {
         this.#options.stats.expired++;
-        reject(expired());
+        // While a lookup hangs, most messages give up before their hello does, and would never learn the cause.
+        reject(this.#dnsFailure ?? expired());
       });
       (isProbe ? this.#open() : this.greet()).then(
         () => {
