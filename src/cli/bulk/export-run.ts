@@ -9,8 +9,8 @@ import type {
   ListedKey,
 } from "../../client/contract/types.ts";
 import { readGetResponse } from "../../client/encoding/responses.ts";
-import { pagesOf } from "../../client/operations/pages.ts";
 import { type Backoff, createBackoff, isTransient } from "../kit/backoff.ts";
+import { boundedPagesOf } from "../kit/bounded-pages.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { OverloadThrottle } from "../kit/throttle.ts";
@@ -88,7 +88,7 @@ export async function runExport(
   const throttle = new OverloadThrottle(world.clock, BATCHES_AHEAD + 1);
   const batchKeys = () => options.guard.pace.size(BATCH_KEYS);
   let isFirst = true;
-  const pages = pagesOf(wanted, async (page) => {
+  const pages = boundedPagesOf(wanted, async (page) => {
     // Do not retry the first page: a wrong address should fail at once, and nothing has been written yet.
     const backoff = createBackoff(world, isFirst ? 0 : options.retryBudgetMs);
     isFirst = false;

@@ -1,10 +1,10 @@
 import type { GyreClient } from "../../client/client.ts";
 import type { ConsistencyName } from "../../client/contract/types.ts";
 import { deleteKeys, retryOn, withRetry } from "../../client/operations/deletion.ts";
-import { pagesOf } from "../../client/operations/pages.ts";
 import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
 import { booleanFlag, optionalOperand, valueFlag } from "../kit/arguments.ts";
+import { boundedPagesOf } from "../kit/bounded-pages.ts";
 import { makeCommand } from "../kit/command.ts";
 import { connect, namespaceOf, timeOf } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
@@ -107,7 +107,7 @@ async function deletePrefix(
   const { pace } = guard;
   const retry = retryOn(timeOf(platform.clock));
   async function* list(): AsyncGenerator<string[], void, void> {
-    const pages = pagesOf({ prefix, limit: 1000 }, (page) =>
+    const pages = boundedPagesOf({ prefix, limit: 1000 }, (page) =>
       withRetry(retry, () => pace.turn(1).then(() => client.listPage(page))),
     );
     for await (const { keys } of pages) yield keys.map(({ name }) => name);

@@ -35,8 +35,8 @@ async function put(
 }
 
 /** In batches: a thousand single puts would take longer than the test. */
-async function fill(count: number): Promise<void> {
-  for (let from = 0; from < count; from += 1000) {
+async function fill(count: number, first = 0): Promise<void> {
+  for (let from = first; from < count; from += 1000) {
     const ops = Array.from({ length: Math.min(1000, count - from) }, (_, i) => ({
       op: "put",
       key: `k${String(from + i).padStart(5, "0")}`,
@@ -58,6 +58,21 @@ function failingFrom(page: number): FakeServer {
 }
 
 describe("export", () => {
+  test("ends although each page is followed by more new keys than it had", async () => {
+    let count = 1_500;
+    await fill(count);
+    platform.servers.set(ORIGIN, async (request) => {
+      const response = await real(request);
+      if (!request.target.startsWith("/v1/keys/") || count > 6_000) return response;
+      await fill(count + 1_100, count);
+      count += 1_100;
+      return response;
+    });
+    expect(await platform.run("export")).toBe(0);
+    // The last key was read after one page, when there were 2,600.
+    expect(platform.outText().match(/"k\d{5}"/g)).toHaveLength(3_000);
+  });
+
   test.each(["ndjson", "wrangler"])(
     "%s is complete only when it is durable, and a page that a failed fsync lost is written again",
     async (format) => {
