@@ -28,7 +28,7 @@ interface Visitor {
 
 /** What the visitors of one store share. */
 export interface RowWalk {
-  readonly store: Pick<RecordStore, "scanHeads" | "namespaceAfter" | "readAhead">;
+  readonly store: Pick<RecordStore, "scanHeads" | "namespaceAfter" | "readAhead" | "lastSequence" | "usage">;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   readonly cursors: WalkCursor[];
@@ -49,6 +49,8 @@ export class WalkCursor implements Worker {
   #fetchedRows = 0;
   #fetching: Promise<void> | null = null;
   #hasFailed = false;
+  /** The table when this walk read its first rows. */
+  #began: { readonly sequence: number; readonly rows: number } | null = null;
   wake: () => void = () => undefined;
 
   constructor(walk: RowWalk, name: string, visitor: Visitor) {
@@ -70,6 +72,7 @@ export class WalkCursor implements Worker {
 
   restart(): void {
     this.#at = FIRST;
+    this.#began = null;
   }
 
   finish(): void {
@@ -138,6 +141,7 @@ export class WalkCursor implements Worker {
       if (isNeeded) rows = this.#walk.store.scanHeads(this.#request(limit)).rows;
       const heads = rows.map(headOf);
       const last = rows[limit - 1];
+      if (last) for (const cursor of group) cursor.#keepUpWithAppends(rows);
       const next = last ? { namespace, bytes: keyAfter(last.keyBytes) } : this.#seek(group);
       const fetchedRows = last ? this.#fetchedRows - limit : 0;
       for (const cursor of group) [cursor.#at, cursor.#fetchedRows] = [next, fetchedRows];
@@ -146,6 +150,15 @@ export class WalkCursor implements Worker {
         if (next === END) cursor.#visitor.ended?.();
       }
     }
+  }
+
+  /** Ascending keys land ahead of the cursor. On a saturated node, the usual share may not be enough to pass them. */
+  #keepUpWithAppends(slice: readonly PlacedRow[]): void {
+    const { store, scheduler } = this.#walk;
+    this.#began ??= { sequence: store.lastSequence(), rows: store.usage().rows };
+    const { sequence, rows } = this.#began;
+    if (store.usage().rows > rows && slice.every((row) => row.sequence > sequence))
+      scheduler.noteBehind();
   }
 
   #request(limit: number): ScanRequest {
