@@ -449,6 +449,7 @@ function ownEntry(state: ClusterParts): MemberEntry {
     knowsPartitionKeys: true,
     knowsLimits: true,
     takesSlices: true,
+    skipsNewRows: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: config.open,

@@ -51,6 +51,8 @@ export interface Abilities {
   readonly takesSlices: boolean;
   /** Deletes long-expired access tokens above the limit. */
   readonly evictsTokens: boolean;
+  /** Reads the cursors of backups that leave out the rows created since they began. */
+  readonly skipsNewRows: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
    * add it.
@@ -102,6 +104,7 @@ const ABILITIES = [
   "knowsLimits",
   "takesSlices",
   "evictsTokens",
+  "skipsNewRows",
 ] as const;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;

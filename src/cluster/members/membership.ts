@@ -66,6 +66,8 @@ export interface Membership {
   takesPieces(node: NodeId): boolean;
   /** Whether several puts or gets may share a message to the peer. Up to 0.3.0 each needs its own. */
   takesSlices(node: NodeId): boolean;
+  /** The member has announced that it reads backup cursors with epochs. */
+  skipsNewRows(node: NodeId): boolean;
   members(): readonly MemberStatus[];
   /**
    * True while formation may replace the layout, or the node waits for its co-owners after a restart. Puts then get 503

@@ -381,6 +381,10 @@ export const RUN_ROWS_MAX = 2048;
 export const RUN_PAGES_AT_ONCE = 4;
 /** A pass reads its source's whole table, so it pays only if one in this many rows is wanted. */
 export const RUN_SPARSEST = 64;
+/** A pass may carry this many times the rows that existed when it began. More: ring order takes over. */
+export const PASS_ROWS_FACTOR = 2;
+/** It may carry this many rows besides, so that a few writes do not end a pass over a nearly empty table. */
+export const PASS_ROWS_SLACK = 32;
 /** Orphaned rows that are checked with their owners at once. */
 export const ORPHANED_ROWS_AT_ONCE = 1024;
 /** How often a scrub reads every row and rebuilds the trees for comparison: weekly, as is usual for ZFS. */

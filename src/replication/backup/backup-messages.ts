@@ -14,6 +14,7 @@ import {
   int,
   list,
   nullable,
+  optional,
   struct,
   text,
   wireStruct,
@@ -29,6 +30,7 @@ import type { PositionCursor } from "../../env/disk.ts";
 import { lacksValue } from "../get/fetch-values.ts";
 import { decodeWireRecord, readHead } from "../messages/data-messages.ts";
 import { type DataMessage, dataMessage } from "../messages/declaration.ts";
+import { type StartEpochs, startEpochs } from "./new-rows.ts";
 
 /** Corruption can make a key longer than any valid one. */
 export const ROW_KEY_BYTES_MAX = 4096;
@@ -48,6 +50,8 @@ export interface WindowRequest {
   readonly bytesMax: number;
   /** Of a shard's owners, only the first in this list sends values. */
   readonly senders: readonly string[];
+  /** Rows and hints that are new by these epochs are left out. Versions up to 0.5.0 ignore it. */
+  readonly start?: StartEpochs | undefined;
 }
 
 /** `record` is null if the row is unreadable. */
@@ -112,6 +116,7 @@ const LIMITS = {
   rowsMax: int(1, BACKUP_PAGE_ROWS),
   bytesMax: int(1, BACKUP_PAGE_BYTES),
   senders: list(text(128), MEMBERS_MAX),
+  start: optional(startEpochs),
 };
 const to = int(0, RING_POSITIONS);
 export const WINDOW_REQUEST = wireStruct<WindowRequest>({ ...START, to, ...LIMITS });

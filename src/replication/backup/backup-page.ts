@@ -13,7 +13,9 @@ import {
   shardGaps,
   underLayout,
 } from "./merge-page.ts";
+import type { StartEpochs } from "./new-rows.ts";
 import type { RunReader } from "./read-run.ts";
+import { type StartDeps, withStartEpochs } from "./start-epochs.ts";
 
 /** A window is sized to use this share of the nodes' limits, because rows beyond the earliest end are read again. */
 const USED_PERCENT = 75;
@@ -27,18 +29,28 @@ interface Cursor {
   readonly width: number;
 }
 
-/** In ring order a cursor is a position, so it is valid on every node, under every layout, and for any time. */
-export async function backupPage(
-  r: Deps,
+export function backupPage(
+  r: StartDeps,
   runs: RunReader,
-  text: string | null,
+  cursor: string | null,
 ): Promise<BackupPageOutcome> {
-  if (text?.startsWith(KEY_ORDER_START)) return await runPage(r, runs, text);
+  return withStartEpochs(r, cursor, async (text, start) => {
+    if (text?.startsWith(KEY_ORDER_START)) return await runPage(r, runs, text, start);
+    return await ringPage(r, text, start);
+  });
+}
+
+/** In ring order a cursor is a position, so it is valid on every node, under every layout, and for any time. */
+async function ringPage(
+  r: Deps,
+  text: string | null,
+  start: StartEpochs | undefined,
+): Promise<BackupPageOutcome> {
   const cursor = readCursor(text ?? STARTING_OVER.cursor);
   if (cursor === null) return { status: "bad-cursor" };
   const to = Math.min(RING_POSITIONS, cursor.after.position + cursor.width);
   return await underLayout(r, async (layout) => {
-    const gathered = await gatherPage(r, layout, cursor.after, to);
+    const gathered = await gatherPage(r, layout, cursor.after, to, start);
     const merged = await mergePage(r, layout, gathered);
     if (merged === null) return null;
     const after = merged.end ?? { ...BEFORE_ALL, position: to };
@@ -55,10 +67,15 @@ export async function backupPage(
 }
 
 /**
- * In key order, a member's pages count only once it has counted all its rows (pass-counts.ts). If one cannot, gaps are
+ * In key order, a member's pages count only once it has counted all its rows (pass-count.ts). If one cannot, gaps are
  * judged anew for the whole pass. If that proves too little, the backup starts over in ring order.
  */
-async function runPage(r: Deps, own: RunReader, text: string): Promise<BackupPageOutcome> {
+async function runPage(
+  r: Deps,
+  own: RunReader,
+  text: string,
+  start: StartEpochs | undefined,
+): Promise<BackupPageOutcome> {
   const [, id = r.env.random.below(2 ** 32), version, marks, key = ""] =
     RUN_CURSOR.exec(text) ?? [];
   const after = text === KEY_ORDER_START ? BEFORE_ALL : readKeyCursor(key);
@@ -69,7 +86,7 @@ async function runPage(r: Deps, own: RunReader, text: string): Promise<BackupPag
     const common = { ...gathered.limits, layoutVersion: layout.version, pass: Number(id), after };
     const readHere = (request: RunRequest) => own(layout, request);
     const ask = (owned: boolean, senders = poll.sound) =>
-      poll.pass(BACKUP_RUN, () => ({ ...common, owned, senders }), readHere);
+      poll.pass(BACKUP_RUN, () => ({ ...common, owned, senders, start }), readHere);
     // Hints and orphaned rows come first, as in gather-page.ts.
     const [others, owners] = [await ask(false), await ask(true)];
     const hasFailed = [...others.values(), ...owners.values()].some(({ proof }) => proof.hasFailed);

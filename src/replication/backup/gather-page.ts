@@ -83,12 +83,13 @@ export async function gatherPage(
   layout: ActiveLayout,
   after: PositionCursor,
   to: number,
+  start: WindowRequest["start"],
 ): Promise<GatheredRows> {
   const poll = new MemberPoll(r, layout);
   const gathered = new GatheredRows(poll, compareCursors);
   const readHere = (request: WindowRequest) => readWindow(r, layout, request);
   const pass = async (rest: Pick<WindowRequest, "to" | "owned" | "senders">): Promise<void> => {
-    const request = { layoutVersion: layout.version, after, ...gathered.limits, ...rest };
+    const request = { layoutVersion: layout.version, after, start, ...gathered.limits, ...rest };
     gathered.add(await poll.pass(WINDOW, () => request, readHere));
   };
   await pass({ to, owned: false, senders: [] });

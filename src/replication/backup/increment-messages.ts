@@ -10,6 +10,7 @@ import {
   mapped,
   noFields,
   nullable,
+  optional,
   struct,
   text,
   wireStruct,
@@ -27,14 +28,18 @@ import {
   WINDOW_RESPONSE,
   type WindowRequest,
 } from "./backup-messages.ts";
+import { startEpochs } from "./new-rows.ts";
 
 export interface PositionResponse extends MemberPosition {
   readonly graceMs: number;
   /** The actor id, in hex, which differs for each start. */
   readonly start: string;
+  /** That actor has taken no higher epoch yet. Versions up to 0.5.0 leave it out. */
+  readonly epoch?: number | undefined;
 }
 
-export interface ChangedKeysRequest extends Pick<WindowRequest, "layoutVersion" | "owned"> {
+export interface ChangedKeysRequest
+  extends Pick<WindowRequest, "layoutVersion" | "owned" | "start"> {
   /** Null, or a position that this database has not had, asks for every row. Hints are always named. */
   readonly since: MemberPosition | null;
   /** Exclusive. */
@@ -70,7 +75,12 @@ export const POSITION = dataMessage({
   layout: "in-handler",
   showsRows: true,
   request: noFields,
-  response: wireStruct<PositionResponse>({ ...PLACE, graceMs: count, start: hexId }),
+  response: wireStruct<PositionResponse>({
+    ...PLACE,
+    graceMs: count,
+    start: hexId,
+    epoch: optional(count),
+  }),
 });
 
 export const CHANGED_KEYS = dataMessage({
@@ -84,6 +94,7 @@ export const CHANGED_KEYS = dataMessage({
     after: name,
     until: nullable(name),
     rowsMax: int(1, BACKUP_PAGE_ROWS),
+    start: optional(startEpochs),
   }),
   response: wireStruct<ChangedKeys>({
     names: flat<KeyName>(NAME, Number.MAX_SAFE_INTEGER),

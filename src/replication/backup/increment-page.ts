@@ -34,7 +34,9 @@ import {
   shardGaps,
   underLayout,
 } from "./merge-page.ts";
+import type { StartEpochs } from "./new-rows.ts";
 import { readChangedKeys, readKeyRows, readPosition } from "./read-changes.ts";
+import { type StartDeps, withStartEpochs } from "./start-epochs.ts";
 
 /** Hints and orphaned rows first, then the owners' rows. See gather-page.ts. */
 const NAMING_PASSES = [false, true] as const;
@@ -48,9 +50,7 @@ interface Named {
 }
 
 /** Null before the cluster has formed. */
-export async function backupPositions(
-  r: Deps & Needs<"graceMs" | "lifeMs">,
-): Promise<BackupPositions | null> {
+export async function backupPositions(r: Deps & Needs<"lifeMs">): Promise<BackupPositions | null> {
   const layout = r.membership.layout();
   if (layout?.document.formed !== true) return null;
   const fromMs = Math.floor(r.clock.nowForExpiryMs());
@@ -74,18 +74,28 @@ export async function backupPositions(
   };
 }
 
+export function incrementPage(
+  r: StartDeps,
+  since: MemberPositions,
+  cursor: string | null,
+): Promise<BackupPageOutcome> {
+  // The new rows that it leaves out are above this point's positions, which were read first. The next point has them.
+  return withStartEpochs(r, cursor, (text, start) => changesPage(r, since, text, start));
+}
+
 /** A cursor is a key, so it is valid on every node, under every layout, and for any time. */
-export async function incrementPage(
+async function changesPage(
   r: Deps,
   since: MemberPositions,
   text: string | null,
+  start: StartEpochs | undefined,
 ): Promise<BackupPageOutcome> {
   const after = text === null ? BEFORE_ALL : readKeyCursor(text);
   if (after === null) return { status: "bad-cursor" };
   return await underLayout(r, async (layout) => {
     // One poll for all four passes: a member that misses any of them counts as missing.
     const gathered = new GatheredRows(new MemberPoll(r, layout), compareKeys);
-    const named = await nameKeys(r, layout, gathered, since, after);
+    const named = await nameKeys(r, layout, gathered, since, { after, start });
     if (named.names.length > 0) await readKeys(r, layout, gathered, named.names);
     const merged = await mergePage(r, layout, gathered);
     if (merged === null) return null;
@@ -108,7 +118,7 @@ async function nameKeys(
   layout: ActiveLayout,
   { poll, limits: { rowsMax } }: GatheredRows,
   since: MemberPositions,
-  after: KeyName,
+  { after, start }: Pick<ChangedKeysRequest, "after" | "start">,
 ): Promise<Named> {
   let all: KeyName[] = [];
   let end: KeyName | null = null;
@@ -119,6 +129,7 @@ async function nameKeys(
       after,
       until: end,
       rowsMax,
+      start,
     };
     const responses = await poll.pass(
       CHANGED_KEYS,

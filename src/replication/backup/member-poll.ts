@@ -52,8 +52,9 @@ export class MemberPoll {
     message: DataMessage<Request, Response>,
     requestFor: (node: NodeId) => NoInfer<Request>,
     readHere: (request: Request) => Promise<NoInfer<Response>>,
+    members: readonly NodeId[] = this.storage,
   ): Promise<ReadonlyMap<NodeId, Response>> {
-    const asked = this.storage.filter((node) => !this.#silent.has(node));
+    const asked = members.filter((node) => !this.#silent.has(node));
     const all = await Promise.all(
       asked.map((node) => this.#ask(node, message, requestFor(node), readHere)),
     );

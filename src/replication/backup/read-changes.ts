@@ -8,6 +8,7 @@ import {
   BACKUP_SLICE_ROWS,
   CHANGES_SCAN_SLICE_ROWS,
   CHANGES_SCAN_SLICES_MAX,
+  SHARD_RESPONSE_MS,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { recordBytes, withoutValues } from "../../core/records/record.ts";
@@ -15,7 +16,6 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
 import { checkedLayout, type Guard } from "../messages/declaration.ts";
 import { notReady } from "../messages/refusals.ts";
-import type { Needs } from "../replica/context.ts";
 import { hintTarget, hintUsage, sideRowsIfHints } from "../replica/hint-rows.ts";
 import { keyOf, noteUnreadable } from "../replica/rows.ts";
 import {
@@ -37,6 +37,7 @@ import {
   POSITION,
   type PositionResponse,
 } from "./increment-messages.ts";
+import { isNewRecord, isNewRow } from "./new-rows.ts";
 import type { RunReader } from "./read-run.ts";
 import {
   backupSlice,
@@ -48,8 +49,6 @@ import {
   type WindowDeps,
 } from "./read-window.ts";
 
-export type ChangesDeps = WindowDeps & Needs<"graceMs">;
-
 const NO_BYTES = new Uint8Array(0);
 
 /** What the scans of one response have found. */
@@ -59,7 +58,7 @@ interface Found {
   isDamaged: boolean;
 }
 
-export function backupHandlers(r: ChangesDeps, runs: RunReader, guard: Guard): MessageHandlers {
+export function backupHandlers(r: WindowDeps, runs: RunReader, guard: Guard): MessageHandlers {
   return [
     guard.serve(WINDOW, (request) => readWindow(r, checkedLayout(r), request)),
     guard.serve(BACKUP_RUN, (request) => runs(checkedLayout(r), request)),
@@ -69,7 +68,7 @@ export function backupHandlers(r: ChangesDeps, runs: RunReader, guard: Guard): M
   ];
 }
 
-export async function readPosition(r: ChangesDeps): Promise<PositionResponse> {
+export async function readPosition(r: WindowDeps): Promise<PositionResponse> {
   const { store, graceMs } = r;
   if (!r.may.showRows) throw notReady("the database may be an old copy");
   return await backupSlice(r, () => ({
@@ -77,6 +76,7 @@ export async function readPosition(r: ChangesDeps): Promise<PositionResponse> {
     sequence: store.lastSequence(),
     graceMs,
     start: actorIdToHex(store.actorId),
+    epoch: store.takeEpoch(),
   }));
 }
 
@@ -108,23 +108,45 @@ function nameOf({ namespace, bytes }: Pick<Key, "namespace" | "bytes">): KeyName
   return { namespace, keyBytes: bytes };
 }
 
+/**
+ * How much of a response's room a scan has used. New rows take none while the scan has met no others, for as long as a
+ * response may take: a few thousand for each round trip of the command would not catch up with the appends.
+ */
+function roomOf({ env: { clock } }: WindowDeps, rowsMax: number) {
+  const endMs = clock.monotonicMs() + SHARD_RESPONSE_MS;
+  let used = 0;
+  return {
+    isFull: (): boolean => used >= rowsMax,
+    use: (rows: number, newRows: number): void => {
+      const isFree = used === 0 && newRows === rows && clock.monotonicMs() <= endMs;
+      if (!isFree) used += rows;
+    },
+  };
+}
+
 /** Returns the last key that it covers; null for all. */
 async function scanHints(
   r: WindowDeps,
-  { after, rowsMax }: ChangedKeysRequest,
+  { after, rowsMax, start }: ChangedKeysRequest,
   found: Found,
 ): Promise<KeyName | null> {
   if (hintUsage(r.store).count === 0) return null;
   let last = after;
-  for (let count = 0; count < rowsMax; count += BACKUP_SLICE_HINTS) {
+  const room = roomOf(r, rowsMax);
+  while (!room.isFull()) {
     const from = { namespace: last.namespace, bytes: last.keyBytes };
     const rows = await backupSlice(r, () => r.store.sideRowsAfter(from, BACKUP_SLICE_HINTS));
-    for (const { state, sideTable, key } of rows) {
+    let newRows = 0;
+    for (const row of rows) {
+      const { state, sideTable, key } = row;
       if (state !== "record") found.isDamaged = true;
       // A damaged key may be out of order, and must not turn the scan back.
       else last = nameOf(key);
-      if (state === "record" && hintTarget(sideTable) !== null) found.names.push(last);
+      if (state !== "record" || hintTarget(sideTable) === null) continue;
+      if (isNewRecord(r, start, row.record)) newRows++;
+      else found.names.push(last);
     }
+    room.use(rows.length, newRows);
     if (rows.length < BACKUP_SLICE_HINTS || found.isDamaged) return null;
   }
   return last;
@@ -134,14 +156,16 @@ async function scanHints(
 async function scanRows(
   r: WindowDeps,
   layout: ActiveLayout,
-  { owned, since, after, until, rowsMax }: ChangedKeysRequest,
+  { owned, since, after, until, rowsMax, start: epochs }: ChangedKeysRequest,
   found: Found,
 ): Promise<KeyName | null> {
   const { store } = r;
   const isKnown =
     since?.database === actorIdToHex(store.databaseId) && since.sequence <= store.lastSequence();
   const afterSequence = isKnown ? since.sequence : 0;
-  let [count, slices, namespaces] = [0, 0, 0];
+  const room = roomOf(r, r.runRows ?? rowsMax);
+  let slices = 0;
+  let namespaces = 0;
   for (const { id: namespace } of layout.document.namespaces) {
     let start: Uint8Array | null = namespace > after.namespace ? NO_BYTES : null;
     if (namespace === after.namespace) start = keyAfter(after.keyBytes);
@@ -154,9 +178,10 @@ async function scanRows(
       if (start === NO_BYTES && ++namespaces > CHANGES_SCAN_SLICES_MAX) return from;
       await readAhead(start, seen);
       const { rows, last, bound } = await backupSlice(r, () => slice(r, from, afterSequence));
-      for (const row of rows) addRow(r, layout, owned, row, found);
+      const old = rows.filter((row) => !isNewRow(r, epochs, row));
+      for (const row of old) addRow(r, layout, owned, row, found);
       // The rows of the other pass count too, so that both passes end at about the same key.
-      count += rows.length;
+      room.use(rows.length, rows.length - old.length);
       if (last === null) break;
       const end = { namespace, keyBytes: last };
       if (compareKeys(end, from) < 0) {
@@ -164,7 +189,7 @@ async function scanRows(
         return null;
       }
       slices += rows.length < BACKUP_SLICE_ROWS ? 1 : 0;
-      if (count >= rowsMax || slices >= CHANGES_SCAN_SLICES_MAX) return end;
+      if (room.isFull() || slices >= CHANGES_SCAN_SLICES_MAX) return end;
       start = keyAfter(last);
       seen = bound;
     }

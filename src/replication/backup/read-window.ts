@@ -25,9 +25,10 @@ import {
   type WindowResponse,
   type WindowRow,
 } from "./backup-messages.ts";
+import { isNewRecord, isNewRow } from "./new-rows.ts";
 
 export type WindowDeps = Needs<"env" | "may" | "membership" | "rebuild" | "self" | "store"> &
-  Needs<"runRows" | "scheduler" | "underWay">;
+  Needs<"clock" | "graceMs" | "runRows" | "scheduler" | "underWay">;
 
 /** The next rows of one table. A row without `record` is not for this pass. */
 interface Slice {
@@ -49,6 +50,8 @@ export type RowScan = Pick<PositionScanResponse, "rows" | "next">;
 /** Which rows are read, and in which order. */
 interface RowOrder extends Pick<WindowRequest, "after" | "rowsMax"> {
   isNeeded?(): boolean;
+  /** Moves `after` over rows that need not be read. */
+  skip?(): Promise<PositionCursor>;
   rangeAfter(after: PositionCursor): RowRange;
   scan(after: PositionCursor, limit: number): RowScan;
 }
@@ -86,12 +89,15 @@ export async function readWindow(
   const rows: WindowRow[] = [];
   const reads: TableRead[] = [];
   for (const name of hintTables) {
-    const hints = (at: PositionCursor) => backupSlice(r, () => hintSlice(r, name, at, request.to));
+    const hints = (at: PositionCursor) => backupSlice(r, () => hintSlice(r, name, at, request));
     reads.push(await readTable(hints, request, bytesMax, rows));
   }
   const hasMoreHints = reads.some(({ end }) => end !== null);
   const table = rowSlices(r, layout, request, order);
-  if (order.isNeeded?.() ?? true) reads.push(await readTable(table, order, bytesMax, rows));
+  if (order.isNeeded?.() ?? true) {
+    const after = (await order.skip?.()) ?? order.after;
+    reads.push(await readTable(table, { after, rowsMax: order.rowsMax }, bytesMax, rows));
+  }
   const end = reads.map(({ end }) => end).reduce((a, b) => earlier(a, b, compareCursors), null);
   const usedPercent = Math.ceil(100 * Math.max(0, ...reads.map(({ used }) => used)));
   const rebuilding = wasRebuilding || isRebuilding(r) || reads.some(({ isDamaged }) => isDamaged);
@@ -153,7 +159,7 @@ export function lackingShards(
 /** Appends to `rows` until the window or a limit ends. */
 async function readTable(
   sliceAfter: (after: PositionCursor, limit: number) => Promise<Slice>,
-  { after, rowsMax }: RowOrder | WindowRequest,
+  { after, rowsMax }: Pick<WindowRequest, "after" | "rowsMax">,
   bytesMax: number,
   rows: WindowRow[],
 ): Promise<TableRead> {
@@ -177,11 +183,16 @@ async function readTable(
 }
 
 /** A corrupt hint cannot be assigned to a key, so the whole response counts as incomplete. */
-function hintSlice(r: WindowDeps, name: string, after: PositionCursor, to: number): Slice {
+function hintSlice(
+  r: WindowDeps,
+  name: string,
+  after: PositionCursor,
+  { to, start }: WindowRequest,
+): Slice {
   const { rows: found, next } = r.store.scanSideTable(name, after, BACKUP_SLICE_HINTS);
   const hints = found.filter((row) => row.state === "record");
   const rows = hints
-    .filter(({ key }) => positionOf(key.hash) < to)
+    .filter(({ key, record }) => positionOf(key.hash) < to && !isNewRecord(r, start, record))
     .map(({ key: { hash, namespace, bytes }, record }) => ({
       position: positionOf(hash),
       namespace,
@@ -224,11 +235,12 @@ export function readOwnersOf(
 function contentOf(
   r: WindowDeps,
   layout: ActiveLayout,
-  { owned, senders }: WindowRequest,
+  { owned, senders, start }: WindowRequest,
   row: PlacedRow,
 ): "nothing" | "head" | "values" {
   const reads = readOwnersOf(layout, row);
   if (reads === null || reads.includes(r.self) !== owned) return "nothing";
+  if (isNewRow(r, start, row)) return "nothing";
   const sends = !owned || senders.find((node) => reads.includes(node as NodeId)) === r.self;
   return sends ? "values" : "head";
 }

@@ -6,7 +6,7 @@ import type { Key } from "../../core/base/key.ts";
 import type { KeyRange } from "../../core/base/key-range.ts";
 import { LIST_LIMIT_MAX, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { EMPTY_RECORD, mergeRecords, recordBytes } from "../../core/records/record.ts";
+import { EMPTY_RECORD, mergeRecords, newestStamp, recordBytes } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { exchange } from "../messages/ask.ts";
@@ -101,11 +101,14 @@ export async function mergeRanges(
   pullInBulk: () => Promise<void>,
 ): Promise<readonly KeyRange[]> {
   const lacking: KeyRange[] = [];
-  for (const [at, { namespace, start: from, end }] of ranges.entries()) {
-    let start = from;
+  const beganMs = r.env.clock.wallMs();
+  for (const [at, range] of ranges.entries()) {
+    const { namespace } = range;
+    let rest = range;
+    let reverse = false;
     for (;;) {
-      const left = [...lacking, { namespace, start, end }, ...ranges.slice(at + 1)];
-      const page = await scanPage(r, peer, { namespace, start, end });
+      const left = [...lacking, rest, ...ranges.slice(at + 1)];
+      const page = await scanPage(r, peer, rest, reverse);
       // The peer was not rebuilding at the introduction, so it has lost its database since.
       if (page === null || (page.rebuilding && rebuilding.isEmpty)) return left;
       // The peer is holding back restored rows. The scan is incomplete until it has settled them.
@@ -127,14 +130,29 @@ export async function mergeRanges(
       }
       const last = page.rows.at(-1);
       if (!page.more || last === undefined) break;
-      start = keyAfter(last.key);
+      rest = reverse ? { ...rest, end: last.key } : { ...rest, start: keyAfter(last.key) };
+      if (isChasingWrites(page.rows, beganMs)) reverse = !reverse;
     }
   }
   return lacking.length > LACKING_MAX ? allOf(layout) : lacking;
 }
 
-function scanPage(r: Deps, peer: NodeId, range: KeyRange): Promise<ScanResponse | null> {
-  const asked = { ...range, reverse: false, limit: LIST_LIMIT_MAX };
+/**
+ * Ascending keys land ahead of a forward scan, perhaps faster than it reads, but behind one that comes from the other
+ * end. So a scan turns around after a page of nothing but recent writes. It still reads each key of its range, so a
+ * wrong clock does no harm.
+ */
+function isChasingWrites(rows: readonly ScanRow[], beganMs: number): boolean {
+  return rows.every(({ head }) => head !== null && newestStamp(decodeHead(head)) / 1000 >= beganMs);
+}
+
+function scanPage(
+  r: Deps,
+  peer: NodeId,
+  range: KeyRange,
+  reverse: boolean,
+): Promise<ScanResponse | null> {
+  const asked = { ...range, reverse, limit: LIST_LIMIT_MAX };
   const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
   return underNewestLayout(r, peer, (layoutVersion) =>
     exchange(r, peer, SCAN, { layoutVersion, ...asked }, options),

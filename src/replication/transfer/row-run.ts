@@ -6,6 +6,7 @@ import {
   count,
   int,
   nullable,
+  optional,
   ordinal,
   struct,
   wireStruct,
@@ -32,6 +33,8 @@ export interface RunRequest {
   /** 0 asks only for the counts. */
   readonly rowsMax: number;
   readonly bytesMax: number;
+  /** Leaves out the rows that the source has written after this sequence. Version 0.5.0 ignores it. */
+  readonly untilSequence?: number | undefined;
 }
 
 /** It proves that the source holds these rows, but never that it has no others: damage can hide some. */
@@ -46,6 +49,8 @@ export interface RunPage {
   readonly start: RowName | null;
   readonly next: RowName | null;
   readonly rows: readonly ShardRow[];
+  /** The source's newest sequence. Version 0.5.0 leaves it out. */
+  readonly sequence?: number | undefined;
 }
 
 const rowName = struct<RowName>({ namespace: int(0, NAMESPACE_MAX), bytes: bytes(KEY_BYTES_MAX) });
@@ -65,6 +70,7 @@ export const ROW_RUN = dataMessage({
     content: ordinal(["heads", "bodies"]),
     rowsMax: int(0, RUN_ROWS_MAX),
     bytesMax: int(1, ANTI_ENTROPY_MESSAGE_BYTES),
+    untilSequence: optional(count),
   }),
   response: wireStruct<RunPage>({
     database: actorId,
@@ -85,6 +91,7 @@ export const ROW_RUN = dataMessage({
         return decodeShardRows(readArray(lists, 0, name, 3 * RUN_ROWS_MAX), bodies);
       },
     },
+    sequence: optional(count),
   }),
 });
 

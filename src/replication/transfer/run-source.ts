@@ -54,14 +54,15 @@ async function readPage(
   const isCounted = parts.trees.state === "built";
   const counts = { isCounted, rowsInTable, bytesInTable, rowsInShards: Math.round(rowsInShards) };
   const run = start && (await readRun(parts, layout, { ...wanted, start }));
-  return { database: store.databaseId, ...counts, start, rows: [], next: null, ...run };
+  const source = { database: store.databaseId, sequence: store.lastSequence() };
+  return { ...source, ...counts, start, rows: [], next: null, ...run };
 }
 
 /** One page of this node's durable rows, whether or not it owns them. @throws PeerError */
 export function readRun(
   { r, isStopping }: TransferParts,
   layout: ActiveLayout,
-  { start, shards, content, rowsMax, bytesMax }: Wanted,
+  { start, shards, content, rowsMax, bytesMax, untilSequence }: Wanted,
   work: Work = "send-rows",
 ): Promise<{ readonly rows: readonly RunRow[]; readonly next: RowName | null }> {
   const endMs = r.env.clock.monotonicMs() + SHARD_RESPONSE_MS;
@@ -77,7 +78,7 @@ export function readRun(
       while (at !== null && mask !== undefined) {
         if (rows.length >= rowsMax || bytesLeft <= 0 || isLate)
           return { rows, next: { namespace, bytes: at } };
-        const limits = { rowsMax: rowsMax - rows.length, bytesMax: bytesLeft };
+        const limits = { rowsMax: rowsMax - rows.length, bytesMax: bytesLeft, untilSequence };
         const scan: Omit<RunScan, "limit"> = { namespace, start: at, mask, content, ...limits };
         await ahead.fill({ ...scan, end: null, reverse: false });
         const isCold = content === "bodies" && r.store.readAhead.isActive;

@@ -25,6 +25,7 @@ export type TimedPage = RunPage & { readonly diesMs: number };
 export class RunStream {
   /** For the next requests. */
   content: RunRequest["content"] = "bodies";
+  untilSequence: RunRequest["untilSequence"];
   /** Where the next page begins; null after the last one. */
   at: RowName | null = FIRST_ROW;
   /** The source runs a version up to 0.4.0. */
@@ -89,7 +90,16 @@ export class RunStream {
   async #ask(start: RowName, stream: number, rowsMax: number): Promise<TimedPage | null> {
     const { r, bytesThrottle } = this.#parts;
     const bytesMax = bytesThrottle.burst(ANTI_ENTROPY_MESSAGE_BYTES);
-    const asked = { stream, start, shards: this.#shards, content: this.content, rowsMax, bytesMax };
+    const { content, untilSequence } = this;
+    const asked = {
+      stream,
+      start,
+      shards: this.#shards,
+      content,
+      rowsMax,
+      bytesMax,
+      untilSequence,
+    };
     const timeoutMs = timeoutForBytes(rowsMax === 0 ? 0 : RUN_PAGES_AT_ONCE * bytesMax);
     const untilMs = r.env.clock.monotonicMs() + RETRY.forMs;
     while (!this.#isOver && r.env.clock.monotonicMs() < untilMs) {

@@ -29,7 +29,7 @@ export const RESTORED_META = "restored";
 export const UNSWEPT_META = "values-unswept";
 /** Present after a clean stop if no row stores a large value inline. */
 export const VALUES_MOVED_META = "values-moved";
-/** The backups that began since the database was last checked or repaired (replication/backup/pass-counts.ts). */
+/** The backups that began since the database was last checked or repaired (replication/backup/passes.ts). */
 export const BACKUP_PASSES_META = "backup-passes";
 /** Initial value of RESTORED_META: a backup was restored and not yet processed. */
 export const RESTORED_MARK = 1;

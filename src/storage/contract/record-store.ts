@@ -84,6 +84,8 @@ export interface RunScan extends Omit<MaskedScan, "end"> {
   readonly content: "heads" | "bodies";
   readonly rowsMax: number;
   readonly bytesMax: number;
+  /** Rows with a higher sequence are left out. */
+  readonly untilSequence?: number | undefined;
 }
 
 /** Verified, but still encoded. It may be uncommitted. */

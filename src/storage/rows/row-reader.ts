@@ -196,7 +196,9 @@ export class RowReader {
   }
 
   /** @throws SqliteError when pages cannot be read. */
-  scanRun({ namespace, start, limit, mask, content, rowsMax, bytesMax }: RunScan): Run {
+  scanRun(request: RunScan): Run {
+    const { namespace, start, limit, mask, content, rowsMax, bytesMax } = request;
+    const { untilSequence = Number.POSITIVE_INFINITY } = request;
     return this.#pages.guard(() => {
       const range = { namespace, start, end: null, reverse: false };
       const end = this.#disk.scan({ ...range, skip: limit, limit: 1 })[0]?.key ?? null;
@@ -214,6 +216,7 @@ export class RowReader {
           next = keyBytes;
           break;
         }
+        if (sequence > untilSequence) continue;
         if (!this.#checksum.matches(row)) {
           this.#checkPosition(row);
           continue;

@@ -41,6 +41,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     knowsPartitionKeys: true,
     knowsLimits: true,
     takesSlices: true,
+    skipsNewRows: true,
     evictsTokens: true,
     ...changes,
   };
@@ -71,6 +72,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       knowsPartitionKeys: false,
       knowsLimits: false,
       takesSlices: false,
+      skipsNewRows: false,
       evictsTokens: false,
     }),
   );

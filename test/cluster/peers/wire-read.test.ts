@@ -89,6 +89,7 @@ describe("member entries", () => {
     knowsPartitionKeys: true,
     knowsLimits: true,
     takesSlices: true,
+    skipsNewRows: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: false,

@@ -272,7 +272,8 @@ describe("a pass in key order", () => {
       const keys = [cluster.key("k0"), cluster.key("k7")];
       store.remove(keys.map((key) => ({ key, sequence: store.read(key).sequence })));
     }
-    expect(await finish()).toBe("k0k1k2k3k4k5k6z");
+    // The new key z is counted, but left out.
+    expect(await finish()).toBe("k0k1k2k3k4k5k6");
   });
 
   test.each([
@@ -335,11 +336,12 @@ describe("a pass in key order", () => {
   });
 
   test("starts over if a member's hints do not fit a page", async () => {
-    const { cluster, finish } = await begin(new LargeCluster());
+    const cluster = new LargeCluster();
     const { owners, others } = cluster.positions("z");
     cluster.leave(...owners);
     await cluster.putLarge(others[0] as FakeNode, "z", new Uint8Array(BACKUP_PAGE_BYTES / 8));
     cluster.comeBack(...owners);
+    const { finish } = await begin(cluster);
     expect(await finish()).toBe("starts over");
   });
 });

@@ -137,7 +137,10 @@ test("pages are empty while a restarted node counts its earlier rows", async () 
   let nowMs = 0;
   const monotonicMs = (): number => ++nowMs * (SHARD_RESPONSE_MS / 2);
   node.r.env = { ...node.r.env, clock: Object.assign(Object.create(null), { monotonicMs }) };
-  expect(await node.page(cursor)).toMatchObject({ entries: [], gaps: [], cursor });
+  const page = await node.page(cursor);
+  expect(page).toMatchObject({ entries: [], gaps: [] });
+  // Only the epoch of this start is added.
+  expect(page.cursor?.replace(/~[^~]*$/, "")).toBe(cursor as string);
   expect(await backUp(cursor, node)).toBe(ROWS - 200);
 });
 

@@ -3,7 +3,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { PeerError, type WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import type { PartitionId } from "../../../src/core/base/ids.ts";
-import { COPY_ROW_BYTES, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
+import { COPY_ROW_BYTES, LIST_LIMIT_MAX, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
 import { begunRound } from "../../../src/core/rebalance/round-steps.ts";
 import { encodeHead } from "../../../src/core/records/record-codec.ts";
 import { sleep } from "../../../src/env/worker.ts";
@@ -37,6 +37,16 @@ function fill(nodes: readonly number[], rows = ROWS, value = "v", counter = 1): 
     for (let i = 0; i < rows; i++) replica.merge(c.key(`k${i}`), record);
     c.node(node).store.commit();
   }
+}
+
+/** Adds ascending keys between the others at the first three nodes, and returns how many there are then. */
+function append(before: number, rows: number, record = recordOf(hasher, 1, "v")): number {
+  for (const { replication, store } of c.nodes.slice(0, 3)) {
+    for (let i = before; i < before + rows; i++)
+      replication.replica.merge(c.key(`k1-${String(i).padStart(6, "0")}`), record);
+    store.commit();
+  }
+  return before + rows;
 }
 
 function step(node: FakeNode, name: string): Promise<unknown> {
@@ -250,6 +260,22 @@ describe("a pass", () => {
     expect(await copy()).toBe(true);
     expectKeyOrder();
     expect([served, most, sent(3, "treePull")]).toEqual([SOME, 4, 0]);
+  });
+
+  test.each([
+    ["leaves out what its source writes meanwhile", 8, SOME],
+    // Its request has seven fields. The budget is passed by less than a page, and four pages are in flight.
+    ["from a source of 0.5.0 gives way to ring order", 7, 2 * SOME + 5 * PAGE],
+  ])("beside appends that outrun it %s", async (_, requestFields, servedMax) => {
+    for (const node of c.nodes)
+      intercept(node, "rowRun", (fields, handle) => handle(fields.slice(0, requestFields)));
+    let appended = 0;
+    onPage((page) => {
+      if (page <= 40) appended = append(appended, 2 * PAGE);
+    });
+    expect(await copy()).toBe(true);
+    expect(served).toBeLessThanOrEqual(servedMax);
+    expect(written.filter((key) => !key.includes("-"))).toHaveLength(SOME);
   });
 
   test("repeats nothing if its requests overtake each other", async () => {
@@ -532,6 +558,29 @@ test.each([
     202,
     scans,
   ]);
+});
+
+test("the scan of a rebuild ends beside appends that outrun it, and brings every old key", async () => {
+  fill([1, 2], 1_200);
+  const { replication, store } = c.node(0);
+  replication.rebuild.begin();
+  let appended = 0;
+  let pages = 0;
+  intercept(c.node(1), "scan", (fields, handle) => {
+    const old = recordOf(hasher, 1, "v");
+    const siblings = old.siblings.map((one) => ({
+      ...one,
+      stamp: c.node(1).replication.clock.stampAfter(),
+    }));
+    if (++pages <= 10) appended = append(appended, LIST_LIMIT_MAX + 100, { ...old, siblings });
+    return handle(fields);
+  });
+  await c.settle(
+    recoveryWorker(replication, undefined, undefined, async () => "pulled").step(),
+    600_000,
+  );
+  expect([replication.rebuild.any, store.rows.size]).toEqual([false, 1_200 + appended]);
+  expect(pages).toBeLessThan(10);
 });
 
 test("a scan in key order alone does not end a rebuild", async () => {

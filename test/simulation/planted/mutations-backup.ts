@@ -45,9 +45,9 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     profile: "backup",
     seed: 1,
     file: PAGE,
-    find: "return await runPage(r, runs, text);",
+    find: "return await runPage(r, runs, text, start);",
     replace:
-      "return await runPage(r, runs, text).then((page) => text === KEY_ORDER_START && page.cursor?.startsWith(text) ? runPage(r, runs, page.cursor) : page);",
+      "return await runPage(r, runs, text, start).then((page) => text === KEY_ORDER_START && page.cursor?.startsWith(text) ? runPage(r, runs, page.cursor) : page);",
   },
   {
     name: "backup: only owners count as missing",
