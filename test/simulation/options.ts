@@ -220,6 +220,8 @@ export interface SimOptions {
   readonly safetyMs: number;
   /** How many cluster backups begin during the faults. None by default. */
   readonly backups?: number;
+  /** The pass in key order that appends outrun at the end (workload/appends.ts). */
+  readonly outrun?: "backup" | "rebalance" | "rebuild";
   /** An operator adds restore points from start to end. */
   readonly hasChain?: true;
   readonly kinds?: KindOptions;

@@ -44,6 +44,11 @@ export const PROFILES = [
 ] as const satisfies readonly Profile[];
 
 const BACKUPS = 24;
+const OUTRUN_PASSES: Partial<Record<Profile, SimOptions["outrun"]>> = {
+  backup: "backup",
+  ring: "rebalance",
+  full: "rebuild",
+};
 
 /** With a seed, this decides a world. */
 export interface Variant {
@@ -59,8 +64,14 @@ export function flagsOf({ profile, partitionKeys }: Variant): string[] {
 }
 
 export function drawWorld(seed: number, { profile, partitionKeys }: Variant): SimOptions {
-  const drawn = withOverload(withWrongClocks(drawProfile(seed, profile)));
+  const drawn = withOverload(withWrongClocks(withAppends(drawProfile(seed, profile), profile)));
   return withListQuota(withPartitionKeys(drawn, partitionKeys));
+}
+
+/** In one world of four, because the appends can cost as much as the rest of it. */
+function withAppends(options: SimOptions, profile: Profile): SimOptions {
+  const outrun = OUTRUN_PASSES[profile];
+  return outrun !== undefined && options.seed % 4 === 1 ? { ...options, outrun } : options;
 }
 
 function drawProfile(seed: number, profile: Profile): SimOptions {

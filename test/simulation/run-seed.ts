@@ -23,6 +23,7 @@ import { drawWorld, type Profile } from "./profile.ts";
 import { setQuotas } from "./quotas.ts";
 import { Readers } from "./watch/readers.ts";
 import { Token } from "./watch/token.ts";
+import { outrunPass } from "./workload/appends.ts";
 import { Backups } from "./workload/backups.ts";
 import { Chain } from "./workload/chain.ts";
 import { Workload } from "./workload/workload.ts";
@@ -130,4 +131,5 @@ async function run(world: World): Promise<void> {
     await judgeValueFiles(world);
   }
   if (world.violations.length === 0) await narrowListsStayAvailable(world, workload);
+  if (world.violations.length === 0) await outrunPass(world);
 }

@@ -75,6 +75,8 @@ export class World {
   readonly violations: Violation[] = [];
   /** Faults injected and states reached, by name. */
   readonly counts = new Map<string, number>();
+  /** The keys of workload/appends.ts, which the ledger does not follow. */
+  readonly ownersOfAppended = new Map<string, () => readonly number[]>();
   readonly hasher: Hasher;
   /** Null in worlds without rebalancing. */
   readonly ring: RingBook | null;

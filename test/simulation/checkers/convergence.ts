@@ -33,7 +33,8 @@ export function* strayRows(world: World): Generator<string> {
     if (node.part === "gone") continue;
     for (const row of node.disk.rows()) {
       const key = world.ledger.keyOf(row);
-      if (key?.owners.includes(node.index) === true) continue;
+      const owners = key?.owners ?? world.ownersOfAppended.get(utf8Decode(row.key))?.();
+      if (owners?.includes(node.index) === true) continue;
       yield `node ${node.index} holds a row of ${utf8Decode(row.key)}`;
     }
   }

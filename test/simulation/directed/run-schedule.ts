@@ -18,6 +18,7 @@ import { INCREMENT_SCHEDULES } from "./increments.ts";
 import { LEAVING_SCHEDULES } from "./leaving.ts";
 import { LIST_SCHEDULES } from "./lists.ts";
 import { OVERLOAD_SCHEDULES } from "./overload.ts";
+import { PASS_SCHEDULES } from "./passes.ts";
 import { REQUEST_SCHEDULES } from "./requests.ts";
 import { RESTART_WAIT_SCHEDULES } from "./restart-wait.ts";
 import { ROLLBACK_SCHEDULES } from "./rollbacks.ts";
@@ -42,6 +43,7 @@ export const SCHEDULES = [
   ...CLOCK_SCHEDULES,
   ...BACKUP_SCHEDULES,
   ...INCREMENT_SCHEDULES,
+  ...PASS_SCHEDULES,
   ...ROLLBACK_SCHEDULES,
   ...RESTART_WAIT_SCHEDULES,
   ...SYNC_SCHEDULES,

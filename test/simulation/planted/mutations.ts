@@ -8,6 +8,7 @@ import { GRAY_MUTATIONS } from "./mutations-gray.ts";
 import { LIST_MUTATIONS } from "./mutations-lists.ts";
 import { OVERLOAD_MUTATIONS } from "./mutations-overload.ts";
 import { PARTITION_KEY_MUTATIONS } from "./mutations-partition-keys.ts";
+import { PASS_MUTATIONS } from "./mutations-passes.ts";
 import { REPAIR_MUTATIONS } from "./mutations-repair.ts";
 import { REQUEST_MUTATIONS } from "./mutations-requests.ts";
 import { RESPONSE_MUTATIONS } from "./mutations-responses.ts";
@@ -217,6 +218,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RING_MUTATIONS,
   ...SHARD_COPY_MUTATIONS,
   ...BACKUP_MUTATIONS,
+  ...PASS_MUTATIONS,
   ...ATOMIC_MUTATIONS,
   ...TIME_MUTATIONS,
   ...FREEING_MUTATIONS,
