@@ -28,7 +28,10 @@ interface Visitor {
 
 /** What the visitors of one store share. */
 export interface RowWalk {
-  readonly store: Pick<RecordStore, "scanHeads" | "namespaceAfter" | "readAhead" | "lastSequence" | "usage">;
+  readonly store: Pick<
+    RecordStore,
+    "scanHeads" | "namespaceAfter" | "readAhead" | "lastSequence" | "usage"
+  >;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   readonly cursors: WalkCursor[];
