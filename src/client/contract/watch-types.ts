@@ -5,7 +5,10 @@ import type { GyreValue } from "./value.ts";
 
 interface StreamOptions {
   readonly namespace?: string | undefined;
-  /** Seconds between `sync` events, 1 to 30. Default: 5. After three silent beats the client tries the next server. */
+  /**
+   * Seconds between `sync` events, 1 to 30. Default: 5. After three silent beats the client tries the next server. It
+   * waits at least 15 s while it catches up, and longer while all servers fail.
+   */
   readonly beat?: number | undefined;
   /**
    * Attempts after the first, until the first `sync`; each endpoint gets at least one. Default: the client's. After

@@ -12,6 +12,8 @@ import { createEventParser, type EventFields } from "./event-parser.ts";
 
 /** If the two clocks drift further apart, the machine has slept or its clock was set. */
 const CLOCK_JUMP_MS = 1_000;
+/** The last part of the wait for a silent server, which has a timer of its own. */
+const LAST_CHANCE_MS = 250;
 const EVENT_STREAM = "text/event-stream";
 
 export interface Connection extends RequesterOptions {
@@ -20,8 +22,8 @@ export interface Connection extends RequesterOptions {
   readonly omitDeleted?: boolean | undefined;
   readonly lastEventId: string | undefined;
   readonly numbers: KeptNumbers;
-  /** How long the server may send nothing. */
-  readonly silenceMs: number;
+  /** How long the server may send nothing from now on. It is asked again after each event. */
+  readonly silenceMs: () => number;
   readonly signal: AbortSignal;
 }
 
@@ -41,7 +43,7 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
   const response = await exchange(
     world,
     { method: "GET", target, headers, repeatable: true, streamed: true, accept: [200], signal },
-    { ...connection, leftMs: Math.min(connection.timeoutMs, silenceMs), othersLeft: 0 },
+    { ...connection, leftMs: Math.min(connection.timeoutMs, silenceMs()), othersLeft: 0 },
   );
   const reader = response.stream?.getReader();
   const cancel = (): void => void reader?.cancel().catch(() => undefined);
@@ -52,7 +54,7 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
       throw errorOf(response);
     const parse = createEventParser();
     for (;;) {
-      const { done, value } = await within(world, silenceMs, reader.read());
+      const { done, value } = await within(world, silenceMs(), reader.read());
       if (done) return;
       for (const fields of parse(value)) {
         const jumpMs = Date.now() - sentTimeMs - (world.nowMs() - sentMonotonicMs);
@@ -75,13 +77,17 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
   }
 }
 
-/** The timer runs only during a read, so a slow consumer does not look like a silent server. */
+/**
+ * The timer runs only during a read, so a slow consumer does not look like a silent server. Nor does a pause of this
+ * process, after which timers fire before sockets are read: the second timer lets the waiting bytes in.
+ */
 function within<T>(world: ClientWorld, delayMs: number, read: Promise<T>): Promise<T> {
   const timer = new AbortController();
   return new Promise<T>((resolve, reject) => {
     read.then(resolve, reject);
     world
-      .sleep(delayMs, timer.signal)
+      .sleep(delayMs - LAST_CHANCE_MS, timer.signal)
+      .then(() => world.sleep(LAST_CHANCE_MS, timer.signal))
       .then(() => reject(new Error("the stream is silent")), reject);
   }).finally(() => timer.abort(null));
 }

@@ -22,6 +22,10 @@ import { connect } from "./connection.ts";
 /** The server's default. */
 export const BEAT_SECONDS = 5;
 const SILENT_BEATS_MAX = 3;
+/** The silence that is tolerated while a connection catches up, however short the beat. */
+const CATCH_UP_SILENCE_MS = 15_000;
+/** The tolerated silence doubles up to this while all servers fail. */
+const SILENCE_CAP_MS = 60_000;
 /** Base and cap of the pause before a reconnect. Full jitter spreads out the watchers of a node that has failed. */
 const RECONNECT_BASE_MS = 250;
 const RECONNECT_CAP_MS = 5_000;
@@ -88,6 +92,18 @@ function targetOf(context: WatchContext, options: WatchOptions): string {
   return withQuery(path, pick(options, "prefix", "key", "state", "values", "beat", "expiries"));
 }
 
+/**
+ * How long a server may send nothing. A connection that is current loses nothing by leaving, so three beats are enough.
+ * One that catches up has no id for what it has received, and the next would begin again: if overloaded servers stall
+ * more often than the state takes, it would never end. So it waits longer, and longer still after each round of
+ * failures, until some connection lasts.
+ */
+function silenceMsOf({ beat }: WatchOptions, isCatchingUp: boolean, rounds: number): number {
+  const beatsMs = (Math.max(1, Number(beat)) || BEAT_SECONDS) * SILENT_BEATS_MAX * 1000;
+  const firstMs = isCatchingUp ? CATCH_UP_SILENCE_MS : beatsMs;
+  return Math.max(beatsMs, Math.min(SILENCE_CAP_MS, firstMs * 2 ** rounds));
+}
+
 async function* reconnecting(
   context: WatchContext,
   options: WatchOptions,
@@ -95,9 +111,7 @@ async function* reconnecting(
   renewal: Renewal,
 ): Events {
   const { world } = context;
-  const { state, beat, omitDeleted } = options;
   const target = targetOf(context, options);
-  const silenceMs = (Math.max(1, Number(beat)) || BEAT_SECONDS) * SILENT_BEATS_MAX * 1000;
   // Not the client's cool-downs: a server that cannot watch may serve all other requests well.
   const endpoints = [...new Set(createEndpoints(context.endpoints, world.nowMs).order(true))];
   let attemptsLeft = Math.max(endpoints.length, (options.retries ?? context.retries) + 1);
@@ -131,8 +145,9 @@ async function* reconnecting(
     kept = undefined;
     const sentMs = world.nowMs();
     let hasProgressed = false;
+    let isCatchingUp = false;
     // Without an id the server starts from now, and cannot know that this leaves a gap.
-    let hasGap = hasYielded && !lastEventId && !state;
+    let hasGap = hasYielded && !lastEventId && !options.state;
     let pauseMs = 0;
     const cut = new AbortController();
     const stopSignal = onAbort(signal, () => cut.abort());
@@ -142,9 +157,9 @@ async function* reconnecting(
         ...context,
         endpoint,
         target,
-        omitDeleted,
+        omitDeleted: options.omitDeleted,
         lastEventId,
-        silenceMs,
+        silenceMs: () => silenceMsOf(options, isCatchingUp, rounds),
         signal: cut.signal,
       };
       for await (const event of connect(connection)) {
@@ -157,6 +172,7 @@ async function* reconnecting(
           // A node that is cut off can only name a time before the request.
           hasProgressed ||= event.monotonicMs >= sentMs;
         }
+        isCatchingUp = !(hasProgressed && lastEventId);
         if (hasProgressed) {
           failed.clear();
           rounds = 0;

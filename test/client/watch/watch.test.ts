@@ -121,11 +121,45 @@ describe("reconnecting", () => {
     await script.advance(60_000);
     const next = events.next();
     await script.advance();
-    await script.advance(5_999);
+    await script.advance(5_750);
+    await script.advance(249);
     expect(script.asked).toEqual(["a"]);
     await script.advance(1);
     expect([(await next).value?.type, script.asked]).toEqual(["sync", ["a", "b 1"]]);
     await events.return();
+  });
+
+  test("a pause of its own process does not look like a silent server", async () => {
+    const stream = new Stream(sync("1"));
+    const script = new Script([stream]);
+    const done = read(script, { beat: 1 });
+    await script.advance();
+    await script.advance(60_000);
+    await stream.send(sync("last"));
+    expect(script.asked).toEqual(["a"]);
+    expect(await done).toEqual(["sync 1", "sync last"]);
+  });
+
+  test.each([
+    ["a first state", [RESET, put("k", "v")], [15, 15, 30, 30, 60, 60, 60]],
+    ["the state after a reset", [sync("1"), RESET], [15, 15, 15]],
+    ["a resumed watch that is behind", [sync("1", -5), put("k", "v")], [15, 15, 30]],
+    ["a stream without events", [], [3, 3, 6, 6, 12]],
+    ["a watch that is current", [sync("1"), put("k", "v")], [3, 3, 3]],
+  ])("the silence that ends %s grows only while all servers fail", async (_, frames, seconds) => {
+    const script = new Script(seconds.map(() => new Stream(...frames)));
+    const stop = new AbortController();
+    const done = read(script, { beat: 1, retries: 100, signal: stop.signal });
+    for (const [at, limit] of seconds.entries()) {
+      await script.advance();
+      await script.advance(limit * 1000 - 250);
+      await script.advance(249);
+      expect(script.requests.length).toBe(at + 1);
+      await script.advance(1);
+      expect(script.requests.length).toBeGreaterThan(at + 1);
+    }
+    stop.abort();
+    await done;
   });
 
   test("servers that only name old times do not keep it from one that works", async () => {

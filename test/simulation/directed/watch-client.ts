@@ -37,7 +37,7 @@ function watchAtD(stage: Stage): () => Promise<WatchEvent> {
     numbers: "value",
     retries: 0,
     timeoutMs: PATIENCE_MS,
-    silenceMs: PATIENCE_MS,
+    silenceMs: () => PATIENCE_MS,
   });
   return async () => {
     let hasArrived = false;
