@@ -95,6 +95,7 @@ const SLOW_ON_BUN = [
   "test/replication/watch/aged.test.ts",
   "test/replication/watch/hub.test.ts",
   "test/replication/watch/narrow.test.ts",
+  "test/replication/watch/overloaded.test.ts",
   "test/resizing.test.ts",
   "test/service/admission/standing-queue.test.ts",
   "test/service/namespace-limiter.test.ts",

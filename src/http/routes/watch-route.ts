@@ -1,8 +1,11 @@
 /** `GET /v1/watch/{ns}`: the changes of a key or a prefix, as server-sent events. */
 import type { Permit } from "../../core/access/permit.ts";
+import { WATCH_STALL_MS } from "../../core/base/limits.ts";
 import type { LiveBody, LiveBodySink } from "../../env/live-body.ts";
+import { sleep } from "../../env/worker.ts";
 import type { WatchHandle } from "../../replication/watch/events.ts";
 import type { WatchInput } from "../../service/inputs.ts";
+import { Refusal } from "../../service/refusal.ts";
 import type { Watch } from "../../service/watch.ts";
 import type { Auth } from "../auth/auth.ts";
 import {
@@ -25,6 +28,8 @@ export const WATCH_OPTIONS = ["prefix", "key", "state", "values", "beat", "expir
 
 /** A connection that has taken nothing for this long would not take `end` either, and would delay a stop. */
 const STUCK_MS = 1_000;
+/** The pause before a stream checks its token again, at a node that could not decide. */
+const AUTH_RETRY_MS = 100;
 
 export function watchRoute({ deps, auth }: KeyParts): KeyRoute {
   const handler: KeyRoute["handler"] = async (req, permit) => {
@@ -99,13 +104,40 @@ class WatchStream implements LiveBody {
   /** Before every write: the token may have expired or been revoked, or the cluster may have got its first one. */
   readonly #authenticate = (): void => {
     try {
-      const permit = this.#auth.enter(this.#req, "any-token");
-      if (permit instanceof Promise) permit.then((late) => this.#write(late)).catch(this.#end);
+      const permit = this.#enter();
+      if (permit instanceof Promise) this.#writeWhenDecided(permit).catch(this.#end);
       else this.#write(permit);
     } catch (error) {
       this.#end(error);
     }
   };
+
+  #enter(): Permit | Promise<Permit> {
+    return this.#auth.enter(this.#req, "any-token");
+  }
+
+  /**
+   * After a pause of its process, a node must first learn which tokens were revoked. If that is slow it refuses a
+   * request, which can go elsewhere at no cost. A stream would lose all that it has sent since its last mark, so it
+   * holds its events back and asks again, for as long as a watch may make no progress.
+   */
+  async #writeWhenDecided(first: Promise<Permit>): Promise<void> {
+    const { clock } = this.#req.env;
+    const untilMs = clock.monotonicMs() + WATCH_STALL_MS;
+    let permit: Permit | Promise<Permit> = first;
+    for (;;) {
+      try {
+        this.#write(permit instanceof Promise ? await permit : permit);
+        return;
+      } catch (error) {
+        const isUndecided = error instanceof Refusal && error.code === "not_ready";
+        if (!isUndecided || clock.monotonicMs() >= untilMs) throw error;
+      }
+      await sleep(clock, AUTH_RETRY_MS);
+      if (this.#controller === null) return;
+      permit = this.#enter();
+    }
+  }
 
   #write(permit: Permit): void {
     this.#watch.authorize(permit);

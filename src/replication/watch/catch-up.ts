@@ -1,11 +1,13 @@
 /** One watcher's own pass, at the pace of its reader (rule 11 of docs/internals/watch.md). */
 import { CHANGES_PAGE_ROWS_MAX } from "../../core/base/limits.ts";
+import { sleep } from "../../env/worker.ts";
+import type { RowName } from "../../storage/contract/record-store.ts";
 import type { DeadKeys } from "./dead-keys.ts";
 import type { Dispatcher, Listener } from "./dispatcher.ts";
 import type { WatchRequest } from "./events.ts";
 import type { HubParts } from "./hub-parts.ts";
 import type { Outbox } from "./outbox.ts";
-import type { NamedKey, Pass } from "./pass.ts";
+import { type NamedKey, type Pass, STUCK_PAUSE_MS } from "./pass.ts";
 
 /** The most keys that are read together. A queue may exceed its limit by one such batch. */
 const BATCH_KEYS = 64;
@@ -29,45 +31,75 @@ export async function catchUp(run: CatchUp): Promise<number> {
   const { hub, outbox, pass } = run;
   let busyMs = 0;
   let limit = hub.limits.pageRows;
+  let isStuck = false;
+  /** Where the previous page began. */
+  let previousStart: RowName | null = null;
   run.deadKeys()?.beginPass();
   const page = async (): Promise<number> => {
     if (run.isVoid()) return 0;
-    const [startMs, scans] = [hub.clock.monotonicMs(), pass.scans.length];
+    const start = pass.afterKey;
+    const startMs = hub.clock.monotonicMs();
+    const scans = pass.scans.length;
     const keys = await pass.nextPage(0, limit);
+    isStuck = keys === null;
+    if (keys === null) return 0;
     const tookMs = hub.clock.monotonicMs() - startMs;
     if (pass.scans.length === scans) busyMs += Math.min(tookMs, PAGE_WORK_MAX_MS);
     const dead = run.deadKeys();
-    const wanted = dead?.filter(hub, hub.dispatcher, pass, keys) ?? [...keys];
+    const wanted = dead === null ? [...keys] : dead.filter(pass, keys);
+    if (wanted === null) {
+      // Rule 24: the remaining sources list the omitted keys again.
+      pass.continueAfter(previousStart);
+      return keys.length;
+    }
+    previousStart = start;
     // A page of mostly dead keys costs little but its round trip.
     limit = 2 * wanted.length < keys.length ? CHANGES_PAGE_ROWS_MAX : hub.limits.pageRows;
-    await tellPage(run, wanted);
-    if (pass.isDone && dead?.witnesses.size) pass.continueAfter((keys.at(-1) as NamedKey).key);
+    isStuck = (await tellPage(run, wanted, start)) === "stuck";
+    if (pass.isDone && dead?.awaitsWitnesses) pass.continueAfter((keys.at(-1) as NamedKey).key);
     return keys.length;
   };
   const pageInTurn = (): Promise<number> => hub.inTurn(pass.scans, page);
   while (!pass.isDone && !run.isVoid()) {
+    // Here the pass holds neither a turn nor an admission ticket.
+    if (isStuck) await sleep(hub.clock, STUCK_PAUSE_MS);
     await outbox.untilSpace();
     await (run.pace?.(run.isVoid, pageInTurn) ?? pageInTurn());
   }
   return busyMs;
 }
 
-async function tellPage(run: CatchUp, keys: NamedKey[]): Promise<void> {
+/** Reads and queues the keys of the page that began after `start`. If it stops early, it sets the pass back. */
+async function tellPage(
+  run: CatchUp,
+  keys: NamedKey[],
+  start: RowName | null,
+): Promise<"stuck" | "moved"> {
   const { hub, listener, outbox, pass } = run;
+  let lastTold = start;
   while (keys.length > 0 && pass.scans.length > 0 && !run.isVoid()) {
     const batch = keys.splice(0, batchLength(run, keys));
-    await Promise.all(
-      batch.map(async (named) => {
-        // Rule 10: the watcher keeps its position at the sources that named the key.
-        if (!(await hub.dispatcher.dispatch(named, listener))) pass.drop(named.sources);
-      }),
+    const areTold = await Promise.all(
+      batch.map((named) => hub.dispatcher.dispatch(named, listener)),
     );
+    if (areTold.includes(false)) {
+      const failed = batch.flatMap(({ sources }, at) => (areTold[at] ? [] : sources));
+      const beforeFailure = batch[areTold.indexOf(false) - 1]?.key ?? lastTold;
+      if (pass.waitsFor(failed, beforeFailure)) {
+        pass.continueAfter(beforeFailure);
+        return "stuck";
+      }
+      // Rule 10: the watcher keeps its position at the sources that named those keys.
+      pass.drop(failed);
+    }
+    lastTold = (batch.at(-1) as NamedKey).key;
     // A slow reader must hold neither a page nor a turn.
     if (keys.length > 0 && outbox.isFull) {
-      pass.continueAfter((batch.at(-1) as NamedKey).key);
-      return;
+      pass.continueAfter(lastTold);
+      break;
     }
   }
+  return "moved";
 }
 
 /** At least one key, and values that about fill a queue. */

@@ -6,7 +6,7 @@ import type { SourcePosition } from "./changes-message.ts";
 import { type Heard, NEVER } from "./coverage.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import type { HubParts } from "./hub-parts.ts";
-import { continues, type NamedKey, Pass, sourceScan } from "./pass.ts";
+import { continues, type NamedKey, Pass, STUCK_PAUSE_MS, sourceScan } from "./pass.ts";
 import type { PollStart } from "./polled-rows.ts";
 import { nodeTagOf } from "./position.ts";
 import type { Group, Subscriptions } from "./subscriptions.ts";
@@ -87,7 +87,7 @@ export class Follower {
     if (this.#isStopped) return false;
     const scan = sourceScan(this.source, this.position ?? "now");
     const ranges = this.#hub.subscriptions.ranges();
-    const pass = new Pass(this.#hub, { ranges, interval: null }, [scan]);
+    const pass = new Pass(this.#hub, { ranges, interval: null }, [scan], (left) => left.length > 0);
     let keys = await this.#poll(pass);
     if (keys === null) return true;
     if (scan.to === null || this.#isStopped) return false;
@@ -96,7 +96,8 @@ export class Follower {
       return true;
     }
     for (;;) {
-      if (keys.length > 0) await Promise.all(keys.map((named) => this.#deliver(named, start)));
+      if (keys === null) await sleep(this.#hub.clock, STUCK_PAUSE_MS);
+      else if (keys.length > 0) await Promise.all(keys.map((named) => this.#deliver(named, start)));
       // Watchers that had joined still read the position, which must not pass the remaining pages.
       if (this.#isStopped) return false;
       if (pass.isDone) break;

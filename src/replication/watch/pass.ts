@@ -1,6 +1,7 @@
 /** A pass: the pages of some sources, merged in key order. A follower runs it for all, a watcher for itself. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import { WATCH_STALL_MS } from "../../core/base/limits.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
 import {
@@ -12,6 +13,9 @@ import {
 } from "./changes-message.ts";
 import type { Heard } from "./coverage.ts";
 import type { HubParts } from "./hub-parts.ts";
+
+/** The pause before a pass that is stuck tries again. */
+export const STUCK_PAUSE_MS = 250;
 
 /** One source's part in a pass. */
 export interface SourceScan {
@@ -38,26 +42,50 @@ export interface NamedKey {
 
 type Asked = Pick<ChangesQuestion, "ranges" | "interval">;
 
+/** Whether the pass would still serve its purpose with only these scans. */
+export type Suffices = (scans: readonly SourceScan[]) => boolean;
+
+/**
+ * A source that is dropped from a pass loses all its progress, because a position holds only for a whole scan. The next
+ * pass begins at the first key again. On an overloaded machine some page or read times out every few seconds, so a
+ * long pass that dropped a source for each would never end.
+ *
+ * So a pass drops a failing source at once only if that costs little: it is still at its start, or the other sources
+ * suffice. Otherwise it is *stuck*: it stays at its place and tries again. It gives up after WATCH_STALL_MS at one
+ * place, so that a source that is gone for good is replaced by another (rule 26 of docs/internals/watch.md).
+ */
 export class Pass {
   /** Those that have not failed. */
   scans: readonly SourceScan[];
   readonly #hub: HubParts;
   readonly #asked: Asked;
+  readonly #suffices: Suffices;
   #afterKey: RowName | null = null;
   #hasMore = true;
+  /** The last place at which the pass was stuck. */
+  #stuck: { readonly afterKey: RowName; readonly sinceMs: number } | null = null;
 
-  constructor(hub: HubParts, asked: Asked, scans: readonly SourceScan[]) {
+  constructor(hub: HubParts, asked: Asked, scans: readonly SourceScan[], suffices: Suffices) {
     this.#hub = hub;
     this.#asked = asked;
     this.scans = scans;
+    this.#suffices = suffices;
+  }
+
+  /** The next page begins after this key; null at the start. */
+  get afterKey(): RowName | null {
+    return this.#afterKey;
   }
 
   get isDone(): boolean {
     return !this.#hasMore || this.scans.length === 0;
   }
 
-  /** The next changed keys, in order. There may be none although the pass is not done. */
-  async nextPage(waitMs = 0, limit = this.#hub.limits.pageRows): Promise<NamedKey[]> {
+  /**
+   * The next changed keys, in order. There may be none although the pass is not done. Null if the pass is stuck, which
+   * it never is at its first page: ask again after STUCK_PAUSE_MS.
+   */
+  async nextPage(waitMs = 0, limit = this.#hub.limits.pageRows): Promise<NamedKey[] | null> {
     const { clock, sources } = this.#hub;
     const { layout, step } = this.#hub.owners();
     const sentMs = clock.monotonicMs();
@@ -66,6 +94,8 @@ export class Pass {
     const responses = await Promise.all(
       this.scans.map(({ source, after }) => sources.changes(source, { ...question, after })),
     );
+    const silent = this.scans.filter((_, at) => !responses[at]).map(({ source }) => source);
+    if (silent.length > 0 && this.waitsFor(silent, afterKey)) return null;
     const pages = new Map<NodeId, ChangesPage>();
     this.scans = this.scans.filter((scan, at) => {
       const page = responses[at] ?? null;
@@ -88,10 +118,25 @@ export class Pass {
     return mergedKeys(pages, this.#afterKey);
   }
 
-  /** The caller has dropped the rest of the page. */
-  continueAfter({ namespace, bytes }: Key): void {
-    this.#afterKey = { namespace, bytes };
+  /** The caller wants the keys after this one again, or all of them for null. */
+  continueAfter(key: RowName | null): void {
+    this.#afterKey = key && { namespace: key.namespace, bytes: key.bytes };
     this.#hasMore = true;
+  }
+
+  /** These sources, or reads of their keys, have failed after that key. True to try again, false to drop them. */
+  waitsFor(failed: readonly NodeId[], afterKey: RowName | null): boolean {
+    if (afterKey === null) return false;
+    if (this.#suffices(this.scans.filter(({ source }) => !failed.includes(source)))) return false;
+    const nowMs = this.#hub.clock.monotonicMs();
+    // Only a later key is progress: a failed read and a failed page may take turns at neighbouring places.
+    if (this.#stuck === null || compareNames(afterKey, this.#stuck.afterKey) > 0) {
+      this.#stuck = { afterKey, sinceMs: nowMs };
+    }
+    if (nowMs - this.#stuck.sinceMs < WATCH_STALL_MS) return true;
+    // The remaining sources get the same patience.
+    this.#stuck = null;
+    return false;
   }
 
   drop(sources: readonly NodeId[]): void {

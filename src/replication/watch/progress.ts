@@ -83,9 +83,13 @@ export class Progress {
     for (const { follower } of this.#standings.values()) this.leave(follower);
   }
 
-  heardUntilMs(coverage: Coverage): number {
+  /** With `running`: what the result would be once those scans have ended. */
+  heardUntilMs(coverage: Coverage, running: readonly SourceScan[] = []): number {
     for (const standing of this.#standings.values()) this.#catchUpWith(standing);
-    return coverage.heardUntilMs((source) => this.#standings.get(source)?.heard);
+    return coverage.heardUntilMs(
+      (source) =>
+        running.find((scan) => scan.source === source)?.heard ?? this.#standings.get(source)?.heard,
+    );
   }
 
   /**

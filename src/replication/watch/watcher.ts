@@ -1,5 +1,5 @@
 /** One watch: catches up where it is behind, and sends marks (rules 11 to 15 of docs/internals/watch.md). */
-import type { PartitionId } from "../../core/base/ids.ts";
+import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { hashOf, type Key, partitionOf, partitionOfRange } from "../../core/base/key.ts";
 import {
   CLOCK_AHEAD_MAX_MS,
@@ -65,7 +65,10 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   #restUntilMs = NEVER;
   #restedAtMs = NEVER;
   #markedMs = NEVER;
+  /** When a mark came due, or when the watcher last came closer to it. Null while none is due. */
   #owesMarkSinceMs: number | null = null;
+  /** The sources at which the watcher has caught up since its last mark. */
+  readonly #caughtUp = new Set<NodeId>();
   #beatAtMs: number;
   #readAtMs: number;
   #longestRestMs = 0;
@@ -185,7 +188,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   #begin(id: WatchId | null): void {
     const { clock, r } = this.#hub;
     const { withState, withExpiries, omitsDead } = this.request;
-    this.#deadKeys = id === null && withState && omitsDead ? new DeadKeys() : null;
+    this.#deadKeys = id === null && withState && omitsDead ? new DeadKeys(this.#hub) : null;
     this.#progress = new Progress(id?.positions ?? (withState ? "beginning" : "now"));
     this.#asOfMs = id?.asOfMs ?? this.#hub.agreedTime().startMs;
     // Rule 14: without the state, only a scan can find the next expiry.
@@ -286,12 +289,17 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     const followers = this.#followers.filter(
       (one) => one.state === "responding" && (asksAll || this.#mayJoin(one)),
     );
+    const behind = followers.filter((one) => !progress.isJoined(one)).map(({ source }) => source);
     const scans = followers.map((one) =>
       sourceScan(one.source, progress.beginPass(one, one.serves(this.#group))),
     );
     if (progress.hasLostHistory(this.#coverage)) return this.#reset();
     hub.counts.passes++;
-    const pass = new Pass(hub, { ranges: [this.#group.range], interval }, scans);
+    const suffices = (left: readonly SourceScan[]): boolean =>
+      interval === null
+        ? progress.heardUntilMs(this.#coverage, left) > this.#markedMs
+        : this.#isMajority(left);
+    const pass = new Pass(hub, { ranges: [this.#group.range], interval }, scans, suffices);
     const isVoid = (): boolean => this.#isClosed || this.#progress !== progress;
     const busyMs = await catchUp({
       hub,
@@ -309,12 +317,29 @@ export class Watcher implements WatchHandle, Listener, Dependant {
       (scan, at) => pass.scans.includes(scan) && progress.endPass(followers[at] as Follower, scan),
     );
     const nowMs = hub.clock.monotonicMs();
+    for (const { source } of ended) if (behind.includes(source)) this.#noteCaughtUp(source, nowMs);
     const hasFailed = ended.length < scans.length;
     const isScanned = interval === null || this.#passExpiries(ended);
     this.#retryAtMs = hasFailed ? nowMs + this.#pauseMs : NEVER;
     if (isDue) this.#restUntilMs = this.#restEndMs(nowMs, busyMs) + (isScanned ? 1 : this.#pauseMs);
     const doubledMs = Math.min(2 * this.#pauseMs, PASS_RETRY_MS.max);
     this.#pauseMs = hasFailed || !isScanned ? doubledMs : PASS_RETRY_MS.first;
+  }
+
+  /**
+   * Rule 12: a long pass that ends with too few sources must not end the watch, since the next one may bring the rest.
+   * Each source counts once for a mark, so a watch that cannot get a majority still ends.
+   */
+  #noteCaughtUp(source: NodeId, nowMs: number): void {
+    if (this.#owesMarkSinceMs === null || this.#caughtUp.has(source)) return;
+    this.#caughtUp.add(source);
+    this.#owesMarkSinceMs = nowMs;
+  }
+
+  /** Whether the scans are those of a majority of every watched shard. */
+  #isMajority(scans: readonly SourceScan[]): boolean {
+    const heard = new Map(scans.map((scan) => [scan.source, scan.heard]));
+    return this.#coverage.heardUntilMs((source) => heard.get(source)) !== NEVER;
   }
 
   /** Rule 14: rests add up, less the longest one, so the scan that builds an index delays no expiry. */
@@ -326,8 +351,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
 
   /** Rule 14: the interval is done once a majority of every watched shard has listed it. */
   #passExpiries(ended: readonly SourceScan[]): boolean {
-    const heard = new Map(ended.map((scan) => [scan.source, scan.heard]));
-    if (this.#coverage.heardUntilMs((source) => heard.get(source)) === NEVER) return false;
+    if (!this.#isMajority(ended)) return false;
     this.#expiries.endInterval(Math.min(...ended.map(({ nextExpiryMs }) => nextExpiryMs)));
     return true;
   }
@@ -374,6 +398,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.#deadKeys = null;
     this.#asOfMs = startMs - (nowMs - untilMs);
     this.#owesMarkSinceMs = null;
+    this.#caughtUp.clear();
     this.#beatAtMs = nowMs;
     this.#beatIn(this.#beatMs);
     const id = encodeId(r.env.hasher, {

@@ -138,9 +138,10 @@ describe("a dead key in the state", () => {
     await c.put(0, "k", "v", { expiresAtMs: Math.floor(c.clock.wallMs()) + 100 });
     await s.pass(1_000);
     const scans = owners.map((at) => sourceScan(c.node(at).id, null));
-    const pass = new Pass(hub, { ranges: [s.range("", null)], interval: null }, scans);
-    const [dead, keys] = [new DeadKeys(), await c.settle(pass.nextPage())];
-    const isRead = (): boolean => dead.filter(hub, dispatcher, pass, keys).length > 0;
+    const pass = new Pass(hub, { ranges: [s.range("", null)], interval: null }, scans, () => true);
+    const dead = new DeadKeys({ ...hub, dispatcher });
+    const keys = (await c.settle(pass.nextPage())) ?? [];
+    const isRead = (): boolean => dead.filter(pass, keys)?.length !== 0;
     return { c, s, dispatcher, move, pass, dead, keys, isRead };
   }
 
@@ -163,6 +164,12 @@ describe("a dead key in the state", () => {
     expect(isRead()).toBe(true);
   });
 
+  test("is omitted although the running pass has told a key of its slot", async () => {
+    const { c, dead, isRead } = await named([0, 1, 2]);
+    dead.noteTold(c.key("k"), true);
+    expect(isRead()).toBe(false);
+  });
+
   test("is read while an earlier read runs", async () => {
     const { c, dispatcher, keys, isRead } = await named([0, 1, 2]);
     const reads = keys.map((key) => dispatcher.dispatch(key, null));
@@ -177,12 +184,12 @@ describe("a dead key in the state", () => {
     expect(dispatcher.polledRows.usable(c.key("k"), rows).size).toBe(0);
   });
 
-  test("fails the pass if one of a bare majority does not respond again", async () => {
-    const { c, s, pass, isRead } = await named([0, 1]);
-    isRead();
+  test("must be listed again, and is then read, if one of a bare majority stops responding", async () => {
+    const { c, s, pass, dead, keys, isRead } = await named([0, 1]);
+    expect(isRead()).toBe(false);
     s.cut(0);
     await c.settle(pass.nextPage());
-    isRead();
-    expect(pass.scans).toEqual([]);
+    expect(dead.filter(pass, [])).toBeNull();
+    expect(dead.filter(pass, keys)).toEqual(keys);
   });
 });

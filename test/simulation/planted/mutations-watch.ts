@@ -189,8 +189,8 @@ const BUGS: readonly Mutation[] = [
     rule: "Watch rule 10",
     schedule: "watch-failed-read",
     file: "src/replication/watch/catch-up.ts",
-    find: "pass.drop(named.sources);",
-    replace: "return;",
+    find: "if (areTold.includes(false)) {",
+    replace: "if (false) {",
   },
   {
     name: "a watcher joins a poll that lacks its range",
