@@ -29,6 +29,7 @@ import { SYNC_SCHEDULES } from "./syncs.ts";
 import { TIME_SCHEDULES } from "./time.ts";
 import { WATCH_ATOMIC_SCHEDULES } from "./watch-atomic.ts";
 import { WATCH_CLIENT_SCHEDULES } from "./watch-client.ts";
+import { WATCH_DEAD_KEY_SCHEDULES } from "./watch-dead-keys.ts";
 import { WATCH_HUB_SCHEDULES } from "./watch-hub.ts";
 import { WATCH_MARK_SCHEDULES } from "./watch-marks.ts";
 import { WATCH_NARROW_SCHEDULES } from "./watch-narrow.ts";
@@ -60,6 +61,7 @@ export const SCHEDULES = [
   ...WATCH_MARK_SCHEDULES,
   ...WATCH_NARROW_SCHEDULES,
   ...WATCH_ATOMIC_SCHEDULES,
+  ...WATCH_DEAD_KEY_SCHEDULES,
   ...WATCH_CLIENT_SCHEDULES,
 ] as const;
 

@@ -2,6 +2,7 @@ import type { Mutation } from "./mutation.ts";
 import { ATOMIC_MUTATIONS } from "./mutations-atomic.ts";
 import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
 import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
+import { DEAD_KEY_MUTATIONS } from "./mutations-dead-keys.ts";
 import { FOUNDING_MUTATIONS } from "./mutations-founding.ts";
 import { FREEING_MUTATIONS } from "./mutations-freeing.ts";
 import { GRAY_MUTATIONS } from "./mutations-gray.ts";
@@ -225,5 +226,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...GRAY_MUTATIONS,
   ...COUNTER_MUTATIONS,
   ...WATCH_MUTATIONS,
+  ...DEAD_KEY_MUTATIONS,
   ...PARTITION_KEY_MUTATIONS,
 ];
