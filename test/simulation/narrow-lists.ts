@@ -13,7 +13,7 @@ import type { World } from "./world.ts";
 
 const LIMIT_KEYS = 8;
 
-/** The last step of a run: it leaves the network partitioned. REQUIRES: the owners have converged. */
+/** It leaves the network partitioned. REQUIRES: the owners have converged. */
 export async function narrowListsStayAvailable(world: World, workload: Workload): Promise<void> {
   const { options, network } = world;
   const random = streamOf(options.seed, "narrow lists after healing");

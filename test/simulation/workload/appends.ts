@@ -10,6 +10,7 @@ import { KEY_ORDER_START, STARTING_OVER } from "../../../src/core/records/backup
 import { urlOf } from "../client-call.ts";
 import { type Message, Traffic } from "../directed/traffic.ts";
 import { askAndWait } from "../forming.ts";
+import { membershipIsAtRest } from "../healing.ts";
 import { fewestOwners } from "../options.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { World } from "../world.ts";
@@ -157,6 +158,9 @@ export async function outrunPass(world: World): Promise<void> {
   const storage = world.present.filter(({ role, alive }) => role === "storage" && alive);
   const [server, ...others] = storage;
   if (outrun === undefined || server === undefined) return;
+  // The check of narrow lists leaves the network partitioned.
+  world.network.heal();
+  await membershipIsAtRest(world);
   const appends = new Appends(world, server.index);
   if (outrun === "backup") return await appends.outrunBackup();
   const chosen = others[seed % others.length];
