@@ -78,10 +78,12 @@ async function start(config: ServeConfig, options: NodeOptions): Promise<Running
   /** Never closed in order: `stop` drains the listener instead. */
   const listenerHandler = new RequestHandler();
   let node: StartedNode | null = null;
+  let abandonData = (): void => undefined;
   const life = new Life(logger, (failure) => {
+    abandonData();
     handler.abort(failure.message);
     listenerHandler.abort(failure.message);
-    // If the node fails during startup, `runNode` cleans up.
+    // If the node fails during startup, the start cleans up.
     if (node !== null)
       void node
         .abandon()
@@ -96,7 +98,15 @@ async function start(config: ServeConfig, options: NodeOptions): Promise<Running
       wrap: (fetch) => handler.of(fetch),
       wrapListener: (fetch) => listenerHandler.of(fetch),
       hasFailed: () => life.failure !== null,
+      onData: (abandon) => {
+        abandonData = abandon;
+      },
     });
+    // A timer may have stopped the node while its listeners were opening.
+    if (life.failure !== null) {
+      await node.abandon();
+      throw life.failure;
+    }
   } catch (error) {
     life.end();
     throw life.failure ?? explainLock(error);

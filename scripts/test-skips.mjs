@@ -12,6 +12,8 @@ const REASONS = [
   [/CHROMIUM/, "need Chromium"],
   [/HAS_COMPILER/, "need a C compiler, and nodes on Node"],
   [/HAS_REDIS/, "need redis-server"],
+  [/HAS_PID_NAMESPACES/, "need root and unshare"],
+  [/CAN_MOUNT/, "need root, to mount a file system"],
   [/helm/i, "need helm"],
   [/"fish"/, "need fish"],
   [/"zsh"/, "need zsh"],

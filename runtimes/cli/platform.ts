@@ -5,6 +5,7 @@ import process from "node:process";
 import { confirm, isCancel } from "@clack/prompts";
 import type { Output, Platform, ProgressBar } from "../../src/cli/kit/platform.ts";
 import { VERSION } from "../../src/node/node-config.ts";
+import { exitWithoutWrites } from "../system/exit.ts";
 import { withPriority } from "../system/journal.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { systemCrypto } from "../system/system-crypto.ts";
@@ -58,7 +59,7 @@ export function createPlatform(
       return !isCancel(response) && response;
     },
     onStopSignal,
-    exitNow: (code) => process.exit(code),
+    exitNow: exitWithoutWrites,
     startNode,
     openDataWorld,
     openMachine: async () => (await import("./machine.ts")).createMachine(program),

@@ -2,6 +2,7 @@ import process from "node:process";
 import { inspect } from "node:util";
 import { runCli } from "../../src/cli/main.ts";
 import type { RuntimeParts } from "../startup/runtime-parts.ts";
+import { exitWithoutWrites } from "../system/exit.ts";
 import { withPriority } from "../system/journal.ts";
 import { withSourcePositions } from "../system/source-positions.ts";
 import { createPlatform } from "./platform.ts";
@@ -34,11 +35,12 @@ export async function runProgram(
       return await createDataWorld(await parts.loadSqlite());
     },
   });
-  process.exit(await runCli(argv, platform));
+  // A node that has not stopped in time still has its database open.
+  exitWithoutWrites(await runCli(argv, platform));
 }
 
 /** The runtime's own report would show positions in the bundle. */
 function crash(cause: unknown): never {
   process.stderr.write(withPriority(`${withSourcePositions(inspect(cause))}\n`, "error"));
-  process.exit(1);
+  exitWithoutWrites(1);
 }

@@ -1,7 +1,12 @@
 import type { Database, Statement } from "bun:sqlite";
 import process from "node:process";
-import type { SqliteDriver } from "../../src/env/sqlite.ts";
+import { IN_MEMORY, type SqliteDriver } from "../../src/env/sqlite.ts";
+import { detachBeforeExit } from "../system/exit.ts";
 import { createDriver, type LibraryDatabase } from "./sqlite-connection.ts";
+
+/** Closes the descriptor of a connection's database file. SQLite has had it since 3.48; that of macOS may be older. */
+const SQLITE_FCNTL_NULL_IO = 43;
+const SQLITE_OK = 0;
 
 /** The driver on Bun. It has no incremental backup. */
 export function loadBunSqlite(): Promise<SqliteDriver> {
@@ -9,15 +14,18 @@ export function loadBunSqlite(): Promise<SqliteDriver> {
   const { Database } = process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite");
   const driver = createDriver("bun:sqlite", (path, readOnly) => {
     const how = readOnly ? { readonly: true } : { create: true, readwrite: true };
-    return closingStatements(new Database(path, how));
+    return wrap(new Database(path, how), !readOnly && path !== IN_MEMORY);
   });
   return Promise.resolve(driver);
 }
 
-/** A statement that is left open would keep the file open, and locked, until it is garbage-collected. */
-function closingStatements(database: Database): LibraryDatabase {
+function wrap(database: Database, canWrite: boolean): LibraryDatabase {
+  // A statement that is left open would keep the file open, and locked, until it is garbage-collected.
   const statements: Statement[] = [];
+  const detach = (): boolean => database.fileControl(SQLITE_FCNTL_NULL_IO, 0) === SQLITE_OK;
+  if (canWrite) detachBeforeExit.add(detach);
   return {
+    detach,
     exec: (sql) => database.run(sql),
     prepare: (sql) => {
       const statement = database.prepare(sql);
@@ -28,6 +36,7 @@ function closingStatements(database: Database): LibraryDatabase {
       for (const statement of statements) statement.finalize();
       statements.length = 0;
       database.close(true);
+      detachBeforeExit.delete(detach);
     },
   };
 }

@@ -3,11 +3,13 @@ import {
   IN_MEMORY,
   type SqliteDatabase,
   type SqliteDriver,
+  SqliteError,
   type SqliteStatement,
   type SqlRow,
   type SqlValue,
 } from "../../src/env/sqlite.ts";
-import { hasSpaceBeside } from "../system/free-space.ts";
+import { hasSpaceBeside, lacksInodesFor } from "../system/free-space.ts";
+import { closeUnwritten, type FileId, fileIdOf } from "./close-unwritten.ts";
 import { toSqliteError } from "./sqlite-errors.ts";
 
 /** Common to all three libraries. For a missing row one returns null, the others undefined. */
@@ -22,6 +24,8 @@ export interface LibraryDatabase {
   exec(sql: string): unknown;
   prepare(sql: string): LibraryStatement;
   close(): void;
+  /** Takes the file away from SQLite, so that `close` cannot write to it. False if this SQLite cannot do that. */
+  readonly detach?: () => boolean;
   /** An incremental backup, if the library has one. The fallback is VACUUM INTO, which blocks the process. */
   readonly backup?: (path: string, beforeSlice?: () => void) => Promise<unknown>;
   /** Converts the library's row to a SqlRow in place. */
@@ -30,6 +34,8 @@ export interface LibraryDatabase {
 
 /** Keeps open databases reachable: the libraries close a garbage-collected one, which would release its file lock. */
 const openConnections = new Set<SqliteDatabase>();
+/** Abandoned connections that could not be closed without a checkpoint. */
+const stuckConnections = new Set<SqliteDatabase>();
 
 /** Opens a database at once, and so throws the library's own error if that does not work. */
 export function createDriver(
@@ -42,20 +48,43 @@ export function createDriver(
   return {
     name: `${library}, SQLite ${version}`,
     open: (path, { readOnly } = { readOnly: false }) => {
-      if (!readOnly && path !== IN_MEMORY) makeOwnersFile(path);
-      const hasSpace = (): boolean => hasSpaceBeside(path);
-      return new SqliteConnection(() => open(path, readOnly), hasSpace);
+      for (const stuck of stuckConnections) stuck.abandon();
+      const canWrite = !readOnly && path !== IN_MEMORY;
+      if (canWrite) makeOwnersFile(path);
+      return new SqliteConnection(path, canWrite, () => open(path, readOnly));
     },
   };
 }
 
-class SqliteConnection implements SqliteDatabase {
-  readonly #database: LibraryDatabase;
-  readonly #hasSpace: () => boolean;
+/** What a connection shares with its statements. */
+interface Shared {
+  readonly tidyRow: LibraryDatabase["tidyRow"] | null;
+  isAbandoned: boolean;
+  translate(error: unknown): SqliteError;
+}
 
-  constructor(open: () => LibraryDatabase, hasSpace: () => boolean) {
-    this.#hasSpace = hasSpace;
-    this.#database = this.#translated(open);
+class SqliteConnection implements SqliteDatabase {
+  readonly #path: string;
+  readonly #database: LibraryDatabase;
+  /** Undefined if the connection cannot write to a file. */
+  readonly #file: FileId | undefined;
+  readonly #shared: Shared;
+
+  constructor(path: string, canWrite: boolean, open: () => LibraryDatabase) {
+    const translate = (error: unknown): SqliteError =>
+      toSqliteError(
+        error,
+        () => hasSpaceBeside(path),
+        () => lacksInodesFor(path),
+      );
+    this.#path = path;
+    try {
+      this.#file = canWrite ? fileIdOf(path) : undefined;
+      this.#database = open();
+    } catch (error) {
+      throw translate(error);
+    }
+    this.#shared = { tidyRow: this.#database.tidyRow ?? null, isAbandoned: false, translate };
     openConnections.add(this);
   }
 
@@ -63,79 +92,96 @@ class SqliteConnection implements SqliteDatabase {
     try {
       return act();
     } catch (error) {
-      throw toSqliteError(error, this.#hasSpace);
+      throw this.#shared.translate(error);
     }
   }
 
   exec(sql: string): void {
+    if (this.#shared.isAbandoned) throw abandonedError();
     this.#translated(() => this.#database.exec(sql));
   }
 
   prepare(sql: string): SqliteStatement {
+    if (this.#shared.isAbandoned) throw abandonedError();
     const statement = this.#translated(() => this.#database.prepare(sql));
-    return new Statement(statement, this.#database.tidyRow ?? null, this.#hasSpace);
+    return new Statement(statement, this.#shared);
   }
 
   async backupTo(path: string, beforeSlice?: () => void): Promise<void> {
+    if (this.#shared.isAbandoned) throw abandonedError();
     makeOwnersFile(path);
     const { backup } = this.#database;
     if (backup === undefined) return this.prepare("VACUUM INTO ?").run(path);
     try {
       await backup(path, beforeSlice);
     } catch (error) {
-      throw toSqliteError(error, this.#hasSpace);
+      throw this.#shared.translate(error);
     }
   }
 
   close(): void {
+    if (!this.#shared.isAbandoned) this.#close();
+  }
+
+  abandon(): void {
+    if (!openConnections.has(this)) return;
+    this.#shared.isAbandoned = true;
+    stuckConnections.delete(this);
+    if (this.#file === undefined || this.#database.detach?.() === true) this.#close();
+    else if (!closeUnwritten(this.#path, this.#file, () => this.#close()))
+      stuckConnections.add(this);
+  }
+
+  #close(): void {
     if (!openConnections.has(this)) return;
     this.#translated(() => this.#database.close());
     openConnections.delete(this);
   }
 }
 
+function abandonedError(): SqliteError {
+  return new SqliteError("other", "the connection was abandoned");
+}
+
 /** Repeats try/catch to avoid allocating a closure per call: a put runs three statements. */
 class Statement implements SqliteStatement {
   readonly #statement: LibraryStatement;
-  readonly #tidyRow: LibraryDatabase["tidyRow"] | null;
-  readonly #hasSpace: () => boolean;
+  readonly #shared: Shared;
 
-  constructor(
-    statement: LibraryStatement,
-    tidyRow: LibraryDatabase["tidyRow"] | null,
-    hasSpace: () => boolean,
-  ) {
+  constructor(statement: LibraryStatement, shared: Shared) {
     this.#statement = statement;
-    this.#tidyRow = tidyRow;
-    this.#hasSpace = hasSpace;
+    this.#shared = shared;
   }
 
   run(...values: SqlValue[]): void {
+    if (this.#shared.isAbandoned) throw abandonedError();
     try {
       this.#statement.run(...values);
     } catch (error) {
-      throw toSqliteError(error, this.#hasSpace);
+      throw this.#shared.translate(error);
     }
   }
 
   get(...values: SqlValue[]): SqlRow | undefined {
+    if (this.#shared.isAbandoned) throw abandonedError();
     try {
       const row = this.#statement.get(...values) as Record<string, SqlValue> | null | undefined;
       if (row === null || row === undefined) return undefined;
-      this.#tidyRow?.(row);
+      this.#shared.tidyRow?.(row);
       return row;
     } catch (error) {
-      throw toSqliteError(error, this.#hasSpace);
+      throw this.#shared.translate(error);
     }
   }
 
   all(...values: SqlValue[]): SqlRow[] {
+    if (this.#shared.isAbandoned) throw abandonedError();
     try {
       const rows = this.#statement.all(...values) as Record<string, SqlValue>[];
-      if (this.#tidyRow !== null) for (const row of rows) this.#tidyRow?.(row);
+      if (this.#shared.tidyRow !== null) for (const row of rows) this.#shared.tidyRow?.(row);
       return rows;
     } catch (error) {
-      throw toSqliteError(error, this.#hasSpace);
+      throw this.#shared.translate(error);
     }
   }
 }

@@ -1,3 +1,4 @@
+import { NO_INODES } from "../../src/env/files.ts";
 import { SqliteError } from "../../src/env/sqlite.ts";
 import { lackOfFiles } from "../system/open-files.ts";
 import { userSuffix } from "../system/process-user.ts";
@@ -49,12 +50,19 @@ const KIND_OF_TEXT: readonly (readonly [string, Kind])[] = [
  * Normalizes the errors of four drivers: better-sqlite3 and bun:sqlite name the extended code (`SQLITE_IOERR_FSYNC`),
  * Node's node:sqlite gives its number, and Deno's only the message. `hasSpace` decides if a failed write means "full".
  */
-export function toSqliteError(error: unknown, hasSpace: () => boolean = () => true): SqliteError {
+export function toSqliteError(
+  error: unknown,
+  hasSpace: () => boolean = () => true,
+  lacksInodes: () => boolean = () => false,
+): SqliteError {
   if (error instanceof SqliteError) return error;
   const message = error instanceof Error ? error.message : String(error);
-  const kind = isFailedWrite(error) && !hasSpace() ? "full" : kindOf(error, message);
   // SQLite does not say why it could not open a file.
-  const lack = message.includes("unable to open database") ? lackOfFiles(DATABASE_FILES) : null;
+  const isUnopened = message.includes("unable to open database");
+  const lack = isUnopened ? lackOfFiles(DATABASE_FILES) : null;
+  if (isUnopened && lack === null && lacksInodes())
+    return new SqliteError("full", `${message}: ${NO_INODES}`, { cause: error });
+  const kind = isFailedWrite(error) && !hasSpace() ? "full" : kindOf(error, message);
   const user = /unable to open database|readonly database/.test(message) ? userSuffix() : "";
   const text = lack === null ? message + user : `${message}: ${lack.message}`;
   return new SqliteError(kind, text, { cause: error });

@@ -45,6 +45,8 @@ export interface World {
   readonly wrapListener?: (fetch: GyreNode["fetch"]) => ClientFetch;
   /** True after a fail-stop that left the process alive. */
   readonly hasFailed?: () => boolean;
+  /** Gets the function that closes the data as a crash would, for a fail-stop before `runNode` has returned. */
+  readonly onData?: (abandon: () => void) => void;
   /** True if a stop was requested during startup. */
   readonly isStopping?: () => boolean;
 }
@@ -108,6 +110,7 @@ export async function runNode(
     };
     // Closed last, because the node calls its peers until it has stopped.
     opened.unshift({ stop: closeTransport });
+    world.onData?.(data.abandon);
     await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
     const node = createNode({
       config: { ...config.node, url, secrets, ...limitsOfMachine(dataDirectory) },

@@ -2,6 +2,7 @@
 import process from "node:process";
 import type { ServeConfig } from "../../src/config/config.ts";
 import type { Logger } from "../../src/env/logger.ts";
+import { exitWithoutWrites } from "../system/exit.ts";
 import { createStderrLogger } from "../system/stderr-logger.ts";
 import { createSystemEnv } from "../system/system-env.ts";
 import { runNode, type StartedNode } from "./run-node.ts";
@@ -28,7 +29,7 @@ function endOnUnhandled(logger: Logger): void {
     logger.error(kind, {
       error: cause instanceof Error ? (cause.stack ?? cause.message) : String(cause),
     });
-    process.exit(1);
+    exitWithoutWrites(1);
   };
   // These come before the listeners of run-program.ts, which would print a trace that is no log line.
   process.prependListener("unhandledRejection", end("unhandled-rejection"));

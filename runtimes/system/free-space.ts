@@ -1,5 +1,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { constants } from "node:os";
+import { dirname } from "node:path";
+import { freeSpaceAt } from "./disk-size.ts";
 
 /** Enough for most commit batches. */
 const SPACE_BYTES = 1 << 20;
@@ -12,6 +14,11 @@ const NO_SPACE: ReadonlyMap<number, string> = new Map([
 /** What a failed write has run out of, in words. Undefined if it failed for another reason. */
 export function lackOfSpace(error: unknown): string | undefined {
   return NO_SPACE.get(Math.abs((error as NodeJS.ErrnoException | null)?.errno ?? 0));
+}
+
+/** Whether no file can be created at `path`, however much space is free. */
+export function lacksInodesFor(path: string): boolean {
+  return freeSpaceAt(dirname(path)).freeInodes === 0;
 }
 
 /** Checks for free space, quotas included, by writing a temporary file of 1 MiB beside `path`. */

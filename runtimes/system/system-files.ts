@@ -6,7 +6,6 @@ import {
   constants,
   copyFileSync,
   createReadStream,
-  existsSync,
   lstatSync,
   opendirSync,
   openSync,
@@ -21,10 +20,11 @@ import {
 } from "node:fs";
 import { chmod, copyFile, link, rm } from "node:fs/promises";
 import { dirname } from "node:path";
-import type { Files } from "../../src/env/files.ts";
+import { type Files, NO_INODES } from "../../src/env/files.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { destinationFault } from "./destination-fault.ts";
 import { idOf, isDatabaseOpen, takeLock } from "./file-lock.ts";
+import { lacksInodesFor } from "./free-space.ts";
 import {
   makeDirectory,
   syncAsync,
@@ -45,11 +45,14 @@ const READABLE_BY_ALL = 0o004;
 /** Errors that rule out a hard link: another file system, one without links, or too many links. */
 const NO_LINK: readonly unknown[] = ["EXDEV", "EPERM", "ENOTSUP", "ENOSYS", "EMLINK"];
 
+/** Errors that a path itself causes. */
+const NO_SUCH_FILE: readonly unknown[] = ["ENOENT", "ENOTDIR", "EACCES", "ELOOP", "ENAMETOOLONG"];
+
 /** File access for a data directory, through node:fs on all runtimes. */
 export function createSystemFiles(driver: SqliteDriver): Files {
   return withNamedErrors({
     makeDirectory: (path) => makeDirectory(path),
-    exists: (path) => existsSync(path),
+    exists,
     isSymbolicLink: (path) => lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true,
     sizeBytes: (path) => statSync(path, { throwIfNoEntry: false })?.size,
     read: readIfThere,
@@ -64,7 +67,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
         beforeRename?.();
       }),
     openMark,
-    list: (path) => (existsSync(path) ? readdirSync(path).sort() : []),
+    list: (path) => (exists(path) ? readdirSync(path).sort() : []),
     entries,
     sync: syncFile,
     rewrite: rewriteFile,
@@ -98,10 +101,12 @@ export function createSystemFiles(driver: SqliteDriver): Files {
   });
 }
 
-/** Makes every operation throw OpenFilesError when no file descriptor is left, and name the user who is denied. */
+/** Makes every operation throw OpenFilesError when no file descriptor is left, and name a denied user or a lack of inodes. */
 function withNamedErrors(files: Files): Files {
-  const rethrow = (error: unknown): never => {
+  const rethrow = (error: unknown, [path]: unknown[]): never => {
     if (error instanceof Error && codeOf(error) === "EACCES") error.message += userSuffix();
+    if (error instanceof Error && codeOf(error) === "ENOSPC" && lacksInodesFor(String(path)))
+      error.message += `: ${NO_INODES}`;
     throw nameOpenFiles(error);
   };
   const wrap =
@@ -109,17 +114,30 @@ function withNamedErrors(files: Files): Files {
     (...given: unknown[]): unknown => {
       try {
         const result = act(...given);
-        return result instanceof Promise ? result.catch(rethrow) : result;
+        return result instanceof Promise
+          ? result.catch((error: unknown) => rethrow(error, given))
+          : result;
       } catch (error) {
-        return rethrow(error);
+        return rethrow(error, given);
       }
     };
   const wrapped = Object.entries(files).map(([name, act]) => [name, wrap(act)]);
   return Object.fromEntries(wrapped) as Files;
 }
 
+/** `existsSync` also returns false after an I/O error. */
+function exists(path: string): boolean {
+  try {
+    statSync(path);
+    return true;
+  } catch (error) {
+    if (NO_SUCH_FILE.includes(codeOf(error))) return false;
+    throw error;
+  }
+}
+
 function* entries(path: string): Iterable<string> {
-  if (!existsSync(path)) return;
+  if (!exists(path)) return;
   const directory = opendirSync(path);
   try {
     for (let entry = directory.readSync(); entry; entry = directory.readSync()) yield entry.name;
@@ -148,7 +166,7 @@ function readIfThere(path: string): Uint8Array | undefined {
 }
 
 function readPart(path: string, from: number, bytesMax: number): Uint8Array | undefined {
-  if (!existsSync(path)) return undefined;
+  if (!exists(path)) return undefined;
   const file = openSync(path, "r");
   try {
     const bytes = new Uint8Array(bytesMax);

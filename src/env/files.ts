@@ -31,6 +31,7 @@ export interface Files {
    * such fault, or only one that may pass by itself. The path need not exist.
    */
   destinationFault(path: string): string | null;
+  /** @throws Error if the disk fails, because a file that seems to be missing may be removed or replaced. */
   exists(path: string): boolean;
   isSymbolicLink(path: string): boolean;
   /** Size in bytes, or undefined when there is no such file. */
@@ -101,6 +102,9 @@ export interface Files {
 export class LockedError extends Error {
   override readonly name = "LockedError";
 }
+
+/** Ends the message of an error that a lack of inodes has caused. */
+export const NO_INODES = "the disk has no free inodes";
 
 /** No file descriptor is left (EMFILE, ENFILE). Nothing is damaged, and the message has the remedy. */
 export class OpenFilesError extends Error {

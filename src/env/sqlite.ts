@@ -23,7 +23,15 @@ export interface SqliteDatabase {
   backupTo(path: string, beforeSlice?: () => void): Promise<void>;
   /** A second call does nothing. */
   close(): void;
+  /**
+   * Closes as a crash would: the database and its log keep their contents, whereas `close` checkpoints. If the disk
+   * allows no such close, the connection keeps its lock, and the next `open` tries again. Statements throw either way.
+   */
+  abandon(): void;
 }
+
+/** A database has this suffix for a moment during `abandon`, and keeps it if the process dies in that moment. */
+export const CLOSING_SUFFIX = ".closing";
 
 /** A driver error, classified the same way for all drivers. */
 export class SqliteError extends Error {

@@ -3,15 +3,17 @@
 import { decodeLayout } from "../cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
 import { shellWord } from "../core/text/shell-word.ts";
+import { SqliteError } from "../env/sqlite.ts";
 import { VERSION } from "../node/node-config.ts";
 import { type BackupParts, makeBackup } from "../storage/directory/backup.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
 import type { Manifest } from "../storage/directory/manifest.ts";
+import { reading, readingAsync } from "../storage/directory/reading.ts";
 import { type RestoreParts, restoreBackup } from "../storage/directory/restore.ts";
 import {
   type DirectoryReport,
-  readingOnly,
+  verdictOf,
   verifyDirectory,
   whileStopped,
 } from "../storage/directory/verify-directory.ts";
@@ -20,6 +22,7 @@ import { accessIn, openIfReleased, type RestoredAccess } from "./restored-access
 import { newCluster, sameCluster } from "./restored-cluster.ts";
 
 export type { DirectoryReport, Manifest, RestoredAccess };
+export { verdictOf };
 
 export type DataWorld = Pick<DataDirectoryOptions, "files" | "driver" | "hasher" | "clock">;
 
@@ -34,24 +37,33 @@ export async function verifyData(
   return await whileStopped({ ...unlocked, path }, async (access) => {
     const world = { ...unlocked, ...access };
     const report = await verifyDirectory({ ...world, path, onProgress });
-    const fault = report.database === null ? null : await layoutFault(world, path);
-    if (fault === null) return report;
-    const finding = { kind: "damage", where: "meta layout/document", what: fault } as const;
-    return { ...report, findings: [...report.findings, finding] };
+    if (report.database === null) return report;
+    return { ...report, findings: [...report.findings, ...layoutFindings(world, path)] };
   });
 }
 
-/** Why the layout document cannot be read, or null. */
-async function layoutFault(world: DataWorld, path: string): Promise<string | null> {
-  return await readingOnly({ ...world, path }, (database) => {
-    const row = database.prepare("SELECT value FROM meta WHERE name = ?").get(DOCUMENT);
-    try {
-      if (row?.["value"] instanceof Uint8Array) decodeLayout(row["value"]);
-      return Promise.resolve(null);
-    } catch (error) {
-      return Promise.resolve(error instanceof Error ? error.message : String(error));
-    }
-  });
+function layoutFindings(world: DataWorld, path: string): DirectoryReport["findings"] {
+  const where = "meta layout/document";
+  let document: unknown;
+  try {
+    document = reading(
+      world,
+      `${path}/gyre.db`,
+      (database) =>
+        database.prepare("SELECT value FROM meta WHERE name = ?").get(DOCUMENT)?.["value"],
+    );
+  } catch (error) {
+    if (!(error instanceof SqliteError)) throw error;
+    return [{ kind: "unchecked", where, what: `a read failed: ${error.message}` }];
+  }
+  try {
+    if (document instanceof Uint8Array) decodeLayout(document);
+    return [];
+  } catch (error) {
+    return [
+      { kind: "damage", where, what: error instanceof Error ? error.message : String(error) },
+    ];
+  }
 }
 
 export type BackupRequest = Pick<BackupParts, "data" | "target" | "withSecret">;
@@ -67,6 +79,12 @@ export async function backupData(
     const world = { ...unlocked, ...access };
     const before = await verifyDirectory({ ...world, path: data, onProgress });
     const damage = before.findings.find((finding) => finding.kind === "damage");
+    if (verdictOf(before.findings) === "unknown") {
+      const reason = before.findings.find((finding) => finding.kind === "unchecked")?.what;
+      throw new DataDirectoryError(
+        `Cannot back up ${data}: its database could not be checked, because ${reason}. Check the disk, and try again.`,
+      );
+    }
     if (damage !== undefined || before.identity === null) {
       throw new DataDirectoryError(
         `Cannot back up ${data}: it is damaged (${damage?.where}: ${damage?.what}). Run \`gyre verify ${shellWord(data)}\` for details, and ` +
@@ -74,7 +92,7 @@ export async function backupData(
       );
     }
     const { nodeId, clusterId, boots } = before.identity;
-    return await readingOnly({ ...world, path: data }, (source) =>
+    return await readingAsync(world, `${data}/gyre.db`, (source) =>
       makeBackup({
         ...world,
         version: VERSION,

@@ -1,4 +1,3 @@
-import { assert } from "../core/base/assert.ts";
 import type { ActorId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import {
@@ -248,7 +247,8 @@ export class Store implements RecordStore {
   isRenewing = (): boolean => this.#disk.isRenewing?.() === true;
 
   discard(key: Key): void {
-    assert(this.read(key).state === "unknown", "only a row that cannot be read is discarded");
+    // The caller's read may have failed by the disk's fault.
+    if (this.read(key).state !== "unknown") return;
     this.#batch.commitAlone(() => {
       this.#disk.delete(key.namespace, key.bytes);
       this.#changed(key, "unknown", null);

@@ -39,15 +39,15 @@ interface Unsynced {
   readonly written: Buffer;
 }
 
-/** Compiles the shim. @throws Error that says what to install when there is no C compiler. */
-export function buildShim(directory: string): string {
-  const source = fileURLToPath(new URL("power-shim.c", import.meta.url));
-  const library = join(directory, "power-shim.so");
+/** Compiles a shim of this folder. @throws Error that says what to install when there is no C compiler. */
+export function buildShim(directory: string, name = "power-shim"): string {
+  const source = fileURLToPath(new URL(`${name}.c`, import.meta.url));
+  const library = join(directory, `${name}.so`);
   try {
     execFileSync("cc", ["-shared", "-fPIC", "-O1", "-o", library, source, "-ldl", "-lpthread"]);
   } catch (cause) {
     const advice = "a C compiler is needed, such as from: apt-get install -y gcc libc6-dev";
-    throw new Error(`Cannot build power-shim.c: ${advice}`, { cause });
+    throw new Error(`Cannot build ${name}.c: ${advice}`, { cause });
   }
   return library;
 }

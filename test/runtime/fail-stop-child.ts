@@ -1,11 +1,47 @@
-/** Prints "before", stops by fail-stop, and would print "after" if that returned or ran exit handlers. */
+/**
+ * Commits to the database at its first argument, prints "before", and ends in the way that the second one names. It
+ * would print "after" if a fail-stop returned or ran exit handlers.
+ */
 import process from "node:process";
+import { runProgram } from "../../runtimes/cli/run-program.ts";
 import { createSystemEnv } from "../../runtimes/system/system-env.ts";
 import { createSystemLogger } from "../../runtimes/system/system-logger.ts";
+import { configureConnection } from "../../src/storage/tables/schema.ts";
+import { RUNTIME, systemDriver } from "../support/sqlite-drivers.ts";
 
-const env = await createSystemEnv(createSystemLogger("silent", () => undefined));
-process.on("exit", () => process.stdout.write("after\n"));
+const [, , path = "", way] = process.argv;
+const database = (await systemDriver()).open(path);
+configureConnection(database, "process");
+database.exec("CREATE TABLE only_in_the_log (a)");
+
+const logger = createSystemLogger("silent", () => undefined);
+const brokenLogger = {
+  ...logger,
+  error: (): never => {
+    throw new Error("EIO");
+  },
+};
+const env = await createSystemEnv(way === "broken-log" ? brokenLogger : logger);
+
+/** Runs `gyre serve` up to the point where it loads the node. */
+async function serve(then: () => Promise<never>): Promise<void> {
+  const { describeProgram } = await import("../../runtimes/cli/platform-spawn.ts");
+  const args = ["serve", "--data", `${path}.unused`];
+  await runProgram(describeProgram(RUNTIME, import.meta.url), args, then);
+}
+
 process.stdout.write("before\n", () => {
+  if (way === "failed-command")
+    return void serve(() => Promise.reject(new Error("a test asked for it")));
+  if (way === "uncaught") {
+    return void serve(() => {
+      void Promise.reject(new Error("a test asked for it"));
+      return new Promise(() => undefined);
+    });
+  }
+  // What the kernel does for process 1.
+  if (way === "signals-dropped") process.kill = () => true;
+  process.on("exit", () => process.stdout.write("after\n"));
   try {
     env.failStop("a test asked for it", new Error("cause"));
   } finally {

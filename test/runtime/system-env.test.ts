@@ -15,7 +15,6 @@ import { createSystemRandom } from "../../runtimes/system/system-random.ts";
 import { utf8Encode } from "../../src/core/base/bytes.ts";
 import { LockedError } from "../../src/env/files.ts";
 import { SqliteError } from "../../src/env/sqlite.ts";
-import { startChild } from "../support/child.ts";
 import { createTestHasher } from "../support/hasher.ts";
 import {
   sqliteDrivers,
@@ -321,13 +320,6 @@ describe("errors of SQLite", () => {
     }
     return "nothing thrown";
   }
-});
-
-test("a fail-stop ends the process at once, with its reason on stderr", async () => {
-  const child = startChild(join(import.meta.dirname, "fail-stop-child.ts"), []);
-  expect(await child.line()).toBe("before");
-  expect(await child.ended).toBe("SIGKILL");
-  expect(child.unread).toEqual([]);
 });
 
 test("better-sqlite3 is not loaded where it would end the process: Node 22.13 takes node:sqlite", () => {

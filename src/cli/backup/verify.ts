@@ -1,4 +1,4 @@
-import { type DirectoryReport, verifyData } from "../../offline/data-tools.ts";
+import { type DirectoryReport, verdictOf, verifyData } from "../../offline/data-tools.ts";
 import { RETRY_ARG } from "../bulk/bulk-command.ts";
 import { valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
@@ -62,17 +62,27 @@ export function verifyCommand(platform: Platform): Command {
       const progress = yieldingProgress(platform, "verify", args.json === true);
       const report = await verifyData(world, args.directory, progress.onProgress);
       await progress.end();
-      const damage = report.findings.filter((finding) => finding.kind === "damage").length;
-      if (args.json === true) await printJson(platform, { sound: damage === 0, ...report });
-      else await platform.stdout.write(render(args.directory, report, damage));
-      return damage === 0 ? EXIT.done : EXIT.failed;
+      const verdict = verdictOf(report.findings);
+      const sound = verdict === "sound";
+      if (args.json === true) await printJson(platform, { sound, verdict, ...report });
+      else await platform.stdout.write(render(args.directory, report));
+      return sound ? EXIT.done : EXIT.failed;
     },
   });
 }
 
-function render(path: string, report: DirectoryReport, damage: number): string {
+const LABELS = { damage: "DAMAGE", unchecked: "NOT CHECKED", note: "note" } as const;
+
+function render(path: string, report: DirectoryReport): string {
   const { identity, database, findings } = report;
-  const lines = [`${path}: ${damage === 0 ? "sound" : `${damage} faults found`}`];
+  const verdict = verdictOf(findings);
+  const damage = findings.filter((finding) => finding.kind === "damage").length;
+  const headings = {
+    sound: "sound",
+    damaged: `${damage} faults found`,
+    unknown: "could not be checked",
+  };
+  const lines = [`${path}: ${headings[verdict]}`];
   if (identity !== null) {
     const cluster = identity.clusterId === undefined ? "no cluster yet" : identity.clusterId;
     lines.push(`  node ${identity.nodeId}, ${cluster}, boots ${bootsText(identity.boots)}`);
@@ -96,9 +106,13 @@ function render(path: string, report: DirectoryReport, damage: number): string {
   }
   for (const { kind, where, what, key } of findings) {
     const whose = key === undefined ? "" : ` (key "${terminalName(key)}")`;
-    lines.push(`  ${kind === "damage" ? "DAMAGE" : "note"}  ${where}: ${what}${whose}`);
+    lines.push(`  ${LABELS[kind]}  ${where}: ${what}${whose}`);
   }
-  if (damage > 0) {
+  if (verdict === "unknown")
+    lines.push(
+      "No damage was found. Leave the files in place, remove the cause, and verify again.",
+    );
+  if (verdict === "damaged") {
     lines.push(
       "If all rows have other owners, the next start repairs the damage that it finds; move gyre.db away to rebuild everything from them. " +
         'Otherwise put the listed keys again, or restore the newest backup: docs/operations/disks.md, "A damaged disk".',

@@ -5,6 +5,7 @@ import type { Files } from "../../env/files.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { RESTORED_META } from "../contract/meta-names.ts";
 import { RESTORED_SIDE_TABLE } from "../contract/side-tables.ts";
+import { isDamage } from "../repair/malformed-rows.ts";
 import type { Durability } from "../tables/schema.ts";
 import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
@@ -15,6 +16,7 @@ import {
   MANIFEST_FILE,
   type Manifest,
 } from "./manifest.ts";
+import { reading, readingAsync } from "./reading.ts";
 import { valueFault } from "./value-check.ts";
 import { VALUE_LIST_FILE, ValueListWriter } from "./value-list.ts";
 import { VALUES_DIRECTORY } from "./values-directory.ts";
@@ -81,7 +83,9 @@ async function fill(parts: BackupParts): Promise<Manifest> {
   } catch (error) {
     throw failure(
       `copy the database to ${copy}`,
-      "Free some space, or choose another disk.",
+      isDamage(error)
+        ? "A read has failed, or the database is damaged: `gyre verify` tells which."
+        : "Free some space, or choose another disk.",
       error,
     );
   }
@@ -122,17 +126,15 @@ async function fill(parts: BackupParts): Promise<Manifest> {
  * A restored node keeps rows in a side table until their other owners respond. The backup does not verify those rows,
  * and a second restore would confuse such a row with the node's newer row for the same key.
  */
-function refuseUndecided({ driver }: BackupParts, copy: string): void {
-  const database = driver.open(copy, { readOnly: true });
-  let isUndecided: boolean;
-  try {
-    isUndecided =
+function refuseUndecided(parts: BackupParts, copy: string): void {
+  const isUndecided = reading(
+    parts,
+    copy,
+    (database) =>
       database.prepare("SELECT 1 FROM meta WHERE name = ?").get(RESTORED_META) !== undefined ||
       database.prepare("SELECT 1 FROM aside WHERE shelf = ? LIMIT 1").get(RESTORED_SIDE_TABLE) !==
-        undefined;
-  } finally {
-    database.close();
-  }
+        undefined,
+  );
   if (!isUndecided) return;
   throw new DataDirectoryError(
     "Cannot back up now: the node was restored, and some of its rows still await confirmation by their other owners. " +
@@ -142,18 +144,14 @@ function refuseUndecided({ driver }: BackupParts, copy: string): void {
 
 /** Reads the copy, because the node's layout may have changed since. */
 function readHoldings(parts: BackupParts, copy: string): Holdings | undefined {
-  const database = parts.driver.open(copy, { readOnly: true });
-  try {
+  return reading(parts, copy, (database) => {
     const select = database.prepare("SELECT value FROM meta WHERE name = ?");
     const get = (name: string): Uint8Array | undefined => {
       const value = select.get(name)?.["value"];
       return value instanceof Uint8Array ? value : undefined;
     };
     return parts.holdingsOf?.({ get }, parts.nodeId);
-  } finally {
-    database.close();
-    for (const suffix of ["-wal", "-shm"]) parts.files.remove(copy + suffix);
-  }
+  });
 }
 
 /** @throws UnsoundBackupError if the node's files or the backup's disk are damaged. */
@@ -162,13 +160,12 @@ async function readBack(
   copy: string,
   values: BackedUpValues,
 ): Promise<DatabaseFigures> {
-  const { driver, hasher, files, onProgress } = parts;
+  const { hasher, onProgress } = parts;
   const faults: Finding[] = [];
   let figures: DatabaseFigures | null = null;
   try {
-    const database = driver.open(copy, { readOnly: true });
-    try {
-      figures = await verifyDatabase({
+    figures = await readingAsync(parts, copy, (database) =>
+      verifyDatabase({
         database,
         hasher,
         onFinding: (finding) => {
@@ -177,15 +174,12 @@ async function readBack(
         onProgress,
         valueFault: (sibling) => values.take(sibling),
         structure: false,
-      });
-    } finally {
-      database.close();
-    }
+      }),
+    );
   } catch (error) {
     if (!(error instanceof SqliteError)) throw error;
     faults.push({ kind: "damage", where: DATABASE_FILE, what: error.message });
   }
-  for (const suffix of ["-wal", "-shm"]) files.remove(copy + suffix);
   const [fault] = faults;
   if (fault === undefined && figures !== null) return figures;
   throw new UnsoundBackupError(

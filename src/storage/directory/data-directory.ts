@@ -58,7 +58,7 @@ export interface DataDirectory {
   checkPath(): void;
   /** Closes the disk, if the store has not, and releases the lock. Idempotent. */
   close(): void;
-  /** Like `close`, but writes no clean-stop mark. For errors that leave it unknown what is durable. */
+  /** Closes as a crash would, and refuses all file access afterwards. Never throws, since the disk may be dead. */
   abandon(): void;
 }
 
@@ -149,21 +149,7 @@ function openLocked(
   search.start();
   const valueFiles = files.valueFiles(valuesPath, options.durability === "power");
   const values = new KeptValues(valueFiles, () => disk.isTight || isNearlyFull(options, space));
-  let closed = false;
   let backingUp = false;
-  const close = (closeDisk: () => void): void => {
-    if (closed) return;
-    closed = true;
-    search.stop();
-    try {
-      closeDisk();
-    } catch (error) {
-      // The connection is closed, and only the cleanup of files was refused.
-      if (!(error instanceof DirectoryLostError)) throw error;
-    }
-    highWater.close();
-    lock.release();
-  };
   return {
     nodeId: file.identity.nodeId,
     get clusterId() {
@@ -212,8 +198,43 @@ function openLocked(
       }
     },
     checkPath: lock.check,
-    close: () => close(() => disk.close()),
-    abandon: () => close(() => disk.abandon()),
+    ...endings(options, lock, disk, () => {
+      search.stop();
+      highWater.close();
+    }),
+  };
+}
+
+function endings(
+  { path, logger }: DataDirectoryOptions,
+  lock: DirectoryLock,
+  disk: SqliteDisk,
+  closeOthers: () => void,
+): Pick<DataDirectory, "close" | "abandon"> {
+  let isClosed = false;
+  const end = (how: "close" | "abandon"): void => {
+    if (isClosed) return;
+    isClosed = true;
+    try {
+      disk[how]();
+    } catch (error) {
+      // The connection is closed, and only the cleanup of files was refused.
+      if (!(error instanceof DirectoryLostError)) throw error;
+    } finally {
+      closeOthers();
+      lock.release();
+    }
+  };
+  return {
+    close: () => end("close"),
+    abandon: () => {
+      lock.revoke();
+      try {
+        end("abandon");
+      } catch (error) {
+        logger.warn("directory-not-released", { path, reason: String(error) });
+      }
+    },
   };
 }
 
@@ -229,10 +250,8 @@ function openDisk(
     try {
       return open(null);
     } catch (error) {
-      // Every later start would fail in the same way.
-      const damage = damageBehind(options, error);
-      if (damage === null) throw error;
-      return open(damage);
+      // With damage, every later start would fail in the same way.
+      return open(damageBehind(options, error));
     }
   } catch (error) {
     highWater.close();

@@ -1,5 +1,4 @@
 import { utf8Decode } from "../../core/base/bytes.ts";
-import type { Files } from "../../env/files.ts";
 import { SqliteError } from "../../env/sqlite.ts";
 import {
   BACKUP_PASSES_META,
@@ -8,6 +7,7 @@ import {
   RESTORED_META,
 } from "../contract/meta-names.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
+import { UnreadPageError } from "../repair/sqlite-count.ts";
 import { openLogFile, persistLog } from "../sqlite/log-file.ts";
 import { openSqliteDisk } from "../sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../sqlite/sqlite-disk.ts";
@@ -15,19 +15,23 @@ import { hasWalResetDefect, NewerSchemaError } from "../tables/schema.ts";
 import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts";
 import type { DatabaseFileOptions } from "./data-directory-options.ts";
 import { isExpectedDatabase } from "./database-birth.ts";
+import { visibleDamage } from "./database-check.ts";
 import { inUseError } from "./directory-lock.ts";
-import { damageAfterRepair, logDiscard, onlyCopyError } from "./escalation.ts";
-import { bytesByHeader, HEADER_BYTES } from "./file-header.ts";
+import {
+  damageBehindMarkers,
+  logDiscard,
+  onlyCopyError,
+  SuspectDatabaseError,
+  uncheckedError,
+} from "./escalation.ts";
+import { Evidence } from "./evidence.ts";
 import { foreignError } from "./foreign-database.ts";
 import type { HighWater } from "./high-water.ts";
 import type { DatabaseState, Identity } from "./identity.ts";
 import { hidesCommits } from "./log-scan.ts";
 import { NextStart } from "./next-start.ts";
-import { VALUES_DIRECTORY } from "./values-directory.ts";
 
-/** The log keeps its suffix, so that SQLite's own tools can still open the pair. */
-const EVIDENCE_SUFFIXES = ["", "-wal", "-shm"];
-const VALUES_SUFFIX = `-${VALUES_DIRECTORY}`;
+const READ_REMEDY = "Make it readable for this user, or check the disk.";
 
 export interface OpenedDatabase {
   readonly disk: SqliteDisk;
@@ -68,7 +72,10 @@ export class DatabaseFile {
     this.#evidence = new Evidence(options.files, options.path);
   }
 
-  /** `damage` is what made an earlier attempt of this start fail. */
+  /**
+   * `damage` is what a check has found after an earlier attempt of this start failed.
+   * @throws SuspectDatabaseError if such a check is needed.
+   */
   open(state: DatabaseState, damage: string | null): OpenedDatabase {
     switch (state) {
       case "none": {
@@ -97,11 +104,12 @@ export class DatabaseFile {
   }
 
   #knownDamage(): string | null {
-    // An operator who moved the file away has dealt with it.
-    const last = this.#options.files.exists(this.#file)
-      ? this.#nextStart.history.lastExit
-      : undefined;
-    return damageAfterRepair(this.#options, last) ?? this.#visibleDamage();
+    const { files } = this.#options;
+    // An operator who moved the file away has dealt with its markers.
+    const marked = files.exists(this.#file)
+      ? damageBehindMarkers(this.#options, this.#nextStart)
+      : null;
+    return marked ?? attempt(`read ${this.#file}`, READ_REMEDY, () => visibleDamage(this.#options));
   }
 
   #openExisting(before: UsableState): OpenedDatabase {
@@ -132,7 +140,7 @@ export class DatabaseFile {
       order = "failed";
       disk = this.#tryOpen(true, onDropped);
     }
-    if (typeof disk === "string") return this.#discard(disk);
+    if (typeof disk === "string") throw new SuspectDatabaseError(this.#file, disk);
     try {
       return this.#judge(disk, state, order);
     } catch (error) {
@@ -158,23 +166,19 @@ export class DatabaseFile {
       state = "doubtful";
       this.#save(state);
     }
-    if (!isRebuilding(state) && !disk.isMetaComplete) {
-      disk.abandon();
-      return this.#discard("meta rows are missing or stale");
-    }
+    if (!isRebuilding(state) && !disk.isMetaComplete)
+      throw new SuspectDatabaseError(this.#file, "meta rows are missing or stale");
     const suspicion = this.#suspicion(disk);
     // The file may mix two points in time: pages checkpointed from the log before the damage, and older pages.
     const isTrusted = !isRebuilding(state) && order !== "restored" && suspicion === null;
-    // A database that is rebuilding drops its indexes.
-    const check = isRebuilding(state) ? "quick_check" : "integrity_check";
-    if (!isTrusted) this.#options.onLongStep?.("checking");
-    const isSound = isTrusted || this.#write(() => disk.verify(this.#highWater.found, check));
+    const isSound = isTrusted || this.#verify(disk, state, order);
+    if (isSound === "unknown") return { disk, state };
     if (suspicion !== null) {
       this.#options.logger.warn("database-checked", { reason: suspicion, isWhole: isSound });
     }
     const mayDiscard = isRebuilding(state) || this.#owner.onlyCopy !== true;
     if (!isSound && mayDiscard && !isRebuilding(state) && order === "kept") {
-      // The rows may only be out of order. Request the reorder before clearing the suspect mark.
+      // The rows may only be out of order. A reorder ends with a check, so its marker replaces the suspect mark.
       this.#write(() => this.#nextStart.requestReorder());
       this.#nextStart.clearCheck();
       disk.abandon();
@@ -183,16 +187,39 @@ export class DatabaseFile {
     if (!isTrusted && (isSound || !mayDiscard)) this.#write(() => forgetBackups(disk));
     // The running node repairs the pointer map. If it stops first, the next start must find the damage again.
     if (disk.isPointerMapDamaged) disk.suspect();
-    else this.#nextStart.clearCheck();
-    if (!isSound && mayDiscard) {
-      disk.abandon();
-      return this.#discard("its structure is broken");
-    }
+    else if (isSound) this.#nextStart.clearCheck();
+    if (!isSound && mayDiscard)
+      throw new SuspectDatabaseError(this.#file, "its structure is broken");
     if (order === "restored" && isSound) this.#nextStart.clearReorder();
     else if (order !== "kept" || !isSound) this.#logDisorder();
     // Dropping meta rows leaves the records intact, so they need no confirmation from peers.
     if (!isRebuilding(state)) return { disk, state };
     return { disk: this.#reopenAsRestored(disk), state };
+  }
+
+  /**
+   * Whether the structure is sound. If reads fail, a database that was only under suspicion serves as it did before the
+   * restart, and keeps its marker. Any other needs the check. @throws DataDirectoryError
+   */
+  #verify(disk: SqliteDisk, state: UsableState, order: RowOrder): boolean | "unknown" {
+    this.#options.onLongStep?.("checking");
+    // A database that is rebuilding drops its indexes.
+    const check = isRebuilding(state) ? "quick_check" : "integrity_check";
+    try {
+      return disk.verify(this.#highWater.found, check);
+    } catch (error) {
+      if (!(error instanceof UnreadPageError))
+        throw failure(`write to database ${this.#file}`, "Free some disk space.", error);
+      if (isRebuilding(state) || order !== "kept" || !disk.isCounterWhole)
+        throw uncheckedError(this.#options, "it needs a repair", error.message);
+      this.#options.logger.error("database-not-checked", {
+        file: this.#file,
+        reason: error.message,
+        consequence: "it stays in use, and the next start checks it again",
+        advice: "look for I/O errors in the kernel's log",
+      });
+      return "unknown";
+    }
   }
 
   #write<Result>(act: () => Result): Result {
@@ -245,6 +272,7 @@ export class DatabaseFile {
   }
 
   /**
+   * REQUIRES: database-check.ts has found the damage.
    * @throws DataDirectoryError, changing nothing, if some rows exist on no other node. A missing file is exempt: there
    * is nothing to protect, and moving it away is how the operator accepts the loss.
    */
@@ -282,23 +310,7 @@ export class DatabaseFile {
 
   #logHidesCommits(): boolean {
     const log = `${this.#file}-wal`;
-    return attempt(`read ${log}`, "Make it readable for this user.", () =>
-      hidesCommits(this.#options.files, log),
-    );
-  }
-
-  /** Damage that is visible without opening. SQLite would treat an empty file as a new database and delete its log. */
-  #visibleDamage(): string | null {
-    const { files } = this.#options;
-    const { condemnation } = this.#nextStart;
-    if (condemnation !== undefined) return `found broken at run time: ${condemnation}`;
-    const bytes = files.sizeBytes(this.#file);
-    if (bytes === undefined) return "the file is missing";
-    if (bytes === 0) return "the file is empty";
-    // If there is a log, the missing pages may be in it.
-    const isAlone = (files.sizeBytes(`${this.#file}-wal`) ?? 0) === 0;
-    const wanted = bytesByHeader(files.readPart(this.#file, 0, HEADER_BYTES));
-    return isAlone && bytes < wanted ? `it has ${bytes} bytes, its header says ${wanted}` : null;
+    return attempt(`read ${log}`, READ_REMEDY, () => hidesCommits(this.#options.files, log));
   }
 
   #logDropped(names: readonly string[]): void {
@@ -312,7 +324,7 @@ export class DatabaseFile {
   }
 
   /**
-   * Returns the disk, or a description of its damage. Meta rows may be dropped only if `onDropped` is given; it gets
+   * Returns the disk, or what looks like damage. Meta rows may be dropped only if `onDropped` is given; it gets
    * their names first. @throws DataDirectoryError if the file is intact but cannot be opened.
    */
   #tryOpen(
@@ -349,6 +361,8 @@ export class DatabaseFile {
       if (error instanceof SqliteError && error.kind === "busy") throw inUseError(path, error);
       if (error instanceof SqliteError && error.kind === "full")
         throw failure(`open database ${this.#file}`, "Free some disk space.", error);
+      if (error instanceof SqliteError && error.kind === "io")
+        throw failure(`open database ${this.#file}`, "Check the disk and its free space.", error);
       const remedy =
         error instanceof NewerSchemaError
           ? ""
@@ -400,40 +414,6 @@ export class DatabaseFile {
 
 function isRebuilding(state: DatabaseState): state is "doubtful" | "behind" {
   return state === "doubtful" || state === "behind";
-}
-
-/** Damaged databases that were moved aside: `gyre.db.damaged-1` and its companions. No start changes them. */
-class Evidence {
-  readonly #files: Files;
-  readonly #data: string;
-
-  constructor(files: Files, data: string) {
-    this.#files = files;
-    this.#data = data;
-  }
-
-  /** The path of the next database to be moved aside. */
-  get unusedName(): string {
-    for (let n = 1; ; n++) {
-      const name = `${this.#data}/gyre.db.damaged-${n}`;
-      const isFree = [...EVIDENCE_SUFFIXES, VALUES_SUFFIX].every(
-        (suffix) => !this.#files.exists(name + suffix),
-      );
-      if (isFree) return name;
-    }
-  }
-
-  /** Moves the large values too. The new database would not reference them, so the sweeper would delete them. */
-  moveAside(): void {
-    const aside = this.unusedName;
-    const values = `${this.#data}/${VALUES_DIRECTORY}`;
-    const [anyValue] = this.#files.entries(values);
-    if (anyValue !== undefined) this.#files.rename(values, aside + VALUES_SUFFIX);
-    for (const suffix of EVIDENCE_SUFFIXES) {
-      const file = `${this.#data}/gyre.db${suffix}`;
-      if (this.#files.exists(file)) this.#files.rename(file, aside + suffix);
-    }
-  }
 }
 
 /** A repair or a new row count may conceal that rows were hidden from a running backup. */

@@ -1,7 +1,7 @@
 /** Ties a process to the directory that it has locked. A lock holds a file, but the path may later lead elsewhere. */
 import { PATH_REPLACED } from "../../env/env.ts";
 import { type Files, LockedError } from "../../env/files.ts";
-import type { SqliteDriver } from "../../env/sqlite.ts";
+import { CLOSING_SUFFIX, type SqliteDriver } from "../../env/sqlite.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
 import { DataDirectoryError, DirectoryLostError, failure } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
@@ -48,7 +48,7 @@ export class DirectoryLock {
       if (to === `${path}/gyre.db`) this.#databaseId = files.idOf(to);
     };
     this.access = {
-      files: { ...checkedFiles(files, this.check), rename },
+      files: { ...checkedFiles(files, this.check, () => this.#lost !== null), rename },
       driver: this.#checkedDriver(),
     };
   }
@@ -62,6 +62,11 @@ export class DirectoryLock {
     this.#parts.failStop?.(reason, PATH_REPLACED);
     throw this.#lost;
   };
+
+  /** Makes `access` throw from now on. After a fail-stop in an embedded node, the code that was under way goes on. */
+  revoke(): void {
+    this.#lost ??= new DirectoryLostError(`The node in ${this.#parts.path} has stopped`);
+  }
 
   release(): void {
     this.#lock.release();
@@ -135,6 +140,7 @@ function takeLock(parts: Parts, makeSpace?: () => void): { release(): void } {
   let lock: { release(): void } | undefined;
   try {
     lock = files.lock(`${path}/lock`);
+    finishClosing(parts);
     // The lock file of a running node may have been removed.
     refuseIfOpen();
     return lock;
@@ -147,8 +153,17 @@ function takeLock(parts: Parts, makeSpace?: () => void): { release(): void } {
   }
 }
 
+/** Gives a database its name back if a process died while it abandoned the connection. */
+function finishClosing({ path, files }: Parts): void {
+  for (const name of files.list(path)) {
+    if (!name.startsWith("gyre.db") || !name.endsWith(CLOSING_SUFFIX)) continue;
+    const original = `${path}/${name.slice(0, -CLOSING_SUFFIX.length)}`;
+    if (!files.exists(original)) files.rename(`${path}/${name}`, original);
+  }
+}
+
 /** Reads are checked too: a file that is missing from another directory would count as damage. */
-function checkedFiles(files: Files, check: () => void): Files {
+function checkedFiles(files: Files, check: () => void, isLost: () => boolean): Files {
   const all: Record<string, unknown> = {};
   // Includes inherited operations.
   for (const name in files) {
@@ -159,17 +174,18 @@ function checkedFiles(files: Files, check: () => void): Files {
     ...(all as unknown as Files),
     // After the second check the temporary file is in our directory, so its rename cannot replace a file elsewhere.
     write: checked((path, bytes) => files.write(path, bytes, check), check),
-    valueFiles: (path, isSynced) => checkedValues(files.valueFiles(path, isSynced), check),
+    valueFiles: (path, isSynced) => checkedValues(files.valueFiles(path, isSynced), check, isLost),
   };
 }
 
-function checkedValues(values: ValueFiles, check: () => void): ValueFiles {
+function checkedValues(values: ValueFiles, check: () => void, isLost: () => boolean): ValueFiles {
   const run = async <T>(act: () => Promise<T>): Promise<T> => await checked(act, check)();
   return {
     create: async (name) => {
       const file = await run(() => values.create(name));
       return {
-        append: (bytes) => file.append(bytes),
+        // It uses a descriptor, so the path does not matter.
+        append: (bytes) => (isLost() ? run(() => file.append(bytes)) : file.append(bytes)),
         end: () => run(() => file.end()),
         // It must close the file, and no other directory references an unfinished file's random name.
         abandon: () => file.abandon(),

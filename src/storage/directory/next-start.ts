@@ -53,7 +53,7 @@ export class NextStart {
     };
   }
 
-  /** The database's structure is broken, and it must not be opened again. */
+  /** The database's structure seems broken, and it must not be used again unless a check finds it sound. */
   #condemn(reason: string): void {
     this.#files.write(this.#condemned, utf8Encode(reason));
   }
@@ -61,6 +61,10 @@ export class NextStart {
   get condemnation(): string | undefined {
     const reason = this.#files.read(this.#condemned);
     return reason === undefined ? undefined : utf8Decode(reason);
+  }
+
+  clearCondemnation(): void {
+    this.#files.remove(this.#condemned);
   }
 
   /** Requests a reorder after a key was found corrupt. */
@@ -98,7 +102,7 @@ export class NextStart {
 
   /** Removes all markers, because their database is gone. */
   forget(): void {
-    this.#files.remove(this.#condemned);
+    this.clearCondemnation();
     this.clearReorder();
     this.clearCheck();
     this.history.forget();

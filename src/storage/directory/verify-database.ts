@@ -24,9 +24,9 @@ import {
 import { damagedMeta, isMetaComplete } from "../tables/sqlite-meta.ts";
 import { TableWalk } from "./table-walk.ts";
 
-/** `damage`: the data differs from what was written. `note`: informational. */
+/** `damage`: the data differs from what was written. `unchecked`: it could not be examined. `note`: informational. */
 export interface Finding {
-  readonly kind: "damage" | "note";
+  readonly kind: "damage" | "unchecked" | "note";
   /** A file, a table or a row. */
   readonly where: string;
   readonly what: string;
@@ -52,6 +52,8 @@ export interface VerifyDatabaseParts {
   readonly database: SqliteDatabase;
   readonly hasher: Hasher;
   readonly onFinding: (finding: Finding) => void;
+  /** Called when SQLite reports an error or a fault. The findings may then stem from a failed read. */
+  readonly onDoubt?: () => void;
   /** Called periodically, and may yield to other work. */
   readonly onProgress: (rowsDone: number, rowsTotal: number) => Promise<void>;
   /** Checks the file of a large value. Returns its fault, or null. */
@@ -122,6 +124,7 @@ class Verification {
       return true;
     } catch (error) {
       if (!(error instanceof SqliteError)) throw error;
+      this.#parts.onDoubt?.();
       this.#damage(where, error.message);
       return false;
     }
@@ -153,7 +156,9 @@ class Verification {
     const sql = `PRAGMA integrity_check(${STRUCTURE_FAULTS_MAX})`;
     for (const row of database.prepare(sql).all()) {
       const fault = String(row["integrity_check"]);
-      if (fault !== "ok") this.#damage("tree", fault);
+      if (fault === "ok") continue;
+      this.#parts.onDoubt?.();
+      this.#damage("tree", fault);
     }
   }
 
@@ -211,8 +216,10 @@ class Verification {
     for (let rows = next(); rows.length > 0; rows = next()) {
       for (const row of rows) {
         this.#tally(table, row);
-        if (row["head"] === undefined) this.#damagedRow(row, "SQLite cannot parse it");
-        else visit(row);
+        if (row["head"] === undefined) {
+          this.#parts.onDoubt?.();
+          this.#damagedRow(row, "SQLite cannot parse it");
+        } else visit(row);
       }
       await this.#files();
       const { rows: own, asideRows, restoredRows } = this.#figures;

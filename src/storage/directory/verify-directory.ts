@@ -13,12 +13,14 @@ import { NODE_META } from "../contract/meta-names.ts";
 import { setSpilling } from "../repair/spill.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
+import { checkDatabase, type Verdict } from "./database-check.ts";
 import { DirectoryLock, type LockedAccess } from "./directory-lock.ts";
 import { setAsideAdvice } from "./foreign-database.ts";
 import { decodeHighWater } from "./high-water.ts";
 import type { DatabaseState, Identity } from "./identity.ts";
 import { findIdentity, IDENTITY_FILES } from "./identity-file.ts";
 import { hidesCommits } from "./log-scan.ts";
+import { readingAsync } from "./reading.ts";
 import { decodeLastExit, type LastExit, REPAIR_HISTORY_FILE } from "./repair-history.ts";
 import { valueFault } from "./value-check.ts";
 import { VALUES_DIRECTORY } from "./values-directory.ts";
@@ -60,7 +62,8 @@ const LAST_EXIT: Readonly<Record<LastExit["stage"], string>> = {
   made: "the node ended itself, and has started since",
   failed:
     "the node ended itself again after a repair, so the next start gives up the database if it is damaged",
-  "replacement-failed": "a new database was damaged at once, so the next start refuses this disk",
+  "replacement-failed":
+    "a new database was damaged at once, so the next start refuses this disk if it finds the damage",
 };
 
 /** Holds the lock of a stopped node's directory while `run` runs. @throws DataDirectoryError */
@@ -91,38 +94,39 @@ export async function verifyDirectory(parts: VerifyParts): Promise<DirectoryRepo
   const identity = verifyIdentity(parts, findings);
   verifyLog(parts, findings);
   const { path, files } = parts;
-  const values = new NamedValues(parts);
-  let database: DatabaseFigures | null;
-  try {
-    database = await verifyTables(parts, identity, values, findings);
-    // Without a readable database it is unknown which files are referenced.
-    if (database !== null)
-      findings.push(...movedAside(parts), ...(await values.unreferenced(database.damagedRows > 0)));
-  } finally {
-    values.close();
-  }
+  const { database, largeValues, findings: ofTables } = await confirmedPass(parts, identity);
+  findings.push(...ofTables);
   verifyHighWater(parts, database, findings);
   verifySecret(parts, findings);
+  const verdict = verdictOf(ofTables);
   for (const name of files.list(path)) {
     if (!name.startsWith("gyre.db.") || name.endsWith("-wal") || name.endsWith("-shm")) continue;
     // The next start removes it (database-renewal.ts).
     if (name.startsWith("gyre.db.smaller")) continue;
     const what = identity && setAsideAdvice(parts, name, identity.nodeId);
     findings.push(
-      what === null ? leftBehind(parts, identity, name) : { kind: "note", where: name, what },
+      what === null
+        ? leftBehind(parts, identity, name, verdict)
+        : { kind: "note", where: name, what },
     );
   }
   const databaseBytes = files.sizeBytes(`${path}/gyre.db`) ?? 0;
   const logBytes = files.sizeBytes(`${path}/gyre.db-wal`) ?? 0;
-  const largeValues = { count: values.count, bytes: values.bytes };
   return { identity, database, databaseBytes, logBytes, findings, largeValues };
 }
 
-/** Explains a file beside the database. The next start acts on a marker even if the database looks intact. */
+/** `unknown`: no damage was found, but something could not be examined. */
+export function verdictOf(findings: readonly Finding[]): Verdict["state"] {
+  if (findings.some(({ kind }) => kind === "damage")) return "damaged";
+  return findings.some(({ kind }) => kind === "unchecked") ? "unknown" : "sound";
+}
+
+/** Explains a file beside the database. */
 function leftBehind(
   { path, files }: VerifyParts,
   identity: Identity | null,
   name: string,
+  verdict: Verdict["state"],
 ): Finding {
   if (name === "gyre.db.disordered") {
     const what = "a running node found a damaged key: the next start reorders all rows";
@@ -143,11 +147,16 @@ function leftBehind(
   if (name !== "gyre.db.condemned") {
     return { kind: "note", where: name, what: "an earlier start kept this as evidence" };
   }
+  if (verdict !== "damaged") {
+    const what =
+      "a running node took the database for broken: the next start checks it, and keeps it if it is sound";
+    return { kind: "note", where: name, what };
+  }
   const isRefused = identity?.onlyCopy === true && files.exists(`${path}/gyre.db`);
   const next = isRefused
     ? "refuses it, because some of its rows are on no other node"
     : "moves it aside and begins with an empty one, which the other owners fill";
-  const what = `a running node found the database broken: the next start ${next}`;
+  const what = `a running node found the database broken: if its check agrees, the next start ${next}`;
   return { kind: "damage", where: name, what };
 }
 
@@ -197,13 +206,56 @@ function verifyHighWater(
   findings.push({ kind: "damage", where: "gyre.db", what });
 }
 
+/** One pass over the database and the large values. */
+interface Pass extends Pick<DirectoryReport, "database" | "largeValues" | "findings"> {
+  /** SQLite has reported an error or a fault, which a failed read can cause too. */
+  readonly isDoubtful: boolean;
+}
+
+/** What SQLite reports counts as damage only if a check confirms it. */
+async function confirmedPass(parts: VerifyParts, identity: Identity | null): Promise<Pass> {
+  const first = await pass(parts, identity);
+  if (!first.isDoubtful) return first;
+  const verdict = checkDatabase(parts);
+  if (verdict.state === "damaged") return first;
+  if (verdict.state === "unknown") return unchecked(verdict.reason);
+  const second = await pass(parts, identity);
+  if (!second.isDoubtful) return second;
+  const error = second.findings.find(({ kind }) => kind === "damage")?.what;
+  return unchecked(`it passes the check of a start, but some reads fail: ${error}`);
+}
+
+function unchecked(what: string): Pass {
+  const findings = [{ kind: "unchecked", where: "gyre.db", what }] as const;
+  return { database: null, largeValues: { count: 0, bytes: 0 }, findings, isDoubtful: true };
+}
+
+async function pass(parts: VerifyParts, identity: Identity | null): Promise<Pass> {
+  const findings: Finding[] = [];
+  let isDoubtful = false;
+  const onDoubt = (): void => {
+    isDoubtful = true;
+  };
+  const values = new NamedValues(parts);
+  try {
+    const database = await verifyTables(parts, identity, values, { findings, onDoubt });
+    // Without a readable database it is unknown which files are referenced.
+    if (database !== null)
+      findings.push(...movedAside(parts), ...(await values.unreferenced(database.damagedRows > 0)));
+    const largeValues = { count: values.count, bytes: values.bytes };
+    return { database, largeValues, findings, isDoubtful };
+  } finally {
+    values.close();
+  }
+}
+
 async function verifyTables(
   parts: VerifyParts,
   identity: Identity | null,
   values: NamedValues,
-  findings: Finding[],
+  { findings, onDoubt }: { readonly findings: Finding[]; readonly onDoubt: () => void },
 ): Promise<DatabaseFigures | null> {
-  const { path, files, driver, hasher, onProgress } = parts;
+  const { path, files, hasher, onProgress } = parts;
   const file = `${path}/gyre.db`;
   const bytes = files.sizeBytes(file);
   if (bytes === undefined || bytes === 0) {
@@ -212,11 +264,12 @@ async function verifyTables(
     return null;
   }
   try {
-    return await readingOnly({ path, files, driver }, async (database) => {
+    return await readingAsync(parts, file, async (database) => {
       const figures = await verifyDatabase({
         database,
         hasher,
         onFinding: (finding) => findings.push(finding),
+        onDoubt,
         onProgress,
         valueFault: (sibling) => values.faultOf(sibling),
         structure: true,
@@ -226,24 +279,9 @@ async function verifyTables(
     });
   } catch (error) {
     if (!(error instanceof SqliteError)) throw error;
+    onDoubt();
     findings.push({ kind: "damage", where: "gyre.db", what: error.message });
     return null;
-  }
-}
-
-/** Opens a stopped node's database read-only, and removes the files that even a read-only connection creates. */
-export async function readingOnly<T>(
-  { path, files, driver }: Pick<VerifyParts, "path" | "files" | "driver">,
-  run: (database: SqliteDatabase) => Promise<T>,
-): Promise<T> {
-  const file = `${path}/gyre.db`;
-  const made = ["-wal", "-shm"].filter((suffix) => !files.exists(file + suffix));
-  const database = driver.open(file, { readOnly: true });
-  try {
-    return await run(database);
-  } finally {
-    database.close();
-    for (const suffix of made) files.remove(file + suffix);
   }
 }
 

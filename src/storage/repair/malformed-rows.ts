@@ -16,6 +16,8 @@ const ROWS_MAX = 1000;
 type Connection = SqliteDatabase & { readonly number: number };
 
 interface MalformedRow {
+  readonly namespace: number;
+  readonly key: Uint8Array;
   /** The bytes that the usage counter includes for the row. */
   readonly bytes: number;
   /** A write to the row has failed, because updating the index requires parsing the row. */
@@ -25,6 +27,9 @@ interface MalformedRow {
 /**
  * Remembers rows that SQLite cannot parse because a column's length or type is corrupt. After reading one, SQLite
  * rejects all writes in that transaction. Remembering the row limits that to one transaction.
+ *
+ * A read that the disk fails causes the same error. So a remembered row is read again whenever no transaction is open,
+ * and is forgotten if that works.
  */
 export class MalformedRows {
   /** The open transaction has read damage, so a failed write does not imply that its target is damaged. */
@@ -33,6 +38,8 @@ export class MalformedRows {
   readonly #statements: Statements;
   readonly #large: LargeBodies;
   readonly #rows = new Map<string, MalformedRow>();
+  /** Rows that a caller may take for lost, although only a read has failed. At most ROWS_MAX, the newest. */
+  readonly #misjudged = new Set<string>();
   #spillingConnection: number | null = null;
 
   constructor(database: Connection, statements: Statements, large: LargeBodies) {
@@ -43,11 +50,46 @@ export class MalformedRows {
 
   /** Call before each transaction. One that may rebuild the index must spill from its beginning. */
   beforeTransaction(): void {
+    if (this.#rows.size > 0) this.#forgetReadable();
     this.hasReadDamage = false;
     const mayRebuild = this.#rows.size > 0 && [...this.#rows.values()].some((row) => row.isStuck);
     const wanted = mayRebuild ? this.#database.number : null;
     if (wanted !== this.#spillingConnection) setSpilling(this.#database, mayRebuild);
     this.#spillingConnection = wanted;
+  }
+
+  #forgetReadable(): void {
+    for (const [name, { namespace, key }] of this.#rows) {
+      if (!this.#isReadable(namespace, key)) continue;
+      this.#rows.delete(name);
+      this.#noteMisjudged(name);
+    }
+  }
+
+  #isReadable(namespace: number, key: Uint8Array): boolean {
+    try {
+      const row = this.#select(namespace, key);
+      return row !== undefined && !hasImpossibleValues(row);
+    } catch (error) {
+      if (error instanceof SqliteError) return false;
+      throw error;
+    }
+  }
+
+  #noteMisjudged(name: string): void {
+    const [oldest] = this.#misjudged;
+    if (oldest !== undefined && this.#misjudged.size >= ROWS_MAX) this.#misjudged.delete(oldest);
+    this.#misjudged.add(name);
+  }
+
+  /**
+   * Refuses the write of a caller that could not read the row, and so would replace or discard it unseen.
+   * @throws DamagedRowError if the row can be read now, and otherwise the SqliteError of that read.
+   */
+  beforeWrite(namespace: number, key: Uint8Array): void {
+    if (this.#misjudged.size === 0 || !this.#misjudged.delete(nameOf(namespace, key))) return;
+    this.read(() => this.#select(namespace, key));
+    throw new DamagedRowError("a read of the row that is to be replaced has failed");
   }
 
   /** The bytes counted for a malformed row; undefined for any other row. */
@@ -66,15 +108,37 @@ export class MalformedRows {
   }
 
   /** The row's columns, including a body stored in `large_body`. @throws SqliteError */
-  get(namespace: number, key: Uint8Array): SqlRow | undefined {
+  get(namespace: number, key: Uint8Array, isInTransaction: boolean): SqlRow | undefined {
     if (this.bytesOf(namespace, key) !== undefined) {
-      throw new SqliteError("corrupt", "the row is malformed");
+      if (isInTransaction || !this.#isReadable(namespace, key))
+        throw new SqliteError("corrupt", "the row is malformed");
+      this.#rows.delete(nameOf(namespace, key));
     }
+    let row: SqlRow | undefined;
     try {
-      const row = this.#statements.get.get(namespace, key);
-      return row === undefined ? undefined : this.#large.complete(row);
+      row = this.#select(namespace, key);
+    } catch (error) {
+      row = this.#selectAgain(namespace, key, error);
+    }
+    if (this.#misjudged.size > 0) this.#misjudged.delete(nameOf(namespace, key));
+    return row;
+  }
+
+  #select(namespace: number, key: Uint8Array): SqlRow | undefined {
+    const row = this.#statements.get.get(namespace, key);
+    return row === undefined ? undefined : this.#large.complete(row);
+  }
+
+  /** SQLite does not cache a failed read, so a single one costs no row. */
+  #selectAgain(namespace: number, key: Uint8Array, first: unknown): SqlRow | undefined {
+    try {
+      // After an I/O error SQLite may have rolled the transaction back, and the read would miss its rows.
+      if (!isDamage(first)) throw first;
+      this.hasReadDamage = true;
+      return this.#select(namespace, key);
     } catch (error) {
       if (isDamage(error)) this.#remember(namespace, key);
+      else this.#noteMisjudged(nameOf(namespace, key));
       throw error;
     }
   }
@@ -92,7 +156,7 @@ export class MalformedRows {
     if (known === undefined && !this.#isDamaged(namespace, key)) return null;
     this.hasReadDamage = true;
     const bytes = this.#rows.get(name)?.bytes ?? this.#countedBytes(namespace, key);
-    this.#rows.set(name, { bytes, isStuck: true });
+    this.#rows.set(name, { namespace, key, bytes, isStuck: true });
     return new DamagedRowError("the row that is to be replaced is damaged", { cause: error });
   }
 
@@ -121,10 +185,8 @@ export class MalformedRows {
       throw error;
     }
     try {
-      const row = this.get(namespace, key);
-      return (
-        row !== undefined && ["place", "sequence"].some((name) => !Number.isSafeInteger(row[name]))
-      );
+      const row = this.get(namespace, key, true);
+      return row !== undefined && hasImpossibleValues(row);
     } catch (error) {
       if (isDamage(error)) return true;
       throw error;
@@ -135,7 +197,7 @@ export class MalformedRows {
     this.hasReadDamage = true;
     if (this.#rows.size >= ROWS_MAX) return;
     const bytes = this.#countedBytes(namespace, key);
-    this.#rows.set(nameOf(namespace, key), { bytes, isStuck: false });
+    this.#rows.set(nameOf(namespace, key), { namespace, key, bytes, isStuck: false });
   }
 
   /** The head records the length of the values, unless it is corrupt itself. */
@@ -153,11 +215,15 @@ export class MalformedRows {
   }
 }
 
+function hasImpossibleValues(row: SqlRow): boolean {
+  return ["place", "sequence"].some((name) => !Number.isSafeInteger(row[name]));
+}
+
 function nameOf(namespace: number, key: Uint8Array): string {
   return `${namespace}/${bytesToHex(key)}`;
 }
 
-/** True if the file is corrupt, as opposed to a failure of the disk. */
+/** True if the file seems corrupt. SQLite reports a read that fails with EIO in the same way, so this is no proof. */
 export function isDamage(error: unknown): error is SqliteError {
   return (
     error instanceof SqliteError && (error.kind === "corrupt" || error.kind === "not-a-database")

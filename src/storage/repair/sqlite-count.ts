@@ -14,6 +14,16 @@ const ROW_FAULT = /^non-BLOB value in \w+\.(?:note|head|body)$/;
 /** No row depends on the pointer map, and copying the database rebuilds it (database-space.ts). */
 const POINTER_MAP_FAULT = /: (?:Bad ptr map entry|Failed to read ptrmap) key=/;
 
+/** How a check reports a page that the disk did not return. The faults that follow may be its consequences. */
+export const FAILED_READ_FAULT = /unable to get the page|failed to get page/;
+/** The same words stand for a failed read and for an invalid entry. */
+export const UNREAD_POINTER_MAP_FAULT = /Failed to read ptrmap/;
+
+/** A check could not read a page, and so says nothing about the database. */
+export class UnreadPageError extends Error {
+  override readonly name = "UnreadPageError";
+}
+
 /** `integrity_check` also compares each index with its table, which takes several times as long. */
 export type StructureCheck = "quick_check" | "integrity_check";
 
@@ -33,14 +43,23 @@ function faultsIn(database: SqliteDatabase, check: StructureCheck): string[] {
   );
 }
 
-/** Repairs `large_body`, and recounts the records and the side tables. Null if the structure is broken. */
+/**
+ * Repairs `large_body`, and recounts the records and the side tables. Null if the structure seems broken. A failed read
+ * can look the same, so an attempt that may have met one is repeated once. @throws UnreadPageError
+ */
 export function countIfSound(
   database: SqliteDatabase,
   side: SqliteSideTables,
   check: StructureCheck,
+  isRepeated = false,
 ): Recount | null {
+  const repeat = (): Recount | null => countIfSound(database, side, check, true);
   try {
     const faults = faultsIn(database, check);
+    const unread = faults.find((fault) => FAILED_READ_FAULT.test(fault));
+    if (unread !== undefined && isRepeated) throw new UnreadPageError(`a read failed: ${unread}`);
+    const mayBeUnread = faults.some((fault) => UNREAD_POINTER_MAP_FAULT.test(fault));
+    if (!isRepeated && (unread !== undefined || mayBeUnread)) return repeat();
     const others = faults.filter((fault) => !POINTER_MAP_FAULT.test(fault));
     if (faults.length >= FAULTS_MAX || !others.every((fault) => ROW_FAULT.test(fault))) return null;
     repairLargeBodies(database);
@@ -48,8 +67,8 @@ export function countIfSound(
     side.count();
     return { ...counted, isPointerMapDamaged: others.length < faults.length };
   } catch (error) {
-    if (isDamage(error)) return null;
-    throw error;
+    if (!isDamage(error)) throw error;
+    return isRepeated ? null : repeat();
   }
 }
 

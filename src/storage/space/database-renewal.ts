@@ -43,6 +43,8 @@ export class DatabaseRenewal {
   isHalted = false;
   /** Infinite after damage, which another copy would only find again. */
   #retryAtMs = Number.NEGATIVE_INFINITY;
+  /** A checkpoint of the old file has had an I/O error. */
+  #isLogInDoubt = false;
 
   constructor(
     database: RenewableDatabase,
@@ -87,7 +89,7 @@ export class DatabaseRenewal {
     try {
       return this.#step(rows, usedPages, onRenewed);
     } catch (error) {
-      if (!(error instanceof SqliteError)) throw error;
+      if (!(error instanceof SqliteError) || this.#isLogInDoubt) throw error;
       this.parts.logger.warn("database-not-renewed", { file: this.#path, reason: error.message });
       const isFinal = error.kind === "disordered" || isDamage(error);
       this.#retryAtMs = isFinal ? Number.POSITIVE_INFINITY : nowMs + RETRY_MS;
@@ -181,8 +183,8 @@ export class DatabaseRenewal {
     this.isHalted = false;
     endCopy(this.#database);
     const log = `${this.#path}-wal`;
+    this.#checkpoint(isWhole);
     if (isWhole) {
-      this.#database.exec("PRAGMA main.wal_checkpoint(TRUNCATE)");
       try {
         files.sync(this.#newPath);
         // A log that reappeared after a power cut would be applied to the new file.
@@ -201,6 +203,20 @@ export class DatabaseRenewal {
     if (isRenewed) logger.info("database-renewed", { file: this.#path });
     else if (isWhole) this.#retryAtMs = this.parts.clock.monotonicMs() + RETRY_MS;
     return isRenewed;
+  }
+
+  /**
+   * Closing the connection checkpoints too, but hides its errors. An I/O error may be a failed fsync of the log. The node
+   * must then stop, because another checkpoint would copy the lost frames. Other errors matter only if `isNeeded`.
+   */
+  #checkpoint(isNeeded: boolean): void {
+    try {
+      this.#database.exec("PRAGMA main.wal_checkpoint(TRUNCATE)");
+    } catch (error) {
+      if (!(error instanceof SqliteError)) throw error;
+      this.#isLogInDoubt = error.kind === "io";
+      if (this.#isLogInDoubt || isNeeded) throw error;
+    }
   }
 
   /** False if the old file keeps its name, as it may on a full disk. */

@@ -55,4 +55,9 @@ export class RenewableDatabase implements SqliteDatabase {
     this.#database.close();
     this.onClosed?.();
   }
+
+  abandon(): void {
+    this.#database.abandon();
+    this.onClosed?.();
+  }
 }

@@ -1,4 +1,5 @@
 import type { SyncedFile } from "../../env/files.ts";
+import { SqliteError } from "../../env/sqlite.ts";
 import type { RenewableDatabase } from "../space/renewable-database.ts";
 import type { SqliteDiskOptions } from "./sqlite-disk-options.ts";
 
@@ -54,14 +55,18 @@ export class LogSync {
     const commit = this.#newest;
     const synced = (error: unknown): void => {
       if (error === null && !this.#isClosed && commit > this.#reported) this.#report(commit);
-      done(error);
+      done(error === null ? null : syncError(error));
     };
     if (this.#file === null) void Promise.resolve(null).then(synced);
     else this.#file.sync(synced);
   }
 
   syncNow(): void {
-    this.#file?.syncNow();
+    try {
+      this.#file?.syncNow();
+    } catch (error) {
+      throw syncError(error);
+    }
     this.#report(this.#newest);
   }
 
@@ -97,4 +102,9 @@ export class LogSync {
     this.#reported = commit;
     this.#options.onCommit?.(commit, isFull);
   }
+}
+
+/** The same kind as when SQLite's own fsync fails. For any other, the node would write markers before it stops. */
+function syncError(cause: unknown): SqliteError {
+  return new SqliteError("io", cause instanceof Error ? cause.message : String(cause), { cause });
 }

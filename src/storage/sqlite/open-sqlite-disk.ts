@@ -26,7 +26,7 @@ export function openSqliteDisk(
       configureConnection(opened, options.durability);
       return opened;
     } catch (error) {
-      opened.close();
+      opened.abandon();
       throw error;
     }
   };
@@ -51,7 +51,7 @@ export function openSqliteDisk(
     const space = new DatabaseSpace(database, options.reserve, renewal);
     return new SqliteDisk(database, { ...options, path }, space, version, isComplete);
   } catch (error) {
-    database.close();
+    database.abandon();
     throw error;
   }
 }

@@ -136,7 +136,7 @@ export class SqliteDisk implements Disk {
 
   get(namespace: number, key: Uint8Array): DiskRow | undefined {
     const beganMs = this.#options.readAhead?.clock.monotonicMs() ?? 0;
-    const row = this.#malformed.get(namespace, key);
+    const row = this.#malformed.get(namespace, key, this.#inTransaction);
     this.pages?.times.noteStatement(
       beganMs,
       1,
@@ -153,6 +153,7 @@ export class SqliteDisk implements Disk {
 
   put(row: DiskRow, replacedBytes?: number | null): void {
     const { namespace, key, head } = row;
+    this.#malformed.beforeWrite(namespace, key);
     if (this.#malformed.bytesOf(namespace, key) !== undefined) {
       // An update would have to parse the old row.
       this.delete(namespace, key);
@@ -175,6 +176,7 @@ export class SqliteDisk implements Disk {
   }
 
   delete(namespace: number, key: Uint8Array): void {
+    this.#malformed.beforeWrite(namespace, key);
     try {
       const malformed = this.#malformed.bytesOf(namespace, key);
       const old = malformed ?? this.#rowBytes(namespace, key);
@@ -284,6 +286,7 @@ export class SqliteDisk implements Disk {
   /**
    * Checks a database that may have lost commits, or parts of them. If its structure is sound, recounts usage and
    * sequence and returns true. Reads the whole file. `commits` is the known commit count. REQUIRES no open transaction.
+   * @throws UnreadPageError
    */
   verify(commits = 0, check: StructureCheck = "quick_check"): boolean {
     const counted = countIfSound(this.#database, this.#side, check);
@@ -357,25 +360,32 @@ export class SqliteDisk implements Disk {
   close(): void {
     if (this.#closed) return;
     try {
-      if (this.#inTransaction) return;
-      this.#sync.use("usual");
-      this.#statements.begin.run();
-      this.#counter.writeClean(this.#meta.sum);
-      this.#statements.commit.run();
-      this.#database.exec("PRAGMA wal_checkpoint(TRUNCATE)");
+      if (!this.#inTransaction) this.#markClean();
     } catch (error) {
-      if (!(error instanceof SqliteError && error.kind === "full")) throw error;
-    } finally {
-      this.abandon();
+      if (!(error instanceof SqliteError && error.kind === "full")) {
+        this.abandon();
+        throw error;
+      }
     }
-  }
-
-  /** Closes the database without touching the clean-stop mark. Idempotent. */
-  abandon(): void {
-    if (this.#closed) return;
     this.#closed = true;
     this.#sync.close();
     this.#space.close();
+  }
+
+  #markClean(): void {
+    this.#sync.use("usual");
+    this.#statements.begin.run();
+    this.#counter.writeClean(this.#meta.sum);
+    this.#statements.commit.run();
+    this.#database.exec("PRAGMA wal_checkpoint(TRUNCATE)");
+  }
+
+  /** Closes as a crash would, without a clean-stop mark or a checkpoint. Idempotent. */
+  abandon(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#database.abandon();
+    this.#sync.close();
   }
 
   /** Null when there is no such row. */

@@ -105,6 +105,7 @@ function watchedDriver(watch: Watch): SqliteDriver {
     };
     return {
       backupTo: (to) => database.backupTo(to),
+      abandon: () => database.abandon(),
       exec: (sql) =>
         step(sql, () => database.exec(sql.replace(/synchronous=\w+/, "synchronous=OFF"))),
       prepare: (sql) => {
@@ -232,6 +233,8 @@ const SITUATIONS: Readonly<Record<string, (mode: Mode) => Situation | Promise<Si
     change(used(mode, "stopped", true), "gyre.db", (bytes) => flip(bytes, PROMISE)),
   "an emptied file": (mode) => change(used(mode, "killed"), "gyre.db", () => Buffer.alloc(0)),
   "a condemned file": (mode) =>
+    change(rotten(mode, true), "gyre.db.condemned", () => Buffer.from("broken")),
+  "a condemned file that is sound": (mode) =>
     change(used(mode, "killed"), "gyre.db.condemned", () => Buffer.from("broken")),
   "a restored backup": () => restored(false),
   "a restored cluster": () => restored(true),

@@ -222,7 +222,10 @@ describe("a database that is gone", () => {
     [
       "condemned while it ran",
       "found broken",
-      () => writeFileSync(file("gyre.db.condemned"), "malformed"),
+      () => {
+        writeFileSync(file("gyre.db.condemned"), "malformed");
+        writeFileSync(file("gyre.db"), readFileSync(file("gyre.db")).fill(0xaa, 8192));
+      },
     ],
   ];
   for (const [how, reason, lose] of losses) {
@@ -471,6 +474,7 @@ describe("a database that has lost its newest commits", () => {
           exec: (sql) => database.exec(sql),
           backupTo: (file) => database.backupTo(file),
           close: () => database.close(),
+          abandon: () => database.abandon(),
           prepare: (sql) => {
             const statement = database.prepare(sql);
             if (!sql.startsWith("INSERT OR REPLACE INTO meta")) return statement;

@@ -10,7 +10,7 @@ import type { Disk } from "../../../src/env/disk.ts";
 import { SqliteError } from "../../../src/env/sqlite.ts";
 import { openData } from "../../../src/offline/open-data.ts";
 import { RESTORED_MARK, RESTORED_META } from "../../../src/storage/contract/meta-names.ts";
-import { findDamage } from "../../../src/storage/directory/diagnosis.ts";
+import { checkDatabase } from "../../../src/storage/directory/database-check.ts";
 import { builtOnce } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -113,7 +113,7 @@ for (const driver of await sqliteDrivers()) {
     });
 
     test("the search for damage", () => {
-      findDamage({ path, files: createSystemFiles(driver), driver, hasher, onLongStep });
+      checkDatabase({ path, files: createSystemFiles(driver), driver, hasher, onLongStep });
       expect(steps).toEqual(["checking"]);
     });
 
@@ -234,9 +234,13 @@ for (const driver of await sqliteDrivers()) {
 
     test("stops the node if it was a new database, until the operator decides", () => {
       fill(path);
-      const breaks: Use = (_bench, disk) => disk.condemn("malformed");
-      run(breaks);
-      run(breaks);
+      for (let database = 0; database < 2; database++) {
+        run(({ write }, disk) => {
+          write("key-7", "key-7");
+          disk.condemn("malformed");
+        });
+        update("key-7", "sequence = sequence + 1");
+      }
       expect(() => run(nothing)).toThrow(/corrupts data.*remove .*gyre.db.last-exit/);
       rmSync(file("gyre.db.last-exit"));
       expect(run(nothing)).toMatchObject([{ event: "database-damaged" }]);

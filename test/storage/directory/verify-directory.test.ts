@@ -110,6 +110,7 @@ for (const driver of drivers) {
         exec: (sql) => database.exec(sql),
         backupTo: (to) => database.backupTo(to),
         close: () => database.close(),
+        abandon: () => database.abandon(),
         prepare: (sql) => {
           const statement = database.prepare(sql);
           const all = (...values: SqlValue[]): SqlRow[] => {
@@ -239,26 +240,25 @@ for (const driver of drivers) {
       expect(identity).not.toBeNull();
     });
 
-    test("finds a condemned database, though it looks sound, and says what the next start does", async () => {
+    test("says what the next start does with a condemned database, which is no damage by itself", async () => {
       make("stopped");
+      const marker = async () =>
+        (await verify()).findings.find(({ where }) => where === "gyre.db.condemned");
+      const said = (kind: string, text: string) => ({ kind, what: expect.stringContaining(text) });
       writeFileSync(file("gyre.db.condemned"), "database disk image is malformed");
-      const condemned = async () =>
-        (await verify()).findings.map(({ kind, where, what }) => [
-          kind,
-          where,
-          what.split(": ")[1],
-        ]);
-      expect(await condemned()).toEqual([
-        ["damage", "gyre.db.condemned", expect.stringContaining("the next start moves it aside")],
-      ]);
-      rmSync(file("gyre.db.condemned"));
+      expect(await marker()).toMatchObject(said("note", "keeps it if it is sound"));
+      const sound = readFileSync(file("gyre.db"));
+      const breakPages = (): void =>
+        writeFileSync(file("gyre.db"), readFileSync(file("gyre.db")).fill(0xaa, 8192));
+      breakPages();
+      expect(await marker()).toMatchObject(said("damage", "the next start moves it aside"));
+      writeFileSync(file("gyre.db"), sound);
       const directory = openTestDirectory(driver, path);
       directory.setOnlyCopy(true);
       directory.close();
       writeFileSync(file("gyre.db.condemned"), "database disk image is malformed");
-      expect(await condemned()).toEqual([
-        ["damage", "gyre.db.condemned", expect.stringContaining("the next start refuses it")],
-      ]);
+      breakPages();
+      expect(await marker()).toMatchObject(said("damage", "the next start refuses it"));
     });
 
     test("finds the mark of a damaged key, but only notes what a start has moved aside", async () => {

@@ -10,7 +10,7 @@ import { encodeHead } from "../../../src/core/records/record-codec.ts";
 import type { BackgroundSync } from "../../../src/env/disk.ts";
 import type { Files, SyncedFile } from "../../../src/env/files.ts";
 import { HAS_PARTITION_KEYS_META } from "../../../src/env/meta-store.ts";
-import type { SqliteDatabase } from "../../../src/env/sqlite.ts";
+import { type SqliteDatabase, SqliteError } from "../../../src/env/sqlite.ts";
 import { beginCopy, DatabaseCopy } from "../../../src/storage/space/database-copy.ts";
 import { openSqliteDisk } from "../../../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../../../src/storage/sqlite/sqlite-disk.ts";
@@ -286,6 +286,25 @@ test.each(["sync", "rename"] as const)(
     while (disk.tidy(100)) await DONE;
     expect(events().at(-1)).toBe("database-renewed");
     expectWhole();
+  },
+);
+
+// The renewal logged the error and closed the connection, whose checkpoint copied the frames that the fsync had lost.
+test.each(["complete", "discarded"])(
+  "an I/O error in the checkpoint after a %s copy is left to stop the node",
+  async (copy) => {
+    if (copy === "discarded") synced = () => Promise.reject(new Error("another fault"));
+    const old = connection;
+    const exec = old.exec.bind(old);
+    old.exec = (sql) => {
+      if (sql.includes("wal_checkpoint")) throw new SqliteError("io", "injected");
+      exec(sql);
+    };
+    const renew = async (): Promise<void> => {
+      while (disk.tidy(100)) await DONE;
+    };
+    await expect(renew()).rejects.toThrow("injected");
+    expect(connection).toBe(old);
   },
 );
 

@@ -53,6 +53,7 @@ const crowdedDriver: SqliteDriver = {
       exec: (sql) => database.exec(sql),
       backupTo: (to, before) => database.backupTo(to, before),
       close: () => database.close(),
+      abandon: () => database.abandon(),
     };
   },
 };

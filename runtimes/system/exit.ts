@@ -1,0 +1,40 @@
+/** Ends a process that may have a database open, without letting the runtime write to it. */
+import process from "node:process";
+import { PATH_REPLACED } from "../../src/env/env.ts";
+
+/** EX_SOFTWARE of sysexits.h. */
+const FAIL_STOP_EXIT_CODE = 70;
+
+/**
+ * One function for each open database that the runtime would checkpoint when the process exits. It takes the file away
+ * from SQLite, and returns false if it cannot. Only Bun needs them: `process.exit` of Node and Deno closes no database.
+ */
+export const detachBeforeExit = new Set<() => boolean>();
+
+/** `process.exit`, except that a database which is still open stays as a crash would leave it. */
+export function exitWithoutWrites(code: number): never {
+  if ([...detachBeforeExit].every((detach) => detach())) process.exit(code);
+  signalSelf("SIGKILL");
+  // The last resort, because it may write a core dump.
+  process.abort();
+}
+
+/**
+ * Ends the process after a fail-stop. A signal is the most abrupt way. But the kernel drops the signals that process 1
+ * of a container sends to itself (pid_namespaces(7)), and Deno may lack the permission to send one.
+ */
+export function endAbruptly(cause: unknown): never {
+  // This signal tells deploy/gyre.service not to restart the node.
+  if (cause === PATH_REPLACED && process.platform === "linux") signalSelf("SIGALRM");
+  signalSelf("SIGKILL");
+  process.removeAllListeners("exit");
+  exitWithoutWrites(FAIL_STOP_EXIT_CODE);
+}
+
+function signalSelf(signal: "SIGALRM" | "SIGKILL"): void {
+  try {
+    process.kill(process.pid, signal);
+  } catch {
+    // The caller tries the next way.
+  }
+}
