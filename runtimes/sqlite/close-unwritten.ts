@@ -26,6 +26,15 @@ export function fileIdOf(path: string): FileId | undefined {
   }
 }
 
+/** An ordinary close then has nothing to copy, and only removes the empty file. False if the disk does not say. */
+export function isLogEmpty(path: string): boolean {
+  try {
+    return statSync(`${path}-wal`).size === 0;
+  } catch {
+    return false;
+  }
+}
+
 /** Returns false, without calling `close`, if that might checkpoint. `opened` is the file that the connection has. */
 export function closeUnwritten(path: string, opened: FileId, close: () => void): boolean {
   let isRenamed = false;
@@ -34,7 +43,7 @@ export function closeUnwritten(path: string, opened: FileId, close: () => void):
     if (found?.ino === opened.ino) {
       // SQLite compares only the inode numbers, so it would take another disk's database and log for its own.
       if (found.dev !== opened.dev) return false;
-      isRenamed = (statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 1) > 0;
+      isRenamed = !isLogEmpty(path);
       if (isRenamed) renameSync(path, path + CLOSING_SUFFIX);
     }
   } catch {

@@ -6,6 +6,7 @@ import { createDriver, type LibraryDatabase } from "./sqlite-connection.ts";
 
 /** Closes the descriptor of a connection's database file. SQLite has had it since 3.48; that of macOS may be older. */
 const SQLITE_FCNTL_NULL_IO = 43;
+const SQLITE_FCNTL_PERSIST_WAL = 10;
 const SQLITE_OK = 0;
 
 /** The driver on Bun. It has no incremental backup. */
@@ -22,7 +23,16 @@ export function loadBunSqlite(): Promise<SqliteDriver> {
 function wrap(database: Database, canWrite: boolean): LibraryDatabase {
   // A statement that is left open would keep the file open, and locked, until it is garbage-collected.
   const statements: Statement[] = [];
-  const detach = (): boolean => database.fileControl(SQLITE_FCNTL_NULL_IO, 0) === SQLITE_OK;
+  const detach = (): boolean => {
+    try {
+      // With nothing left to copy, a close would still remove or truncate the log.
+      database.run("PRAGMA journal_size_limit=-1");
+      database.fileControl(SQLITE_FCNTL_PERSIST_WAL, 1);
+      return database.fileControl(SQLITE_FCNTL_NULL_IO, 0) === SQLITE_OK;
+    } catch {
+      return false;
+    }
+  };
   if (canWrite) detachBeforeExit.add(detach);
   return {
     detach,

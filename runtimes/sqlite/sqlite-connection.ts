@@ -9,7 +9,7 @@ import {
   type SqlValue,
 } from "../../src/env/sqlite.ts";
 import { hasSpaceBeside, lacksInodesFor } from "../system/free-space.ts";
-import { closeUnwritten, type FileId, fileIdOf } from "./close-unwritten.ts";
+import { closeUnwritten, type FileId, fileIdOf, isLogEmpty } from "./close-unwritten.ts";
 import { toSqliteError } from "./sqlite-errors.ts";
 
 /** Common to all three libraries. For a missing row one returns null, the others undefined. */
@@ -127,9 +127,14 @@ class SqliteConnection implements SqliteDatabase {
     if (!openConnections.has(this)) return;
     this.#shared.isAbandoned = true;
     stuckConnections.delete(this);
-    if (this.#file === undefined || this.#database.detach?.() === true) this.#close();
+    if (this.#file === undefined || this.#detach()) this.#close();
     else if (!closeUnwritten(this.#path, this.#file, () => this.#close()))
       stuckConnections.add(this);
+  }
+
+  #detach(): boolean {
+    const { detach } = this.#database;
+    return detach !== undefined && !isLogEmpty(this.#path) && detach();
   }
 
   #close(): void {

@@ -87,6 +87,14 @@ for (const driver of await sqliteDrivers()) {
       next.close();
     });
 
+    test("keeps a log that has been checkpointed", () => {
+      const database = openWithCommit(driver);
+      database.prepare("PRAGMA wal_checkpoint").all();
+      const before = contentsOf(temporary.path);
+      database.abandon();
+      expect(contentsOf(temporary.path)).toEqual(before);
+    });
+
     test("writes nothing if it cannot be renamed, and is closed by the next open", () => {
       const database = openWithCommit(driver);
       mkdirSync(`${file}.closing`);
