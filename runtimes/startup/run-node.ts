@@ -104,12 +104,8 @@ export async function runNode(
     const tls =
       config.peerTls && (await PeerTls.open(config.peerTls, env, { crypto: env.crypto, secrets }));
     const transport = createNetTransport({ responseBytesMax: peerBytesMax, tls, logger });
-    const closeTransport = (): void => {
-      tls?.close();
-      transport.close();
-    };
     // Closed last, because the node calls its peers until it has stopped.
-    opened.unshift({ stop: closeTransport });
+    opened.unshift({ stop: () => closeTransport(transport, tls) });
     world.onData?.(data.abandon);
     await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
     const node = createNode({
@@ -157,6 +153,11 @@ export async function runNode(
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
     throw error;
   }
+}
+
+function closeTransport(transport: { close(): void }, tls: PeerTls | null): void {
+  tls?.close();
+  transport.close();
 }
 
 function dataOptions({ node, readAhead, backupDirectory }: ServeConfig, path: string) {
