@@ -3,9 +3,9 @@
  * the log may read as whatever the disk held before. A checkpoint copies them over good pages without looking at their
  * checksums, and then deletes the log. Recovery at the next start does look, and stops at the last good commit.
  *
- * No driver offers SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE. But SQLite also skips the checkpoint if the path no longer leads to
- * the inode that it has open. So the database has another name for the moment of the close. If the process dies in that
- * moment, whoever locks the directory next renames it back (src/storage/directory/directory-lock.ts).
+ * No driver offers SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE. But SQLite also skips the checkpoint if the path no longer leads
+ * to the inode that it has open. So the database has another name for the moment of the close. If the process dies in
+ * that moment, whoever locks the directory next renames it back (src/storage/directory/directory-lock.ts).
  */
 import { renameSync, statSync } from "node:fs";
 import { CLOSING_SUFFIX } from "../../src/env/sqlite.ts";

@@ -101,7 +101,10 @@ export function createSystemFiles(driver: SqliteDriver): Files {
   });
 }
 
-/** Makes every operation throw OpenFilesError when no file descriptor is left, and name a denied user or a lack of inodes. */
+/**
+ * Makes every operation throw OpenFilesError when no file descriptor is left. Other errors name the user who is denied,
+ * or a lack of inodes.
+ */
 function withNamedErrors(files: Files): Files {
   const rethrow = (error: unknown, [path]: unknown[]): never => {
     if (error instanceof Error && codeOf(error) === "EACCES") error.message += userSuffix();

@@ -1,6 +1,6 @@
 /**
- * Decides whether a closed database is damaged. Nothing else may: a bug or a lack of memory can cause the same errors as
- * damage, on all owners at once, and SQLite reports a read that fails with EIO as "database disk image is malformed".
+ * Decides whether a closed database is damaged. Nothing else may: a bug or a lack of memory can cause the same errors
+ * as damage, on all owners at once, and SQLite reports a read that fails with EIO as corruption.
  *
  * So an error proves little, even here. Proof is a fault in bytes that were read: a wrong checksum, or a finding of
  * SQLite's integrity check. Some damage only ever shows as an error, however, such as a broken first page. An error

@@ -83,18 +83,20 @@ export class MalformedRows {
   }
 
   /**
-   * Refuses the write of a caller that could not read the row, and so would replace or discard it unseen.
+   * As `#bytesOf`, for a write. Refuses a caller that could not read the row, and would replace or discard it unseen.
    * @throws DamagedRowError if the row can be read now, and otherwise the SqliteError of that read.
    */
-  beforeWrite(namespace: number, key: Uint8Array): void {
-    if (this.#misjudged.size === 0 || !this.#misjudged.delete(nameOf(namespace, key))) return;
-    this.read(() => this.#select(namespace, key));
-    throw new DamagedRowError("a read of the row that is to be replaced has failed");
+  bytesToReplace(namespace: number, key: Uint8Array): number | undefined {
+    if (this.#misjudged.size > 0 && this.#misjudged.delete(nameOf(namespace, key))) {
+      this.read(() => this.#select(namespace, key));
+      throw new DamagedRowError("a read of the row that is to be replaced has failed");
+    }
+    return this.#rows.size === 0 ? undefined : this.#bytesOf(namespace, key);
   }
 
   /** The bytes counted for a malformed row; undefined for any other row. */
-  bytesOf(namespace: number, key: Uint8Array): number | undefined {
-    return this.#rows.size === 0 ? undefined : this.#rows.get(nameOf(namespace, key))?.bytes;
+  #bytesOf(namespace: number, key: Uint8Array): number | undefined {
+    return this.#rows.get(nameOf(namespace, key))?.bytes;
   }
 
   /** Calls `run`, and records whether it hit damage. @throws SqliteError */
@@ -109,7 +111,7 @@ export class MalformedRows {
 
   /** The row's columns, including a body stored in `large_body`. @throws SqliteError */
   get(namespace: number, key: Uint8Array, isInTransaction: boolean): SqlRow | undefined {
-    if (this.bytesOf(namespace, key) !== undefined) {
+    if (this.#rows.size > 0 && this.#bytesOf(namespace, key) !== undefined) {
       if (isInTransaction || !this.#isReadable(namespace, key))
         throw new SqliteError("corrupt", "the row is malformed");
       this.#rows.delete(nameOf(namespace, key));

@@ -206,8 +206,8 @@ export class DatabaseRenewal {
   }
 
   /**
-   * Closing the connection checkpoints too, but hides its errors. An I/O error may be a failed fsync of the log. The node
-   * must then stop, because another checkpoint would copy the lost frames. Other errors matter only if `isNeeded`.
+   * Closing the connection checkpoints too, but hides its errors. An I/O error may be a failed fsync of the log. The
+   * node must then stop, or another checkpoint would copy the lost frames. Other errors matter only if `isNeeded`.
    */
   #checkpoint(isNeeded: boolean): void {
     try {

@@ -153,8 +153,7 @@ export class SqliteDisk implements Disk {
 
   put(row: DiskRow, replacedBytes?: number | null): void {
     const { namespace, key, head } = row;
-    this.#malformed.beforeWrite(namespace, key);
-    if (this.#malformed.bytesOf(namespace, key) !== undefined) {
+    if (this.#malformed.bytesToReplace(namespace, key) !== undefined) {
       // An update would have to parse the old row.
       this.delete(namespace, key);
       replacedBytes = null;
@@ -176,9 +175,8 @@ export class SqliteDisk implements Disk {
   }
 
   delete(namespace: number, key: Uint8Array): void {
-    this.#malformed.beforeWrite(namespace, key);
+    const malformed = this.#malformed.bytesToReplace(namespace, key);
     try {
-      const malformed = this.#malformed.bytesOf(namespace, key);
       const old = malformed ?? this.#rowBytes(namespace, key);
       if (old === null) return;
       // A malformed row's large body cannot be located, so it stays.
