@@ -410,6 +410,7 @@ function createService(
     requestTimeoutMs: config.requestTimeoutMs,
     limitUnits: config.limitUnits,
     receiptLifeMs: config.receipts?.lifeMs,
+    sessionEntriesMax: config.sessionEntriesMax,
     signals: admissionSignals(base, store, plane),
     confirmedWallMs: () => cluster.clocks.confirmedWallMs(),
     nowForStartMs: (seen) => plane.replication.clock.nowForStartMs(seen),

@@ -41,6 +41,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly freesAfterMs?: number;
   /** Larger contexts are compacted: CONTEXT_ENTRIES_COMPACT unless given. Only the simulator lowers it. */
   readonly contextEntriesMax?: number;
+  /** Lowers SESSION_ENTRIES_MAX, so that the few keys of a simulated world overflow a session. */
+  readonly sessionEntriesMax?: number;
   /** Lowers REAP_ROUND_KEYS, so that the rounds of a small simulated world overlap. */
   readonly reapRoundKeys?: number;
   /** For the ledgers of atomic keys: RECEIPT_LIMITS unless given. Only the simulator lowers them. */

@@ -18,8 +18,10 @@ import { isMissedQuorum, withGaps, withOutdated } from "./get/gap-failure.ts";
 import { readHere } from "./get/read-here.ts";
 import { listKeys } from "./list/list.ts";
 import { READ_AHEAD_SHARE } from "./messages/travel-time.ts";
+import { withEvictedWrites } from "./put/evicted-condition.ts";
 import { forwardPut } from "./put/forward.ts";
 import type { Replication } from "./replica/context.ts";
+import { isConditional } from "./replica/precondition.ts";
 import type {
   BulkWork,
   ChangeOutcome,
@@ -208,7 +210,11 @@ export class Coordinator implements ReplicatedStore {
     if (request.namespace.kind === "counters" && request.addBy === undefined) {
       return deleteCounter(this.#pathOf(request), request);
     }
-    const { r, putPath } = this.#pathOf(request);
+    const { r, putPath, reader } = this.#pathOf(request);
+    if (request.session?.evicted !== undefined && isConditional(request)) {
+      const prepared = withEvictedWrites(r, reader, request, request.session);
+      return prepared.then((put) => ("status" in put ? put : this.#put(put)));
+    }
     const plan = putPath.plan(request);
     if ("status" in plan) return plan;
     const { reads } = plan.route.owners;

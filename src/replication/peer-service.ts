@@ -21,6 +21,7 @@ import type { Coordinator } from "./coordinator.ts";
 import { type DataGuard, notOwner } from "./data-guard.ts";
 import { fallbackRead, localRead } from "./get/local-read.ts";
 import { handleReadSlice, READ_SLICE } from "./get/read-slice-message.ts";
+import { localStrays } from "./get/stray-writes.ts";
 import { HELD } from "./handoff/held.ts";
 import { scanLocal } from "./list/scan-local.ts";
 import {
@@ -43,6 +44,7 @@ import {
   outdatedDatabase,
   tooOld,
 } from "./messages/refusals.ts";
+import { STRAYS } from "./messages/stray-message.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import { diskFull } from "./put/put-outcomes.ts";
 import { handleWriteSlice, WRITE_SLICE } from "./put/write-slice-message.ts";
@@ -104,6 +106,7 @@ export class PeerService {
       ...new AtomicService(r, this.#coordinator.atomic, guard).handlers(),
       guard.serveEncoded(HINT, (message, context) => this.#keep(message, context)),
       guard.serve(HINTS, ({ key }) => r.hints.targets(key)),
+      guard.serve(STRAYS, ({ key }) => localStrays(r, key)),
       guard.serve(HELD, ({ key, record }) => {
         const { owners } = guard.owner(key);
         return {

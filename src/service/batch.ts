@@ -166,6 +166,7 @@ class BatchRun<Result> {
   #responseBytes = 0;
   /** The gets that have returned. */
   #reads = 0;
+  #operations = 0;
   #isBulk = false;
   #skippedResult: Result | undefined;
   /** Includes the operations that have ended. */
@@ -194,6 +195,7 @@ class BatchRun<Result> {
       return ended;
     };
     const start = this.#batch.view.entry.kind === undefined ? startNow : startInOrder;
+    this.#operations = operations.length;
     this.#isBulk = operations.length > BATCH_UNSLICED_OPS_MAX;
     if (this.#isBulk) {
       const { client, caller } = this.#batch;
@@ -274,7 +276,13 @@ class BatchRun<Result> {
 
   async #get(target: KeyTarget): Promise<Result> {
     if (this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
-    const request = keyRequest(target, this.#batch.reads, this.#timeLeftMs(), this.#isBulk);
+    const request = keyRequest(
+      target,
+      this.#batch.reads,
+      this.#timeLeftMs(),
+      this.#isBulk,
+      this.#operations,
+    );
     const found = await this.#parts.store.get(request);
     this.#reads++;
     if (found.status === "ok" && found.chosen.length > 0) this.#charge(found);

@@ -28,6 +28,8 @@ export interface ServiceDeps {
   readonly limitUnits?: (() => number) | undefined;
   /** Replaces RECEIPT_LIFE_MS. */
   readonly receiptLifeMs?: number | undefined;
+  /** Replaces SESSION_ENTRIES_MAX. */
+  readonly sessionEntriesMax?: number | undefined;
   readonly staleCacheBytes: number;
   /** This node's wall clock; null until it is known to be close to the clocks of its peers. */
   readonly confirmedWallMs: () => number | null;

@@ -21,6 +21,7 @@ import type { ServiceParts } from "./parts.ts";
 import { atomicConditionsHold } from "./quota.ts";
 import { quotaWasExceeded, type Refusal, refusalOfFailure } from "./refusal.ts";
 import type { Sealer } from "./sealer.ts";
+import { holdersOfWrite, isRingStill } from "./session-holders.ts";
 import type { KeyTarget } from "./targets.ts";
 
 /** The revision in the context of an atomic key that has no value, for whatever reason. */
@@ -80,13 +81,14 @@ export function readOutcome(
   const confirmedMs = parts.confirmedWallMs();
   const expiryNowMs =
     confirmedMs === null ? 0 : Math.min(parts.nowForExpiryMs(), confirmedMs + CLOCK_AHEAD_MAX_MS);
-  const session = afterRead(before, target.key.hash, found.record, nowMs, expiryNowMs);
+  const { record, holders } = found;
+  const session = afterRead(before, target.key.hash, record, nowMs, expiryNowMs, holders);
   return { kind: "read", target, found, session };
 }
 
 /** Every put and delete must end here before its client gets a response: this evicts its key from the stale cache. */
 export function writeOutcome(
-  { audit, sealer, staleCache }: ServiceParts,
+  { audit, membership, sealer, staleCache }: ServiceParts,
   target: KeyTarget,
   before: Session | null,
   request: PutRequest,
@@ -101,14 +103,16 @@ export function writeOutcome(
     return { kind: "written", target, deleted, done, session: before };
   }
   const context = done.context?.entries ?? null;
-  const written = { dot: done.dot, stamp: done.stamp, deleted, expiresAtMs, context };
+  const isStill = isRingStill(membership.layout()?.document, before);
+  const holders = holdersOfWrite(request.consistency, done.acks, isStill);
+  const written = { dot: done.dot, stamp: done.stamp, deleted, expiresAtMs, context, holders };
   const session = afterWrite(before, target.key.hash, written, sealer.sessionNowMs());
   return { kind: "written", target, deleted, done, session };
 }
 
 /** As `writeOutcome`, for an add, a touch or a take. */
 export function changeOutcome(
-  { audit, sealer, staleCache }: ServiceParts,
+  { audit, membership, sealer, staleCache }: ServiceParts,
   target: KeyTarget,
   before: Session | null,
   request: ChangeRequest,
@@ -117,7 +121,10 @@ export function changeOutcome(
   staleCache.evict(target.key);
   if (target.settings.auditWrites) auditWrite(audit, target, done);
   if (before !== null && done.status === "added" && done.share !== undefined) {
-    const written = { ...done.share, deleted: false, expiresAtMs: done.expiresAtMs, context: null };
+    const isStill = isRingStill(membership.layout()?.document, before);
+    const holders = holdersOfWrite(request.consistency, done.acks, isStill);
+    const { share, expiresAtMs } = done;
+    const written = { ...share, deleted: false, expiresAtMs, context: null, holders };
     const session = afterWrite(before, target.key.hash, written, sealer.sessionNowMs());
     return { kind: "changed", target, done, session };
   }

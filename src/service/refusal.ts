@@ -263,7 +263,7 @@ export function refusalOfFailure(
     case "session-not-reached":
       return new Refusal(
         "session_not_reached",
-        "The session has seen a newer version than the responding replicas hold. Nothing was done; retry, or omit the session to accept their version",
+        "The responding replicas lack a version that the session has seen, or are too few to rule that out. Nothing was done; retry, or start a new session to accept their version",
         { acks: failure.acks },
       );
     case "not-formed":

@@ -20,7 +20,7 @@ import {
 import type { ActorId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import type { KeyRange } from "../core/base/key-range.ts";
-import { SESSION_BYTES_MAX, TOKEN_BYTES_MAX, TOKEN_ENTRIES_MAX } from "../core/base/limits.ts";
+import { TOKEN_BYTES_MAX, TOKEN_ENTRIES_MAX } from "../core/base/limits.ts";
 import { orNull } from "../core/base/or-null.ts";
 import { Memo } from "../core/collections/memo.ts";
 import { ByteReader } from "../core/encoding/byte-reader.ts";
@@ -135,8 +135,7 @@ export class Sealer {
   }
 
   ofSession(session: Session): string {
-    const bytesMax = SESSION_BYTES_MAX - HEAD_BYTES - MAC_BYTES;
-    return this.#seal("session", NO_BINDING, encodeSession(session, this.#sessionTime(), bytesMax));
+    return this.#seal("session", NO_BINDING, encodeSession(session, this.#sessionTime()));
   }
 
   /** A session from an earlier day counts as new. @throws Refusal invalid_session unless this cluster issued it. */

@@ -3,10 +3,10 @@
 import type { NamespaceSettings } from "../cluster/settings/namespace-settings.ts";
 import { type Key, makeKey } from "../core/base/key.ts";
 import { parseNamespaceName } from "../core/base/key-rules.ts";
-import { COPIES_MAX, STALE_SECONDS_MAX } from "../core/base/limits.ts";
+import { COPIES_MAX, SESSION_ENTRIES_MAX, STALE_SECONDS_MAX } from "../core/base/limits.ts";
 import type { Consistency, ConsistencyLevel } from "../core/layout/consistency.ts";
-import type { NamespaceEntry } from "../core/layout/layout.ts";
-import { demandOf, NEW_SESSION, type Session } from "../core/records/session.ts";
+import { movedOf, type NamespaceEntry } from "../core/layout/layout.ts";
+import { demandOf, NEW_SESSION, resumed, type Session } from "../core/records/session.ts";
 import { within } from "../env/worker.ts";
 import type { GetRequest, PutRequest } from "../replication/replica/requests.ts";
 import type { Running } from "./entry.ts";
@@ -29,10 +29,13 @@ export interface KeyTarget extends NamespaceView {
 }
 
 /** @throws Refusal */
-export function sessionOf({ sealer }: ServiceParts, input: NamespaceInput): Session | null {
+export function sessionOf(parts: ServiceParts, input: NamespaceInput): Session | null {
   const text = input.session ?? null;
   if (text === null) return null;
-  return text === "new" ? NEW_SESSION : sealer.readSession(text);
+  const session = text === "new" ? NEW_SESSION : parts.sealer.readSession(text);
+  const layout = parts.membership.layout();
+  const moved = layout === undefined ? 0 : movedOf(layout.document);
+  return resumed(session, moved, parts.sessionEntriesMax ?? SESSION_ENTRIES_MAX);
 }
 
 /** Resolves a single key. Returns a promise only for an unknown namespace. @throws Refusal */
@@ -171,14 +174,15 @@ export function staleSecondsOf(options: Options | null | undefined): number | nu
   throw invalid(`Cannot take stale=${seconds}: want seconds from 0 to ${STALE_SECONDS_MAX}`);
 }
 
-/** The request for a get, and the common part of a write. */
+/** The request for a get, and the common part of a write. `operations`: the size of its batch. */
 export function keyRequest(
   target: KeyTarget,
   terms: Terms,
   timeoutMs: number,
   isBulk = false,
+  operations = 1,
 ): GetRequest {
-  const { key } = target;
+  const { key, operation } = target;
   // Atomic keys are linearizable, which implies every session guarantee.
   const session = target.entry.kind === "atomic" ? null : target.session;
   return {
@@ -188,7 +192,10 @@ export function keyRequest(
     sloppy: terms.sloppy,
     conflict: terms.conflict,
     timeoutMs,
-    session: session === null ? null : demandOf(session, key.hash),
+    session:
+      session === null
+        ? null
+        : demandOf(session, key.hash, operation.kind === "get" ? operations : 0),
     isBulk,
   };
 }

@@ -114,14 +114,21 @@ describe("a session", () => {
   const hash = { hi: 0x01020304, lo: 0x05060708 };
   const seen = siblingOf(dotOf(1, 0, 7), { stamp: 5 });
   const now = () => sealer.sessionNowMs();
-  const session = () => afterWrite(NEW_SESSION, hash, { ...seen, context: null }, now());
+  const session = () =>
+    afterWrite(NEW_SESSION, hash, { ...seen, context: null, holders: "majority" }, now());
 
   test("has the bytes of the worked example in docs/internals/protocol/tokens.md", () => {
     const token = sealer.ofSession(session());
     expect(token).toBe(
-      "AduJh86nu4DQ6ra3MwUBAQEBAQEBAQEBAQEBAQEBAQEBAgMEBQYHCAAAAQAAB6HYNO5G3hyQLF5HfdWeRp4",
+      "AduJh86nu4DQ6ra3MwUBAQEBAQEBAQEBAQEBAQEBAQJneXJlAAAAAgAAAAECAwQFBgcIAAABAAAHQrznIjeCTJhuuLJjmNvUyg",
     );
     expect(readFileSync("docs/internals/protocol/tokens.md", "utf8")).toContain(`\n    ${token}\n`);
+  });
+
+  test("of 0.5.0 has no markers, and its entries are not taken to be on a majority", () => {
+    const token =
+      "AduJh86nu4DQ6ra3MwUBAQEBAQEBAQEBAQEBAQEBAQEBAgMEBQYHCAAAAQAAB6HYNO5G3hyQLF5HfdWeRp4";
+    expect(sealer.readSession(token).entries).toMatchObject([{ hash, holders: "owner" }]);
   });
 
   test("comes back as what it has seen, and fits a header when it is full", () => {

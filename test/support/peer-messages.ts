@@ -39,6 +39,7 @@ import { HELD } from "../../src/replication/handoff/held.ts";
 import { READ, SCAN, WRITE } from "../../src/replication/messages/data-messages.ts";
 import { FORWARD } from "../../src/replication/messages/forward-message.ts";
 import { HINT, HINTS } from "../../src/replication/messages/hint-messages.ts";
+import { STRAYS } from "../../src/replication/messages/stray-message.ts";
 import { WRITE_SLICE } from "../../src/replication/put/write-slice-message.ts";
 import { FREE_ASK, FREE_DO } from "../../src/replication/reaping/free-messages.ts";
 import { HORIZONS, REAP_ASK, REAP_DO } from "../../src/replication/reaping/reap-messages.ts";
@@ -62,6 +63,7 @@ export const MESSAGES = kindsOnly({
   scan: SCAN,
   hint: HINT,
   hints: HINTS,
+  strays: STRAYS,
   held: HELD,
   piece: PIECE,
   introduce: INTRODUCE,

@@ -222,9 +222,12 @@ export const TOUCHED_SLOTS = 2 ** 20;
 export const TOKEN_ENTRIES_MAX = 256;
 /** Bytes of a decoded sealed context: servers accept header lines of this size. Larger: 422. */
 export const TOKEN_BYTES_MAX = 8 * KIB;
-/** Entries of a session. A key with siblings can take several. More: the least recently used entry is evicted. */
-export const SESSION_ENTRIES_MAX = 64;
-/** Bytes of a decoded session: 8 KiB as text, half of what servers accept as headers. More: LRU eviction. */
+/**
+ * Entries of a session. A key with siblings can take several. More: one is evicted, and gets of its key read wider.
+ * With its three markers a token stays below the 64 entries that 0.5.0 accepts.
+ */
+export const SESSION_ENTRIES_MAX = 60;
+/** Bytes of a decoded session: 8 KiB as text, half of what servers accept as headers. More: entries are evicted. */
 export const SESSION_BYTES_MAX = 6 * KIB;
 /** How long a session tracks an unused key. Far below the tombstone grace period. */
 export const SESSION_LIFE_MS = 3_600_000;

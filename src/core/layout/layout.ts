@@ -105,6 +105,11 @@ export interface LayoutDocument {
   readonly change: Rebalance | null;
 }
 
+/** The version under which shards last moved; 0 if none ever has. */
+export function movedOf({ change }: LayoutDocument): number {
+  return change?.moved ?? 0;
+}
+
 /** The replication factor (Dynamo's N): the number of copies that a policy requires. */
 export function replicationFactor(policy: PlacementPolicy): number {
   if ("n" in policy) return policy.n;

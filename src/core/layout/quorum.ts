@@ -135,6 +135,10 @@ export class QuorumTally {
     return this.#responder(node)?.state === "open";
   }
 
+  hasAcked(node: NodeId): boolean {
+    return this.#responder(node)?.state === "acked";
+  }
+
   counts(): AckCounts {
     return {
       primary: this.#primary,
@@ -222,6 +226,10 @@ export class WriteTally {
 
   isOpen(node: NodeId): boolean {
     return this.#sets.some((set) => set.isOpen(node));
+  }
+
+  hasAcked(node: NodeId): boolean {
+    return this.#sets.some((set) => set.hasAcked(node));
   }
 
   /** Each node counts once, even if it is in several sets. */

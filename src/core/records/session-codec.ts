@@ -2,11 +2,17 @@
  * Encodes a session as the payload of the Gyre-Session header (grammar and example in
  * docs/internals/protocol/tokens.md). Each actor is written once, because a session's keys mostly share a few
  * coordinators.
+ *
+ * Versions up to 0.5.0 refuse any byte after the entries, and know neither holders nor evictions. Both are therefore
+ * written as entries, which those versions pass on unchanged. The entries are grouped by their holders, and each group
+ * begins with a marker: an entry with a reserved hash, whose dots hold the group's filter of evicted keys. The order of
+ * the groups suits what those versions do to a token. They add entries at the front, where an entry is not taken to be
+ * on a majority. They evict from the end, and so drop only what a majority holds while that group's marker is left.
  */
 
 import { byteString } from "../base/bytes.ts";
 import type { ActorId } from "../base/ids.ts";
-import { EPOCH_MAX, SESSION_ENTRIES_MAX, SESSION_LIFE_MS, STAMP_MAX } from "../base/limits.ts";
+import { EPOCH_MAX, SESSION_BYTES_MAX, SESSION_LIFE_MS, STAMP_MAX } from "../base/limits.ts";
 import { ByteReader } from "../encoding/byte-reader.ts";
 import { ByteWriter } from "../encoding/byte-writer.ts";
 import { validateContext } from "./context.ts";
@@ -15,55 +21,102 @@ import {
   type Session,
   type SessionEntry,
   type SessionTime,
+  withOneEvicted,
   withoutOld,
 } from "./session.ts";
+import {
+  type EvictedKeys,
+  type Evictions,
+  everyKey,
+  FILTER_WORDS,
+  type Holders,
+  withEvicted,
+} from "./session-evictions.ts";
 import type { Dot } from "./version.ts";
 
+/** An entry or a marker. */
+type Slot = Omit<SessionEntry, "holders">;
+
 const ACTOR_BYTES = 16;
-/** The session's time and stamp, and the two counts. */
-const FRAME_BYTES_MAX = 8 + 8 + 2 + 1;
 /** Replaces the issue time when the wall clock is unconfirmed. The session's idle time then cannot be measured. */
 const TIME_UNKNOWN = 0;
+/** Versions up to 0.5.0 refuse more. Only they fill the last one, so a token that has it may have lost entries. */
+const SLOTS_MAX = 64;
+/** The same for bytes: only those versions write more, up to SESSION_BYTES_MAX. */
+export const PAYLOAD_BYTES_MAX = SESSION_BYTES_MAX - 1024;
 
-/** Encodes as many entries as fit, the most recently used first. */
-export function encodeSession(session: Session, time: SessionTime, bytesMax: number): Uint8Array {
-  const actors = new Map<ActorId, number>();
-  const entries: Uint8Array[] = [];
-  let bytes = FRAME_BYTES_MAX;
-  for (const entry of session.entries) {
-    const known = actors.size;
-    const encoded = encodeEntry(entry, time.nowMs, actors);
-    bytes += encoded.length + (actors.size - known) * ACTOR_BYTES;
-    if (bytes > bytesMax) {
-      for (const actor of [...actors.keys()].slice(known)) actors.delete(actor);
-      break;
-    }
-    entries.push(encoded);
+/** The groups of a token, in order. The low half of a marker's hash is the index here. */
+const GROUPS: readonly Holders[] = ["owner", "any", "majority"];
+/** The high half of a marker's hash: "gyre". */
+const MARKER_HI = 0x6779_7265;
+const MARKER_ACTOR = "\0".repeat(ACTOR_BYTES) as ActorId;
+/** The epochs below it are the indexes of the filter's words. */
+const AGE_EPOCH = FILTER_WORDS;
+
+/** Evicts entries until the rest fits in PAYLOAD_BYTES_MAX. */
+export function encodeSession(session: Session, time: SessionTime): Uint8Array {
+  for (let kept = session; ; kept = withOneEvicted(kept)) {
+    const bytes = encodeSlots(slotsOf(kept, time.nowMs), kept, time);
+    if (bytes.length <= PAYLOAD_BYTES_MAX) return bytes;
   }
-  const writer = new ByteWriter(bytes);
+}
+
+function slotsOf({ entries, evictions, moved }: Session, nowMs: number): Slot[] {
+  const slots: Slot[] = [];
+  for (const [lo, holders] of GROUPS.entries()) {
+    const group = entries.filter((entry) => entry.holders === holders);
+    const evicted = evictions[holders];
+    if (group.length === 0 && evicted === undefined) continue;
+    slots.push({
+      hash: { hi: MARKER_HI, lo },
+      // Newer than all of its group, so that 0.5.0 does not let it expire before them.
+      usedAtMs: nowMs,
+      goneFromMs: holders === "owner" ? moved : null,
+      dots: evicted === undefined ? [] : dotsOfFilter(evicted, nowMs),
+    });
+    slots.push(...group);
+  }
+  return slots;
+}
+
+function dotsOfFilter({ words, usedAtMs }: EvictedKeys, nowMs: number): Dot[] {
+  const dots = words.map((counter, epoch) => ({ actor: MARKER_ACTOR, epoch, counter }));
+  dots.push({ actor: MARKER_ACTOR, epoch: AGE_EPOCH, counter: 1 + nowMs - usedAtMs });
+  return dots.filter(({ counter }) => counter !== 0);
+}
+
+function filterOfMarker(marker: Slot): EvictedKeys {
+  const words = new Array<number>(FILTER_WORDS).fill(0);
+  let { usedAtMs } = marker;
+  for (const { epoch, counter } of marker.dots) {
+    if (epoch < FILTER_WORDS) words[epoch] = counter;
+    else usedAtMs -= counter - 1;
+  }
+  return { words, usedAtMs };
+}
+
+function encodeSlots(slots: readonly Slot[], session: Session, time: SessionTime): Uint8Array {
+  const actors = new Map<ActorId, number>();
+  for (const { dots } of slots) {
+    for (const { actor } of dots) if (!actors.has(actor)) actors.set(actor, actors.size);
+  }
+  const writer = new ByteWriter(32 + ACTOR_BYTES * actors.size + 24 * slots.length);
   writer.varint(time.confirmedMs ?? TIME_UNKNOWN);
   writer.varint(session.newestStamp);
   writer.varint(actors.size);
   for (const actor of actors.keys()) writer.byteString(actor);
-  writer.varint(entries.length);
-  for (const entry of entries) writer.bytes(entry);
-  return writer.finish();
-}
-
-function encodeEntry(entry: SessionEntry, nowMs: number, actors: Map<ActorId, number>): Uint8Array {
-  const { hash, goneFromMs, dots } = entry;
-  const writer = new ByteWriter(24 + 16 * dots.length);
-  writer.u32(hash.hi);
-  writer.u32(hash.lo);
-  writer.varint(nowMs - entry.usedAtMs);
-  writer.varint(goneFromMs === null ? 0 : Math.ceil(goneFromMs) + 1);
-  writer.varint(dots.length);
-  for (const { actor, epoch, counter } of dots) {
-    const index = actors.get(actor) ?? actors.size;
-    actors.set(actor, index);
-    writer.varint(index);
-    writer.varint(epoch);
-    writer.varint(counter);
+  writer.varint(slots.length);
+  for (const { hash, usedAtMs, goneFromMs, dots } of slots) {
+    writer.u32(hash.hi);
+    writer.u32(hash.lo);
+    writer.varint(time.nowMs - usedAtMs);
+    writer.varint(goneFromMs === null ? 0 : Math.ceil(goneFromMs) + 1);
+    writer.varint(dots.length);
+    for (const { actor, epoch, counter } of dots) {
+      writer.varint(actors.get(actor) as number);
+      writer.varint(epoch);
+      writer.varint(counter);
+    }
   }
   return writer.finish();
 }
@@ -72,18 +125,45 @@ function encodeEntry(entry: SessionEntry, nowMs: number, actors: Map<ActorId, nu
 export function decodeSession(bytes: Uint8Array, { nowMs, confirmedMs }: SessionTime): Session {
   const reader = new ByteReader(bytes);
   const restedMs = restOf(reader.varint(), confirmedMs);
+  const issuedMs = nowMs - restedMs;
   const newestStamp = reader.varint(STAMP_MAX);
   const actors: ActorId[] = [];
   for (let left = reader.varint(bytes.length / ACTOR_BYTES); left > 0; left--) {
     actors.push(byteString(reader.bytes(ACTOR_BYTES)) as ActorId);
   }
-  const entries: SessionEntry[] = [];
-  for (let left = reader.varint(SESSION_ENTRIES_MAX); left > 0; left--) {
-    entries.push(decodeEntry(reader, nowMs - restedMs, actors));
+  const slots: Slot[] = [];
+  for (let left = reader.varint(SLOTS_MAX); left > 0; left--) {
+    slots.push(decodeSlot(reader, issuedMs, actors));
   }
   reader.expectEnd();
   if (restedMs > SESSION_LIFE_MS) return NEW_SESSION;
-  return withoutOld({ newestStamp, entries }, nowMs - SESSION_LIFE_MS);
+  const mayBeCut = slots.length === SLOTS_MAX || bytes.length > PAYLOAD_BYTES_MAX;
+  const groups = readGroups(slots, mayBeCut ? everyKey(issuedMs) : null);
+  return withoutOld({ ...NEW_SESSION, newestStamp, ...groups }, nowMs - SESSION_LIFE_MS);
+}
+
+/** `cut`: the keys that an older version may have dropped from the end. */
+function readGroups(
+  slots: readonly Slot[],
+  cut: EvictedKeys | null,
+): Pick<Session, "entries" | "evictions" | "moved"> {
+  const entries: SessionEntry[] = [];
+  let evictions: Evictions = {};
+  let moved: number | null = null;
+  let holders: Holders = "owner";
+  for (const slot of slots) {
+    const group = slot.hash.hi === MARKER_HI ? GROUPS[slot.hash.lo] : undefined;
+    if (group === undefined) {
+      const { hash, usedAtMs, dots, goneFromMs } = slot;
+      entries.push({ hash, usedAtMs, dots, goneFromMs, holders });
+      continue;
+    }
+    holders = group;
+    if (holders === "owner") moved = slot.goneFromMs;
+    if (slot.dots.length > 0) evictions = withEvicted(evictions, holders, filterOfMarker(slot));
+  }
+  if (cut !== null) evictions = withEvicted(evictions, holders, cut);
+  return { entries, evictions, moved };
 }
 
 /** Idle time counts only between two confirmed wall clocks, so that a wrong clock cannot end a session's guarantees. */
@@ -92,11 +172,7 @@ function restOf(issuedAtMs: number, confirmedMs: number | null): number {
   return Math.max(0, confirmedMs - issuedAtMs);
 }
 
-function decodeEntry(
-  reader: ByteReader,
-  issuedMs: number,
-  actors: readonly ActorId[],
-): SessionEntry {
+function decodeSlot(reader: ByteReader, issuedMs: number, actors: readonly ActorId[]): Slot {
   const hash = { hi: reader.u32(), lo: reader.u32() };
   const usedAtMs = issuedMs - reader.varint();
   const gone = reader.varint();

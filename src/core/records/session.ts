@@ -4,10 +4,20 @@
  * encodes it.
  */
 
+import { assert } from "../base/assert.ts";
 import type { Hash64 } from "../base/hasher.ts";
 import { SESSION_ENTRIES_MAX } from "../base/limits.ts";
 import { descends, mergeContexts } from "./context.ts";
 import { newestStamp } from "./record.ts";
+import {
+  type Evictions,
+  evictedHoldersOf,
+  HOLDERS,
+  type Holders,
+  oneKey,
+  withEvicted,
+  withoutOldEvictions,
+} from "./session-evictions.ts";
 import type { CausalRecord, Context, Sibling, Stamp } from "./version.ts";
 
 /** The writes that the merged record of a read must contain. */
@@ -29,6 +39,7 @@ export interface SessionEntry extends Minimum {
   readonly hash: Hash64;
   /** When the session last read or wrote the key, on the responding node's monotonic clock. May be negative. */
   readonly usedAtMs: number;
+  readonly holders: Holders;
 }
 
 /** The time of one response, in whole ms. */
@@ -43,9 +54,15 @@ export interface Session {
   /** The newest stamp read or written. The session's next write gets a newer one, whatever the clocks say. */
   readonly newestStamp: Stamp;
   /**
-   * Most recently used first. A key may have several entries: one that a write may not have replaced ages separately.
+   * Among those with the same holders, the most recently used is first. A key may have several entries: one that a
+   * write may not have replaced ages separately.
    */
   readonly entries: readonly SessionEntry[];
+  readonly evictions: Evictions;
+  /** The `moved` of the layout in which the holders `owner` were owners. Null if unknown. */
+  readonly moved: number | null;
+  /** Set by the node, and not part of the token. */
+  readonly entriesMax: number;
 }
 
 /** A session's requirements for one request. */
@@ -53,20 +70,78 @@ export interface SessionDemand {
   readonly newestStamp: Stamp;
   /** Null when the session has not seen the key. */
   readonly minimum: Minimum | null;
+  /** The session may have seen more of the key than `minimum`. A read must hear from one of these holders. */
+  readonly evicted?: Pick<SessionEntry, "holders"> & Pick<Session, "moved">;
+  /** The session has no room for this get's entry, unless a majority holds what it finds. */
+  readonly needsMajority?: true;
 }
 
-export const NEW_SESSION: Session = { newestStamp: 0, entries: [] };
+export const NEW_SESSION: Session = {
+  newestStamp: 0,
+  entries: [],
+  evictions: {},
+  moved: null,
+  entriesMax: SESSION_ENTRIES_MAX,
+};
 
-export function demandOf(session: Session, hash: Hash64): SessionDemand {
+/** Prepares a session for a request under a layout. If shards have moved, an owner of before may be a former owner. */
+export function resumed(session: Session, moved: number, entriesMax: number): Session {
+  // A token of 0.5.0 may have more entries than fit.
+  const fitting = trimmed({ ...session, moved, entriesMax });
+  return session.moved === null || session.moved === moved ? fitting : withoutOwners(fitting);
+}
+
+function withoutOwners(session: Session): Session {
+  const entries = session.entries.map(
+    (entry): SessionEntry => (entry.holders === "owner" ? { ...entry, holders: "any" } : entry),
+  );
+  const { owner, ...others } = session.evictions;
+  const evictions = owner === undefined ? others : withEvicted(others, "any", owner);
+  return { ...session, entries, evictions };
+}
+
+export function hasSeenKeys({ entries, evictions }: Session): boolean {
+  return entries.length > 0 || HOLDERS.some((holders) => evictions[holders] !== undefined);
+}
+
+/**
+ * `operations`: for a get, the number of operations in its request. Each may add an entry that less than a
+ * majority holds. Evicting such an entry would make its key depend on every owner, so gets read a majority before it
+ * comes to that.
+ */
+export function demandOf(session: Session, hash: Hash64, operations = 0): SessionDemand {
   let minimum: Minimum | null = null;
+  let minorityEntries = 0;
+  let hasMinorityEntry = false;
   for (const entry of session.entries) {
-    if (!sameHash(entry.hash, hash)) continue;
-    minimum = minimum === null ? entry : bothOf(minimum, entry);
+    const isOfKey = sameHash(entry.hash, hash);
+    if (isOfKey) minimum = bothOf(minimum, entry);
+    if (entry.holders === "majority") continue;
+    minorityEntries++;
+    hasMinorityEntry ||= isOfKey;
   }
-  return { newestStamp: session.newestStamp, minimum };
+  const { newestStamp, moved } = session;
+  const holders = evictedHoldersOf(session.evictions, hash);
+  const demand: SessionDemand =
+    holders === null
+      ? { newestStamp, minimum }
+      : { newestStamp, minimum, evicted: { holders, moved } };
+  const hasRoom =
+    operations === 0 ||
+    hasMinorityEntry ||
+    minorityEntries + operations <= session.entriesMax - reserveOf(session);
+  return hasRoom ? demand : { ...demand, needsMajority: true };
 }
 
-function bothOf(a: Minimum, b: Minimum): Minimum {
+/** What a read must contain to be as recent as `record`. */
+export function minimumOf({ siblings }: CausalRecord): Minimum {
+  let dots: Context = [];
+  for (const sibling of siblings) dots = mergeContexts(dots, [sibling.dot]);
+  return { dots, goneFromMs: goneFromOf(siblings) };
+}
+
+export function bothOf(a: Minimum | null, b: Minimum): Minimum {
+  if (a === null) return b;
   return {
     dots: mergeContexts(a.dots, b.dots),
     goneFromMs: laterOf(a.goneFromMs, b.goneFromMs),
@@ -90,25 +165,29 @@ export function afterRead(
   record: CausalRecord | null,
   nowMs: number,
   expiryNowMs = 0,
+  found: Holders = "any",
 ): Session {
+  const ofKey = session.entries.filter((entry) => sameHash(entry.hash, hash));
   if (record === null || record.siblings.length === 0) {
-    const ofKey = session.entries.filter((entry) => sameHash(entry.hash, hash));
     const expired = stampOfExpired(
       ofKey.map((entry) => entry.goneFromMs),
       expiryNowMs,
     );
     return expired <= session.newestStamp ? session : { ...session, newestStamp: expired };
   }
-  let dots: Context = [];
-  for (const sibling of record.siblings) dots = mergeContexts(dots, [sibling.dot]);
-  const seen = { dots, goneFromMs: goneFromOf(record.siblings) };
+  const seen = minimumOf(record);
+  // A read of one replica does not make less known about a write that the session has seen before.
+  const isOnMajority = ofKey.some(
+    (entry) => entry.holders === "majority" && descends(entry.dots, seen.dots),
+  );
+  const holders = isOnMajority ? "majority" : found;
   const others = session.entries.filter((entry) => !sameHash(entry.hash, hash));
   const expired = stampOfExpired(
     record.siblings.map((sibling) => sibling.expiresAtMs),
     expiryNowMs,
   );
   const stamp = Math.max(newestStamp(record), expired);
-  return withEntry(session, stamp, { hash, usedAtMs: nowMs, ...seen }, others);
+  return withEntry(session, stamp, { hash, usedAtMs: nowMs, holders, ...seen }, others);
 }
 
 /** The latest expiry that has passed, as a stamp; 0 for none. */
@@ -122,6 +201,8 @@ function stampOfExpired(expiries: readonly (number | null)[], nowMs: number): St
 export interface WrittenSibling extends Pick<Sibling, "dot" | "stamp" | "deleted" | "expiresAtMs"> {
   /** The resulting record's context if the write left no other sibling, or else null. */
   readonly context: Context | null;
+  /** `any` unless given. */
+  readonly holders?: Holders;
 }
 
 /**
@@ -145,15 +226,41 @@ export function afterWrite(
     // An earlier dot of the same coordinator. A replica with the later dot also has this one, or its replacement.
     else goneFromMs = laterOf(goneFromMs, entry.goneFromMs);
   }
-  return withEntry(session, written.stamp, { hash, usedAtMs: nowMs, dots, goneFromMs }, others);
+  const { stamp, holders = "any" } = written;
+  return withEntry(session, stamp, { hash, usedAtMs: nowMs, dots, goneFromMs, holders }, others);
 }
 
 /** Drops the entries last used before `usedSinceMs`. */
 export function withoutOld(session: Session, usedSinceMs: number): Session {
-  if (session.entries.every((entry) => entry.usedAtMs >= usedSinceMs)) return session;
   return {
-    newestStamp: session.newestStamp,
+    ...session,
     entries: session.entries.filter((entry) => entry.usedAtMs >= usedSinceMs),
+    evictions: withoutOldEvictions(session.evictions, usedSinceMs),
+  };
+}
+
+/**
+ * The entries that are kept for what a majority holds. Without them, a session whose other entries fill it would evict
+ * each such entry as soon as it is made, even that of the key which it uses most.
+ */
+function reserveOf({ entriesMax }: Session): number {
+  return Math.floor(entriesMax / 5);
+}
+
+/** Evicts the least recently used of the entries that are easiest to find again. REQUIRES: there is an entry. */
+export function withOneEvicted(session: Session): Session {
+  const { entries } = session;
+  const [majority = [], owner = [], any = []] = HOLDERS.map((holders) =>
+    entries.filter((entry) => entry.holders === holders),
+  );
+  const unreserved = majority.length > reserveOf(session) ? majority.at(-1) : undefined;
+  const evicted = unreserved ?? owner.at(-1) ?? any.at(-1) ?? majority.at(-1);
+  assert(evicted !== undefined, "only a session with entries can evict");
+  const { hash, usedAtMs, holders } = evicted;
+  return {
+    ...session,
+    entries: entries.filter((entry) => entry !== evicted),
+    evictions: withEvicted(session.evictions, holders, oneKey(hash, usedAtMs)),
   };
 }
 
@@ -167,8 +274,12 @@ function withEntry(
   entry: SessionEntry,
   others: readonly SessionEntry[],
 ): Session {
-  const entries = [entry, ...others].slice(0, SESSION_ENTRIES_MAX);
-  return { newestStamp: Math.max(session.newestStamp, stamp), entries };
+  const newestStamp = Math.max(session.newestStamp, stamp);
+  return trimmed({ ...session, newestStamp, entries: [entry, ...others] });
+}
+
+function trimmed(session: Session): Session {
+  return session.entries.length <= session.entriesMax ? session : trimmed(withOneEvicted(session));
 }
 
 function goneFromOf(siblings: readonly Pick<Sibling, "deleted" | "expiresAtMs">[]): number | null {

@@ -52,12 +52,16 @@ export class ReadRepair {
     while (this.#running.size > 0) await Promise.all(this.#running);
   }
 
-  /** `beganMs`: the monotonic start of the read. Its responses may be passed on for one message lifetime after that. */
+  /**
+   * `beganMs`: the monotonic start of the read. Its responses may be passed on for one message lifetime after that.
+   * Each node that has made the merged record durable is added to `repaired`.
+   */
   async run(
     key: Key,
     route: Route,
     responses: ReadonlyMap<NodeId, ReadResponse>,
     beganMs: number,
+    repaired?: Set<NodeId>,
   ): Promise<void> {
     const merged = mergeResponses(responses);
     if (merged === null) return;
@@ -76,10 +80,10 @@ export class ReadRepair {
     const deadlineMs = this.#r.env.clock.monotonicMs() + REQUEST_TIMEOUT_DEFAULT_MS;
     const whole = await fetchValues(this.#r, route, key, merged, responses, deadlineMs);
     if (whole.siblings.some(lacksValue)) return;
-    if (!hasForeignValue(whole)) return this.#sendAll(key, route, behind, whole, beganMs);
+    if (!hasForeignValue(whole)) return this.#sendAll(key, route, behind, whole, beganMs, repaired);
     const incoming = { key, record: whole, diesMs: beganMs + this.#r.lifeMs };
     await withOwnValues(this.#r, incoming, "transfer-values", (own) =>
-      this.#sendAll(key, route, behind, own, beganMs),
+      this.#sendAll(key, route, behind, own, beganMs, repaired),
     );
   }
 
@@ -90,6 +94,7 @@ export class ReadRepair {
     behind: readonly NodeId[],
     whole: CausalRecord,
     beganMs: number,
+    repaired?: Set<NodeId>,
   ): Promise<void> {
     // After a pause of the process the responses may be so old that their key was reaped.
     const isOld = this.#r.env.clock.monotonicMs() - beganMs > this.#r.lifeMs;
@@ -98,22 +103,28 @@ export class ReadRepair {
       return;
     }
     this.#r.counters.readRepairs += behind.length;
-    await Promise.all(behind.map((node) => this.#send(key, route, node, whole)));
+    const repair = async (node: NodeId): Promise<void> => {
+      if (await this.#send(key, route, node, whole)) repaired?.add(node);
+    };
+    await Promise.all(behind.map(repair));
   }
 
-  async #send(key: Key, route: Route, node: NodeId, record: CausalRecord): Promise<void> {
+  /** True once the node has the record. */
+  async #send(key: Key, route: Route, node: NodeId, record: CausalRecord): Promise<boolean> {
     try {
       if (node === this.#r.self) {
-        if (!stillOwns(this.#r, key)) return;
+        if (!stillOwns(this.#r, key)) return false;
         await this.#r.store.whenDurable(this.#r.replica.merge(key, record).sequence);
-        return;
+        return true;
       }
       const fields = encodeWrite(route.layout.version, key, record);
       const timeoutMs = timeoutForBytes(largeBytesOf(record));
       await sendRecord(this.#r, node, WRITE, fields, record, timeoutMs, true);
+      return true;
     } catch (error) {
       // The node stays behind until a later read repairs it. The store has already logged a full local disk.
       if (!(error instanceof PeerError || error instanceof DiskFullError)) throw error;
+      return false;
     }
   }
 }

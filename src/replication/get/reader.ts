@@ -2,7 +2,6 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import type { Requirement } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { type ConflictPolicy, resolve } from "../../core/records/conflict.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
@@ -11,13 +10,15 @@ import type { ReadResponse } from "../messages/data-messages.ts";
 import type { LocalRead, Needs, RecordMerge } from "../replica/context.ts";
 import type { Failure, GetOutcome, GetRequest } from "../replica/requests.ts";
 import { ownerPatienceMs } from "../routing/peer-patience.ts";
-import { planOf } from "../routing/plan.ts";
+import { type Plan, planOf } from "../routing/plan.ts";
 import { type Route, votersOf } from "../routing/route.ts";
 import { fetchValues, lacksValue } from "./fetch-values.ts";
 import { mergeResponses } from "./merge-responses.ts";
 import { ReadRepair } from "./read-repair.ts";
 import { type Asked, ReadRound, type ReadRoundResult } from "./read-round.ts";
+import { type Copies, searchOf, widened, withHolders } from "./session-reads.ts";
 import { SpareBudget } from "./spare-budget.ts";
+import { withStrays } from "./stray-writes.ts";
 
 type Deps = RecordMerge &
   LocalRead &
@@ -66,25 +67,34 @@ export class Reader {
     this.spares.earn();
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const first = round === 0 ? asked : undefined;
-      const plan = first?.plan ?? planOf(this.#r, request);
-      if ("status" in plan) return plan;
-      const asking = new ReadRound(this.#r, plan, request.key, deadlineMs, request.session);
+      const planned = first?.plan ?? planOf(this.#r, request);
+      if ("status" in planned) return planned;
+      let { session } = request;
+      const search = searchOf(session, planned.route);
+      const plan = widened(planned, search);
+      if (search === "any" && session !== null) {
+        session = await withStrays(this.#r, plan.route, request.key, session, deadlineMs);
+        if (this.#r.membership.layout() !== plan.route.layout) continue;
+        if (session === null)
+          return this.#sessionNotReached({ ...acks, of: plan.requirement.needed });
+      }
+      const asking = new ReadRound(this.#r, plan, request.key, deadlineMs, session);
       const result = await asking.run(first ?? this.whomToAsk(beganMs), this.spares);
       if (result.outcome === "stale-layout") continue;
       const isFirst = request.session !== null && result.outcome === "won";
-      if (isFirst) {
-        await this.#repairFirst(request.key, plan.route, result.responses, beganMs, deadlineMs);
-      }
+      const copies = isFirst
+        ? await this.#repairFirst(request, plan.route, result.responses, beganMs, deadlineMs)
+        : null;
       if (!isFirst || !result.isSettled)
         this.#repairBehind(request.key, plan.route, result, beganMs);
-      if (result.outcome === "lost") return this.#notReached(plan.requirement, result);
+      if (result.outcome === "lost") return this.#notReached(plan, result);
       if (result.outcome === "behind") {
         // A fallback may have handed the write off to an owner during this read, so read once more.
         if (round === 0 && this.#r.env.clock.monotonicMs() < deadlineMs) continue;
-        return this.#sessionNotReached(result);
+        return this.#sessionNotReached(result.tally.counts());
       }
       const response = await this.#respond(request, plan.route, result, deadlineMs, lacks);
-      if (response !== null) return response;
+      if (response !== null) return withHolders(response, plan.route, copies);
       acks = result.tally.counts();
       if (this.#r.env.clock.monotonicMs() >= deadlineMs) break;
     }
@@ -111,7 +121,8 @@ export class Reader {
     return this.#asked;
   }
 
-  #notReached(requirement: Requirement, result: ReadRoundResult): Failure {
+  #notReached({ requirement, isWidened }: Plan, result: ReadRoundResult): Failure {
+    if (isWidened) return this.#sessionNotReached(result.tally.counts());
     this.#r.counters.getsWithoutQuorum++;
     return {
       status: "quorum-not-reached",
@@ -127,9 +138,9 @@ export class Reader {
     return { status: "quorum-not-reached", acks, needed: 1, indeterminate: false };
   }
 
-  #sessionNotReached(result: ReadRoundResult): Failure {
+  #sessionNotReached(acks: AckCounts): Failure {
     this.#r.counters.sessionsNotReached++;
-    return { status: "session-not-reached", acks: result.tally.counts() };
+    return { status: "session-not-reached", acks };
   }
 
   /**
@@ -202,17 +213,19 @@ export class Reader {
    * replica. The guarantee itself rests on the minimum context, so a slow repair is awaited only briefly.
    */
   async #repairFirst(
-    key: Key,
+    { key, session }: GetRequest,
     route: Route,
     heard: ReadonlyMap<NodeId, ReadResponse>,
     beganMs: number,
     deadlineMs: number,
-  ): Promise<void> {
-    if (agree(heard)) return;
+  ): Promise<Copies> {
     // Late responses are repaired in the background.
     const responses = new Map(heard);
+    if (session?.needsMajority === true) this.#addOtherSet(route, responses);
+    const copies = { heard, sent: mergeResponses(responses), repaired: new Set<NodeId>() };
+    if (agree(responses)) return copies;
     const repaired = this.#repair.after(Promise.resolve(), () =>
-      this.#repair.run(key, route, responses, beganMs),
+      this.#repair.run(key, route, responses, beganMs, copies.repaired),
     );
     const leftMs = deadlineMs - this.#r.env.clock.monotonicMs();
     let patienceMs = 0;
@@ -220,6 +233,16 @@ export class Reader {
       patienceMs = Math.max(patienceMs, ownerPatienceMs(this.#r, node, leftMs));
     }
     await within(this.#r.env.clock, patienceMs, repaired);
+    return copies;
+  }
+
+  /** A moving shard has a second set of owners, which is not read. They are repaired as if they had nothing. */
+  #addOtherSet({ owners }: Route, responses: Map<NodeId, ReadResponse>): void {
+    if (owners.writes.length === 1) return;
+    for (const owner of owners.all) {
+      const isAway = this.#r.membership.liveness(owner) === "down" || this.#r.isSilent(owner);
+      if (!isAway && !responses.has(owner)) responses.set(owner, { record: null, counts: false });
+    }
   }
 
   /** Repairs in the background, once every node that was asked has responded or failed. */

@@ -7,10 +7,11 @@
 import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
 import { DIGEST_INLINE_BYTES } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import type { Requirement } from "../../core/layout/consistency.ts";
+import { majorityOf, type Requirement } from "../../core/layout/consistency.ts";
 import { type AckCounts, QuorumTally } from "../../core/layout/quorum.ts";
 import { resolve } from "../../core/records/conflict.ts";
 import { equalRecords } from "../../core/records/record.ts";
+import type { SessionDemand } from "../../core/records/session.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import {
   decodeReadResponse,
@@ -38,6 +39,7 @@ import {
   type SliceResponses,
 } from "./read-slice-message.ts";
 import type { Reader } from "./reader.ts";
+import { searchOf, widened } from "./session-reads.ts";
 
 type Deps = LocalRead &
   Needs<"channel" | "clock" | "isSilent" | "patienceMs" | "lag" | "region" | "self" | "usualMs">;
@@ -85,10 +87,12 @@ export class SharedReads {
     const r = this.#r;
     const beganMs = r.env.clock.monotonicMs();
     const asksAll = !this.#isBulk && this.#reader.whomToAsk(beganMs) === "all";
-    if (asksAll || request.session?.minimum != null) return this.#reader.get(request);
-    const plan = planOf(r, request);
-    if ("status" in plan) return plan;
-    const { key } = request;
+    const { key, session } = request;
+    if (asksAll || session?.minimum != null) return this.#reader.get(request);
+    const asked = planOf(r, request);
+    if ("status" in asked) return asked;
+    const plan = session === null ? asked : sessionPlan(asked, session);
+    if (plan === null) return this.#reader.get(request);
     const quorum = this.#quorumOf(plan);
     if (quorum === null) return this.#reader.get(request);
     const isOwner = quorum.asked[0] === r.self;
@@ -238,7 +242,7 @@ export class SharedReads {
       policy,
       nowMs,
     });
-    return {
+    const found: GetFound = {
       status: "ok",
       record,
       chosen,
@@ -246,7 +250,16 @@ export class SharedReads {
       deletedSiblings: deletedOrExpired,
       acks,
     };
+    if (request.session === null) return found;
+    return { ...found, holders: acks.primary >= majorityOf(acks.of) ? "majority" : "owner" };
   }
+}
+
+/** Null if the get must hear from other nodes than a quorum of one set of owners. */
+function sessionPlan(asked: Plan, session: SessionDemand): Plan | null {
+  const search = searchOf(session, asked.route);
+  const isMoving = asked.route.owners.writes.length > 1;
+  return search === "any" || isMoving ? null : widened(asked, search);
 }
 
 /** The plain record, with its value, that all owners of the quorum hold. Undefined if there is none. */

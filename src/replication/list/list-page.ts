@@ -108,6 +108,8 @@ export class Page {
     const nowMs = this.#r.clock.nowForExpiryMs(session?.newestStamp);
     const minimum = demand?.minimum ?? null;
     if (minimum !== null && !reaches(merged, minimum, nowMs)) return false;
+    // The scans of a session cover a majority, but no more.
+    if ((demand?.evicted?.holders ?? "majority") !== "majority") return false;
     if (merged === null) return true;
     if (namespace.kind === "counters") {
       const atMs = counterTimeMs(this.#r.clock, merged, session);
@@ -126,7 +128,7 @@ export class Page {
   }
 
   /**
-   * Decides by a read of its own when a row is unreadable or older than the session. The read is strict, because
+   * Decides by a read of its own when a row is unreadable or may be older than the session. The read is strict, because
    * a fallback's hint may be older than what a majority has acknowledged.
    */
   async #askAlone(key: Key, session: SessionDemand | null): Promise<Failure | null> {

@@ -16,6 +16,7 @@ import type { KeyRange } from "../../core/base/key-range.ts";
 import { LIST_LIMIT_MAX } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { ConsistencyLevel } from "../../core/layout/consistency.ts";
+import { hasSeenKeys } from "../../core/records/session.ts";
 import type { Needs } from "../replica/context.ts";
 import type { ListOutcome, ListRequest } from "../replica/requests.ts";
 import { gatherScans, type NodeScan } from "./gather-scans.ts";
@@ -122,7 +123,7 @@ function mayUseOne(request: ListRequest): boolean {
  */
 function levelsOf({ level = "quorum", session }: ListRequest): readonly ConsistencyLevel[] {
   const isWeak = level === "one" || level === "local-quorum";
-  return isWeak && session !== null && session.entries.length > 0 ? [level, "quorum"] : [level];
+  return isWeak && session !== null && hasSeenKeys(session) ? [level, "quorum"] : [level];
 }
 
 /** A round that did not fill the page met tombstones, which often come in runs. So ask for more than is missing. */

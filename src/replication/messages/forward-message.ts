@@ -84,7 +84,7 @@ const dot: WireField<Dot> = {
   },
 };
 
-const contextEntries = nullable<Context>({
+export const contextField: WireField<Context> = {
   write: (context) => context.map(dot.write),
   read: (fields, at, name) => {
     const entries = readArray(fields, at, name, CONTEXT_ENTRIES_MAX);
@@ -97,7 +97,9 @@ const contextEntries = nullable<Context>({
     }
     return context;
   },
-});
+};
+
+const contextEntries = nullable(contextField);
 
 /** [newest stamp, dots or null, 0 or one more than the time from which the dots may be gone] */
 const sessionDemand = nullable<SessionDemand>({

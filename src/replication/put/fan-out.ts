@@ -186,7 +186,7 @@ export class FanOut implements Waiting {
 
   tick(nowMs: number): void {
     if (nowMs >= this.#deadlineMs) {
-      this.#finish("lost");
+      this.#finish(this.#tally.outcome() === "won" ? "won" : "lost");
       this.#r.sweeper.delete(this);
       return;
     }
@@ -367,12 +367,45 @@ export class FanOut implements Waiting {
     let outcome = this.#tally.outcome();
     while (outcome === "lost" && this.#askFallbacksForOverloaded()) outcome = this.#tally.outcome();
     if (outcome !== "lost") this.#restoreDeadline();
-    if (outcome === "won") this.#finish("won");
-    else if (this.#open === 0) this.#finish("lost");
+    if (outcome === "won") {
+      if (!this.#awaitsOwners()) this.#finish("won");
+    } else if (this.#open === 0) this.#finish("lost");
     else if (outcome === "lost") this.#hurry();
     if (this.#open > 0) return;
     this.#r.sweeper.delete(this);
     if (this.#outcome === "won") this.#r.underWay.unpin(this.#written.record, this.#written);
+  }
+
+  /**
+   * The fallback of an owner that is down is asked at once, and may respond before the other owners do. A session could
+   * then not tell that a majority of owners has its write, and would need all of them to read it after an eviction. So
+   * its put waits for the owners as long as they can complete the quorum without one that is late.
+   */
+  #awaitsOwners(): boolean {
+    if (!this.#plan.prefersOwners || this.#resolve === null || this.#open === 0) return false;
+    const late = this.#putFallbacks?.withFallback;
+    if (late === undefined) return false;
+    const owners = this.#ownersTally();
+    for (const owner of this.#plan.route.owners.all) {
+      if (!this.#tally.isOpen(owner) || late.has(owner)) owners.fail(owner);
+    }
+    return owners.outcome() === "pending";
+  }
+
+  /** The acks so far, without those of fallbacks. */
+  #ownersTally(): WriteTally {
+    const owners = new WriteTally(this.#plan.requirements);
+    for (const owner of this.#plan.route.owners.all) {
+      if (this.#tally.hasAcked(owner)) owners.ack(owner);
+    }
+    return owners;
+  }
+
+  /** Leaves out the fallbacks if a session's put did not need them, which is how the session learns that. */
+  #acks(): AckCounts {
+    const acks = this.#tally.counts();
+    if (!this.#plan.prefersOwners || acks.fallback === 0) return acks;
+    return this.#ownersTally().outcome() === "won" ? { ...acks, fallback: 0 } : acks;
   }
 
   #askFallbacksForOverloaded(): boolean {
@@ -413,7 +446,7 @@ export class FanOut implements Waiting {
     this.#resolve = null;
     this.#outcome = outcome;
     if (!this.#mayAskFallbacks()) this.#r.sweeper.delete(this);
-    resolve({ outcome, acks: this.#tally.counts() });
+    resolve({ outcome, acks: this.#acks() });
     if (this.#putFallbacks !== null)
       for (const owner of this.#putFallbacks.postponed) this.#askFallbackFor(owner);
   }

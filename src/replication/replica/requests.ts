@@ -10,6 +10,7 @@ import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import type { ConflictPolicy } from "../../core/records/conflict.ts";
 import type { Session, SessionDemand } from "../../core/records/session.ts";
+import type { Holders } from "../../core/records/session-evictions.ts";
 import type { CausalRecord, Context, Dot, Sibling, Stamp } from "../../core/records/version.ts";
 import type { TakenValue, ValueWriter } from "../../storage/contract/large-values.ts";
 
@@ -95,7 +96,7 @@ export type Failure =
       readonly outdated?: readonly string[];
       readonly list?: ListShortfall;
     }
-  /** A quorum responded, but without what the session has seen of the key. Nothing was stored. */
+  /** The responses lack what the session has seen of the key, or are too few to tell. Nothing was stored. */
   | { readonly status: "session-not-reached"; readonly acks: AckCounts }
   | { readonly status: "not-formed" | "overloaded" | "namespace-not-found" }
   /** `disk` names the nodes and, if known, the directory. A node of 0.1.0 omits it. Nothing was stored. */
@@ -119,6 +120,8 @@ export interface GetFound {
   /** Live (neither deleted nor expired) siblings of the merged record. */
   readonly liveSiblings: number;
   readonly deletedSiblings: number;
+  /** Only in a session: the nodes that are known to hold the record. */
+  readonly holders?: Holders;
   readonly acks: AckCounts;
 }
 

@@ -13,7 +13,7 @@ import {
 } from "../../core/layout/consistency.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import type { Needs } from "../replica/context.ts";
-import type { Failure } from "../replica/requests.ts";
+import type { Failure, PutRequest } from "../replica/requests.ts";
 import { type Route, routeOf } from "./route.ts";
 
 /** Above every round trip. */
@@ -28,6 +28,8 @@ export interface Plan {
   readonly requirement: Requirement;
   /** Both the request and its consistency level allow fallbacks. */
   readonly sloppy: boolean;
+  /** A session needs more than the request has asked for. */
+  readonly isWidened?: true;
 }
 
 export interface PutPlan {
@@ -38,6 +40,8 @@ export interface PutPlan {
   readonly needed: number;
   /** As in Plan. */
   readonly sloppy: boolean;
+  /** Fallbacks complete the quorum only once no responsive owner is left to do so. See FanOut. */
+  readonly prefersOwners: boolean;
 }
 
 interface Asked {
@@ -61,7 +65,10 @@ export function planOf(r: Deps, request: Asked): Plan | Failure {
   return { route, requirement: required.requirement, sloppy };
 }
 
-export function putPlanOf(r: Deps, request: Asked): PutPlan | Failure {
+export function putPlanOf(
+  r: Deps,
+  request: Asked & Partial<Pick<PutRequest, "session">>,
+): PutPlan | Failure {
   const route = routeNow(r, request.key);
   if ("status" in route) return route;
   const { writes } = route.owners;
@@ -76,7 +83,8 @@ export function putPlanOf(r: Deps, request: Asked): PutPlan | Failure {
     needed = Math.min(needed, required.requirement.needed);
     sloppy &&= !required.strict;
   }
-  return { route, requirements, needed, sloppy };
+  const prefersOwners = (request.session ?? null) !== null;
+  return { route, requirements, needed, sloppy, prefersOwners };
 }
 
 function routeNow(r: Deps, key: Key): Route | Failure {

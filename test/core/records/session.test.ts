@@ -6,9 +6,11 @@ import {
   demandOf,
   NEW_SESSION,
   reaches,
+  resumed,
   type Session,
   withoutOld,
 } from "../../../src/core/records/session.ts";
+import type { Holders } from "../../../src/core/records/session-evictions.ts";
 import type { CausalRecord, Sibling } from "../../../src/core/records/version.ts";
 import { dotOf, siblingOf, tombstoneOf } from "../../support/arbitraries.ts";
 
@@ -101,18 +103,72 @@ describe("a session", () => {
     const session = afterWrite(read, { hi: 9, lo: 9 }, blind(siblingOf(dot, { stamp: 60 })), NOW);
     expect(session.newestStamp).toBe(70);
   });
+});
 
-  test("forgets the least recently used of more than 64 keys", () => {
-    let session = NEW_SESSION;
-    const record = recordOf(siblingOf(dotOf(1, 0, 1)));
-    for (let lo = 0; lo < SESSION_ENTRIES_MAX; lo++) {
-      session = afterRead(session, { hi: 0, lo }, record, NOW);
+describe("a full session", () => {
+  const hashOf = (key: number) => ({ hi: 0, lo: Math.imul(key + 1, 0x9e37_79b1) >>> 0 });
+  const write = blind(siblingOf(dotOf(1, 0, 1)));
+
+  function withWrites(before: Session, first: number, count: number, holders: Holders): Session {
+    let session = before;
+    for (let key = first; key < first + count; key++) {
+      session = afterWrite(session, hashOf(key), { ...write, holders }, NOW + key);
     }
-    session = afterRead(session, { hi: 0, lo: 0 }, record, NOW);
-    session = afterRead(session, { hi: 0, lo: 99 }, record, NOW);
+    return session;
+  }
+
+  test("evicts the least recently used entry, and remembers where its write was", () => {
+    let session = withWrites(NEW_SESSION, 0, SESSION_ENTRIES_MAX, "owner");
+    session = withWrites(withWrites(session, 0, 1, "owner"), 99, 1, "owner");
     expect(session.entries).toHaveLength(SESSION_ENTRIES_MAX);
-    expect(demandOf(session, { hi: 0, lo: 0 }).minimum).not.toBeNull();
-    expect(demandOf(session, { hi: 0, lo: 1 }).minimum).toBeNull();
+    expect(demandOf(session, hashOf(0)).minimum).not.toBeNull();
+    expect(demandOf(session, hashOf(1))).toMatchObject({
+      minimum: null,
+      evicted: { holders: "owner" },
+    });
+    expect(demandOf(session, hashOf(100)).evicted).toBeUndefined();
+  });
+
+  test("evicts what a majority holds first, except for its latest entries", () => {
+    const session = withWrites(withWrites(NEW_SESSION, 0, 48, "owner"), 48, 500, "majority");
+    expect(Object.keys(session.evictions)).toEqual(["majority"]);
+    const more = withWrites(session, 600, 100, "any");
+    expect(demandOf(more, hashOf(547)).minimum).not.toBeNull();
+    expect(demandOf(more, hashOf(0)).minimum).toBeNull();
+  });
+
+  test("still reads wider after a new write of the key, which may not have replaced the evicted one", () => {
+    const session = withWrites(withWrites(NEW_SESSION, 0, 61, "any"), 0, 1, "majority");
+    expect(demandOf(session, hashOf(0)).evicted?.holders).toBe("any");
+  });
+
+  test("remembers an eviction as long as it would have kept the entry", () => {
+    const session = withWrites(NEW_SESSION, 0, SESSION_ENTRIES_MAX + 2, "majority");
+    expect(demandOf(withoutOld(session, NOW + 1), hashOf(1)).evicted).toBeDefined();
+    expect(demandOf(withoutOld(session, NOW + 2), hashOf(1)).evicted).toBeUndefined();
+  });
+
+  test("has its gets read a majority before they would evict what less than a majority holds", () => {
+    const session = withWrites(NEW_SESSION, 0, 40, "owner");
+    expect(demandOf(session, hashOf(99), 8).needsMajority).toBeUndefined();
+    expect(demandOf(session, hashOf(99), 9).needsMajority).toBe(true);
+    expect(demandOf(session, hashOf(0), 9).needsMajority).toBeUndefined();
+  });
+
+  test("keeps knowing that a majority holds a write, until a read finds a newer one", () => {
+    const session = withWrites(NEW_SESSION, 0, 1, "majority");
+    const holdersAfter = (sibling: Sibling) =>
+      afterRead(session, hashOf(0), recordOf(sibling), NOW, 0, "owner").entries[0]?.holders;
+    expect(holdersAfter(write)).toBe("majority");
+    expect(holdersAfter(siblingOf(dotOf(1, 0, 2)))).toBe("owner");
+  });
+
+  test("expects the write of one owner on any node once shards have moved", () => {
+    const session = withWrites(resumed(NEW_SESSION, 4, 2), 0, 3, "owner");
+    expect(resumed(session, 4, 2)).toEqual(session);
+    const moved = resumed(session, 5, 2);
+    expect(moved.entries.map(({ holders }) => holders)).toEqual(["any", "any"]);
+    expect(demandOf(moved, hashOf(0)).evicted?.holders).toBe("any");
   });
 });
 

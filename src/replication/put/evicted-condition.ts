@@ -1,0 +1,26 @@
+/** Prepares a conditional put whose session has evicted an entry of its key. */
+import { bothOf, minimumOf, type SessionDemand } from "../../core/records/session.ts";
+import type { Reader } from "../get/reader.ts";
+import type { Needs } from "../replica/context.ts";
+import type { Failure, PutRequest } from "../replica/requests.ts";
+
+/**
+ * A forwarded put carries only its session's minimum, and 0.5.0 accepts no more. So the node that has the session makes
+ * the wider read itself, and returns the put with a minimum that includes all that the read has found.
+ */
+export async function withEvictedWrites(
+  { env: { clock } }: Needs<"env">,
+  reader: Reader,
+  request: PutRequest,
+  session: SessionDemand,
+): Promise<PutRequest | Failure> {
+  const deadlineMs = clock.monotonicMs() + request.timeoutMs;
+  const found = await reader.get({ ...request, consistency: { level: "one" } }, () => false);
+  if (found.status !== "ok") return found;
+  const timeoutMs = deadlineMs - clock.monotonicMs();
+  // After the deadline the client may write again, and this put would hide that write.
+  if (timeoutMs <= 0) return { status: "session-not-reached", acks: found.acks };
+  const { record } = found;
+  const minimum = record === null ? session.minimum : bothOf(session.minimum, minimumOf(record));
+  return { ...request, timeoutMs, session: { newestStamp: session.newestStamp, minimum } };
+}
