@@ -119,7 +119,7 @@ export class KeyClient {
   }
 
   /** Returns the outcome of each write. REQUIRES: a context for each delete. */
-  async writeBatch(writes: readonly BatchWrite[], asked: Asked): Promise<BatchWritten[]> {
+  async writeBatch(writes: readonly BatchWrite[], asked: Asked): Promise<Outcome[]> {
     const planned = writes.map(({ state, known, isDelete }) => {
       const { context, seen } = known;
       const op = { key: state.name, ...(context === null ? { ifNoneMatch: "*" } : { context }) };
@@ -137,11 +137,10 @@ export class KeyClient {
       asked,
       planned.map(({ op }) => op),
     );
-    return planned.map(({ state, fields, op }, at) => {
-      const { called, item } = items[at] as BatchItem;
+    return planned.map(({ state, fields }, at) => {
+      const { called } = items[at] as BatchItem;
       this.#record(state, asked, called, { ...fields, invokedMs, via: "batch" });
-      const hasReplacedAll = "context" in op && typeof item.context === "string";
-      return { key: state.name, outcome: called.outcome, hasReplacedAll };
+      return called.outcome;
     });
   }
 
@@ -206,13 +205,6 @@ function nextPut(state: KeyState, known: Known) {
   const elements = state.group === "set" ? [...known.elements, write].sort((a, b) => a - b) : [];
   const fields = { kind: "put", past: known.seen, shown: [], write } as const;
   return { fields, elements, body: textOf(state.name, write, elements) };
-}
-
-interface BatchWritten {
-  readonly key: string;
-  readonly outcome: Outcome;
-  /** The write had the context of a get, and left no other sibling. */
-  readonly hasReplacedAll: boolean;
 }
 
 interface BatchItem {

@@ -15,7 +15,6 @@ import { call } from "./call.ts";
 import type { ChaosNode } from "./chaos-node.ts";
 import { type Group, type History, NONE } from "./history.ts";
 import { type Asked, type Client, KeyClient, type KeyState, type Known } from "./key-client.ts";
-import { SessionSize } from "./session-size.ts";
 
 interface Rules {
   readonly keys: number;
@@ -40,8 +39,6 @@ const BATCH_GROUPS = ["strict", "sloppy", "session", "set"] as const;
 const BATCH_CLIENTS = 2;
 /** Further keys of each group that only batches use, so that most batches are large enough to run in slices. */
 const BATCH_KEYS = 80;
-/** Still enough for slices, and few enough for a session to track. */
-const SESSION_BATCH_KEYS = 48;
 const LIST_PAGE_KEYS = 40;
 
 export interface WorkloadOptions {
@@ -99,9 +96,7 @@ export class Workload {
     for (const group of BATCH_GROUPS) {
       this.#batchKeys.set(
         group,
-        Array.from({ length: group === "session" ? SESSION_BATCH_KEYS : BATCH_KEYS }, () =>
-          this.#newKey(group),
-        ),
+        Array.from({ length: BATCH_KEYS }, () => this.#newKey(group)),
       );
     }
     for (let i = 0; i < BATCH_CLIENTS; i++) this.#running.push(this.#runBatches(i));
@@ -180,27 +175,28 @@ export class Workload {
   async #runBatches(index: number): Promise<void> {
     const { nodes, random } = this.#options;
     let process = this.#processes++;
-    let session = { id: process, token: "new", size: new SessionSize() };
+    let session = { id: process, token: "new" };
     for (let turn = index; !this.#stopped; turn++) {
       const group = BATCH_GROUPS[turn % BATCH_GROUPS.length] as Group;
       const { reads, writes } = this.#rules[group];
       const client = { process, session: group === "session" ? session : null };
+      // These sessions overflow, which versions up to 0.5.0 do not notice.
+      const servers = group === "session" ? this.#upgradedNodes : nodes;
       const share = random();
       const keys = [
         this.#pickKey(group),
         ...(this.#batchKeys.get(group) ?? []).filter(() => random() < share),
       ];
-      const found = await this.#client.getBatch(keys, this.#askOneOf(nodes, reads, client));
+      const found = await this.#client.getBatch(keys, this.#askOneOf(servers, reads, client));
       const planned = [...found].map(([state, known]) => {
         const isDelete = group !== "set" && known.context !== null && random() < 0.12;
         return { state, known, isDelete };
       });
-      const writing = this.#askOneOf(nodes, writes, client);
-      const written = planned.length === 0 ? [] : await this.#client.writeBatch(planned, writing);
-      for (const { key, hasReplacedAll } of written) client.session?.size.add(key, hasReplacedAll);
-      if (session.size.mayHaveEvicted || written.some(({ outcome }) => outcome === "info")) {
+      const writing = this.#askOneOf(servers, writes, client);
+      const outcomes = planned.length === 0 ? [] : await this.#client.writeBatch(planned, writing);
+      if (outcomes.includes("info")) {
         process = this.#processes++;
-        session = { id: process, token: "new", size: new SessionSize() };
+        session = { id: process, token: "new" };
       }
       await pause(SLOW_PAUSE_MS_MAX * random());
     }

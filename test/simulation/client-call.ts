@@ -81,6 +81,7 @@ export function batchRequest(
   ops: readonly Op[],
   tokens: readonly (string | null)[],
   { stride, length, query = "" }: BatchShape,
+  session: string | null = null,
 ): Request {
   const items = ops.map((op, index) => {
     const context = tokens[index] ?? undefined;
@@ -96,7 +97,7 @@ export function batchRequest(
   while (padded.length < length) padded.push({});
   return new Request(urlOf(node, `/v1/batch/${space}`, query), {
     method: "POST",
-    headers: { "content-type": "application/json" },
+    headers: { "content-type": "application/json", ...(session && { "gyre-session": session }) },
     body: JSON.stringify({ ops: padded }),
   });
 }

@@ -31,6 +31,7 @@ const SALTS = {
   backups: 0x297a2d39,
   chain: 0x27d4eb2f,
   "stale reads": 0x4cf5ad43,
+  "entries of sessions": 0x4a7484aa,
   "levels of lists": 0x52dce729,
   "options of clocks": 0x71374491,
   "wrong clocks": 0x59f111f1,

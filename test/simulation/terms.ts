@@ -37,6 +37,10 @@ export function defaultTerms(owners: number, isStrict: boolean): Terms {
   return termsOf([], majority(owners), isStrict);
 }
 
+export function termsAtOne(isStrict: boolean): Terms {
+  return termsOf(["consistency=one"], 1, isStrict);
+}
+
 export function writeTerms(random: SeededRandom, owners: number, isStrict: boolean): Terms {
   const count = random.integer(1, owners);
   const [asked, needed] = random.pick<readonly [string, number]>([

@@ -45,6 +45,7 @@ import { slowSomeSlices } from "./slow-slices.ts";
 import { syncTimeOf } from "./sync-times.ts";
 import { Trace } from "./trace.ts";
 import { WeakOwners } from "./weak-owners.ts";
+import { sessionConfig } from "./workload/client.ts";
 
 /** The longest latency of reading, writing or syncing a piece of a large value. */
 const FILE_CALL_MAX_MS = 3;
@@ -413,6 +414,7 @@ export class World {
       antiEntropyIntervalMs: options.antiEntropyIntervalMs,
       ...(options.scrubIntervalMs > 0 ? { scrubIntervalMs: options.scrubIntervalMs } : {}),
       reapRoundKeys: options.seed % 4 === 0 ? 8 : 1,
+      ...sessionConfig(options.seed),
       ...options.reaping,
       ...(options.freeing && { freesAfterMs: options.freeing.keptMs }),
       ...(options.kinds === undefined ? {} : { receipts: options.kinds.receipts }),

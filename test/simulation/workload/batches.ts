@@ -67,7 +67,9 @@ interface BatchCall {
 function send(desk: Desk, { node, client, keys, ops, tokens }: BatchCall, shape: BatchShape): void {
   const { calls } = desk;
   const { space } = keys[0] as KeyState;
-  calls.call(ops, batchRequest(node, space, ops, tokens, shape), (response, body) => {
+  const sent = client.session;
+  const request = batchRequest(node, space, ops, tokens, shape, sent?.token);
+  calls.call(ops, request, (response, body) => {
     judgeStatus(desk.report, "list", response.status, "a batch");
     if (response.status !== 200) return () => calls.giveUp(ops);
     const keyOf = (index: number): KeyState => keys[index] as KeyState;
@@ -78,10 +80,14 @@ function send(desk: Desk, { node, client, keys, ops, tokens }: BatchCall, shape:
       desk.checkDurable(keyOf(index), reply, "a batch");
     });
     return () => {
+      // The one token of the response must cover what all operations have added to the session that was sent.
+      const token = response.headers.get("gyre-session");
+      if (sent !== null) desk.world.count("batch of a session");
+      client.session = sent;
       ops.forEach((op, index) => {
-        const reply = responses[index] as KeyResponse;
-        if (op.kind === "get") readDone(desk, op, keyOf(index), client, null, reply);
-        else writeDone(desk, op, keyOf(index), client, null, reply);
+        const reply = { ...(responses[index] as KeyResponse), session: token };
+        if (op.kind === "get") readDone(desk, op, keyOf(index), client, client.session, reply);
+        else writeDone(desk, op, keyOf(index), client, client.session, reply);
       });
     };
   });

@@ -1,4 +1,19 @@
 /** One client: what it remembers of each key, and its session. */
+import { streamOf } from "../seeded-random.ts";
+
+/** A world has few keys, so most get sessions that are small enough to overflow. */
+export function sessionConfig(seed: number): { readonly sessionEntriesMax?: number } {
+  const random = streamOf(seed, "entries of sessions");
+  return random.chance(0.7) ? { sessionEntriesMax: random.pick([1, 1, 2, 3, 5]) } : {};
+}
+
+/**
+ * A session evicts what less than a majority holds only if it has little else. So in half of the worlds with small
+ * sessions, their clients write at `consistency=one`.
+ */
+export function sessionsWriteOne(seed: number): boolean {
+  return sessionConfig(seed).sessionEntriesMax !== undefined && seed % 2 === 0;
+}
 
 /** What a client remembers of a key, from the newest response that had a context. */
 export interface Known {

@@ -130,9 +130,17 @@ export class Desk {
     const token = this.#sealer.readSession(response.session);
     for (const [name, seen] of client.session.seen) {
       const of = ledger.key(name);
-      const { minimum } = demandOf(token, this.#coreKey(of).hash);
-      judgeToken(ledger, this.report, op, of, seen, minimum?.dots ?? []);
+      const { minimum, evicted } = demandOf(token, this.#coreKey(of).hash);
+      // For an evicted key the token asks for a wider read instead, whose response judgeSession checks.
+      if (evicted === undefined) judgeToken(ledger, this.report, op, of, seen, minimum?.dots ?? []);
     }
+  }
+
+  /** Counts a get for whose key the session has evicted an entry. */
+  countEvicted({ token }: Session, key: KeyState): void {
+    if (token === "new") return;
+    const { evicted } = demandOf(this.#sealer.readSession(token), this.#coreKey(key).hash);
+    if (evicted !== undefined) this.world.count(`read of an evicted key, ${evicted.holders}`);
   }
 
   /** Draws the size of a put's value. Registers the hash of a large value with the ledger. */

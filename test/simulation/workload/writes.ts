@@ -11,8 +11,8 @@ import { type KeyResponse, keyResponseOf, writeRequest } from "../client-call.ts
 import type { Condition, Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
 import { asksTooMany, copiesOf, isStrong } from "../ring/owner-sets.ts";
-import { type Terms, writeTerms } from "../terms.ts";
-import type { Client, Known, Session } from "./client.ts";
+import { type Terms, termsAtOne, writeTerms } from "../terms.ts";
+import { type Client, type Known, type Session, sessionsWriteOne } from "./client.ts";
 import type { Desk } from "./desk.ts";
 
 /** The most retries of a write whose outcome is unknown. */
@@ -47,11 +47,16 @@ export function write(desk: Desk, call: WriteCall): void {
   const { world, random } = desk;
   const { expiring } = world.options.workload;
   const { ttlMaxMs = 3_000 } = world.options.freeing ?? {};
+  const terms = call.terms ?? writeTerms(random, copiesOf(key), key.isStrict);
+  const isAtOne =
+    call.terms === undefined &&
+    call.client.session !== null &&
+    sessionsWriteOne(world.options.seed);
   const op = desk.calls.begin({
     kind,
     key,
     node,
-    terms: call.terms ?? writeTerms(random, copiesOf(key), key.isStrict),
+    terms: isAtOne ? termsAtOne(key.isStrict) : terms,
     seen: known?.seen ?? null,
     condition: conditionOf(condition),
   });
