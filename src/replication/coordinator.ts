@@ -211,18 +211,19 @@ export class Coordinator implements ReplicatedStore {
       return deleteCounter(this.#pathOf(request), request);
     }
     const { r, putPath, reader } = this.#pathOf(request);
-    if (request.session?.evicted !== undefined && isConditional(request)) {
-      const prepared = withEvictedWrites(r, reader, request, request.session);
-      return prepared.then((put) => ("status" in put ? put : this.#put(put)));
-    }
     const plan = putPath.plan(request);
     if ("status" in plan) return plan;
     const { reads } = plan.route.owners;
-    if (reads.includes(this.#r.self)) {
+    const isOwner = reads.includes(this.#r.self);
+    if (isOwner) {
       const isUnsure = this.#r.clockIsOff() || !this.#r.may.coordinate;
-      const delegates = isUnsure && reads.length > 1;
-      return delegates ? this.#delegate(request, plan) : putPath.coordinate(request, false, plan);
+      if (!isUnsure || reads.length === 1) return putPath.coordinate(request, false, plan);
     }
+    if (request.session?.evicted !== undefined && isConditional(request)) {
+      const prepared = withEvictedWrites(r, reader, plan, request, request.session);
+      return prepared.then((put) => ("status" in put ? put : this.#put(put)));
+    }
+    if (isOwner) return this.#delegate(request, plan);
     this.#r.counters.forwards++;
     return forwardPut(r, request, plan, (put) => putPath.coordinate(put, true));
   }

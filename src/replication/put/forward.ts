@@ -58,7 +58,7 @@ function bulkGroupOf(r: Deps, { content }: PutRequest, { owners }: Route): strin
   return owners.all.every((owner) => isResponsive(r, owner)) ? "bulk" : "bulk-degraded";
 }
 
-function isResponsive(r: Deps, node: NodeId): boolean {
+export function isResponsive(r: Needs<"isSilent" | "membership">, node: NodeId): boolean {
   return r.membership.liveness(node) !== "down" && !r.isSilent(node);
 }
 
