@@ -301,7 +301,7 @@ export class FakeStore implements RecordStore {
     return { rows, sequence: Math.max(0, ...rows.map((row) => row.sequence)) };
   }
 
-  scanRun({ limit, mask, content, rowsMax, bytesMax, ...range }: RunScan): Run {
+  scanRun({ limit, mask, content, rowsMax, bytesMax, untilSequence, ...range }: RunScan): Run {
     const all = this.scanHeads({ ...range, end: null, reverse: false, limit: limit + 1 }).rows;
     const rows: RunRow[] = [];
     let bytes = 0;
@@ -310,6 +310,7 @@ export class FakeStore implements RecordStore {
         return { rows, bytes, next: row.keyBytes };
       const isWanted = mask[Math.floor((row.position / RING_POSITIONS) * mask.length)] === 1;
       if (row.state !== "record" || !isWanted) continue;
+      if (untilSequence !== undefined && row.sequence > untilSequence) continue;
       const { record } = this.rows.get(`${row.namespace}/${utf8Decode(row.keyBytes)}`) as Row;
       const body = content === "heads" ? null : encodeBody(record);
       if (body !== null && (hasLargeValue(record) || body.length > LARGE_VALUE_BYTES)) continue;

@@ -43,7 +43,7 @@ function fill(nodes: readonly number[], rows = ROWS, value = "v", counter = 1): 
 function append(before: number, rows: number, record = recordOf(hasher, 1, "v")): number {
   for (const { replication, store } of c.nodes.slice(0, 3)) {
     for (let i = before; i < before + rows; i++)
-      replication.replica.merge(c.key(`k1-${String(i).padStart(6, "0")}`), record);
+      replication.replica.merge(c.key(`k4-${String(i).padStart(6, "0")}`), record);
     store.commit();
   }
   return before + rows;
