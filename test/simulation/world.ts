@@ -532,7 +532,7 @@ export class World {
     if (FULL_ERRORS.has(event)) return diskFullMs > 0;
     if (event === "database-is-a-copy") return this.setBacks.isSetBack(index);
     if (event === "database-outdated")
-      return this.options.copies === 1 && this.setBacks.wasSetBack(index);
+      return fewestOwners(this.options) === 1 && this.setBacks.wasSetBack(index);
     // Rows may already be corrupt when they are set apart.
     if (event === "restored-row-unreadable") {
       return forgetRowMs > 0 && this.setBacks.wasSetBack(index);
