@@ -12,7 +12,7 @@ import type { PlacedRow, ScanRequest } from "../../storage/contract/record-store
 import type { Trees } from "../../storage/trees/trees.ts";
 import { shardsOf } from "../replica/shard-set.ts";
 import { BEFORE_ALL, compareKeys, type RunRequest, type RunResponse } from "./backup-messages.ts";
-import { isNewRow, type StartEpochs } from "./new-rows.ts";
+import { isNewRow } from "./new-rows.ts";
 import type { PassCount } from "./pass-count.ts";
 import { type Pass, Passes } from "./passes.ts";
 import {
@@ -29,7 +29,7 @@ export type RunReader = (layout: ActiveLayout, request: RunRequest) => Promise<R
 export function runReader(r: WindowDeps, trees: Trees): RunReader {
   let passes: Passes | undefined;
   return async (layout, request) => {
-    const { owned, after, senders, start } = request;
+    const { owned, after, senders } = request;
     passes ??= new Passes(r.store);
     // The owned rows are read last, so their count covers the others too.
     const pass = owned ? passes.get(request.pass, after) : undefined;
@@ -45,7 +45,7 @@ export function runReader(r: WindowDeps, trees: Trees): RunReader {
       after,
       rowsMax: r.runRows ?? (isAhead ? BACKUP_NODE_ROWS_MIN : request.rowsMax),
       isNeeded: () => owned || mayHoldOthers(r, trees, layout),
-      skip: () => skipNewRows(r, start, after, pass),
+      skip: () => skipNewRows(r, request, pass),
       rangeAfter,
       scan: (from, limit) => {
         const found = scan(r, from, limit, senders[0] === r.self);
@@ -75,16 +75,16 @@ export function runReader(r: WindowDeps, trees: Trees): RunReader {
  */
 async function skipNewRows(
   r: WindowDeps,
-  start: StartEpochs | undefined,
-  after: PositionCursor,
+  { after, start, rowsMax: pageRows }: RunRequest,
   pass: Pass | undefined,
 ): Promise<PositionCursor> {
-  // Until the pages reach those rows, skipping them again would only hold each page up.
+  if (start === undefined) return after;
+  // Until the pages reach the rows that were skipped before, skipping them all again would only hold each page up.
   const isAhead = pass?.firstSkipped !== undefined && compareKeys(after, pass.firstSkipped) < 0;
-  if (start === undefined || isAhead) return after;
   const endMs = r.env.clock.monotonicMs() + SHARD_RESPONSE_MS;
   const ahead = r.store.readAhead.window();
   let at = after;
+  let skipped = 0;
   // The slices grow from one row, because most pages begin with an old one.
   for (let rowsMax = 1; r.env.clock.monotonicMs() <= endMs; rowsMax *= 2) {
     await ahead.fill(rangeAfter(at), Math.min(rowsMax, BACKUP_PAGE_ROWS));
@@ -98,10 +98,11 @@ async function skipNewRows(
       if (last === undefined || isAtOrBefore(last, from)) return { last: from, hasMore: false };
       if (pass !== undefined && from === after) pass.firstSkipped = rows[0];
       pass?.count.addSkipped(from, { rows, next: last }, r.store.usage().rows);
+      skipped += rows.length;
       return { last, hasMore: firstOld < 0 && found.next !== null };
     });
     at = slice.last;
-    if (!slice.hasMore) break;
+    if (!slice.hasMore || (isAhead && skipped >= pageRows)) break;
   }
   return at;
 }
