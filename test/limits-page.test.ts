@@ -143,7 +143,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "events that wait for one watcher": bytes(core.WATCH_QUEUE_BYTES),
   "events that wait for all watchers": bytes(core.WATCH_QUEUES_BYTES_MAX),
   "`beat=` of a watch": count(core.WATCH_BEAT_SECONDS_MAX, "s"),
-  "a watch that cannot make a `sync`": time(core.WATCH_STALL_MS),
+  "a watch that comes no closer to a `sync`": time(core.WATCH_STALL_MS),
   "the connection of a watch": time(core.WATCH_LIFE_MS),
   "a watcher that stops reading": time(core.READER_SILENCE_MAX_MS),
   "the id of a `sync` event": time(core.GRACE_DEFAULT_MS / 3),
