@@ -7,6 +7,7 @@ import { DEFAULT_TIMEOUT_MS } from "./encoding/writes.ts";
 import { Client } from "./operations/methods.ts";
 import { WriteIds } from "./operations/write-ids.ts";
 import { WrittenKeys } from "./transport/caching.ts";
+import { sharedHealth } from "./transport/health.ts";
 import { createIssueClock } from "./transport/issue-clock.ts";
 import { createRequester } from "./transport/request.ts";
 import { systemWorld } from "./transport/system-world.ts";
@@ -35,6 +36,9 @@ export function createClient(options: ClientOptions): GyreClient {
   const create = (options.coalesce || createRequester) as typeof createRequester;
   if (typeof create !== "function")
     throw wrongType("coalesce", create, "the export of gyre/client/coalesce");
+  const { writeFailover = "probe" } = options;
+  if (writeFailover !== "probe" && writeFailover !== "strict")
+    throw wrongType("writeFailover", writeFailover, '"probe" or "strict"');
   const world = { ...systemWorld(), ...withInherited(options.world ?? {}) };
   const clock = createIssueClock(world);
   const transport = {
@@ -46,6 +50,8 @@ export function createClient(options: ClientOptions): GyreClient {
       ...options.headers,
     },
     world: { ...world, fetch: clock.fetch },
+    health: sharedHealth(options.world ?? {}),
+    isStrict: writeFailover === "strict",
   };
   const requester = create(transport);
   const namespace = options.namespace ?? "default";

@@ -168,17 +168,6 @@ describe("several servers", () => {
     expect(askedAtSeconds).toEqual([0, 5, 15, 35, 75, 115]);
   });
 
-  test("a put that cannot be retried leaves the probe to others for one more cool-down", async () => {
-    net.servers.set(US, (_target, init) => (init.method === "GET" ? value() : stored()));
-    await client.get("k");
-    net.calls.length = 0;
-    net.pass(9_999);
-    await client.put("k", "v");
-    net.pass(1);
-    await client.put("k", "v");
-    expect(net.calls).toEqual([US, EU, US]);
-  });
-
   test("when all have failed, the one that has been down longest comes last", async () => {
     net.servers.set(US, value);
     await client.get("k");

@@ -67,7 +67,7 @@ export function refusal(
   return () =>
     Promise.resolve(
       Response.json(
-        { status, code, detail: `because ${code}`, ...more },
+        { type: `/docs#${code}`, status, code, detail: `because ${code}`, ...more },
         { status, headers: { "x-request-id": "r1", ...headers } },
       ),
     );

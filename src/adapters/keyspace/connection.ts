@@ -27,7 +27,13 @@ export interface Connection {
 const WANT = "{ endpoints: url } or { client }";
 /** With a shared client these are refused, and its other options only warned of, as programs may already pass them. */
 const REFUSED_WITH_CLIENT = ["endpoints", "token", "headers", "timeoutMs", "retries", "coalesce"];
-const CLIENT_OPTIONS: readonly string[] = [...REFUSED_WITH_CLIENT, "atomic", "numbers", "world"];
+const CLIENT_OPTIONS: readonly string[] = [
+  ...REFUSED_WITH_CLIENT,
+  "atomic",
+  "numbers",
+  "world",
+  "writeFailover",
+];
 
 /**
  * Sends no request. Warns of each option that neither the connection nor the adapter reads.

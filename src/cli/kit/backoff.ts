@@ -11,8 +11,9 @@ const ITEM_RETRY_AFTER_MS = 1_000;
 
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 
+/** Statuses above 507 come from proxies, such as Cloudflare's 520 to 530 for a server that is down. */
 export function isTransient(status: number): boolean {
-  return TRANSIENT_STATUSES.has(status);
+  return TRANSIENT_STATUSES.has(status) || status > 507;
 }
 
 export interface Backoff {

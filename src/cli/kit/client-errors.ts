@@ -49,9 +49,15 @@ export function explainClientError(error: unknown): CliError | undefined {
   const message = terminalName(`${sentenceOf(error)} (${error.code}${id})`);
   if (error.wrongAddress) return usageError(message, error);
   return new CliError(message, {
-    exitCode: NOT_REACHED_STATUSES.has(error.status) ? EXIT.notReached : EXIT.failed,
+    exitCode:
+      NOT_REACHED_STATUSES.has(error.status) || isProxyError(error) ? EXIT.notReached : EXIT.failed,
     cause: error,
   });
+}
+
+/** The error of a batch's item has no `type` either, but Gyre's own statuses end at 507. */
+function isProxyError({ status, code }: GyreError): boolean {
+  return status > 507 || (status >= 500 && code.startsWith("http_"));
 }
 
 /** Suggests plain HTTP only within this machine, because the next command would send the access token unencrypted. */
@@ -99,7 +105,7 @@ function sentenceOf(error: GyreError): string {
     return `There is no Gyre at ${endpoint}: give the address without ${endpoint.slice(better.length)}, as --url ${shellWord(better)}`;
   }
   if (code.startsWith("http_"))
-    return `${endpoint} responded with ${status}, and not like a Gyre node`;
+    return message.replace(` with ${status}`, "$&, and not like a Gyre node");
   if (code !== "namespace_not_found") return message;
   // Without a command, the advice after the colon is meant for HTTP clients.
   const [fact = ""] = message.split(":");

@@ -1,7 +1,7 @@
 /** Adapts the concurrency of a bulk command to the cluster's load, by additive increase and multiplicative decrease. */
 import { GyreError, isClientError, isRateLimited } from "../../client/contract/errors.ts";
 import type { BatchResult } from "../../client/contract/types.ts";
-import { isLoad } from "../../client/transport/request.ts";
+import { isLoad } from "../../client/transport/failures.ts";
 import type { Clock } from "../../env/clock.ts";
 
 type Item = Pick<BatchResult, "error">;

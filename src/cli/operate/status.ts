@@ -1,5 +1,5 @@
 import type { GyreClient } from "../../client/client.ts";
-import { errorOf } from "../../client/transport/request.ts";
+import { errorOf } from "../../client/transport/failures.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";
 import { ownAddress } from "../../core/text/node-names.ts";
 import type { Api } from "../../http/openapi/api.ts";

@@ -1,6 +1,6 @@
 /** `gyre cluster accept-gaps`. The operator's guide is docs/operations/backup.md#gaps. */
 
-import { errorOf } from "../../client/transport/request.ts";
+import { errorOf } from "../../client/transport/failures.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { makeCommand } from "../kit/command.ts";

@@ -1,7 +1,7 @@
 /** Requests to `/v1/cluster` that show and change the ring. */
 
 import type { GyreClient } from "../../client/client.ts";
-import { errorOf } from "../../client/transport/request.ts";
+import { errorOf } from "../../client/transport/failures.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { jsonOf } from "../kit/connection.ts";
 import type { ChangeView, MaybeWithPeerUrl } from "../kit/views.ts";

@@ -1,6 +1,7 @@
 /** Keeps batches within their namespace's rate limit, which it learns from their responses (decision 95). */
 import type { HttpResponse } from "../contract/http.ts";
-import { jsonOf, type Pacer } from "../transport/request.ts";
+import { jsonOf } from "../transport/failures.ts";
+import type { Pacer } from "../transport/request.ts";
 
 /** A node of version 0.2.0 runs 32 operations at a time within one timeout, which a larger batch could use up. */
 const OPERATIONS_MAX = 256;

@@ -54,9 +54,11 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
   /** The base URL of the server that responded. */
   declare readonly endpoint: string;
 
+  /** @param foreignText the beginning of a response that is not Gyre's. */
   constructor(
     { status, headers, endpoint }: ResponseHead,
     problem: Readonly<Record<string, unknown>>,
+    foreignText?: string,
   ) {
     const code = typeof problem["code"] === "string" ? problem["code"] : `http_${status}`;
     const detail = problem["detail"] ?? problem["title"];
@@ -67,8 +69,9 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
       !String(detail).startsWith("There is no such call");
     // An unexpected 2xx or 3xx response does not come from Gyre's API. The peer port responds with 405.
     const wrongAddress = status < 400 || ((status === 404 || status === 405) && !isKnownRoute);
-    const summary = `The server answered ${status}${wrongAddress ? ", but not like Gyre: check its address" : ""}`;
-    super(typeof detail === "string" ? detail : summary);
+    const summary = `${endpoint} responded with ${status}${wrongAddress ? ", but not like Gyre: check its address" : ""}`;
+    const quote = foreignText ? `. It said: ${foreignText}` : "";
+    super(typeof detail === "string" && foreignText === undefined ? detail : summary + quote);
     this.status = status;
     this.code = code;
     this.requestId = headers.get("x-request-id");
@@ -177,7 +180,7 @@ export class GyreMirrorError extends Error {
 export class GyreConnectionError extends Error {
   override readonly name = "GyreConnectionError";
   declare readonly endpoint: string;
-  /** False only if the server certainly received nothing, which only Node can tell. If true, a write may be stored. */
+  /** False only if the server certainly received nothing. If true, a write may be stored. */
   declare readonly maybeSent: boolean;
 
   constructor(endpoint: string, options: { readonly cause: unknown }) {
@@ -221,6 +224,15 @@ export function failedToConnect(error: unknown): boolean {
         (NOT_CONNECTED_CODES.includes(code) || NOT_CONNECTED_MESSAGES.test(String(message))),
     )
   );
+}
+
+/**
+ * True if an error of fetch does not say what went wrong, as in Workers ("Network connection lost") and browsers
+ * ("Failed to fetch"). Node gives a cause, Bun a code, and Deno a cause or a message of this form.
+ */
+export function isOpaque(error: unknown): boolean {
+  const { code, cause, message } = Object(error) as Cause;
+  return !(code || cause || /^error sending request/.test(String(message)));
 }
 
 export function isTimeout(cause: unknown): boolean {

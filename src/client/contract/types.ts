@@ -10,8 +10,8 @@ export type { GyreValue, NamespaceKind };
 
 export interface ClientOptions {
   /**
-   * Base URLs, nearest first. The client fails over to the next one when a server is unreachable, unhealthy (502, 503,
-   * 504) or full (507). An idempotent request also fails over when a server uses up its share of the timeout.
+   * Base URLs, nearest first. The client fails over to the next one when a server is unreachable, unhealthy (503, or
+   * any 5xx of a proxy) or full (507). An idempotent request also fails over when a server uses up its share of the timeout.
    * After a second without a response, a get or a write to an atomic key also goes to the next server.
    */
   readonly endpoints: string | readonly string[];
@@ -32,6 +32,12 @@ export interface ClientOptions {
    * after its Retry-After. Failed retries are limited to a tenth of all calls.
    */
   readonly retries?: number;
+  /**
+   * Workers and browsers report a refused connection like a lost response. With `probe` (the default), a put, a delete
+   * or a batch of them then goes to the next server if a probe finds the first unreachable. If that one died just after
+   * storing the write, it is stored twice. With `strict`, the call fails with `maybeSent` instead.
+   */
+  readonly writeFailover?: "probe" | "strict" | undefined;
   /** An access token from `gyre token create`. It is sent with each request and never appears in errors. */
   readonly token?: string | undefined;
   /** Sent with each request. */

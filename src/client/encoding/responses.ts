@@ -21,7 +21,7 @@ import {
   fromUtf8,
   REVISION,
 } from "../contract/wire.ts";
-import { errorOf } from "../transport/request.ts";
+import { errorOf } from "../transport/failures.ts";
 import { Result, resolved, Value } from "./content.ts";
 
 export function readGetResponse(

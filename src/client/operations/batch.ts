@@ -7,7 +7,8 @@ import { CONTENT_TYPE, JSON_TYPE, namespacePath, withQuery } from "../contract/w
 import { limitsOf, pick } from "../encoding/inherited.ts";
 import { readBatch, resultOf } from "../encoding/responses.ts";
 import { wireOperation } from "../encoding/writes.ts";
-import { mayBeExecuted, type Requester } from "../transport/request.ts";
+import { mayBeExecuted } from "../transport/failures.ts";
+import type { Requester } from "../transport/request.ts";
 import type { Outgoing } from "../transport/upload.ts";
 import type { Defaults } from "./defaults.ts";
 import { inNamespace } from "./namespaces.ts";

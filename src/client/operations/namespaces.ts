@@ -16,7 +16,8 @@ import type {
 } from "../contract/types.ts";
 import { CONTENT_TYPE, fromUtf8, JSON_TYPE, namespacePath } from "../contract/wire.ts";
 import { limitsOf, withInherited } from "../encoding/inherited.ts";
-import { errorOf, jsonOf, type Pacer, type Requester } from "../transport/request.ts";
+import { errorOf, jsonOf } from "../transport/failures.ts";
+import type { Pacer, Requester } from "../transport/request.ts";
 
 /** Rejects if the namespace is missing, also where a 404 is a result, with the command that creates it. */
 export async function inNamespace(

@@ -66,7 +66,11 @@ export class WriteIds {
             ...request,
             headers,
             timeoutMs,
-            ...(repeatable && { repeatable, confirmAtomic }),
+            ...(repeatable && {
+              repeatable,
+              confirmAtomic,
+              mayBeCounter: !this.atomic.has(namespace),
+            }),
           });
         } catch (error) {
           // The key has refused the time on this client's clock, and no attempt has taken effect or is still open.

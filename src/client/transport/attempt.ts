@@ -1,6 +1,11 @@
 /** One HTTP exchange with one server. */
 
-import { GyreConnectionError, GyreHeaderError } from "../contract/errors.ts";
+import {
+  type ClientError,
+  GyreConnectionError,
+  GyreHeaderError,
+  isOpaque,
+} from "../contract/errors.ts";
 import type { ClientWorld, HttpRequest, HttpResponse } from "../contract/http.ts";
 import { cacheOptions } from "./caching.ts";
 import { onAbort, unlessAborted } from "./signals.ts";
@@ -17,6 +22,14 @@ export const HEDGE_MS = 1_000;
 
 /** Their fetch resends a request when a kept-alive connection dies, unless the body is a stream. */
 const RESENDS = "Bun" in globalThis || "Deno" in globalThis;
+
+/** The failures that came before any response, from a fetch that does not say why. */
+const unexplained = new WeakSet<ClientError>();
+
+/** Whether this failure of `exchange` can be a refused connection as well as a lost response. */
+export function hidesRefusal(error: ClientError): boolean {
+  return unexplained.has(error);
+}
 
 export interface Attempt {
   readonly endpoint: string;
@@ -55,13 +68,16 @@ export async function exchange(
   const stopSignal = onAbort(signal, abort);
   const stopHedge = hedge && onAbort(world.timeout(HEDGE_MS + uploadMs(request)), hedge.onSlow);
   if (hedge) hedge.cancel = abort;
+  let hasResponded = false;
   const failure = (error: unknown): unknown => {
     if (signal?.aborted) return signal.reason;
     if (upload?.failure) return upload.failure.error;
     // Next.js stops a prerender by throwing from fetch, and recognizes its error by the digest.
     if (typeof (error as { digest?: unknown } | null)?.digest === "string") return error;
     const { aborted, reason } = controller.signal;
-    return new GyreConnectionError(endpoint, { cause: aborted ? reason : error });
+    const failed = new GyreConnectionError(endpoint, { cause: aborted ? reason : error });
+    if (!(aborted || hasResponded) && isOpaque(error)) unexplained.add(failed);
+    return failed;
   };
   let stream: ReadableStream<Uint8Array> | undefined;
   try {
@@ -75,6 +91,7 @@ export async function exchange(
         ? { body: await unlessAborted(upload.open(abort), controller.signal), duplex: "half" }
         : bodyOptions(body as HttpRequest["body"], request.isChange)),
     });
+    hasResponded = true;
     stopHeaderTimeout();
     stopHedge?.();
     if (upload?.failure) throw upload.failure.error;

@@ -2,23 +2,31 @@
  * Sends one request, with retries, failover and hedging where they are safe, within the timeout and the retry budget.
  */
 
-import { checkCall, isObject } from "../contract/checks.ts";
+import { checkCall } from "../contract/checks.ts";
 import {
   type ClientError,
   failedToConnect,
-  GyreConnectionError,
   GyreError,
   isClientError,
   isRateLimited,
-  isTimeout,
   ownError,
   retryAfterMs,
 } from "../contract/errors.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
-import { fromUtf8, ISSUED } from "../contract/wire.ts";
-import { exchange, type Hedge } from "./attempt.ts";
+import { ISSUED } from "../contract/wire.ts";
+import { type Attempt, exchange, type Hedge, hidesRefusal } from "./attempt.ts";
 import { createEndpoints, type Endpoints } from "./endpoints.ts";
+import {
+  errorOf,
+  isLoad,
+  isRetryable,
+  mayBeExecuted,
+  noteOutcome,
+  serverErrorOf,
+} from "./failures.ts";
+import type { Health } from "./health.ts";
 import { createRace, type Race } from "./hedge.ts";
+import { confirmUnreachable, probeAvoided, requireUp } from "./probe.ts";
 import { type Allowance, createRetryBudget } from "./retry-budget.ts";
 import { unlessAborted } from "./signals.ts";
 import { canResend, type Outgoing, Upload } from "./upload.ts";
@@ -43,20 +51,15 @@ export interface RequesterOptions {
   readonly retries: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly world: ClientWorld;
+  /** Default: shared with nobody. */
+  readonly health?: Health;
+  /** See `writeFailover` in ClientOptions. */
+  readonly isStrict?: boolean;
 }
 
 /** Base and cap of the backoff, with full jitter (Brooker, "Exponential Backoff And Jitter", 2015). */
 const BACKOFF_BASE_MS = 50;
 const BACKOFF_CAP_MS = 2_000;
-
-/** The server is healthy, but the request may succeed on another one, or later. */
-const TRANSIENT_STATUSES = [408, 429, 507];
-
-/** The server or its proxy is unhealthy, so other requests should avoid it too. */
-const UNHEALTHY_STATUSES = [502, 503, 504];
-
-/** With a timeout, these are the signs of too much load. Another server may have as much. */
-const LOAD_STATUSES = [429, 503, 504];
 
 /** How often a call looks for a free token. With the backoff, that takes about as long as the default timeout. */
 const BORROW_ROUNDS_MAX = 14;
@@ -67,7 +70,7 @@ export function createRequester(
   send: typeof exchange = exchange,
 ): Requester & Pacer {
   const { world } = options;
-  const endpoints = createEndpoints(options.endpoints, world.nowMs);
+  const endpoints = createEndpoints(options.endpoints, world.nowMs, options.health);
   const countdown = (timeoutMs: number | undefined): (() => number) => {
     const endMs = world.nowMs() + (timeoutMs ?? options.timeoutMs);
     return () => endMs - world.nowMs();
@@ -116,7 +119,7 @@ async function sendWithRetries(
   const leastBusy = (): readonly [string, number] =>
     [...tried].reduce((a, b) => (b[1] < a[1] ? b : a));
   const untried = (): string[] =>
-    endpoints.order(request.repeatable).filter((each) => !tried.has(each));
+    endpoints.order(isSafeToRepeat(request)).filter((each) => !tried.has(each));
   let attempts = 0;
   /** The error of an attempt that may have been executed. */
   let uncertain: ClientError | undefined;
@@ -130,17 +133,12 @@ async function sendWithRetries(
     attempts++;
     tried.set(endpoint, 0);
     try {
-      refuseKeyAddress(endpoint);
-      endpoints.attempted(endpoint);
       const attempt = { endpoint, headers, leftMs: leftMs(), othersLeft: othersLeft(), hedge };
-      const response = await context.send(world, request, attempt);
-      if (!request.accept.includes(response.status)) throw errorOf(response);
-      endpoints.succeeded(endpoint);
+      const response = await attemptAt(context, request, attempt, leftMs);
       return uncertain ? { ...response, isRepeat: true } : response;
     } catch (error) {
       if (!isClientError(error)) throw error;
-      if (isUnhealthy(error)) endpoints.failed(endpoint);
-      else endpoints.succeeded(endpoint);
+      noteOutcome(endpoints, endpoint, error);
       tried.delete(endpoint);
       tried.set(endpoint, retryAfterMs(error));
       if (request.method !== "GET" && mayBeExecuted(error)) uncertain = asIndeterminate(error);
@@ -157,6 +155,7 @@ async function sendWithRetries(
   const mayHedge = (request.isGet || confirmAtomic) && !(request.body instanceof Upload);
   /** The server that has said when to come back. */
   let kept: string | undefined;
+  if (!isSafeToRepeat(request)) probeAvoided(context);
   for (;;) {
     const endpoint: string = kept ?? untried()[0] ?? leastBusy()[0];
     kept = undefined;
@@ -178,19 +177,20 @@ async function sendWithRetries(
       const isFailover = !kept && othersLeft() > 0;
       // Leaving a server that is down adds no load.
       const isFree = urgent || kept || (isFailover && !isLoad(error));
-      if (
-        attempts > retries ||
-        !canResend(request) ||
-        !mayRetry(request.repeatable, error) ||
-        (!isFree && allowance.isSpent())
-      )
+      if (attempts > retries || !canResend(request) || (!isFree && allowance.isSpent()))
         throw final;
+      let { repeatable } = request;
       if (confirmAtomic && uncertain) {
         witness ??= await confirmAtomic(leftMs(), signal);
         if (signal?.aborted) throw signal.reason;
         // The caller's own idempotency key allows a repeat in a plain namespace too.
-        if (!witness && !mayRetry(!!request.headers?.[ISSUED], error)) throw final;
+        repeatable = !!(witness ?? request.headers?.[ISSUED]);
       }
+      if (
+        !mayRetry(repeatable, error) &&
+        !(isFailover && (await mayMoveOn(context, request, error, leftMs())))
+      )
+        throw final;
       // Retry-After plus up to half as much, so that refused calls do not return together.
       const askedMs = kept ? retryAfterMs(error) : leastBusy()[1];
       const jitterMs = (world.chance() * Math.min(askedMs, leftMs() - askedMs)) / 2;
@@ -198,6 +198,51 @@ async function sendWithRetries(
       if (!(await awaitTurn(world, request, pauseMs, leftMs, !isFree && allowance))) throw final;
     }
   }
+}
+
+/** An add may turn out to be one to a counter. */
+function isSafeToRepeat({ repeatable, mayBeCounter }: Outgoing): boolean {
+  return repeatable && !mayBeCounter;
+}
+
+/** One attempt. @throws as `exchange` does, and GyreError for a status that the request does not accept. */
+async function attemptAt(
+  context: SendContext,
+  request: Outgoing,
+  attempt: Attempt,
+  leftMs: () => number,
+): Promise<HttpResponse> {
+  const { world, endpoints } = context;
+  const { endpoint, othersLeft } = attempt;
+  refuseKeyAddress(endpoint);
+  endpoints.attempted(endpoint);
+  // With one endpoint there is no better place for the write, so a probe would only delay it.
+  const mustProbe =
+    !isSafeToRepeat(request) && endpoints.isDown(endpoint) && endpoints.order(true).length > 1;
+  if (mustProbe) await requireUp(context, endpoint, leftMs() / (othersLeft + 1), request.signal);
+  const response = await context.send(
+    world,
+    request,
+    mustProbe ? { ...attempt, leftMs: leftMs() } : attempt,
+  );
+  if (!request.accept.includes(response.status)) throw errorOf(response);
+  noteOutcome(endpoints, endpoint, serverErrorOf(response));
+  return response;
+}
+
+/**
+ * Workers and browsers report a refused connection like a lost response. If the node is unreachable now, it most likely
+ * was a moment ago. Otherwise it has died with the write, which is then stored twice, as on Bun and Deno. That is
+ * tolerable for puts and deletes, but not for an add, or for a raw request, whose meaning is unknown.
+ */
+async function mayMoveOn(
+  context: SendContext,
+  { subject, isChange, signal }: Outgoing,
+  error: ClientError,
+  leftMs: number,
+): Promise<boolean> {
+  if (context.isStrict || !subject || isChange || !hidesRefusal(error)) return false;
+  return await confirmUnreachable(context, error, leftMs, signal);
 }
 
 /** A call that cannot be hedged still warns later ones of a server that is slow. A stream is slow by nature. */
@@ -224,12 +269,6 @@ async function awaitTurn(
   return false;
 }
 
-/** Whether the failure may come from too much load. A node that is starting or stopping is as good as down. */
-export function isLoad(error: ClientError): boolean {
-  if (error instanceof GyreConnectionError) return isTimeout(error.cause);
-  return LOAD_STATUSES.includes(error.status) && error.code !== "not_ready";
-}
-
 function mayRetry(repeatable: boolean, error: ClientError): boolean {
   // Bun and Deno may have sent a write before they report a refused connection. They had then already decided to send
   // it again, so trying another server adds no risk.
@@ -249,35 +288,6 @@ function refuseKeyAddress(endpoint: string): void {
     });
 }
 
-function isUnhealthy(error: ClientError): boolean {
-  return error instanceof GyreConnectionError || UNHEALTHY_STATUSES.includes(error.status);
-}
-
-function isRetryable(error: ClientError): boolean {
-  return isUnhealthy(error) || TRANSIENT_STATUSES.includes((error as GyreError).status);
-}
-
-export function mayBeExecuted(error: ClientError): boolean {
-  if (error instanceof GyreConnectionError) return error.maybeSent;
-  // A proxy's 502 or 504 does not say whether the write went through. Gyre's problem document does.
-  return error.indeterminate || (isRetryable(error) && error.code.startsWith("http_"));
-}
-
 function backoffMs(world: ClientWorld, attempt: number): number {
   return world.chance() * Math.min(BACKOFF_CAP_MS, BACKOFF_BASE_MS * 2 ** attempt);
-}
-
-/** Empty unless the body is a JSON object. An error then carries only the status. */
-export function jsonOf({ body }: HttpResponse): Readonly<Record<string, unknown>> {
-  try {
-    const parsed: unknown = JSON.parse(fromUtf8(body));
-    if (isObject(parsed)) return parsed as Record<string, unknown>;
-  } catch {
-    // Probably the page of a proxy.
-  }
-  return {};
-}
-
-export function errorOf(response: HttpResponse): GyreError {
-  return new GyreError(response, jsonOf(response));
 }

@@ -21,6 +21,8 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
   };
   /** An add, touch or take, or a batch with one. The runtime must not resend it. */
   readonly isChange?: boolean;
+  /** It is `repeatable` only if `confirmAtomic` says so, and nothing yet suggests that it will. */
+  readonly mayBeCounter?: boolean;
   /** A get, or a batch of gets. It may be sent to several servers at once. */
   readonly isGet?: boolean;
   /** The renewal of a lease. No budget limits it, and no pause takes more than a quarter of its remaining time. */

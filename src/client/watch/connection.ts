@@ -6,7 +6,9 @@ import type { WatchEvent, WatchPut } from "../contract/watch-types.ts";
 import { CONTENT_TYPE, fromBase64 } from "../contract/wire.ts";
 import { Value } from "../encoding/content.ts";
 import { exchange } from "../transport/attempt.ts";
-import { errorOf, type RequesterOptions } from "../transport/request.ts";
+import { createEndpoints } from "../transport/endpoints.ts";
+import { errorOf, isDown, serverErrorOf } from "../transport/failures.ts";
+import type { RequesterOptions } from "../transport/request.ts";
 import { onAbort } from "../transport/signals.ts";
 import { createEventParser, type EventFields } from "./event-parser.ts";
 
@@ -32,7 +34,7 @@ export interface Connection extends RequesterOptions {
  * @throws GyreError for a refusal or an `end` event, GyreConnectionError for a broken or silent stream.
  */
 export async function* connect(connection: Connection): AsyncGenerator<WatchEvent, void, void> {
-  const { world, endpoint, target, lastEventId, silenceMs, signal } = connection;
+  const { world, endpoint, lastEventId, silenceMs, signal } = connection;
   const sentTimeMs = Date.now();
   const sentMonotonicMs = world.nowMs();
   const headers = {
@@ -40,11 +42,7 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
     accept: connection.omitDeleted ? `${EVENT_STREAM}; deleted=omit` : EVENT_STREAM,
     ...(lastEventId && { "last-event-id": lastEventId }),
   };
-  const response = await exchange(
-    world,
-    { method: "GET", target, headers, repeatable: true, streamed: true, accept: [200], signal },
-    { ...connection, leftMs: Math.min(connection.timeoutMs, silenceMs()), othersLeft: 0 },
-  );
+  const response = await open(connection, headers);
   const reader = response.stream?.getReader();
   const cancel = (): void => void reader?.cancel().catch(() => undefined);
   // The fetch of an embedded node does not end a body when its request is aborted.
@@ -74,6 +72,29 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
   } finally {
     stopSignal();
     cancel();
+  }
+}
+
+/** Tells other calls only whether a node is there: one that cannot watch may serve all other requests well. */
+async function open(
+  connection: Connection,
+  headers: Record<string, string>,
+): Promise<HttpResponse> {
+  const { world, health, endpoint, target, silenceMs, signal } = connection;
+  const endpoints = createEndpoints([endpoint], world.nowMs, health);
+  try {
+    const response = await exchange(
+      world,
+      { method: "GET", target, headers, repeatable: true, streamed: true, accept: [200], signal },
+      { ...connection, leftMs: Math.min(connection.timeoutMs, silenceMs()), othersLeft: 0 },
+    );
+    const error = serverErrorOf(response);
+    if (error) throw error;
+    if (endpoints.isDown(endpoint)) endpoints.succeeded(endpoint);
+    return response;
+  } catch (error) {
+    if (isClientError(error) && isDown(error)) endpoints.failed(endpoint, true);
+    throw error;
   }
 }
 

@@ -104,6 +104,11 @@ function silenceMsOf({ beat }: WatchOptions, isCatchingUp: boolean, rounds: numb
   return Math.max(beatsMs, Math.min(SILENCE_CAP_MS, firstMs * 2 ** rounds));
 }
 
+/** Servers that are known to be unhealthy come last. */
+function bestFirst({ endpoints, world, health }: WatchContext): string[] {
+  return [...new Set(createEndpoints(endpoints, world.nowMs, health).order(true))];
+}
+
 async function* reconnecting(
   context: WatchContext,
   options: WatchOptions,
@@ -112,8 +117,7 @@ async function* reconnecting(
 ): Events {
   const { world } = context;
   const target = targetOf(context, options);
-  // Not the client's cool-downs: a server that cannot watch may serve all other requests well.
-  const endpoints = [...new Set(createEndpoints(context.endpoints, world.nowMs).order(true))];
+  const endpoints = bestFirst(context);
   let attemptsLeft = Math.max(endpoints.length, (options.retries ?? context.retries) + 1);
   let { lastEventId } = options;
   let hasYielded = false;
@@ -141,7 +145,7 @@ async function* reconnecting(
   /** The server of a connection that was renewed or rate limited. It works, whereas one before it may hang. */
   let kept: string | undefined;
   for (;;) {
-    const endpoint: string = kept ?? (endpoints.find((each) => !failed.has(each)) as string);
+    const endpoint: string = kept ?? (bestFirst(context).find((url) => !failed.has(url)) as string);
     kept = undefined;
     const sentMs = world.nowMs();
     let hasProgressed = false;

@@ -212,9 +212,10 @@ export const LOSS_CASES: Cases = {
     same(error.maybeSent, !traits.provesNotSent);
   },
 
-  "a plain put fails over only if the runtime reports a refused connection": async (context) => {
+  "a strict put fails over only if the runtime reports a refused connection": async (context) => {
     const { key, nodeUrl, relay, store, traits } = context;
-    const gyre = taggedClient({ endpoints: [(await relay({ isDown: true })).url, nodeUrl] });
+    const endpoints = [(await relay({ isDown: true })).url, nodeUrl];
+    const gyre = taggedClient({ endpoints, writeFailover: "strict" });
     const error = await errorOf(gyre.put(key, NEW));
     same(
       [error === undefined, (await store.read(key)).text],
