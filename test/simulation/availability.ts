@@ -148,7 +148,8 @@ async function untilSuccess(
     ask((response) => {
       status = response?.status ?? 0;
     });
-    await world.clock.runUntil(() => status !== null, 20_000, what);
+    // An upload takes a silent link for a congested one for up to 30 s (docs/reference/limits.md).
+    await world.clock.runUntil(() => status !== null, LIMIT_MS, what);
     if (isGood(status)) return;
     if (world.nowMs >= endMs) {
       world.violate(
