@@ -9,11 +9,14 @@ import {
   withDot,
 } from "../../../src/core/records/context.ts";
 import { freedDot } from "../../../src/core/records/freed.ts";
+import type { Holders } from "../../../src/core/records/session-evictions.ts";
 import type { Context } from "../../../src/core/records/version.ts";
 import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import { isSurelyLive } from "../lifetimes.ts";
+import { setsDuring } from "../ring/owner-sets.ts";
+import { majority } from "../terms.ts";
 import type { World } from "../world.ts";
 import type { Report } from "./report.ts";
 import type { ReadResponse } from "./responses.ts";
@@ -74,6 +77,42 @@ export function judgeToken(
       `the session after op ${op.id} asks for ${key.name} without op ${id}, which it had seen`,
     );
   }
+}
+
+/** The get of an evicted key must hear from a majority, or from all owners if fewer may hold the evicted write. */
+export function judgeWidth(
+  report: Report,
+  op: Op,
+  key: KeyState,
+  acks: number,
+  holders: Holders,
+): void {
+  const owners = fewestOwners(key, op);
+  if (acks >= (holders === "majority" ? majority(owners) : owners)) return;
+  report(
+    "sessions",
+    `get ${op.id} of ${key.name}, evicted from "${holders}", heard only ${acks} owners`,
+  );
+}
+
+/** A token must not take a write to be on a majority that fewer owners have acknowledged. */
+export function judgeHolders(
+  report: Report,
+  op: Op,
+  key: KeyState,
+  acks: number,
+  holders: readonly Holders[],
+): void {
+  if (acks >= majority(fewestOwners(key, op))) return;
+  if (holders.some((one) => one !== "majority")) return;
+  report(
+    "sessions",
+    `the session takes op ${op.id} of ${key.name} to be on a majority, after ${acks} acks`,
+  );
+}
+
+function fewestOwners(key: KeyState, op: Op): number {
+  return Math.min(...setsDuring(key, op).map(({ length }) => length));
 }
 
 /** A replica that has a dot has merged the record it was minted in, and those of all dots that this record covered. */

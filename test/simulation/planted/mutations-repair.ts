@@ -144,6 +144,18 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     replace: "evictions: session.evictions,",
   },
   {
+    name: "the get of an evicted key reads no wider",
+    file: "src/replication/get/session-reads.ts",
+    find: "if (search === null) return plan;",
+    replace: "if (search !== undefined) return plan;",
+  },
+  {
+    name: "a session takes every write to be on a majority",
+    file: "src/service/session-holders.ts",
+    find: "if (primary === of || (isStill",
+    replace: "if (primary <= of || (isStill",
+  },
+  {
     name: "a tree misses the rows that replace others",
     file: "src/storage/trees/trees.ts",
     find: "if (isBuilt) replace(",

@@ -10,7 +10,7 @@ import type { Context } from "../../../src/core/records/version.ts";
 import type { Env } from "../../../src/env/env.ts";
 import { Sealer } from "../../../src/service/sealer.ts";
 import { Calls } from "../calls.ts";
-import { judgeToken } from "../checkers/sessions.ts";
+import { judgeHolders, judgeToken, judgeWidth } from "../checkers/sessions.ts";
 import type { KeyResponse } from "../client-call.ts";
 import { type Op, valueText } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
@@ -131,16 +131,32 @@ export class Desk {
     for (const [name, seen] of client.session.seen) {
       const of = ledger.key(name);
       const { minimum, evicted } = demandOf(token, this.#coreKey(of).hash);
-      // For an evicted key the token asks for a wider read instead, whose response judgeSession checks.
+      // For an evicted key the token asks for a wider read instead, which judgeWidth and judgeSession check.
       if (evicted === undefined) judgeToken(ledger, this.report, op, of, seen, minimum?.dots ?? []);
     }
   }
 
-  /** Counts a get for whose key the session has evicted an entry. */
-  countEvicted({ token }: Session, key: KeyState): void {
-    if (token === "new") return;
+  /** Checks the quorum of a get, if the session that it was sent with has evicted its key. */
+  checkEvicted({ token }: Session, op: Op, key: KeyState, response: KeyResponse): void {
+    if (token === "new" || this.misdatesSessions(op)) return;
     const { evicted } = demandOf(this.#sealer.readSession(token), this.#coreKey(key).hash);
-    if (evicted !== undefined) this.world.count(`read of an evicted key, ${evicted.holders}`);
+    if (evicted === undefined) return;
+    this.world.count(`read of an evicted key, ${evicted.holders}`);
+    judgeWidth(this.report, op, key, response.acks, evicted.holders);
+  }
+
+  /** Checks what the token of a write's response says about the holders of its key. */
+  checkHolders(op: Op, key: KeyState, response: KeyResponse): void {
+    if (response.session === null) return;
+    const { hash } = this.#coreKey(key);
+    const token = this.#sealer.readSession(response.session);
+    const entries = token.entries.filter(
+      (one) => one.hash.lo === hash.lo && one.hash.hi === hash.hi,
+    );
+    const holders = [...entries, demandOf(token, hash).evicted].flatMap(
+      (one) => one?.holders ?? [],
+    );
+    judgeHolders(this.report, op, key, response.acks, holders);
   }
 
   /** Draws the size of a put's value. Registers the hash of a large value with the ledger. */

@@ -72,7 +72,7 @@ export function readDone(
   judgeExpiry(desk.world, op, key, response);
   if (session !== null) {
     desk.world.count("read of a session");
-    desk.countEvicted(session, key);
+    desk.checkEvicted(session, op, key, response);
     const owed = desk.misdatesSessions(op) ? [] : (session.seen.get(key.name) ?? []);
     judgeSession(desk.world, desk.report, op, key, owed, response);
     desk.goOn(client, session, op, key, response, response.values);

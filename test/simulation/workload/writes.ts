@@ -179,6 +179,7 @@ function acknowledged(
   if (response.acks === 0) desk.world.count("write acknowledged by fallbacks alone");
   if (!key.owners.includes(op.node)) desk.world.count("forwarded");
   desk.goOn(client, session, op, key, response, [op.id]);
+  desk.checkHolders(op, key, response);
   if (response.context === null) return;
   judgeWriteContext(desk.report, op, key, response.context);
   // If the write was executed twice, the context covers one attempt. The client has not seen what the other replaced.
