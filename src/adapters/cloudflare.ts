@@ -1,7 +1,13 @@
 /** The entry point of gyre/cloudflare: a Workers KV binding for any runtime, on top of the client. */
 
 import type { GyreError } from "../client/contract/errors.ts";
-import { parseKey, parsePut, parseValue, type Refusal } from "./cloudflare/arguments.ts";
+import {
+  ENTRY_POINT,
+  parseKey,
+  parsePut,
+  parseValue,
+  type Refusal,
+} from "./cloudflare/arguments.ts";
 import { readMany, readOne, readPage } from "./cloudflare/reads.ts";
 import type { GyreKVNamespace } from "./cloudflare/types.ts";
 import { type ConnectionOptions, connect } from "./keyspace/connection.ts";
@@ -19,7 +25,7 @@ const NATIVE_STATUSES: ReadonlySet<unknown> = new Set([404, 409, 422]);
  * @throws TypeError for wrong options.
  */
 export function createKVNamespace(options: KVNamespaceOptions): GyreKVNamespace {
-  const connection = connect(options, "gyre/cloudflare");
+  const connection = connect(options, ENTRY_POINT);
   const { client, namespace } = connection;
   return {
     async get(key: unknown, as?: unknown) {

@@ -2,7 +2,7 @@
 import { checkType, isObject, wrongType } from "../client/contract/checks.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
 import { isAboveQuota, isTooLarge } from "./keyspace/failures.ts";
-import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";
+import { type KeyspaceOptions, type OwnOptions, textOf } from "./keyspace/keyspace.ts";
 import { Logouts, type SessionRequest } from "./keyspace/logouts.ts";
 import type { Stored } from "./keyspace/values.ts";
 import { logError } from "./keyspace/warnings.ts";
@@ -51,6 +51,11 @@ export interface BaseStore {
 }
 
 const ENTRY_POINT = "gyre/express-session";
+const OPTIONS: OwnOptions<SessionStoreOptions> = {
+  ttl: true,
+  disableTouch: true,
+  disableTTL: true,
+};
 const DEFAULT_TTL_SECONDS = 86_400;
 
 /**
@@ -67,7 +72,7 @@ export function createSessionStore<Base extends BaseStore>(
   const keys = new AtomicKeyspace(options, {
     entryPoint: ENTRY_POINT,
     defaultPrefix: "session:",
-    options: ["ttl", "disableTouch", "disableTTL"],
+    options: OPTIONS,
     contents: "sessions",
   });
   const ttlMsOf = lifetimeOf(options);

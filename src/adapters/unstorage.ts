@@ -3,10 +3,24 @@ import { checkFunction } from "../client/contract/checks.ts";
 import type { GyreClient, PutValue } from "../client/contract/types.ts";
 import { type Bytes, fromBase64, fromUtf8, toBytes } from "../client/contract/wire.ts";
 import { type ChangeListener, followChanges } from "./keyspace/changes.ts";
-import { type Entry, Keyspace, type KeyspaceOptions, TEXT_TYPE } from "./keyspace/keyspace.ts";
+import { ATOMIC_BYTES_MAX } from "./keyspace/chunks.ts";
+import {
+  type Entry,
+  Keyspace,
+  type KeyspaceOptions,
+  type OwnOptions,
+  TEXT_TYPE,
+} from "./keyspace/keyspace.ts";
 import { ttlMsOfSeconds } from "./keyspace/ttl.ts";
 import type { Stored } from "./keyspace/values.ts";
 import { logError } from "./keyspace/warnings.ts";
+import {
+  checkOptions,
+  ENTRY_POINT,
+  metadataOf,
+  type SetOptions,
+  ttlMsOf,
+} from "./unstorage/options.ts";
 
 export type DriverOptions = KeyspaceOptions & {
   /** In seconds, for writes that give none. 0 means never. Default: the namespace's. */
@@ -20,34 +34,45 @@ export type DriverOptions = KeyspaceOptions & {
   readonly onWatchError?: ((error: unknown) => void) | undefined;
 };
 
-interface SetOptions {
-  /** In seconds, fractions allowed. 0 means never, and less removes the item. */
-  readonly ttl?: number | undefined;
-}
-
 export interface Driver {
   readonly name: string;
   readonly flags: { readonly ttl: boolean };
   getInstance(): GyreClient;
-  hasItem(key: string): Promise<boolean>;
-  getItem(key: string): Promise<string | null>;
-  getItemRaw(key: string): Promise<Uint8Array | null>;
-  getItems(items: readonly { key: string }[]): Promise<{ key: string; value: string | null }[]>;
+  hasItem(key: string, options?: unknown): Promise<boolean>;
+  getItem(key: string, options?: unknown): Promise<string | null>;
+  getItemRaw(key: string, options?: unknown): Promise<Uint8Array | null>;
+  getItems(
+    items: readonly { key: string; options?: unknown }[],
+    options?: unknown,
+  ): Promise<{ key: string; value: string | null }[]>;
   /** `size` is in bytes, and `ttl` the seconds that are left. */
-  getMeta(key: string): Promise<{ size: number; ttl?: number } | null>;
+  getMeta(
+    key: string,
+    options?: unknown,
+  ): Promise<{ size: number; ttl?: number; metadata?: unknown } | null>;
   setItem(key: string, value: string, options?: SetOptions): Promise<void>;
   setItemRaw(key: string, value: PutValue, options?: SetOptions): Promise<void>;
-  setItems(items: readonly { key: string; value: string; options?: SetOptions }[]): Promise<void>;
-  removeItem(key: string): Promise<void>;
-  getKeys(base?: string): Promise<string[]>;
-  clear(base?: string): Promise<void>;
+  setItems(
+    items: readonly { key: string; value: string; options?: SetOptions }[],
+    options?: SetOptions,
+  ): Promise<void>;
+  removeItem(key: string, options?: unknown): Promise<void>;
+  getKeys(base?: string, options?: unknown): Promise<string[]>;
+  clear(base?: string, options?: unknown): Promise<void>;
   /** Reports the changes of all processes, and expiries. The result ends the watch. */
   watch(listener: ChangeListener): Promise<() => void>;
   /** Ends all watches. */
   dispose(): void;
 }
 
-const ENTRY_POINT = "gyre/unstorage";
+/** Nitro passes the driver's name along with its options, and `base` is refused. */
+const OPTIONS: OwnOptions<DriverOptions & { driver: string; base: string }> = {
+  ttl: true,
+  largeValues: true,
+  onWatchError: true,
+  driver: false,
+  base: false,
+};
 /** How unstorage stores raw items in drivers without raw methods, such as that for Redis. */
 const ENCODED = "base64:";
 /** The content type of raw bytes that only look encoded. */
@@ -58,8 +83,7 @@ export function createDriver(options: DriverOptions): Driver {
   const keys = new Keyspace(options, {
     entryPoint: ENTRY_POINT,
     defaultPrefix: "unstorage:",
-    // Nitro passes the driver's name along with its options.
-    options: ["ttl", "onWatchError", "largeValues", "driver", "base"],
+    options: OPTIONS,
     writesChunks: Boolean(options?.largeValues),
   });
   // Other drivers' word. If it were ignored, two mounts would share their items.
@@ -67,52 +91,97 @@ export function createDriver(options: DriverOptions): Driver {
   const defaultTtlMs = ttlMsOfSeconds(options.ttl);
   if (defaultTtlMs !== undefined && defaultTtlMs < 0)
     throw new RangeError(`Cannot use ${options.ttl} as ttl: want 0 or more seconds`);
-  const entryOf = (key: string, value: PutValue, given?: SetOptions): Entry => ({
+  const entryOf = (key: string, value: PutValue, given: SetOptions | undefined): Entry => ({
     key,
     value,
-    ttlMs: ttlMsOfSeconds(given?.ttl) ?? defaultTtlMs,
+    ttlMs: ttlMsOf(given) ?? defaultTtlMs,
+    metadata: metadataOf(given, Boolean(options.largeValues) && mayBeChunked(key, value)),
     // unstorage parses a text, and takes null for a miss.
     placeholder: typeof value === "string" ? "null" : undefined,
     contentType:
       typeof value !== "string" && looksEncoded(toBytes(value)) ? LITERAL_TYPE : undefined,
   });
-  const setItem: Driver["setItemRaw"] = async (...item) => await keys.set(entryOf(...item));
   return {
     name: "gyre",
     flags: { ttl: true },
     getInstance: () => keys.connection.client,
-    hasItem: async (key) => (await keys.stat(key)) !== undefined,
-    getItem: async (key) => (await keys.getText(key)) ?? null,
-    getItemRaw: async (key) => rawOf(await keys.get(key)),
-    getItems: async (items) => {
-      const texts = await keys.getTexts(items.map(({ key }) => key));
-      return items.map(({ key }, index) => ({ key, value: texts[index] ?? null }));
+    ...reads(keys),
+    setItem: async (key, value, given) => {
+      checkOptions("setItem", given);
+      await keys.set(entryOf(key, value, given));
     },
-    getMeta: async (key) => {
-      const stored = await keys.stat(key);
-      if (stored === undefined) return null;
-      const { size } = stored;
-      if (stored.expires === null) return { size };
-      // Never 0, which would mean no expiry if it were passed to setItem.
-      return { size, ttl: Math.max(1, Math.ceil(stored.expires - Date.now() / 1000)) };
+    setItemRaw: async (key, value, given) => {
+      checkOptions("setItemRaw", given);
+      await keys.set(entryOf(key, value, given));
     },
-    setItem,
-    setItemRaw: setItem,
-    setItems: async (items) =>
-      await keys.setMany(items.map((item) => entryOf(item.key, item.value, item.options))),
-    removeItem: async (key) => {
+    setItems: async (items, common) => {
+      for (const item of items) checkOptions("setItems", item.options ?? common);
+      await keys.setMany(
+        items.map((item) => entryOf(item.key, item.value, item.options ?? common)),
+      );
+    },
+    removeItem: async (key, given) => {
+      checkOptions("removeItem", given);
       // Finds the item's chunks, so that they are deleted with it.
       if (options.largeValues) await keys.stat(key);
       await keys.delete(key);
     },
-    getKeys: async (base) => {
+    clear: async (base, given) => {
+      checkOptions("clear", given);
+      await keys.clear(base);
+    },
+    ...watches(keys, options.onWatchError ?? logWatchError),
+  };
+}
+
+type Reads = Pick<
+  Driver,
+  "hasItem" | "getItem" | "getItemRaw" | "getItems" | "getMeta" | "getKeys"
+>;
+
+function reads(keys: Keyspace): Reads {
+  return {
+    hasItem: async (key, given) => {
+      checkOptions("hasItem", given);
+      return (await keys.stat(key)) !== undefined;
+    },
+    getItem: async (key, given) => {
+      checkOptions("getItem", given);
+      return (await keys.getText(key)) ?? null;
+    },
+    getItemRaw: async (key, given) => {
+      checkOptions("getItemRaw", given);
+      return rawOf(await keys.get(key));
+    },
+    getItems: async (items, common) => {
+      for (const item of items) checkOptions("getItems", item.options ?? common);
+      const texts = await keys.getTexts(items.map(({ key }) => key));
+      return items.map(({ key }, index) => ({ key, value: texts[index] ?? null }));
+    },
+    getMeta: async (key, given) => {
+      checkOptions("getMeta", given);
+      const stored = await keys.stat(key);
+      if (stored === undefined) return null;
+      const { size, expires, metadata } = stored;
+      return {
+        size,
+        // Never 0, which would mean no expiry if it were passed to setItem.
+        ...(expires !== null && { ttl: Math.max(1, Math.ceil(expires - Date.now() / 1000)) }),
+        ...(metadata !== undefined && metadata !== null && { metadata }),
+      };
+    },
+    getKeys: async (base, given) => {
+      checkOptions("getKeys", given);
       const all: string[] = [];
       for await (const page of keys.keys(base)) all.push(...page);
       return all;
     },
-    clear: (base) => keys.clear(base),
-    ...watches(keys, options.onWatchError ?? logWatchError),
   };
+}
+
+/** The value of a hashed name begins with its key, which may bring it over the limit. */
+function mayBeChunked(key: string, value: PutValue): boolean {
+  return toBytes(value).length + toBytes(`${JSON.stringify(key)}\n`).length > ATOMIC_BYTES_MAX;
 }
 
 function looksEncoded(bytes: Bytes): boolean {

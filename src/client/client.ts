@@ -1,7 +1,9 @@
 /** A client for the native HTTP API. It needs only fetch, so it runs on every runtime and in browsers. */
 
 import { checkTimeout, wrongType } from "./contract/checks.ts";
+import { CLIENT_OPTIONS } from "./contract/option-names.ts";
 import type { ClientOptions, GyreClient } from "./contract/types.ts";
+import { warnOfUnknown } from "./contract/warnings.ts";
 import { withInherited } from "./encoding/inherited.ts";
 import { DEFAULT_TIMEOUT_MS } from "./encoding/writes.ts";
 import { Client } from "./operations/methods.ts";
@@ -39,6 +41,7 @@ export function createClient(options: ClientOptions): GyreClient {
   const { writeFailover = "probe" } = options;
   if (writeFailover !== "probe" && writeFailover !== "strict")
     throw wrongType("writeFailover", writeFailover, '"probe" or "strict"');
+  warnOfUnknown("createClient", options, CLIENT_OPTIONS);
   const world = { ...systemWorld(), ...withInherited(options.world ?? {}) };
   const clock = createIssueClock(world);
   const transport = {

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, spyOn, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { ClientCluster } from "../support/client-cluster.ts";
+import { withoutClientWarnings } from "../support/warnings.ts";
 
 /** Starts three nodes for the calling file. Returns a `test` whose body runs while their virtual time passes. */
 export function withCluster() {
@@ -23,5 +24,5 @@ export function withCluster() {
     await cluster.stop();
   });
   return (name: string, body: (cluster: ClientCluster) => Promise<void>) =>
-    test(name, () => cluster.run(() => body(cluster)));
+    test(name, () => withoutClientWarnings(() => cluster.run(() => body(cluster))));
 }

@@ -227,6 +227,17 @@ describe("the guide to watch", () => {
       await ended;
     }
   });
+
+  test("several keys mirrors only them", async () => {
+    const { live } = await load<{ live: GyreMirror }>("Several keys");
+    try {
+      for (const key of ["score:other", "score:home", "banner"]) await put(key, {});
+      await live.synced();
+      expect(live.keys().sort()).toEqual(["banner", "score:home"]);
+    } finally {
+      live.close();
+    }
+  });
 });
 
 describe("an application that is a node itself", () => {

@@ -4,6 +4,7 @@ import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
 import type { CliFiles, Platform, Sha256 } from "../../src/cli/kit/platform.ts";
 import { runCli } from "../../src/cli/main.ts";
 import type { HttpWorld } from "./http-world.ts";
+import { withoutClientWarnings } from "./warnings.ts";
 
 export type FakeServer = (request: {
   readonly url: string;
@@ -134,7 +135,7 @@ export function createFakePlatform(): FakePlatform {
     stderrIsTerminal: false,
     confirms: false,
     stopListeners,
-    run: (...argv) => runCli(argv, platform),
+    run: (...argv) => withoutClientWarnings(() => runCli(argv, platform)),
   };
   return platform;
 }

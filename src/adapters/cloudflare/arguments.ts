@@ -4,8 +4,16 @@
  */
 import { wrongType } from "../../client/contract/checks.ts";
 import type { PutOptions } from "../../client/contract/types.ts";
+import { type Known, warnOfUnknown } from "../../client/contract/warnings.ts";
 import { type ByteStream, type Bytes, hasTag, toBytes } from "../../client/contract/wire.ts";
 import { isStream } from "../../client/transport/upload.ts";
+import type { KVListOptions, KVPutOptions, KVReadAs } from "./types.ts";
+
+export const ENTRY_POINT = "gyre/cloudflare";
+
+const READ_OPTIONS: Known<Exclude<KVReadAs<"text">, string>> = { type: true, cacheTtl: true };
+const PUT_OPTIONS: Known<KVPutOptions> = { expirationTtl: true, expiration: true, metadata: true };
+const LIST_OPTIONS: Known<KVListOptions> = { prefix: true, limit: true, cursor: true };
 
 // The limits of Workers KV. Beyond each, the call is refused.
 const KEY_BYTES_MAX = 512;
@@ -77,7 +85,8 @@ function checkLength(name: string, bytes: number, bytesMax: number): void {
 }
 
 export function parseRead(given: unknown): { type: string; stale: number | undefined } {
-  const { type = "text", cacheTtl } = typeof given === "string" ? { type: given } : fieldsOf(given);
+  const { type = "text", cacheTtl } =
+    typeof given === "string" ? { type: given } : fieldsOf("get", given, READ_OPTIONS);
   const seconds = parseInteger("cacheTtl", cacheTtl);
   if (seconds !== undefined && seconds < CACHE_TTL_SECONDS_MIN)
     throw invalid("cache_ttl", seconds, `Cache TTL must be at least ${CACHE_TTL_SECONDS_MIN}.`);
@@ -85,7 +94,9 @@ export function parseRead(given: unknown): { type: string; stale: number | undef
 }
 
 export function parsePut(given: unknown, nowMs: number): PutOptions {
-  const { expiration, expirationTtl, metadata } = fieldsOf(given);
+  // unstorage's driver for a binding passes its `ttl` on, beside the `expirationTtl` that it has made of it.
+  const known = "expirationTtl" in Object(given) ? { ...PUT_OPTIONS, ttl: false } : PUT_OPTIONS;
+  const { expiration, expirationTtl, metadata } = fieldsOf("put", given, known);
   const ttl = parseInteger("expirationTtl", expirationTtl);
   const date = parseInteger("expiration", expiration);
   const expires = ttl === undefined ? date : undefined;
@@ -105,7 +116,7 @@ export function parseList(given: unknown): {
   prefix: string | undefined;
   cursor: string | undefined;
 } {
-  const { limit, prefix, cursor } = fieldsOf(given);
+  const { limit, prefix, cursor } = fieldsOf("list", given, LIST_OPTIONS);
   const count = parseInteger("limit", limit) ?? 0;
   if (count > LIST_KEYS_MAX)
     throw invalid("key_count_limit", count, `It must be at most ${LIST_KEYS_MAX}.`);
@@ -121,9 +132,15 @@ function invalid(name: string, value: number, rule: string): Refusal {
 }
 
 /** Not a copy, because a binding also reads inherited properties and getters. */
-function fieldsOf(options: unknown): Readonly<Record<string, unknown>> {
-  if (options === undefined || typeof options === "object") return Object(options);
-  throw wrongType("options", options, "an object");
+function fieldsOf(
+  method: string,
+  options: unknown,
+  known: Known,
+): Readonly<Record<string, unknown>> {
+  if (options !== undefined && typeof options !== "object")
+    throw wrongType("options", options, "an object");
+  warnOfUnknown(method, options, known, ENTRY_POINT);
+  return Object(options);
 }
 
 /** A binding takes 32-bit integers. It drops a fraction, and reads what is not a number as 0. */

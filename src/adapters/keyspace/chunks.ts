@@ -2,7 +2,7 @@
  * The format of a value that is too large for one atomic key (decision 68). It is cut into immutable chunks, and its
  * own key holds a manifest as metadata, and at most a placeholder as content:
  *
- *   manifest       = {"gyre-chunks-v1": write, "gyre-chunks-replaced": [write, ...]}
+ *   manifest       = {"gyre-chunks-v1": write, "gyre-chunks-replaced": [write, ...], "gyre-chunks-metadata": any}
  *   write          = {"id": id, "bytes": length}
  *   id             = hex12(ms since 1970) hex44(random)
  *   chunk name     = head "#sha256:" id hex8(index)
@@ -10,6 +10,7 @@
  *   chunk value    = LF, and up to 65,535 bytes
  *
  * "gyre-chunks-replaced" is optional. It names the latest earlier writes, newest first, whose chunks may still exist.
+ * "gyre-chunks-metadata" is optional too, and holds the host's own metadata.
  * To an adapter before 0.3.0, a chunk is a hashed name without a key, which its listings skip.
  */
 import type { BatchOperation, ListedKey } from "../../client/contract/types.ts";
@@ -22,9 +23,12 @@ import { hashedName, headOfName, hexOf, isHashed, LINE_FEED } from "./names.ts";
 export const ATOMIC_BYTES_MAX = 64 * 1024;
 /** A larger value is refused with a RangeError. Each of its chunks costs a round of consensus, also in a touch. */
 export const CHUNKED_BYTES_MAX = 8 * 1024 * 1024;
+/** What a manifest with all its replaced writes leaves of a key's 1,024 bytes of metadata, rounded down. */
+export const CHUNKED_METADATA_BYTES_MAX = 512;
 const CHUNK_BYTES = ATOMIC_BYTES_MAX - 1;
 const MANIFEST = "gyre-chunks-v1";
 const REPLACED = "gyre-chunks-replaced";
+const HOST_METADATA = "gyre-chunks-metadata";
 const OWNER = "gyre-chunk-of";
 const [TIME_DIGITS, RANDOM_BYTES, INDEX_DIGITS] = [12, 22, 8];
 const ID_DIGITS = TIME_DIGITS + 2 * RANDOM_BYTES;
@@ -43,8 +47,26 @@ export function newManifest(bytes: number): Manifest {
   return { id: Date.now().toString(16).padStart(TIME_DIGITS, "0") + random, bytes };
 }
 
-export function metadataOf(manifest: Manifest, replaced: readonly Manifest[]): object {
-  return { [MANIFEST]: manifest, ...(replaced.length > 0 && { [REPLACED]: replaced }) };
+export function metadataOf(
+  manifest: Manifest,
+  replaced: readonly Manifest[],
+  ofHost?: unknown,
+): object {
+  return {
+    [MANIFEST]: manifest,
+    ...(replaced.length > 0 && { [REPLACED]: replaced }),
+    ...(ofHost !== undefined && { [HOST_METADATA]: ofHost }),
+  };
+}
+
+/** The metadata that the host has given a value, large or not. */
+export function hostMetadataIn(metadata: unknown): unknown {
+  return manifestIn(metadata) ? Object(metadata)[HOST_METADATA] : metadata;
+}
+
+/** Whether a host's metadata would be mistaken for that of a manifest or a chunk. */
+export function isReserved(metadata: unknown): boolean {
+  return [MANIFEST, REPLACED, OWNER].some((name) => name in Object(metadata));
 }
 
 /** Undefined for the metadata of an ordinary value. */

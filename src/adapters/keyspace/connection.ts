@@ -2,6 +2,9 @@
 
 import { type ClientOptions, createClient, type GyreClient } from "../../client/client.ts";
 import { checkType, wrongType } from "../../client/contract/checks.ts";
+import { CLIENT_OPTIONS } from "../../client/contract/option-names.ts";
+import { type Known, warnOfUnknown } from "../../client/contract/warnings.ts";
+import { pickKnown } from "../../client/encoding/inherited.ts";
 import type { Time } from "../../client/operations/pace.ts";
 import { RateLimitCache } from "../../client/operations/rate-limit-cache.ts";
 import { systemWorld } from "../../client/transport/system-world.ts";
@@ -27,13 +30,6 @@ export interface Connection {
 const WANT = "{ endpoints: url } or { client }";
 /** With a shared client these are refused, and its other options only warned of, as programs may already pass them. */
 const REFUSED_WITH_CLIENT = ["endpoints", "token", "headers", "timeoutMs", "retries", "coalesce"];
-const CLIENT_OPTIONS: readonly string[] = [
-  ...REFUSED_WITH_CLIENT,
-  "atomic",
-  "numbers",
-  "world",
-  "writeFailover",
-];
 
 /**
  * Sends no request. Warns of each option that neither the connection nor the adapter reads.
@@ -42,29 +38,18 @@ const CLIENT_OPTIONS: readonly string[] = [
 export function connect(
   options: ConnectionOptions,
   entryPoint: string,
-  adapterOptions: readonly string[] = [],
+  adapterOptions: Known = {},
 ): Connection {
   const { client, namespace } = connectionOf(options);
-  const read = ["client", "namespace", ...adapterOptions];
-  for (const name of namesIn(options)) {
-    if (read.includes(name) || Reflect.get(options, name) === undefined) continue;
-    if (!CLIENT_OPTIONS.includes(name))
-      warnOnce(entryPoint, `the option ${name} is not supported, and has no effect`);
-    else if (options.client !== undefined)
+  const known = { ...adapterOptions, client: true, ...CLIENT_OPTIONS };
+  warnOfUnknown("the adapter", options, known, entryPoint);
+  for (const name of options.client === undefined ? [] : Object.keys(CLIENT_OPTIONS)) {
+    if (name !== "namespace" && Reflect.get(options, name) !== undefined)
       warnOnce(entryPoint, `the option ${name} has no effect with client: pass it to createClient`);
   }
   // A program's own wrapper around a client has no `time`.
   const { time = systemWorld() } = client as GyreClient & { readonly time?: Time };
   return { client, namespace, rateLimit: new RateLimitCache(client, namespace, time) };
-}
-
-/** Inherited properties and the getters of a class count, and its methods do not. */
-function namesIn(options: object | null): string[] {
-  if (options === null) return [];
-  const own = Object.entries(Object.getOwnPropertyDescriptors(options))
-    .filter(([name, { enumerable, get }]) => name !== "__proto__" && (enumerable || get))
-    .map(([name]) => name);
-  return [...own, ...namesIn(Object.getPrototypeOf(options))];
 }
 
 function connectionOf(options: ConnectionOptions): Omit<Connection, "rateLimit"> {
@@ -73,7 +58,7 @@ function connectionOf(options: ConnectionOptions): Omit<Connection, "rateLimit">
   if (options.client === undefined) {
     if (options.endpoints === undefined)
       throw new TypeError(`The options do not say where Gyre is: want ${WANT}`);
-    const client = createClient(options);
+    const client = createClient(pickKnown(options, CLIENT_OPTIONS));
     return { client, namespace: client.namespace };
   }
   const { client } = options;

@@ -1,12 +1,13 @@
 /** The keys of one adapter: those with its prefix, in a plain or an atomic namespace. */
 
 import type { BatchOperation, ListedKey, PutValue } from "../../client/contract/types.ts";
+import type { Known } from "../../client/contract/warnings.ts";
 import { type Bytes, fromBase64, toBytes } from "../../client/contract/wire.ts";
 import { deleteKeys } from "../../client/operations/deletion.ts";
 import { BULK_SHARE, type Pace } from "../../client/operations/pace.ts";
 import { pagesOf } from "../../client/operations/pages.ts";
 import { runBatches } from "./batches.ts";
-import { chunkIn, manifestIn } from "./chunks.ts";
+import { chunkIn, hostMetadataIn, manifestIn } from "./chunks.ts";
 import { type Connection, type ConnectionOptions, connect } from "./connection.ts";
 import { ignore } from "./failures.ts";
 import {
@@ -31,7 +32,7 @@ export interface Adapter {
   readonly entryPoint: string;
   readonly defaultPrefix: string;
   /** The options that the adapter reads itself. */
-  readonly options?: readonly string[];
+  readonly options?: Known;
   /** False leaves it to an atomic namespace to refuse a value above 64 KiB. */
   readonly writesChunks?: boolean;
 }
@@ -41,12 +42,16 @@ export type KeyspaceOptions = ConnectionOptions & {
   readonly prefix?: string | undefined;
 };
 
+/** The names of the options that an adapter adds. */
+export type OwnOptions<Options> = Known<Omit<Options, keyof KeyspaceOptions>>;
+
 export interface Entry {
   readonly key: string;
   readonly value: PutValue;
   /** Zero or less deletes the key. Undefined leaves the expiry to the namespace's default. */
   readonly ttlMs: number | undefined;
   readonly contentType?: string | undefined;
+  readonly metadata?: unknown;
   readonly placeholder?: Write["placeholder"];
 }
 
@@ -58,7 +63,7 @@ export class Keyspace {
 
   /** @throws TypeError for wrong options. */
   constructor(options: KeyspaceOptions, adapter: Adapter) {
-    this.connection = connect(options, adapter.entryPoint, ["prefix", ...(adapter.options ?? [])]);
+    this.connection = connect(options, adapter.entryPoint, { prefix: true, ...adapter.options });
     this.prefix = options.prefix ?? adapter.defaultPrefix;
     checkPrefix(this.prefix);
     this.values = new Values(this.connection, this.prefix, adapter.writesChunks ?? true);
@@ -91,7 +96,7 @@ export class Keyspace {
     const head = await this.values.head(name);
     if (head === undefined) return undefined;
     const size = head.manifest?.bytes ?? contentOf(name, head.value.bytes).length;
-    return { size, expires: head.value.expires };
+    return { size, expires: head.value.expires, metadata: hostMetadataIn(head.value.metadata) };
   }
 
   async getText(key: string): Promise<string | undefined> {
@@ -235,11 +240,12 @@ export class Keyspace {
 
 /** Undefined if the entry deletes its key. */
 function writeOf(name: string, entry: Entry): Write | undefined {
-  const { key, value, ttlMs, placeholder } = entry;
+  const { key, value, ttlMs, metadata, placeholder } = entry;
   if (isOver(ttlMs)) return undefined;
   const contentType = typeof value === "string" ? TEXT_TYPE : entry.contentType;
   const options = {
     ...(contentType !== undefined && { contentType }),
+    ...(metadata !== undefined && { metadata }),
     ...(ttlMs !== undefined && { ttl: ttlOption(ttlMs) }),
   };
   return { name, key, content: toBytes(value), options, placeholder };

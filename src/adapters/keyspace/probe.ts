@@ -11,6 +11,7 @@ export interface Stat {
   readonly size: number;
   /** Unix seconds; null for never. */
   readonly expires: number | null;
+  readonly metadata: unknown;
 }
 
 /**
@@ -38,5 +39,5 @@ export async function probe(
       ? Number(response.headers.get("content-range")?.split("/")[1])
       : response.body.length;
   const { metadata, expires } = got.value;
-  return size > 0 && !manifestIn(metadata) ? { size, expires } : "unknown";
+  return size > 0 && !manifestIn(metadata) ? { size, expires, metadata } : "unknown";
 }

@@ -32,7 +32,11 @@ export interface Write {
   readonly name: string;
   readonly key: string;
   readonly content: Bytes;
-  readonly options: { readonly ttl?: number; readonly contentType?: string };
+  readonly options: {
+    readonly ttl?: number;
+    readonly contentType?: string;
+    readonly metadata?: unknown;
+  };
   /** What an adapter before 0.3.0 reads instead of a large value. Default: nothing. */
   readonly placeholder?: string | undefined;
   /** A missing key stays missing. */
@@ -170,7 +174,7 @@ export class Values {
         ...write.options,
         ...condition,
         ttl,
-        metadata: metadataOf(manifest, replaced),
+        metadata: metadataOf(manifest, replaced, write.options.metadata),
       };
       return this.replacing([name], () => this.#put(name, value, options));
     };

@@ -66,7 +66,7 @@ export function checkCall(options: {
     throw wrongType("signal", signal, "an AbortSignal");
 }
 
-/** Other unknown options are ignored, because that loses nothing. */
+/** Other unknown options only cause a warning. */
 export function checkWrite(options: unknown): void {
   const given = fieldsOf(options, "{ ttl: 60 }");
   if (given["ttl"] === undefined && given["expires"] === undefined) {

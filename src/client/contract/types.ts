@@ -96,10 +96,10 @@ export interface GyreClient {
   take(key: string, options?: WriteOptions): Promise<TakenValue | undefined>;
   /** Each key with its value, which needs the right `read` too. It is not a snapshot. */
   list(options: ListValuesOptions): AsyncGenerator<ListedValue, void, void>;
-  /** All keys in the range, fetched page by page. `timeoutMs` applies to each page. */
+  /** All keys in the range, or the first `maxKeys`, fetched page by page. `timeoutMs` applies to each page. */
   list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
-  listPage(options: ListValuesOptions): Promise<ListPage<ListedValue>>;
-  listPage(options?: ListOptions): Promise<ListPage>;
+  listPage(options: Omit<ListValuesOptions, "maxKeys">): Promise<ListPage<ListedValue>>;
+  listPage(options?: ListPageOptions): Promise<ListPage>;
   /** How many keys `list` would yield. It reads every page, and is not a snapshot. */
   count(options?: CountOptions): Promise<number>;
   /**
@@ -112,8 +112,11 @@ export interface GyreClient {
    * itself. Throws if it cannot start, or if a node refuses it for good (400, 401, 403, 404).
    */
   watch(options?: WatchOptions): AsyncGenerator<WatchEvent, void, void>;
-  /** A live local copy of the keys with this prefix. Resolves once it is complete. Close it when done. */
-  mirror(prefix: string, options?: MirrorOptions): Promise<OpenMirror>;
+  /**
+   * A live local copy of the keys with a prefix, or of 1 to 10 keys as in `watch`. Resolves once it is complete. Close
+   * it when done.
+   */
+  mirror(prefixOrKeys: string | readonly string[], options?: MirrorOptions): Promise<OpenMirror>;
   /** Up to 1000 operations, each with its own result. In a plain namespace their keys must differ. */
   batch(
     operations: readonly BatchOperation[],
@@ -370,14 +373,16 @@ export interface UpdateResult<T> extends WriteResult {
   readonly value: T | null;
 }
 
-export interface ListOptions extends CallOptions {
+export interface ListPageOptions extends CallOptions {
   readonly prefix?: string | undefined;
   /** Inclusive. */
   readonly start?: string | undefined;
   /** Exclusive. */
   readonly end?: string | undefined;
   readonly reverse?: boolean | undefined;
-  /** Keys per page, 1 to 1000. */
+  /** The most keys that one request fetches. The default and maximum is 1000. */
+  readonly pageSize?: number | undefined;
+  /** The older name of `pageSize`, 1 to 1000. **It does not end a list**: `maxKeys` does. */
   readonly limit?: number | undefined;
   readonly cursor?: string | undefined;
   /** Defaults to "quorum", whatever the namespace's level is. */
@@ -385,6 +390,11 @@ export interface ListOptions extends CallOptions {
   readonly conflict?: ConflictName | undefined;
   /** Returns each key's value too. Pages then end early at 4 MiB, or at the namespace's rate limit. */
   readonly values?: boolean | undefined;
+}
+
+export interface ListOptions extends ListPageOptions {
+  /** Ends the list after this many keys. Default: no bound. */
+  readonly maxKeys?: number | undefined;
 }
 
 export interface ListValuesOptions extends ListOptions {

@@ -26,6 +26,11 @@ export interface WatchOptions extends StreamOptions {
   readonly prefix?: string | undefined;
   /** One key. Use instead of `prefix`. */
   readonly key?: string | undefined;
+  /**
+   * 1 to 10 keys. Use instead of `prefix`. Each holds a connection, of which a Worker has six, and so has a browser
+   * over HTTP/1.1.
+   */
+  readonly keys?: readonly string[] | undefined;
   /** Begins with `reset` and the state of every key, unless `lastEventId` can be resumed. */
   readonly state?: boolean | undefined;
   /** Lets that state omit deleted and expired keys, which is faster. */
@@ -93,7 +98,7 @@ export interface MirrorOptions extends StreamOptions {
 }
 
 /**
- * A local copy of the keys with a prefix. Reads take whole keys, prefix included. They throw GyreMirrorError rather
+ * A local copy of the keys with a prefix, or of named keys. Reads take whole keys, prefix included. They throw GyreMirrorError rather
  * than give a wrong result.
  */
 export interface GyreMirror {

@@ -1,14 +1,15 @@
 /** The entry point of gyre/client/lock: locks with a lease and a fencing token (decision 75). */
 import { checkCall, checkFunction } from "../contract/checks.ts";
 import { GyreConnectionError, GyreError, retryAfterMs } from "../contract/errors.ts";
+import { CALL_OPTIONS } from "../contract/option-names.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
+import { type Known, warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import { Contender, holderOf } from "./contender.ts";
 import { read } from "./keys.ts";
 import { checkKind, explain } from "./kinds.ts";
 import type { Held, Lock, LockClock, LockHolder } from "./lease.ts";
 import { checkWhole, TIMER_MS_MAX } from "./numbers.ts";
-import { warnOfUnknown, warnOnce } from "./options.ts";
 
 // biome-ignore lint/performance/noBarrelFile: an entry point, whose users can import no other file.
 export { WrongKindError } from "./kinds.ts";
@@ -50,8 +51,16 @@ export class LockTimeoutError extends Error {
   }
 }
 
-const TRY_OPTIONS = ["leaseMs", "ttl", "renew", "owner", "namespace", "signal", "clock"];
-const WAIT_OPTIONS = ["waitMs", ...TRY_OPTIONS];
+const TRY_OPTIONS: Known<TryLockOptions> = {
+  leaseMs: true,
+  ttl: true,
+  renew: true,
+  owner: true,
+  namespace: true,
+  signal: true,
+  clock: true,
+};
+const WAIT_OPTIONS: Known<LockOptions> = { waitMs: true, ...TRY_OPTIONS };
 /** Fits into metadata, even if each character needs an escape. */
 const OWNER_LENGTH_MAX = 150;
 const DEFAULT_LEASE_MS = 15_000;
@@ -123,7 +132,7 @@ export async function getLockHolder(
   key: string,
   options: CallOptions = {},
 ): Promise<LockHolder | undefined> {
-  warnOfUnknown("getLockHolder", options, ["namespace", "timeoutMs", "signal"]);
+  warnOfUnknown("getLockHolder", options, CALL_OPTIONS);
   const { namespace, timeoutMs, signal } = options;
   const call = { namespace, timeoutMs, signal };
   const got = await read(client, key, call).catch((error) =>

@@ -3,12 +3,12 @@
 import { isServerRuntime } from "../coalesce/tick.ts";
 import { checkCall, wrongType } from "../contract/checks.ts";
 import type { GyreClient } from "../contract/types.ts";
+import { type Known, warnOfUnknown } from "../contract/warnings.ts";
 import type { Algorithm, Decision } from "./algorithm.ts";
 import { FixedWindow } from "./fixed.ts";
 import { explain } from "./kinds.ts";
 import { LocalWindow } from "./local.ts";
 import { checkWhole } from "./numbers.ts";
-import { warnOfUnknown } from "./options.ts";
 import { SlidingWindow } from "./sliding.ts";
 
 // biome-ignore lint/performance/noBarrelFile: an entry point, whose users can import no other file.
@@ -66,7 +66,16 @@ export interface RateLimiter {
 /** Sums of two costs stay exact. */
 const LIMIT_MAX = 2 ** 52;
 const WINDOW_SECONDS_MAX = 366 * 86_400;
-const OPTIONS = "algorithm limit windowSeconds prefix namespace timeoutMs nowMs".split(" ");
+const OPTIONS: Known<RateLimiterOptions> = {
+  algorithm: true,
+  limit: true,
+  windowSeconds: true,
+  prefix: true,
+  namespace: true,
+  timeoutMs: true,
+  nowMs: true,
+};
+const CALL_OPTIONS: Known<RateLimitOptions> = { cost: true, signal: true };
 
 /** @throws TypeError or RangeError for a wrong option. */
 export function createRateLimiter(client: GyreClient, options: RateLimiterOptions): RateLimiter {
@@ -92,7 +101,7 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
     const { cost = 1, signal } = given;
     checkWhole("cost", cost, 1, limit);
     checkCall(given);
-    const known = method === "reset" ? ["signal"] : ["cost", "signal"];
+    const known = method === "reset" ? { signal: true } : CALL_OPTIONS;
     warnOfUnknown(`A rate limiter's ${method}`, given, known);
     const endMs = steadyMs() + timeoutMs;
     const call = () => ({

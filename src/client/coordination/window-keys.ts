@@ -3,10 +3,10 @@
  * window counts in a side key, for as long as that lives.
  */
 import type { GyreClient, GyreValue } from "../contract/types.ts";
+import { warnOnce } from "../contract/warnings.ts";
 import type { Call } from "./algorithm.ts";
 import { msOf, read, sideKeyOf } from "./keys.ts";
 import { checkKind } from "./kinds.ts";
-import { warnOnce } from "./options.ts";
 
 export interface Window {
   readonly algorithm: "fixed" | "sliding";

@@ -1,4 +1,5 @@
 import type { CallOptions } from "../contract/types.ts";
+import type { Known } from "../contract/warnings.ts";
 import type { Outgoing } from "../transport/upload.ts";
 
 type Limits = Pick<CallOptions, "timeoutMs" | "signal"> & Pick<Outgoing, "urgent">;
@@ -22,6 +23,14 @@ export function withInherited<T extends object>(options: T, names?: string): T {
 /** These options, also if they are inherited. Absent ones are undefined. */
 export function pick<T, Name extends keyof T>(options: T, ...names: Name[]): Pick<T, Name> {
   return Object.fromEntries(names.map((name) => [name, options[name]])) as Pick<T, Name>;
+}
+
+/** For a call that makes another, which would warn of the same unknown options again. */
+export function pickKnown<T, Names extends Known>(
+  options: T,
+  known: Names,
+): Pick<T, keyof T & keyof Names> {
+  return pick(options, ...(Object.keys(known) as (keyof T & keyof Names)[]));
 }
 
 /** The options that say how long a request may go on. */

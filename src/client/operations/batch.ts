@@ -2,7 +2,9 @@
 import { wrongType } from "../contract/checks.ts";
 import { type GyreError, isClientError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import { BATCH_OPTIONS } from "../contract/option-names.ts";
 import type { BatchOperation, BatchOptions, BatchResult } from "../contract/types.ts";
+import { warnOfUnknown } from "../contract/warnings.ts";
 import { CONTENT_TYPE, JSON_TYPE, namespacePath, withQuery } from "../contract/wire.ts";
 import { limitsOf, pick } from "../encoding/inherited.ts";
 import { readBatch, resultOf } from "../encoding/responses.ts";
@@ -22,6 +24,7 @@ export async function runBatch(
   options: BatchOptions,
 ): Promise<readonly BatchResult[]> {
   if (!Array.isArray(given as unknown)) throw wrongType("operations", given, "an array");
+  warnOfUnknown("batch", options, BATCH_OPTIONS);
   const { ids, written, numbers, pacer } = defaults;
   const namespace = options.namespace ?? defaults.namespace;
   // Encoded once, because the caller may reuse its buffers.

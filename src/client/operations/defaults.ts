@@ -3,7 +3,7 @@
 import type { NamespaceKind } from "../contract/errors.ts";
 import type { WrittenKeys } from "../transport/caching.ts";
 import type { Pacer, Requester } from "../transport/request.ts";
-import type { WatchContext } from "../watch/watch.ts";
+import type { WatchContext } from "../watch/reconnect.ts";
 import type { WriteIds } from "./write-ids.ts";
 
 export interface Defaults extends WatchContext {

@@ -8,6 +8,15 @@ import {
   wrongType,
 } from "../contract/checks.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import {
+  ADD_OPTIONS,
+  DELETE_OPTIONS,
+  GET_OPTIONS,
+  PAGE_OPTIONS,
+  PUT_OPTIONS,
+  READ_OPTIONS,
+  TOUCH_OPTIONS,
+} from "../contract/option-names.ts";
 import type {
   AddOptions,
   AddResult,
@@ -43,6 +52,7 @@ import type {
   WriteOptions,
   WriteResult,
 } from "../contract/types.ts";
+import { type Known, warnOfUnknown } from "../contract/warnings.ts";
 import type {
   MirrorOptions,
   OpenMirror,
@@ -61,7 +71,7 @@ import {
   toBytes,
   withQuery,
 } from "../contract/wire.ts";
-import { limitsOf, pick, withInherited } from "../encoding/inherited.ts";
+import { limitsOf, pick, pickKnown } from "../encoding/inherited.ts";
 import {
   liveValues,
   readGetResponse,
@@ -84,7 +94,7 @@ import type { Defaults } from "./defaults.ts";
 import { valuePage } from "./list-values.ts";
 import { inNamespace, makeNamespace } from "./namespaces.ts";
 import type { Time } from "./pace.ts";
-import { listRequest, pagesOf } from "./pages.ts";
+import { listKeys, listRequest, withPageSize } from "./pages.ts";
 import { countKeys, deleteRange } from "./prefix.ts";
 import { BYTES, JSON_FORMAT, type Updater, updateKey } from "./update.ts";
 
@@ -97,6 +107,25 @@ interface GetMode {
 type Query = Parameters<typeof withQuery>[1];
 /** What differs between the requests on a key. */
 type KeyRequest = Omit<Outgoing, "target" | "subject" | "repeatable"> & Pick<GetMode, "forUpdate">;
+
+const REQUEST_FIELDS: Known<Outgoing> = {
+  method: true,
+  target: true,
+  headers: true,
+  body: true,
+  repeatable: true,
+  timeoutMs: true,
+  signal: true,
+  fresh: true,
+  streamed: true,
+  accept: true,
+  subject: false,
+  isChange: false,
+  isGet: false,
+  urgent: false,
+  confirmAtomic: false,
+  mayBeCounter: false,
+};
 
 export class Client implements GyreClient {
   readonly namespace: string;
@@ -117,6 +146,7 @@ export class Client implements GyreClient {
   }
 
   send(request: Outgoing): Promise<HttpResponse> {
+    warnOfUnknown("send", request, REQUEST_FIELDS);
     return this.#requester.send(request);
   }
 
@@ -138,19 +168,23 @@ export class Client implements GyreClient {
     key: string,
     options: Partial<ConditionalReadOptions> = {},
   ): Promise<GetResult | Unchanged> {
+    warnOfUnknown("get", options, GET_OPTIONS);
     const response = await this.#get(key, options, { ifNoneMatch: options.ifNoneMatch });
     return response.status === 304 ? readUnchanged(response) : this.#parse(response, options);
   }
 
   async getText(key: string, options: ReadOptions = {}): Promise<string | undefined> {
+    warnOfUnknown("getText", options, READ_OPTIONS);
     return liveValues(this.#parse(await this.#get(key, options), options))[0]?.text();
   }
 
   async getJson<T>(key: string, options: ReadOptions = {}): Promise<T | undefined> {
+    warnOfUnknown("getJson", options, READ_OPTIONS);
     return liveValues(this.#parse(await this.#get(key, options), options))[0]?.json();
   }
 
   async getStream(key: string, options: ReadOptions = {}): Promise<GyreStream | undefined> {
+    warnOfUnknown("getStream", options, READ_OPTIONS);
     const response = await this.#get(key, options, { streamed: true });
     return readStream(response, () => this.#parse(response, options));
   }
@@ -221,6 +255,7 @@ export class Client implements GyreClient {
     options: PutOptions = {},
   ): Promise<WriteResult> {
     checkWrite(options);
+    warnOfUnknown("put", options, PUT_OPTIONS);
     const headers = writeHeaders(options);
     if (typeof options.contentType === "string") headers[CONTENT_TYPE] = options.contentType;
     if (options.metadata !== undefined) headers["gyre-metadata"] = encodeMetadata(options.metadata);
@@ -238,15 +273,17 @@ export class Client implements GyreClient {
 
   async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<WriteResult> {
     checkWrite(options);
+    warnOfUnknown("putJson", options, PUT_OPTIONS);
     const contentType = options.contentType ?? JSON_TYPE;
     return await this.put(key, JSON.stringify(value), {
-      ...withInherited(options),
+      ...pickKnown(options, PUT_OPTIONS),
       contentType,
     });
   }
 
   async delete(key: string, options: WriteOptions = {}): Promise<WriteResult> {
     checkDelete(options);
+    if (typeof options !== "number") warnOfUnknown("delete", options, DELETE_OPTIONS);
     return await this.#write(key, options, writeHeaders(options));
   }
 
@@ -270,19 +307,24 @@ export class Client implements GyreClient {
 
   async add(key: string, by = 1, options: AddOptions = {}): Promise<AddResult> {
     if (typeof by !== "number") throw wrongType("the amount", by, "a number");
+    checkWrite(options);
+    warnOfUnknown("add", options, ADD_OPTIONS);
     return readSum(await this.#change(key, { add: by, ...pick(options, "min", "max") }, options));
   }
 
   async touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {
+    if (options !== undefined) checkWrite(options);
+    warnOfUnknown("touch", options, TOUCH_OPTIONS);
     return readTouched(await this.#change(key, { touch: true }, options));
   }
 
   async take(key: string, options: WriteOptions = {}): Promise<TakenValue | undefined> {
+    checkWrite(options);
+    warnOfUnknown("take", options, DELETE_OPTIONS);
     return readTaken(await this.#change(key, { take: true }, options), this.#defaults.numbers);
   }
 
   #change(key: string, change: ChangeQuery, options: PutOptions = {}): Promise<HttpResponse> {
-    checkWrite(options);
     const query = { ...change, ...pick(options, "consistency", "w", "sloppy", "ttl", "expires") };
     return this.#onKey(key, options, query, {
       method: "POST",
@@ -294,8 +336,10 @@ export class Client implements GyreClient {
 
   listPage(options: ListValuesOptions): Promise<ListPage<ListedValue>>;
   listPage(options?: ListOptions): Promise<ListPage>;
-  async listPage(options: ListOptions = {}): Promise<ListPage> {
-    checkList(options);
+  async listPage(given: ListOptions = {}): Promise<ListPage> {
+    checkList(given);
+    warnOfUnknown("listPage", given, PAGE_OPTIONS);
+    const options = withPageSize(given);
     const fetchPage = (wanted: ListOptions): Promise<ListPage> => this.#fetchPage(wanted);
     return await (options.values ? valuePage(this, options, fetchPage) : fetchPage(options));
   }
@@ -311,8 +355,8 @@ export class Client implements GyreClient {
 
   list(options: ListValuesOptions): AsyncGenerator<ListedValue, void, void>;
   list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
-  async *list(options: ListOptions = {}): AsyncGenerator<ListedKey, void, void> {
-    for await (const { keys } of pagesOf(options, (wanted) => this.listPage(wanted))) yield* keys;
+  list(options: ListOptions = {}): AsyncGenerator<ListedKey, void, void> {
+    return listKeys(options, (wanted) => this.listPage(wanted));
   }
 
   count(options: CountOptions = {}): Promise<number> {
@@ -327,8 +371,11 @@ export class Client implements GyreClient {
     return watch(this.#defaults, options);
   }
 
-  mirror(prefix: string, options: MirrorOptions = {}): Promise<OpenMirror> {
-    return openMirror(this.#defaults, prefix, options);
+  mirror(
+    prefixOrKeys: string | readonly string[],
+    options: MirrorOptions = {},
+  ): Promise<OpenMirror> {
+    return openMirror(this.#defaults, prefixOrKeys, options);
   }
 
   batch(

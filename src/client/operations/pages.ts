@@ -1,8 +1,60 @@
+/** Lists: the request for a page, and the iteration over all pages. */
+import { cannotUse, checkList, checkType } from "../contract/checks.ts";
 import { GyreError } from "../contract/errors.ts";
+import { LIST_OPTIONS, PAGE_OPTIONS } from "../contract/option-names.ts";
 import type { ListedKey, ListOptions, ListPage } from "../contract/types.ts";
+import { warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import { namespacePath, withQuery } from "../contract/wire.ts";
-import { limitsOf, pick, withInherited } from "../encoding/inherited.ts";
+import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
 import type { Outgoing } from "../transport/upload.ts";
+
+/** A node refuses a larger page. */
+const PAGE_KEYS_MAX = 1000;
+
+/** Implements GyreClient.list. */
+export async function* listKeys(
+  options: ListOptions,
+  fetchPage: (options: ListOptions) => Promise<ListPage>,
+): AsyncGenerator<ListedKey, void, void> {
+  checkList(options);
+  warnOfUnknown("list", options, LIST_OPTIONS);
+  const { limit } = options;
+  const maxKeys = options.maxKeys ?? undefined;
+  checkCount("maxKeys", maxKeys, 0);
+  if (maxKeys === 0) return;
+  const wanted = withPageSize(options);
+  // Later pages do not shrink to the keys that are left: a small page is slow to cross a run of deleted keys.
+  const isShort = maxKeys !== undefined && maxKeys < (wanted.limit ?? PAGE_KEYS_MAX);
+  let count = 0;
+  for await (const { keys } of pagesOf(
+    isShort ? { ...wanted, limit: maxKeys } : wanted,
+    fetchPage,
+  )) {
+    for (const key of keys) {
+      if (maxKeys === undefined && limit && count === Number(limit))
+        warnOnce(
+          "list goes on past limit, which is the size of a page. Use maxKeys for a total, or pageSize",
+        );
+      yield key;
+      if (++count === maxKeys) return;
+    }
+  }
+}
+
+/** The options of a page, with `pageSize` as `limit`, which is its name in a request. */
+export function withPageSize(given: ListOptions): ListOptions {
+  const { pageSize, ...options } = pickKnown(given, PAGE_OPTIONS);
+  if (pageSize === undefined || pageSize === null) return options;
+  checkCount("pageSize", pageSize, 1);
+  return { ...options, limit: Math.min(pageSize, PAGE_KEYS_MAX) };
+}
+
+/** Undefined and Infinity pass. */
+function checkCount(name: string, count: number | undefined, min: number): void {
+  checkType(name, count, "number");
+  if (count !== undefined && (count < min || count !== Math.floor(count)))
+    throw cannotUse(`${count} as ${name}: want a whole number from ${min}`);
+}
 
 export function listRequest(namespace: string, options: ListOptions): Outgoing {
   const query = pick(

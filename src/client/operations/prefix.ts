@@ -1,7 +1,9 @@
 /** Implements GyreClient.count and deleteAll. Each holds one page of keys at a time. */
 import { cannotUse, checkCall, checkFunction, checkList, checkType } from "../contract/checks.ts";
+import { COUNT_OPTIONS, DELETE_ALL_OPTIONS, RANGE_OPTIONS } from "../contract/option-names.ts";
 import type { CountOptions, DeleteAllOptions, GyreClient, ListOptions } from "../contract/types.ts";
-import { limitsOf, pick } from "../encoding/inherited.ts";
+import { warnOfUnknown } from "../contract/warnings.ts";
+import { limitsOf, pick, pickKnown } from "../encoding/inherited.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import type { Defaults } from "./defaults.ts";
 import { deleteKeys, retryOn, withRetry } from "./deletion.ts";
@@ -9,24 +11,13 @@ import { BULK_SHARE, type Time } from "./pace.ts";
 import { pagesOf } from "./pages.ts";
 import { RateLimitCache } from "./rate-limit-cache.ts";
 
-const LIST_OPTIONS = [
-  "namespace",
-  "timeoutMs",
-  "signal",
-  "prefix",
-  "start",
-  "end",
-  "consistency",
-  "conflict",
-] as const;
-const DELETE_OPTIONS: readonly string[] = [...LIST_OPTIONS, "onProgress", "all", "sloppy"];
-
 export async function countKeys(
   defaults: Defaults,
   client: GyreClient,
   options: CountOptions,
 ): Promise<number> {
   const { range, listPage } = startJob(defaults, client, options);
+  warnOfUnknown("count", options, COUNT_OPTIONS);
   let count = 0;
   for await (const { keys } of pagesOf(range, listPage)) {
     count += keys.length;
@@ -43,9 +34,11 @@ export async function deleteRange(
   const { range, listPage, time, pace, refresh } = startJob(defaults, client, options);
   // Ignoring `limit`, `match`, `dryRun` or a misspelled bound would delete keys that it was meant to protect.
   for (const name in options) {
-    if (!DELETE_OPTIONS.includes(name) && Reflect.get(options, name) !== undefined)
+    if (!Object.hasOwn(DELETE_ALL_OPTIONS, name) && Reflect.get(options, name) !== undefined)
       throw cannotUse(`${name} with deleteAll: select the keys by prefix, start and end`);
   }
+  // The getters of a class are left.
+  warnOfUnknown("deleteAll", options, DELETE_ALL_OPTIONS);
   checkType("prefix", range.prefix, "string");
   if (!range.prefix && options.all !== true)
     throw cannotUse("deleteAll without a prefix: pass all: true if every key may be deleted");
@@ -81,7 +74,7 @@ function startJob(
   checkList(options);
   checkCall(options);
   if (options.onProgress) checkFunction("onProgress", options.onProgress);
-  const range = pick(options, ...LIST_OPTIONS);
+  const range = pickKnown(options, RANGE_OPTIONS);
   const { signal } = range;
   const time: Time = {
     nowMs: world.nowMs,

@@ -2,6 +2,7 @@
 import { checkCall, checkFunction, checkWrite } from "../contract/checks.ts";
 import { GyreError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import { PUT_OPTIONS, UPDATE_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
 import type {
   Changed,
   GetResult,
@@ -13,14 +14,12 @@ import type {
   UpdateOptions,
   UpdateResult,
 } from "../contract/types.ts";
+import { warnOfUnknown } from "../contract/warnings.ts";
 import { JSON_TYPE } from "../contract/wire.ts";
-import { withInherited } from "../encoding/inherited.ts";
+import { pickKnown, withInherited } from "../encoding/inherited.ts";
 import { liveValues } from "../encoding/responses.ts";
 import type { Pacer } from "../transport/request.ts";
 import { fetchNamespace } from "./namespaces.ts";
-
-/** An update that returns null may have a `ttl` for its other outcome. The server refuses that on a delete. */
-const NO_EXPIRY = { ttl: undefined, expires: undefined };
 
 export interface Updater {
   readonly client: GyreClient;
@@ -31,6 +30,7 @@ export interface Updater {
 
 /** How update and updateJson differ. */
 interface Format<Given, Next> {
+  readonly method: string;
   /** The conflict policy of the read. Its absence leaves it to the options or the namespace, as a get does. */
   readonly conflict?: "siblings";
   /** Of a value that has no predecessor. */
@@ -40,12 +40,14 @@ interface Format<Given, Next> {
 }
 
 export const BYTES: Format<readonly GyreValue[], PutValue> = {
+  method: "update",
   conflict: "siblings",
   decode: (values) => values,
   encode: (next) => next,
 };
 
 export const JSON_FORMAT = {
+  method: "updateJson",
   contentType: JSON_TYPE,
   decode: <T>([value]: readonly GyreValue[]) => value?.json<T>(),
   encode: (next: unknown) => JSON.stringify(next),
@@ -61,8 +63,10 @@ export async function updateKey<Given, Next>(
   checkFunction("the update function", change);
   checkWrite(options);
   checkCall(options);
+  warnOfUnknown(format.method, options, UPDATE_OPTIONS);
   const { client, pacer } = updater;
-  const { namespace, signal, consistency, resolve, ifUnchanged, ...write } = withInherited(options);
+  const { namespace, signal, consistency, resolve, ifUnchanged } = withInherited(options);
+  const write = pickKnown(options, PUT_OPTIONS);
   const conflict = format.conflict ?? (resolve ? "siblings" : options.conflict);
   const leftMs = pacer.countdown(options.timeoutMs);
   const call = () => ({ namespace, signal, consistency, timeoutMs: leftMs() });
@@ -87,9 +91,10 @@ export async function updateKey<Given, Next>(
     };
     let expires: number | undefined;
     try {
+      // The options may have a `ttl` for the other outcome. The server refuses that on a delete.
       if (value === null)
         return {
-          ...(await client.delete(key, { ...wanted, ...NO_EXPIRY, ...call() })),
+          ...(await client.delete(key, { ...pickKnown(wanted, WRITE_OPTIONS), ...call() })),
           value: null,
         };
       const [old] = values;

@@ -1,4 +1,4 @@
-/** A local copy of a key range, kept current by a watch. */
+/** A local copy of a prefix or of named keys, kept current by a watch. */
 import {
   cannotUse,
   checkCall,
@@ -10,7 +10,9 @@ import {
 } from "../contract/checks.ts";
 import { disposable } from "../contract/disposal.ts";
 import { GyreMirrorError } from "../contract/errors.ts";
+import { MIRROR_OPTIONS } from "../contract/option-names.ts";
 import type { GyreValue } from "../contract/types.ts";
+import { type Known, warnOfUnknown } from "../contract/warnings.ts";
 import type {
   GyreMirror,
   MirrorOptions,
@@ -21,7 +23,9 @@ import type {
 import type { Bytes } from "../contract/wire.ts";
 import { pick, withInherited } from "../encoding/inherited.ts";
 import { onAbort, unlessAborted } from "../transport/signals.ts";
-import { BEAT_SECONDS, type Renewal, type WatchContext, watch } from "./watch.ts";
+import { BEAT_SECONDS, type Renewal, type WatchContext } from "./reconnect.ts";
+import { parseKeys } from "./several-keys.ts";
+import { watch } from "./watch.ts";
 
 const MIRROR_BYTES_DEFAULT = 64 * 1024 * 1024;
 /** Roughly what the objects of one key take, so that many small keys reach the bound too. */
@@ -30,6 +34,12 @@ const ENTRY_OVERHEAD_BYTES = 512;
 const BEATS_UNTIL_STALE = 5;
 
 const NEVER = Number.NEGATIVE_INFINITY;
+
+/** A prefix, or whole keys. */
+type Subject = string | readonly string[];
+type SyncedOptions = NonNullable<Parameters<GyreMirror["synced"]>[0]>;
+
+const SYNCED_OPTIONS: Known<SyncedOptions> = { signal: true };
 
 interface Entry {
   /** Undefined if the value is too large for the stream. */
@@ -42,10 +52,11 @@ interface Entry {
 /** Resolves at the first `sync`. */
 export async function openMirror(
   context: WatchContext,
-  prefix: string,
+  given: Subject,
   options: MirrorOptions,
 ): Promise<OpenMirror> {
-  checkString("prefix", prefix);
+  if (!Array.isArray(given)) checkString("prefix", given);
+  const subject = typeof given === "string" ? given : parseKeys(given);
   checkList(options);
   checkCall(options);
   for (const name of ["maxStaleMs", "maxBytes", "beat"] as const) {
@@ -53,7 +64,8 @@ export async function openMirror(
     if (!((options[name] ?? 1) > 0))
       throw cannotUse(`${options[name]} as ${name}: want a number above 0`);
   }
-  const mirror = new Mirror(context, prefix, options);
+  warnOfUnknown("mirror", options, MIRROR_OPTIONS);
+  const mirror = new Mirror(context, subject, options);
   try {
     await mirror.reaches(NEVER);
   } catch (error) {
@@ -81,7 +93,7 @@ function beatOf({ beat, maxStaleMs }: MirrorOptions): number | undefined {
 
 class Mirror implements GyreMirror {
   readonly closed: Promise<void>;
-  readonly #prefix: string;
+  readonly #subject: Subject;
   readonly #nowMs: () => number;
   readonly #maxStaleMs: number | undefined;
   readonly #maxBytes: number;
@@ -101,8 +113,8 @@ class Mirror implements GyreMirror {
   #timeMs = NEVER;
   #monotonicMs = NEVER;
 
-  constructor(context: WatchContext, prefix: string, options: MirrorOptions) {
-    this.#prefix = prefix;
+  constructor(context: WatchContext, subject: Subject, options: MirrorOptions) {
+    this.#subject = subject;
     this.#nowMs = context.world.nowMs;
     this.#maxStaleMs = options.maxStaleMs;
     this.#maxBytes = options.maxBytes ?? MIRROR_BYTES_DEFAULT;
@@ -111,7 +123,7 @@ class Mirror implements GyreMirror {
       {
         ...pick(withInherited(options), "namespace", "retries", "onRetry"),
         beat: beatOf(options),
-        prefix,
+        ...(typeof subject === "string" ? { prefix: subject } : { keys: subject }),
         signal: this.#stop.signal,
         state: true,
         omitDeleted: true,
@@ -130,7 +142,9 @@ class Mirror implements GyreMirror {
     const entry = this.#entries.get(key);
     if (!entry) {
       checkString("a key", key);
-      if (key.startsWith(this.#prefix)) return undefined;
+      const subject = this.#subject;
+      if (typeof subject === "string" ? key.startsWith(subject) : subject.includes(key))
+        return undefined;
       throw this.#error("outside_prefix", `does not cover the key ${JSON.stringify(key)}`);
     }
     if (hasExpired(entry)) return undefined;
@@ -163,10 +177,11 @@ class Mirror implements GyreMirror {
     return () => void this.#listeners.delete(listener);
   }
 
-  async synced(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+  async synced(options: SyncedOptions = {}): Promise<void> {
     checkCall(options);
+    warnOfUnknown("synced", options, SYNCED_OPTIONS);
     this.#wantedMs = this.#nowMs();
-    this.#renewal.renew?.();
+    this.#renewal.renew?.(this.#wantedMs);
     await this.reaches(this.#wantedMs, options.signal);
   }
 
@@ -205,7 +220,7 @@ class Mirror implements GyreMirror {
   }
 
   #error(code: GyreMirrorError["code"], detail: string, options?: ErrorOptions): GyreMirrorError {
-    const message = `The mirror of ${JSON.stringify(this.#prefix)} ${detail}`;
+    const message = `The mirror of ${JSON.stringify(this.#subject)} ${detail}`;
     return new GyreMirrorError(code, message, options);
   }
 
@@ -227,7 +242,7 @@ class Mirror implements GyreMirror {
       this.#timeMs = event.timeMs;
       this.#publish();
       for (const check of this.#waiters) check();
-      if (this.#monotonicMs <= this.#wantedMs) this.#renewal.renew?.();
+      if (this.#monotonicMs <= this.#wantedMs) this.#renewal.renew?.(this.#wantedMs);
     } else this.#set(event.key, event.type === "put" ? this.#entryOf(event) : undefined);
   }
 

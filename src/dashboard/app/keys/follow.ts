@@ -1,6 +1,7 @@
 /** Follows the changes below a prefix: by watch where possible, and otherwise by polling. */
 import { GyreError } from "../../../client/contract/errors.ts";
-import { type WatchContext, watch } from "../../../client/watch/watch.ts";
+import type { WatchContext } from "../../../client/watch/reconnect.ts";
+import { watch } from "../../../client/watch/watch.ts";
 import { authorizedFetch } from "../kit/api.ts";
 import { BASE_URL, sleep, visible } from "../kit/browser.ts";
 import type { ListedKey } from "../model/folder-scan.ts";

@@ -1,0 +1,150 @@
+/** The names of each call's options, for the warnings about all others. */
+import type {
+  AddOptions,
+  BatchOptions,
+  CallOptions,
+  ClientOptions,
+  ConditionalReadOptions,
+  CountOptions,
+  DeleteAllOptions,
+  ListOptions,
+  ListPageOptions,
+  NamespaceOptions,
+  PutOptions,
+  ReadOptions,
+  TouchOptions,
+  UpdateOptions,
+  WriteOptions,
+} from "./types.ts";
+import type { Known } from "./warnings.ts";
+import type { MirrorOptions, WatchOptions } from "./watch-types.ts";
+
+export const CLIENT_OPTIONS: Known<ClientOptions> = {
+  endpoints: true,
+  namespace: true,
+  token: true,
+  atomic: true,
+  timeoutMs: true,
+  retries: true,
+  writeFailover: true,
+  headers: true,
+  numbers: true,
+  coalesce: true,
+  world: true,
+};
+
+export const CALL_OPTIONS: Known<CallOptions> = { namespace: true, timeoutMs: true, signal: true };
+
+export const NAMESPACE_OPTIONS: Known<NamespaceOptions> = {
+  kind: true,
+  windowSeconds: true,
+  partitionKey: true,
+  policy: true,
+  conflict: true,
+  consistency: true,
+  defaultTtlSeconds: true,
+  valueBytesMax: true,
+  maxAgeSeconds: true,
+  strict: true,
+  timeoutMs: true,
+  signal: true,
+};
+
+/** A lock renews its lease with `urgent` reads and writes. */
+export const BATCH_OPTIONS: Known<BatchOptions & { urgent: true }> = {
+  ...CALL_OPTIONS,
+  urgent: false,
+  consistency: true,
+  conflict: true,
+  sloppy: true,
+};
+
+export const READ_OPTIONS: Known<ReadOptions> = {
+  ...BATCH_OPTIONS,
+  r: true,
+  resolve: true,
+  fresh: true,
+  stale: true,
+};
+
+export const GET_OPTIONS: Known<ConditionalReadOptions> = { ...READ_OPTIONS, ifNoneMatch: true };
+
+export const WRITE_OPTIONS: Known<WriteOptions> = {
+  ...BATCH_OPTIONS,
+  w: true,
+  context: true,
+  ifMatch: true,
+  ifNoneMatch: true,
+  idempotencyKey: true,
+  sequence: true,
+  issuedMs: true,
+};
+
+export const TOUCH_OPTIONS: Known<TouchOptions> = { ...WRITE_OPTIONS, ttl: true, expires: true };
+
+/** An expiry is not ignored: the server refuses it. */
+export const DELETE_OPTIONS: Known<TouchOptions> = { ...WRITE_OPTIONS, ttl: false, expires: false };
+
+export const ADD_OPTIONS: Known<AddOptions> = { ...TOUCH_OPTIONS, min: true, max: true };
+
+export const PUT_OPTIONS: Known<PutOptions> = { ...TOUCH_OPTIONS, contentType: true, metadata: true };
+
+export const UPDATE_OPTIONS: Known<UpdateOptions> = {
+  ...PUT_OPTIONS,
+  resolve: true,
+  ifUnchanged: true,
+};
+
+export const RANGE_OPTIONS: Known<Omit<CountOptions, "onProgress">> = {
+  prefix: true,
+  start: true,
+  end: true,
+  ...CALL_OPTIONS,
+  consistency: true,
+  conflict: true,
+};
+
+export const PAGE_OPTIONS: Known<ListPageOptions> = {
+  ...RANGE_OPTIONS,
+  reverse: true,
+  values: true,
+  cursor: true,
+  pageSize: true,
+  limit: true,
+};
+
+export const LIST_OPTIONS: Known<ListOptions> = { ...PAGE_OPTIONS, maxKeys: true };
+
+export const COUNT_OPTIONS: Known<CountOptions> = { ...RANGE_OPTIONS, onProgress: true };
+
+export const DELETE_ALL_OPTIONS: Known<DeleteAllOptions> = {
+  ...COUNT_OPTIONS,
+  all: true,
+  sloppy: true,
+};
+
+const STREAM_OPTIONS: Known<Pick<WatchOptions, keyof WatchOptions & keyof MirrorOptions>> = {
+  namespace: true,
+  beat: true,
+  retries: true,
+  onRetry: true,
+  signal: true,
+};
+
+export const WATCH_OPTIONS: Known<WatchOptions> = {
+  prefix: true,
+  key: true,
+  keys: true,
+  state: true,
+  omitDeleted: true,
+  values: true,
+  expiries: true,
+  lastEventId: true,
+  ...STREAM_OPTIONS,
+};
+
+export const MIRROR_OPTIONS: Known<MirrorOptions> = {
+  maxStaleMs: true,
+  maxBytes: true,
+  ...STREAM_OPTIONS,
+};
