@@ -2,19 +2,42 @@
 // node_modules. The libraries stay modules, and the command's entry points become bundles. npm runs this as `prepare`:
 // before packing, and when installing from a git URL. Must run on Node 18, like ensure.mjs.
 import { spawnSync } from "node:child_process";
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, realpathSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { bundledPackages, licenceText } from "./bundled-components.mjs";
+import { buildIfChanged } from "./package-stamp.mjs";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const COMPILER = join(ROOT, "node_modules", "typescript", "bin", "tsc");
 
-if (existsSync(COMPILER)) {
-  for (const folder of ["src", "runtimes", "commonjs"])
-    rmSync(join(ROOT, "dist", folder), { recursive: true, force: true });
-  compile("tsconfig.package.json");
+if (isNpxInThisClone(process.env)) {
+  // bin/gyre.mjs runs the sources of a clone, and never its dist/.
+} else if (existsSync(COMPILER)) {
+  await buildIfChanged(ROOT, build);
+} else {
+  // A checkout installed with `npm ci --omit=dev` runs from source.
+  process.stderr.write("gyre: no compiler is installed, so dist/ is not built\n");
+}
+
+/**
+ * The first `npx gyre` links the clone into npm's cache, which runs `prepare`. The command alone does not identify
+ * that case: `npx GIT_URL` packs a temporary clone, and another package manager that npx started inherits its variables.
+ * @param {NodeJS.ProcessEnv} env
+ */
+function isNpxInThisClone(env) {
+  const project = env["npm_config_local_prefix"];
+  if (env["npm_command"] !== "exec" || !env["npm_config_user_agent"]?.startsWith("npm/"))
+    return false;
+  return project !== undefined && realpathSync(project) === realpathSync(ROOT);
+}
+
+async function build() {
+  process.stderr.write("gyre: building the package in dist/\n");
+  // `npm run types` checks these sources, and checking takes most of the compiler's time.
+  compile("tsconfig.package.json", "--noCheck");
   // A second copy of the client and the adapters, for loaders such as Jest's whose `require` cannot load an ES module.
+  // This one is checked, because nothing else notices what CommonJS cannot express.
   compile("tsconfig.commonjs.json");
   writeFileSync(join(ROOT, "dist", "commonjs", "package.json"), '{ "type": "commonjs" }\n');
   // Imported late, because esbuild is installed only together with the compiler.
@@ -25,14 +48,14 @@ if (existsSync(COMPILER)) {
     join(ROOT, "dist", "runtimes", "LICENSES.txt"),
     licenceText(ROOT, introduction, bundledPackages(ROOT)),
   );
-} else {
-  // A checkout installed with `npm ci --omit=dev` runs from source.
-  process.stderr.write("gyre: no compiler is installed, so dist/ is not built\n");
 }
 
-/** @param {string} project */
-function compile(project) {
-  const args = [COMPILER, "--project", join(ROOT, "scripts", project)];
+/**
+ * @param {string} project
+ * @param {string[]} flags
+ */
+function compile(project, ...flags) {
+  const args = [COMPILER, "--project", join(ROOT, "scripts", project), ...flags];
   const { status } = spawnSync(process.execPath, args, { stdio: "inherit" });
   if (status !== 0) process.exit(status ?? 1);
 }
