@@ -5,7 +5,7 @@ import type { ItemFault } from "../bulk/bulk-item.ts";
 import { counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { NoteTally, SourceNotes } from "../sources/source-notes.ts";
-import type { ImportCounts } from "./import-run.ts";
+import type { FaultCause, ImportCounts } from "./import-run.ts";
 import type { Input } from "./input.ts";
 
 const FAULTS_SHOWN_MAX = 20;
@@ -23,12 +23,15 @@ export function note(counts: ImportCounts): string {
 /** Prints the first faults and only counts the rest: a file of the wrong kind has one on every line. */
 export function createFaultReport(platform: Platform) {
   let count = 0;
+  const causes = new Set<FaultCause>();
   let writing: Promise<void> = Promise.resolve();
   const say = (line: string): void => {
     writing = writing.then(() => platform.stderr.write(line));
   };
   return {
-    report: (fault: ItemFault): void => {
+    causes,
+    report: (fault: ItemFault, cause: FaultCause): void => {
+      causes.add(cause);
       // Always show why the rest of the input was not read.
       if (fault.raw === null || ++count <= FAULTS_SHOWN_MAX)
         say(`${terminalName(locationOf(fault) + fault.reason)}\n`);
@@ -57,6 +60,8 @@ export interface ImportSummary {
   readonly isStopped: boolean;
   readonly seconds: number;
   readonly isDryRun: boolean;
+  /** Those of all the faults. */
+  readonly causes: ReadonlySet<FaultCause>;
   /** The journal to resume from. Null if nothing is left to do or nothing was recorded. */
   readonly resumeFrom: string | null;
 }
@@ -66,7 +71,7 @@ export async function summarize(
   summary: ImportSummary,
   asJson: boolean,
 ): Promise<void> {
-  const { counts, input, seconds, isDryRun, resumeFrom } = summary;
+  const { counts, input, seconds, isDryRun } = summary;
   const { name, notes } = input;
   const { format, items, bytes } = input.read;
   const sha256 = summary.isStopped ? null : input.sha256();
@@ -94,15 +99,33 @@ export async function summarize(
     `${counted(items, "item")}, ${humanBytes(bytes)} of ${format} from ${terminalName(name)}: ${done}` +
       `${sha256 === null ? "" : `; sha256 ${sha256}`}\n`,
   );
-  if (resumeFrom !== null) {
-    const shortcut = input.isStore
-      ? `With --resume ${shellWord(resumeFrom)}, stored keys are not read from the source again.\n`
-      : "";
-    await platform.stderr.write(
-      `Progress is saved in ${resumeFrom}: run the same command to resume. ` +
-        `Items with an unknown outcome are then put again with the same bytes, which is harmless.\n${shortcut}`,
-    );
-  }
+  if (!isDryRun) await platform.stderr.write(nextSteps(summary));
+}
+
+/** Empty, or whole lines. */
+function nextSteps({ causes, input, resumeFrom }: ImportSummary): string {
+  const correction = correctionOf(causes, input.isStore);
+  if (resumeFrom === null)
+    return correction === null ? "" : `${correction}, then run the import again.\n`;
+  const resume =
+    correction === null
+      ? `Progress is saved in ${resumeFrom}: run the same command to resume.`
+      : `${correction}, then run the same command to resume: progress is saved in ${resumeFrom}.`;
+  const shortcut = input.isStore
+    ? `With --resume ${shellWord(resumeFrom)}, stored keys are not read from the source again.\n`
+    : "";
+  return `${resume} Items with an unknown outcome are then put again with the same bytes, which is harmless.\n${shortcut}`;
+}
+
+/** What must be done before another run can succeed. Null if nothing is known to fail again. */
+function correctionOf(causes: ReadonlySet<FaultCause>, isStore: boolean): string | null {
+  if (causes.has("refused"))
+    return "First correct the items above, or the setting or token that refuses them";
+  if (!causes.has("input")) return null;
+  // A store may also fail to deliver a key that is well-formed.
+  return isStore
+    ? "First correct what is reported above in the source"
+    : "First correct or remove the malformed items above";
 }
 
 /** Such as `skipped 2 (type hash): "user:1", "user:2"`. */

@@ -16,13 +16,19 @@ const BATCH_CHARS_MAX = 4 * 1024 * 1024;
 const FLIGHT_CHARS_MAX = 48 * 1024 * 1024;
 const BATCH_TIMEOUT_MS = 60_000;
 
+/**
+ * Why an item was not imported: it could not be read from the input, the cluster refused it for good, or the cluster
+ * did not acknowledge it in time. Only for the last is it enough to run the import again.
+ */
+export type FaultCause = "input" | "refused" | "unacknowledged";
+
 export interface ImportOptions extends CheckOptions {
   readonly journal: ImportJournal;
   /** Receives the acknowledged items. */
   readonly sample: KeySample;
   readonly batchItems: number;
   readonly concurrency: number;
-  readonly onFault: (fault: ItemFault) => void;
+  readonly onFault: (fault: ItemFault, cause: FaultCause) => void;
   readonly onProgress: (counts: ImportCounts) => void;
 }
 
@@ -102,7 +108,7 @@ class ImportRun {
           // An earlier item with this key was fixed since, and overwrote this one.
           this.#putAgain.add(parsed.item);
         }
-        if (parsed.status === "fault") this.#fail(parsed.fault);
+        if (parsed.status === "fault") this.#fail(parsed.fault, "input");
         else await this.#take(parsed.item);
         // A slow source may take minutes to fill a batch.
         this.#options.onProgress(this.#counts);
@@ -202,7 +208,7 @@ class ImportRun {
         if (open.length === 0) break;
         const mayTryAgain = !this.#options.isStopped() && (await backoff.pause(outcome.failure));
         if (mayTryAgain) continue;
-        for (const item of open) this.#failItem(item, outcome.reason);
+        for (const item of open) this.#failItem(item, outcome.reason, "unacknowledged");
         break;
       }
     } finally {
@@ -247,7 +253,7 @@ class ImportRun {
       } else if (result.error?.["code"] === "quota_exceeded") {
         // Every further item would fail too. The journal lets the same command go on later.
         this.#error ??= new CliError(`${describe(result)}. Run the command again afterwards`);
-      } else this.#failItem(item, describe(result));
+      } else this.#failItem(item, describe(result), "refused");
     }
     return { again, reason, failure: results };
   }
@@ -268,16 +274,16 @@ class ImportRun {
     this.#options.onProgress(this.#counts);
   }
 
-  #failItem(item: BulkItem, reason: string): void {
+  #failItem(item: BulkItem, reason: string, cause: FaultCause): void {
     const earlier = this.#failedByKey.get(item.key);
     if (earlier === undefined) this.#failedByKey.set(item.key, [item]);
     else earlier.push(item);
-    this.#fail({ raw: item.raw, key: item.key, reason });
+    this.#fail({ raw: item.raw, key: item.key, reason }, cause);
   }
 
-  #fail(fault: ItemFault): void {
+  #fail(fault: ItemFault, cause: FaultCause): void {
     this.#counts.failed += 1;
-    this.#options.onFault(fault);
+    this.#options.onFault(fault, cause);
   }
 }
 

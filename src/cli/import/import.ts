@@ -25,7 +25,7 @@ import { type Progress, startProgress } from "../kit/progress.ts";
 import { checkImported, KeySample } from "./import-check.ts";
 import { type ImportJournal, NO_JOURNAL } from "./import-journal.ts";
 import { createFaultReport, note, summarize } from "./import-report.ts";
-import { type ImportCounts, type ImportOptions, runImport } from "./import-run.ts";
+import { type FaultCause, type ImportCounts, type ImportOptions, runImport } from "./import-run.ts";
 import type { Input } from "./input.ts";
 import { INPUT_ARGS, openInput } from "./input-open.ts";
 
@@ -118,6 +118,7 @@ async function runCommand(platform: Platform, flags: ImportFlags): Promise<ExitC
     isStopped: stop.asked,
     seconds: (platform.clock.monotonicMs() - startedMs) / 1000,
     isDryRun,
+    causes: faults.causes,
     resumeFrom: journal.isKept ? journalPath : null,
   };
   await summarize(platform, summary, flags.json === true);
@@ -151,7 +152,7 @@ async function waitForTarget(
 }
 
 interface Reporting {
-  readonly faults: (fault: ItemFault) => void;
+  readonly faults: (fault: ItemFault, cause: FaultCause) => void;
   readonly progress: Progress;
   readonly isStopped: () => boolean;
 }
@@ -209,7 +210,7 @@ async function store(
     const reason =
       `The cluster no longer holds ${missing.length} of ${counted(sampled, "key")} that were read back as a sample, ` +
       `such as ${JSON.stringify(missing[0])}. Unless a client has deleted them on purpose, run the import again`;
-    faults({ raw: null, key: null, reason });
+    faults({ raw: null, key: null, reason }, "unacknowledged");
   }
   return withUnread({
     ...counts,
@@ -228,7 +229,7 @@ async function checkOnly(
     progress.update(input.done(), `${input.read.items} checked`);
     if (parsed.status === "item") continue;
     counts.failed += 1;
-    faults(parsed.fault);
+    faults(parsed.fault, "input");
   }
   return counts;
 }

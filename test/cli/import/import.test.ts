@@ -401,3 +401,35 @@ describe("import", () => {
     expect(platform.errText()).toContain("... and 980 more");
   });
 });
+
+describe("the last advice of an import that failed", () => {
+  test.each([
+    ["a malformed line", `${lines(2)}{\n`],
+    ["a syntax error in an array", '[{"key":"a","value":"v"},{"key":"b","value":"v"} oops'],
+  ])("is to correct %s first", async (_, text) => {
+    write("in", text);
+    expect(await platform.run("import", "in")).toBe(1);
+    expect(platform.errText()).toContain("First correct or remove the malformed items above, then");
+  });
+
+  test("is to correct a malformed item first, also without a journal", async () => {
+    platform.stdinBytes = new TextEncoder().encode(`${lines(2)}{\n`);
+    expect(await platform.run("import", "-")).toBe(1);
+    expect(platform.errText()).toContain("malformed items above, then run the import again");
+  });
+
+  test("is to correct an item that the cluster refuses first", async () => {
+    await platform.run("namespace", "create", "small", "--value-bytes-max", "8");
+    write("in", `${lines(2)}{"key":"long","value":"more than eight bytes"}\n`);
+    expect(await platform.run("import", "in", "-n", "small")).toBe(1);
+    expect(platform.errText()).toContain("First correct the items above, or the setting");
+  });
+
+  test("is only to resume if an item was not acknowledged", async () => {
+    write("in", lines(2));
+    world.store.failures.push({ status: "overloaded" });
+    expect(await platform.run("import", "in", "--retry-seconds", "0")).toBe(1);
+    expect(platform.errText()).toContain("in.gyre-import: run the same command to resume");
+    expect(platform.errText()).not.toContain("correct");
+  });
+});
