@@ -1,8 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { parseNodeId } from "../../src/core/base/ids.ts";
+import type { Api } from "../../src/http/openapi/api.ts";
 import { SETTLED } from "../support/fake-ring.ts";
 import { NODE_A, NODE_B } from "../support/http-world.ts";
-import { one } from "../support/page-user.ts";
+import { all, one } from "../support/page-user.ts";
 import { lacksBrowser, problem, Site } from "./browser.ts";
 
 describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
@@ -34,6 +35,40 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     expect(await colour(swatch)).toBe(before);
     expect(await colour(".node.down .swatch")).not.toBe(before);
   });
+
+  test.each([320, 360, 390])(
+    "shows whole tabs and a dead region on the first screen of a phone of %d px",
+    async (width) => {
+      // The dead region is the last by name, and the nodes of the others would fill the screen.
+      site.intercept("/v1/cluster", async (pass) => {
+        const body = (await (await pass()).json()) as Partial<Api<"Cluster">>;
+        const [up, down] = body.nodes ?? [];
+        if (body.layout === undefined || !up || !down) return Response.json(body);
+        const more = ["ap", "ap", "eu", "us"].map((region, index) => ({
+          ...(region === "us" ? down : up),
+          region,
+          id: String(index + 1).repeat(32),
+        }));
+        return Response.json({ ...body, nodes: [up, down, ...more] });
+      });
+      await site.page.resize(width, 640);
+      await site.open("/#/cluster");
+      await user.see("#summary", "region us is down; 4 of 6 nodes up");
+      await user.see("#traffic");
+      expect((await user.texts("main h2"))[0]).toBe("Nodes");
+      const tops = await user.run(`${all("#views a")}.flatMap((tab) => {
+        const range = document.createRange();
+        range.selectNodeContents(tab);
+        return [...range.getClientRects()].map(({ top }) => top);
+      })`);
+      expect(new Set(tops as number[]).size).toBe(1);
+      const shown = `${all(".badge.down")}.map((it) => it.getBoundingClientRect().bottom < innerHeight)`;
+      expect(await user.run(shown)).toEqual([true, true]);
+      const cutOff = `${all("#summary, #views a")}.filter((it) => it.scrollWidth > it.clientWidth)`;
+      expect(await user.run(`${cutOff}.length`)).toBe(0);
+      expect(await overflow()).toBe(0);
+    },
+  );
 
   test("says when the last backup succeeded", async () => {
     await site.open("/#/cluster");

@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { type Cluster, countUp, type Member } from "./cluster/members.ts";
+import { type Cluster, countUp, deadRegions, type Member } from "./cluster/members.ts";
 import { accessToken, setAccessToken, statusOf } from "./kit/api.ts";
 import { BASE_URL } from "./kit/browser.ts";
 import type { Resource } from "./kit/resource.ts";
@@ -31,8 +31,10 @@ function healthOf({ value, error }: Resource<Cluster>): Health {
       `${state}: ${nodes.map(({ id, region }) => `${shortId(id)} in ${region}`).join(", ")}`,
   );
   if (value.layout.state !== "stable") named.push(`layout ${value.layout.state}`);
+  // First, because the end of a long summary is cut off.
+  const dead = deadRegions(value.nodes).map((region) => `region ${region} is down`);
   return {
-    text: [`${countUp(value.nodes)} nodes up`, ...named].join("; "),
+    text: [...dead, `${countUp(value.nodes)} nodes up`, ...named].join("; "),
     trouble: ailing.map(([state, nodes]) => `${nodes.length} ${state}`).join(", "),
   };
 }

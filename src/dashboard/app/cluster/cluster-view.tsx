@@ -3,7 +3,7 @@ import { NodeName } from "../kit/node-name.tsx";
 import { Facts } from "../kit/parts.tsx";
 import type { Resource } from "../kit/resource.ts";
 import { bytes, counted, dateTime, number, relative, rounded, shortId } from "../model/format.ts";
-import { type Cluster, countUp, type Member } from "./members.ts";
+import { type Cluster, countUp, isUp, type Member, regionsOf } from "./members.ts";
 import { Rebalance } from "./rebalance.tsx";
 import { Ring } from "./ring.tsx";
 import { Traffic } from "./traffic.tsx";
@@ -22,18 +22,16 @@ export function ClusterView({
   if (value === undefined) return null;
   if (value.nodes.length === 0)
     return <p class="card empty">This node has not joined a cluster yet. Its log says why.</p>;
-  const regions = Map.groupBy(value.nodes, ({ region }) => region);
   return (
     <div class="stack sections">
-      <Rebalance cluster={value} />
-      <Traffic />
       <section class="stack">
         <h2>Nodes</h2>
         <div id="regions">
-          {[...regions].map(([region, nodes]) => (
+          {regionsOf(value.nodes).map(([region, nodes]) => (
             <section key={region} class="stack">
               <h3>
-                {region} <span class="soft">{countUp(nodes)} up</span>
+                {region}{" "}
+                <span class={nodes.every(isUp) ? "soft" : "soft trouble"}>{countUp(nodes)} up</span>
               </h3>
               {nodes.map((node) => (
                 <NodeCard key={node.id} node={node} isSelf={node.id === value.self} />
@@ -42,6 +40,8 @@ export function ClusterView({
           ))}
         </div>
       </section>
+      <Rebalance cluster={value} />
+      <Traffic />
       <LastBackup atMs={value.lastBackupMs} />
       <Ring cluster={value} />
     </div>

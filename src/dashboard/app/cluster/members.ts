@@ -15,5 +15,24 @@ export async function loadCluster(signal: AbortSignal): Promise<Cluster> {
   return { ...cluster, nodes };
 }
 
+/** The nodes by region. Regions with a larger share of nodes that are not up come first, as do such nodes within each. */
+export function regionsOf(nodes: readonly Member[]): [region: string, nodes: Member[]][] {
+  const upLast = nodes.toSorted((a, b) => Number(isUp(a)) - Number(isUp(b)));
+  const shareUp = (members: readonly Member[]): number =>
+    members.filter(isUp).length / members.length;
+  return [...Map.groupBy(upLast, ({ region }) => region)].sort(
+    ([a, inA], [b, inB]) => shareUp(inA) - shareUp(inB) || a.localeCompare(b),
+  );
+}
+
+/** The regions in which every node is down. */
+export function deadRegions(nodes: readonly Member[]): string[] {
+  return regionsOf(nodes)
+    .filter(([, members]) => members.every(({ state }) => state === "down"))
+    .map(([region]) => region);
+}
+
+export const isUp = ({ state }: Member): boolean => state === "up";
+
 export const countUp = (nodes: readonly Member[]): string =>
-  `${nodes.filter(({ state }) => state === "up").length} of ${nodes.length}`;
+  `${nodes.filter(isUp).length} of ${nodes.length}`;
