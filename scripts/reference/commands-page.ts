@@ -1,6 +1,6 @@
 /** docs/reference/commands.md, from the definitions that the commands parse and `--help` shows. */
 import { loadAll } from "../../src/cli/catalog.ts";
-import type { ArgDef } from "../../src/cli/kit/arguments.ts";
+import { type ArgDef, operandName } from "../../src/cli/kit/arguments.ts";
 import type { Command } from "../../src/cli/kit/command.ts";
 import type { Platform } from "../../src/cli/kit/platform.ts";
 import { code, link, page, prose, table } from "./markdown.ts";
@@ -98,6 +98,6 @@ function usageOf(command: Command): string {
 
 /** `KEY`, `--json` or `--ttl SECONDS`. */
 function typed(name: string, arg: ArgDef): string {
-  if (arg.type === "positional") return name.toUpperCase();
+  if (arg.type === "positional") return operandName(name, arg);
   return arg.type === "boolean" ? `--${name}` : `--${name} ${arg.valueHint ?? "NAME"}`;
 }

@@ -71,7 +71,7 @@ describe("the command line", () => {
     ],
     [["get", "a", "--r", "two"], 'Cannot use --r "two"'],
     [["get", "a", "--url", "7070"], "Cannot use the endpoint"],
-    [["put", "a", "v", "--ttl", "1h"], 'Cannot use --ttl "1h"'],
+    [["put", "a", "v", "--ttl", "1y"], 'Cannot use --ttl "1y"'],
     [["put", "a", "v", "--metadata", "{"], "want JSON"],
     [["put", "a", "v", "--file", "f"], "at once"],
     [["put", "a", "-", "--file", "f"], "at once"],

@@ -1,5 +1,5 @@
 /** Renders `--help`. */
-import type { ArgDef } from "../kit/arguments.ts";
+import { type ArgDef, operandName } from "../kit/arguments.ts";
 import type { Command, Group } from "../kit/command.ts";
 
 /** Longer labels go above their description instead of beside it. */
@@ -39,7 +39,7 @@ export function commandHelp(command: Command): string {
   const operands = args.filter(([, arg]) => arg.type === "positional");
   const flags = args.filter(([, arg]) => arg.type !== "positional");
   const usage = [
-    ...operands.map(([name, arg]) => optional(name.toUpperCase(), arg.required !== false)),
+    ...operands.map(([name, arg]) => optional(operandName(name, arg), arg.required !== false)),
     ...flags
       .filter(([, arg]) => arg.required === true)
       .map(([name, arg]) => `--${name}${hintOf(arg)}`),
@@ -48,7 +48,7 @@ export function commandHelp(command: Command): string {
     [command.description],
     wrapped(command.details, LINE_WIDTH),
     [["USAGE ", "gyre", command.name, ...usage, "[options]"].join(" ")],
-    rows(operands.map(([name, arg]) => [name.toUpperCase(), arg.description ?? ""])),
+    rows(operands.map(([name, arg]) => [operandName(name, arg), arg.description ?? ""])),
     examples(command.examples),
     ["OPTIONS", ...rows([...flags.map(flagRow), ["-h, --help", "Show this help"]])],
   ]);

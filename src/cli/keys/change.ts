@@ -3,7 +3,7 @@
 import { operand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
-import { parseExpires, parseTtl } from "../kit/expiry.ts";
+import { parseExpires, parseTtl, TTL_FORMS } from "../kit/expiry.ts";
 import { printJson, terminalText } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { withClient } from "../kit/session.ts";
@@ -27,7 +27,7 @@ const { consistency: _consistency, w: _w, ...ATOMIC_ARGS } = CHANGE_ARGS;
 
 function expiryArgs(when: string) {
   return {
-    ttl: valueFlag("SECONDS", `Expire after this many seconds${when}; 0 for never`),
+    ttl: valueFlag("DURATION", `Expire after this time${when}: ${TTL_FORMS}; 0 for never`),
     expires: valueFlag(
       "TIME",
       "Instead of --ttl: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
@@ -74,7 +74,7 @@ export const touchCommand = makeCommand({
   examples: [
     "gyre namespace create logins --kind atomic --if-missing",
     "gyre put ann signed-in --ttl 60 -n logins",
-    "gyre touch ann --ttl 3600 -n logins",
+    "gyre touch ann --ttl 1h -n logins",
   ],
   run: async (args, platform) => {
     const expiry = await expiryOf(platform, args);

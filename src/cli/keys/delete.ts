@@ -3,11 +3,11 @@ import type { ConsistencyName } from "../../client/contract/types.ts";
 import { deleteKeys, retryOn, withRetry } from "../../client/operations/deletion.ts";
 import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
-import { booleanFlag, optionalOperand, valueFlag } from "../kit/arguments.ts";
+import { booleanFlag, type ParsedArgs, valueFlag, variadicOperand } from "../kit/arguments.ts";
 import { boundedPagesOf } from "../kit/bounded-pages.ts";
 import { makeCommand } from "../kit/command.ts";
 import { connect, namespaceOf, timeOf } from "../kit/connection.ts";
-import { CliError, EXIT, usageError } from "../kit/errors.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { withSession } from "../kit/session.ts";
@@ -20,101 +20,129 @@ const NOTED_SECONDS_MIN = 5;
 /** Flags that apply only to a single key. */
 const ONE_KEY_FLAGS = ["w", "context", "if-match", "if-none-match", "idempotency-key"] as const;
 
+const ARGS = {
+  key: variadicOperand("the keys, such as cart:7"),
+  prefix: valueFlag("TEXT", "Delete all keys with this prefix"),
+  all: booleanFlag("Delete all keys of the namespace"),
+  yes: booleanFlag("Do not ask for confirmation"),
+  ...WRITE_ARGS,
+} as const;
+
+type DeleteFlags = ParsedArgs<typeof ARGS>;
+
 export const deleteCommand = makeCommand({
   name: "delete",
-  description: "Delete a key, or all keys with a prefix",
-  args: {
-    key: optionalOperand("the key, such as cart:7"),
-    prefix: valueFlag("TEXT", "Delete all keys with this prefix"),
-    all: booleanFlag("Delete all keys of the namespace"),
-    yes: booleanFlag("Do not ask for confirmation"),
-    ...WRITE_ARGS,
-  },
-  examples: ["gyre delete greeting", "gyre delete --prefix tmp/ --yes"],
+  description: "Delete keys by name, or all keys with a prefix",
+  args: ARGS,
+  examples: [
+    "gyre delete greeting",
+    "gyre delete cart:7 cart:8 cart:9",
+    "gyre delete --prefix tmp/ --yes",
+  ],
   run: async (args, platform) => {
     const client = await connect(platform, args);
     const prefix = prefixOf(args);
-    if (prefix !== undefined) {
-      refuseOneKeyFlags(args);
-      const found = await findTargetAndLimit(client, namespaceOf(platform, args));
-      const wanted = {
-        prefix,
-        namespace: found.target.namespace,
-        guard: guardAndPace(platform, client, found, "No further keys were deleted"),
-        consistency: args.consistency,
-        isConfirmed: args.yes === true,
-      };
-      const { deleted, failed } = await withSession(platform, client, args.session, (session) =>
-        deletePrefix(platform, session, wanted),
-      );
-      if (args.json === true) await printJson(platform, { deleted, failed });
-      else await platform.stderr.write(summary(deleted, failed));
-      return failed === 0 ? EXIT.done : EXIT.failed;
-    }
-    if (args.key === undefined)
+    if (prefix !== undefined || args.key.length > 1)
+      return await deleteMany(platform, client, args, prefix);
+    const [key] = args.key;
+    if (key === undefined)
       throw usageError("Missing KEY: the key to delete, or --prefix TEXT, or --all");
-    const { key } = args;
     const result = await write(platform, client, args, (session, options) =>
       session.delete(key, options),
     );
-    if (args.json === true) await printJson(platform, { key: args.key, ...result });
+    if (args.json === true) await printJson(platform, { key, ...result });
     else if (result.siblings > 0) await platform.stderr.write(siblingsNote(result.siblings));
     return EXIT.done;
   },
 });
+
+/** Deletes the keys with `prefix`, or without one the keys that the command line names. */
+async function deleteMany(
+  platform: Platform,
+  client: GyreClient,
+  flags: DeleteFlags,
+  prefix: string | undefined,
+): Promise<ExitCode> {
+  refuseOneKeyFlags(flags, prefix === undefined ? "several keys" : "--prefix or --all");
+  const found = await findTargetAndLimit(client, namespaceOf(platform, flags));
+  const job: Job = {
+    namespace: found.target.namespace,
+    guard: guardAndPace(platform, client, found, "No further keys were deleted"),
+    retry: retryOn(timeOf(platform.clock)),
+    consistency: flags.consistency,
+    isConfirmed: flags.yes === true,
+  };
+  const { deleted, failed } = await withSession(
+    platform,
+    client,
+    flags.session,
+    async (session) => {
+      const pages =
+        prefix === undefined
+          ? [[...new Set(flags.key)]]
+          : await pagesToDelete(platform, job, prefix, () => listPrefix(session, job, prefix));
+      return await deletePages(platform, session, job, pages);
+    },
+  );
+  if (flags.json === true) await printJson(platform, { deleted, failed });
+  else await platform.stderr.write(summary(deleted, failed));
+  return failed === 0 ? EXIT.done : EXIT.failed;
+}
 
 function summary(deleted: number, failed: number): string {
   const all = deleted + failed;
   return all === 0 ? "no such keys\n" : `deleted ${deleted} of ${counted(all, "key")}\n`;
 }
 
-/** Returns the empty prefix for --all, and undefined for a single KEY. */
-function prefixOf(flags: {
-  readonly key?: string | undefined;
-  readonly prefix?: string | undefined;
-  readonly all?: boolean | undefined;
-}): string | undefined {
+/** Returns the empty prefix for --all, and undefined for named keys. */
+function prefixOf(flags: DeleteFlags): string | undefined {
   const { key, prefix } = flags;
   const all = flags.all === true;
-  if ([key !== undefined, prefix !== undefined, all].filter(Boolean).length > 1)
+  if ([key.length > 0, prefix !== undefined, all].filter(Boolean).length > 1)
     throw usageError("Give one of KEY, --prefix TEXT and --all, not several");
   return all ? "" : prefix;
 }
 
 /** Ignoring a condition would delete the keys that it was meant to protect. */
-function refuseOneKeyFlags(flags: WriteFlags): void {
+function refuseOneKeyFlags(flags: WriteFlags, form: string): void {
   const given = ONE_KEY_FLAGS.find((flag) => flags[flag] !== undefined);
   if (given !== undefined) {
-    throw usageError(`Cannot use --${given} with --prefix or --all: it applies to a single KEY`);
+    throw usageError(`Cannot use --${given} with ${form}: it applies to a single KEY`);
   }
 }
 
-interface PrefixDelete {
-  readonly prefix: string;
+interface Job {
   readonly namespace: string;
   /** The user has confirmed the keys of one namespace, not those of a successor with the same name. */
   readonly guard: PacedGuard;
+  readonly retry: ReturnType<typeof retryOn>;
   readonly consistency: ConsistencyName | undefined;
   readonly isConfirmed: boolean;
 }
 
-async function deletePrefix(
+type Pages = AsyncIterable<string[]> | string[][];
+
+async function* listPrefix(
+  client: GyreClient,
+  { guard, retry }: Job,
+  prefix: string,
+): AsyncGenerator<string[], void, void> {
+  const pages = boundedPagesOf({ prefix, limit: 1000 }, (page) =>
+    withRetry(retry, () => guard.pace.turn(1).then(() => client.listPage(page))),
+  );
+  for await (const { keys } of pages) yield keys.map(({ name }) => name);
+  await guard.confirm();
+}
+
+async function deletePages(
   platform: Platform,
   client: GyreClient,
-  wanted: PrefixDelete,
+  { guard, retry, consistency }: Job,
+  pages: Pages,
 ): Promise<{ readonly deleted: number; readonly failed: number }> {
-  const { prefix, guard, consistency } = wanted;
   const { pace } = guard;
-  const retry = retryOn(timeOf(platform.clock));
-  async function* list(): AsyncGenerator<string[], void, void> {
-    const pages = boundedPagesOf({ prefix, limit: 1000 }, (page) =>
-      withRetry(retry, () => pace.turn(1).then(() => client.listPage(page))),
-    );
-    for await (const { keys } of pages) yield keys.map(({ name }) => name);
-    await guard.confirm();
-  }
   const counts = { deleted: 0, failed: 0 };
-  for await (const keys of await pagesToDelete(platform, wanted, list)) {
+  for await (const keys of pages) {
     await deleteKeys(keys, {
       pace,
       retry,
@@ -147,9 +175,10 @@ async function deletePrefix(
  */
 async function pagesToDelete(
   platform: Platform,
-  { prefix, namespace, guard, isConfirmed }: PrefixDelete,
+  { namespace, guard, isConfirmed }: Job,
+  prefix: string,
   list: () => AsyncIterable<string[]>,
-): Promise<AsyncIterable<string[]> | string[][]> {
+): Promise<Pages> {
   if (isConfirmed && guard.pace.perSecond === Number.POSITIVE_INFINITY) return list();
   const asked: string[][] = [];
   let count = 0;

@@ -14,10 +14,8 @@ import {
   parseCount,
 } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
-import { terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import { contentField, valueFields } from "./get.ts";
-import { quotedIfNeeded, safeJson, valueText } from "./watch-lines.ts";
+import { type ListFormat, listFormat } from "./list-lines.ts";
 
 const PAGE_KEYS = 1000;
 /** Lines are written together up to this length: a system call for each key would cost more than the listing. */
@@ -32,6 +30,7 @@ export const listCommand = makeCommand({
     end: valueFlag("KEY", "Stop before this key"),
     reverse: booleanFlag("List in descending order"),
     limit: valueFlag("N", "Maximum number of keys (default: all)"),
+    long: { ...booleanFlag("Print each key's size and expiry before its name"), alias: "l" },
     values: booleanFlag("Print each key's value too, after a tab"),
     count: booleanFlag("Print only the number of keys"),
     ...CONNECTION_ARGS,
@@ -44,12 +43,15 @@ export const listCommand = makeCommand({
   },
   examples: [
     "gyre list --prefix user/ --limit 10",
+    "gyre list --prefix user/ --long",
     "gyre list --prefix user/ --values",
     "gyre list --prefix user/ --count",
   ],
   run: async (args, platform) => {
     if (args.count === true && args.values === true)
       throw usageError("Give --count or --values, not both");
+    if (args.count === true && args.long === true)
+      throw usageError("Give --count or --long, not both");
     const client = await connect(platform, args);
     const limit =
       parseCount("--limit", args.limit, 1, Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY;
@@ -66,7 +68,7 @@ export const listCommand = makeCommand({
     if (args.count === true)
       return await printCount(platform, listKeys(platform, client, options, limit), limit, args);
     const keys = listKeys(platform, client, options, limit);
-    const count = await printKeys(platform, keys, limit, args.json === true);
+    const count = await printKeys(platform, keys, limit, listFormat(platform, args));
     // On a terminal, no output at all looks like a failure.
     if (count === 0 && platform.stdout.isTerminal)
       await platform.stderr.write(`no such keys in the namespace ${options.namespace}\n`);
@@ -79,17 +81,13 @@ async function printKeys(
   platform: Platform,
   keys: AsyncIterable<ListedKey | ListedValue>,
   limit: number,
-  isJson: boolean,
+  { heading, lineOf }: ListFormat,
 ): Promise<number> {
   const { stdout } = platform;
-  const lineOf = (key: ListedKey | ListedValue): string => {
-    if ("bytes" in key) return isJson ? valueJson(key) : valueLine(key);
-    if (isJson) return JSON.stringify(key);
-    return stdout.isTerminal ? terminalName(key.name) : key.name;
-  };
   let count = 0;
   let lines = "";
   for await (const key of keys) {
+    if (count === 0) lines += heading;
     lines += `${lineOf(key)}\n`;
     if (++count >= limit) break;
     if (count % PAGE_KEYS > 0 && lines.length < BUFFER_LENGTH) continue;
@@ -98,21 +96,6 @@ async function printKeys(
   }
   await stdout.write(lines);
   return count;
-}
-
-/** Tab-separated, as in `gyre watch`: the key, and each value that the conflict policy chose. */
-function valueLine({ name, values }: ListedValue): string {
-  const texts = values.map((value) => valueText({ value, size: value.bytes.length }));
-  return [quotedIfNeeded(name), ...texts].join("\t");
-}
-
-function valueJson(key: ListedValue): string {
-  const { name, size, expiration, metadata, contentType, etag, revision, context, siblings } = key;
-  const content =
-    key.values.length > 1
-      ? { values: key.values.map(valueFields) }
-      : { ...contentField(key), contentType, etag };
-  return safeJson({ name, size, expiration, metadata, ...content, revision, context, siblings });
 }
 
 /** Prints nothing unless the list is complete, or has reached `limit`. */

@@ -3,7 +3,7 @@ import { operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { connect } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
-import { parseExpires, parseTtl } from "../kit/expiry.ts";
+import { parseExpires, parseTtl, TTL_FORMS } from "../kit/expiry.ts";
 import { printJson } from "../kit/output.ts";
 import { fileHint, readValue } from "./value-source.ts";
 import { siblingsNote, WRITE_ARGS, write } from "./write.ts";
@@ -15,7 +15,7 @@ export const putCommand = makeCommand({
     key: operand("the key, such as cart:7"),
     value: optionalOperand("the value; - reads it from stdin"),
     file: valueFlag("FILE", "Read the value from a file"),
-    ttl: valueFlag("SECONDS", "Expire after this many seconds; 0 for never"),
+    ttl: valueFlag("DURATION", `Expire after this time: ${TTL_FORMS}; 0 for never`),
     expires: valueFlag(
       "TIME",
       "Expire at this time: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
@@ -26,7 +26,7 @@ export const putCommand = makeCommand({
   },
   examples: [
     "gyre put greeting hello",
-    "gyre put photo --file photo.png --content-type image/png --ttl 3600",
+    "gyre put photo --file photo.png --content-type image/png --ttl 1h",
     "date | gyre put now -",
   ],
   run: async (args, platform) => {

@@ -14,6 +14,8 @@ export interface ArgDef {
   readonly default?: string;
   /** By default operands are required, and flags are not. */
   readonly required?: boolean;
+  /** Only for the last operand, which then takes all remaining ones as a list. */
+  readonly isVariadic?: boolean;
 }
 
 export type ArgsDef = Readonly<Record<string, ArgDef>>;
@@ -25,9 +27,9 @@ type ValueOf<Arg extends ArgDef> = Arg extends { readonly options: readonly (inf
 type AlwaysSet = { readonly required: true } | { readonly default: string };
 
 export type ParsedArgs<Args extends ArgsDef> = {
-  readonly [Name in keyof Args]:
-    | ValueOf<Args[Name]>
-    | (Args[Name] extends AlwaysSet ? never : undefined);
+  readonly [Name in keyof Args]: Args[Name] extends { readonly isVariadic: true }
+    ? readonly string[]
+    : ValueOf<Args[Name]> | (Args[Name] extends AlwaysSet ? never : undefined);
 };
 
 /** For a function that also serves commands which lack some of these flags. */
@@ -49,6 +51,18 @@ export function operand(description: string): Described<"positional"> & { requir
 
 export function optionalOperand(description: string): Described<"positional"> {
   return { type: "positional", required: false, description };
+}
+
+/** Any number of operands, including none. */
+export function variadicOperand(
+  description: string,
+): Described<"positional"> & { isVariadic: true } {
+  return { ...optionalOperand(description), isVariadic: true };
+}
+
+/** As a usage line shows it: `KEY`, or `KEY...` for several. */
+export function operandName(name: string, { isVariadic }: ArgDef): string {
+  return `${name.toUpperCase()}${isVariadic === true ? "..." : ""}`;
 }
 
 /**
@@ -92,6 +106,7 @@ export function parseArguments<const Args extends ArgsDef>(
   checkOperands(operands, args);
   checkRequired(flags, args);
   const values = Object.entries(args).map(([name, definition]) => {
+    if (definition.isVariadic === true) return [name, operands];
     const given = definition.type === "positional" ? operands.shift() : flags.get(name);
     return [name, given ?? definition.default];
   });
@@ -160,7 +175,7 @@ function checkOperands(given: readonly string[], args: ArgsDef): void {
     .find(([, definition]) => definition.required !== false);
   if (missing !== undefined)
     throw usageError(`Missing ${missing[0].toUpperCase()}: ${missing[1].description ?? ""}`);
-  if (given.length <= wanted.length) return;
+  if (given.length <= wanted.length || wanted.at(-1)?.[1].isVariadic === true) return;
   const [first = ""] = given;
   // `gyre list user` and `gyre keys 'user*'`
   const hint =

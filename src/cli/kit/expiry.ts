@@ -1,4 +1,5 @@
 /** Parses `--ttl` and `--expires`. */
+import { durationMsOf } from "./duration.ts";
 import { usageError } from "./errors.ts";
 import { isoTime } from "./output.ts";
 
@@ -10,13 +11,19 @@ const EARLIEST_SECONDS = 1_000_000_000;
 /** The end of the year 9999, the store's limit. A larger number is probably in milliseconds. */
 const LAST_SECONDS = 253_402_300_800;
 
-/** @throws CliError (usage) */
-export function parseTtl(given: string | undefined): number | undefined {
+/** For the help of a flag that `parseTtl` reads. */
+export const TTL_FORMS = "seconds, or as in 90s, 15m, 1h or 7d";
+
+/** Returns seconds. @throws CliError (usage) */
+export function parseTtl(given: string | undefined, flag = "--ttl"): number | undefined {
   if (given === undefined) return undefined;
   if (SECONDS.test(given)) return Number(given);
-  const date = DATE.test(given) ? `. For a date, use --expires ${given}` : "";
+  const ms = durationMsOf(given);
+  if (ms !== undefined) return ms / 1000;
+  const date = flag === "--ttl" && DATE.test(given) ? `. For a date, use --expires ${given}` : "";
   throw usageError(
-    `Cannot use --ttl ${JSON.stringify(given)}, want seconds from now, such as 3600 or 0.5${date}`,
+    `Cannot use ${flag} ${JSON.stringify(given)}, want seconds such as 3600 or 0.5, ` +
+      `or a whole number and s, m (minutes), h or d, as in 90m${date}`,
   );
 }
 

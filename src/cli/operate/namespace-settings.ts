@@ -6,6 +6,7 @@ import { isDelimiter } from "../../core/layout/namespace-partition-key.ts";
 import { type FlagsOf, valueFlag } from "../kit/arguments.ts";
 import { CONFLICT_ARG, CONSISTENCY_ARG } from "../kit/connection.ts";
 import { usageError } from "../kit/errors.ts";
+import { parseTtl, TTL_FORMS } from "../kit/expiry.ts";
 import { parsePlacement, placementText } from "../kit/placement.ts";
 import type { NamespaceView } from "../kit/views.ts";
 
@@ -58,8 +59,8 @@ export const SETTING_ARGS = {
     description: "How many replicas take part in a request by default",
   },
   "default-ttl-seconds": valueFlag(
-    "SECONDS",
-    "TTL of values that are put without an expiry; 0 for none",
+    "DURATION",
+    `TTL of values that are put without an expiry: ${TTL_FORMS}; 0 for none`,
   ),
   "value-bytes-max": valueFlag(
     "SIZE",
@@ -100,7 +101,7 @@ export function bodyOf(flags: SettingFlags): Readonly<Record<string, unknown>> {
     policy: parsePolicy(flags.policy),
     conflict: flags.conflict,
     consistency: flags.consistency,
-    defaultTtlSeconds: parseNumber("default-ttl-seconds", flags["default-ttl-seconds"]),
+    defaultTtlSeconds: parseTtl(flags["default-ttl-seconds"], "--default-ttl-seconds"),
     valueBytesMax: parseSize("value-bytes-max", flags["value-bytes-max"]),
     maxAgeSeconds: orNone("max-age-seconds"),
     strict: isTrue(flags.strict),

@@ -56,3 +56,46 @@ test("delete --prefix spares a key that is written during its question", async (
   expect(platform.errText()).toBe("deleted 5 of 5 keys\n");
   expect((await world.call("GET", "/v1/kv/default/k9")).status).toBe(200);
 });
+
+async function keysLeft(): Promise<string[]> {
+  const page = await (await world.call("GET", "/v1/keys/default")).json();
+  return (page as { keys: { name: string }[] }).keys.map(({ name }) => name);
+}
+
+test("delete of several keys deletes each once, without a question", async () => {
+  platform.servers.set(ORIGIN, serverOf(world));
+  expect(await platform.run("delete", "k0", "k2", "--consistency", "all", "k0", "k3")).toBe(0);
+  expect([platform.outText(), platform.errText()]).toEqual(["", "deleted 3 of 3 keys\n"]);
+  expect(await keysLeft()).toEqual(["k1", "k4"]);
+  expect(world.store.puts.at(-1)).toMatchObject({ consistency: { level: "all" } });
+});
+
+test("delete of several keys names the one that is refused, and deletes the others", async () => {
+  platform.servers.set(ORIGIN, serverOf(world));
+  expect(await platform.run("delete", "k0", "", "k1", "--json")).toBe(1);
+  expect(JSON.parse(platform.outText())).toEqual({ deleted: 2, failed: 1 });
+  expect(platform.errText()).toContain('not deleted: ""');
+  expect(await keysLeft()).toEqual(["k2", "k3", "k4"]);
+});
+
+test("delete takes more keys than fit in a batch", async () => {
+  platform.servers.set(ORIGIN, serverOf(world));
+  const keys = Array.from({ length: 1001 }, (_, index) => `k${1000 - index}`);
+  expect(await platform.run("delete", ...keys)).toBe(0);
+  expect(await keysLeft()).toEqual([]);
+});
+
+test.each(["--if-match=x", "--if-none-match=*", "--context=x", "--w=1", "--prefix=k", "--all"])(
+  "delete of several keys refuses %s, and deletes nothing",
+  async (flag) => {
+    platform.servers.set(ORIGIN, serverOf(world));
+    expect(await platform.run("delete", "k0", "k1", flag)).toBe(2);
+    expect(await keysLeft()).toHaveLength(5);
+  },
+);
+
+test("delete of one key reports that key, not a count", async () => {
+  platform.servers.set(ORIGIN, serverOf(world));
+  expect(await platform.run("delete", "k0", "--json")).toBe(0);
+  expect(JSON.parse(platform.outText())).toMatchObject({ key: "k0", siblings: 0 });
+});

@@ -130,3 +130,33 @@ describe("--expires", () => {
     expect(platform.errText()).toContain("--expires 2030-01-31");
   });
 });
+
+describe("--ttl", () => {
+  test.each([
+    ["90s", "90"],
+    ["15m", "900"],
+    ["1h", "3600"],
+    ["7d", "604800"],
+  ])("%s is the same as %s", async (duration, seconds) => {
+    for (const ttl of [duration, seconds])
+      expect(await platform.run("put", "k", "v", "--ttl", ttl)).toBe(0);
+    const [first, second] = world.store.puts.map(({ content }) => content.expiresAtMs);
+    expect(first).toBeGreaterThan(0);
+    expect(first).toBe(second);
+  });
+
+  // 1M could be a month, and 0h must not come to mean "never".
+  test.each(["1M", "0h", "1.5h", "1h30m", "500ms", "h", "-1h"])("refuses %s", async (given) => {
+    expect(await platform.run("put", "k", "v", `--ttl=${given}`)).toBe(2);
+    expect(platform.errText()).toContain("as in 90m");
+    expect(world.store.puts).toEqual([]);
+  });
+
+  test("a namespace's default takes the same forms", async () => {
+    expect(await platform.run("namespace", "create", "shop", "--default-ttl-seconds", "2h")).toBe(
+      0,
+    );
+    const settings = await (await world.call("GET", "/v1/namespaces/shop")).json();
+    expect(settings).toMatchObject({ defaultTtlSeconds: 7200 });
+  });
+});
