@@ -34,7 +34,8 @@ function isNpxInThisClone(env) {
 
 async function build() {
   process.stderr.write("gyre: building the package in dist/\n");
-  // `npm run types` checks these sources, and checking takes most of the compiler's time.
+  // Only what the exports of package.json import: the command is in the bundles. `npm run types` checks these sources,
+  // and checking takes most of the compiler's time.
   compile("tsconfig.package.json", "--noCheck");
   // A second copy of the client and the adapters, for loaders such as Jest's whose `require` cannot load an ES module.
   // This one is checked, because nothing else notices what CommonJS cannot express.
@@ -55,7 +56,9 @@ async function build() {
  * @param {string[]} flags
  */
 function compile(project, ...flags) {
-  const args = [COMPILER, "--project", join(ROOT, "scripts", project), ...flags];
+  // By default there are four checkers, which repeat much of each other's work.
+  const options = ["--checkers", "1", ...flags];
+  const args = [COMPILER, "--project", join(ROOT, "scripts", project), ...options];
   const { status } = spawnSync(process.execPath, args, { stdio: "inherit" });
   if (status !== 0) process.exit(status ?? 1);
 }

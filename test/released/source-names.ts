@@ -55,6 +55,7 @@ function writeConfig(directory: string, root: string): string {
     extends: join(TODAY, "scripts/tsconfig.package.json"),
     compilerOptions: { noEmit: true, rootDir: root, types: [] },
     include: [join(root, "src/**/*.ts"), join(root, "runtimes/**/*.ts")],
+    exclude: [join(TODAY, "src/dashboard/app")],
   };
   writeFileSync(path, JSON.stringify(config));
   return path;
