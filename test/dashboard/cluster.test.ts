@@ -21,7 +21,7 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     expect(await colour(".node.down")).not.toBe(await colour(".node.up"));
     const swatch = `.node [title="${NODE_A}"] .swatch`;
     const before = await colour(swatch);
-    await user.run(`${one(".node a")}.focus()`);
+    await user.run(`${one(".node.up a")}.focus()`);
     // It sorts first, and its id suggests the same colour.
     const id = parseNodeId("1".padStart(32, "0"));
     site.world.otherMember = { id };

@@ -15,7 +15,7 @@ export async function loadCluster(signal: AbortSignal): Promise<Cluster> {
   return { ...cluster, nodes };
 }
 
-/** The nodes by region. Regions with a larger share of nodes that are not up come first, as do such nodes within each. */
+/** The nodes by region. The regions with the smallest share of nodes up come first, and in each those not up. */
 export function regionsOf(nodes: readonly Member[]): [region: string, nodes: Member[]][] {
   const upLast = nodes.toSorted((a, b) => Number(isUp(a)) - Number(isUp(b)));
   const shareUp = (members: readonly Member[]): number =>
