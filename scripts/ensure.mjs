@@ -48,7 +48,7 @@ export function ensureInstalled() {
   return { root: ROOT, bin: BIN, node: join(BIN, "node"), env: environment() };
 }
 
-/** Installs workerd and edge-runtime, which only the client suite needs. They work without their install scripts. */
+/** Installs workerd and edge-runtime, which only the step e2e-client needs. They work without their install scripts. */
 export function ensureEdgeRuntimes() {
   install(join(ROOT, "scripts", "edge-runtimes"));
 }

@@ -117,7 +117,7 @@ const PLATFORM_TESTS = [
 ];
 const QUICK_E2E = ["test/e2e/dev.test.ts"];
 /** A step of its own, because it installs more runtimes. */
-const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts"];
+const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts", "test/e2e/worker-example.test.ts"];
 /** A step of its own, because it takes a cluster of each release through an upgrade, one after another. */
 const UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
 /** These have failed by chance beside other clusters, so they run one at a time with the machine to themselves. */

@@ -37,6 +37,8 @@ const PAGES = [
   .filter((name) => name.endsWith(".md"))
   // They need third-party packages, so `npm run conformance` runs them.
   .filter((name) => !["docs/guides/cloudflare.md", "docs/guides/express-app.md"].includes(name))
+  // Its example runs in workerd, in worker-example.test.ts.
+  .filter((name) => name !== "docs/guides/from-a-worker.md")
   // Its first token would lock the other pages out of the cluster, so tokens.test.ts runs it on a separate node.
   .filter((name) => name !== "docs/operations/access-tokens.md");
 /** Programs that the examples need and that may not be installed. */
