@@ -2,6 +2,7 @@
 import type { AddResult } from "../client/contract/types.ts";
 import { AtomicKeyspace, checkWindow } from "./keyspace/atomic-keyspace.ts";
 import { allowUnmet } from "./keyspace/failures.ts";
+import { writeHotKey } from "./keyspace/hot-keys.ts";
 import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";
 import { ttlOption } from "./keyspace/ttl.ts";
 import { warnOnce } from "./keyspace/warnings.ts";
@@ -88,23 +89,29 @@ export function createRateLimitStore(options: RateLimitStoreOptions): RateLimitS
     },
     // It stops at zero, and so never creates a counter, which would have no expiry.
     decrement: async (key) => {
-      await client.add(await nameOf(key), -1, { namespace, min: 0 }).catch(allowUnmet);
+      const name = await nameOf(key);
+      await writeHotKey(connection, (call) => client.add(name, -1, { ...call, min: 0 })).catch(
+        allowUnmet,
+      );
     },
     resetKey: async (key) => {
-      await client.delete(await nameOf(key), { namespace });
+      const name = await nameOf(key);
+      await writeHotKey(connection, (call) => client.delete(name, call));
     },
     resetAll: () => keys.clear(),
   };
 }
 
 async function countHit(keys: AtomicKeyspace, name: string, windowMs: number): Promise<AddResult> {
-  const { client, namespace } = keys.connection;
+  const { connection } = keys;
   const counted = await keys.increment(name, windowMs);
   const ttl = ttlOption(windowMs);
   if (ttl === 0) return counted;
   if (counted.expires === null) {
     // Another program has made the counter, as by an add of -1 after the window's end. It would refuse for ever.
-    const touched = await client.touch(name, { namespace, ttl });
+    const touched = await writeHotKey(connection, (call) =>
+      connection.client.touch(name, { ...call, ttl }),
+    );
     return { ...counted, expires: touched?.expires ?? (Date.now() + windowMs) / 1000 };
   }
   if (counted.expires * 1000 > Date.now() + windowMs + CLOCK_ERROR_MS)

@@ -450,6 +450,7 @@ function ownEntry(state: ClusterParts): MemberEntry {
     knowsLimits: true,
     takesSlices: true,
     skipsNewRows: true,
+    knowsWindows: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: config.open,

@@ -129,6 +129,10 @@ export class Cluster implements Membership {
     return this.#parts.members.get(node)?.entry.takesSlices === true;
   }
 
+  knowsWindows(node: NodeId): boolean {
+    return node === this.self || this.#parts.members.get(node)?.entry.knowsWindows === true;
+  }
+
   skipsNewRows(node: NodeId): boolean {
     return this.#parts.members.get(node)?.entry.skipsNewRows === true;
   }

@@ -1,6 +1,7 @@
 /** Add, touch and take: the writes whose effect or result depends on the key's value. */
 import type { Permit } from "../core/access/permit.ts";
 import type { Change } from "../core/atomic/operations.ts";
+import { LOG_SLACK_MS } from "../core/atomic/window-log.ts";
 import type { ChangeRequest, GetRequest } from "../replication/replica/requests.ts";
 import type { ChangeFields } from "./inputs.ts";
 import {
@@ -14,6 +15,7 @@ import {
 import type { ServiceParts } from "./parts.ts";
 import { allowKey } from "./permissions.ts";
 import { invalid, Refusal } from "./refusal.ts";
+import { slidingAddOf } from "./sliding-adds.ts";
 import type { KeyTarget, NamespaceView } from "./targets.ts";
 import { contextOf, expiresAtMsOf } from "./writes.ts";
 
@@ -42,11 +44,22 @@ export function changeRequest(
   const { ifMatch = null, ifNoneMatch = null } = fields;
   const change = changeOf(parts, target, fields);
   const request = { ...head, context, ifMatch, ifNoneMatch, change };
-  const bounds = change.op === "add" ? [change.by, change.min, change.max] : [];
   if (target.entry.kind !== "atomic") return request;
-  const retry = retryOf(parts.env, request, fields, [kind, ...bounds, expiryAsked(fields)]);
-  const ttlMs = kind === "take" ? 0 : ttlMsOf(target, fields);
+  const asked = [change.op, ...argumentsOf(change), expiryAsked(fields)];
+  const retry = retryOf(parts.env, request, fields, asked);
+  const ttlMs = lifetimeMsOf(change, target, fields);
   return retry === null ? { ...request, ttlMs } : { ...request, retry, ttlMs };
+}
+
+/** Those that tell one request from another under the same idempotency key. */
+function argumentsOf(change: Change): readonly unknown[] {
+  if (change.op === "slide") return [change.by, change.max, change.windowMs, change.atMs];
+  return change.op === "add" ? [change.by, change.min, change.max] : [];
+}
+
+function lifetimeMsOf(change: Change, target: KeyTarget, fields: ChangeFields): number {
+  if (change.op === "slide") return change.windowMs + LOG_SLACK_MS;
+  return change.op === "take" ? 0 : ttlMsOf(target, fields);
 }
 
 function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeFields): Change {
@@ -56,6 +69,10 @@ function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeFields):
     expiresAtMsOf(parts, expiry, defaultTtlSeconds, target.session?.newestStamp ?? 0);
   if (kind !== "add" && (by ?? min ?? max) !== null) {
     throw invalid(`Cannot take an amount, min or max for a ${kind}: they belong to an add`);
+  }
+  const isSliding = (fields.windowMs ?? fields.atMs ?? null) !== null;
+  if (kind !== "add" && isSliding) {
+    throw invalid(`Cannot take windowMs or atMs for a ${kind}: they belong to an add`);
   }
   switch (kind) {
     case "take":
@@ -73,6 +90,8 @@ function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeFields):
       checkInteger("min", min);
       checkInteger("max", max);
       const isCounter = target.entry.kind === "counters";
+      if (isCounter && isSliding) throw notForCounters("windowMs or atMs");
+      if (isSliding) return slidingAddOf(parts, by, fields);
       if (isCounter && (min ?? max) !== null) throw notForCounters("min or max");
       if (min !== null && max !== null && min > max) {
         throw invalid(`Cannot take min=${min} with max=${max}: no sum is in that range`);

@@ -15,7 +15,10 @@ export interface ServiceDeps {
   readonly env: Env;
   readonly store: ReplicatedStore;
   readonly watches: Watches;
-  readonly membership: Pick<Membership, "layout" | "lacksNamespaces" | "refusesWrites">;
+  readonly membership: Pick<
+    Membership,
+    "layout" | "lacksNamespaces" | "refusesWrites" | "knowsWindows"
+  >;
   readonly settings: Pick<NamespaceSettingsStore, "get">;
   /** A lower bound of the size of a namespace that has a quota. */
   readonly usedBytes: (namespace: NamespaceId) => number;

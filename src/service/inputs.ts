@@ -82,6 +82,9 @@ export interface ChangeFields extends WriteFields {
   readonly by?: number | null;
   readonly min?: number | null;
   readonly max?: number | null;
+  /** Makes an add count in a sliding window of this length, which ends at `atMs` or else now. */
+  readonly windowMs?: number | null;
+  readonly atMs?: number | null;
   /** For a touch, and for an add that creates its key. */
   readonly expiry?: Expiry | null;
 }

@@ -113,13 +113,15 @@ class QuotaGuard {
     return { status: "precondition-failed", etag };
   }
 
-  /** An add may change a number, but not create one. */
+  /** An add may change a number, but not create one. An add to a sliding window makes its log longer. */
   async change(request: ChangeRequest): Promise<ChangeOutcome> {
     const { store } = this.#parts;
-    if (!mayCreate(request)) return await store.change(request);
+    if (!mayGrow(request)) return await store.change(request);
     const found = await this.#read(request);
     if (found.status !== "ok") return found;
-    if (found.chosen.length > 0) return await store.change(this.#inTimeLeft(request));
+    if (found.chosen.length > 0 && request.change.op === "add") {
+      return await store.change(this.#inTimeLeft(request));
+    }
     if (request.namespace.kind !== "atomic") throw this.#refuse();
     return await this.#refuseAtomic(request, found, (write) => store.change(write));
   }
@@ -188,7 +190,8 @@ class QuotaGuard {
 }
 
 /** An add whose bounds exclude its own amount fails on an absent key. */
-function mayCreate({ change }: ChangeRequest): boolean {
+function mayGrow({ change }: ChangeRequest): boolean {
+  if (change.op === "slide") return change.by > 0;
   if (change.op !== "add") return false;
   const { by, min, max } = change;
   return by >= (min ?? by) && by <= (max ?? by);

@@ -20,6 +20,7 @@ export type RefusalCode =
   | "precondition_failed"
   | "idempotency_mismatch"
   | "not_a_number"
+  | "members_too_old"
   | "receipt_dropped"
   | "quorum_not_reached"
   | "session_not_reached"
@@ -215,7 +216,7 @@ function atomicRefusal(failure: AtomicRefusal): Refusal {
     case "not-a-number":
       return new Refusal(
         "not_a_number",
-        "Cannot add: the value and the sum must be whole decimal numbers of at most 2^53-1. Nothing was added",
+        "Cannot add: the value and the sum must be whole decimal numbers of at most 2^53-1. With windowMs, the key must be missing or hold a window of that length. Nothing was added",
       );
     case "sequence-outdated":
       return new Refusal(

@@ -4,7 +4,7 @@ import {
   type RateLimiterOptions,
   WrongKindError,
 } from "../../src/client/coordination/rate-limit.ts";
-import { ENTRIES_MAX, WindowLog } from "../../src/client/coordination/window-log.ts";
+import { ENTRIES_MAX, WindowLog } from "../../src/core/atomic/window-log.ts";
 import { ClientCluster } from "../support/client-cluster.ts";
 import { reasonOf } from "../support/client-world.ts";
 
@@ -74,7 +74,7 @@ claim("the concurrent calls of one sliding limiter share their writes", async ()
   });
   const results = await Promise.all(Array.from({ length: 120 }, () => limiter.limit("shared")));
   expect(results.filter(({ allowed }) => allowed)).toHaveLength(100);
-  expect(client.sent.map(({ method }) => method)).toEqual(["GET", "GET", "GET", "PUT"]);
+  expect(client.sent.map(({ method }) => method)).toEqual(["GET", "GET", "GET", "POST"]);
 });
 
 claim(

@@ -37,7 +37,10 @@ test("coalescing adds less than 4 KiB", () => {
   expect(both - shippedBytes(CLIENT)).toBeLessThan(4 * 1024);
 });
 
-test.each(["lock", "rate-limit"])("gyre/client/%s adds less than 3.75 KiB", (name) => {
+test.each([
+  ["lock", 3.75],
+  ["rate-limit", 4.75],
+] as const)("gyre/client/%s adds less than %d KiB", (name, kibibytes) => {
   const both = shippedBytes(`${CLIENT} export * from "./coordination/${name}.ts";`);
-  expect(both - shippedBytes(CLIENT)).toBeLessThan(3.75 * 1024);
+  expect(both - shippedBytes(CLIENT)).toBeLessThan(kibibytes * 1024);
 });

@@ -49,6 +49,7 @@ beforeAll(async () => {
   outdated = await contextOf("default/siblings");
   for (const bytes of [20, 30]) await put("default/siblings", bytes, outdated);
   for (const name of ["atomic", "counters"]) await send("POST", `/v1/kv/${name}/hits?add=9`);
+  await send("POST", "/v1/kv/atomic/log?add=2&windowMs=3600000");
   for (const name of ["default", "atomic", "counters", "pair"])
     await sendJson("PUT", `/v1/namespaces/${name}`, { bytesMax: 1 });
   await cluster.nodes.pass(10_000);
@@ -241,6 +242,13 @@ test("an add's bounds and condition are judged before its size", async () => {
   expect((await send("POST", `${path}&max=1`)).status).toBe(412);
   expect((await send("POST", path, undefined, { "if-match": "*" })).status).toBe(412);
   expect((await send("POST", `${path}&max=2`)).status).toBe(409);
+});
+
+test("a sliding window may shrink, but neither grow nor begin", async () => {
+  const statuses = [];
+  for (const target of ["log?add=1", "new-log?add=1", "log?add=-1"])
+    statuses.push((await send("POST", `/v1/kv/atomic/${target}&windowMs=3600000`)).status);
+  expect(statuses).toEqual([409, 409, 200]);
 });
 
 test("a late retry on an atomic key without a row is not told that nothing was stored", async () => {

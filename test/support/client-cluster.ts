@@ -3,6 +3,7 @@ import { type ClientOptions, createClient, type GyreClient } from "../../src/cli
 import type { LockClock } from "../../src/client/coordination/lock.ts";
 import { unlessAborted } from "../../src/client/transport/signals.ts";
 import { sleep } from "../../src/env/worker.ts";
+import type { NodeConfig } from "../../src/node/node-config.ts";
 import type { Sent } from "./client-world.ts";
 import { seededRandom } from "./cluster-world.ts";
 import { DistantCluster } from "./distant-cluster.ts";
@@ -19,8 +20,8 @@ export class ClientCluster {
   readonly lockClock: LockClock;
   readonly #random = seededRandom(7);
 
-  static async start(): Promise<ClientCluster> {
-    const nodes = await DistantCluster.start(["eu", "us", "ap"], ROUND_TRIP_MS);
+  static async start(config: Partial<NodeConfig> = {}): Promise<ClientCluster> {
+    const nodes = await DistantCluster.start(["eu", "us", "ap"], ROUND_TRIP_MS, config);
     for (const settings of [{ kind: "atomic" }, { kind: "counters", windowSeconds: 3600 }]) {
       const init = {
         method: "PUT",

@@ -420,6 +420,7 @@ function membershipOf(world: Omit<HttpWorld, "app" | "service" | "call" | "key">
     roundTripMs: () => 12.34,
     takesPieces: () => true,
     takesSlices: () => true,
+    knowsWindows: () => true,
     skipsNewRows: () => true,
     members: () => [
       status(NODE_A, "eu", "up"),

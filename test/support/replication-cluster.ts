@@ -386,6 +386,7 @@ export class ReplicationCluster {
       roundTripMs: (node) => 1 + Number.parseInt(node.slice(-2), 16),
       takesPieces: (node) => !this.released.has(node),
       takesSlices: (node) => !this.released.has(node),
+      knowsWindows: (node) => !this.released.has(node),
       skipsNewRows: (node) => !this.released.has(node),
       members: () => [],
       refusesWrites: () => false,

@@ -2,6 +2,7 @@ import type { AddResult } from "../../client/contract/types.ts";
 import { checkKind } from "../../client/coordination/kinds.ts";
 import type { Connection } from "./connection.ts";
 import { ignore } from "./failures.ts";
+import { writeHotKey } from "./hot-keys.ts";
 import { type Adapter, type Entry, Keyspace, type KeyspaceOptions, textOf } from "./keyspace.ts";
 import { isOver, ttlOption } from "./ttl.ts";
 
@@ -27,8 +28,11 @@ export class AtomicKeyspace extends Keyspace {
   /** Adds 1 to the counter with this name. The TTL applies only if this creates it. */
   async increment(name: string, ttlMs: number): Promise<AddResult> {
     checkWindow(ttlMs);
-    const { client, namespace } = await this.open();
-    return await client.add(name, 1, { namespace, ttl: ttlOption(ttlMs) });
+    const connection = await this.open();
+    const ttl = ttlOption(ttlMs);
+    return await writeHotKey(connection, (call) =>
+      connection.client.add(name, 1, { ...call, ttl }),
+    );
   }
 
   /** Returns whether the key existed, or undefined if the token may not know. */

@@ -8,6 +8,7 @@
 import type { AddResult } from "../../client/contract/types.ts";
 import type { Connection } from "./connection.ts";
 import { allowUnmet } from "./failures.ts";
+import { writeHotKey } from "./hot-keys.ts";
 import { sideName } from "./names.ts";
 import { ttlOption } from "./ttl.ts";
 
@@ -26,11 +27,12 @@ export async function counterName(
 
 /** Calls `count` with the name of this window's counter, and keeps the claim alive for as long as that counter. */
 export async function countApart(
-  { client, namespace }: Connection,
+  connection: Connection,
   name: string,
   windowMs: number,
   count: (name: string) => Promise<AddResult>,
 ): Promise<AddResult> {
+  const { client, namespace } = connection;
   const claimName = await sideName(name, "window");
   let counted: AddResult | undefined;
   // A round is repeated only if another limiter has made or renewed the claim.
@@ -41,7 +43,9 @@ export async function countApart(
       const ttl = ttlOption(2 * windowMs + CLAIM_MARGIN_MS);
       // An add, which the client always retries. The bound fails it if there is a claim.
       const id = idOf(windowMs);
-      await client.add(claimName, id, { namespace, ttl, max: id }).catch(allowUnmet);
+      await writeHotKey(connection, (call) =>
+        client.add(claimName, id, { ...call, ttl, max: id }),
+      ).catch(allowUnmet);
       continue;
     }
     counted ??= await count(await nameFor(name, windowMs, claim.value.text()));
@@ -50,8 +54,11 @@ export async function countApart(
     if (claim.value.expires === null || claim.value.expires * 1000 >= neededMs) return counted;
     const expiry =
       expires === null ? { ttl: 0 } : { expires: Math.ceil((neededMs + windowMs) / 1000) };
-    const options = { namespace, ifMatch: claim.etag, ...expiry };
-    if (await client.touch(claimName, options).catch(allowUnmet)) return counted;
+    const options = { ifMatch: claim.etag, ...expiry };
+    const touched = writeHotKey(connection, (call) =>
+      client.touch(claimName, { ...call, ...options }),
+    );
+    if (await touched.catch(allowUnmet)) return counted;
   }
 }
 

@@ -85,7 +85,13 @@ export const TOUCH_OPTIONS: Known<TouchOptions> = { ...WRITE_OPTIONS, ttl: true,
 /** An expiry is not ignored: the server refuses it. */
 export const DELETE_OPTIONS: Known<TouchOptions> = { ...WRITE_OPTIONS, ttl: false, expires: false };
 
-export const ADD_OPTIONS: Known<AddOptions> = { ...TOUCH_OPTIONS, min: true, max: true };
+export const ADD_OPTIONS: Known<AddOptions> = {
+  ...TOUCH_OPTIONS,
+  min: true,
+  max: true,
+  windowMs: true,
+  atMs: true,
+};
 
 export const PUT_OPTIONS: Known<PutOptions> = { ...TOUCH_OPTIONS, contentType: true, metadata: true };
 

@@ -283,6 +283,13 @@ export interface AddOptions extends WriteOptions {
   readonly min?: number | undefined;
   /** Like `min`. */
   readonly max?: number | undefined;
+  /**
+   * The amount counts for this long, so the sum is that of a sliding window, and the result's `expires` is when it next
+   * falls. Not with `min`, an expiry, a batch, or nodes up to 0.5.0.
+   */
+  readonly windowMs?: number | undefined;
+  /** With `windowMs`: the time of the add, in ms since 1970. Default: the cluster's. */
+  readonly atMs?: number | undefined;
   /** Seconds from now. Applies only if the add creates the key. */
   readonly ttl?: number | undefined;
   /** Unix seconds. Use instead of `ttl`. */

@@ -1,16 +1,19 @@
 /** What each algorithm of a rate limiter implements. */
+import type { Decision } from "../../core/atomic/window-log.ts";
 import type { CallOptions } from "../contract/types.ts";
-
-export interface Decision {
-  readonly allowed: boolean;
-  /** The cost that the window still has room for. */
-  readonly remaining: number;
-  /** When `remaining` rises next, in ms since 1970. For a refused request, when one of its cost can be allowed. */
-  readonly resetMs: number;
-}
 
 /** The options of a call's next request. Its `timeoutMs` is what the call has left. */
 export type Call = () => CallOptions;
+
+/** A call that has `timeoutMs` from now on, by the clock `steadyMs`. */
+export function callFor(
+  options: Omit<CallOptions, "timeoutMs">,
+  timeoutMs: number,
+  steadyMs = () => performance.now(),
+): Call {
+  const endMs = steadyMs() + timeoutMs;
+  return () => ({ ...options, timeoutMs: Math.max(1, Math.ceil(endMs - steadyMs())) });
+}
 
 /** As in RateLimiter. REQUIRES: 1 <= cost <= limit. */
 export interface Algorithm {

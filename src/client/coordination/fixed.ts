@@ -1,7 +1,9 @@
 /** An exact fixed window: a number that expires with the window, changed by bounded adds. */
+import type { Decision } from "../../core/atomic/window-log.ts";
 import { GyreError } from "../contract/errors.ts";
 import type { AddOptions, GyreClient, GyreValue } from "../contract/types.ts";
-import type { Algorithm, Call, Decision } from "./algorithm.ts";
+import type { Algorithm, Call } from "./algorithm.ts";
+import { outlastCrowd } from "./crowd.ts";
 import { isConflict, msOf } from "./keys.ts";
 import { type Window, WindowKeys } from "./window-keys.ts";
 
@@ -87,28 +89,53 @@ export class FixedWindow implements Algorithm {
 
   async reset(key: string, _cost: number, call: Call): Promise<void> {
     this.#keys.remember(key, 0);
+    let hasTried = false;
+    let isLeft = false;
     const remove = (value: GyreValue | undefined): null | undefined => {
+      isLeft = hasTried && value !== undefined;
       if (value === undefined) return undefined;
       if (Number.isNaN(numberIn(value))) throw notACount();
+      if (hasTried) return undefined;
+      hasTried = true;
       return null;
     };
-    await this.#keys.update(key, remove, call);
+    const at = await this.#keys.update(key, remove, call);
+    // A conditional delete would lose to the adds of a busy key every time.
+    if (isLeft) await outlastCrowd(call, (next) => this.#client.delete(at, next));
   }
 
-  /** Reads the count, and gives it an expiry if it has none. With `begins`, a missing one is created. */
+  /**
+   * Reads the count, and gives it an expiry if it has none. With `begins`, a missing one is created. Each is tried
+   * by compare-and-swap only once, because others could win every time: an add can create the count too, and a touch
+   * can give it an expiry.
+   */
   async #open(key: string, call: Call, begins = false, proof?: Promise<unknown>): Promise<Count> {
     let [used, expires] = [0, null as number | null];
-    const mend = (value: GyreValue | undefined): string | undefined => {
+    let hasTried = false;
+    let needsTouch = false;
+    const mended = (value: GyreValue | undefined): string | undefined => {
       [used, expires] = value === undefined ? [0, null] : [numberIn(value), value.expires];
-      if (value === undefined) return begins ? "0" : undefined;
+      needsTouch = false;
+      if (value === undefined) return begins && !hasTried ? "0" : undefined;
       // The add then fails with the node's error.
       if (Number.isNaN(used) && begins) return undefined;
       if (Number.isNaN(used)) throw notACount();
       if (expires !== null) return undefined;
+      // Adds soon lift a negative count to 0, or leave it alone.
+      needsTouch = hasTried && used >= 0;
       used = Math.max(0, used);
-      return String(used);
+      return needsTouch ? undefined : String(used);
+    };
+    const mend = (value: GyreValue | undefined): string | undefined => {
+      const next = mended(value);
+      hasTried ||= next !== undefined;
+      return next;
     };
     const at = await this.#keys.update(key, mend, call, proof);
+    if (needsTouch) {
+      const ttl = this.#window.windowMs / 1000;
+      await outlastCrowd(call, (next) => this.#client.touch(at, { ...next, ttl }));
+    }
     return { at, used, resetMs: expires === null ? undefined : msOf(expires) };
   }
 
@@ -120,9 +147,11 @@ export class FixedWindow implements Algorithm {
     condition: Pick<AddOptions, "ifMatch" | "min">,
   ): Promise<Decision | undefined> {
     const { limit: max, windowMs } = this.#window;
-    const options = { ...call(), ...condition, max, ttl: windowMs / 1000 };
+    const options = { ...condition, max, ttl: windowMs / 1000 };
     try {
-      const { value, expires } = await this.#client.add(at, cost, options);
+      const { value, expires } = await outlastCrowd(call, (next) =>
+        this.#client.add(at, cost, { ...next, ...options }),
+      );
       return { allowed: true, remaining: max - value, resetMs: msOf(expires) };
     } catch (error) {
       if (!(error instanceof GyreError)) throw error;
@@ -141,7 +170,9 @@ export class FixedWindow implements Algorithm {
   async #subtract(at: string, cost: number, call: Call): Promise<void> {
     for (let left = cost; left > 0; ) {
       try {
-        await this.#client.add(at, -left, { ...call(), min: 0, ifMatch: "*" });
+        await outlastCrowd(call, (next) =>
+          this.#client.add(at, -left, { ...next, min: 0, ifMatch: "*" }),
+        );
         return;
       } catch (error) {
         if (!isConflict(error)) throw error;

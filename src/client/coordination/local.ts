@@ -1,6 +1,7 @@
 /** An approximate window: a counter, changed in the nearest region. */
+import type { Decision } from "../../core/atomic/window-log.ts";
 import type { GyreClient } from "../contract/types.ts";
-import type { Algorithm, Call, Decision } from "./algorithm.ts";
+import type { Algorithm, Call } from "./algorithm.ts";
 import { msOf } from "./keys.ts";
 import { checkKind } from "./kinds.ts";
 

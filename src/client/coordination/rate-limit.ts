@@ -1,10 +1,11 @@
 /** The entry point of gyre/client/rate-limit: exact limits on atomic keys, and local ones on counters. */
 
+import { type Decision, WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
 import { isServerRuntime } from "../coalesce/tick.ts";
 import { checkCall, wrongType } from "../contract/checks.ts";
 import type { GyreClient } from "../contract/types.ts";
 import { type Known, warnOfUnknown } from "../contract/warnings.ts";
-import type { Algorithm, Decision } from "./algorithm.ts";
+import { type Algorithm, callFor } from "./algorithm.ts";
 import { FixedWindow } from "./fixed.ts";
 import { explain } from "./kinds.ts";
 import { LocalWindow } from "./local.ts";
@@ -65,7 +66,7 @@ export interface RateLimiter {
 
 /** Sums of two costs stay exact. */
 const LIMIT_MAX = 2 ** 52;
-const WINDOW_SECONDS_MAX = 366 * 86_400;
+const WINDOW_SECONDS_MAX = WINDOW_MS_MAX / 1000;
 const OPTIONS: Known<RateLimiterOptions> = {
   algorithm: true,
   limit: true,
@@ -86,7 +87,6 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
   checkCall(options);
   const { nowMs } = options as { readonly nowMs?: unknown };
   const clock = typeof nowMs === "function" ? (nowMs as () => number) : undefined;
-  const steadyMs = clock ?? (() => performance.now());
   const algorithm = algorithmOf(client, options, clock ?? Date.now);
   const timeoutMs = options.timeoutMs ?? client.timeoutMs;
   warnOfUnknown("createRateLimiter", options, OPTIONS);
@@ -103,12 +103,7 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
     checkCall(given);
     const known = method === "reset" ? { signal: true } : CALL_OPTIONS;
     warnOfUnknown(`A rate limiter's ${method}`, given, known);
-    const endMs = steadyMs() + timeoutMs;
-    const call = () => ({
-      namespace,
-      signal,
-      timeoutMs: Math.max(1, Math.ceil(endMs - steadyMs())),
-    });
+    const call = callFor({ namespace, signal }, timeoutMs, clock);
     try {
       return (await algorithm[method](prefix + key, cost, call)) as never;
     } catch (error) {

@@ -1,71 +1,86 @@
-/** An exact sliding window: the log of one key, changed by compare-and-swap. */
+/**
+ * An exact sliding window: the log of one key. A call reads the log, which decides a peek or a refusal without a write.
+ * Other calls then have the node change it, or change it by compare-and-swap where the node cannot.
+ */
+import { type Decision, WindowLog } from "../../core/atomic/window-log.ts";
 import { GyreConnectionError } from "../contract/errors.ts";
 import type { GyreClient, GyreValue } from "../contract/types.ts";
 import { onAbort } from "../transport/signals.ts";
-import type { Algorithm, Call, Decision } from "./algorithm.ts";
+import type { Algorithm, Call } from "./algorithm.ts";
 import { TIMER_MS_MAX } from "./numbers.ts";
+import { decideByAdds, needsSwap, type Waiter } from "./sliding-adds.ts";
 import { type Window, WindowKeys } from "./window-keys.ts";
-import { WindowLog } from "./window-log.ts";
 
-interface Waiter {
+interface Queued extends Waiter {
   readonly call: Call;
-  /** Once it has been rejected, a call no longer counts. */
-  isWaiting: boolean;
-  /** Returns what resolves the call after the write. */
-  apply(log: WindowLog): () => void;
+  /** Makes the call time out by itself, because the update that takes it up may have the deadline of a later one. */
+  startTimer(): void;
   reject(error: unknown): void;
 }
 
+/** After a refusal by a cluster that is too old for adds, a call begins with a swap for this long. */
+const OLD_CLUSTER_MS = 60_000;
+
 export class SlidingWindow implements Algorithm {
+  readonly #client: GyreClient;
   readonly #window: Window;
   readonly #keys: WindowKeys;
   readonly #combines: boolean;
   /** For each key with an update under way, the calls that it has not taken up yet. */
-  readonly #queues = new Map<string, Waiter[]>();
+  readonly #queues = new Map<string, Queued[]>();
+  #addsFromMs = Number.NEGATIVE_INFINITY;
 
   /** `combines`: concurrent calls share a write. Those of a Worker must not wait for another request's I/O. */
   constructor(client: GyreClient, window: Window, combines: boolean) {
+    this.#client = client;
     this.#window = window;
     this.#keys = new WindowKeys(client, window);
     this.#combines = combines;
   }
 
   limit(key: string, cost: number, call: Call): Promise<Decision> {
-    return this.#enqueue(key, call, (log) => log.decide(cost, this.#window.limit));
+    return this.#enqueue(key, "limit", cost, call);
   }
 
   peek(key: string, cost: number, call: Call): Promise<Decision> {
-    return this.#enqueue(key, call, (log) => log.peek(cost, this.#window.limit));
+    return this.#enqueue(key, "peek", cost, call);
   }
 
-  refund(key: string, cost: number, call: Call): Promise<void> {
-    return this.#enqueue(key, call, (log) => log.refund(cost));
+  async refund(key: string, cost: number, call: Call): Promise<void> {
+    await this.#enqueue(key, "refund", cost, call);
   }
 
   reset(key: string, _cost: number, call: Call): Promise<void> {
-    return this.#enqueue(key, call, (log) => log.refund(Number.POSITIVE_INFINITY));
+    return this.refund(key, Number.POSITIVE_INFINITY, call);
   }
 
-  #enqueue<T>(key: string, call: Call, act: (log: WindowLog) => T): Promise<T> {
-    const { signal, timeoutMs = TIMER_MS_MAX } = call();
+  #enqueue(key: string, method: Waiter["method"], cost: number, call: Call): Promise<Decision> {
     let timer: ReturnType<typeof setTimeout> | undefined;
     let stop = (): void => undefined;
-    return new Promise<T>((resolve, reject) => {
-      const waiter: Waiter = {
+    return new Promise<Decision>((resolve, reject) => {
+      const waiter: Queued = {
+        method,
+        cost,
         call,
         isWaiting: true,
-        apply: (log) => resolve.bind(undefined, act(log)),
+        startTimer: () => {
+          const delayMs = Math.min(call().timeoutMs ?? TIMER_MS_MAX, TIMER_MS_MAX);
+          timer ??= setTimeout(() => waiter.reject(timedOut()), delayMs);
+        },
+        resolve: (decision) => {
+          waiter.isWaiting = false;
+          resolve(decision);
+        },
         reject: (error) => {
           waiter.isWaiting = false;
           reject(error);
         },
       };
-      stop = onAbort(signal, waiter.reject);
+      stop = onAbort(call().signal, waiter.reject);
       const queue = this.#queues.get(key);
       if (queue === undefined) return void this.#serve(key, [waiter]);
       queue.push(waiter);
-      // The update that takes this call up may have the deadline of a later one.
-      timer = setTimeout(() => waiter.reject(timedOut()), Math.min(timeoutMs, TIMER_MS_MAX));
+      waiter.startTimer();
     }).finally(() => {
       stop();
       clearTimeout(timer);
@@ -73,15 +88,19 @@ export class SlidingWindow implements Algorithm {
   }
 
   /** One write decides for all calls that wait, so that they do not compete with each other. Never rejects. */
-  async #serve(key: string, queue: Waiter[]): Promise<void> {
+  async #serve(key: string, queue: Queued[]): Promise<void> {
     if (this.#combines) this.#queues.set(key, queue);
-    while (queue.length > 0) {
-      const served = queue.splice(0);
-      const latest = served.findLast(({ isWaiting }) => isWaiting);
-      if (latest === undefined) continue;
+    let served: Queued[] = [];
+    let swapsFirst = false;
+    for (;;) {
+      // Calls that the last update has left undecided keep their place.
+      served = served.concat(queue.splice(0)).filter(({ isWaiting }) => isWaiting);
+      const latest = served.at(-1);
+      if (latest === undefined) break;
       try {
         const call = () => ({ ...latest.call(), signal: undefined });
-        for (const resolve of await this.#update(key, served, queue, call)) resolve();
+        swapsFirst = !(await this.#update(key, served, queue, call, swapsFirst));
+        for (const waiter of served) if (waiter.isWaiting) waiter.startTimer();
       } catch (error) {
         for (const waiter of served) waiter.reject(error);
       }
@@ -89,27 +108,61 @@ export class SlidingWindow implements Algorithm {
     this.#queues.delete(key);
   }
 
-  /** Moves the calls that arrive meanwhile from `queue` to `served`. */
+  /**
+   * Moves the calls that arrive meanwhile from `queue` to `served`. Returns false if the node has refused an add.
+   * `swapsFirst`: it has just done so, and the first attempt is a compare-and-swap, whatever the key holds.
+   */
   async #update(
     key: string,
-    served: Waiter[],
-    queue: Waiter[],
+    served: Queued[],
+    queue: Queued[],
     call: Call,
-  ): Promise<readonly (() => void)[]> {
-    const { windowMs, nowMs } = this.#window;
-    let resolvers: (() => void)[] = [];
+    swapsFirst: boolean,
+  ): Promise<boolean> {
+    const { limit, windowMs, nowMs } = this.#window;
+    let attempts = 0;
+    let finish: (at: string) => unknown = () => undefined;
     const change = (stored: GyreValue | undefined): string | null | undefined => {
       for (const waiter of queue.splice(0)) served.push(waiter);
       const log = new WindowLog(stored?.json(), windowMs, Math.floor(nowMs()));
-      resolvers = served.filter(({ isWaiting }) => isWaiting).map(({ apply }) => apply(log));
+      const isFirst = attempts++ === 0;
+      // A lost swap is a reason to ask again: after an upgrade, it could lose to the adds of others every time.
+      const isOld = log.nowMs < this.#addsFromMs && (isFirst || swapsFirst);
+      // The node takes only a log that bears this window's name, which a swap gives it.
+      const isUnnamed = stored !== undefined && !this.#keys.owns(stored);
+      if (!(isOld || isUnnamed || (isFirst && swapsFirst))) {
+        const client = this.#client;
+        finish = (at) => decideByAdds({ client, key: at, limit, windowMs, log, call }, served);
+        return undefined;
+      }
+      const resolvers = served
+        .filter(({ isWaiting }) => isWaiting)
+        .map((waiter) => waiter.resolve.bind(undefined, apply(log, waiter, limit)));
+      finish = () => {
+        for (const resolve of resolvers) resolve();
+      };
       // A refusal needs no write: it takes effect when the log was read.
       if (!log.isChanged) return undefined;
       return log.isEmpty ? null : JSON.stringify(log);
     };
     const at = await this.#keys.update(key, change, call);
     if (at === key) this.#keys.remember(key, nowMs() + windowMs);
-    return resolvers;
+    try {
+      await finish(at);
+      return true;
+    } catch (error) {
+      if (!needsSwap(error)) throw error;
+      const isOld = error.status === 400 || error.code === "members_too_old";
+      if (isOld) this.#addsFromMs = nowMs() + OLD_CLUSTER_MS;
+      return false;
+    }
   }
+}
+
+function apply(log: WindowLog, { method, cost }: Waiter, limit: number): Decision {
+  if (method === "limit") return log.decide(cost, limit);
+  if (method === "refund") log.refund(cost);
+  return log.peek(cost, limit);
 }
 
 /** As the client reports a timeout. */

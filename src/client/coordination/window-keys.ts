@@ -2,9 +2,11 @@
  * Keeps different windows on one key apart (decision 75). A key's metadata names the window that uses it. Any other
  * window counts in a side key, for as long as that lives.
  */
+import { LOG_SLACK_MS } from "../../core/atomic/window-log.ts";
 import type { GyreClient, GyreValue } from "../contract/types.ts";
 import { warnOnce } from "../contract/warnings.ts";
 import type { Call } from "./algorithm.ts";
+import { outlastCrowd } from "./crowd.ts";
 import { msOf, read, sideKeyOf } from "./keys.ts";
 import { checkKind } from "./kinds.ts";
 
@@ -18,8 +20,6 @@ export interface Window {
 /** Returns the new value, null to delete the key, or undefined to leave it. It may be called again. */
 type Change = (value: GyreValue | undefined) => string | null | undefined;
 
-/** A log outlives its last entry by this much, in case a node's clock is ahead. */
-const LOG_SLACK_MS = 5_000;
 /** How far this machine's clock may be behind the nodes'. */
 const CLOCK_SLACK_MS = 60_000;
 /** A key that is forgotten costs its next call more gets. */
@@ -92,8 +92,13 @@ export class WindowKeys {
     return sideKey;
   }
 
+  /** Whether the value bears this window's name. */
+  owns(value: GyreValue): boolean {
+    return windowNameOf(value) === this.#name;
+  }
+
   #useOf(value: GyreValue | undefined): "own" | "other" | "open" {
-    const name = (value?.metadata as { readonly window?: unknown } | undefined)?.window;
+    const name = windowNameOf(value);
     if (name !== undefined) return name === this.#name ? "own" : "other";
     // Older clients name no window, but a longer one shows in the expiry.
     const { nowMs, windowMs } = this.#window;
@@ -108,13 +113,15 @@ export class WindowKeys {
     call: Call,
   ): Promise<void> {
     const isLog = this.#window.algorithm === "sliding";
-    await this.#client.update(key, ([value]) => change(value), {
-      ...call(),
+    const options = {
       ttl: (this.#window.windowMs + (isLog ? LOG_SLACK_MS : 0)) / 1000,
       contentType: isLog ? "application/json" : "text/plain",
       metadata: { window: this.#name },
       ifUnchanged: true,
-    });
+    };
+    await outlastCrowd(call, (next) =>
+      this.#client.update(key, ([value]) => change(value), { ...next, ...options }),
+    );
   }
 
   /** A plain namespace would take the writes, and let too many requests pass. */
@@ -123,4 +130,8 @@ export class WindowKeys {
     await checkKind(this.#client, "atomic", `a ${this.#window.algorithm} window`, call());
     this.#isAtomic = true;
   }
+}
+
+function windowNameOf(value: GyreValue | undefined): unknown {
+  return (value?.metadata as { readonly window?: unknown } | undefined)?.window;
 }

@@ -22,7 +22,7 @@ const WRITE_FIELDS =
   "op key value text by min max context ifMatch ifNoneMatch idempotencyKey sequence issuedMs ttl expires contentType metadata";
 
 export type ChangeQuery =
-  | ({ readonly add: number } & Pick<AddOptions, "min" | "max">)
+  | ({ readonly add: number } & Pick<AddOptions, "min" | "max" | "windowMs" | "atMs">)
   | { readonly touch: true }
   | { readonly take: true };
 

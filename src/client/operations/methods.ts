@@ -309,7 +309,8 @@ export class Client implements GyreClient {
     if (typeof by !== "number") throw wrongType("the amount", by, "a number");
     checkWrite(options);
     warnOfUnknown("add", options, ADD_OPTIONS);
-    return readSum(await this.#change(key, { add: by, ...pick(options, "min", "max") }, options));
+    const change = { add: by, ...pick(options, "min", "max", "windowMs", "atMs") };
+    return readSum(await this.#change(key, change, options));
   }
 
   async touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {

@@ -53,6 +53,8 @@ export interface Abilities {
   readonly evictsTokens: boolean;
   /** Reads the cursors of backups that leave out the rows created since they began. */
   readonly skipsNewRows: boolean;
+  /** Supports adds to sliding windows. */
+  readonly knowsWindows: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
    * add it.
@@ -105,6 +107,7 @@ const ABILITIES = [
   "takesSlices",
   "evictsTokens",
   "skipsNewRows",
+  "knowsWindows",
 ] as const;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;

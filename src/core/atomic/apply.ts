@@ -20,8 +20,9 @@ import {
 } from "./columns.ts";
 import { Ledger, type LedgerRefusal, type ReceiptLimits } from "./ledger.ts";
 import type { Effect } from "./ledger-codec.ts";
-import type { AtomicRefusal, Change, ChangeResult, RetryId } from "./operations.ts";
+import type { AtomicRefusal, Change, ChangeResult, RetryId, SlidingAdd } from "./operations.ts";
 import { etagOfRevision, nextRevision } from "./revision.ts";
+import { LOG_CONTENT_TYPE, slide, windowMetadata } from "./sliding-add.ts";
 import { TAKEN_CONTENT_TYPE } from "./sweep.ts";
 
 type Tags = { readonly any: true } | { readonly tags: readonly string[] };
@@ -165,6 +166,8 @@ class Register {
         return { status: "written", revision: this.#set(TOMBSTONE) };
       case "add":
         return this.#add(change);
+      case "slide":
+        return this.#slide(change);
       case "touch": {
         if (old.deleted) return { status: "absent" };
         const { expiresAtMs } = change;
@@ -199,6 +202,22 @@ class Register {
       : old;
     const revision = this.#set(contentOf(this.#hasher, utf8Encode(String(value)), rest));
     return { status: "added", revision, value, expiresAtMs: rest.expiresAtMs };
+  }
+
+  #slide(add: SlidingAdd): Effect {
+    const old = this.value;
+    const stored = old.deleted ? null : { bytes: bytesOf(old), metadata: old.metadata };
+    const slid = slide(stored, add, this.#time.passedMs);
+    if (slid.status !== "added") return slid;
+    const { log, ...added } = slid;
+    if (log === "same") return { ...added, revision: old.stamp };
+    if (log === "empty") return { ...added, revision: this.#set(TOMBSTONE) };
+    const content = contentOf(this.#hasher, log, {
+      contentType: LOG_CONTENT_TYPE,
+      metadata: windowMetadata(add.windowMs),
+      expiresAtMs: add.expiresAtMs,
+    });
+    return { ...added, revision: this.#set(content) };
   }
 
   /** Returns the new revision. */

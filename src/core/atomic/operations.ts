@@ -12,8 +12,22 @@ export interface RetryId {
   readonly issuedMs: number | null;
 }
 
+/** An add whose amount counts for `windowMs`. A negative one takes the newest amounts back, down to 0. */
+export interface SlidingAdd {
+  readonly op: "slide";
+  readonly by: number;
+  /** Bounds only a positive amount. */
+  readonly max: number | null;
+  readonly windowMs: number;
+  /** The end of the window, by the client's clock. Null for the writer's time. */
+  readonly atMs: number | null;
+  /** Of the key, if the add changes it. */
+  readonly expiresAtMs: number;
+}
+
 /** Times are in ms since 1970, and 0 means never. */
 export type Change =
+  | SlidingAdd
   | {
       readonly op: "add";
       readonly by: number;

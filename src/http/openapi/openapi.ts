@@ -93,7 +93,7 @@ function getOperation(id: string, summary: string, body: Json | null): Json {
 
 function changeOperation(): Json {
   const headers = [...WRITE_HEADERS, "Gyre-Expires"];
-  const change = ["add", "min", "max", "touch", "take", "ttl", "expires"];
+  const change = ["add", "min", "max", "windowMs", "atMs", "touch", "take", "ttl", "expires"];
   return operation({
     id: "changeKey",
     tag: "Keys",

@@ -1,7 +1,9 @@
 /** Parameters and headers of /openapi.json. */
+import { WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
 import {
   CLOUDFLARE_LIST_LIMIT_MIN,
   CLOUDFLARE_TTL_SECONDS_MIN,
+  EXPIRES_AT_LAST_MS,
   LIST_LIMIT_MAX,
   STALE_SECONDS_MAX,
   WATCH_BEAT_SECONDS_DEFAULT,
@@ -91,6 +93,20 @@ export const PARAMETERS: Json = {
   add: query("add", "Adds this amount, which may be negative. An absent key counts as 0.", INTEGER),
   min: query("min", "With add on an atomic key: 412 if the sum would be less.", INTEGER),
   max: query("max", "With add on an atomic key: 412 if the sum would be greater.", INTEGER),
+  windowMs: query(
+    "windowMs",
+    "With add on an atomic key: the amount counts for this many ms, and the sum is that of a sliding window. Not with min, ttl or expires.",
+    { type: "integer", minimum: 1, maximum: WINDOW_MS_MAX },
+  ),
+  atMs: query(
+    "atMs",
+    "With windowMs: the time of the add, in ms since 1970. Default: the cluster's.",
+    {
+      type: "integer",
+      minimum: 0,
+      maximum: EXPIRES_AT_LAST_MS,
+    },
+  ),
   touch: query("touch", "Gives an atomic key the expiry of ttl or expires.", oneOf(["true"])),
   take: query("take", "Returns the value of an atomic key, and deletes it.", oneOf(["true"])),
   prefix: query("prefix", "Only keys with this prefix."),

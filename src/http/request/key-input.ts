@@ -160,6 +160,14 @@ export class HttpChangeInput extends HttpWriteInput implements ChangeInput {
     return parseInteger("max", this.query.get("max"));
   }
 
+  get windowMs(): number | null {
+    return parseInteger("windowMs", this.query.get("windowMs"));
+  }
+
+  get atMs(): number | null {
+    return parseInteger("atMs", this.query.get("atMs"));
+  }
+
   /** A client that sends a body expects it to matter, so it is refused. */
   finish(): void | Promise<void> {
     const { req } = this;

@@ -18,7 +18,16 @@ import { writeResponse } from "./write-responses.ts";
 export const GET_OPTIONS = ["key", "consistency", "r", "sloppy", "conflict", "stale"] as const;
 export const DELETE_OPTIONS = ["key", "consistency", "w", "sloppy", "conflict"] as const;
 export const PUT_OPTIONS = [...DELETE_OPTIONS, "ttl", "expires"] as const;
-export const POST_OPTIONS = [...PUT_OPTIONS, "add", "min", "max", "touch", "take"] as const;
+export const POST_OPTIONS = [
+  ...PUT_OPTIONS,
+  "add",
+  "min",
+  "max",
+  "windowMs",
+  "atMs",
+  "touch",
+  "take",
+] as const;
 
 export class KvRoutes {
   readonly #deps: KeyDeps;

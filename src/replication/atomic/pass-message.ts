@@ -18,6 +18,7 @@ import {
 import type { AtomicOperation, AtomicResult, AtomicWrite } from "../../core/atomic/apply.ts";
 import { TOMBSTONE, valueSibling } from "../../core/atomic/columns.ts";
 import type { RetryId } from "../../core/atomic/operations.ts";
+import { WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
 import { byteString, bytesFromByteString } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import {
@@ -61,6 +62,13 @@ const write = struct<AtomicWrite>(
         put: { ...content, expiresAtMs: count },
         delete: {},
         add: { by: signed, min: nullable(signed), max: nullable(signed), expiresAtMs: count },
+        slide: {
+          by: signed,
+          max: nullable(count),
+          windowMs: int(1, WINDOW_MS_MAX),
+          atMs: nullable(count),
+          expiresAtMs: count,
+        },
         touch: { expiresAtMs: count },
         take: {},
         restore: { ...content, expiresAtMs: count, revision: count },

@@ -42,6 +42,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     knowsLimits: true,
     takesSlices: true,
     skipsNewRows: true,
+    knowsWindows: true,
     evictsTokens: true,
     ...changes,
   };
@@ -73,6 +74,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       knowsLimits: false,
       takesSlices: false,
       skipsNewRows: false,
+      knowsWindows: false,
       evictsTokens: false,
     }),
   );

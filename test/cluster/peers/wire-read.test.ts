@@ -90,6 +90,7 @@ describe("member entries", () => {
     knowsLimits: true,
     takesSlices: true,
     skipsNewRows: true,
+    knowsWindows: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: false,

@@ -75,6 +75,17 @@ const WRONG_USES: readonly Case[] = [
   ...NOT_INTEGERS.map((text): Case => [`POST ${A}?add=${text}`, 400, "whole decimal number"]),
   [`POST ${A}?add=1&max=1.5`, 400, "as max"],
   [`POST ${A}?add=1&min=2&max=1`, 400, "no sum"],
+  [`POST ${A}?add=1&windowMs=0`, 400, "366 days"],
+  [`POST ${A}?add=1&windowMs=31622400001`, 400, "366 days"],
+  [`POST ${A}?add=1&windowMs=0.5`, 400, "as windowMs"],
+  [`POST ${A}?add=1&atMs=1`, 400, "without windowMs"],
+  [`POST ${A}?add=1&windowMs=1&atMs=-1`, 400, "since 1970"],
+  [`POST ${A}?add=1&windowMs=1&atMs=9007199254740991`, 400, "since 1970"],
+  [`POST ${A}?add=1&windowMs=1&max=-1`, 400, "max with windowMs"],
+  [`POST ${A}?add=1&windowMs=1&min=0`, 400, "stops at 0"],
+  [`POST ${A}?add=1&windowMs=1&ttl=1`, 400, "expires with its window"],
+  [`POST ${A}?take=true&windowMs=1`, 400, "belong to an add"],
+  [`POST ${C}?add=1&windowMs=1`, 400, "for a counter"],
   [`POST ${A}`, 400, "exactly one"],
   [`POST ${A}?add=1&take=true`, 400, "exactly one"],
   [`POST ${A}?take=false`, 400, "want true"],
@@ -166,6 +177,21 @@ test("add and take need the right to read, and touch does not", async () => {
   expect(await statuses("read", "write")).toEqual([200, 200, 200, 200, 200]);
 });
 
+test("an add to a sliding window needs the rights to read and to write", async () => {
+  world.access.state = "closed";
+  const statusOf = async (...allow: KeyRight[]): Promise<number> => {
+    const headers = bearer(addToken(world.access, [{ allow, namespace: "*", prefix: "" }]));
+    return (await world.call("POST", `${A}?add=1&windowMs=5`, { headers })).status;
+  };
+  const statuses = [
+    await statusOf("read"),
+    await statusOf("write"),
+    await statusOf("read", "write"),
+  ];
+  expect(statuses).toEqual([403, 403, 200]);
+  expect(changes).toMatchObject([{ change: { op: "slide", windowMs: 5 }, ttlMs: 5_005 }]);
+});
+
 describe("the digest of a request", () => {
   async function retryOf(request: string, init: CallInit = {}) {
     const [method = "", query = ""] = request.split(" ");
@@ -188,6 +214,8 @@ describe("the digest of a request", () => {
       ...["add=1", "add=2", "add=1&min=1", "add=1&max=1", "add=1&ttl=1"].map(
         (query) => [`POST ${query}`] as const,
       ),
+      ...["1", "2", "1&max=1", "1&atMs=1"].map((rest) => [`POST add=1&windowMs=${rest}`] as const),
+      ["POST add=2&windowMs=1"],
       ...["POST touch=true&ttl=1", "POST take=true", "DELETE", "PUT", "PUT ttl=1"].map(
         (one) => [one] as const,
       ),

@@ -1,7 +1,17 @@
-/** The state of a sliding window: when each request in it was allowed, and at what cost. Pure. */
-import type { Decision } from "./algorithm.ts";
+/**
+ * The state of a sliding window: when each request in it was allowed, and at what cost. Clients and nodes both change
+ * it. The client bundles this file, so it imports nothing.
+ */
 
-export interface Entry {
+export interface Decision {
+  readonly allowed: boolean;
+  /** The cost that the window still has room for. */
+  readonly remaining: number;
+  /** When `remaining` rises next, in ms since 1970. For a refused request, when one of its cost can be allowed. */
+  readonly resetMs: number;
+}
+
+interface Entry {
   /** Milliseconds since 1970. */
   readonly atMs: number;
   readonly cost: number;
@@ -9,12 +19,15 @@ export interface Entry {
 
 /** An entry takes at most 30 bytes, so that the log fits into an atomic value of 64 KiB. */
 export const ENTRIES_MAX = 2_000;
+export const WINDOW_MS_MAX = 366 * 86_400_000;
+/** A log outlives its last entry by this much, in case a node's clock is ahead. */
+export const LOG_SLACK_MS = 5_000;
 
 export class WindowLog {
   /** Oldest first. */
   readonly #entries: Entry[] = [];
   readonly #windowMs: number;
-  readonly #nowMs: number;
+  readonly nowMs: number;
   #used = 0;
   #isChanged = false;
 
@@ -26,7 +39,7 @@ export class WindowLog {
         "Cannot use the key for a sliding window: it holds another value. Give the limiter a prefix",
       );
     this.#windowMs = windowMs;
-    this.#nowMs = nowMs;
+    this.nowMs = nowMs;
     for (let i = 0, atMs = 0; i < numbers.length; i += 2) {
       atMs += numbers[i];
       if (atMs + windowMs <= nowMs) continue;
@@ -39,11 +52,16 @@ export class WindowLog {
     return this.#isChanged;
   }
 
+  /** The sum of the costs in the window. */
+  get used(): number {
+    return this.#used;
+  }
+
   get isEmpty(): boolean {
     return this.#entries.length === 0;
   }
 
-  /** Records the request if it is allowed. REQUIRES: cost <= limit. */
+  /** Records the request if it is allowed. */
   decide(cost: number, limit: number): Decision {
     const allowed = this.#used + cost <= limit;
     if (allowed) this.#record(cost);
@@ -67,12 +85,21 @@ export class WindowLog {
     }
   }
 
+  /** Follows a sum that others have changed since the log was read. What they added is dated now. */
+  catchUp(used: number): void {
+    if (used > this.#used) this.#record(used - this.#used);
+    else this.refund(this.#used - used);
+  }
+
   /** For each entry, the milliseconds since the one before, and its cost. */
   toJSON(): number[] {
-    return this.#entries.flatMap(({ atMs, cost }, i) => [
-      atMs - (this.#entries[i - 1]?.atMs ?? 0),
-      cost,
-    ]);
+    const numbers: number[] = [];
+    let lastMs = 0;
+    for (const { atMs, cost } of this.#entries) {
+      numbers.push(atMs - lastMs, cost);
+      lastMs = atMs;
+    }
+    return numbers;
   }
 
   #describe(allowed: boolean, cost: number, limit: number): Decision {
@@ -81,7 +108,7 @@ export class WindowLog {
       excess -= entry.cost;
       return excess <= 0;
     });
-    const resetMs = last === undefined ? this.#nowMs : last.atMs + this.#windowMs;
+    const resetMs = last === undefined ? this.nowMs : last.atMs + this.#windowMs;
     return { allowed, remaining: Math.max(0, limit - this.#used), resetMs };
   }
 
@@ -90,7 +117,7 @@ export class WindowLog {
     const entries = this.#entries;
     this.#used += cost;
     // A clock that is behind that of the last writer must not date a request before an earlier one.
-    entries.push({ atMs: Math.max(this.#nowMs, entries.at(-1)?.atMs ?? 0), cost });
+    entries.push({ atMs: Math.max(this.nowMs, entries.at(-1)?.atMs ?? 0), cost });
     if (entries.at(-1)?.atMs === entries.at(-2)?.atMs) this.#postpone(entries.length - 2);
     else if (entries.length > ENTRIES_MAX) this.#postpone(this.#cheapestToPostpone());
   }

@@ -1,0 +1,23 @@
+/** Gets a write through to a key that has more writers at once than it has room for receipts. */
+import { GyreError } from "../contract/errors.ts";
+import type { CallOptions } from "../contract/types.ts";
+import type { Call } from "./algorithm.ts";
+
+/**
+ * Such a key takes about 1,024 writes of one issue time, and refuses the others without effect. The client dates them
+ * again only a few times, which a large burst uses up. This goes on for as long as the call has time.
+ */
+export async function outlastCrowd<T>(
+  call: Call,
+  write: (options: CallOptions) => Promise<T>,
+): Promise<T> {
+  for (;;) {
+    try {
+      return await write(call());
+    } catch (error) {
+      const isCrowded =
+        error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
+      if (!isCrowded || (call().timeoutMs ?? 0) <= 1) throw error;
+    }
+  }
+}
