@@ -93,7 +93,11 @@ export const ADD_OPTIONS: Known<AddOptions> = {
   atMs: true,
 };
 
-export const PUT_OPTIONS: Known<PutOptions> = { ...TOUCH_OPTIONS, contentType: true, metadata: true };
+export const PUT_OPTIONS: Known<PutOptions> = {
+  ...TOUCH_OPTIONS,
+  contentType: true,
+  metadata: true,
+};
 
 export const UPDATE_OPTIONS: Known<UpdateOptions> = {
   ...PUT_OPTIONS,
