@@ -1,13 +1,14 @@
 import type { WatchEvent } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { unlessAborted } from "../../client/transport/signals.ts";
+import { WATCH_KEYS_MAX } from "../../client/watch/several-keys.ts";
 import { WATCH_BEAT_SECONDS_DEFAULT, WATCH_BEAT_SECONDS_MAX } from "../../core/base/limits.ts";
 import {
   booleanFlag,
-  optionalOperand,
   type ParsedArgs,
   refuseFlags,
   valueFlag,
+  variadicOperand,
 } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, namespaceOf, parseCount } from "../kit/connection.ts";
@@ -17,11 +18,11 @@ import type { Platform } from "../kit/platform.ts";
 import { jsonLine, textLine } from "./watch-lines.ts";
 import { WatchNotes } from "./watch-notes.ts";
 
-/** The id of a `sync`, as `--resume` keeps it: base64url that fits a header. Only a node can check the rest. */
-const ID_FORM = /^[\w-]{1,10000}$/;
+/** The id of a `sync`, as `--resume` keeps it: for each key, base64url that fits a header. Only a node can check the rest. */
+const ID_FORM = /^[\w-]{1,10000}(?:\.[\w-]{1,10000})*$/;
 
 const ARGS = {
-  key: optionalOperand("The key (default: all keys)"),
+  key: variadicOperand(`Up to ${WATCH_KEYS_MAX} keys (default: all keys)`),
   prefix: valueFlag("TEXT", "Watch all keys with this prefix"),
   state: booleanFlag("Begin with the current state of every key"),
   values: booleanFlag("Include values of up to 256 KiB"),
@@ -40,7 +41,7 @@ type Args = ParsedArgs<typeof ARGS>;
 
 export const watchCommand = makeCommand({
   name: "watch",
-  description: "Print the changes of a key or a prefix as they happen",
+  description: "Print the changes of keys or a prefix as they happen",
   args: ARGS,
   examples: [
     "gyre watch --prefix flag: --state --values",
@@ -65,8 +66,12 @@ export const watchCommand = makeCommand({
 });
 
 function checkFlags(args: Args): void {
-  if (args.key === "") throw usageError("The KEY is empty: omit it to watch all keys");
-  if (args.key !== undefined) refuseFlags(args, ["prefix"], "cannot be combined with a KEY");
+  if (args.key.includes("")) throw usageError("The KEY is empty: omit it to watch all keys");
+  if (args.key.length > WATCH_KEYS_MAX)
+    throw usageError(
+      `Cannot watch ${args.key.length} keys: name up to ${WATCH_KEYS_MAX}, or use --prefix`,
+    );
+  if (args.key.length > 0) refuseFlags(args, ["prefix"], "cannot be combined with a KEY");
   if (args.resume !== undefined)
     refuseFlags(args, ["limit"], "would exit before --resume has saved: use --until-synced");
   else if (!args.state) refuseFlags(args, ["until-synced"], "needs --state or --resume");
@@ -78,14 +83,15 @@ async function* follow(
   args: Args,
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent, void, void> {
-  const { key, prefix, state, values, resume } = args;
+  const { prefix, state, values, resume } = args;
+  const keys = args.key.length > 0 ? args.key : undefined;
   const beat = parseCount("--beat", args.beat, 1, WATCH_BEAT_SECONDS_MAX);
   const client = await connect(platform, args);
   const lastEventId = resume === undefined ? undefined : await readPosition(platform, resume);
   const subject = `${subjectOf(args)} in the namespace ${namespaceOf(platform, args)}`;
   const notes = new WatchNotes(platform.stderr, subject);
   const startedMs = platform.clock.monotonicMs();
-  const options = { key, prefix, state, values, beat, lastEventId, signal };
+  const options = { keys, prefix, state, values, beat, lastEventId, signal };
   for await (const event of client.watch({ ...options, onRetry: (why) => notes.onRetry(why) })) {
     // If this run ends in the middle of the state, the next one must print all of it again.
     if (event.type === "reset" && state && resume) await platform.files.remove(resume);
@@ -119,10 +125,11 @@ async function print(
   }
 }
 
-function subjectOf({ key, prefix }: Args): string {
-  if (key === undefined) return prefix ? `the prefix ${JSON.stringify(prefix)}` : "all keys";
-  const hint = key.endsWith("*") ? " (not a pattern: see --prefix)" : "";
-  return `the key ${JSON.stringify(key)}${hint}`;
+function subjectOf({ key: keys, prefix }: Args): string {
+  if (keys.length === 0) return prefix ? `the prefix ${JSON.stringify(prefix)}` : "all keys";
+  const hint = keys.some((key) => key.endsWith("*")) ? " (not a pattern: see --prefix)" : "";
+  const names = keys.map((key) => JSON.stringify(key)).join(", ");
+  return `the ${keys.length === 1 ? "key" : "keys"} ${names}${hint}`;
 }
 
 function explain(error: unknown, { resume }: Args): unknown {

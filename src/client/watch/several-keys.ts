@@ -15,7 +15,7 @@ import { onAbort } from "../transport/signals.ts";
 import type { Events, Renewal } from "./reconnect.ts";
 
 /** As in Deno KV. Each key holds a connection. More are a TypeError. */
-const KEYS_MAX = 10;
+export const WATCH_KEYS_MAX = 10;
 /** What a Worker may open, and a browser to one server over HTTP/1.1. */
 const CONNECTIONS_MAX = 6;
 /** A node's ids are base64url, and so have none. */
@@ -47,8 +47,8 @@ export function parseKeys(given: readonly string[]): string[] {
   if (!Array.isArray(given)) throw wrongType("keys", given, "an array");
   const keys = [...new Set<string>(given)];
   for (const key of keys) checkString("a key", key);
-  if (keys.length === 0 || keys.length > KEYS_MAX)
-    throw cannotUse(`${keys.length} keys: want 1 to ${KEYS_MAX}, or a prefix`);
+  if (keys.length === 0 || keys.length > WATCH_KEYS_MAX)
+    throw cannotUse(`${keys.length} keys: want 1 to ${WATCH_KEYS_MAX}, or a prefix`);
   return keys.sort();
 }
 

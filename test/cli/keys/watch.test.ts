@@ -65,6 +65,18 @@ test("as text, every event is one unambiguous line without control characters", 
   expect(timers.size).toBe(0);
 });
 
+test("several keys are watched, and resumed from one file", async () => {
+  const streams = ["a", "b", "a", "b"].map(
+    (key, i) => new Stream(put(key, "1"), sync(`${key}${i}`, 1e6)),
+  );
+  const { watch, ids } = setUp(...streams);
+  const first = await watch("b a --resume position --until-synced");
+  expect([first.code, first.out]).toEqual([0, "put\ta\nput\tb\n"]);
+  expect((await watch("a b --resume position --until-synced")).code).toBe(0);
+  expect(ids).toEqual([null, null, "a0", "b1"]);
+  expect((await watch("a b c d e f g h i j k")).code).toBe(2);
+});
+
 test("--json keeps keys and values exactly, and has every sync", async () => {
   const { watch } = setUp(new Stream(sync("1"), put(ODD, ODD), BINARY));
   const lines = (await watch("--json --values --limit 2")).out.trimEnd().split("\n");
