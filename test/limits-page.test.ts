@@ -1,6 +1,7 @@
 /** docs/reference/limits.md must match the constants in the code. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
+import { WATCH_KEYS_MAX } from "../src/client/watch/several-keys.ts";
 import {
   DECISION_TIMEOUT_MS,
   FOUNDERS_MAX,
@@ -92,6 +93,8 @@ const FIGURES: Readonly<Record<string, string>> = {
   "ETags in one condition of a write": count(core.ENTITY_TAGS_MAX),
   "items of a bulk write or delete": count(core.CLOUDFLARE_BULK_KEYS_MAX),
   "body of a bulk write or delete": count(core.CLOUDFLARE_BULK_BYTES_MAX / 1e6, "MB"),
+  "keys that one [watch or mirror of the client](../guides/watch.md#several-keys) names":
+    String(WATCH_KEYS_MAX),
   "keys of a bulk get": count(core.CLOUDFLARE_BULK_GET_KEYS_MAX),
   "values of a bulk get together": bytes(core.CLOUDFLARE_BULK_GET_BYTES_MAX),
   "body of a bulk get": bytes(core.CLOUDFLARE_BULK_GET_BODY_BYTES_MAX),

@@ -18,7 +18,10 @@ import type { Platform } from "../kit/platform.ts";
 import { jsonLine, textLine } from "./watch-lines.ts";
 import { WatchNotes } from "./watch-notes.ts";
 
-/** The id of a `sync`, as `--resume` keeps it: for each key, base64url that fits a header. Only a node can check the rest. */
+/**
+ * The id of a `sync`, as `--resume` keeps it: for each key, base64url that fits a header. Only a node can check the
+ * rest.
+ */
 const ID_FORM = /^[\w-]{1,10000}(?:\.[\w-]{1,10000})*$/;
 
 const ARGS = {

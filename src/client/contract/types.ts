@@ -11,8 +11,8 @@ export type { GyreValue, NamespaceKind };
 export interface ClientOptions {
   /**
    * Base URLs, nearest first. The client fails over to the next one when a server is unreachable, unhealthy (503, or
-   * any 5xx of a proxy) or full (507). An idempotent request also fails over when a server uses up its share of the timeout.
-   * After a second without a response, a get or a write to an atomic key also goes to the next server.
+   * any 5xx of a proxy) or full (507). An idempotent request also fails over when a server uses up its share of the
+   * timeout. After a second without a response, a get or a write to an atomic key also goes to the next server.
    */
   readonly endpoints: string | readonly string[];
   /** Default: `default`. */

@@ -98,8 +98,8 @@ export interface MirrorOptions extends StreamOptions {
 }
 
 /**
- * A local copy of the keys with a prefix, or of named keys. Reads take whole keys, prefix included. They throw GyreMirrorError rather
- * than give a wrong result.
+ * A local copy of the keys with a prefix, or of named keys. Reads take whole keys, prefix included. They throw
+ * GyreMirrorError rather than give a wrong result.
  */
 export interface GyreMirror {
   /** Undefined if the key is missing or has expired. `bytes` is a copy; `metadata` and `json()` are frozen. */
