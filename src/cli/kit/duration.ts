@@ -14,7 +14,7 @@ export function formatDuration(ms: number): string {
   return `${wholeMs / UNIT_MS[unit]}${unit}`;
 }
 
-/** `1h 5m` for 3,930,000: the largest unit and the next, after rounding up to seconds. REQUIRES: `ms` is not negative. */
+/** `1h 5m` for 3,930,000: the largest unit and the next, rounded up to seconds first. REQUIRES: `ms` >= 0. */
 export function formatTimeLeft(ms: number): string {
   const wholeMs = Math.ceil(ms / UNIT_MS.s) * UNIT_MS.s;
   for (const [unit, next] of UNIT_PAIRS) {
