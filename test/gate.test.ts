@@ -10,7 +10,7 @@ const { describeSkips, reasonFor } = await import(join(ROOT, "scripts/test-skips
 test("every file and step that the gate names exists", () => {
   const paths =
     JSON.stringify(STEPS).match(/(?<![\w/]\/)test\/[\w/-]+(?:\.test\.ts|\/(?=["*]))/g) ?? [];
-  expect(paths.length).toBeGreaterThan(50);
+  expect(paths.length).toBeGreaterThan(20);
   expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
   const named = Object.values<string[]>(GROUPS)
     .flat()

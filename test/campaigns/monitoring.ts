@@ -124,7 +124,7 @@ async function checkNames(): Promise<void> {
   const names = new Set(
     readFileSync(join(FILES, "alerts.yaml"), "utf8").match(/\b(?:gyre|process)_\w+/g),
   );
-  // It has a series only while a link is cut, which loopback cannot do. doctor.test.ts in test/cli checks the name.
+  // It has a series only while a link is cut, which loopback cannot do. The tests of gyre doctor check the name.
   names.delete("gyre_link_cut");
   for (const name of names)
     assert.notDeepEqual(await query(`count_over_time(${name}[1h])`), [], name);

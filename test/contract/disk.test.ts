@@ -30,7 +30,7 @@ function sqliteFixture(driver: SqliteDriver, durability: "power" | "process"): D
     },
     crash: () => {
       // The old connection lives on beside a copy of the files as they are at this moment; a real kill -9 is tested with
-      // a child process in storage/kill.test.ts.
+      // a child process in storage/kill.slow.test.ts.
       const from = file();
       generation++;
       copyDatabase(from, file());

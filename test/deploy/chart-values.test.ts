@@ -1,4 +1,4 @@
-/** The values that fit the chart to a Kubernetes cluster. kubernetes.test.ts has the start of its pods. */
+/** The values that fit the chart to a Kubernetes cluster. kubernetes.slow.test.ts has the start of its pods. */
 import { describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { resolveServeConfig } from "../../src/config/config.ts";

@@ -409,7 +409,7 @@ test("a member whose requests wait for reads, for as long as it has clients", as
   expect(await examine()).toEqual([]);
 });
 
-// test/replication/reaping/rounds.test.ts provokes one.
+// test/replication/reaping/rounds.slow.test.ts provokes one.
 test("a reaping backlog", async () => {
   const { cluster, examine, environment } = await start();
   const real = Object.getOwnPropertyDescriptors(Reaper.prototype).backlogMs;
