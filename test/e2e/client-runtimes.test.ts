@@ -7,8 +7,9 @@ import { ask, until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { SHARING_CASE } from "./client-suite/coalesce-cases.ts";
 import { ControlServer } from "./client-suite/control.ts";
+import { BLACK_HOLE_CASE } from "./client-suite/failover-cases.ts";
 import { NAMESPACES } from "./client-suite/protocol.ts";
-import { RUNTIMES, type Runner } from "./client-suite/runtimes.ts";
+import { type ClientRuntime, RUNTIMES, type Runner } from "./client-suite/runtimes.ts";
 import { CASES } from "./client-suite/suite.ts";
 
 /** Selects the random faults. It does not repeat the timing of concurrent writers. */
@@ -23,6 +24,8 @@ const cluster = new ServeCluster({
 const control = new ControlServer(cluster);
 const bundlePath = join(cluster.directory, "suite.js");
 let jobs = 0;
+/** Each is started by its first test, because a failed hook would report the tests as skipped. */
+const runners = new Map<ClientRuntime, Promise<Runner>>();
 
 beforeAll(async () => {
   await control.listen(controlPort);
@@ -47,26 +50,33 @@ beforeAll(async () => {
 afterEach(() => control.closeRelays());
 
 afterAll(async () => {
+  for (const runner of runners.values()) await (await runner.catch(() => undefined))?.close();
   control.close();
   await cluster.close();
 });
 
-for (const { name: runtime, traits, start } of RUNTIMES) {
-  describe(`the client on ${runtime}`, () => {
-    // Started by the first test, because a failed hook would report the tests as skipped.
-    let runner: Promise<Runner> | undefined;
-    afterAll(async () => (await runner?.catch(() => undefined))?.close());
+/** Undefined if the case passes. */
+async function failureOf(
+  runtime: ClientRuntime,
+  name: string,
+  prefix = `${++jobs}:`,
+): Promise<string | undefined> {
+  const runner = runners.get(runtime) ?? runtime.start(bundlePath, control.url);
+  runners.set(runtime, runner);
+  const urls = { controlUrl: control.url, nodeUrl: cluster.node(0).url };
+  const job = { name, traits: runtime.traits, seed: SEED, prefix, ...urls };
+  const { failure, figures } = await (await runner).run(job);
+  if (figures !== undefined) console.log(figures);
+  return failure;
+}
 
-    const run = async (name: string, prefix: string): Promise<void> => {
-      runner ??= start(bundlePath, control.url);
-      const urls = { controlUrl: control.url, nodeUrl: cluster.node(0).url };
-      const job = { name, traits, seed: SEED, prefix, ...urls };
-      const { failure, figures } = await (await runner).run(job);
-      if (figures !== undefined) console.log(figures);
-      expect(failure).toBeUndefined();
-    };
+for (const runtime of RUNTIMES) {
+  describe(`the client on ${runtime.name}`, () => {
+    const run = async (name: string, prefix?: string): Promise<void> =>
+      expect(await failureOf(runtime, name, prefix)).toBeUndefined();
 
-    for (const name of Object.keys(CASES)) test(name, () => run(name, `${++jobs}:`));
+    for (const name of Object.keys(CASES))
+      if (name !== BLACK_HOLE_CASE) test(name, () => run(name));
 
     test("coalesces for concurrent requests that use the same keys", async () => {
       const prefix = `${++jobs}:`;
@@ -74,3 +84,11 @@ for (const { name: runtime, traits, start } of RUNTIMES) {
     });
   });
 }
+
+test(`on every runtime, ${BLACK_HOLE_CASE}`, async () => {
+  const failures = RUNTIMES.map(async (runtime) => {
+    const failure = await failureOf(runtime, BLACK_HOLE_CASE);
+    return failure === undefined ? [] : [`${runtime.name}: ${failure}`];
+  });
+  expect((await Promise.all(failures)).flat()).toEqual([]);
+});

@@ -96,16 +96,16 @@ export function missesDefaultNode(error: unknown): boolean {
 
 function sentenceOf(error: GyreError): string {
   const { code, message, endpoint, status } = error;
+  const foreign = `${endpoint} responded with ${status}, and not like a Gyre node`;
+  const quote = /\. It said: .*/.exec(message)?.[0] ?? "";
   if (error.wrongAddress) {
     const { origin, pathname } = new URL(endpoint);
-    if (pathname === "/")
-      return `${endpoint} responded with ${status}, and not like a Gyre node: give the client address of a node`;
+    if (pathname === "/") return `${foreign}: give the client address of a node${quote}`;
     const withoutVersion = endpoint.replace(/\/v1$/, "");
     const better = withoutVersion === endpoint ? origin : withoutVersion;
     return `There is no Gyre at ${endpoint}: give the address without ${endpoint.slice(better.length)}, as --url ${shellWord(better)}`;
   }
-  if (code.startsWith("http_"))
-    return message.replace(` with ${status}`, "$&, and not like a Gyre node");
+  if (code.startsWith("http_")) return foreign + quote;
   if (code !== "namespace_not_found") return message;
   // Without a command, the advice after the colon is meant for HTTP clients.
   const [fact = ""] = message.split(":");

@@ -23,6 +23,8 @@ export class ControlServer implements Control {
   readonly #relays = new Map<string, Relay>();
   /** A port is used once, because a runtime may still have connections or cached responses for it. */
   readonly #usedPorts = new Set<number>();
+  /** Outages are too many for that, and leave nothing to cache. A path of its own gives each a health of its own. */
+  #outages = 0;
   readonly #server = createServer({ keepAliveTimeout: 0 }, (incoming, outgoing) => {
     if (incoming.method !== "POST") {
       outgoing.writeHead(200, { "content-type": "text/html" }).end("<title>Client suite</title>");
@@ -64,11 +66,13 @@ export class ControlServer implements Control {
 
   async openRelay(plan: RelayPlan): Promise<string> {
     const [port = 0] = await freePorts(1);
-    if (this.#usedPorts.has(port)) return await this.openRelay(plan);
-    this.#usedPorts.add(port);
-    const relay = new Relay(port, this.#cluster.node(plan.node ?? 0).url, plan);
+    const isOpen = [...this.#relays.values()].some((relay) => relay.port === port);
+    if (isOpen || this.#usedPorts.has(port)) return await this.openRelay(plan);
+    if (plan.outage === undefined) this.#usedPorts.add(port);
+    const path = plan.outage === undefined ? "" : `/outage-${++this.#outages}`;
+    const relay = new Relay(port, path, this.#cluster.node(plan.node ?? 0).url, plan);
     this.#relays.set(relay.url, relay);
-    if (!plan.isDown) await relay.listen();
+    if (plan.outage !== "a refused connection") await relay.listen();
     return relay.url;
   }
 
@@ -108,6 +112,8 @@ export class ControlServer implements Control {
 
   #urlOf(key: string, namespace = "default"): string {
     const { url } = this.#cluster.node(0);
-    return `${url}/v1/kv/${namespace}?key=${encodeURIComponent(key)}&consistency=all`;
+    // An atomic key is always current, and takes no level.
+    const level = namespace === "atomic" ? "" : "&consistency=all";
+    return `${url}/v1/kv/${namespace}?key=${encodeURIComponent(key)}${level}`;
   }
 }

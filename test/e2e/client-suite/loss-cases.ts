@@ -206,7 +206,7 @@ export const LOSS_CASES: Cases = {
   },
 
   "a refused connection is certain only on Node": async ({ key, relay, traits }) => {
-    const { gyre } = await relay({ isDown: true }, { retries: 0 });
+    const { gyre } = await relay({ outage: "a refused connection" }, { retries: 0 });
     const error = await errorOf(gyre.put(key, NEW));
     check(error instanceof GyreConnectionError, "the put fails", error);
     same(error.maybeSent, !traits.provesNotSent);
@@ -214,13 +214,22 @@ export const LOSS_CASES: Cases = {
 
   "a strict put fails over only if the runtime reports a refused connection": async (context) => {
     const { key, nodeUrl, relay, store, traits } = context;
-    const endpoints = [(await relay({ isDown: true })).url, nodeUrl];
+    const endpoints = [(await relay({ outage: "a refused connection" })).url, nodeUrl];
     const gyre = taggedClient({ endpoints, writeFailover: "strict" });
     const error = await errorOf(gyre.put(key, NEW));
     same(
       [error === undefined, (await store.read(key)).text],
       traits.hidesRefusal ? [false, ""] : [true, NEW],
     );
+  },
+
+  "a put that loses its response at a live node does not move on": async ({ key, relay }) => {
+    // A runtime may resend it on each connection that it has kept alive.
+    const first = await relay({ writes: ["lose-response", "lose-response", "lose-response"] });
+    const second = await relay({ node: 1 });
+    const error = await errorOf(taggedClient({ endpoints: [first.url, second.url] }).put(key, NEW));
+    check(error instanceof GyreConnectionError && error.maybeSent, "it is uncertain", error);
+    same(await second.exchanges(), []);
   },
 
   "a stored write is reported truthfully when the server then goes away": async (context) => {

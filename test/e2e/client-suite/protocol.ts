@@ -42,6 +42,18 @@ export type Fault =
   /** Neither forwards the request nor responds. */
   | "hang";
 
+/** How an endpoint fails every request. Wherever the outage allows it, a write still reaches the node. */
+export const OUTAGES = [
+  "a refused connection",
+  "a reset",
+  "a black hole",
+  "502",
+  "521",
+  "522",
+  "a proxy's HTML page",
+] as const;
+export type Outage = (typeof OUTAGES)[number];
+
 /** Whether a relay accepts connections again after it has broken the open ones. */
 export type Cut = "once" | "for-good";
 
@@ -59,8 +71,7 @@ export interface RelayPlan {
     readonly probability: number;
     readonly faults: readonly Fault[];
   };
-  /** Refuses connections from the start. */
-  readonly isDown?: boolean;
+  readonly outage?: Outage;
 }
 
 /** Identifies a call of fetch, so that the runtime's resends differ from the client's retries. Needs no CORS approval. */

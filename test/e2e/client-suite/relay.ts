@@ -12,6 +12,7 @@ import {
   type Exchange,
   type Fault,
   FETCH_ID_HEADER,
+  type Outage,
   type RelayPlan,
   RIVAL,
 } from "./protocol.ts";
@@ -21,11 +22,32 @@ const RESTART_MS = 15;
 /** A lost response takes up to this long, which gives competing writers time to replace the value. */
 const LOSS_DELAY_MS = 20;
 
+interface Page {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string;
+}
+
+const TEXT = { "content-type": "text/plain" };
+const CORS = { "access-control-allow-origin": "*" };
+/** Most proxies send their errors without CORS headers, so that a browser sees only a failed fetch. */
+const PAGES: Partial<Record<Outage, Page>> = {
+  502: { status: 502, headers: TEXT, body: "Bad Gateway" },
+  521: { status: 521, headers: { ...TEXT, ...CORS }, body: "error code: 521" },
+  522: { status: 522, headers: { ...TEXT, ...CORS }, body: "error code: 522" },
+  "a proxy's HTML page": {
+    status: 500,
+    headers: { "content-type": "text/html" },
+    body: "<!DOCTYPE html><title>Maintenance</title><h1>We will be back soon</h1>",
+  },
+};
+
 export class Relay {
   readonly url: string;
+  readonly port: number;
   readonly exchanges: Exchange[] = [];
   openResponses = 0;
-  readonly #port: number;
+  readonly #path: string;
   readonly #nodeUrl: string;
   readonly #plan: RelayPlan;
   readonly #scripted: { readonly reads: Fault[]; readonly writes: Fault[] };
@@ -38,9 +60,11 @@ export class Relay {
   #state: number;
   #isClosed = false;
 
-  constructor(port: number, nodeUrl: string, plan: RelayPlan) {
-    this.url = `http://127.0.0.1:${port}`;
-    this.#port = port;
+  /** `path` ends the relay's URL, and is not forwarded. */
+  constructor(port: number, path: string, nodeUrl: string, plan: RelayPlan) {
+    this.url = `http://127.0.0.1:${port}${path}`;
+    this.port = port;
+    this.#path = path;
     this.#nodeUrl = nodeUrl;
     this.#plan = plan;
     this.#scripted = { reads: [...(plan.reads ?? [])], writes: [...(plan.writes ?? [])] };
@@ -48,7 +72,7 @@ export class Relay {
   }
 
   async listen(): Promise<void> {
-    if (!this.#isClosed) await once(this.#server.listen(this.#port, "127.0.0.1"), "listening");
+    if (!this.#isClosed) await once(this.#server.listen(this.port, "127.0.0.1"), "listening");
   }
 
   close(): void {
@@ -70,6 +94,10 @@ export class Relay {
   async #handle(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     const exchange = this.#record(incoming);
     const { fault } = exchange;
+    const { outage } = this.#plan;
+    // A browser has usually cached the preflight from before the outage.
+    if (outage !== undefined && incoming.method !== "OPTIONS")
+      return await this.#fail(outage, incoming, outgoing);
     if (fault === "hang") return;
     if (fault === "lose-request") {
       await once(incoming, "end");
@@ -96,6 +124,15 @@ export class Relay {
     }
     await sleep(this.#random() * LOSS_DELAY_MS);
     this.#break(incoming.socket);
+  }
+
+  /** The node executes a write first, so that a client that repeats an add counts it twice. */
+  async #fail(outage: Outage, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+    if (incoming.method !== "GET" && outage !== "521")
+      await (await this.#forward(incoming, outgoing)).toArray();
+    const page = PAGES[outage];
+    if (page !== undefined) outgoing.writeHead(page.status, page.headers).end(page.body);
+    else if (outage === "a reset") incoming.socket.resetAndDestroy();
   }
 
   #record(incoming: IncomingMessage): Exchange {
@@ -126,7 +163,8 @@ export class Relay {
 
   #forward(incoming: IncomingMessage, outgoing: ServerResponse): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      const { method, url: path, headers } = incoming;
+      const { method, headers } = incoming;
+      const path = incoming.url?.slice(this.#path.length);
       const upstream = request(
         this.#nodeUrl,
         { method, path, headers, agent: this.#agent },

@@ -17,7 +17,7 @@ export interface Runner {
   close(): Promise<void>;
 }
 
-interface ClientRuntime {
+export interface ClientRuntime {
   readonly name: string;
   readonly traits: Traits;
   /** `bundlePath` is a script that defines `suite`. `pageUrl` has the origin that the nodes allow. */

@@ -95,7 +95,10 @@ export const STREAM_CASES: Cases = {
     const { key, nodeUrl, relay, store } = context;
     for (const size of [100_000, MIB]) {
       const bytes = bytesOf(size);
-      for (const plan of [{ isDown: true }, { writes: ["lose-request"] } as const]) {
+      for (const plan of [
+        { outage: "a refused connection" } as const,
+        { writes: ["lose-request"] } as const,
+      ]) {
         const each = `${key}${size}-${Object.keys(plan)}`;
         const gyre = taggedClient({ endpoints: [(await relay(plan)).url, nodeUrl] });
         const error = await errorOf(

@@ -1,6 +1,7 @@
 /** The entry point of the bundle that every runtime loads. */
 import { COALESCE_CASES } from "./coalesce-cases.ts";
 import { type Cases, contextOf } from "./context.ts";
+import { FAILOVER_CASES } from "./failover-cases.ts";
 import { FEATURE_CASES } from "./feature-cases.ts";
 import { KIND_CASES } from "./kind-cases.ts";
 import { LOSS_CASES } from "./loss-cases.ts";
@@ -15,6 +16,7 @@ export const CASES: Cases = {
   ...KIND_CASES,
   ...WATCH_CASES,
   ...COALESCE_CASES,
+  ...FAILOVER_CASES,
 };
 
 /** Shorter than the timeout of a test, so that the outcome of a case that hangs is not taken for that of the next. */

@@ -103,7 +103,7 @@ export const WATCH_CASES: Cases = {
     gyre,
   }) => {
     const namespace = "atomic";
-    const endpoints = [(await relay({ isDown: true })).url, nodeUrl];
+    const endpoints = [(await relay({ outage: "a refused connection" })).url, nodeUrl];
     const client = createClient({ endpoints, namespace, retries });
     const mirrors = await Promise.all([client.mirror(key), client.mirror(key)]);
     for (const total of ["1", "2"]) {
