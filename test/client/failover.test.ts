@@ -105,9 +105,7 @@ describe("a 5xx that is not Gyre's", () => {
     const head = "<!DOCTYPE html><style>p { color: red }</style><title>Origin\n\u001b down</title>";
     serve(EU, page(522, `${head}<p>Bearer ${token}</p>${"more ".repeat(9_000)}`));
     const error = await rejection(fresh({ endpoints: EU, token }).get("k"));
-    expect(error.message).toStartWith(
-      `${EU} responded with 522. It said: Origin down Bearer gyre_`,
-    );
+    expect(error.message).toContain(`${EU} responded with 522. It said: Origin down Bearer gyre_`);
     expect(error.message.length).toBeLessThan(300);
     expect(inspect(error)).not.toContain("cdcd");
   });

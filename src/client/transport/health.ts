@@ -1,6 +1,6 @@
 /**
- * What the clients of one isolate know about endpoints that have failed. A Worker makes a client for each request, which
- * would otherwise find every dead node anew. It is plain data, because there one request must not await another's
+ * What the clients of one isolate know about endpoints that have failed. A Worker makes a client for each request,
+ * which would otherwise find every dead node anew. It is plain data, because there one request must not await another's
  * promise.
  */
 import type { ClientWorld } from "../contract/http.ts";
