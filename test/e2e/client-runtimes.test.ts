@@ -7,7 +7,7 @@ import { ask, until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { SHARING_CASE } from "./client-suite/coalesce-cases.ts";
 import { ControlServer } from "./client-suite/control.ts";
-import { BLACK_HOLE_CASE } from "./client-suite/failover-cases.ts";
+import { BLACK_HOLE_CASE, CELLS } from "./client-suite/failover-cases.ts";
 import { NAMESPACES } from "./client-suite/protocol.ts";
 import { type ClientRuntime, RUNTIMES, type Runner } from "./client-suite/runtimes.ts";
 import { CASES } from "./client-suite/suite.ts";
@@ -86,9 +86,13 @@ for (const runtime of RUNTIMES) {
 }
 
 test(`on every runtime, ${BLACK_HOLE_CASE}`, async () => {
-  const failures = RUNTIMES.map(async (runtime) => {
-    const failure = await failureOf(runtime, BLACK_HOLE_CASE);
-    return failure === undefined ? [] : [`${runtime.name}: ${failure}`];
-  });
-  expect((await Promise.all(failures)).flat()).toEqual([]);
+  const runs: Promise<string[]>[] = [];
+  for (const runtime of RUNTIMES) {
+    const run = failureOf(runtime, BLACK_HOLE_CASE);
+    runs.push(run.then((failure) => (failure ? [`${runtime.name}: ${failure}`] : [])));
+    // Starting all at once could overload the healthy node.
+    const isWaiting = () => control.reachedRelays >= runs.length * CELLS || undefined;
+    await Promise.race([run, until(`the calls of ${runtime.name} to be under way`, isWaiting)]);
+  }
+  expect((await Promise.all(runs)).flat()).toEqual([]);
 });

@@ -48,6 +48,11 @@ export class ControlServer implements Control {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
+  /** How many of the open relays have had a request. */
+  get reachedRelays(): number {
+    return [...this.#relays.values()].filter(({ exchanges }) => exchanges.length > 0).length;
+  }
+
   closeRelays(): void {
     for (const relay of this.#relays.values()) relay.close();
     this.#relays.clear();

@@ -9,8 +9,11 @@ import { NAMESPACES, OUTAGES, type Outage, type Traits } from "./protocol.ts";
 
 /** The first call meets the outage, and the second must know of it. */
 const ROUNDS = ["first", "second"] as const;
-/** Long enough for a saturated machine. Some calls into a black hole take all of theirs, so they keep the default. */
-const TIMEOUT_MS = 40_000;
+/** Long enough for a saturated machine. Some calls into a black hole take all of it. */
+const TIMEOUT_MS = 20_000;
+
+/** Of one outage on one runtime. */
+export const CELLS = Object.keys(CALLS).length * 2;
 
 /** Whether the call that meets the outage must not be repeated, because it may have been executed. */
 function mayFail({ kind }: Call, outage: Outage, traits: Traits): boolean {
@@ -37,11 +40,7 @@ async function runCell(
 ): Promise<void> {
   const { nodeUrl, store, traits } = context;
   const broken = await context.relay({ node: 1, outage });
-  const options = {
-    ...call.options,
-    endpoints: [broken.url, nodeUrl],
-    ...(outage !== "a black hole" && { timeoutMs: TIMEOUT_MS }),
-  };
+  const options = { ...call.options, endpoints: [broken.url, nodeUrl], timeoutMs: TIMEOUT_MS };
   const client = createClient(options);
   const clients: Clients = {
     gyre: () => (isShared ? client : createClient(options)),
@@ -80,7 +79,7 @@ async function runCells(context: Context, outage: Outage): Promise<void> {
 
 const nameOf = (outage: Outage): string => `every call fails over from ${outage}`;
 
-/** It mostly waits for timeouts, so all runtimes run it at the same time. */
+/** It mostly waits for timeouts, so the runtimes overlap their runs of it. */
 export const BLACK_HOLE_CASE = nameOf("a black hole");
 
 export const FAILOVER_CASES: Cases = Object.fromEntries(
