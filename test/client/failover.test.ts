@@ -257,6 +257,16 @@ describe("the health of endpoints", () => {
     expect(sent).toEqual(["us POST", "eu probe", "us POST"]);
   });
 
+  test("leaves a refused add the time to return from a black hole", async () => {
+    serve(EU, silent(net));
+    serve(US, () => {
+      serve(US, node);
+      return refusal(503, "overloaded", {}, { "retry-after": "1" })();
+    });
+    await fresh().add("n");
+    expect(sent).toEqual(["us POST", "eu probe", "us POST"]);
+  });
+
   test("prefers a node that refuses requests to one that is down", async () => {
     serve(US, refusal(503, "overloaded"));
     await rejection(fresh({ retries: 0 }).get("k"));

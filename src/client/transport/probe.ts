@@ -69,14 +69,17 @@ export function confirmUnreachable(
   return unlessAborted(confirmed, signal);
 }
 
-/** For a write that has only endpoints left that were down. @throws GyreConnectionError if this one still is. */
+/**
+ * For a write that has only endpoints left that were down. Leaves it time to return to one that has refused it.
+ * @throws GyreConnectionError if this one is still down.
+ */
 export async function requireUp(
   prober: Prober,
   endpoint: string,
   leftMs: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const failure = await probe(prober, endpoint, leftMs, signal);
+  const failure = await probe(prober, endpoint, Math.min(leftMs / 2, CONFIRM_MS_MAX), signal);
   if (!(failure && isDown(failure))) return;
   const cause = failure instanceof GyreConnectionError ? failure.cause : failure;
   throw Object.assign(new GyreConnectionError(endpoint, { cause }), { maybeSent: false });

@@ -116,8 +116,7 @@ async function sendWithRetries(
   const { confirmAtomic, signal, urgent } = request;
   /** The Retry-After of each server tried, in ms; least recently tried first. */
   const tried = new Map<string, number>();
-  const leastBusy = (): readonly [string, number] =>
-    [...tried].reduce((a, b) => (b[1] < a[1] ? b : a));
+  const leastBusy = (): readonly [string, number] => leastBusyOf(tried, endpoints);
   const untried = (): string[] =>
     endpoints.order(isSafeToRepeat(request)).filter((each) => !tried.has(each));
   let attempts = 0;
@@ -200,6 +199,12 @@ async function sendWithRetries(
   }
 }
 
+/** A server that is down has asked for no pause, but one that has refused the request is the better bet. */
+function leastBusyOf(tried: Map<string, number>, endpoints: Endpoints): readonly [string, number] {
+  const up = [...tried].filter(([endpoint]) => !endpoints.isDown(endpoint));
+  return (up.length > 0 ? up : [...tried]).reduce((a, b) => (b[1] < a[1] ? b : a));
+}
+
 /** An add may turn out to be one to a counter. */
 function isSafeToRepeat({ repeatable, mayBeCounter }: Outgoing): boolean {
   return repeatable && !mayBeCounter;
@@ -213,13 +218,13 @@ async function attemptAt(
   leftMs: () => number,
 ): Promise<HttpResponse> {
   const { world, endpoints } = context;
-  const { endpoint, othersLeft } = attempt;
+  const { endpoint } = attempt;
   refuseKeyAddress(endpoint);
   endpoints.attempted(endpoint);
   // With one endpoint there is no better place for the write, so a probe would only delay it.
   const mustProbe =
     !isSafeToRepeat(request) && endpoints.isDown(endpoint) && endpoints.order(true).length > 1;
-  if (mustProbe) await requireUp(context, endpoint, leftMs() / (othersLeft + 1), request.signal);
+  if (mustProbe) await requireUp(context, endpoint, leftMs(), request.signal);
   const response = await context.send(
     world,
     request,
