@@ -68,7 +68,13 @@ test("with a cut link, either end can be stopped, and the third node only after 
   });
   expect([(await run(idOf(1))).code, (await run("10.0.0.3")).code]).toEqual([0, 0]);
   cluster.clock.after(10_000, () => cluster.cut.clear());
-  expect(await run("--wait")).toEqual(ended(0, `waiting: ${obstacle}\nNode ${idOf(0)}`));
+  const { code, text } = await run("--wait");
+  // A repaired link is unconfirmed until its large probe has passed, and a poll may fall in between.
+  const confirming = `waiting: Member ${idOf(1)} has no response yet from ${idOf(2)} (http://127.0.0.1:3)\n`;
+  expect({ code, text: text.replace(confirming, "") }).toEqual({
+    code: 0,
+    text: `waiting: ${obstacle}\nNode ${idOf(0)} (http://127.0.0.1:1) can be stopped now\n`,
+  });
 });
 
 test("while a member is down, only that one can be stopped", async () => {
