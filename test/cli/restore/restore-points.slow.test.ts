@@ -246,6 +246,8 @@ test("a point with gaps is no parent, no success, and restored only by its id", 
   await succeeds(schedule, ...BACKUP, "--allow-gaps", "--every", "15m");
   expect(schedule.errText()).toContain("warning: the restore point is incomplete");
   source.away.clear();
+  // On a slow machine the nodes have by now declared each other down.
+  while (!(await source.fetch(`/v1/kv/default/k${ALL}`)).ok) await pause(20);
   expect(await json(source, s3, "backup", "--cluster", PLACE)).toMatchObject({
     parent: first.id,
     keys: 1,
