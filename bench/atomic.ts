@@ -12,7 +12,7 @@
  *   alternate with them on the same nodes. etcd's comparison always holds.
  */
 import process from "node:process";
-import { CliError } from "../src/cli/kit/errors.ts";
+import { CliError } from "../src/program/platform/errors.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import type { LoadOptions } from "./load.ts";
 import { etcd, findProgram, gyre } from "./peers-stores.ts";

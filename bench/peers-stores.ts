@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import { delimiter, join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
-import { CliError } from "../src/cli/kit/errors.ts";
+import { CliError } from "../src/program/platform/errors.ts";
 import { takeReleased } from "../test/harness/released-program.ts";
 import { NATS_BUCKET, openWire, type WireName } from "../test/support/wires.ts";
 import { type Runtime, Server, type Workspace } from "./servers.ts";

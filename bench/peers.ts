@@ -20,7 +20,7 @@
  * Debian has the other stores as `etcd-server` and `nats-server`. With all stores, a run takes ten minutes.
  */
 import process from "node:process";
-import { CliError } from "../src/cli/kit/errors.ts";
+import { CliError } from "../src/program/platform/errors.ts";
 import { RELEASE_0_1 } from "../test/harness/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";

@@ -1,11 +1,12 @@
 /** The package's main export: a cluster member inside an application. It installs no process-wide handlers. */
-import { checkSuspiciousPath, clusterDirectoryWarnings } from "../src/cli/kit/paths.ts";
+
 import { createClient } from "../src/client/client.ts";
 import { withInherited } from "../src/client/encoding/inherited.ts";
 import type { ServeConfig } from "../src/config/config.ts";
 import { nameOptions, resolveEmbeddedConfig } from "../src/config/embedded-config.ts";
 import { LockedError } from "../src/env/files.ts";
 import type { Logger } from "../src/env/logger.ts";
+import { checkSuspiciousPath, clusterDirectoryWarnings } from "../src/program/platform/paths.ts";
 import { cliFiles } from "./cli/platform-files.ts";
 import { Life } from "./embedded/life.ts";
 import type { EmbeddedNode, NodeLogger, NodeOptions } from "./embedded/options.ts";

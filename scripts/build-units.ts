@@ -16,6 +16,6 @@ const entries = FILES.map((name) => {
   return `  "${name}": \`${text.replaceAll(/[\\`]|\$(?=\{)/g, "\\$&")}\`,\n`;
 });
 writeFileSync(
-  join(ROOT, "src/cli/setup/units.ts"),
+  join(ROOT, "src/setup/units.ts"),
   `/** Generated from deploy/ by \`npm run build:units\`. Do not edit. */\nexport const UNITS = {\n${entries.join("")}};\n`,
 );

@@ -31,12 +31,16 @@ const SLOW_ONLY_ON_BUN = [`test/*${SLOW}`, `test/!(released|runtime|storage)/**/
 const COVERAGE = ["--coverage", "--coverage-reporter=lcov", `--coverage-dir=${REPORTS}`];
 /** The other folders that use platform APIs. The rest runs on Deno only with `npm run test:deno`. */
 const PLATFORM_TESTS = [
+  "test/backup/",
   "test/cli/",
   "test/client/",
   "test/dashboard/",
   "test/http/",
+  "test/import/",
+  "test/program/",
   "test/released/",
   "test/service/",
+  "test/setup/",
   "test/storage/",
 ];
 const QUICK_E2E = ["test/e2e/dev.test.ts"];

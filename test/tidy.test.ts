@@ -126,21 +126,30 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     "app/usage": ["app/model", "app/kit", "app/tokens"],
     app: ["app/model", "app/kit", "app/keys", "app/cluster", "app/tokens", "app/usage"],
   },
+  "src/program": { platform: [], text: ["platform"], remote: ["platform", "text"] },
+  "src/backup": {
+    repository: [],
+    cluster: [],
+    points: ["repository", "cluster"],
+    restore: ["repository", "cluster", "points"],
+  },
+  "src/import": {
+    formats: [],
+    sources: ["formats"],
+    load: ["formats", "sources"],
+    export: ["formats"],
+  },
+  "src/setup": {},
   "src/cli": {
     kit: [],
-    bulk: ["kit"],
-    keys: ["kit", "bulk"],
-    sources: ["kit", "bulk"],
-    import: ["kit", "bulk", "sources"],
-    rebalance: ["kit", "bulk"],
+    keys: ["kit"],
+    import: ["kit"],
+    backup: ["kit"],
+    rebalance: ["kit"],
     nodes: ["kit", "rebalance"],
     doctor: ["kit", "rebalance"],
-    operate: ["kit", "bulk"],
-    repository: ["kit"],
-    backup: ["kit", "bulk", "operate", "repository"],
-    restore: ["kit", "bulk", "repository", "backup"],
+    operate: ["kit"],
     bench: ["kit", "operate"],
-    setup: ["kit"],
     help: ["kit"],
   },
 };
@@ -286,7 +295,7 @@ describe("source", () => {
 
   test("no power below runtimes/ except of literals: rounding differs between runtimes", () => {
     const deterministic = SOURCES.filter(
-      (path) => !/^src\/(?:client|adapters|cli|dashboard)\//.test(path),
+      (path) => !/^src\/(?:client|adapters|program|backup|import|setup|cli|dashboard)\//.test(path),
     );
     const powers = (path: string) => strippedCode(path).replaceAll(/\b\d+\*\*\d+/g, "");
     expect(deterministic.filter((path) => powers(path).includes("**"))).toEqual([]);

@@ -1,7 +1,7 @@
 /** Collects findings, and prints them as one Markdown table with a column per store. */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
-import { CliError } from "../../src/cli/kit/errors.ts";
+import { CliError } from "../../src/program/platform/errors.ts";
 import { exitCodeOf } from "../../test/support/goals.ts";
 import { Processors } from "../../test/support/processors.ts";
 import { ms } from "../table.ts";

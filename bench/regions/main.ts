@@ -15,7 +15,7 @@
  */
 import { randomBytes } from "node:crypto";
 import process from "node:process";
-import { CliError } from "../../src/cli/kit/errors.ts";
+import { CliError } from "../../src/program/platform/errors.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { BATCH_ITEMS, VALUE } from "../bulk/batches.ts";
 import { findProgram } from "../peers-stores.ts";

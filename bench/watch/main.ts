@@ -15,8 +15,8 @@
  * - `mirror`: the mean time of a read from a mirror of 1,000 keys, relative to the median `client.get`.
  */
 import process from "node:process";
-import { CliError } from "../../src/cli/kit/errors.ts";
 import { createClient } from "../../src/client/client.ts";
+import { CliError } from "../../src/program/platform/errors.ts";
 import { RELEASE_0_2, takeReleased } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { VALUE } from "../bulk/batches.ts";

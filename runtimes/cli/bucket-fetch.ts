@@ -8,8 +8,8 @@ import { isIP } from "node:net";
 import { unescape as percentDecoded } from "node:querystring";
 import type { Duplex } from "node:stream";
 import { connect as connectTls } from "node:tls";
-import { isTransient } from "../../src/cli/kit/backoff.ts";
-import { BucketFetchError, type BucketRequest } from "../../src/cli/kit/bucket-fetch.ts";
+import { BucketFetchError, type BucketRequest } from "../../src/program/platform/bucket-fetch.ts";
+import { isTransient } from "../../src/program/remote/backoff.ts";
 import { wholeResponse } from "./whole-response.ts";
 
 /** A healthy request ends by itself before a stop is noticed. */

@@ -1,5 +1,5 @@
-import type { Platform } from "../../src/cli/kit/platform.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
+import type { Platform } from "../../src/program/platform/platform.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { createSystemHasher } from "../system/system-hasher.ts";

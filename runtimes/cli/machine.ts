@@ -21,7 +21,12 @@ import { isIP } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { dirname } from "node:path";
 import process from "node:process";
-import type { FileEntry, InstalledFile, Machine, Permissions } from "../../src/cli/kit/machine.ts";
+import type {
+  FileEntry,
+  InstalledFile,
+  Machine,
+  Permissions,
+} from "../../src/program/platform/machine.ts";
 import { syncDirectoryIfPossible } from "../system/make-directory.ts";
 import { dateFault, firstToExpire } from "../tls/certificate-chain.ts";
 import { checkKeyPair, readKeyPair, urlNamedBy } from "../tls/https-credentials.ts";

@@ -1,6 +1,6 @@
 /** Deno's `process.stdout` blocks the event loop while its pipe is full, so no signal handler could run. */
 import { Buffer } from "node:buffer";
-import type { Output } from "../../src/cli/kit/platform.ts";
+import type { Output } from "../../src/program/platform/platform.ts";
 
 interface DenoApi {
   /** Writes on another thread, and resolves with the number of bytes written. */

@@ -4,7 +4,7 @@ import { openAsBlob, read } from "node:fs";
 import { open, readdir, readFile, rename, rm, rmdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
-import type { CliFiles, FileWriter, Sha256 } from "../../src/cli/kit/platform.ts";
+import type { CliFiles, FileWriter, Sha256 } from "../../src/program/platform/platform.ts";
 import { destinationFault } from "../system/destination-fault.ts";
 import { FileSyncs } from "../system/file-syncs.ts";
 import { makeDirectoryAsync, syncDirectoryIfPossible } from "../system/make-directory.ts";

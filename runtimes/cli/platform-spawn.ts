@@ -5,9 +5,9 @@ import { closeSync, existsSync, openSync } from "node:fs";
 import { delimiter, join, relative } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { shellLine } from "../../src/cli/kit/command-line.ts";
-import type { StoredProgram } from "../../src/cli/kit/machine.ts";
-import type { ChildNode, RuntimeName, SpawnOptions } from "../../src/cli/kit/platform.ts";
+import type { StoredProgram } from "../../src/program/platform/machine.ts";
+import type { ChildNode, RuntimeName, SpawnOptions } from "../../src/program/platform/platform.ts";
+import { shellLine } from "../../src/program/remote/command-line.ts";
 import { NODE_FLAGS } from "./node-flags.ts";
 
 /** How the running program was started: from files, or as a single executable. */

@@ -1,4 +1,4 @@
-import type { ProgressBar } from "../../src/cli/kit/platform.ts";
+import type { ProgressBar } from "../../src/program/platform/platform.ts";
 
 const BAR_COLUMNS = 24;
 /** Returns to the first column and clears the line. */

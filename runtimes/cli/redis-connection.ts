@@ -3,13 +3,13 @@ import { Buffer } from "node:buffer";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import process from "node:process";
-import { CliError, usageError } from "../../src/cli/kit/errors.ts";
+import { hasPassphrase } from "../../src/config/pem.ts";
+import { CliError, usageError } from "../../src/program/platform/errors.ts";
 import type {
   ClientCertificate,
   RedisConnection,
   RedisServer,
-} from "../../src/cli/kit/source-access.ts";
-import { hasPassphrase } from "../../src/config/pem.ts";
+} from "../../src/program/platform/source-access.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 /** The longest wait for the next byte of a reply. */

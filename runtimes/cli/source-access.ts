@@ -3,13 +3,13 @@ import { constants, existsSync } from "node:fs";
 import { copyFile, mkdtemp, open, readdir, readFile, realpath, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
+import type { SqliteDatabase, SqliteDriver } from "../../src/env/sqlite.ts";
 import type {
   FolderEntry,
   PathFacts,
   SourceAccess,
   SqliteSnapshot,
-} from "../../src/cli/kit/source-access.ts";
-import type { SqliteDatabase, SqliteDriver } from "../../src/env/sqlite.ts";
+} from "../../src/program/platform/source-access.ts";
 import { named } from "./platform-files.ts";
 
 const SQLITE_MAGIC = "SQLite format 3\0";

@@ -1,8 +1,8 @@
 /** `fetch` with further certificate authorities, for which each runtime has its own way. */
 import { X509Certificate } from "node:crypto";
 import process from "node:process";
-import type { Fetches } from "../../src/cli/kit/platform.ts";
 import { certificatesIn } from "../../src/config/pem.ts";
+import type { Fetches } from "../../src/program/platform/platform.ts";
 import { fetchPatiently } from "./patient-fetch.ts";
 
 /** Both functions are missing before Node 22.19. */

@@ -2,8 +2,8 @@
 import { constants, fstatSync, openSync, writeSync } from "node:fs";
 import { Socket } from "node:net";
 import process from "node:process";
-import { terminalName } from "../../src/cli/kit/output.ts";
 import type { Logger, LostLines } from "../../src/env/logger.ts";
+import { terminalName } from "../../src/program/text/output.ts";
 import { withPriority } from "./journal.ts";
 import { LogBuffer } from "./log-buffer.ts";
 import { systemClock } from "./system-clock.ts";

@@ -2,7 +2,7 @@
 import { loadAll } from "../../src/cli/catalog.ts";
 import { type ArgDef, operandName } from "../../src/cli/kit/arguments.ts";
 import type { Command } from "../../src/cli/kit/command.ts";
-import type { Platform } from "../../src/cli/kit/platform.ts";
+import type { Platform } from "../../src/program/platform/platform.ts";
 import { code, link, page, prose, table } from "./markdown.ts";
 
 /** An operand or a flag, as Markdown. */

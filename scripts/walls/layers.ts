@@ -45,6 +45,21 @@ export function layers(): Plant[] {
       "src/client/planted-adapter.ts",
       "../adapters/planted-host.ts",
     ),
+    ...["program", "backup", "import", "setup"].map((layer) =>
+      upward(`${layer} imports the CLI`, `src/${layer}/planted-cli.ts`, "../cli/kit/arguments.ts"),
+    ),
+    upward("program imports setup", "src/program/planted-upward.ts", "../setup/paths.ts"),
+    upward(
+      "backup imports its sibling",
+      "src/backup/planted-sibling.ts",
+      "../import/formats/bulk-fields.ts",
+    ),
+    upward("import imports its sibling", "src/import/planted-sibling.ts", "../setup/paths.ts"),
+    upward(
+      "setup imports its sibling",
+      "src/setup/planted-sibling.ts",
+      "../import/formats/bulk-fields.ts",
+    ),
     upward("a source imports a test", "src/env/planted-test.ts", "../../test/planted-cycle-a.ts"),
   ];
 }
@@ -110,6 +125,12 @@ export function skips(): Plant[] {
     ),
     skip("an adapter skips to core", "src/adapters/planted-core.ts", "../core/base/ids.ts"),
     skip("an adapter imports a package", "src/adapters/planted-host.ts", "hono"),
+    skip(
+      "backup skips to storage",
+      "src/backup/planted-skip.ts",
+      "../storage/contract/record-store.ts",
+    ),
+    skip("runtimes import a command", "runtimes/planted-command.ts", "../src/cli/keys/get.ts"),
     skip("runtimes skip to core", "runtimes/planted-skip.ts", "../src/core/base/ids.ts"),
     skip(
       "runtimes/system skips to core",

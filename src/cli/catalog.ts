@@ -1,7 +1,8 @@
 /** All commands by name. Each is loaded on demand, so that `get` does not wait for the code of `serve`. */
+
+import { usageError } from "../program/platform/errors.ts";
+import type { Platform } from "../program/platform/platform.ts";
 import type { Command, Group } from "./kit/command.ts";
-import { usageError } from "./kit/errors.ts";
-import type { Platform } from "./kit/platform.ts";
 import { didYouMean } from "./kit/suggest.ts";
 
 /**
@@ -49,7 +50,7 @@ const TOKEN: Table<CommandEntry> = {
 
 const CATALOG: Table<CommandEntry | GroupEntry> = {
   serve: async () => (await import("./nodes/serve.ts")).serveCommand,
-  setup: async () => (await import("./setup/setup.ts")).setupCommand,
+  setup: async () => (await import("./nodes/setup.ts")).setupCommand,
   dev: async () => (await import("./nodes/dev.ts")).devCommand,
   get: async () => (await import("./keys/get.ts")).getCommand,
   "put|set": async () => (await import("./keys/put.ts")).putCommand,
@@ -70,11 +71,11 @@ const CATALOG: Table<CommandEntry | GroupEntry> = {
   },
   "token|tokens": { description: "Create, list and revoke access tokens", commands: TOKEN },
   import: async () => (await import("./import/import.ts")).importCommand,
-  export: async () => (await import("./bulk/export.ts")).exportCommand,
+  export: async () => (await import("./import/export.ts")).exportCommand,
   bench: async () => (await import("./bench/bench.ts")).benchCommand,
   verify: async (platform) => (await import("./backup/verify.ts")).verifyCommand(platform),
   backup: async (platform) => (await import("./backup/backup.ts")).backupCommand(platform),
-  restore: async (platform) => (await import("./restore/restore.ts")).restoreCommand(platform),
+  restore: async (platform) => (await import("./backup/restore.ts")).restoreCommand(platform),
   prune: async (platform) => (await import("./backup/prune.ts")).pruneCommand(platform),
   completions: async (platform) => {
     const { completionsCommand } = await import("./help/completions.ts");

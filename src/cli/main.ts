@@ -1,12 +1,11 @@
 /** The `gyre` program: finds and runs a command, and turns its errors into a message and an exit code. */
 import { hideTokens } from "../core/access/access-token.ts";
+import { CliError, EXIT, type ExitCode } from "../program/platform/errors.ts";
+import type { Platform } from "../program/platform/platform.ts";
+import { explainClientError, missesDefaultNode } from "../program/remote/client-errors.ts";
 import { findCall, loadAll } from "./catalog.ts";
 import { commandHelp, groupHelp, overview } from "./help/help.ts";
-import { explainClientError, missesDefaultNode } from "./kit/client-errors.ts";
-import { ignoringClosedPipe, isClosedPipe } from "./kit/closed-pipe.ts";
-import { CliError, EXIT, type ExitCode } from "./kit/errors.ts";
-import type { Platform } from "./kit/platform.ts";
-import { guardTerminal } from "./kit/terminal.ts";
+import { guardTerminal, ignoringClosedPipe, isClosedPipe } from "./kit/guarded-output.ts";
 import { devHint } from "./nodes/dev-registry.ts";
 
 const HELP: ReadonlySet<string> = new Set(["help", "--help", "-h"]);

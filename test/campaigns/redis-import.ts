@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { parseCount } from "../../src/cli/kit/connection.ts";
+import { parseCount } from "../../src/program/remote/connection.ts";
 import { DevCluster, freeDevPort, gyreCommand } from "../harness/dev-cluster.ts";
 import { differences } from "../harness/imported-values.ts";
 import { fillRedis, REDIS_PASSWORD, startRedis } from "../harness/redis-server.ts";

@@ -1,6 +1,6 @@
 /** A command that an error suggests must be safe to paste. test/cli/doctor has those of `gyre doctor`. */
 import { beforeEach, expect, test } from "bun:test";
-import { STATE_FILE } from "../../src/cli/backup/backup-files.ts";
+import { STATE_FILE } from "../../src/backup/cluster/backup-files.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../support/cli-platform.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../support/http-world.ts";
 

@@ -421,7 +421,7 @@ describe("data commands", () => {
   });
 
   test("a node of a restored backup shows how often it was started, not its incarnation", async () => {
-    const { bootsText } = await import("../../src/cli/kit/output.ts");
+    const { bootsText } = await import("../../src/program/text/output.ts");
     expect([1, 65_535, 65_537, 65_540].map(bootsText)).toEqual([
       "1",
       "65535",

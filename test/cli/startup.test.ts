@@ -28,6 +28,7 @@ test("the program starts without the code of any command, and without the node's
   expect(
     loaded.filter((path) => /^(?:node|config|config-options|data-tools)\.ts$/.test(path)),
   ).toEqual([]);
+  expect(loaded.filter((path) => /^(?:backup|import|setup)\//.test(path))).toEqual([]);
   const packages = loaded.filter((path) =>
     /^import (?!type )[^;]*from "(?!\.)/m.test(readFileSync(new URL(`../${path}`, ENTRY), "utf8")),
   );

@@ -1,6 +1,6 @@
 /** Output on a terminal. Pipes and files get the raw bytes. */
 import { beforeEach, describe, expect, test } from "bun:test";
-import { guardTerminal } from "../../src/cli/kit/terminal.ts";
+import { guardTerminal } from "../../src/cli/kit/guarded-output.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../support/cli-platform.ts";
 import { createHttpWorld, ORIGIN } from "../support/http-world.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { readClientCertificate } from "../../src/cli/sources/source-secret.ts";
 import { certificatesIn, hasPassphrase, isTruncated, privateKeyIn } from "../../src/config/pem.ts";
+import { readClientCertificate } from "../../src/import/sources/source-secret.ts";
 import { createFakePlatform } from "../support/cli-platform.ts";
 import { PEM_LAYOUTS } from "../support/pem-layouts.ts";
 

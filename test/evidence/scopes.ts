@@ -29,17 +29,14 @@ const FORMATS = [
   "src/storage/tables/",
   "src/storage/directory/",
 ];
-const BACKUPS = [
-  "src/replication/backup/",
-  "src/cli/backup/",
-  "src/cli/repository/",
-  "src/cli/restore/",
-];
+const BACKUPS = ["src/replication/backup/", "src/backup/", "src/cli/backup/"];
+const COMMANDS = ["src/cli/", "src/backup/", "src/import/", "src/setup/", "src/program/"];
 const API = ["src/http/", "src/service/", "src/client/", "src/adapters/", "runtimes/http-server/"];
 const INSTALLATION = [
   "deploy/",
   "src/config/",
-  "src/cli/setup/",
+  "src/setup/",
+  "src/cli/nodes/setup.ts",
   "runtimes/cli/",
   "runtimes/startup/",
 ];
@@ -72,7 +69,7 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
     inputs: ["test/*.ts", "test/!(e2e)/**/*.test.ts", "test/{golden,released}/**", "deploy/**"],
   },
   "e2e-on-disk": {
-    covers: [...STORAGE, "runtimes/", "src/cli/", "deploy/"],
+    covers: [...STORAGE, "runtimes/", ...COMMANDS, "deploy/"],
     inputs: ["test/e2e/**", "deploy/**"],
   },
   conformance: { covers: API, inputs: CONFORMANCE },
@@ -90,7 +87,7 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   churn: { covers: [...REPLICATION, ...STORAGE] },
   backup: { covers: BACKUPS },
   "partition-keys": { covers: REPLICATION },
-  import: { covers: ["src/cli/import/", "src/cli/sources/", "src/cli/bulk/"] },
+  import: { covers: ["src/import/", "src/cli/import/", "src/program/remote/"] },
   packages: { covers: REPLICATION, sample: "once" },
   "chaos-node": { covers: REPLICATION, sample: "mixed" },
   "chaos-bun": { covers: REPLICATION, sample: "mixed" },

@@ -171,7 +171,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     target: "csv",
     name: "a row with an empty value is dropped",
-    file: "src/cli/sources/csv-rows.ts",
+    file: "src/import/sources/csv-rows.ts",
     find: "if (cells.some(",
     replace: "if (cells.every(",
     symptom: DIFFERS,
@@ -179,7 +179,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     target: "json-map",
     name: "a truncated map is accepted",
-    file: "src/cli/sources/json-map.ts",
+    file: "src/import/sources/json-map.ts",
     find: 'this.#state !== "after"',
     replace: "false",
     symptom: /SyntaxError/,
@@ -187,7 +187,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     target: "json-items",
     name: "an item is read twice",
-    file: "src/cli/bulk/bulk-read.ts",
+    file: "src/import/formats/bulk-read.ts",
     find: "this.isInside = false;",
     replace: "this.isInside = false; if (i % 2) yield { text, line: 1, index: 0 };",
     symptom: DIFFERS,
@@ -195,7 +195,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     target: "deno-key",
     name: "a slash in a part is not escaped",
-    file: "src/cli/sources/deno-key.ts",
+    file: "src/import/sources/deno-key.ts",
     find: '"/": "%2F", ',
     replace: "",
     symptom: DIFFERS,
@@ -203,7 +203,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     target: "deno-value",
     name: "a negative integer is off by one",
-    file: "src/cli/sources/v8-json.ts",
+    file: "src/import/sources/v8-json.ts",
     find: "-(zigzag + 1) / 2",
     replace: "-(zigzag - 1) / 2",
     symptom: DIFFERS,

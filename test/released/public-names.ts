@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { loadAll } from "../../src/cli/catalog.ts";
 import type { Command } from "../../src/cli/kit/command.ts";
-import type { Platform } from "../../src/cli/kit/platform.ts";
+import type { Platform } from "../../src/program/platform/platform.ts";
 import { gyreCommand } from "../harness/dev-cluster.ts";
 import { RELEASES } from "../harness/released-program.ts";
 import { namesOfCluster } from "./cluster-names.ts";

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer as createTlsServer } from "node:tls";
 import { fetchBucket } from "../../runtimes/cli/bucket-fetch.ts";
-import type { BucketRequest } from "../../src/cli/kit/bucket-fetch.ts";
+import type { BucketRequest } from "../../src/program/platform/bucket-fetch.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-bucket-fetch-"));

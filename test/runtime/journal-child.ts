@@ -4,7 +4,7 @@ import { createPlatform } from "../../runtimes/cli/platform.ts";
 import { describeProgram } from "../../runtimes/cli/platform-spawn.ts";
 import { runProgram } from "../../runtimes/cli/run-program.ts";
 import { createStderrLogger } from "../../runtimes/system/stderr-logger.ts";
-import type { Platform } from "../../src/cli/kit/platform.ts";
+import type { Platform } from "../../src/program/platform/platform.ts";
 
 const logger = createStderrLogger("debug", "json");
 for (const level of ["debug", "info", "warn", "error"] as const)

@@ -1,6 +1,6 @@
 /** A machine for `gyre setup` in memory. Its files are those of a fake platform, and its node is a list of answers. */
 import { expect } from "bun:test";
-import type { InstalledFile, Machine } from "../../src/cli/kit/machine.ts";
+import type { InstalledFile, Machine } from "../../src/program/platform/machine.ts";
 import { connectionRefused, createFakePlatform } from "./cli-platform.ts";
 
 type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };

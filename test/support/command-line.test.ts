@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { CliError } from "../../src/cli/kit/errors.ts";
+import { CliError } from "../../src/program/platform/errors.ts";
 import { parseCommandLine, usageOf } from "./command-line.ts";
 
 const LINE = {

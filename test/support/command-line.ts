@@ -5,7 +5,7 @@
 import process from "node:process";
 import { defineCommand, renderUsage } from "citty";
 import { parseArguments } from "../../src/cli/kit/arguments.ts";
-import { CliError, EXIT, usageError } from "../../src/cli/kit/errors.ts";
+import { CliError, EXIT, usageError } from "../../src/program/platform/errors.ts";
 
 interface Described {
   readonly description: string;

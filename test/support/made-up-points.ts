@@ -1,7 +1,7 @@
 /** A repository with points at chosen times, for tests that need no cluster. Their parts hold no entries. */
 
-import { newPointId, type Point } from "../../src/cli/repository/point.ts";
-import { Repository } from "../../src/cli/repository/repository.ts";
+import { newPointId, type Point } from "../../src/backup/repository/point.ts";
+import { Repository } from "../../src/backup/repository/repository.ts";
 import { utf8Encode } from "../../src/core/base/bytes.ts";
 import { createFakePlatform, type FakePlatform } from "./cli-platform.ts";
 import { FakeS3 } from "./fake-s3.ts";

@@ -1,25 +1,43 @@
+import { backupCluster } from "../../backup/cluster/backup-cluster.ts";
+import { hasFile } from "../../backup/cluster/backup-files.ts";
+import { describeBackup, summaryOf } from "../../backup/cluster/verify-backup.ts";
+import { backupRunningNode, backupStoppedNode } from "../../backup/node-backup.ts";
+import { backupPoints } from "../../backup/points/backup-points.ts";
+import { REPOSITORY_FILE } from "../../backup/repository/point.ts";
+import { isS3 } from "../../backup/repository/s3-address.ts";
 import { BACKUP_INTERVAL_MAX_MS } from "../../core/base/backup-age.ts";
-import { backupData, type Manifest } from "../../offline/data-tools.ts";
+import type { Manifest } from "../../offline/data-tools.ts";
+import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
+import {
+  checkDestination,
+  checkPath,
+  refuseClusterDirectory,
+} from "../../program/platform/paths.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { parseDuration } from "../../program/text/duration.ts";
+import { counted, humanBytes, printJson } from "../../program/text/output.ts";
 import { booleanFlag, type ParsedArgs, refuseFlags, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
-import { type ConnectionFlags, connect, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
-import { parseDuration } from "../kit/duration.ts";
-import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
-import { counted, humanBytes, printJson } from "../kit/output.ts";
-import { checkDestination, checkPath, refuseClusterDirectory } from "../kit/paths.ts";
-import type { Platform } from "../kit/platform.ts";
-import { REPOSITORY_FILE } from "../repository/point.ts";
-import { isS3 } from "../repository/s3-address.ts";
-import { backupCluster } from "./backup-cluster.ts";
-import { hasFile } from "./backup-files.ts";
-import { backupPoints, POINT_ARGS } from "./backup-points.ts";
-import { SESSION_ARGS } from "./backup-session.ts";
+import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
+import { SESSION_ARGS } from "./backup-flags.ts";
 import { holdingsNote } from "./holdings-note.ts";
 import { listPoints } from "./list-points.ts";
-import { yieldingProgress } from "./verify.ts";
 
-/** The response comes only when the backup is complete, which takes a while for a large database. */
-const ONLINE_TIMEOUT_DEFAULT_MS = 3_600_000;
+const POINT_ARGS = {
+  incremental: booleanFlag(
+    "With --cluster: keep a repository of restore points there, and add one",
+  ),
+  full: booleanFlag("Add a full restore point, which needs no earlier one"),
+  every: valueFlag("TIME", "Keep running, and add a restore point this often, as in 15m"),
+  keep: valueFlag(
+    "TIME",
+    "Delete the restore points that no time within this period needs, as in 30d",
+  ),
+  "encrypt-to": valueFlag(
+    "KEYS",
+    "Encrypt restore points to these public age keys, separated by commas",
+  ),
+} as const;
 
 const ARGS = {
   cluster: valueFlag(
@@ -104,7 +122,10 @@ async function backupAll(platform: Platform, place: string, args: Flags): Promis
   if (await hasFile(platform, place, REPOSITORY_FILE)) {
     throw usageError(`${place} is a repository of restore points. To add one, give --incremental`);
   }
-  return await backupCluster(platform, place, args, intervalMs);
+  const manifest = await backupCluster(platform, place, args, intervalMs);
+  if (args.json === true) await printJson(platform, summaryOf(place, manifest));
+  else await platform.stdout.write(describeBackup(place, manifest));
+  return EXIT.done;
 }
 
 async function backupNode(platform: Platform, args: Flags): Promise<ExitCode> {
@@ -130,47 +151,12 @@ async function backupNode(platform: Platform, args: Flags): Promise<ExitCode> {
     data !== undefined && to !== undefined
       ? {
           path: to,
-          manifest: await offline(platform, data, to, withSecret, args.json === true),
+          manifest: await backupStoppedNode(platform, data, to, withSecret, args.json === true),
         }
-      : await online(platform, args);
+      : await backupRunningNode(platform, args);
   if (args.json === true) await printJson(platform, { path: made.path, ...made.manifest });
   else await platform.stdout.write(render(made.path, made.manifest));
   return EXIT.done;
-}
-
-async function offline(
-  platform: Platform,
-  data: string,
-  target: string,
-  withSecret: boolean,
-  isQuiet: boolean,
-): Promise<Manifest> {
-  const world = await platform.openDataWorld();
-  const progress = yieldingProgress(platform, "backup", isQuiet);
-  const manifest = await backupData(world, { data, target, withSecret }, progress.onProgress);
-  await progress.end();
-  return manifest;
-}
-
-async function online(
-  platform: Platform,
-  flags: ConnectionFlags,
-): Promise<{ readonly path: string; readonly manifest: Manifest }> {
-  const timeoutMs = flags["timeout-ms"] ?? String(ONLINE_TIMEOUT_DEFAULT_MS);
-  // Never retry: the first attempt may still be running.
-  const client = await connect(
-    platform,
-    { ...flags, "timeout-ms": timeoutMs },
-    { retries: 0, isPatient: true },
-  );
-  const response = await client.send({
-    method: "POST",
-    target: "/v1/backups",
-    repeatable: false,
-    accept: [201],
-  });
-  const { path, ...manifest } = jsonOf<Manifest & { readonly path: string }>(response);
-  return { path, manifest };
 }
 
 function render(path: string, manifest: Manifest): string {

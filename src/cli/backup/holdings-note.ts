@@ -1,5 +1,5 @@
 import type { Manifest } from "../../offline/data-tools.ts";
-import { counted } from "../kit/output.ts";
+import { counted } from "../../program/text/output.ts";
 
 /** Says which shards a node's backup holds. Empty for a node that had not joined, or whose version does not tell. */
 export function holdingsNote({ holdings }: Manifest): string {

@@ -1,37 +1,23 @@
+import { isClusterBackup } from "../../backup/cluster/backup-files.ts";
+import { isRepository } from "../../backup/points/choose-point.ts";
+import { isS3 } from "../../backup/repository/s3-address.ts";
 import { type DirectoryReport, verdictOf, verifyData } from "../../offline/data-tools.ts";
-import { RETRY_ARG } from "../bulk/bulk-command.ts";
+import { EXIT } from "../../program/platform/errors.ts";
+import { checkPath, refuseClusterDirectory } from "../../program/platform/paths.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import {
+  bootsText,
+  counted,
+  humanBytes,
+  printJson,
+  terminalName,
+} from "../../program/text/output.ts";
+import { yieldingProgress } from "../../program/text/progress.ts";
 import { valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
-import { JSON_ARG } from "../kit/connection.ts";
-import { EXIT } from "../kit/errors.ts";
-import { bootsText, counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
-import { checkPath, refuseClusterDirectory } from "../kit/paths.ts";
-import type { Platform } from "../kit/platform.ts";
-import { startProgress } from "../kit/progress.ts";
-import { isS3 } from "../repository/s3-address.ts";
-import { isClusterBackup } from "./backup-files.ts";
-import { CHOICE_ARGS, isRepository, refuseChoice } from "./list-points.ts";
-import { verifyBackup } from "./verify-backup.ts";
-import { verifyPoints } from "./verify-points.ts";
-
-/** Yields to the event loop on each update, so that progress is shown and a signal can end the command. */
-export function yieldingProgress(
-  platform: Platform,
-  label: string,
-  isQuiet: boolean,
-): { onProgress(done: number, total: number): Promise<void>; end(): Promise<void> } {
-  let progress: ReturnType<typeof startProgress> | null = null;
-  return {
-    onProgress: async (done, total) => {
-      progress ??= startProgress(platform, label, total, isQuiet);
-      progress.update(Math.min(done, total), `${done} rows`);
-      await new Promise<void>((resolve) => platform.clock.endOfTurn(resolve));
-    },
-    end: async () => {
-      await progress?.end("read");
-    },
-  };
-}
+import { JSON_ARG, RETRY_ARG } from "../kit/flags.ts";
+import { CHOICE_ARGS, refuseChoice } from "./backup-flags.ts";
+import { verifyBackup, verifyPoints } from "./verify-cluster.ts";
 
 export function verifyCommand(platform: Platform): Command {
   return makeCommand({

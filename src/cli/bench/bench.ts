@@ -1,19 +1,13 @@
 /** `gyre bench`: a YCSB workload against a running cluster, in a namespace that exists only for the run. */
 
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
+import { CliError, EXIT, type ExitCode } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { connect, parseCount, urlsOf } from "../../program/remote/connection.ts";
+import { printJson } from "../../program/text/output.ts";
 import { booleanFlag, type ParsedArgs } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import {
-  CONSISTENCY_ARG,
-  connect,
-  JSON_ARG,
-  parseCount,
-  SERVER_ARGS,
-  urlsOf,
-} from "../kit/connection.ts";
-import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
-import { printJson } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
+import { CONSISTENCY_ARG, JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { bodyOf, POLICY_ARG } from "../operate/namespace-settings.ts";
 import { loadRecords } from "./load-records.ts";
 import { measure, type Pace } from "./measure.ts";
@@ -106,7 +100,8 @@ function paceOf(args: Args): Pace {
 }
 
 async function bench(platform: Platform, args: Args): Promise<ExitCode> {
-  const [options, pace] = [workloadOf(args), paceOf(args)];
+  const options = workloadOf(args);
+  const pace = paceOf(args);
   const settings = bodyOf({ policy: args.policy });
   const flags = { ...args, namespace: randomName(platform) };
   // A retry or a failover would hide a failure, and count it as latency.

@@ -2,10 +2,10 @@
 import type { BatchResult, GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
-import { createBackoff, isTransient } from "../kit/backoff.ts";
-import { CliError, EXIT } from "../kit/errors.ts";
-import { startProgress } from "../kit/progress.ts";
-import { OverloadThrottle } from "../kit/throttle.ts";
+import { CliError, EXIT } from "../../program/platform/errors.ts";
+import { createBackoff, isTransient } from "../../program/remote/backoff.ts";
+import { OverloadThrottle } from "../../program/remote/throttle.ts";
+import { startProgress } from "../../program/text/progress.ts";
 import type { Run } from "./measure.ts";
 import { keyOf } from "./workloads.ts";
 

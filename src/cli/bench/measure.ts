@@ -1,8 +1,8 @@
 /** Runs a workload, first as a warm-up and then measured, and counts what its operations do. */
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
-import type { Platform } from "../kit/platform.ts";
-import { startProgress } from "../kit/progress.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { startProgress } from "../../program/text/progress.ts";
 import { Histogram } from "./histogram.ts";
 import { type LoopResult, runLoop, type Turn } from "./loop.ts";
 import type { OperationName, Workload } from "./workloads.ts";

@@ -3,13 +3,13 @@
 import type { GyreClient } from "../../client/client.ts";
 import { failedToConnect, GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
-import { createBackoff, isTransient } from "../kit/backoff.ts";
-import { certificateFault, explainClientError } from "../kit/client-errors.ts";
-import { commandLineFor } from "../kit/command-line.ts";
-import { type ConnectionFlags, putJson, sendGet } from "../kit/connection.ts";
-import { CliError, usageError } from "../kit/errors.ts";
-import type { Platform } from "../kit/platform.ts";
-import type { NamespaceView } from "../kit/views.ts";
+import { CliError, usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { createBackoff, isTransient } from "../../program/remote/backoff.ts";
+import { certificateFault, explainClientError } from "../../program/remote/client-errors.ts";
+import { commandLineFor } from "../../program/remote/command-line.ts";
+import { type ConnectionFlags, putJson, sendGet } from "../../program/remote/connection.ts";
+import type { NamespaceView } from "../../program/remote/views.ts";
 
 const NAME_RANDOM_BYTES = 6;
 const DELETE_RETRY_MS = 15_000;

@@ -3,20 +3,15 @@
 import type { GyreClient } from "../../client/client.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { nodesNamed, plainName } from "../../core/text/node-names.ts";
+import { EXIT, usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { type ConnectionFlags, connect, urlsOf } from "../../program/remote/connection.ts";
+import type { NodeView } from "../../program/remote/views.ts";
+import { printJson, terminalName } from "../../program/text/output.ts";
 import { booleanFlag, optionalOperand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import {
-  CONNECTION_ARGS,
-  type ConnectionFlags,
-  connect,
-  JSON_ARG,
-  urlsOf,
-} from "../kit/connection.ts";
-import { EXIT, usageError } from "../kit/errors.ts";
+import { CONNECTION_ARGS, JSON_ARG } from "../kit/flags.ts";
 import { nameOf } from "../kit/links.ts";
-import { printJson, terminalName } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
-import type { NodeView } from "../kit/views.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { type ClusterState, some } from "./finding.ts";
 import { surveyMembers } from "./member-survey.ts";

@@ -3,11 +3,11 @@
 import { shellWord } from "../../core/text/shell-word.ts";
 import { versionText } from "../../core/text/version-text.ts";
 import { NO_EXPIRY_MS } from "../../env/peer-tls-status.ts";
-import { formatDuration } from "../kit/duration.ts";
+import { versionOf } from "../../program/remote/views.ts";
+import { formatDuration } from "../../program/text/duration.ts";
+import { counted, isoTime } from "../../program/text/output.ts";
 import { nameOf } from "../kit/links.ts";
 import { outdatedNotes } from "../kit/outdated.ts";
-import { counted, isoTime } from "../kit/output.ts";
-import { versionOf } from "../kit/views.ts";
 import { isBlocked, waitNote } from "../rebalance/render.ts";
 import { type Examined, type Finding, some } from "./finding.ts";
 

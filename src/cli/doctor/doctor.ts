@@ -1,14 +1,15 @@
 /** `gyre doctor`: reads the state of a running cluster, and prints what is wrong or risky. It changes nothing. */
 
 import { backupAgeMaxMs } from "../../core/base/backup-age.ts";
-import { OBSERVER_ARGS, observe } from "../kit/admin-key.ts";
+import { EXIT, usageError } from "../../program/platform/errors.ts";
+import { observe } from "../../program/remote/admin-key.ts";
+import { commandLineFor } from "../../program/remote/command-line.ts";
+import { givenToken } from "../../program/remote/connection.ts";
+import { parseDuration } from "../../program/text/duration.ts";
+import { counted, printJson, terminalName } from "../../program/text/output.ts";
 import { valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { commandLineFor } from "../kit/command-line.ts";
-import { givenToken, JSON_ARG } from "../kit/connection.ts";
-import { parseDuration } from "../kit/duration.ts";
-import { EXIT, usageError } from "../kit/errors.ts";
-import { counted, printJson, terminalName } from "../kit/output.ts";
+import { JSON_ARG, OBSERVER_ARGS } from "../kit/flags.ts";
 import { clusterFindings, uncheckedNotes } from "./cluster-checks.ts";
 import { CHECKS, type Check, type Examined, type Finding } from "./finding.ts";
 import { httpsFindings, nodeFindings } from "./node-checks.ts";

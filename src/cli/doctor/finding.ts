@@ -1,6 +1,12 @@
 /** What `gyre doctor` examines, and what it reports. */
 import type { Api } from "../../http/openapi/api.ts";
-import type { ChangeView, ClusterView, NamespaceView, NodeView, UsageView } from "../kit/views.ts";
+import type {
+  ChangeView,
+  ClusterView,
+  NamespaceView,
+  NodeView,
+  UsageView,
+} from "../../program/remote/views.ts";
 
 /** In the order in which findings of one severity are shown. `--ignore` and `--json` use these names. */
 export const CHECKS = [

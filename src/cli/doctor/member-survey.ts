@@ -3,7 +3,8 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { isLoopback } from "../../config/loopback.ts";
-import { certificateFault } from "../kit/client-errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { certificateFault } from "../../program/remote/client-errors.ts";
 import {
   type ConnectionFlags,
   connect,
@@ -11,9 +12,8 @@ import {
   givenToken,
   sendGet,
   urlsOf,
-} from "../kit/connection.ts";
-import type { Platform } from "../kit/platform.ts";
-import type { ClusterView, NodeView } from "../kit/views.ts";
+} from "../../program/remote/connection.ts";
+import type { ClusterView, NodeView } from "../../program/remote/views.ts";
 
 /** Members that are asked at the same time. */
 const CONCURRENT_MAX = 32;

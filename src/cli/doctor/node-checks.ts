@@ -2,9 +2,9 @@
 
 import { replicationFactor } from "../../core/layout/layout.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
+import type { NodeView } from "../../program/remote/views.ts";
+import { humanBytes, isoTime } from "../../program/text/output.ts";
 import { ADDRESS_TAKEN, cutPeers, cutText, dropsLarge, nameOf } from "../kit/links.ts";
-import { humanBytes, isoTime } from "../kit/output.ts";
-import type { NodeView } from "../kit/views.ts";
 import type { Examined, Finding } from "./finding.ts";
 
 const DAY_MS = 86_400_000;

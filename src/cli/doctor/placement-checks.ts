@@ -2,8 +2,8 @@
 
 import { type PlacementPolicy, replicationFactor } from "../../core/layout/layout.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
-import { counted } from "../kit/output.ts";
-import type { NodeView } from "../kit/views.ts";
+import type { NodeView } from "../../program/remote/views.ts";
+import { counted } from "../../program/text/output.ts";
 import { type ClusterState, type Examined, type Finding, some } from "./finding.ts";
 
 /** The smallest replication factor whose majority survives a loss. */

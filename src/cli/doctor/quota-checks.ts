@@ -1,9 +1,9 @@
 /** Namespaces that are near their quota, or above it. */
 import type { GyreClient } from "../../client/client.ts";
 import { quotaUse } from "../../core/text/quota-use.ts";
-import { getJson } from "../kit/connection.ts";
-import { humanBytes } from "../kit/output.ts";
-import type { ClusterUsageView } from "../kit/views.ts";
+import { getJson } from "../../program/remote/connection.ts";
+import type { ClusterUsageView } from "../../program/remote/views.ts";
+import { humanBytes } from "../../program/text/output.ts";
 import { type ClusterState, type Examined, type Finding, some } from "./finding.ts";
 
 /** Of the namespaces with a quota. Without any, it asks nothing: a node that shows a quota also reports usage. */

@@ -1,8 +1,8 @@
 /** Reads the state of a cluster from one node, of any version. */
 import type { GyreClient } from "../../client/client.ts";
 import type { Api } from "../../http/openapi/api.ts";
-import { getJson, jsonOf, sendGet } from "../kit/connection.ts";
-import type { ChangeView, ClusterView, NamespaceView } from "../kit/views.ts";
+import { getJson, jsonOf, sendGet } from "../../program/remote/connection.ts";
+import type { ChangeView, ClusterView, NamespaceView } from "../../program/remote/views.ts";
 import type { ClusterState } from "./finding.ts";
 
 export async function readState(client: GyreClient): Promise<ClusterState> {

@@ -1,6 +1,7 @@
 /** Decides whether a node can be stopped: all other members must serve, and reach each other without it. */
+
+import type { ClusterView, NodeView } from "../../program/remote/views.ts";
 import { cutText, nameOf } from "../kit/links.ts";
-import type { ClusterView, NodeView } from "../kit/views.ts";
 import { type ClusterState, some } from "./finding.ts";
 import type { Survey } from "./member-survey.ts";
 import { namespacesNeeding } from "./placement-checks.ts";

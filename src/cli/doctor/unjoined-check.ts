@@ -2,7 +2,7 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { NOT_ADMITTED } from "../../core/text/admission-text.ts";
-import { jsonOf, sendGet } from "../kit/connection.ts";
+import { jsonOf, sendGet } from "../../program/remote/connection.ts";
 import type { ClusterState, Finding } from "./finding.ts";
 import { readState } from "./read-state.ts";
 

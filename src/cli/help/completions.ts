@@ -1,8 +1,8 @@
 /** Generates completion scripts from the command definitions, so that they cannot go out of date. */
 
+import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { operand } from "../kit/arguments.ts";
 import { type Command, type Group, makeCommand } from "../kit/command.ts";
-import { EXIT, usageError } from "../kit/errors.ts";
 import { completionWords } from "./completion-words.ts";
 import { bash } from "./completions-bash.ts";
 import { fish } from "./completions-fish.ts";

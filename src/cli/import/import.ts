@@ -1,33 +1,37 @@
-import { RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
-import type { ItemFault } from "../bulk/bulk-item.ts";
-import {
-  type FoundTarget,
-  findTargetAndLimit,
-  isRetryable,
-  refuseCounters,
-} from "../bulk/bulk-target.ts";
-import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
-import { booleanFlag, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
-import { createBackoff } from "../kit/backoff.ts";
+import { importKeys } from "../../import/load/import-keys.ts";
+import { FILE_FORMATS, type InputFormat, STORE_FORMATS } from "../../import/load/input.ts";
+import { EXIT } from "../../program/platform/errors.ts";
+import { booleanFlag, operand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import {
-  CONNECTION_ARGS,
-  CONSISTENCY_ARG,
-  connect,
-  namespaceOf,
-  parseCount,
-} from "../kit/connection.ts";
-import { EXIT, type ExitCode } from "../kit/errors.ts";
-import { counted } from "../kit/output.ts";
-import { checkPath } from "../kit/paths.ts";
-import type { Platform } from "../kit/platform.ts";
-import { type Progress, startProgress } from "../kit/progress.ts";
-import { checkImported, KeySample } from "./import-check.ts";
-import { type ImportJournal, NO_JOURNAL } from "./import-journal.ts";
-import { createFaultReport, note, summarize } from "./import-report.ts";
-import { type FaultCause, type ImportCounts, type ImportOptions, runImport } from "./import-run.ts";
-import type { Input } from "./input.ts";
-import { INPUT_ARGS, openInput } from "./input-open.ts";
+import { CONNECTION_ARGS, CONSISTENCY_ARG, RETRY_ARG } from "../kit/flags.ts";
+import { summarize } from "./import-summary.ts";
+
+const INPUT_ARGS = {
+  file: operand("a file, a folder, a redis:// or workers-kv:// address, or - for stdin"),
+  format: {
+    type: "enum",
+    options: ["auto", ...FILE_FORMATS, ...STORE_FORMATS] as ("auto" | InputFormat)[],
+    description:
+      "auto detects all but json-map, and csv only in a .csv or .tsv file (default: auto)",
+  },
+  "key-column": valueFlag("NAME", "CSV: the column of the keys (default: key)"),
+  "value-column": valueFlag("NAME", "CSV: the column of the values (default: value)"),
+  "whole-row": booleanFlag("CSV: store each row as a JSON object, whatever its columns are called"),
+  "source-secret-file": valueFlag(
+    "FILE",
+    "File with the source's password or API token (GYRE_SOURCE_SECRET holds it itself)",
+  ),
+  "source-cert-file": valueFlag("FILE", "Redis: a TLS client certificate in PEM"),
+  "source-key-file": valueFlag(
+    "FILE",
+    "Redis: its private key in PEM (default: the certificate's file)",
+  ),
+  "allow-stale": booleanFlag("Redis: read a replica even if it is cut off from its primary"),
+  "source-url": valueFlag("URL", "Workers KV: the API's base URL (default: Cloudflare's)"),
+  "bulk-get": booleanFlag(
+    "Workers KV: read 100 text values per request; may drop a leading byte order mark",
+  ),
+} as const;
 
 const ARGS = {
   ...INPUT_ARGS,
@@ -42,194 +46,13 @@ const ARGS = {
   json: booleanFlag("Write the summary as JSON to stdout"),
 } as const;
 
-type ImportFlags = ParsedArgs<typeof ARGS>;
-
 export const importCommand = makeCommand({
   name: "import",
   description: "Import keys from JSON, CSV, Workers KV, Redis, Deno KV or unstorage",
   args: ARGS,
-  run: (args, platform) => runCommand(platform, args),
+  run: async (args, platform) => {
+    const summary = await importKeys(platform, args);
+    await summarize(platform, summary, args.json === true);
+    return summary.isComplete ? EXIT.done : EXIT.failed;
+  },
 });
-
-interface Settings
-  extends Pick<
-    ImportOptions,
-    "client" | "batchOptions" | "batchItems" | "concurrency" | "retryBudgetMs"
-  > {
-  readonly isDryRun: boolean;
-}
-
-/** @throws CliError (usage) */
-async function readSettings(platform: Platform, flags: ImportFlags): Promise<Settings> {
-  return {
-    isDryRun: flags["dry-run"] === true,
-    // The engine retries only the failed items, not the whole batch.
-    client: await connect(platform, flags, { retries: 1 }),
-    batchOptions: { consistency: flags.consistency },
-    batchItems: parseCount("--batch-items", flags["batch-items"], 1, 1000) ?? 500,
-    concurrency: parseCount("--concurrency", flags.concurrency, 1, 256) ?? 8,
-    retryBudgetMs: retryBudgetMsOf(flags),
-  };
-}
-
-async function runCommand(platform: Platform, flags: ImportFlags): Promise<ExitCode> {
-  const startedMs = platform.clock.monotonicMs();
-  const settings = await readSettings(platform, flags);
-  const { isDryRun, retryBudgetMs } = settings;
-  if (flags.resume !== undefined) await checkPath(platform, "--resume", flags.resume);
-  // Until the items are read, a signal ends the process at once.
-  let stop: ReturnType<typeof watchForStop> | undefined;
-  const isStopped = () => stop?.asked === true;
-  const input = await openInput(platform, flags, { retryBudgetMs, isStopped });
-  const journalPath = isDryRun ? null : (flags.resume ?? input.journalPath);
-  const faults = createFaultReport(platform);
-  const progress = startProgress(platform, "import", input.total, flags.quiet === true);
-  const reporting = { faults: faults.report, progress, isStopped };
-  let journal = NO_JOURNAL;
-  let counts: ImportCounts;
-  try {
-    if (isDryRun) {
-      stop = watchForStop(platform);
-      counts = await checkOnly(input, reporting);
-    } else {
-      const found = await waitForTarget(platform, flags, settings);
-      const { target } = found;
-      if (journalPath !== null) {
-        journal = await input.openJournal(journalPath, target, flags.resume !== undefined);
-        await announceResume(platform, journal, journalPath);
-      }
-      await refuseCounters(settings.client, target.namespace);
-      const guard = guardAndPace(platform, settings.client, found, adviceOf(journalPath));
-      stop = watchForStop(platform);
-      counts = await store(platform, { ...settings, journal, guard }, input, reporting);
-    }
-  } finally {
-    stop?.forget();
-    await input.close();
-    await journal.close();
-  }
-  const isComplete = counts.failed === 0 && !stop.asked;
-  if (isComplete) await journal.remove();
-  await faults.flush();
-  await progress.end(note(counts));
-  const summary = {
-    counts,
-    input,
-    isStopped: stop.asked,
-    seconds: (platform.clock.monotonicMs() - startedMs) / 1000,
-    isDryRun,
-    causes: faults.causes,
-    resumeFrom: journal.isKept ? journalPath : null,
-  };
-  await summarize(platform, summary, flags.json === true);
-  return isComplete ? EXIT.done : EXIT.failed;
-}
-
-function adviceOf(journalPath: string | null): string {
-  const remove = journalPath === null ? "" : `remove the journal ${journalPath} and `;
-  return `The keys imported so far may be gone. Check the address, then ${remove}run the import again`;
-}
-
-/** Identifies the cluster and namespace that the import is bound to, with the retry budget of a batch. */
-async function waitForTarget(
-  platform: Platform,
-  flags: ImportFlags,
-  settings: Settings,
-): Promise<FoundTarget> {
-  const backoff = createBackoff(platform, settings.retryBudgetMs);
-  for (let hasWarned = false; ; hasWarned = true) {
-    try {
-      return await findTargetAndLimit(settings.client, namespaceOf(platform, flags));
-    } catch (error) {
-      if (!isRetryable(error)) throw error;
-      if (!hasWarned && settings.retryBudgetMs > 0) {
-        const seconds = settings.retryBudgetMs / 1000;
-        await platform.stderr.write(`${error.message}; retrying for ${seconds} s\n`);
-      }
-      if (!(await backoff.pause(error))) throw error;
-    }
-  }
-}
-
-interface Reporting {
-  readonly faults: (fault: ItemFault, cause: FaultCause) => void;
-  readonly progress: Progress;
-  readonly isStopped: () => boolean;
-}
-
-async function announceResume(
-  platform: Platform,
-  { acknowledgedBefore, reached }: ImportJournal,
-  path: string,
-): Promise<void> {
-  if (acknowledgedBefore > 0) {
-    await platform.stderr.write(
-      `resuming after ${counted(acknowledgedBefore, "item")} that ${path} records as acknowledged; keys deleted or changed since are not restored\n`,
-    );
-  }
-  if (reached > 0) {
-    await platform.stderr.write(
-      `resuming after ${counted(reached, "item")}: those that the store no longer holds are put again (--resume ${path} skips this check)\n`,
-    );
-  }
-}
-
-async function store(
-  platform: Platform,
-  settings: Settings & { readonly journal: ImportJournal; readonly guard: PacedGuard },
-  input: Input,
-  { faults, progress, isStopped }: Reporting,
-): Promise<ImportCounts> {
-  const withUnread = (counts: ImportCounts) => ({
-    ...counts,
-    resumed: counts.resumed + input.read.resumed,
-  });
-  const sample = new KeySample();
-  const counts = await runImport(platform, input.items, {
-    ...settings,
-    sample,
-    onFault: faults,
-    onProgress: (now) => {
-      const read = input.isStore ? `${input.read.items} read, ` : "";
-      progress.update(input.done(), read + note(withUnread(now)));
-    },
-    isStopped,
-  });
-  if (counts.failed > 0 || isStopped()) return withUnread(counts);
-  const { sampled, missing, unread } = await checkImported(platform, sample, {
-    ...settings,
-    isStopped,
-  });
-  if (unread > 0)
-    input.notes.warnings.add(
-      `the cluster did not let ${unread} of ${counted(sampled, "sampled key")} be read back`,
-    );
-  if (missing.length > 0) {
-    // With --resume, the journal would skip the keys that are gone.
-    await settings.journal.remove();
-    const reason =
-      `The cluster no longer holds ${missing.length} of ${counted(sampled, "key")} that were read back as a sample, ` +
-      `such as ${JSON.stringify(missing[0])}. Unless a client has deleted them on purpose, run the import again`;
-    faults({ raw: null, key: null, reason }, "unacknowledged");
-  }
-  return withUnread({
-    ...counts,
-    imported: counts.imported - missing.length,
-    failed: missing.length,
-  });
-}
-
-async function checkOnly(
-  input: Input,
-  { faults, progress, isStopped }: Reporting,
-): Promise<ImportCounts> {
-  const counts: ImportCounts = { imported: 0, resumed: 0, expired: 0, failed: 0 };
-  for await (const parsed of input.items) {
-    if (isStopped()) break;
-    progress.update(input.done(), `${input.read.items} checked`);
-    if (parsed.status === "item") continue;
-    counts.failed += 1;
-    faults(parsed.fault, "input");
-  }
-  return counts;
-}

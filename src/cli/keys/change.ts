@@ -1,11 +1,11 @@
 /** `add`, `touch` and `take`: the commands that only atomic keys have, or counters too. */
 
+import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { parseExpires, parseTtl, TTL_FORMS } from "../../program/text/expiry.ts";
+import { printJson, terminalText } from "../../program/text/output.ts";
 import { operand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { CliError, EXIT, usageError } from "../kit/errors.ts";
-import { parseExpires, parseTtl, TTL_FORMS } from "../kit/expiry.ts";
-import { printJson, terminalText } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
 import { withClient } from "../kit/session.ts";
 import { valueFields } from "./get.ts";
 import { WRITE_ARGS, writeOptionsOf } from "./write.ts";

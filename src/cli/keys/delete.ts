@@ -1,15 +1,15 @@
 import type { GyreClient } from "../../client/client.ts";
 import type { ConsistencyName } from "../../client/contract/types.ts";
 import { deleteKeys, retryOn, withRetry } from "../../client/operations/deletion.ts";
-import { findTargetAndLimit } from "../bulk/bulk-target.ts";
-import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { boundedPagesOf } from "../../program/remote/bounded-pages.ts";
+import { findTargetAndLimit } from "../../program/remote/bulk-target.ts";
+import { connect, namespaceOf, timeOf } from "../../program/remote/connection.ts";
+import { guardAndPace, type PacedGuard } from "../../program/remote/target-guard.ts";
+import { counted, printJson } from "../../program/text/output.ts";
 import { booleanFlag, type ParsedArgs, valueFlag, variadicOperand } from "../kit/arguments.ts";
-import { boundedPagesOf } from "../kit/bounded-pages.ts";
 import { makeCommand } from "../kit/command.ts";
-import { connect, namespaceOf, timeOf } from "../kit/connection.ts";
-import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
-import { counted, printJson } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
 import { withSession } from "../kit/session.ts";
 import { siblingsNote, WRITE_ARGS, type WriteFlags, write } from "./write.ts";
 

@@ -2,11 +2,12 @@ import { keyTarget } from "../../client/contract/wire.ts";
 import { TERM_STEPS } from "../../core/atomic/columns.ts";
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../http/openapi/api.ts";
+import { EXIT } from "../../program/platform/errors.ts";
+import { connect, getJson, namespaceOf } from "../../program/remote/connection.ts";
+import { humanBytes, isoTime, printJson, table, terminalName } from "../../program/text/output.ts";
 import { operand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { CONNECTION_ARGS, connect, getJson, JSON_ARG, namespaceOf } from "../kit/connection.ts";
-import { EXIT } from "../kit/errors.ts";
-import { humanBytes, isoTime, printJson, table, terminalName } from "../kit/output.ts";
+import { CONNECTION_ARGS, JSON_ARG } from "../kit/flags.ts";
 
 type ExplainView = Api<"Explanation">;
 type OwnerView = ExplainView["owners"][number];

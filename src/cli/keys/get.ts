@@ -3,20 +3,15 @@ import type { GetResult, GyreValue } from "../../client/contract/types.ts";
 import { toBase64 } from "../../client/contract/wire.ts";
 import { readGetResponse } from "../../client/encoding/responses.ts";
 import { STALE_SECONDS_MAX } from "../../core/base/limits.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { namespaceOf, parseCount } from "../../program/remote/connection.ts";
+import { getInParts, type PartsRequest } from "../../program/remote/value-parts.ts";
+import { humanBytes, printJson, terminalText, textOrUndefined } from "../../program/text/output.ts";
 import { booleanFlag, operand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import {
-  CONFLICT_ARG,
-  CONNECTION_ARGS,
-  CONSISTENCY_ARG,
-  namespaceOf,
-  parseCount,
-} from "../kit/connection.ts";
-import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
-import { humanBytes, printJson, terminalText, textOrUndefined } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
+import { CONFLICT_ARG, CONNECTION_ARGS, CONSISTENCY_ARG } from "../kit/flags.ts";
 import { SESSION_ARG, withClient } from "../kit/session.ts";
-import { getInParts, type PartsRequest } from "../kit/value-parts.ts";
 
 export const getCommand = makeCommand({
   name: "get",

@@ -1,8 +1,8 @@
 /** The formats of `gyre list`. Each line is made from its own key alone, so that a list of any length can stream. */
 import type { ListedKey, ListedValue } from "../../client/contract/types.ts";
-import { formatTimeLeft } from "../kit/duration.ts";
-import { humanBytes, isoTime, terminalName } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { formatTimeLeft } from "../../program/text/duration.ts";
+import { humanBytes, isoTime, terminalName } from "../../program/text/output.ts";
 import { contentField, valueFields } from "./get.ts";
 import { quotedIfNeeded, safeJson, valueText } from "./watch-lines.ts";
 

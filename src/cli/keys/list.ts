@@ -1,20 +1,14 @@
 import type { GyreClient } from "../../client/client.ts";
 import type { ListedKey, ListedValue, ListOptions } from "../../client/contract/types.ts";
 import { pagesOf } from "../../client/operations/pages.ts";
-import { findTargetAndLimit } from "../bulk/bulk-target.ts";
-import { guardAndPace } from "../bulk/target-guard.ts";
+import { EXIT, usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { findTargetAndLimit } from "../../program/remote/bulk-target.ts";
+import { connect, namespaceOf, parseCount } from "../../program/remote/connection.ts";
+import { guardAndPace } from "../../program/remote/target-guard.ts";
 import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import {
-  CONFLICT_ARG,
-  CONNECTION_ARGS,
-  CONSISTENCY_ARG,
-  connect,
-  namespaceOf,
-  parseCount,
-} from "../kit/connection.ts";
-import { EXIT, usageError } from "../kit/errors.ts";
-import type { Platform } from "../kit/platform.ts";
+import { CONFLICT_ARG, CONNECTION_ARGS, CONSISTENCY_ARG } from "../kit/flags.ts";
 import { type ListFormat, listFormat } from "./list-lines.ts";
 
 const PAGE_KEYS = 1000;

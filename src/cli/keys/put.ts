@@ -1,10 +1,10 @@
 import { parseJson } from "../../core/encoding/json-numbers.ts";
+import { EXIT, usageError } from "../../program/platform/errors.ts";
+import { connect } from "../../program/remote/connection.ts";
+import { parseExpires, parseTtl, TTL_FORMS } from "../../program/text/expiry.ts";
+import { printJson } from "../../program/text/output.ts";
 import { operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { connect } from "../kit/connection.ts";
-import { EXIT, usageError } from "../kit/errors.ts";
-import { parseExpires, parseTtl, TTL_FORMS } from "../kit/expiry.ts";
-import { printJson } from "../kit/output.ts";
 import { fileHint, readValue } from "./value-source.ts";
 import { siblingsNote, WRITE_ARGS, write } from "./write.ts";
 

@@ -1,8 +1,8 @@
 /** Reads the value for `put` from the command line, a file or stdin. */
-import { usageError } from "../kit/errors.ts";
-import { checkPath } from "../kit/paths.ts";
-import type { Platform } from "../kit/platform.ts";
-import { readAtMost } from "../kit/read-at-most.ts";
+import { usageError } from "../../program/platform/errors.ts";
+import { checkPath } from "../../program/platform/paths.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { readAtMost } from "../../program/platform/read-at-most.ts";
 
 /** The server's limit is 25 MiB. Input far above that is not read to its end. */
 const VALUE_BYTES_MAX = 64 * 1024 * 1024;

@@ -1,6 +1,6 @@
 /** Renders each event of a watch as exactly one line, whatever its key and value hold. */
 import type { WatchEvent, WatchPut } from "../../client/client.ts";
-import { humanBytes, terminalName, textOrUndefined } from "../kit/output.ts";
+import { humanBytes, terminalName, textOrUndefined } from "../../program/text/output.ts";
 import { contentField } from "./get.ts";
 
 /** Tab-separated: the type, the key and the value. */

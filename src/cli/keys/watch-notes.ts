@@ -2,8 +2,8 @@
 import type { WatchEvent } from "../../client/client.ts";
 import { type GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { hideTokens } from "../../core/access/access-token.ts";
-import { terminalName } from "../kit/output.ts";
-import type { Output } from "../kit/platform.ts";
+import type { Output } from "../../program/platform/platform.ts";
+import { terminalName } from "../../program/text/output.ts";
 
 export class WatchNotes {
   readonly #stderr: Output;

@@ -3,6 +3,10 @@ import { GyreError } from "../../client/contract/errors.ts";
 import { unlessAborted } from "../../client/transport/signals.ts";
 import { WATCH_KEYS_MAX } from "../../client/watch/several-keys.ts";
 import { WATCH_BEAT_SECONDS_DEFAULT, WATCH_BEAT_SECONDS_MAX } from "../../core/base/limits.ts";
+import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
+import { checkPath } from "../../program/platform/paths.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { connect, namespaceOf, parseCount } from "../../program/remote/connection.ts";
 import {
   booleanFlag,
   type ParsedArgs,
@@ -11,10 +15,7 @@ import {
   variadicOperand,
 } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { CONNECTION_ARGS, connect, namespaceOf, parseCount } from "../kit/connection.ts";
-import { CliError, EXIT, usageError } from "../kit/errors.ts";
-import { checkPath } from "../kit/paths.ts";
-import type { Platform } from "../kit/platform.ts";
+import { CONNECTION_ARGS } from "../kit/flags.ts";
 import { jsonLine, textLine } from "./watch-lines.ts";
 import { WatchNotes } from "./watch-notes.ts";
 

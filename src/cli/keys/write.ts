@@ -4,11 +4,12 @@ import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import type { WriteOptions, WriteResult } from "../../client/contract/types.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { CliError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { explainClientError } from "../../program/remote/client-errors.ts";
+import { parseCount } from "../../program/remote/connection.ts";
 import { type FlagsOf, valueFlag } from "../kit/arguments.ts";
-import { explainClientError } from "../kit/client-errors.ts";
-import { CONNECTION_ARGS, CONSISTENCY_ARG, JSON_ARG, parseCount } from "../kit/connection.ts";
-import { CliError } from "../kit/errors.ts";
-import type { Platform } from "../kit/platform.ts";
+import { CONNECTION_ARGS, CONSISTENCY_ARG, JSON_ARG } from "../kit/flags.ts";
 import { SESSION_ARG, withSession } from "../kit/session.ts";
 
 export const WRITE_ARGS = {

@@ -1,5 +1,5 @@
 /** Declares and parses the flags and operands of a command. */
-import { usageError } from "./errors.ts";
+import { usageError } from "../../program/platform/errors.ts";
 import { didYouMean } from "./suggest.ts";
 
 export interface ArgDef {

@@ -1,7 +1,8 @@
 /** The definition of a command: arguments, help and action. */
+
+import type { ExitCode } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
 import { type ArgsDef, type ParsedArgs, parseArguments } from "./arguments.ts";
-import type { ExitCode } from "./errors.ts";
-import type { Platform } from "./platform.ts";
 
 export interface Command {
   /** As typed after `gyre`: one word, or two as in `namespace list`. */

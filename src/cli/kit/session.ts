@@ -1,10 +1,10 @@
 /** `--session FILE`: keeps one session across several commands. */
 import type { GyreClient } from "../../client/client.ts";
 import { encodingFault } from "../../config/text-encoding.ts";
+import { usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { type ConnectionFlags, connect } from "../../program/remote/connection.ts";
 import { type FlagsOf, valueFlag } from "./arguments.ts";
-import { type ConnectionFlags, connect } from "./connection.ts";
-import { usageError } from "./errors.ts";
-import type { Platform } from "./platform.ts";
 
 export const SESSION_ARG = {
   session: valueFlag(

@@ -1,11 +1,11 @@
 /** `--wait` and `--give-up-after`, for the commands that check a condition of the cluster. */
 import { sleep } from "../../env/worker.ts";
+import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { explainClientError } from "../../program/remote/client-errors.ts";
+import { parseDuration } from "../../program/text/duration.ts";
+import { terminalName } from "../../program/text/output.ts";
 import { type FlagsOf, valueFlag } from "./arguments.ts";
-import { explainClientError } from "./client-errors.ts";
-import { parseDuration } from "./duration.ts";
-import { CliError, EXIT, usageError } from "./errors.ts";
-import { terminalName } from "./output.ts";
-import type { Platform } from "./platform.ts";
 
 const POLL_MS = 2_000;
 

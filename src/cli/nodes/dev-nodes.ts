@@ -1,9 +1,9 @@
 /** Starts the processes of `gyre dev`, polls them until they are ready, and stops them together. */
 
 import { sleep } from "../../env/worker.ts";
-import { CliError } from "../kit/errors.ts";
-import type { ChildNode, Platform } from "../kit/platform.ts";
-import type { ClusterView } from "../kit/views.ts";
+import { CliError } from "../../program/platform/errors.ts";
+import type { ChildNode, Platform } from "../../program/platform/platform.ts";
+import type { ClusterView } from "../../program/remote/views.ts";
 import { type DevNode, type DevPlan, serveFlags } from "./dev-plan.ts";
 
 const POLL_INTERVAL_MS = 100;

@@ -1,7 +1,7 @@
 /** Preflight checks of `gyre dev`: nodes that are already running, and ports in use. */
 
-import { CliError } from "../kit/errors.ts";
-import type { Platform } from "../kit/platform.ts";
+import { CliError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
 import { tryFetch } from "./dev-nodes.ts";
 import type { DevNode, DevPlan } from "./dev-plan.ts";
 

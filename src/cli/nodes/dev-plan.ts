@@ -1,8 +1,8 @@
 /** Computes which nodes `gyre dev` starts, from its flags and the settings of an earlier run. */
 import { z } from "zod";
-import { parseCount } from "../kit/connection.ts";
-import { CliError, usageError } from "../kit/errors.ts";
-import type { RuntimeName } from "../kit/platform.ts";
+import { CliError, usageError } from "../../program/platform/errors.ts";
+import type { RuntimeName } from "../../program/platform/platform.ts";
+import { parseCount } from "../../program/remote/connection.ts";
 
 const HOST = "127.0.0.1";
 /** Distance from a node's client port to its peer port. */

@@ -3,7 +3,7 @@
  * any directory. Each node has a file that is named after its client port and holds the path of its data directory.
  * The records only feed a hint, so no failure here fails a command.
  */
-import type { Platform } from "../kit/platform.ts";
+import type { Platform } from "../../program/platform/platform.ts";
 import type { DevNode } from "./dev-plan.ts";
 
 const PROBE_TIMEOUT_MS = 2000;

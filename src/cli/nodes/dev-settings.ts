@@ -1,5 +1,5 @@
 /** Reads and writes `DIR/dev.json`, the settings for the next `gyre dev` in this directory. */
-import type { Platform } from "../kit/platform.ts";
+import type { Platform } from "../../program/platform/platform.ts";
 import { type DevPlan, type DevSettings, parseSettings, settingsPath } from "./dev-plan.ts";
 
 export async function readSettings(

@@ -1,8 +1,8 @@
 /** Reports when the nodes of `gyre dev` become ready or exit. */
 import { shellWord } from "../../core/text/shell-word.ts";
-import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
-import type { Platform } from "../kit/platform.ts";
-import type { ClusterView } from "../kit/views.ts";
+import { CliError, EXIT, type ExitCode } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import type { ClusterView } from "../../program/remote/views.ts";
 import {
   type DevProcess,
   describeEnd,

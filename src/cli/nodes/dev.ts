@@ -1,11 +1,11 @@
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { CliError, type ExitCode, usageError } from "../../program/platform/errors.ts";
+import { checkPath, warnOfNodeDirectory } from "../../program/platform/paths.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import type { ClusterView } from "../../program/remote/views.ts";
+import { counted } from "../../program/text/output.ts";
 import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { CliError, type ExitCode, usageError } from "../kit/errors.ts";
-import { counted } from "../kit/output.ts";
-import { checkPath, warnOfNodeDirectory } from "../kit/paths.ts";
-import type { Platform } from "../kit/platform.ts";
-import type { ClusterView } from "../kit/views.ts";
 import { addNode } from "./dev-add.ts";
 import { type DevProcess, startProcess, stopAll, untilSees } from "./dev-nodes.ts";
 import { checkPorts, findRunning } from "./dev-obstacles.ts";

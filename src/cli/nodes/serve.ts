@@ -3,11 +3,11 @@ import type { ServeOption } from "../../config/config-option.ts";
 import { flagName, SERVE_OPTION_KEYS, SERVE_OPTIONS } from "../../config/config-options.ts";
 import { findPathSlip } from "../../config/config-slips.ts";
 import { sleep } from "../../env/worker.ts";
+import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
+import { checkSuspiciousPath, clusterDirectoryWarnings } from "../../program/platform/paths.ts";
+import type { Platform } from "../../program/platform/platform.ts";
 import { type ArgDef, type ArgsDef, booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
-import { checkSuspiciousPath, clusterDirectoryWarnings } from "../kit/paths.ts";
-import type { Platform } from "../kit/platform.ts";
 
 /** How long a shutdown waits for requests in flight and the last commit. */
 const STOP_TIMEOUT_MS = 15_000;

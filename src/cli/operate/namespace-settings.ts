@@ -3,12 +3,12 @@
 import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { KIND_NAMES, type KindName } from "../../core/layout/namespace-kind.ts";
 import { isDelimiter } from "../../core/layout/namespace-partition-key.ts";
+import { usageError } from "../../program/platform/errors.ts";
+import type { NamespaceView } from "../../program/remote/views.ts";
+import { parseTtl, TTL_FORMS } from "../../program/text/expiry.ts";
+import { parsePlacement, placementText } from "../../program/text/placement.ts";
 import { type FlagsOf, valueFlag } from "../kit/arguments.ts";
-import { CONFLICT_ARG, CONSISTENCY_ARG } from "../kit/connection.ts";
-import { usageError } from "../kit/errors.ts";
-import { parseTtl, TTL_FORMS } from "../kit/expiry.ts";
-import { parsePlacement, placementText } from "../kit/placement.ts";
-import type { NamespaceView } from "../kit/views.ts";
+import { CONFLICT_ARG, CONSISTENCY_ARG } from "../kit/flags.ts";
 
 export const POLICY_ARG = {
   policy: valueFlag(

@@ -2,8 +2,8 @@
 
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import { quotaUse } from "../../core/text/quota-use.ts";
-import { humanBytes, table, WIDTH_MAX } from "../kit/output.ts";
-import type { NamespaceView, UsageView } from "../kit/views.ts";
+import type { NamespaceView, UsageView } from "../../program/remote/views.ts";
+import { humanBytes, table, WIDTH_MAX } from "../../program/text/output.ts";
 import { kindColumn, policyText } from "./namespace-settings.ts";
 import { rateText, totalOf } from "./usage.ts";
 

@@ -15,15 +15,16 @@ import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../http/openapi/api.ts";
-import { findTarget } from "../bulk/bulk-target.ts";
-import { guardTarget } from "../bulk/target-guard.ts";
+import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
+import { findTarget } from "../../program/remote/bulk-target.ts";
+import { commandLineFor } from "../../program/remote/command-line.ts";
+import { connect, getJson, putJson } from "../../program/remote/connection.ts";
+import { guardTarget } from "../../program/remote/target-guard.ts";
+import type { ClusterUsageView, NamespaceView } from "../../program/remote/views.ts";
+import { counted, printJson, WIDTH_MAX } from "../../program/text/output.ts";
 import { booleanFlag, operand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { commandLineFor } from "../kit/command-line.ts";
-import { connect, getJson, JSON_ARG, putJson, SERVER_ARGS } from "../kit/connection.ts";
-import { CliError, EXIT, usageError } from "../kit/errors.ts";
-import { counted, printJson, WIDTH_MAX } from "../kit/output.ts";
-import type { ClusterUsageView, NamespaceView } from "../kit/views.ts";
+import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { bodyOf, FIXED_ARGS, kindColumn, parseRule, SETTING_ARGS } from "./namespace-settings.ts";
 import { namespaceFacts, namespaceTable } from "./namespace-table.ts";
 import { missingNote, readUsage } from "./usage.ts";
@@ -283,7 +284,8 @@ async function put(client: GyreClient, name: string, body: object): Promise<Name
 
 /** Describes how many keys would be lost. */
 async function keysOf(client: GyreClient, namespace: string): Promise<string> {
-  let [count, pages] = [0, 0];
+  let count = 0;
+  let pages = 0;
   for await (const { keys } of pagesOf({ namespace }, (next) => client.listPage(next))) {
     count += keys.length;
     if (count > COUNTED_KEYS_MAX) return `more than ${COUNTED_KEYS_MAX} keys`;

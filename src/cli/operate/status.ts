@@ -3,15 +3,17 @@ import { errorOf } from "../../client/transport/failures.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";
 import { ownAddress } from "../../core/text/node-names.ts";
 import type { Api } from "../../http/openapi/api.ts";
-import { OBSERVER_ARGS, observe } from "../kit/admin-key.ts";
-import { booleanFlag } from "../kit/arguments.ts";
-import { explainClientError } from "../kit/client-errors.ts";
-import { makeCommand } from "../kit/command.ts";
-import { getJson, JSON_ARG, jsonOf, sendGet, urlsOf } from "../kit/connection.ts";
-import { formatDuration } from "../kit/duration.ts";
-import { CliError, EXIT } from "../kit/errors.ts";
-import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
-import { outdatedLines, outdatedNotes } from "../kit/outdated.ts";
+import { CliError, EXIT } from "../../program/platform/errors.ts";
+import { observe } from "../../program/remote/admin-key.ts";
+import { explainClientError } from "../../program/remote/client-errors.ts";
+import { getJson, jsonOf, sendGet, urlsOf } from "../../program/remote/connection.ts";
+import {
+  type ClusterView,
+  type NamespaceView,
+  type NodeView,
+  versionOf,
+} from "../../program/remote/views.ts";
+import { formatDuration } from "../../program/text/duration.ts";
 import {
   bootsText,
   counted,
@@ -20,8 +22,12 @@ import {
   printJson,
   table,
   terminalName,
-} from "../kit/output.ts";
-import { type ClusterView, type NamespaceView, type NodeView, versionOf } from "../kit/views.ts";
+} from "../../program/text/output.ts";
+import { booleanFlag } from "../kit/arguments.ts";
+import { makeCommand } from "../kit/command.ts";
+import { JSON_ARG, OBSERVER_ARGS } from "../kit/flags.ts";
+import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
+import { outdatedLines, outdatedNotes } from "../kit/outdated.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { policyText } from "./namespace-settings.ts";
 

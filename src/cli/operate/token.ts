@@ -1,13 +1,14 @@
 /** `gyre token create | list | revoke`, on top of `/v1/tokens`. */
 import { CLUSTER_RIGHTS } from "../../core/access/permit.ts";
 import type { Api } from "../../http/openapi/api.ts";
-import { ADMIN_ARGS, connectAsAdmin } from "../kit/admin-key.ts";
+import { EXIT, usageError } from "../../program/platform/errors.ts";
+import { connectAsAdmin } from "../../program/remote/admin-key.ts";
+import { getJson, jsonOf } from "../../program/remote/connection.ts";
+import { parseExpires } from "../../program/text/expiry.ts";
+import { isoTime, printJson, table, terminalName } from "../../program/text/output.ts";
 import { operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { getJson, JSON_ARG, jsonOf } from "../kit/connection.ts";
-import { EXIT, usageError } from "../kit/errors.ts";
-import { parseExpires } from "../kit/expiry.ts";
-import { isoTime, printJson, table, terminalName } from "../kit/output.ts";
+import { ADMIN_ARGS, JSON_ARG } from "../kit/flags.ts";
 
 type GrantView = Api<"CreatedToken">["grants"][number];
 type NotEnforcing = Pick<Api<"RevokedToken">, "away" | "tooOld" | "openAnyway">;

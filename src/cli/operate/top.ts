@@ -1,14 +1,15 @@
 /** `gyre top`: the busiest keys, partition keys, namespaces and tokens of the cluster. */
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
-import { isRetryable } from "../bulk/bulk-target.ts";
+import { CliError, EXIT } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { isRetryable } from "../../program/remote/bulk-target.ts";
+import { connect, getJson } from "../../program/remote/connection.ts";
+import type { TopView, UsageView } from "../../program/remote/views.ts";
+import { printJson, table, terminalName, WIDTH_MAX } from "../../program/text/output.ts";
 import { booleanFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { connect, getJson, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
-import { CliError, EXIT } from "../kit/errors.ts";
-import { printJson, table, terminalName, WIDTH_MAX } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
-import type { TopView, UsageView } from "../kit/views.ts";
+import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { missingNote, rateText, readUsage, totalOf } from "./usage.ts";
 
 const REFRESH_MS = 2_000;

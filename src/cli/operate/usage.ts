@@ -2,8 +2,8 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import type { Api } from "../../http/openapi/api.ts";
-import { getJson } from "../kit/connection.ts";
-import type { ClusterUsageView } from "../kit/views.ts";
+import { getJson } from "../../program/remote/connection.ts";
+import type { ClusterUsageView } from "../../program/remote/views.ts";
 
 const REASONS = {
   unreachable: "does not respond",

@@ -3,12 +3,13 @@
 import { errorOf } from "../../client/transport/failures.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";
 import type { Api } from "../../http/openapi/api.ts";
+import { EXIT } from "../../program/platform/errors.ts";
+import { connect, getJson, jsonOf } from "../../program/remote/connection.ts";
+import type { ClusterView } from "../../program/remote/views.ts";
+import { printJson } from "../../program/text/output.ts";
 import { makeCommand } from "../kit/command.ts";
-import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
-import { EXIT } from "../kit/errors.ts";
+import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { outdatedNotes } from "../kit/outdated.ts";
-import { printJson } from "../kit/output.ts";
-import type { ClusterView } from "../kit/views.ts";
 import { confirmed, ORDER_ARGS } from "./submit.ts";
 
 const QUESTION =

@@ -1,11 +1,12 @@
 /** `gyre cluster ...`: rebalances a running cluster. The operator's guide is docs/operations/rebalancing.md. */
 
+import { EXIT, usageError } from "../../program/platform/errors.ts";
+import { commandLineFor } from "../../program/remote/command-line.ts";
+import { connect } from "../../program/remote/connection.ts";
+import { humanBytes, printJson } from "../../program/text/output.ts";
 import { booleanFlag, operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { commandLineFor } from "../kit/command-line.ts";
-import { connect, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
-import { EXIT, usageError } from "../kit/errors.ts";
-import { humanBytes, printJson } from "../kit/output.ts";
+import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { COPIES_ARGS, policiesOf } from "./copies.ts";
 import { changeText, planText } from "./render.ts";
 import {

@@ -1,9 +1,9 @@
 /** `gyre cluster copies`: changes the replication factor or the regions of a placement policy. */
 
+import { usageError } from "../../program/platform/errors.ts";
+import { parsePlacement } from "../../program/text/placement.ts";
 import { operand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { usageError } from "../kit/errors.ts";
-import { parsePlacement } from "../kit/placement.ts";
 import type { Order } from "./requests.ts";
 import { FEWER_COPIES_ARG, ORDER_ARGS, submitOrder } from "./submit.ts";
 

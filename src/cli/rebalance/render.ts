@@ -1,10 +1,10 @@
 /** Renders rebalance plans and progress for people. */
 
 import { describeNode, idPrefix, ownAddress } from "../../core/text/node-names.ts";
-import type { CommandLine } from "../kit/command-line.ts";
-import { counted, humanBytes, table } from "../kit/output.ts";
-import { placementText } from "../kit/placement.ts";
-import type { ChangeView } from "../kit/views.ts";
+import type { CommandLine } from "../../program/remote/command-line.ts";
+import type { ChangeView } from "../../program/remote/views.ts";
+import { counted, humanBytes, table } from "../../program/text/output.ts";
+import { placementText } from "../../program/text/placement.ts";
 import type { MemberView, PlanView } from "./requests.ts";
 
 /** Only the largest moves are shown: in a big cluster every node sends something to every other. */

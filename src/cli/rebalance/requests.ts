@@ -3,8 +3,8 @@
 import type { GyreClient } from "../../client/client.ts";
 import { errorOf } from "../../client/transport/failures.ts";
 import type { Api } from "../../http/openapi/api.ts";
-import { jsonOf } from "../kit/connection.ts";
-import type { ChangeView, MaybeWithPeerUrl } from "../kit/views.ts";
+import { jsonOf } from "../../program/remote/connection.ts";
+import type { ChangeView, MaybeWithPeerUrl } from "../../program/remote/views.ts";
 
 export type PlanView = MaybeWithPeerUrl<Api<"Plan">, "members">;
 export type MemberView = ChangeView["members"][number];

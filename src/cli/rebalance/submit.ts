@@ -1,13 +1,14 @@
 /** The steps shared by commands that change the ring: plan, show, confirm, apply and optionally wait. */
 
 import { GyreError } from "../../client/contract/errors.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { commandLineFor } from "../../program/remote/command-line.ts";
+import { type ConnectionFlags, connect } from "../../program/remote/connection.ts";
+import type { ChangeView } from "../../program/remote/views.ts";
+import { printJson } from "../../program/text/output.ts";
 import { booleanFlag, type FlagsOf } from "../kit/arguments.ts";
-import { commandLineFor } from "../kit/command-line.ts";
-import { type ConnectionFlags, connect, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
-import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
-import { printJson } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
-import type { ChangeView } from "../kit/views.ts";
+import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { planText } from "./render.ts";
 import { applyPlan, makePlan, type Order, readChange } from "./requests.ts";
 import { waitForRing } from "./wait.ts";

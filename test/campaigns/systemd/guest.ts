@@ -9,7 +9,7 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { shellLine } from "../../../src/cli/kit/command-line.ts";
+import { shellLine } from "../../../src/program/remote/command-line.ts";
 import { ADDRESSES, type Machines, type Result, SESSION } from "../setup/machines.ts";
 
 const BUILD = join(import.meta.dirname, "build-guest.sh");

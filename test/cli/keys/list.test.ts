@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from "bun:test";
-import { formatTimeLeft } from "../../../src/cli/kit/duration.ts";
+import { formatTimeLeft } from "../../../src/program/text/duration.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../../support/cli-platform.ts";
 import { createHttpWorld, ORIGIN } from "../../support/http-world.ts";
 

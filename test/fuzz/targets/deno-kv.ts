@@ -1,8 +1,8 @@
 /** The decoders of the keys and values in a file of Deno KV. */
 import assert from "node:assert/strict";
 import { deserialize } from "node:v8";
-import { decodeDenoKey } from "../../../src/cli/sources/deno-key.ts";
-import { v8ToJson } from "../../../src/cli/sources/v8-json.ts";
+import { decodeDenoKey } from "../../../src/import/sources/deno-key.ts";
+import { v8ToJson } from "../../../src/import/sources/v8-json.ts";
 import { attempt, REFUSED, type Target } from "../target.ts";
 
 export const denoKey: Target = {

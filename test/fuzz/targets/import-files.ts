@@ -1,11 +1,15 @@
 /** The readers of the files that `gyre import` takes. */
 import assert from "node:assert/strict";
 import { isUtf8 } from "node:buffer";
-import { type BulkItem, type ParsedItem, parseItem } from "../../../src/cli/bulk/bulk-item.ts";
-import { readItems } from "../../../src/cli/bulk/bulk-read.ts";
-import { BulkSyntaxError } from "../../../src/cli/bulk/bulk-source.ts";
-import { readCsv } from "../../../src/cli/sources/csv.ts";
-import { readJsonMap } from "../../../src/cli/sources/json-map.ts";
+import {
+  type BulkItem,
+  type ParsedItem,
+  parseItem,
+} from "../../../src/import/formats/bulk-item.ts";
+import { readItems } from "../../../src/import/formats/bulk-read.ts";
+import { BulkSyntaxError } from "../../../src/import/formats/bulk-source.ts";
+import { readCsv } from "../../../src/import/sources/csv.ts";
+import { readJsonMap } from "../../../src/import/sources/json-map.ts";
 import type { SeededRandom } from "../../simulation/seeded-random.ts";
 import { chunksOf, JSON_WORDS } from "../mutate.ts";
 import { assertDeliberate, attempt, type Bytes, REFUSED, type Target } from "../target.ts";

@@ -4,7 +4,7 @@ import type { Mutation } from "./mutation.ts";
 const GATHER = "src/replication/backup/gather-page.ts";
 const CHANGES = "src/replication/backup/read-changes.ts";
 const INCREMENT = "src/replication/backup/increment-page.ts";
-const POINT = "src/cli/repository/take-point.ts";
+const POINT = "src/backup/repository/take-point.ts";
 const POLL = "src/replication/backup/member-poll.ts";
 const READ = "src/replication/backup/read-window.ts";
 const PAGE = "src/replication/backup/backup-page.ts";

@@ -3,7 +3,7 @@ import {
   type Parent,
   type PointSource,
   takePoint,
-} from "../../../src/cli/repository/take-point.ts";
+} from "../../../src/backup/repository/take-point.ts";
 import {
   type BackupPositions,
   KEY_ORDER_START,

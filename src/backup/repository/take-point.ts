@@ -1,0 +1,119 @@
+/**
+ * The rules by which a restore point is taken of a cluster (docs/decisions/0086-restore-points.md). The simulator runs
+ * this file as it is.
+ */
+import {
+  type BackupPageHead,
+  type BackupPositions,
+  type MemberPositions,
+  STARTING_OVER,
+} from "../../core/records/backup-entry.ts";
+import type { Point, Position } from "./point.ts";
+
+const GENERATION_MS = 24 * 3_600_000;
+const CHANGED_KEYS_MAX = 1_000_000;
+
+export type Parent = Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "starts" | "positions">;
+
+export interface PointSource {
+  /** Null if the node is too old to tell. */
+  positions(): Promise<BackupPositions | null>;
+  /** Reads the catalog and begins a point, in place of any that was begun. `whyFull` is null for an increment. */
+  begin(whyFull: string | null): Promise<void>;
+  /** Reads a page into that point, and waits out or records its gaps. `since` is null for a full point. */
+  page(
+    since: MemberPositions | null,
+    cursor: string | null,
+  ): Promise<Pick<BackupPageHead, "cursor" | "entries" | "incomplete">>;
+}
+
+export interface TakenPoint {
+  /** Null if the node is too old to tell. */
+  readonly start: BackupPositions | null;
+  readonly whyFull: string | null;
+  readonly positions: Point["positions"];
+}
+
+/** `parent` is the newest complete point, or why there is none to build on. */
+export async function takePoint(source: PointSource, parent: Parent | string): Promise<TakenPoint> {
+  // Whatever is written from here on is above these positions, and so in the next point.
+  const start = await source.positions();
+  const whyFull = whyNoIncrement(parent, start);
+  const before = whyFull === null && typeof parent !== "string" ? parent.positions : null;
+  await source.begin(whyFull);
+  const since = before && withoutTimes(before);
+  const incomplete = new Set<string>();
+  let cursor: string | null = null;
+  let entries = 0;
+  do {
+    const page: Awaited<ReturnType<PointSource["page"]>> = await source.page(since, cursor);
+    for (const node of page.incomplete ?? Object.keys(start?.members ?? {})) incomplete.add(node);
+    entries += page.entries;
+    if (since !== null && entries > CHANGED_KEYS_MAX) {
+      return await takePoint(source, "more than a million keys have changed");
+    }
+    cursor = page.cursor;
+    if (cursor === STARTING_OVER.cursor) await source.begin(whyFull);
+  } while (cursor !== null);
+  // Tombstones may also have been reaped while the pages were read.
+  const whyNot = since === null ? null : whyNoIncrement(parent, await source.positions());
+  if (whyNot !== null) return await takePoint(source, whyNot);
+  const isKnown = start !== null && start.tooOld.length === 0;
+  return { start, whyFull, positions: isKnown ? advance(before, start, incomplete) : null };
+}
+
+function whyNoIncrement(parent: Parent | string, now: BackupPositions | null): string | null {
+  if (typeof parent === "string") return parent;
+  if (now === null || now.tooOld.length > 0) return "a member runs a version without increments";
+  const { positions } = parent;
+  if (positions === null) return "the last point was taken from a version without increments";
+  if (now.forced !== parent.forced) return "a layout was forced";
+  if (now.toMs < parent.startedAtMs) return "the cluster's clock has gone back";
+  if (now.toMs - parent.startedAtMs > now.graceMs / 3) {
+    return "the last point is older than a third of --grace-ms";
+  }
+  if (now.toMs - parent.fullAtMs >= GENERATION_MS) return "the last full point is a day old";
+  // A database that is put back to an older state keeps its id, unless a peer notices.
+  if (!now.starts.some((start) => parent.starts.includes(start))) return "every node has restarted";
+  // Rows that vanish with a database leave no tombstone, so no increment could name them.
+  const members = Object.keys(now.members);
+  if (members.sort().join() !== Object.keys(positions).sort().join()) {
+    return "the storage nodes have changed";
+  }
+  const replaced = members.find((node) => !continues(positions[node], now.members[node]));
+  if (replaced === undefined) return null;
+  return `node ${replaced.slice(0, 8)} has another database, or was missing from the last full point`;
+}
+
+function continues(before: Position | null | undefined, now: MemberPositions[string] | undefined) {
+  return !now || (before?.database === now.database && before.sequence <= now.sequence);
+}
+
+function withoutTimes(positions: NonNullable<Point["positions"]>): MemberPositions {
+  return Object.fromEntries(
+    Object.entries(positions).map(([node, position]) => [
+      node,
+      position && { database: position.database, sequence: position.sequence },
+    ]),
+  );
+}
+
+/** A member's position moves on only if every page has all its rows. */
+function advance(
+  before: Point["positions"],
+  start: BackupPositions,
+  incomplete: ReadonlySet<string>,
+): Point["positions"] {
+  const positionOf = (node: string): Position | null => {
+    const was = before?.[node] ?? null;
+    const now = start.members[node] ?? null;
+    if (now !== null && !incomplete.has(node)) return { ...now, atMs: start.toMs };
+    // The member's rows are missing, so this point may replace the parent's entry of a key with an older one. That can
+    // lose a write that was still replicating at the old position. So that position is kept only if all writes from
+    // that time have ended. Otherwise it falls to 0, and the next point reads all of the member's rows.
+    if (was !== null && start.fromMs - was.atMs > start.writeLifeMs) return was;
+    const known = was ?? now;
+    return known && { database: known.database, sequence: 0, atMs: 0 };
+  };
+  return Object.fromEntries(Object.keys(start.members).map((node) => [node, positionOf(node)]));
+}

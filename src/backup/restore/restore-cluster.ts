@@ -1,0 +1,179 @@
+/** `gyre restore DIR --url URL`: loads a cluster backup, or one of its namespaces, into a running cluster. */
+
+import { GyreError } from "../../client/contract/errors.ts";
+import { CliError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { jsonOf } from "../../program/remote/connection.ts";
+import { counted } from "../../program/text/output.ts";
+import type { Namespace } from "../cluster/backup-files.ts";
+import {
+  type Catalog,
+  inSession,
+  type Session,
+  type SessionFlags,
+} from "../cluster/backup-session.ts";
+import type { Backup } from "../cluster/verify-backup.ts";
+import { type Checked, checkRestored } from "./restore-check.ts";
+import { openRestoreJournal, type RestoreJournal } from "./restore-journal.ts";
+import { type Planned, planRestore } from "./restore-plan.ts";
+import { loadRecords } from "./restore-records.ts";
+import {
+  checkBackup,
+  checkScope,
+  refuseUnlessEmpty,
+  type ScopeFlags,
+  scopeOf,
+} from "./restore-scope.ts";
+import { type ListedToken, listTokens, loadTokens } from "./restore-tokens.ts";
+
+export interface RestoreFlags extends SessionFlags, ScopeFlags {
+  readonly resume?: string | undefined;
+}
+
+export interface Restored {
+  readonly planned: readonly Planned[];
+  readonly checked: Checked;
+  readonly tokens: readonly ListedToken[];
+  readonly storageNodes: number;
+}
+
+/**
+ * These are restored after the keys, and have their defaults until then. A quota would refuse to raise a sequence, a
+ * rate limit would slow the check down, and a protected namespace could not be deleted to start over.
+ */
+const LAST_SETTINGS: Readonly<Record<string, unknown>> = {
+  bytesMax: null,
+  requestsPerSecondPerNode: null,
+  protected: false,
+};
+
+/** The backup is closed when this returns. */
+export async function restoreCluster(
+  platform: Platform,
+  open: (isStopped: () => boolean) => Promise<Backup>,
+  flags: RestoreFlags,
+): Promise<{ readonly backup: Backup; readonly restored: Restored }> {
+  checkScope(flags);
+  // Until the session begins, a signal ends the process.
+  let running: Session | undefined;
+  const backup = await open(() => running?.isStopped() === true);
+  const ifReplaced = "The restore is incomplete: check --url, and run the command again";
+  const restored = await inSession(platform, flags, ifReplaced, (session) => {
+    running = session;
+    return run(session, backup, flags);
+  }).finally(() => backup.close());
+  return { backup, restored };
+}
+
+/** Everything that can be refused is checked before the first write. Tokens come last, as they close the cluster. */
+async function run(session: Session, backup: Backup, flags: RestoreFlags): Promise<Restored> {
+  const { platform } = session;
+  const target = await session.catalog();
+  const unchecked = planRestore(backup.manifest, target, flags);
+  const withTokens = flags["with-tokens"] === true && backup.tokens.length > 0;
+  if (withTokens) await listTokens(session);
+  const path = flags.resume ?? backup.journalPath(target.clusterId);
+  const subject = [backup.subject, target.clusterId, ...scopeOf(flags)].join(" ");
+  const journal = await openRestoreJournal(platform, path, subject);
+  const isBegun = Object.keys(journal.state.namespaces).length > 0;
+  if (isBegun) refuseRenewed(journal, target);
+  else await refuseUnlessEmpty(session, target, unchecked, flags.namespace === undefined);
+  const manifest = await checkBackup(session, backup, flags);
+  const planned = planRestore(manifest, target, flags);
+  if (isBegun) {
+    await platform.stderr.write(
+      `resuming after ${counted(journal.state.keys, "key")}; those that the cluster no longer holds are restored again\n`,
+    );
+  } else await createNamespaces(session, target, planned, journal);
+  const checked = await restoreKeys(session, backup, planned, journal, isBegun);
+  for (const one of planned) {
+    const last = lastSettingsOf(one);
+    if (Object.keys(last).length > 0) await putNamespace(session, one.name, last);
+  }
+  const tokens = withTokens ? await loadTokens(session, backup.tokens) : [];
+  // With its journal, the same command loads the missing keys again.
+  if (checked.missing === 0) await journal.remove();
+  return { planned, checked, tokens, storageNodes: target.regions.length };
+}
+
+async function restoreKeys(
+  session: Session,
+  backup: Backup,
+  planned: readonly Planned[],
+  journal: RestoreJournal,
+  isResumed: boolean,
+): Promise<Checked> {
+  const { state } = journal;
+  const destinations = new Map(
+    planned.map(({ name, prefix, source: { namespace } }) => [
+      namespace.id,
+      { id: state.namespaces[name] ?? 0, name, kind: namespace.kind, prefix },
+    ]),
+  );
+  const confirmNamespaces = async () => refuseRenewed(journal, await session.catalog());
+  try {
+    await loadRecords(session, backup, destinations, journal);
+    // The check reads by name, and would list every key of a namespace that was created again.
+    await confirmNamespaces();
+    const options = {
+      destinations,
+      reloadsMissing: isResumed,
+      restarted: new Set(state.restarted),
+    };
+    const checked = await checkRestored(session, backup, options);
+    await confirmNamespaces();
+    return checked;
+  } catch (error) {
+    if (error instanceof GyreError && error.code === "namespace_not_found")
+      await confirmNamespaces();
+    throw error;
+  }
+}
+
+function refuseRenewed({ state, path }: RestoreJournal, target: Catalog): void {
+  for (const [name, id] of Object.entries(state.namespaces)) {
+    if (target.namespaces.some((namespace) => namespace.id === id)) continue;
+    throw new CliError(
+      `The namespace ${name} was deleted since this restore began: remove ${path} to start over`,
+    );
+  }
+}
+
+async function createNamespaces(
+  session: Session,
+  target: Catalog,
+  planned: readonly Planned[],
+  journal: RestoreJournal,
+): Promise<void> {
+  // A journal that cannot be written must stop the restore before it changes the cluster.
+  await journal.save();
+  const ids: Record<string, number> = {};
+  for (const one of planned) {
+    const { name, source, policy, partitionKey } = one;
+    const existing = target.namespaces.find((namespace) => namespace.name === name);
+    if (one.keepsSettings && existing !== undefined) {
+      ids[name] = existing.id;
+      continue;
+    }
+    const { name: _name, id: _id, placement: _placement, ...settings } = source.namespace;
+    const postponed = Object.keys(lastSettingsOf(one)).map((each) => [each, LAST_SETTINGS[each]]);
+    // With all settings at first, so that a cluster that is too old for one refuses now.
+    ids[name] = (await putNamespace(session, name, { ...settings, policy, partitionKey })).id;
+    if (postponed.length > 0) await putNamespace(session, name, Object.fromEntries(postponed));
+  }
+  journal.state.namespaces = ids;
+  await journal.save();
+}
+
+/** None with `--prefix`: a run that resumes cannot tell a namespace that it has created from one that is in use. */
+function lastSettingsOf({ prefix, source: { namespace } }: Planned): object {
+  if (prefix !== "") return {};
+  return Object.fromEntries(Object.entries(namespace).filter(([name]) => name in LAST_SETTINGS));
+}
+
+async function putNamespace(session: Session, name: string, settings: object): Promise<Namespace> {
+  const target = `/v1/namespaces/${encodeURIComponent(name)}`;
+  const body = JSON.stringify(settings);
+  const request = { method: "PUT", target, body, repeatable: true, accept: [200, 201] } as const;
+  return jsonOf<Namespace>(await session.retry(() => session.client.send(request)));
+}

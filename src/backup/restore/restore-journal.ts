@@ -1,0 +1,84 @@
+/** Records how far a restore has come, so that it can resume in a cluster that is no longer empty. */
+import { z } from "zod";
+import { bytesToHex } from "../../core/base/bytes.ts";
+import { CliError, usageError } from "../../program/platform/errors.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { readState } from "../../program/remote/resume.ts";
+import { SECRET } from "../cluster/backup-files.ts";
+
+const JOURNAL = z.strictObject({
+  gyre: z.literal("restore journal"),
+  version: z.literal(1),
+  /** Which backup goes where. It must be the same to resume. */
+  subject: z.string(),
+  id: z.string(),
+  /** The ids of the target's namespaces, by name. Empty until all exist. */
+  namespaces: z.record(z.string(), z.int()),
+  /** The records before this offset are loaded, and these keys with them. */
+  bytes: z.int().min(0),
+  keys: z.int().min(0),
+  /** No sequence from this offset on has been sent. Absent in the journals of earlier versions. */
+  sentBytes: z.int().min(0).optional(),
+  /** The sequences that a client had begun again before they were sent. */
+  restarted: z.array(z.string()).optional(),
+});
+type State = z.infer<typeof JOURNAL>;
+
+export interface RestoreJournal {
+  readonly path: string;
+  readonly state: State;
+  save(): Promise<void>;
+  remove(): Promise<void>;
+}
+
+const ADVICE = "name another journal with --resume";
+
+/** A restore that was refused before it loaded a key leaves nothing to resume. */
+async function readBegun(platform: Platform, path: string): Promise<State | undefined> {
+  const stored = await readState(platform, path, JOURNAL, ADVICE);
+  return Object.keys(stored?.namespaces ?? {}).length > 0 ? stored : undefined;
+}
+
+/** "" if there is nothing to resume. @throws CliError for any other file. */
+export async function begunSubject(platform: Platform, path: string): Promise<string> {
+  return (await readBegun(platform, path))?.subject ?? "";
+}
+
+/** @throws CliError for the journal of another restore, or any other file. */
+export async function openRestoreJournal(
+  platform: Platform,
+  path: string,
+  subject: string,
+): Promise<RestoreJournal> {
+  const found = await readBegun(platform, path);
+  if (found !== undefined && found.subject !== subject) {
+    throw usageError(
+      `${path} belongs to a restore of another backup, namespace or prefix: ${ADVICE}`,
+    );
+  }
+  const id = bytesToHex(platform.random.bytes(16));
+  const state = found ?? {
+    gyre: "restore journal",
+    version: 1,
+    subject,
+    id,
+    namespaces: {},
+    bytes: 0,
+    keys: 0,
+    sentBytes: 0,
+  };
+  const journal: RestoreJournal = {
+    path,
+    state,
+    save: () =>
+      platform.files.writeText(path, `${JSON.stringify(state)}\n`, SECRET).catch((cause: Error) => {
+        throw new CliError(`${cause.message}. Choose a path for the journal with --resume FILE`, {
+          cause,
+        });
+      }),
+    remove: () => platform.files.remove(path),
+  };
+  // The last run may have ended before its journal was durable.
+  if (found !== undefined) await journal.save();
+  return journal;
+}

@@ -1,0 +1,55 @@
+/** Sends the records of a backup to a cluster, several requests at a time. */
+
+import { CliError } from "../../program/platform/errors.ts";
+import { counted } from "../../program/text/output.ts";
+import { startProgress } from "../../program/text/progress.ts";
+import { CHECKPOINT_INTERVAL_MS, type Session } from "../cluster/backup-session.ts";
+import type { Backup } from "../cluster/verify-backup.ts";
+import { type Batch, type Destinations, isFull, loadItems, readBatch } from "./restore-batches.ts";
+import type { RestoreJournal } from "./restore-journal.ts";
+import { raiseSequences } from "./restore-sequences.ts";
+
+export async function loadRecords(
+  session: Session,
+  backup: Backup,
+  destinations: Destinations,
+  journal: RestoreJournal,
+): Promise<void> {
+  const { platform } = session;
+  const { state } = journal;
+  const reader = await backup.openRecords();
+  const progress = startProgress(platform, "restore", reader.sizeBytes, session.isQuiet);
+  const sending: { readonly batch: Batch; readonly done: Promise<void> }[] = [];
+  let checkpointMs = 0;
+  const finishOldest = async (): Promise<void> => {
+    const { batch, done } = sending.shift() as (typeof sending)[number];
+    await done;
+    state.bytes += batch.readBytes;
+    state.keys += batch.items.length;
+    progress.update(state.bytes, counted(state.keys, "key"));
+    if (platform.clock.monotonicMs() < checkpointMs) return;
+    await journal.save();
+    checkpointMs = platform.clock.monotonicMs() + CHECKPOINT_INTERVAL_MS;
+  };
+  try {
+    await reader.stream.skip(state.bytes);
+    for (let at = state.bytes; !session.isStopped(); ) {
+      const batch = await readBatch(reader.stream, destinations);
+      if (batch.readBytes === 0) break;
+      await raiseSequences(session, journal, batch, at);
+      at += batch.readBytes;
+      const done = loadItems(session, state.id, batch.items);
+      // After a failure the later batches are abandoned.
+      done.catch(() => undefined);
+      sending.push({ batch, done });
+      while (isFull(sending)) await finishOldest();
+    }
+    while (sending.length > 0) await finishOldest();
+  } finally {
+    await reader.close();
+    await progress.end(counted(state.keys, "key"));
+    await journal.save();
+  }
+  if (state.bytes === reader.sizeBytes) return;
+  throw new CliError(`Stopped after ${counted(state.keys, "key")}; run the same command to resume`);
+}

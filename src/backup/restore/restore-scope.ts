@@ -1,0 +1,109 @@
+/** Which keys a restore loads: all, a namespace, or a prefix. The backup must have them, and the cluster none. */
+import { pagesOf } from "../../client/operations/pages.ts";
+import { isKeyTooLong } from "../../core/base/key-rules.ts";
+import { KEY_BYTES_MAX } from "../../core/base/limits.ts";
+import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
+import { CliError, usageError } from "../../program/platform/errors.ts";
+import { terminalName } from "../../program/text/output.ts";
+import type { Manifest } from "../cluster/backup-files.ts";
+import type { Catalog, Session } from "../cluster/backup-session.ts";
+import type { Backup } from "../cluster/verify-backup.ts";
+import type { PlanFlags, Planned } from "./restore-plan.ts";
+
+export interface ScopeFlags extends PlanFlags {
+  readonly "with-tokens"?: boolean | undefined;
+}
+
+/** @throws CliError (usage) */
+export function checkScope({
+  namespace,
+  into,
+  prefix,
+  "with-tokens": withTokens,
+}: ScopeFlags): void {
+  if (into !== undefined && namespace === undefined) {
+    throw usageError("--into needs --namespace: it gives one namespace another name");
+  }
+  if (prefix !== undefined && namespace === undefined) {
+    throw usageError("--prefix needs --namespace: it restores some keys of one namespace");
+  }
+  if (prefix === "") {
+    throw usageError("Cannot use an empty --prefix. To restore the whole namespace, leave it out");
+  }
+  if (isKeyTooLong(prefix ?? "")) {
+    throw usageError(`Cannot use a --prefix that is longer than a key, ${KEY_BYTES_MAX} bytes`);
+  }
+  if (withTokens === true && namespace !== undefined) {
+    throw usageError(
+      "--with-tokens restores the tokens of the whole cluster, so it does not go with --namespace",
+    );
+  }
+}
+
+/** The flags that say which keys go where. Without `--prefix`, it is what the journals of earlier versions have. */
+export function scopeOf({ namespace, into, prefix }: PlanFlags): readonly (string | undefined)[] {
+  return prefix === undefined ? [namespace, into] : [namespace, into, prefix];
+}
+
+/** With `--prefix`, the manifest counts only those keys. @throws CliError if there are none. */
+export async function checkBackup(
+  session: Session,
+  backup: Backup,
+  { namespace: name, prefix }: ScopeFlags,
+): Promise<Manifest> {
+  const source = backup.manifest.namespaces.find(({ namespace }) => namespace.name === name);
+  if (prefix === undefined || source === undefined) return await backup.check(session);
+  const found = { keys: 0, bytes: 0 };
+  const manifest = await backup.check(session, (entry) => {
+    if (entry.namespace !== source.namespace.id || !entry.key.startsWith(prefix)) return;
+    found.keys += 1;
+    found.bytes += valueBytesOfEntry(entry);
+  });
+  if (found.keys === 0) {
+    throw new CliError(
+      `The backup has no keys${withPrefix(prefix)} in ${name}. Nothing was restored. Check --prefix, or choose a backup from before they were deleted`,
+    );
+  }
+  const namespaces = manifest.namespaces.map((one) =>
+    one.namespace.name === name ? { ...one, ...found } : one,
+  );
+  return { ...manifest, namespaces };
+}
+
+function withPrefix(prefix: string): string {
+  return prefix === "" ? "" : ` that begin with ${terminalName(JSON.stringify(prefix))}`;
+}
+
+/** @throws CliError */
+export async function refuseUnlessEmpty(
+  session: Session,
+  target: Catalog,
+  planned: readonly Planned[],
+  isWhole: boolean,
+): Promise<void> {
+  for (const { name } of target.namespaces) {
+    const prefix = isWhole ? "" : planned.find((one) => one.name === name)?.prefix;
+    if (prefix === undefined) continue;
+    const wanted = {
+      namespace: name,
+      prefix: prefix || undefined,
+      limit: 1,
+      conflict: "siblings",
+    } as const;
+    for await (const page of pagesOf(wanted, (next) =>
+      session.retry(() => session.client.listPage(next)),
+    )) {
+      if (page.keys.length === 0) continue;
+      throw new CliError(
+        `The namespace ${name} of this cluster holds keys${withPrefix(prefix)}. Nothing was restored. ${wayOut(isWhole, prefix)}`,
+      );
+    }
+  }
+}
+
+function wayOut(isWhole: boolean, prefix: string): string {
+  if (isWhole) return "Restore into an empty cluster, or one namespace at a time with --namespace";
+  if (prefix !== "")
+    return "Restore into another namespace with --into, or `gyre verify` the backup and delete these keys first";
+  return "Restore under another name with --into. To restore in its place, `gyre verify` the backup before you delete these keys";
+}

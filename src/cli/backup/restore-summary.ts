@@ -1,0 +1,86 @@
+/** What `gyre restore` prints after it has restored a cluster backup. */
+
+import { totalsOf } from "../../backup/cluster/backup-files.ts";
+import { type Backup, describeGaps } from "../../backup/cluster/verify-backup.ts";
+import type { Checked } from "../../backup/restore/restore-check.ts";
+import type { Restored } from "../../backup/restore/restore-cluster.ts";
+import type { Planned } from "../../backup/restore/restore-plan.ts";
+import { describeTokens } from "../../backup/restore/restore-tokens.ts";
+import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { counted, humanBytes, printJson, table, terminalName } from "../../program/text/output.ts";
+import { placementText } from "../../program/text/placement.ts";
+
+export async function summarize(
+  platform: Platform,
+  backup: Backup,
+  flags: { readonly json?: boolean | undefined; readonly namespace?: string | undefined },
+  { planned, checked, tokens, storageNodes }: Restored,
+): Promise<void> {
+  const { notRestored, ...counts } = checked;
+  const namespaces = planned.map(({ name, placement, partitionKey, source }) => {
+    const { keys = 0, bytes = 0 } = notRestored.get(name) ?? {};
+    return { name, placement, partitionKey, keys: source.keys - keys, bytes: source.bytes - bytes };
+  });
+  const totals = totalsOf(namespaces);
+  if (flags.json === true) {
+    const { gaps } = backup.manifest;
+    return await printJson(platform, { ...totals, ...counts, namespaces, tokens, gaps });
+  }
+  const rows = namespaces.map(({ name, placement, keys, bytes }) => [
+    name,
+    placementText(placement),
+    String(keys),
+    humanBytes(bytes),
+  ]);
+  const prefix = planned[0]?.prefix ?? "";
+  const withPrefix = prefix && ` with the prefix ${terminalName(JSON.stringify(prefix))}`;
+  let text = `Restored ${counted(totals.keys, "key")}${withPrefix}, ${humanBytes(totals.bytes)} of values\n`;
+  text += table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows);
+  text += planned.map(describeConversion).join("") + planned.map(describeProtection).join("");
+  text += describeChecked(checked) + describeGaps(backup.manifest);
+  if (planned.some(({ placement }) => "n" in placement && placement.n > storageNodes)) {
+    text += `This cluster has ${counted(storageNodes, "storage node")}, so it keeps no more copies than that until others join.\n`;
+  }
+  if (tokens.length > 0) text += describeTokens(tokens, platform.clock.wallMs());
+  else if (backup.tokens.length > 0 && flags.namespace === undefined) {
+    text += `Not restored without --with-tokens: ${counted(backup.tokens.length, "access token")}. Who may use this cluster has not changed.\n`;
+  }
+  await platform.stdout.write(text);
+}
+
+function describeConversion({ name, partitionKey, source }: Planned): string {
+  const was = source.namespace.partitionKey ?? null;
+  const is = partitionKey ?? null;
+  if (isSameRule(was, is)) return "";
+  return `Converted to the partition key of ${name}: ${ruleText(is)} (in the backup: ${ruleText(was)}).\n`;
+}
+
+/** A drill is deleted afterwards, which its protection would refuse. */
+function describeProtection({ name, source: { namespace }, keepsSettings }: Planned): string {
+  if (keepsSettings || name === namespace.name || namespace["protected"] !== true) return "";
+  return `${name} is protected, as ${namespace.name} was. It can be deleted only after \`gyre namespace set ${name} --protected false\`.\n`;
+}
+
+function describeChecked({ missing, changed, withSiblings, reloaded, expired }: Checked): string {
+  const line = (count: number, text: (keys: string) => string): string =>
+    count === 0 ? "" : `${text(counted(count, "key"))}\n`;
+  return (
+    line(expired, (keys) => `Of these, expired since the backup: ${keys}.`) +
+    line(reloaded, (keys) => `Restored again: ${keys} that had gone since an earlier run.`) +
+    line(
+      withSiblings,
+      (keys) => `Restored beside a value that a client wrote meanwhile: ${keys}.`,
+    ) +
+    line(
+      changed,
+      (keys) =>
+        `NOT RESTORED: ${keys} that clients wrote meanwhile. To get the backup's values, restore their namespace under another name with --namespace and --into.`,
+    ) +
+    line(
+      missing,
+      (keys) =>
+        `NOT RESTORED: ${keys} that the cluster no longer holds. To restore them, run the same command again.`,
+    )
+  );
+}

@@ -1,0 +1,177 @@
+import { isClusterBackup } from "../../backup/cluster/backup-files.ts";
+import { openBackup } from "../../backup/cluster/verify-backup.ts";
+import { isRepository } from "../../backup/points/choose-point.ts";
+import { isS3 } from "../../backup/repository/s3-address.ts";
+import { restoreCluster } from "../../backup/restore/restore-cluster.ts";
+import { openPoint } from "../../backup/restore/restore-point.ts";
+import { type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
+import { checkPath } from "../../program/platform/paths.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import { counted, isoTime, printJson, terminalName } from "../../program/text/output.ts";
+import { booleanFlag, refuseFlags, valueFlag } from "../kit/arguments.ts";
+import { type Command, makeCommand } from "../kit/command.ts";
+import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
+import { CHOICE_ARGS, refuseChoice, SESSION_ARGS } from "./backup-flags.ts";
+import { holdingsNote } from "./holdings-note.ts";
+import { summarize } from "./restore-summary.ts";
+
+/** How the system and SQLite report a full disk, a quota, or a limit on the size of files. */
+const NO_SPACE = /\b(?:ENOSPC|EDQUOT|EFBIG)\b|disk is full/;
+
+const CLUSTER_ARGS = {
+  ...SERVER_ARGS,
+  "timeout-ms": valueFlag("MS", "Timeout per request (default: 120000)"),
+  namespace: {
+    type: "string",
+    alias: "n",
+    valueHint: "NAME",
+    description: "Restore only this namespace",
+  },
+  prefix: valueFlag(
+    "TEXT",
+    "With --namespace: restore only the keys with this prefix, of which it must hold none",
+  ),
+  into: valueFlag("NAME", "With --namespace: its name in the cluster"),
+  "map-policy": valueFlag(
+    "OLD:NEW",
+    "Give namespaces another placement policy, as in 'eu=2,us=1:default n=5:n=3'",
+  ),
+  "with-tokens": booleanFlag("Also restore the access tokens, after which every request needs one"),
+  resume: valueFlag(
+    "FILE",
+    "The journal that lets a restore resume (default: in the backup; for a repository, here)",
+  ),
+  ...SESSION_ARGS,
+} as const;
+
+export function restoreCommand(platform: Platform): Command {
+  return makeCommand({
+    name: "restore",
+    description:
+      "Restore a cluster backup into a running cluster, or a node's backup into a data directory",
+    examples: [
+      "gyre restore /mnt/backups/monday --namespace default --into monday",
+      "gyre restore s3://backups/gyre --at 2026-03-01T09:00Z --identity-file key.txt",
+      "gyre restore s3://backups/gyre --namespace shop --prefix user:42:",
+    ],
+    args: {
+      backup: {
+        type: "positional",
+        required: true,
+        description: "a directory, or s3://BUCKET/PREFIX",
+      },
+      ...CLUSTER_ARGS,
+      ...CHOICE_ARGS,
+      data: valueFlag(
+        "DIR",
+        "For a node's backup: the data directory to create; it must be new or empty",
+      ),
+      "whole-cluster": booleanFlag(
+        "Treat the backup's layout as the newest. Only when restoring every node, never while one runs on its own data",
+      ),
+      "new-cluster": {
+        type: "string",
+        valueHint: "NAME",
+        description:
+          "For a drill beside the running cluster: restore into a separate cluster, which the original one rejects. " +
+          "With --whole-cluster, nodes restored under the same NAME form one cluster",
+      },
+      ...JSON_ARG,
+    },
+    run: async (args) => {
+      if (!isS3(args.backup)) await checkPath(platform, "BACKUP", args.backup);
+      const hasPoints = await isRepository(platform, args.backup);
+      if (!hasPoints) refuseChoice(args, args.backup);
+      if (hasPoints || (await isClusterBackup(platform, args.backup))) {
+        const why =
+          "is for a node's backup. This is a cluster backup: start a cluster, and name it with --url";
+        refuseFlags(args, ["data", "whole-cluster", "new-cluster"], why);
+        if (args.resume !== undefined) await checkPath(platform, "--resume", args.resume);
+        const open = (isStopped: () => boolean) =>
+          hasPoints
+            ? openPoint(platform, args.backup, args, isStopped)
+            : openBackup(platform, args.backup);
+        const { backup, restored } = await restoreCluster(platform, open, args);
+        await summarize(platform, backup, args, restored);
+        return restored.checked.notRestored.size === 0 ? EXIT.done : EXIT.failed;
+      }
+      refuseFlags(
+        args,
+        Object.keys(CLUSTER_ARGS),
+        `needs a backup made with --cluster, and ${args.backup} is none`,
+      );
+      return await restoreNode(platform, args);
+    },
+  });
+}
+
+interface NodeFlags {
+  readonly backup: string;
+  readonly data: string | undefined;
+  readonly "whole-cluster": boolean | undefined;
+  readonly "new-cluster": string | undefined;
+  readonly json: boolean | undefined;
+}
+
+async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCode> {
+  if (args.data === undefined) {
+    throw usageError("Missing --data: the data directory to create from a node's backup");
+  }
+  await checkPath(platform, "--data", args.data);
+  const wholeCluster = args["whole-cluster"] === true;
+  const { backup, data, "new-cluster": newCluster } = args;
+  if (newCluster === "") {
+    throw usageError(
+      "Cannot make a new cluster without a name: give any word, such as --new-cluster drill",
+    );
+  }
+  const world = await platform.openDataWorld();
+  const request = { backup, data, wholeCluster, newCluster };
+  const manifest = await restoreData(world, request).catch((cause: Error) => {
+    if (!NO_SPACE.test(cause.message)) throw cause;
+    throw new CliError(
+      `Cannot restore into ${data}: ${cause.message}. Free space there, or choose another disk with --data`,
+      { cause },
+    );
+  });
+  if (args.json === true) {
+    await printJson(platform, { path: data, ...manifest });
+    return EXIT.done;
+  }
+  const madeAt = isoTime(manifest.createdAtMs);
+  await platform.stdout.write(
+    `${data}: node ${manifest.nodeId} as of ${madeAt}, ${counted(manifest.rows, "row")}\n` +
+      holdingsNote(manifest) +
+      nextStep(wholeCluster, newCluster) +
+      accessNote(manifest.access),
+  );
+  return EXIT.done;
+}
+
+/** A token revoked after the backup is valid again until the node learns of the revocation. */
+function accessNote({ isOpen, validTokens }: RestoredAccess): string {
+  if (isOpen) {
+    return "Unless another node knows access tokens, requests need none: anyone who can reach the node can read and write everything.\n";
+  }
+  if (validTokens.length === 0) return "The backup has no valid access token.\n";
+  const names = validTokens.map(({ id, name }) => `gyre_${id}_... ${terminalName(name)}`.trimEnd());
+  return `Access tokens that are valid in this backup, even if revoked since: ${names.join(", ")}\n`;
+}
+
+function nextStep(wholeCluster: boolean, newCluster: string | undefined): string {
+  const others = "like all the others: it has forgotten their addresses";
+  if (newCluster !== undefined) {
+    const start = wholeCluster
+      ? `with --join naming the others that are restored for ${newCluster}`
+      : "without --join or --founders";
+    return (
+      `It has a new id in the new cluster ${newCluster}. Start it ${start}, on addresses that no other node uses; ` +
+      "the original cluster can keep running.\n"
+    );
+  }
+  return (
+    `Start it ${wholeCluster ? `with --join, ${others}` : "as before, but never while the original node still runs"}. It takes a new ` +
+    "actor id, and keeps these rows in a side table until its co-owners report what has happened to them since.\n"
+  );
+}

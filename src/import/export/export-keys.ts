@@ -1,0 +1,114 @@
+/** An export from start to end: opens or resumes the output, and writes every key to it. */
+
+import { CliError, usageError } from "../../program/platform/errors.ts";
+import { checkPath } from "../../program/platform/paths.ts";
+import type { Platform } from "../../program/platform/platform.ts";
+import {
+  type BulkFlags,
+  retryBudgetMsOf,
+  watchForStop,
+} from "../../program/remote/bulk-command.ts";
+import { findTargetAndLimit } from "../../program/remote/bulk-target.ts";
+import { connect, namespaceOf } from "../../program/remote/connection.ts";
+import { guardAndPace } from "../../program/remote/target-guard.ts";
+import { terminalName } from "../../program/text/output.ts";
+import { startProgress } from "../../program/text/progress.ts";
+import type { BulkFormat } from "../formats/bulk-item.ts";
+import { closing, formatItem, opening } from "../formats/bulk-write.ts";
+import { openOutput, openStdout } from "./export-output.ts";
+import { type ItemFormat, runExport } from "./export-run.ts";
+import { WranglerFormat } from "./export-wrangler.ts";
+
+interface ExportFlags extends BulkFlags {
+  readonly file: string | undefined;
+  readonly format: BulkFormat | undefined;
+  readonly prefix: string | undefined;
+  readonly conflict: "majority" | "latest" | undefined;
+  readonly resume: boolean | undefined;
+}
+
+/** What `--json` prints. */
+interface ExportSummary {
+  readonly format: BulkFormat;
+  readonly items: number;
+  /** The keys that the format does not accept. */
+  readonly leftOut: number;
+  readonly bytes: number;
+  readonly sha256: string;
+  readonly seconds: number;
+}
+
+export interface Exported {
+  readonly summary: ExportSummary;
+  /** What the format's reader may object to. */
+  readonly warning: string | null;
+}
+
+/** @throws CliError, also if a signal stops it. */
+export async function exportKeys(platform: Platform, flags: ExportFlags): Promise<Exported> {
+  const startedMs = platform.clock.monotonicMs();
+  const format = flags.format ?? "ndjson";
+  const retryBudgetMs = retryBudgetMsOf(flags);
+  const client = await connect(platform, flags);
+  const { file, prefix } = flags;
+  const isStdout = file === undefined || file === "-";
+  if (isStdout && flags.json === true)
+    throw usageError("Cannot write both the keys and the --json summary to stdout: give a FILE");
+  if (isStdout && flags.resume === true) throw usageError("--resume needs a FILE");
+  const conflict = flags.conflict ?? "majority";
+  const identity = { prefix: prefix ?? "", format, conflict, consistency: flags.consistency ?? "" };
+  if (!isStdout) await checkPath(platform, "FILE", file);
+  // Not retried: a wrong address should fail at once.
+  const found = await findTargetAndLimit(client, namespaceOf(platform, flags));
+  const { target } = found;
+  const output = isStdout
+    ? openStdout(platform)
+    : await openOutput(platform, file, identity, target, flags.resume === true);
+  const progress = startProgress(platform, "export", null, flags.quiet === true);
+  const stop = watchForStop(platform);
+  const itemFormat =
+    format === "wrangler" ? new WranglerFormat(() => platform.clock.wallMs()) : NDJSON;
+  let end: Awaited<ReturnType<typeof runExport>>;
+  try {
+    if (output.written().bytes === 0) {
+      // Save the state before the first byte: a non-empty file without state cannot be resumed.
+      await output.remember(output.start);
+      await output.write(opening(format));
+    }
+    end = await runExport(platform, output.start, {
+      client,
+      namespace: target.namespace,
+      guard: guardAndPace(platform, client, found, "The export is incomplete"),
+      prefix,
+      format: itemFormat,
+      conflict,
+      consistency: flags.consistency,
+      retryBudgetMs,
+      write: output.write,
+      onPage: output.remember,
+      onLeftOut: (key, reason) =>
+        platform.stderr.write(`left out ${terminalName(JSON.stringify(key))}: ${reason}\n`),
+      onProgress: (items) => progress.update(items, `${items} keys`),
+      isStopped: () => stop.asked,
+    });
+    if (end.complete) await output.write(closing(format));
+    await output.sync();
+  } finally {
+    stop.forget();
+    await output.close();
+  }
+  await progress.end(`${end.items} keys`);
+  if (!end.complete) throw new CliError(`Stopped after ${end.items} keys${output.resumeHint}`);
+  await output.finish();
+  const { items, leftOut } = end;
+  const { bytes, sum: sha256 } = output.written();
+  const seconds = (platform.clock.monotonicMs() - startedMs) / 1000;
+  const summary = { format, items, leftOut, bytes, sha256, seconds };
+  return { summary, warning: itemFormat.warning(bytes) };
+}
+
+/** Lossless, so it never omits a key. */
+const NDJSON: ItemFormat = {
+  textOf: (key, value, index) => formatItem("ndjson", key, value, index === 0),
+  warning: () => null,
+};

@@ -1,0 +1,128 @@
+/** Follows a started node until it is ready or waits for other machines, and says what to do next. */
+import { isWildcard, urlOf } from "../config/config-values.ts";
+import {
+  ADMISSION_DUE,
+  AWAITS_ORDER,
+  NOT_ADMITTED,
+  NOT_IN_LAYOUT,
+} from "../core/text/admission-text.ts";
+import { shellWord } from "../core/text/shell-word.ts";
+import { sleep } from "../env/worker.ts";
+import { CliError, EXIT } from "../program/platform/errors.ts";
+import type { Machine } from "../program/platform/machine.ts";
+import type { Platform } from "../program/platform/platform.ts";
+import type { Plan } from "./plan.ts";
+import { stopped, unitState } from "./service.ts";
+
+/** After this time the command ends with the node's reason, and the node keeps trying. */
+const START_TIMEOUT_MS = 60_000;
+/** Members of 0.4.0 promise nothing, and admit a node within two minutes. */
+const ADMISSION_TIMEOUT_MS = 150_000;
+const REQUEST_TIMEOUT_MS = 2_000;
+const POLL_MS = 250;
+/** An obstacle must last this long, because members need some seconds to notice that one of them is gone or back. */
+const OBSTACLE_MS = 12_000;
+
+/** Reasons of `/readyz` that only the operator can mend. */
+const MISCONFIGURED =
+  /secret|TLS|another list|another cluster|same node|not as a node|(?:without|lacks|correct --join or) --founders/;
+/** The normal state until the last founder has been set up. */
+const FOUNDER_ABSENT = /^waiting for founders: .*(?:cannot be reached|does not respond)/;
+/** These name their own remedy. */
+const BLOCKED = new RegExp(
+  `^${NOT_ADMITTED}|refuses this node|has this node's id|was removed|empty their data`,
+);
+
+type Started =
+  | { readonly kind: "ready" | "joining" | "held" }
+  | { readonly kind: "waiting"; readonly reason: string };
+
+/** @throws CliError if the node exits, does not fit its peers, is not admitted, or is not ready in time. */
+export async function followStart(
+  platform: Platform,
+  machine: Machine,
+  { config: { listen, peerListen }, secretFile }: Plan,
+): Promise<Started> {
+  const { clock } = platform;
+  const { host, port } = listen ?? peerListen;
+  const url = urlOf({ host: isWildcard(host) ? "127.0.0.1" : host, port });
+  const startMs = clock.monotonicMs();
+  let unblockedMs = clock.monotonicMs();
+  for (;;) {
+    const reason = await whyNotReady(platform, url);
+    if (reason === null) return { kind: "ready" };
+    if (reason === ADMISSION_DUE) return { kind: "joining" };
+    if (reason === NOT_ADMITTED + AWAITS_ORDER) return { kind: "held" };
+    const isBlocked = BLOCKED.test(reason ?? "");
+    if (!isBlocked) unblockedMs = clock.monotonicMs();
+    if (reason === undefined) {
+      const state = await unitState(machine);
+      if (state !== "active") throw await stopped(machine, `its unit is ${state}`);
+    } else if (isBlocked) {
+      if (clock.monotonicMs() - unblockedMs >= OBSTACLE_MS) throw notAdmitted(reason, secretFile);
+    } else if (MISCONFIGURED.test(reason)) {
+      throw new CliError(
+        `The node runs, but is not ready: ${reason}. Use --peers on one machine only, and its newest ` +
+          "join token on all others. The node keeps trying, and this command can be run again",
+      );
+    } else if (FOUNDER_ABSENT.test(reason)) return { kind: "waiting", reason };
+    const timeoutMs = reason === NOT_IN_LAYOUT ? ADMISSION_TIMEOUT_MS : START_TIMEOUT_MS;
+    if (clock.monotonicMs() - startMs >= timeoutMs) {
+      throw new CliError(
+        `The node runs, but is not ready after ${timeoutMs / 1000} s: ${reason ?? `${url} does not respond`}. ` +
+          "It keeps trying. See: journalctl --unit gyre",
+        { exitCode: EXIT.notReached },
+      );
+    }
+    await sleep(clock, POLL_MS);
+  }
+}
+
+function notAdmitted(reason: string, secretFile: string): CliError {
+  return new CliError(
+    `The node runs, but the cluster does not admit it: ${reason.replace(NOT_ADMITTED, "")}\n` +
+      `The node keeps asking. To see whether it has joined: gyre status --cluster-secret-file ${shellWord(secretFile)}`,
+  );
+}
+
+/** Null if the node is ready, and undefined if it does not respond. */
+async function whyNotReady(platform: Platform, url: string): Promise<string | null | undefined> {
+  const abort = new AbortController();
+  const timer = platform.clock.after(REQUEST_TIMEOUT_MS, () => abort.abort());
+  try {
+    const response = await platform.fetch(`${url}/readyz`, { signal: abort.signal });
+    const body = await response.text();
+    return response.ok ? null : String(JSON.parse(body).detail);
+  } catch {
+    // It does not listen yet, or has exited. The caller asks systemd which.
+    return undefined;
+  } finally {
+    timer.cancel();
+  }
+}
+
+export function nextSteps(started: Started, { config, certificate, secretFile }: Plan): string {
+  const secret = `--cluster-secret-file ${shellWord(secretFile)}`;
+  switch (started.kind) {
+    case "waiting":
+      return [
+        `The node runs, and is ${started.reason}`,
+        "On each of those machines, with its certificate if you use HTTPS, run:",
+        "  ./gyre setup --join-token -",
+        `If one is set up already, check its address, and that port ${config.peerListen.port} is open between the machines.`,
+      ].join("\n");
+    case "held":
+      return `The node has found the cluster. ${AWAITS_ORDER}`;
+    case "joining":
+      return `The node has found the cluster, which admits it within two minutes. To see that:\n  gyre status ${secret}`;
+    case "ready":
+      return [
+        config.https === null
+          ? "The node is ready. For HTTPS, run this again with --https-cert and --https-key."
+          : `The node is ready, and serves clients at ${certificate?.url ?? config.node.url}.`,
+        "If the cluster has no access token yet, create one, and then see what is left to do:",
+        `  gyre token create operator --allow admin ${secret}`,
+        `  gyre doctor ${secret}`,
+      ].join("\n");
+  }
+}

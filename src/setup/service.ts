@@ -1,0 +1,76 @@
+/** Starts the node under systemd. */
+import type { ServeConfig } from "../config/config.ts";
+import { CliError } from "../program/platform/errors.ts";
+import type { Machine } from "../program/platform/machine.ts";
+import type { CliFiles, Platform } from "../program/platform/platform.ts";
+import { shellLine } from "../program/remote/command-line.ts";
+import { readVariables } from "./options-file.ts";
+import { DATA_DIRECTORY, OPTIONS_FILE, UNIT_DIRECTORY } from "./paths.ts";
+
+/** That of Ubuntu 22.04. */
+const SYSTEMD_VERSION_MIN = 249;
+/** With an older systemd, 0.4.0 installed no unit, and told the operator to write a service. */
+const SYSTEMD_VERSION_MIN_OF_0_4 = 251;
+
+/** Why the units cannot be used here, or null. */
+export async function systemdFault(files: CliFiles, machine: Machine): Promise<string | null> {
+  if ((await machine.realPath("/run/systemd/system")) === undefined)
+    return "This machine does not run systemd";
+  const { output } = await machine.run(["systemctl", "--version"]);
+  const version = Number(/^systemd (\d+)/.exec(output)?.[1]);
+  if (version < SYSTEMD_VERSION_MIN)
+    return `The unit needs systemd ${SYSTEMD_VERSION_MIN}, and this machine has ${version}`;
+  return version < SYSTEMD_VERSION_MIN_OF_0_4 && (await hasOwnService(files))
+    ? "The node has a service of your own (to switch, see docs/operations/systemd.md)"
+    : null;
+}
+
+async function hasOwnService(files: CliFiles): Promise<boolean> {
+  const options = await files.readText(OPTIONS_FILE);
+  const unit = await files.readText(`${UNIT_DIRECTORY}/gyre.service`);
+  if (options === undefined || unit?.includes("\nDynamicUser=")) return false;
+  const data = readVariables(options)["GYRE_DATA"] ?? DATA_DIRECTORY;
+  return unit !== undefined || (await files.sizeBytes(`${data}/identity.json`)) !== undefined;
+}
+
+export async function runOrFail(machine: Machine, command: readonly string[]): Promise<void> {
+  const { isOk, output } = await machine.run(command);
+  if (!isOk) throw new CliError(`Cannot run ${shellLine(command)}: ${output}`);
+}
+
+export async function unitState(machine: Machine): Promise<string> {
+  return (await machine.run(["systemctl", "is-active", "gyre"])).output;
+}
+
+/** Another node on these ports would otherwise pass for the new one. @throws CliError */
+export async function checkPortsFree(
+  platform: Platform,
+  machine: Machine,
+  { listen, peerListen, healthListen, https }: ServeConfig,
+): Promise<void> {
+  if (!["inactive", "failed"].includes(await unitState(machine))) return;
+  for (const address of [listen, peerListen, healthListen, https?.listen]) {
+    if (!address || (await platform.isPortFree(address.host, address.port))) continue;
+    throw new CliError(
+      `Cannot listen on port ${address.port} of ${address.host}: another program uses it, or this machine lacks that address`,
+    );
+  }
+}
+
+/** `start` leaves a running node alone. @throws CliError */
+export async function startService(machine: Machine, verb: "start" | "restart"): Promise<void> {
+  await runOrFail(machine, ["systemctl", "daemon-reload"]);
+  await runOrFail(machine, ["systemctl", "enable", "gyre"]);
+  // Earlier failures count towards systemd's limit of starts. This fails if the unit was never loaded.
+  await machine.run(["systemctl", "reset-failed", "gyre"]);
+  const { isOk, output } = await machine.run(["systemctl", verb, "gyre"]);
+  if (!isOk) throw await stopped(machine, output);
+}
+
+export async function stopped(machine: Machine, why: string): Promise<CliError> {
+  const command = ["journalctl", "--unit", "gyre", "--lines", "10", "--output", "cat"];
+  const { output } = await machine.run(command);
+  return new CliError(
+    `The node did not start: ${why}. The end of its log:\n${output}\nCorrect that, and run this command again`,
+  );
+}
