@@ -1,25 +1,19 @@
-/** Manages the database's disk space: releases free pages, and on a full disk lets only deletes grow the file. */
+/**
+ * Manages the database's disk space: releases free pages, and on a full disk lets only deletes grow the file.
+ * space-action.ts decides when and how pages are released. This file reads the sizes for it, and acts.
+ */
 import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../env/sqlite.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { PAGE_BYTES } from "../tables/schema.ts";
 import type { DatabaseRenewal } from "./database-renewal.ts";
 import type { Reserve } from "./reserve.ts";
+import { LONG_LIST_PAGES, mustCopy, nextSpaceAction, type SpaceReading } from "./space-action.ts";
+import { SpaceHistory } from "./space-history.ts";
 
 /** SQLite's default page limit. */
 const PAGES_MAX = 4_294_967_294;
 /** Pages that a full database may add for a delete. Deleting a key that it does not hold writes a new row. */
 const DELETE_PAGES = 64;
-/** Fewer free pages are not worth releasing: new rows will reuse them. */
-const FREE_PAGES_MIN = 1024;
-/** Releasing starts when 1/FREE_PARTS of the file is free, and stops at a quarter of that. */
-const FREE_PARTS = 8;
-/** SQLite searches the free list for each page that it releases. A step may search this many entries: some 3 ms. */
-const SEARCHED_PAGES = 2 ** 21;
-/** A longer free list (512 MiB) is dropped by a renewal, once it has hardly grown for SETTLE_MS. */
-const LONG_LIST_PAGES = 2 ** 17;
-const SETTLE_MS = 60_000;
-/** Pages that were released and then needed again stay until they are unused for longer than a weekly cycle. */
-const KEEP_HOURS = 8 * 24;
 /** With a smaller share of the disk free, space matters more than latency. `GyreDiskFull` fires there too. */
 const NEARLY_FULL = 0.05;
 
@@ -34,14 +28,10 @@ export class DatabaseSpace {
   readonly #free: SqliteStatement;
   readonly #pages: SqliteStatement;
   readonly #autoVacuum: SqliteStatement;
+  readonly #history = new SpaceHistory();
   #isReleasing = false;
+  /** `free-pages-kept` was logged, and the free list has been long ever since. */
   #hasWarned = false;
-  /** In pages: the file's last and greatest size, and what it took back after shrinking. */
-  readonly #churn = { last: 0, peak: 0, kept: 0 };
-  /** The most pages in use in each of the last KEEP_HOURS. */
-  readonly #usedByHour = new Map<number, number>();
-  /** The length of the free list when it last grew. */
-  #grown = { free: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
 
   constructor(
     database: SqliteDatabase,
@@ -82,59 +72,75 @@ export class DatabaseSpace {
 
   /** Releases up to `pages` free pages and regrows the reserve. True if more is left. REQUIRES no open transaction. */
   tidy(pages: number): boolean {
-    const released = this.#releasePages(pages);
-    if (this.#reserve === undefined) return released;
-    const { isWhole } = this.#reserve;
-    if (!isWhole && !this.#reserve.grow()) return released;
-    if (isWhole && this.isTight && this.#reserve.hasSpaceBeside()) {
+    const hasMoreToRelease = this.#releasePages(pages, this.#read());
+    const hasReserveGrown = this.#restoreReserve();
+    return hasMoreToRelease || hasReserveGrown;
+  }
+
+  /** Regrows the reserve by a slice, and returns true if it did. Once it is whole, free space ends `isTight`. */
+  #restoreReserve(): boolean {
+    if (this.#reserve === undefined) return false;
+    if (!this.#reserve.isWhole) return this.#reserve.grow();
+    if (this.isTight && this.#reserve.hasSpaceBeside()) {
       this.isTight = false;
       this.#database.exec(`PRAGMA max_page_count=${PAGES_MAX}`);
     }
-    return released || !isWhole;
-  }
-
-  /** Returns false if there is too little to release. */
-  #releasePages(pages: number): boolean {
-    const free = numberIn(this.#free);
-    const all = numberIn(this.#pages);
-    // Finish a renewal even if the free pages are reused meanwhile: it tracks every change until it ends.
-    if (this.renewal?.isUnderWay === true) return this.#renew(pages, all - free);
-    if (this.isPointerMapDamaged && this.#renew(pages, all - free)) return true;
-    const { clock, freeSpace, logger } = this.renewal?.parts ?? {};
-    const nowMs = clock?.monotonicMs() ?? 0;
-    const kept = this.#observe(free, all, nowMs);
-    const { bytes = 0, freeBytes = 0 } = freeSpace?.() ?? {};
-    const isUrgent = this.isTight || freeBytes < NEARLY_FULL * bytes;
-    const weighted = (this.#isReleasing ? 4 : 1) * (isUrgent ? free : free - kept);
-    this.#isReleasing = weighted >= FREE_PAGES_MIN && weighted * FREE_PARTS >= all;
-    this.#hasWarned &&= free > LONG_LIST_PAGES;
-    if (!this.#isReleasing) return false;
-    // Files of 0.1.0 have no pointer map, without which no page can be moved.
-    if (numberIn(this.#autoVacuum) === 0) return this.#renew(pages, all - free);
-    if (free <= LONG_LIST_PAGES)
-      return this.#shrink(Math.min(pages, Math.floor(SEARCHED_PAGES / free)), all - free);
-    this.#isReleasing = isUrgent;
-    if (!isUrgent && nowMs < this.#grown.atMs + SETTLE_MS) return false;
-    if (this.#renew(pages, all - free)) return true;
-    if (isUrgent) return this.#shrink(1, all - free);
-    if (!this.#hasWarned) logger?.warn("free-pages-kept", { bytes: free * PAGE_BYTES });
-    this.#hasWarned = true;
     return false;
   }
 
-  /** Follows the sizes of the file and its free list. Returns how many free pages will probably be needed again. */
-  #observe(free: number, all: number, nowMs: number): number {
-    if (free > 1.01 * this.#grown.free) this.#grown = { free, atMs: nowMs };
-    this.#grown.free = Math.min(this.#grown.free, free);
-    const churn = this.#churn;
-    const regrown = Math.min(all, churn.peak) - churn.last;
-    churn.kept = regrown < 0 ? Math.min(churn.kept, free) : churn.kept + regrown;
-    [churn.last, churn.peak] = [all, Math.max(all, churn.peak)];
-    const [used, hour] = [this.#usedByHour, Math.floor(nowMs / 3_600_000)];
-    // A file grows only when all its pages are in use.
-    used.set(hour, Math.max(used.get(hour) ?? 0, regrown > 0 ? all : all - free));
-    for (const past of used.keys()) if (past < hour - KEEP_HOURS) used.delete(past);
-    return Math.min(churn.kept, Math.max(...used.values()) - (all - free));
+  #read(): SpaceReading {
+    const disk = this.renewal?.parts.freeSpace();
+    const isNearlyFull = disk !== undefined && disk.freeBytes < NEARLY_FULL * disk.bytes;
+    return {
+      freePages: numberIn(this.#free),
+      filePages: numberIn(this.#pages),
+      hasPointerMap: numberIn(this.#autoVacuum) !== 0,
+      isPointerMapDamaged: this.isPointerMapDamaged,
+      isUrgent: this.isTight || isNearlyFull,
+      isCopyUnderWay: this.renewal?.isUnderWay === true,
+      isCopyRefused: false,
+    };
+  }
+
+  /** Runs one step of the next action. Returns false if there is nothing more to do now. */
+  #releasePages(pages: number, reading: SpaceReading): boolean {
+    const nowMs = this.renewal?.parts.clock.monotonicMs() ?? 0;
+    // The sizes of a file that is being replaced are not followed.
+    if (!mustCopy(reading)) this.#observe(reading, nowMs);
+    const action = nextSpaceAction({
+      ...reading,
+      keptPages: this.#history.keptPages,
+      settledMs: this.#history.settledMs(nowMs),
+      isReleasing: this.#isReleasing,
+    });
+    const usedPages = reading.filePages - reading.freePages;
+    switch (action.kind) {
+      case "wait":
+        this.#isReleasing = action.isReleasing;
+        if (action.reason === "list-kept") this.#warnOnce(reading.freePages);
+        return false;
+      case "shrink":
+        this.#isReleasing = action.isReleasing;
+        return this.#shrink(Math.min(pages, action.pagesMax), usedPages);
+      case "copy": {
+        const isCopying = this.#renew(pages, usedPages);
+        if (!isCopying && !reading.isCopyUnderWay)
+          return this.#releasePages(pages, { ...reading, isCopyRefused: true });
+        this.#isReleasing = action.isReleasing;
+        return isCopying;
+      }
+    }
+  }
+
+  #observe({ filePages, freePages }: SpaceReading, nowMs: number): void {
+    this.#history.observe(filePages, freePages, nowMs);
+    if (freePages <= LONG_LIST_PAGES) this.#hasWarned = false;
+  }
+
+  #warnOnce(freePages: number): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.renewal?.parts.logger.warn("free-pages-kept", { bytes: freePages * PAGE_BYTES });
   }
 
   #shrink(pages: number, usedPages: number): boolean {
