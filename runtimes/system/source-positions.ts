@@ -75,7 +75,8 @@ function unpack(packed: string): Ranges {
 
 /** The index of the last range that starts at or before the position, or -1. */
 function rangeAt([startLines, startColumns]: Ranges, line: number, column: number): number {
-  let [low, high] = [0, startLines.length];
+  let low = 0;
+  let high = startLines.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     const order = (startLines[middle] ?? 0) - line || (startColumns[middle] ?? 0) - column;

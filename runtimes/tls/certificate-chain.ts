@@ -43,7 +43,8 @@ export function firstToExpire(chain: Chain): FiledCertificate {
 
 /** Why the certificate is not valid at this time, or null. */
 export function dateFault(certificate: FiledCertificate, nowMs: number): string | null {
-  const [fromMs, toMs] = [Date.parse(certificate.x509.validFrom), expiryMs(certificate)];
+  const fromMs = Date.parse(certificate.x509.validFrom);
+  const toMs = expiryMs(certificate);
   if (nowMs > toMs) return `${describe(certificate)} expired at ${iso(toMs)}. Renew it`;
   if (nowMs >= fromMs) return null;
   return `${describe(certificate)} is not valid before ${iso(fromMs)}. Check this machine's clock`;

@@ -6,7 +6,11 @@ import type { ClusterParts } from "./cluster-parts.ts";
 import type { Membership } from "./members/membership.ts";
 import { PeerError } from "./peers/wire/peer-channel.ts";
 
-/** How long silent peers are retried, since they may be slow and know of a revocation. Then the node serves anyway. */
+/**
+ * How long unresponsive peers are retried. They may just be slow, and a revocation must arrive before the first request
+ * is served: a node that gave up at the first failure would accept a token that was revoked while it was away. After
+ * this time an isolated node continues with what it has.
+ */
 const PATIENCE_MS = 10_000;
 /** A message to a slow peer may never be sent, above all the first one, which waits for the handshake. */
 const SLOW_CODES: unknown[] = ["timeout", "expired", "overloaded", "peer_failing", "rehello"];

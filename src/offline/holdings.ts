@@ -55,7 +55,9 @@ function examine(
   const hasCopied = document.change?.round?.id === copiedRound(meta);
   const unconfirmed = meta.get(REBUILDING_META) === undefined ? unconfirmedIn(meta) : null;
   const outdated = outdatedGapsIn(meta, layout, node);
-  const [held, incomplete, lacking] = [new ShardSet(), new ShardSet(), new ShardSet()];
+  const held = new ShardSet();
+  const incomplete = new ShardSet();
+  const lacking = new ShardSet();
   for (const [policy, partition] of shardsOf(layout)) {
     const { writes, all } = layout.owners(policy, partition);
     const isOwner = all.includes(node);

@@ -30,7 +30,9 @@ const MANIFEST = "gyre-chunks-v1";
 const REPLACED = "gyre-chunks-replaced";
 const HOST_METADATA = "gyre-chunks-metadata";
 const OWNER = "gyre-chunk-of";
-const [TIME_DIGITS, RANDOM_BYTES, INDEX_DIGITS] = [12, 22, 8];
+const TIME_DIGITS = 12;
+const RANDOM_BYTES = 22;
+const INDEX_DIGITS = 8;
 const ID_DIGITS = TIME_DIGITS + 2 * RANDOM_BYTES;
 
 export interface Manifest {

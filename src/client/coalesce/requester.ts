@@ -190,8 +190,9 @@ function withResolvers<T>(): {
 } {
   let resolve: (value: T) => void = () => undefined;
   let reject: (error: unknown) => void = resolve as () => void;
-  const promise = new Promise<T>((...settlers) => {
-    [resolve, reject] = settlers;
+  const promise = new Promise<T>((resolvePromise, rejectPromise) => {
+    resolve = resolvePromise;
+    reject = rejectPromise;
   });
   return { promise, resolve, reject };
 }

@@ -110,11 +110,13 @@ export class FixedWindow implements Algorithm {
    * can give it an expiry.
    */
   async #open(key: string, call: Call, begins = false, proof?: Promise<unknown>): Promise<Count> {
-    let [used, expires] = [0, null as number | null];
+    let used = 0;
+    let expires = null as number | null;
     let hasTried = false;
     let needsTouch = false;
     const mended = (value: GyreValue | undefined): string | undefined => {
-      [used, expires] = value === undefined ? [0, null] : [numberIn(value), value.expires];
+      used = value === undefined ? 0 : numberIn(value);
+      expires = value === undefined ? null : value.expires;
       needsTouch = false;
       if (value === undefined) return begins && !hasTried ? "0" : undefined;
       // The add then fails with the node's error.

@@ -146,7 +146,8 @@ function contenderOf(client: GyreClient, key: string, options: TryLockOptions): 
   const { namespace, leaseMs = leaseMsOf(options.ttl), clock = systemClock() } = options;
   checkWhole("leaseMs", leaseMs, LEASE_MS_MIN, TIMER_MS_MAX);
   checkCall(options);
-  const [renews, owner] = [options.renew ?? true, ownerOf(options.owner)];
+  const renews = options.renew ?? true;
+  const owner = ownerOf(options.owner);
   return new Contender({ client, clock, namespace, key, leaseMs, renews, owner }, options.signal);
 }
 
@@ -264,14 +265,19 @@ async function sleep(
 
 /** The monotonic clock stops while a machine is suspended, and the wall clock can be set back. The faster counts. */
 function systemClock(): LockClock {
-  let [steadyMs, wallMs, totalMs] = [performance.now(), Date.now(), 0];
+  let steadyMs = performance.now();
+  let wallMs = Date.now();
+  let totalMs = 0;
   return {
     nowMs: () => {
-      const [steadyNowMs, wallNowMs] = [performance.now(), Date.now()];
-      const [steadyStepMs, wallStepMs] = [steadyNowMs - steadyMs, wallNowMs - wallMs];
+      const steadyNowMs = performance.now();
+      const wallNowMs = Date.now();
+      const steadyStepMs = steadyNowMs - steadyMs;
+      const wallStepMs = wallNowMs - wallMs;
       // The wall clock counts whole milliseconds, so a small lead is only rounding.
       totalMs += wallStepMs > steadyStepMs + 2 ? wallStepMs : steadyStepMs;
-      [steadyMs, wallMs] = [steadyNowMs, wallNowMs];
+      steadyMs = steadyNowMs;
+      wallMs = wallNowMs;
       return totalMs;
     },
     after: (delayMs, act) => {

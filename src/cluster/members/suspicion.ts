@@ -60,7 +60,9 @@ export class Suspicion {
     return SUSPICION_TICK_MS;
   }
 
-  /** This process was stalled and could receive nothing, so the time counts against no peer. */
+  /**
+   * This process was stalled, in a commit or elsewhere. It could receive nothing, so the time counts against no peer.
+   */
   #noteStall(lateMs: number, nowMs: number): void {
     this.#stalls++;
     this.#parts.detector.shift(lateMs, nowMs);

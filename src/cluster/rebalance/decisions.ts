@@ -46,7 +46,9 @@ export class RebalanceDecisions {
     this.#parts = parts;
   }
 
-  /** Resolves when this node has adopted the new layout. The timeout counts from `startMs`, the order's arrival. */
+  /**
+   * Resolves when this node has adopted the resulting layout. The timeout counts from `startMs`, the order's arrival.
+   */
   propose(proposal: RebalanceProposal, startMs: number): Promise<OrderOutcome> {
     const deadlineMs = startMs + DECISION_TIMEOUT_MS;
     return askVoters(this.#parts, {

@@ -82,7 +82,8 @@ export class HeardClocks {
 
   #medians(ownMs: number): AgreedTime {
     const peers = this.#samples.size;
-    const [lower, upper] = [peers >> 1, (peers + 1) >> 1];
+    const lower = peers >> 1;
+    const upper = (peers + 1) >> 1;
     const passedMs = ranked(lower, ownMs, this.#awake, "lows");
     const startMs = ranked(upper, ownMs, this.#slept, "highs");
     const keepsToLower = isNear(passedMs, this.#majorityMs);

@@ -43,7 +43,8 @@ function* computeForecast(document: LayoutDocument): Steps<RebalanceForecast> {
       const come = next.filter((owner) => !owners.includes(owner));
       if (gone.length + come.length > 0) shards++;
       for (let slot = 0; slot < Math.max(gone.length, come.length); slot++) {
-        const [from, to] = [gone[slot] ?? null, come[slot] ?? null];
+        const from = gone[slot] ?? null;
+        const to = come[slot] ?? null;
         const name = `${from}>${to}`;
         const move = moves.get(name) ?? { from, to, shards: 0 };
         move.shards++;

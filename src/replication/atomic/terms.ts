@@ -23,6 +23,7 @@ export class Terms {
   /** Rule 5: the term lasts while this node's own row shows its last ballot and no higher promise. */
   isHeld(key: Key, row: CausalRecord | null): boolean {
     const ballot = this.#ballots.get(key.id);
+    if (ballot === undefined) return false;
     return ballotOf(row) === ballot && promiseOf(row) === termOf(ballot);
   }
 

@@ -88,7 +88,8 @@ async function runPage(
     const ask = (owned: boolean, senders = poll.sound) =>
       poll.pass(BACKUP_RUN, () => ({ ...common, owned, senders, start }), readHere);
     // Hints and orphaned rows come first, as in gather-page.ts.
-    const [others, owners] = [await ask(false), await ask(true)];
+    const others = await ask(false);
+    const owners = await ask(true);
     const hasFailed = [...others.values(), ...owners.values()].some(({ proof }) => proof.hasFailed);
     if (hasFailed || [...poll.problems.values()].includes(TOO_OLD)) return STARTING_OVER;
     for (const responses of [others, owners]) gathered.add(responses);
@@ -98,11 +99,17 @@ async function runPage(
     const { entries, end } = merged;
     const members = poll.storage.toSorted();
     const incomplete = new Set(merged.incomplete);
-    let [counted, stored, counting] = [0, 0, 0];
+    let counted = 0;
+    let stored = 0;
+    let counting = 0;
     for (const [node, { proof }] of owners) {
-      if (proof.counted === null) incomplete.add(node);
-      else [counted, stored] = [counted + proof.counted, stored + proof.stored];
-      counting += Number(proof.counted !== null);
+      if (proof.counted === null) {
+        incomplete.add(node);
+      } else {
+        counted += proof.counted;
+        stored += proof.stored;
+        counting++;
+      }
     }
     for (const [at, node] of members.entries())
       if (incomplete.has(node) || marks?.[at] === "1") poll.problems.set(node, "is unproven");

@@ -1,6 +1,8 @@
 import { SPARE_READS_AT_ONCE, SPARE_READS_ONE_IN } from "../../core/base/limits.ts";
 
-/** A token bucket for reads of spare owners. When all peers are slow, more reads would only slow them further. */
+/**
+ * A token bucket for reads of spare owners. When all peers are slow at once, more reads would only slow them further.
+ */
 export class SpareBudget {
   /** In gets. */
   #earned = SPARE_READS_AT_ONCE * SPARE_READS_ONE_IN;

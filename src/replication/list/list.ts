@@ -126,7 +126,9 @@ function levelsOf({ level = "quorum", session }: ListRequest): readonly Consiste
   return isWeak && session !== null && hasSeenKeys(session) ? [level, "quorum"] : [level];
 }
 
-/** A round that did not fill the page met tombstones, which often come in runs. So ask for more than is missing. */
+/**
+ * A round that did not fill the page met tombstones, which often come in long runs. So ask for more than is missing.
+ */
 function nextLimit(scans: readonly NodeScan[], missing: number): number {
   let rows = 0;
   let bytes = 0;

@@ -1,4 +1,6 @@
-/** Reads a record whose values may not fit in one peer message, since a merge of siblings has no limit. */
+/**
+ * Reads a record whose values together may exceed the size of a peer message, since a merge of siblings has no limit.
+ */
 import {
   type MessageKind,
   PeerError,

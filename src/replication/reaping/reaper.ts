@@ -213,7 +213,8 @@ export class Reaper implements Worker {
     this.#kept = {};
     const rowsInVain = this.#due.visited - REST.freeRows - REST.rowsPerDueRow * this.#rowsTaken;
     const restMs = Math.min(REST.gracesMax * this.#reaping.graceMs, REST.rowMs * rowsInVain);
-    [this.#due.visited, this.#rowsTaken] = [0, 0];
+    this.#due.visited = 0;
+    this.#rowsTaken = 0;
     return Math.max(WALK_PAUSE_MIN_MS, this.#walkPauseMs - tookMs, restMs);
   }
 

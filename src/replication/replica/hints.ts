@@ -1,4 +1,6 @@
-/** This node's hints for absent owners. It accepts new ones up to a budget, and never drops an accepted one. */
+/**
+ * This node's hints for absent owners. It accepts new ones up to a budget, and never drops one that it has accepted.
+ */
 
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";

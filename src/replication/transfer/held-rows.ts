@@ -130,7 +130,8 @@ export async function handleHeldRows(
   const isDense = rowsInShards * SCAN_SPARSEST >= r.store.usage().rows;
   const heads = isDense ? await headsOfRun(parts, layout, keys, shards) : [];
   const others = indexes.filter((at) => {
-    const [own, given] = [heads[at], flat[3 * at + 2]];
+    const own = heads[at];
+    const given = flat[3 * at + 2];
     return !(own && given instanceof Uint8Array && equalBytes(own, given));
   });
   const lacking: number[] = [];

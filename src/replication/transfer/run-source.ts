@@ -71,7 +71,8 @@ export function readRun(
   const ahead = r.store.readAhead.window();
   return committedScan(r, async (read) => {
     const rows: RunRow[] = [];
-    let [bytesLeft, isLate] = [bytesMax, false];
+    let bytesLeft = bytesMax;
+    let isLate = false;
     for (const { id: namespace, policy } of namespaces) {
       const mask = masks.get(policy);
       let at: Uint8Array | null = (namespace === start.namespace ? start : FIRST_ROW).bytes;
@@ -91,11 +92,9 @@ export function readRun(
         };
         const run: Run = await r.scheduler.run(work, slice, content);
         rows.push(...run.rows);
-        [at, bytesLeft, isLate] = [
-          run.next,
-          bytesLeft - run.bytes,
-          r.env.clock.monotonicMs() >= endMs,
-        ];
+        at = run.next;
+        bytesLeft -= run.bytes;
+        isLate = r.env.clock.monotonicMs() >= endMs;
       }
     }
     return { rows, next: null };

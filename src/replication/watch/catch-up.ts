@@ -104,7 +104,8 @@ async function tellPage(
 
 /** At least one key, and values that about fill a queue. */
 function batchLength({ hub, listener }: CatchUp, keys: readonly NamedKey[]): number {
-  let [length, bytes] = [0, 0];
+  let length = 0;
+  let bytes = 0;
   for (const { heads } of keys.slice(0, BATCH_KEYS)) {
     length++;
     if (!listener.withValues) continue;

@@ -22,7 +22,8 @@ export class Hub implements Watches {
   #isStopping = false;
 
   constructor(deps: HubDeps) {
-    const [near, far] = [new Semaphore(PAGES_AT_ONCE.near), new Semaphore(PAGES_AT_ONCE.far)];
+    const near = new Semaphore(PAGES_AT_ONCE.near);
+    const far = new Semaphore(PAGES_AT_ONCE.far);
     const hub: HubParts = {
       ...deps,
       counts: zeros(WATCH_COUNTS),

@@ -140,7 +140,8 @@ export class Progress {
 
   #advance(standing: Standing, to: SourcePosition, heard: Heard | null): void {
     const { nodeTag } = standing.follower;
-    const [known, next] = [this.#positions.get(nodeTag), positionOf(to)];
+    const known = this.#positions.get(nodeTag);
+    const next = positionOf(to);
     if (known?.databaseTag !== next.databaseTag || known.sequence < next.sequence) {
       this.#positions.set(nodeTag, next);
     }

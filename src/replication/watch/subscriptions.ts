@@ -138,7 +138,8 @@ export function merged(ranges: KeyRange[]): KeyRange[] {
 function paired(ranges: readonly KeyRange[]): KeyRange[] {
   const wider: KeyRange[] = [];
   for (let at = 0; at < ranges.length; at++) {
-    const [range, next] = [ranges[at] as KeyRange, ranges[at + 1]];
+    const range = ranges[at] as KeyRange;
+    const next = ranges[at + 1];
     if (next?.namespace === range.namespace) at++;
     wider.push({ ...range, end: (ranges[at] as KeyRange).end });
   }

@@ -116,7 +116,10 @@ export class WalkCursor implements Worker {
     const group = cursors.filter((cursor) => cursor.#at === this.#at);
     const filling = store.readAhead.window().fill(this.#request(FETCHED_ROWS), FETCHED_ROWS);
     const fetching = filling.then(() => {
-      for (const cursor of group) [cursor.#fetching, cursor.#fetchedRows] = [null, FETCHED_ROWS];
+      for (const cursor of group) {
+        cursor.#fetching = null;
+        cursor.#fetchedRows = FETCHED_ROWS;
+      }
     });
     for (const cursor of group) cursor.#fetching = fetching;
     return fetching;
@@ -147,7 +150,10 @@ export class WalkCursor implements Worker {
       if (last) for (const cursor of group) cursor.#keepUpWithAppends(rows);
       const next = last ? { namespace, bytes: keyAfter(last.keyBytes) } : this.#seek(group);
       const fetchedRows = last ? this.#fetchedRows - limit : 0;
-      for (const cursor of group) [cursor.#at, cursor.#fetchedRows] = [next, fetchedRows];
+      for (const cursor of group) {
+        cursor.#at = next;
+        cursor.#fetchedRows = fetchedRows;
+      }
       for (const cursor of group) {
         for (const [i, row] of rows.entries()) cursor.#visitor.visit(row, heads[i] ?? null);
         if (next === END) cursor.#visitor.ended?.();

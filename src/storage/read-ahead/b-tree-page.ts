@@ -16,7 +16,11 @@ export interface Payload {
   readonly overflowPages: number;
 }
 
-const [INDEX_INTERIOR, TABLE_INTERIOR, INDEX_LEAF, TABLE_LEAF] = [2, 5, 10, 13];
+/** The types of page, as in the first byte of a page's header. */
+const INDEX_INTERIOR = 2;
+const TABLE_INTERIOR = 5;
+const INDEX_LEAF = 10;
+const TABLE_LEAF = 13;
 /** By serial type. The types 8 and 9 are the constants 0 and 1. */
 const INTEGER_BYTES = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
 

@@ -102,7 +102,10 @@ export class RowReadAhead implements ReadAhead {
     return {
       fill: async (range, rows) => {
         const isKeyOrder = "namespace" in range;
-        if (isKeyOrder && range.namespace !== namespace) [namespace, left] = [range.namespace, 0];
+        if (isKeyOrder && range.namespace !== namespace) {
+          namespace = range.namespace;
+          left = 0;
+        }
         if (left > 0 || !this.#mayScan) return;
         left = isKeyOrder ? (rows ?? keyOrder) : Math.min(rows ?? lookups, lookups);
         await this.#waitFor(this.#pages.readRange(range, left, true), lookups);

@@ -174,13 +174,17 @@ export class NamespaceSizes {
   }
 
   #beginWalk(oldHorizonMs: number): void {
-    [this.#oldHorizonMs, this.#horizonMs, this.#nextWalkMs] = [oldHorizonMs, NEVER, NEVER];
+    this.#oldHorizonMs = oldHorizonMs;
+    this.#horizonMs = NEVER;
+    this.#nextWalkMs = NEVER;
     this.cursor.restart();
   }
 
   startAgain(): void {
     for (const counts of [this.#live, this.#expired, this.#expiries]) counts.clear();
-    [this.#due, this.#counts, this.#expiredMs] = [[], 0, 0];
+    this.#due = [];
+    this.#counts = 0;
+    this.#expiredMs = 0;
     this.#beginWalk(UNCOUNTED);
   }
 }

@@ -209,7 +209,8 @@ export class RowReader {
         limit: Math.min(limit, rowsMax + 1),
       });
       const rows: RunRow[] = [];
-      let [bytes, next] = [0, end];
+      let bytes = 0;
+      let next = end;
       for (const [at, row] of found.entries()) {
         const { key: keyBytes, position, sequence, head } = row;
         if (at === rowsMax || bytes >= bytesMax) {

@@ -128,7 +128,8 @@ export class DatabaseRenewal {
 
   /** True once the copy is complete, and another background fsync would not shorten the last one. */
   #sync(copy: DatabaseCopy, isComplete: boolean): boolean {
-    const [last, { pages }] = [this.#fsync, copy.unsynced];
+    const last = this.#fsync;
+    const { pages } = copy.unsynced;
     // The kernel reports a failed fsync only once. A retry would succeed although the data is lost.
     if (last?.state === "failed") throw new SqliteError("io", "the copy could not be synced");
     if (last?.state === "running") return false;

@@ -30,9 +30,13 @@ export class RenewableDatabase implements SqliteDatabase {
   }
 
   prepare(sql: string): SqliteStatement {
-    let [statement, number] = [this.#database.prepare(sql), this.number];
+    let statement = this.#database.prepare(sql);
+    let number = this.number;
     const fresh = (): SqliteStatement => {
-      if (number !== this.number) [statement, number] = [this.#database.prepare(sql), this.number];
+      if (number !== this.number) {
+        statement = this.#database.prepare(sql);
+        number = this.number;
+      }
       return statement;
     };
     return {

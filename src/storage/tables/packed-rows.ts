@@ -37,7 +37,9 @@ export function unpackRows(namespace: number, packed: SqlRow, heads: SqliteState
   const rows: DiskRow[] = [];
   for (const position of numbers) {
     const sequence = numbers.next().value as number;
-    const [key, column, body] = [nextBytes(), nextBytes(), nextBytes()];
+    const key = nextBytes();
+    const column = nextBytes();
+    const body = nextBytes();
     const whole = column.length > 0 ? column : heads.get(namespace, key)?.["head"];
     const { headSum, minted, head } = unpackHead(whole);
     rows.push({ namespace, key, position, sequence, headSum, minted, head, body });

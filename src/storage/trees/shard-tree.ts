@@ -98,7 +98,8 @@ export class ShardTree {
 
   equals(other: ShardTree): boolean {
     if (!this.#isSparse && !other.#isSparse) return equalWords(this.#words, other.#words);
-    let [i, j] = [0, 0];
+    let i = 0;
+    let j = 0;
     for (let leaf = 0; leaf < this.#leaves; leaf++) {
       const mine = this.#leafOf(i) === leaf ? this.#at(i++) : NO_SUM;
       const theirs = other.#leafOf(j) === leaf ? other.#at(j++) : NO_SUM;

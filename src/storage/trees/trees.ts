@@ -297,7 +297,8 @@ export class Trees implements RowObserver {
     const range = partition === null ? null : (this.#shape as TreeShape).partitionRange(partition);
     const scan = range === null ? this.cursor : new RangeScan(this.#options.store, range);
     if (range === null) this.cursor.restart();
-    const [broken, unreadable] = [new Set<number>(), new Set<number>()];
+    const broken = new Set<number>();
+    const unreadable = new Set<number>();
     const found = { shards: new Map(), broken, unreadable, leftOut: new Map() };
     return { scan, partition, ...found, compares, compared: 0 };
   }
@@ -310,7 +311,8 @@ export class Trees implements RowObserver {
       // The position itself may be corrupt. The row's true partition then differs, which is not a bug.
       const partition = shape.partitionOf(hash);
       build.unreadable.add(partition);
-      const [namespace, keyBytes] = [row.namespace, row.keyBytes.slice()];
+      const namespace = row.namespace;
+      const keyBytes = row.keyBytes.slice();
       build.leftOut.set(nameOf(namespace, keyBytes), { namespace, keyBytes, partition });
       this.#options.onUnreadable(row);
       return;

@@ -35,8 +35,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     checker: "backups",
     schedule: "handoff-meanwhile-in-key-order",
     file: PAGE,
-    find: "[others, owners] = [await ask(false), await ask(true)]",
-    replace: "[owners, others] = [await ask(true), await ask(false)]",
+    find: "const others = await ask(false);\n    const owners = await ask(true);",
+    replace: "const owners = await ask(true);\n    const others = await ask(false);",
   },
   {
     name: "backup: a page is skipped",

@@ -25,7 +25,8 @@ export function restoreLineEnds(original: string, edited: string): string {
 /** For each line of `after`, its index in `before`, also if it was changed or moved. A diff in linear time. */
 function originsOf(before: readonly string[], after: readonly string[]): (number | undefined)[] {
   const origins: (number | undefined)[] = [];
-  let [beforeEnd, afterEnd] = [before.length, after.length];
+  let beforeEnd = before.length;
+  let afterEnd = after.length;
   while (beforeEnd > 0 && afterEnd > 0 && before[beforeEnd - 1] === after[afterEnd - 1])
     origins[--afterEnd] = --beforeEnd;
   /** How many more times a line occurs in the rest of `before` than in the rest of `after`. */
@@ -36,7 +37,8 @@ function originsOf(before: readonly string[], after: readonly string[]): (number
   for (const line of after.slice(0, afterEnd)) count(line, -1);
   const removed = new Map<string, number>();
   for (let from = 0, to = 0; to < afterEnd; ) {
-    const [old = "", line = ""] = [before[from], after[to]];
+    const old = before[from] ?? "";
+    const line = after[to] ?? "";
     const hasOld = from < beforeEnd;
     const isNew = surplusOf(line) < 0;
     if (hasOld && (old === line || (isNew && surplusOf(old) > 0 && !removed.has(line)))) {
