@@ -17,7 +17,7 @@ import { Replica } from "../replication/replica/replica.ts";
 import { RestoreGaps } from "../replication/replica/restore-gaps.ts";
 import { Sweeper } from "../replication/replica/sweeper.ts";
 import { ValuesUnderWay } from "../replication/replica/values-under-way.ts";
-import { peerPatience } from "../replication/routing/peer-patience.ts";
+import { singleTimes } from "../replication/routing/single-times.ts";
 import { RESTORED_SIDE_TABLE } from "../storage/contract/side-tables.ts";
 import type { DataDirectory } from "../storage/directory/data-directory.ts";
 import type { Store } from "../storage/store.ts";
@@ -93,13 +93,8 @@ export function createReplication(parts: ReplicationParts): Replication {
       incarnation: data.incarnation,
     }),
     clockIsOff: () => cluster.clocks.givesWay,
-    ...peerPatience(client),
-    lag: client,
-    heavyMs: (node) => 2 * client.heavyLatencyMs(node),
-    sliceMs: (node) => 2 * client.bulkLatencyMs(node),
-    sliceOverdueMs: (node) =>
-      2 * Math.min(client.bulkLatencyMs(node), 2 * client.bulkLatencyMs(node, 50)),
-    distanceMs: (node) => client.distanceMs(node),
+    peerTimes: singleTimes(client),
+    sessionLostMs: () => client.sessionLostMs,
     adoptRefusal: (detail) => cluster.adoptRefusal(detail),
     refreshLayout: (holder) => cluster.refreshLayout(holder),
   };

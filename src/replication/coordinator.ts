@@ -9,7 +9,6 @@ import type { RowUse } from "../env/disk.ts";
 import { within } from "../env/worker.ts";
 import { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
-import { bulkPath, type RequestPath, singlePath } from "./bulk/bulk-path.ts";
 import { SingleRequests } from "./bulk/single-requests.ts";
 import { SliceScheduler } from "./bulk/slice-scheduler.ts";
 import { addToCounter, counterReader, deleteCounter } from "./counters/counter-requests.ts";
@@ -38,6 +37,7 @@ import type {
   UploadWriter,
   ValueReader,
 } from "./replica/requests.ts";
+import { bulkPath, type RequestPath, singlePath } from "./request-path.ts";
 import type { PutPlan } from "./routing/plan.ts";
 import { stillOwns } from "./routing/still-owns.ts";
 import { OwnersReader } from "./values/owners-reader.ts";
@@ -75,7 +75,10 @@ export class Coordinator implements ReplicatedStore {
   /** The round trip to the farthest member, without queueing. */
   farthestMs(): number {
     const members = this.#r.membership.layout()?.document.members ?? [];
-    return members.reduce((mostMs, { id }) => Math.max(mostMs, this.#r.distanceMs(id)), 0);
+    return members.reduce(
+      (mostMs, { id }) => Math.max(mostMs, this.#r.peerTimes.distanceMs(id)),
+      0,
+    );
   }
 
   #pathOf({ isBulk }: GetRequest): RequestPath {
@@ -235,7 +238,7 @@ export class Coordinator implements ReplicatedStore {
     // An unresponsive owner would hold the put until its deadline and leave it indeterminate.
     const { route } = plan;
     const others = route.owners.reads.filter(
-      (owner) => owner !== this.#r.self && !this.#r.isSilent(owner),
+      (owner) => owner !== this.#r.self && !this.#r.peerTimes.isSilent(owner),
     );
     if (others.length === 0) return putPath.coordinate(request, false, plan);
     this.#r.counters.forwards++;

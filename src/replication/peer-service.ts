@@ -59,8 +59,8 @@ import { handleRead } from "./values/read-responses.ts";
 
 type Deps = RecordMerge &
   LocalRead &
-  Needs<"actors" | "gaps" | "hints" | "isSilent" | "refreshLayout" | "lag" | "region"> &
-  Needs<"clock" | "reapHorizon">;
+  Needs<"actors" | "clock" | "gaps" | "hints"> &
+  Needs<"peerTimes" | "reapHorizon" | "refreshLayout" | "region">;
 
 interface Fetched {
   /** Its values are local. One that a row of 0.1.0 holds inline still looks foreign, and must not be fetched again. */

@@ -102,7 +102,7 @@ export class LargeCluster extends HintCluster {
         });
       };
       membership.roundTripMs = (to) => (isFar(to) ? roundTripMs : 1);
-      Object.assign(replication, { patienceMs: () => 2 * roundTripMs });
+      Object.assign(replication.peerTimes, { patienceMs: () => 2 * roundTripMs });
     }
   }
 

@@ -44,19 +44,19 @@ export class Passing {
     });
     const nowMs = r.env.clock.monotonicMs();
     const timeoutMs = job.dueMs - nowMs;
-    const overdueMs = r.lag.overdueMs(node);
+    const overdueMs = r.peerTimes.overdueMs(node);
     const slowMs = slowResponseMs(r, node, timeoutMs / PATIENCE_FACTOR);
     const endMs = nowMs + PATIENCE_FACTOR * Math.min(slowMs, overdueMs);
-    const untilOverdueMs = overdueMs - r.lag.waitedMs(node);
+    const untilOverdueMs = overdueMs - r.peerTimes.waitedMs(node);
     // An owner that responds to other messages may be busy with this one. One that does not is left early.
     const waiting = {
       position: NO_POSITION,
-      dueMs: Math.min(endMs, nowMs + (r.lag.isOverdue(node) ? overdueMs : untilOverdueMs)),
+      dueMs: Math.min(endMs, nowMs + (r.peerTimes.isOverdue(node) ? overdueMs : untilOverdueMs)),
       tick: (atMs: number): void => {
         waiting.dueMs = Math.min(endMs, atMs + CHECK_EVERY_MS);
         // Leaving early must not force the next owner to write, or two owners could swap and compete.
         if (atMs >= endMs) job.wasKeptWaiting = true;
-        if (atMs >= endMs || r.lag.isOverdue(node)) moveOn();
+        if (atMs >= endMs || r.peerTimes.isOverdue(node)) moveOn();
       },
     };
     const moveOn = (): void => {

@@ -16,8 +16,8 @@ import { decodeVote, encodeVoteMessage, VOTE } from "./vote-message.ts";
 import { type Choice, VoteTally } from "./vote-tally.ts";
 
 export type RoundDeps = Voter &
-  Needs<"adoptRefusal" | "channel" | "env" | "graceMs" | "isSilent" | "lag" | "membership"> &
-  Needs<"patienceMs" | "patienceMaxMs" | "receipts" | "region" | "sweeper" | "time" | "usualMs">;
+  Needs<"adoptRefusal" | "channel" | "env" | "graceMs" | "membership"> &
+  Needs<"peerTimes" | "receipts" | "region" | "sweeper" | "time">;
 
 export interface Question {
   readonly key: Key;
@@ -62,8 +62,8 @@ export function runRound(r: RoundDeps, question: Question): Promise<RoundResult>
 }
 
 /** Whether a message to the node is likely to get a response. It is only an opinion, and never affects safety. */
-export function seemsUp(r: Needs<"isSilent" | "membership">, node: NodeId): boolean {
-  return r.membership.liveness(node) === "up" && !r.isSilent(node);
+export function seemsUp(r: Needs<"membership" | "peerTimes">, node: NodeId): boolean {
+  return r.membership.liveness(node) === "up" && !r.peerTimes.isSilent(node);
 }
 
 /** A spare is asked after this many times the usual response time. */
@@ -171,7 +171,8 @@ class VoteRound implements Waiting {
     if (isThrifty && writes.length === 1) {
       const owners = nearestFirst(r, route.layout, all);
       this.#spares = owners.splice(majorityOf(all.length));
-      const usualOf = (owner: NodeId): number => Math.min(r.usualMs(owner), r.patienceMaxMs(owner));
+      const usualOf = (owner: NodeId): number =>
+        Math.min(r.peerTimes.usualMs(owner), r.peerTimes.patienceMaxMs(owner));
       const usualMs = owners.reduce((mostMs, owner) => Math.max(mostMs, usualOf(owner)), 0);
       this.dueMs = Math.min(this.dueMs, r.env.clock.monotonicMs() + SPARE_AFTER_FACTOR * usualMs);
       r.sweeper.hasten(this);
@@ -262,14 +263,14 @@ class VoteRound implements Waiting {
 
   /** Once an owner has said no, a new round is quicker than waiting for one that is overdue. */
   #isExpected(node: NodeId): boolean {
-    return seemsUp(this.#r, node) && !(this.#tally.isDisputed && this.#r.lag.isOverdue(node));
+    return seemsUp(this.#r, node) && !(this.#tally.isDisputed && this.#r.peerTimes.isOverdue(node));
   }
 
   #patienceMs(): number {
     let mostMs = 0;
     for (const owner of this.#question.route.owners.all) {
       const slowMs = slowResponseMs(this.#r, owner);
-      const capMs = this.#tally.isDisputed ? this.#r.lag.overdueMs(owner) : slowMs;
+      const capMs = this.#tally.isDisputed ? this.#r.peerTimes.overdueMs(owner) : slowMs;
       mostMs = Math.max(mostMs, Math.min(slowMs, capMs));
     }
     return mostMs;

@@ -114,5 +114,5 @@ export class Router implements ProposerHost {
 }
 
 function isPrompt(r: AtomicDeps, owner: NodeId): boolean {
-  return seemsUp(r, owner) && !r.lag.isOverdue(owner);
+  return seemsUp(r, owner) && !r.peerTimes.isOverdue(owner);
 }

@@ -24,15 +24,14 @@ import type { LargeValue } from "../../core/records/version.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
 import type { TakenValue } from "../../storage/contract/large-values.ts";
 import type { AtomicKeys } from "../atomic/atomic-keys.ts";
-import type { RequestPath } from "../bulk/bulk-path.ts";
 import type { SliceScheduler } from "../bulk/slice-scheduler.ts";
 import { recordRuns } from "../put/write-record.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
 import { stillOwns } from "../routing/still-owns.ts";
-import { type EntryToLoad, loadEntry } from "./load-entry.ts";
+import { type EntryPath, type EntryToLoad, loadEntry } from "./load-entry.ts";
 
-type LoadPath = RequestPath & { readonly atomic: AtomicKeys };
+type LoadPath = EntryPath & { readonly atomic: AtomicKeys };
 
 /** After a failure, any of the entries may have been loaded. */
 export type LoadOutcome = { readonly status: "ok"; readonly entries: number } | Failure;

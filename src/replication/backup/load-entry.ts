@@ -11,7 +11,8 @@ import { highestOf, mergeContexts } from "../../core/records/context.ts";
 import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { EMPTY_RECORD, liveSiblings, newestStamp } from "../../core/records/record.ts";
 import type { CausalRecord, LargeValue, Sibling } from "../../core/records/version.ts";
-import type { RequestPath } from "../bulk/bulk-path.ts";
+import type { Reader } from "../get/reader.ts";
+import type { SharedReads } from "../get/shared-reads.ts";
 import { type RecordRuns, writeRecord } from "../put/write-record.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
@@ -28,9 +29,16 @@ export interface EntryToLoad {
   readonly values: readonly (Uint8Array | LargeValue)[];
 }
 
+/** The part of a request path that loads an entry. */
+export interface EntryPath {
+  readonly r: Replication;
+  readonly reader: Reader;
+  readonly gets: Pick<SharedReads, "get">;
+}
+
 /** Null once a majority of the key's owners has the entry. */
 export async function loadEntry(
-  { r, gets, reader }: RequestPath,
+  { r, gets, reader }: EntryPath,
   runs: RecordRuns,
   given: EntryToLoad,
 ): Promise<Failure | null> {

@@ -12,8 +12,9 @@ import type { Needs } from "../replica/context.ts";
 import { nearestFirst } from "../routing/route.ts";
 import { type Completeness, shardName } from "./backup-messages.ts";
 
-export type PollDeps = Needs<"adoptRefusal" | "channel" | "env" | "isSilent" | "may"> &
-  Needs<"membership" | "lag" | "region" | "self">;
+export type PollDeps = Needs<
+  "adoptRefusal" | "channel" | "env" | "may" | "membership" | "peerTimes" | "region" | "self"
+>;
 
 export const TOO_OLD = "runs a version without this kind of backup";
 
@@ -87,7 +88,7 @@ export class MemberPoll {
     try {
       if (node === r.self) return r.may.showRows ? await readHere(request) : "has just started";
       if (r.membership.liveness(node) === "down") return "is down";
-      if (r.isSilent(node)) return "does not respond";
+      if (r.peerTimes.isSilent(node)) return "does not respond";
       const options = { timeoutMs: BACKUP_WINDOW_TIMEOUT_MS, lane: "direct" } as const;
       return await exchange(r, node, message, request, options);
     } catch (error) {

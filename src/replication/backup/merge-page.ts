@@ -27,7 +27,7 @@ import { OwnersReader } from "../values/owners-reader.ts";
 import type { Copies, GatherDeps, GatheredRows } from "./gather-page.ts";
 import { partitionAt } from "./read-window.ts";
 
-export type Deps = GatherDeps & LocalRead & Needs<"clock" | "patienceMs" | "sweeper">;
+export type Deps = GatherDeps & LocalRead & Needs<"clock" | "peerTimes" | "sweeper">;
 
 /** Attempts under newer layouts. A rebalance round that moves little data makes three layouts in a second. */
 const LAYOUT_ROUNDS_MAX = 5;

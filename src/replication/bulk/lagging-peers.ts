@@ -16,12 +16,12 @@ interface Peer {
 }
 
 export class LaggingPeers {
-  readonly #r: Needs<"env" | "sliceOverdueMs">;
+  readonly #r: Needs<"env" | "peerTimes">;
   readonly #ask: (node: NodeId) => Promise<boolean>;
   readonly #peers = new Map<NodeId, Peer>();
 
   /** @param ask sends a small message along with the slices, and tells whether the peer responded. */
-  constructor(r: Needs<"env" | "sliceOverdueMs">, ask: (node: NodeId) => Promise<boolean>) {
+  constructor(r: Needs<"env" | "peerTimes">, ask: (node: NodeId) => Promise<boolean>) {
     this.#r = r;
     this.#ask = ask;
   }
@@ -34,7 +34,7 @@ export class LaggingPeers {
     const peer = known ?? { nextMs: 0, overdueMs: null };
     this.#peers.set(node, peer);
     peer.nextMs = nowMs + ASK_EVERY_MS;
-    peer.overdueMs ??= nowMs + FALLBACK_AFTER_MIN_MS + this.#r.sliceOverdueMs(node);
+    peer.overdueMs ??= nowMs + FALLBACK_AFTER_MIN_MS + this.#r.peerTimes.sliceOverdueMs(node);
     void this.#ask(node).then((hasResponded) => {
       if (hasResponded) peer.overdueMs = null;
     });

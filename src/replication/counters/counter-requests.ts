@@ -5,8 +5,9 @@ import type { AckCounts } from "../../core/layout/quorum.ts";
 import { isReversal, NO_VALUE, shownCounter, withReversals } from "../../core/records/counter.ts";
 import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { EMPTY_RECORD, newestStamp } from "../../core/records/record.ts";
-import type { RequestPath } from "../bulk/bulk-path.ts";
+import type { Reader } from "../get/reader.ts";
 import { writeRecord } from "../put/write-record.ts";
+import type { Replication } from "../replica/context.ts";
 import type {
   ChangeOutcome,
   ChangeRequest,
@@ -16,6 +17,12 @@ import type {
   PutOutcome,
   PutRequest,
 } from "../replica/requests.ts";
+
+/** The part of a request path that counters use. */
+interface CounterPath {
+  readonly r: Replication;
+  readonly reader: Reader;
+}
 
 /** The service refuses such requests with a better message. */
 const WRONG_USE: Failure = { status: "not-a-number" };
@@ -56,13 +63,13 @@ export async function addToCounter(
   return { status: "added", ...sum, revision: 0, etag: null, acks, share: { dot, stamp } };
 }
 
-export function counterReader(path: RequestPath): {
+export function counterReader(path: CounterPath): {
   get(request: GetRequest): Promise<GetOutcome>;
 } {
   return { get: (request) => getCounter(path, request) };
 }
 
-async function getCounter({ r, reader }: RequestPath, request: GetRequest): Promise<GetOutcome> {
+async function getCounter({ r, reader }: CounterPath, request: GetRequest): Promise<GetOutcome> {
   // The numbers are in the heads, so no value needs fetching.
   const found = await reader.get({ ...request, conflict: "siblings" }, () => false);
   if (found.status !== "ok" || found.record === null) return found;
@@ -74,7 +81,7 @@ async function getCounter({ r, reader }: RequestPath, request: GetRequest): Prom
 
 /** Reverses the shares that a read finds. Adds that it misses survive. */
 export async function deleteCounter(
-  { r, reader }: RequestPath,
+  { r, reader }: CounterPath,
   request: PutRequest,
 ): Promise<PutOutcome> {
   const isConditional = request.ifMatch !== null || request.ifNoneMatch !== null;

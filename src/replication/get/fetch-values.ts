@@ -12,13 +12,12 @@ import type { Ask } from "../messages/read-whole.ts";
 import { readWhole } from "../messages/read-whole.ts";
 import { travelMs } from "../messages/travel-time.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
+import { ownerPatienceMs } from "../replica/peer-times.ts";
 import { LATE } from "../replica/sweeper.ts";
-import { ownerPatienceMs } from "../routing/peer-patience.ts";
 import type { Route } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 
-type Deps = LocalRead &
-  Needs<"adoptRefusal" | "channel" | "lag" | "patienceMs" | "self" | "sweeper">;
+type Deps = LocalRead & Needs<"adoptRefusal" | "channel" | "peerTimes" | "self" | "sweeper">;
 
 export function lacksValue(sibling: Sibling): boolean {
   return sibling.value === null;
@@ -58,7 +57,8 @@ export async function fetchValues(
     const leftMs = Math.max(0, deadlineMs - r.env.clock.monotonicMs());
     // Large values are not transferred here, only their names.
     const patienceMs =
-      ownerPatienceMs(r, node, leftMs) + travelMs(recordBytes(record) - largeBytesOf(record));
+      ownerPatienceMs(r.peerTimes, node, leftMs) +
+      travelMs(recordBytes(record) - largeBytesOf(record));
     await within(r.env.clock, Math.min(patienceMs, leftMs / 2), Promise.race(fetches));
   }
   while (fetches.size > 0 && lacks(whole)) await Promise.race(fetches);

@@ -7,7 +7,7 @@ import type { GetFound, GetRequest } from "../replica/requests.ts";
 import { planOf } from "../routing/plan.ts";
 
 type Deps = Needs<
-  "clock" | "isSilent" | "may" | "membership" | "region" | "replica" | "self" | "store"
+  "clock" | "may" | "membership" | "peerTimes" | "region" | "replica" | "self" | "store"
 >;
 
 /** Null when Reader is needed: for other owners, a session, a rebuild, hints, or a row that is not durable yet. */

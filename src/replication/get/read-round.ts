@@ -34,8 +34,7 @@ import { SpareTimer } from "./spare-timer.ts";
 
 type Deps = LocalRead &
   RowJudge &
-  Needs<"adoptRefusal" | "channel" | "hints" | "isSilent" | "patienceMs" | "region" | "sweeper"> &
-  Needs<"lag" | "usualMs">;
+  Needs<"adoptRefusal" | "channel" | "hints" | "peerTimes" | "region" | "sweeper">;
 
 export interface ReadRoundResult {
   /** `behind`: a quorum has responded, but without all that the session has seen. */
@@ -158,7 +157,7 @@ export class ReadRound implements Waiting {
   #askEarly(owner: NodeId, nowMs: number): void {
     const hedgeAtMs = this.#hedgeAtMs;
     this.#askOwner(owner, nowMs);
-    this.#hedgeAtMs = hedgeAtMs + this.#r.patienceMs(owner, this.#deadlineMs - hedgeAtMs);
+    this.#hedgeAtMs = hedgeAtMs + this.#r.peerTimes.patienceMs(owner, this.#deadlineMs - hedgeAtMs);
     this.#r.counters.hedgedReads++;
     this.#evaluate();
   }
@@ -251,7 +250,7 @@ export class ReadRound implements Waiting {
   #ask(node: NodeId, nowMs: number, earlier?: Asked["responses"][number]): void {
     const bodyBytesMax = this.#dataAsked ? DIGEST_INLINE_BYTES : WHOLE;
     this.#dataAsked = true;
-    this.#hedgeAtMs = nowMs + this.#r.patienceMs(node, this.#deadlineMs - nowMs);
+    this.#hedgeAtMs = nowMs + this.#r.peerTimes.patienceMs(node, this.#deadlineMs - nowMs);
     if (earlier !== undefined && !(earlier instanceof Promise)) {
       this.#count(node, earlier);
       return;
@@ -261,7 +260,7 @@ export class ReadRound implements Waiting {
       return;
     }
     this.#open++;
-    this.#overdueAtMs = nowMs + this.#r.lag.overdueMs(node);
+    this.#overdueAtMs = nowMs + this.#r.peerTimes.overdueMs(node);
     this.#spare.asked(node);
     const known = this.#responses.get(this.#r.self)?.record ?? null;
     const { version } = this.#route.layout;
@@ -276,7 +275,8 @@ export class ReadRound implements Waiting {
     if (bodyBytesMax === WHOLE) this.#values = heard;
     const isDown = this.#r.membership.liveness(node) === "down";
     // A strict read has only owners to ask, so it waits for an unresponsive one.
-    if (isDown || (this.#sloppy && this.#r.isSilent(node))) this.#expectNothing(node, nowMs);
+    if (isDown || (this.#sloppy && this.#r.peerTimes.isSilent(node)))
+      this.#expectNothing(node, nowMs);
   }
 
   /** The owner is believed down. It was asked in case it is up, but its fallback is asked as well. */
@@ -387,7 +387,10 @@ export class ReadRound implements Waiting {
     if (this.#hurryUntilMs !== Number.POSITIVE_INFINITY) return;
     let patienceMs = 0;
     for (const node of this.#route.owners.reads) {
-      patienceMs = Math.max(patienceMs, this.#r.patienceMs(node, this.#deadlineMs - nowMs));
+      patienceMs = Math.max(
+        patienceMs,
+        this.#r.peerTimes.patienceMs(node, this.#deadlineMs - nowMs),
+      );
     }
     this.#hurryUntilMs = nowMs + patienceMs;
   }
@@ -414,7 +417,7 @@ export class ReadRound implements Waiting {
   }
 }
 
-type FallbackDeps = LocalRead & Needs<"hints" | "isSilent" | "self">;
+type FallbackDeps = LocalRead & Needs<"hints" | "peerTimes" | "self">;
 
 /** Chooses the fallbacks that one read asks. */
 class ReadFallbacks {

@@ -8,8 +8,8 @@ import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import { within } from "../../env/worker.ts";
 import type { ReadResponse } from "../messages/data-messages.ts";
 import type { LocalRead, Needs, RecordMerge } from "../replica/context.ts";
+import { ownerPatienceMs } from "../replica/peer-times.ts";
 import type { Failure, GetOutcome, GetRequest } from "../replica/requests.ts";
-import { ownerPatienceMs } from "../routing/peer-patience.ts";
 import { type Plan, planOf } from "../routing/plan.ts";
 import { type Route, votersOf } from "../routing/route.ts";
 import { fetchValues, lacksValue } from "./fetch-values.ts";
@@ -22,8 +22,8 @@ import { withStrays } from "./stray-writes.ts";
 
 type Deps = RecordMerge &
   LocalRead &
-  Needs<"adoptRefusal" | "clock" | "hints" | "isSilent" | "patienceMs" | "lag" | "region"> &
-  Needs<"scheduler" | "sessionLostMs" | "sweeper" | "usualMs">;
+  Needs<"adoptRefusal" | "clock" | "hints" | "region"> &
+  Needs<"peerTimes" | "scheduler" | "sessionLostMs" | "sweeper">;
 
 /** One get in this many asks every owner, so that a replica too far away for any quorum is repaired too. */
 const ASK_ALL_ONE_IN = 16;
@@ -230,7 +230,7 @@ export class Reader {
     const leftMs = deadlineMs - this.#r.env.clock.monotonicMs();
     let patienceMs = 0;
     for (const node of responses.keys()) {
-      patienceMs = Math.max(patienceMs, ownerPatienceMs(this.#r, node, leftMs));
+      patienceMs = Math.max(patienceMs, ownerPatienceMs(this.#r.peerTimes, node, leftMs));
     }
     await within(this.#r.env.clock, patienceMs, repaired);
     return copies;
@@ -240,7 +240,8 @@ export class Reader {
   #addOtherSet({ owners }: Route, responses: Map<NodeId, ReadResponse>): void {
     if (owners.writes.length === 1) return;
     for (const owner of owners.all) {
-      const isAway = this.#r.membership.liveness(owner) === "down" || this.#r.isSilent(owner);
+      const isAway =
+        this.#r.membership.liveness(owner) === "down" || this.#r.peerTimes.isSilent(owner);
       if (!isAway && !responses.has(owner)) responses.set(owner, { record: null, counts: false });
     }
   }

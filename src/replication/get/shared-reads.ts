@@ -21,8 +21,8 @@ import {
 } from "../messages/data-messages.ts";
 import { nullIfUnknownKind } from "../messages/refusals.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
+import { ownerPatienceMs } from "../replica/peer-times.ts";
 import type { GetFound, GetOutcome, GetRequest } from "../replica/requests.ts";
-import { ownerPatienceMs } from "../routing/peer-patience.ts";
 import { type Plan, planOf } from "../routing/plan.ts";
 import { nearestFirst } from "../routing/route.ts";
 import { lacksValue } from "./fetch-values.ts";
@@ -41,8 +41,7 @@ import {
 import type { Reader } from "./reader.ts";
 import { searchOf, widened } from "./session-reads.ts";
 
-type Deps = LocalRead &
-  Needs<"channel" | "clock" | "isSilent" | "patienceMs" | "lag" | "region" | "self" | "usualMs">;
+type Deps = LocalRead & Needs<"channel" | "clock" | "peerTimes" | "region" | "self">;
 
 const NO_VOTES: readonly CausalRecord[] = [];
 
@@ -128,9 +127,13 @@ export class SharedReads {
   }
 
   #takesSlices(node: NodeId): boolean {
-    const { isSilent, membership, self } = this.#r;
+    const { membership, peerTimes, self } = this.#r;
     if (node === self) return true;
-    return membership.takesSlices(node) && membership.liveness(node) !== "down" && !isSilent(node);
+    return (
+      membership.takesSlices(node) &&
+      membership.liveness(node) !== "down" &&
+      !peerTimes.isSilent(node)
+    );
   }
 
   #groupOf(quorum: Quorum, layout: ActiveLayout, namespace: NamespaceId): Group {
@@ -194,8 +197,8 @@ export class SharedReads {
     let lateMs = Number.POSITIVE_INFINITY;
     let usualMs = 0;
     for (const node of peers) {
-      lateMs = Math.min(lateMs, ownerPatienceMs(r, node, leftMs));
-      usualMs = Math.max(usualMs, r.usualMs(node));
+      lateMs = Math.min(lateMs, ownerPatienceMs(r.peerTimes, node, leftMs));
+      usualMs = Math.max(usualMs, r.peerTimes.usualMs(node));
     }
     if (spare === undefined || usualMs === 0) return lateMs;
     return Math.min(lateMs, Math.max(usualMs, r.membership.roundTripMs(spare)));

@@ -4,7 +4,7 @@ import type { Timer } from "../../env/clock.ts";
 import type { Needs } from "../replica/context.ts";
 import { fallbackHealth } from "../routing/fallbacks.ts";
 
-type SpareDeps = Needs<"env" | "isSilent" | "membership" | "usualMs">;
+type SpareDeps = Needs<"env" | "membership" | "peerTimes">;
 
 /** Tells a read to ask a spare owner when a peer is slower than usual, as during garbage collection or a slow fsync. */
 export class SpareTimer {
@@ -18,7 +18,7 @@ export class SpareTimer {
   }
 
   asked(peer: NodeId): void {
-    this.#usualMs = Math.max(this.#usualMs, this.#r.usualMs(peer));
+    this.#usualMs = Math.max(this.#usualMs, this.#r.peerTimes.usualMs(peer));
   }
 
   /**

@@ -16,7 +16,7 @@ import { sendRecord } from "../values/send-record.ts";
 import { HELD } from "./held.ts";
 
 type Deps = RecordSend &
-  Needs<"actors" | "adoptRefusal" | "counters" | "lag" | "region" | "replica" | "self">;
+  Needs<"actors" | "adoptRefusal" | "counters" | "peerTimes" | "region" | "replica" | "self">;
 
 export interface Delivery {
   /** The target has the hint, or is no longer an owner. */

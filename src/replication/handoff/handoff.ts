@@ -22,7 +22,9 @@ import { decodeHintNote } from "../replica/hint-note.ts";
 import { hintTarget, isCorruptName } from "../replica/hint-rows.ts";
 import { type Delivery, deliverHint } from "./handoff-row.ts";
 
-type Deps = RecordMerge & RowJudge & Needs<"actors" | "adoptRefusal" | "hints" | "lag" | "region">;
+type Deps = RecordMerge &
+  RowJudge &
+  Needs<"actors" | "adoptRefusal" | "hints" | "peerTimes" | "region">;
 
 /** The poll interval while no hint is due. */
 const IDLE_MS = 250;

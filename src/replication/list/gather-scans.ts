@@ -7,18 +7,16 @@ import { SqliteError } from "../../env/sqlite.ts";
 import { ask } from "../messages/ask.ts";
 import { SCAN, type ScanMessage, type ScanResponse } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
+import { ownerPatienceMs } from "../replica/peer-times.ts";
 import { LATE } from "../replica/sweeper.ts";
-import { ownerPatienceMs } from "../routing/peer-patience.ts";
 import { type Cover, CoverTally, quotaOf, scanOrder } from "./list-cover.ts";
 import type { ScanOutcome } from "./list-failure.ts";
 import { scanLocal } from "./scan-local.ts";
 
 type Deps = Needs<
-  "adoptRefusal" | "channel" | "env" | "may" | "membership" | "patienceMs" | "rebuild"
+  "adoptRefusal" | "channel" | "counters" | "env" | "listQuotaRows" | "may" | "membership"
 > &
-  Needs<
-    "counters" | "isSilent" | "listQuotaRows" | "lag" | "region" | "self" | "store" | "sweeper"
-  >;
+  Needs<"peerTimes" | "rebuild" | "region" | "self" | "store" | "sweeper">;
 
 export interface NodeScan extends Pick<ScanResponse, "rows" | "more"> {
   readonly node: NodeId;
@@ -125,7 +123,7 @@ class Gathering {
     counters.listScans++;
     if (this.#ranOut.has(node)) counters.listContinuations++;
     const leftMs = deadlineMs - env.clock.monotonicMs();
-    const patience = env.clock.after(ownerPatienceMs(this.#r, node, leftMs), () => {
+    const patience = env.clock.after(ownerPatienceMs(this.#r.peerTimes, node, leftMs), () => {
       this.#giveUp(node);
       this.askMore();
     });

@@ -7,7 +7,7 @@ import type { Needs } from "../replica/context.ts";
 import { requirementFor } from "../routing/plan.ts";
 import { nearestFirst } from "../routing/route.ts";
 
-type Deps = Needs<"isSilent" | "membership" | "lag" | "region">;
+type Deps = Needs<"membership" | "peerTimes" | "region">;
 
 /** The shards that may hold a list's keys, and the consistency that it needs in each. */
 export interface ListScope {
@@ -158,7 +158,7 @@ export function scanOrder(
   const regions = new Map<RegionId | undefined, NodeId[]>();
   const unhealthy: NodeId[] = [];
   for (const node of nearestFirst(r, layout, [...cover.quorumsOf.keys()])) {
-    const isPrompt = membership.liveness(node) === "up" && !r.lag.isOverdue(node);
+    const isPrompt = membership.liveness(node) === "up" && !r.peerTimes.isOverdue(node);
     const isUp = node === membership.self || isPrompt;
     const region = layout.regionOf(node);
     if (isUp && !avoided.has(node)) regions.set(region, [...(regions.get(region) ?? []), node]);

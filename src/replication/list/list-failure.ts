@@ -6,7 +6,7 @@ import type { Needs } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
 import { type ListScope, partitionsOf, shardQuorums } from "./list-cover.ts";
 
-type Deps = Needs<"isSilent" | "lag" | "membership" | "region">;
+type Deps = Needs<"membership" | "peerTimes" | "region">;
 
 export type ScanOutcome = "ok" | "no-response" | "rebuilding";
 

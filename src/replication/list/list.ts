@@ -25,9 +25,9 @@ import { listFailure } from "./list-failure.ts";
 import { type Get, Page } from "./list-page.ts";
 
 type Deps = Needs<
-  "adoptRefusal" | "channel" | "clock" | "counters" | "env" | "may" | "membership" | "patienceMs"
+  "adoptRefusal" | "channel" | "clock" | "counters" | "env" | "listQuotaRows" | "may"
 > &
-  Needs<"isSilent" | "listQuotaRows" | "rebuild" | "lag" | "region" | "self" | "store" | "sweeper">;
+  Needs<"membership" | "peerTimes" | "rebuild" | "region" | "self" | "store" | "sweeper">;
 
 /** Attempts under newer layouts before the list fails. */
 const LAYOUT_ROUNDS_MAX = 3;

@@ -11,7 +11,7 @@ import { isResponsive } from "./forward.ts";
  * the wider read itself, and returns the put with a minimum that includes all that the read has found.
  */
 export async function withEvictedWrites(
-  r: Needs<"env" | "isSilent" | "membership">,
+  r: Needs<"env" | "membership" | "peerTimes">,
   reader: Reader,
   { route }: PutPlan,
   request: PutRequest,

@@ -34,16 +34,7 @@ import { sendRecord } from "../values/send-record.ts";
 const PIECE_WRITE_MS = 200;
 
 export type FanOutDeps = RecordSend &
-  Needs<
-    | "actors"
-    | "adoptRefusal"
-    | "counters"
-    | "isSilent"
-    | "heavyMs"
-    | "patienceMs"
-    | "self"
-    | "sweeper"
-  >;
+  Needs<"actors" | "adoptRefusal" | "counters" | "peerTimes" | "self" | "sweeper">;
 
 export interface FanOutResult {
   readonly outcome: "won" | "lost" | "stale-layout";
@@ -476,7 +467,7 @@ class PutFallbacks {
   readonly overloaded: NodeId[] = [];
   readonly #route: Route;
 
-  constructor(r: Needs<"isSilent" | "membership">, plan: PutPlan) {
+  constructor(r: Needs<"membership" | "peerTimes">, plan: PutPlan) {
     this.fallbacks = new Fallbacks(r, plan.route);
     this.#route = plan.route;
   }
@@ -492,7 +483,7 @@ class PutFallbacks {
   }
 }
 
-type PatienceDeps = Needs<"membership" | "heavyMs" | "patienceMs" | "underWay">;
+type PatienceDeps = Needs<"membership" | "peerTimes" | "underWay">;
 
 /** Times are monotonic. */
 interface Asking {
@@ -507,8 +498,8 @@ interface Asking {
 function putPatienceMs(r: PatienceDeps, { node, record, askedMs, endMs }: Asking): number {
   const leftMs = endMs - askedMs;
   const heavyMs =
-    recordBytes(record) > HEAVY_RECORD_BYTES ? Math.min(r.heavyMs(node), leftMs / 2) : 0;
-  return Math.max(r.patienceMs(node, leftMs), heavyMs) + morePatienceMs(record);
+    recordBytes(record) > HEAVY_RECORD_BYTES ? Math.min(r.peerTimes.heavyMs(node), leftMs / 2) : 0;
+  return Math.max(r.peerTimes.patienceMs(node, leftMs), heavyMs) + morePatienceMs(record);
 }
 
 /** When the node counts as unresponsive. It does not while it fetches the record's large values. */

@@ -18,8 +18,7 @@ import { nearestFirst, type Route, routeOf } from "../routing/route.ts";
 import { VALUE_NOT_FETCHED } from "../values/own-values.ts";
 import { expectTime, wholeValue } from "../values/whole-values.ts";
 
-type Deps = RecordSend &
-  Needs<"adoptRefusal" | "hints" | "isSilent" | "may" | "lag" | "region" | "self">;
+type Deps = RecordSend & Needs<"adoptRefusal" | "hints" | "may" | "peerTimes" | "region" | "self">;
 
 /** A node that refuses has not executed the put. After these refusals another node may accept it. */
 const TRY_ANOTHER = new Set([
@@ -58,8 +57,8 @@ function bulkGroupOf(r: Deps, { content }: PutRequest, { owners }: Route): strin
   return owners.all.every((owner) => isResponsive(r, owner)) ? "bulk" : "bulk-degraded";
 }
 
-export function isResponsive(r: Needs<"isSilent" | "membership">, node: NodeId): boolean {
-  return r.membership.liveness(node) !== "down" && !r.isSilent(node);
+export function isResponsive(r: Needs<"membership" | "peerTimes">, node: NodeId): boolean {
+  return r.membership.liveness(node) !== "down" && !r.peerTimes.isSilent(node);
 }
 
 /** The node fetches a large value in pieces. A node of 0.1.0 cannot, and gets it whole. The caller keeps the value. */

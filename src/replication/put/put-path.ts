@@ -25,19 +25,7 @@ import { SharedWrites, type WrittenPut } from "./shared-writes.ts";
 import { ALONE, isAlone, type Spreading, spread, type Written } from "./spread.ts";
 
 type Deps = RecordMerge &
-  Needs<
-    | "actors"
-    | "adoptRefusal"
-    | "clock"
-    | "hints"
-    | "may"
-    | "isSilent"
-    | "heavyMs"
-    | "patienceMs"
-    | "lag"
-    | "region"
-  > &
-  Needs<"sweeper">;
+  Needs<"actors" | "adoptRefusal" | "clock" | "hints" | "may" | "peerTimes" | "region" | "sweeper">;
 
 interface Attempt {
   readonly request: PutRequest;

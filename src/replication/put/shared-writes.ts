@@ -270,12 +270,12 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
 
   /** Waits on while no peer can be late yet, as between regions. */
   tick(nowMs: number): void {
-    const { patienceMs, self, sweeper } = this.#r;
+    const { peerTimes, self, sweeper } = this.#r;
     const leftMs = this.#firstDeadlineMs - this.#sentMs;
     let dueMs = this.#firstDeadlineMs;
     for (const { node, ack } of this.#deliveries) {
       if (node === self || ack !== null) continue;
-      dueMs = Math.min(dueMs, this.#sentMs + patienceMs(node, leftMs));
+      dueMs = Math.min(dueMs, this.#sentMs + peerTimes.patienceMs(node, leftMs));
     }
     this.dueMs = dueMs;
     if (dueMs > nowMs) return;

@@ -13,17 +13,7 @@ import type { Route } from "../routing/route.ts";
 import { FanOut, type Sent } from "./fan-out.ts";
 
 type Deps = RecordSend &
-  Needs<
-    | "actors"
-    | "adoptRefusal"
-    | "counters"
-    | "isSilent"
-    | "heavyMs"
-    | "patienceMs"
-    | "replica"
-    | "self"
-  > &
-  Needs<"sweeper">;
+  Needs<"actors" | "adoptRefusal" | "counters" | "peerTimes" | "replica" | "self" | "sweeper">;
 
 /** A rebalance round that moves little data makes three layouts in a second. */
 const LAYOUT_ROUNDS_MAX = 5;

@@ -1,7 +1,6 @@
 /** All that the modules of replication share. Each module declares the part that it uses, as `Needs` or a group. */
 
 import type { Membership } from "../../cluster/members/membership.ts";
-import type { PeerLag } from "../../cluster/peers/lanes/peer-lag.ts";
 import type { PeerChannel } from "../../cluster/peers/wire/peer-channel.ts";
 import type { TimeSource } from "../../cluster/time/time-source.ts";
 import type { ReceiptLimits } from "../../core/atomic/ledger.ts";
@@ -16,6 +15,7 @@ import type { ActorBook } from "./actor-book.ts";
 import type { Counters } from "./counters.ts";
 import type { Hints } from "./hints.ts";
 import type { NewShards } from "./new-shards.ts";
+import type { PeerTimes } from "./peer-times.ts";
 import type { Permissions } from "./permissions.ts";
 import type { RebuildState } from "./rebuild-state.ts";
 import type { Replica } from "./replica.ts";
@@ -61,25 +61,8 @@ export interface Replication {
   readonly actors: ActorBook;
   /** This node's clock is far from its peers', so another owner should coordinate puts if possible. */
   readonly clockIsOff: () => boolean;
-  /** How long a get waits for an owner before it asks a spare one: its p95, capped by the median. */
-  readonly usualMs: (node: NodeId) => number;
-  readonly lag: PeerLag;
-  /** How long to wait for a node before a fallback is asked: max(2 x its p99, 150 ms), at most half of `leftMs`. */
-  readonly patienceMs: (node: NodeId, leftMs: number) => number;
-  /** The same for a record above HEAVY_RECORD_BYTES: twice its p99 for those. */
-  readonly heavyMs: (node: NodeId) => number;
-  /** Caps the waits for atomic keys, where a long one holds up the key: ten times its p10, at least 150 ms. */
-  readonly patienceMaxMs: (node: NodeId) => number;
-  /** How long the node may take to respond to a slice of a batch: twice its p99 for slices. */
-  readonly sliceMs: (node: NodeId) => number;
-  /** The same, capped by the median, for a wait after which only another owner is asked. */
-  readonly sliceOverdueMs: (node: NodeId) => number;
-  /** The round trip to the node without any queueing; 0 if unknown. */
-  readonly distanceMs: (node: NodeId) => number;
-  /** This node's requests to it have had no response for PEER_SILENT_MS, so another node is asked as well. */
-  readonly isSilent: (node: NodeId) => boolean;
-  /** Only for slices: the node is overdue with one, so it is asked last, like a suspect. */
-  readonly isLagging?: (node: NodeId) => boolean;
+  /** How long to wait for each peer, and whether it is late. Batches have their own. */
+  readonly peerTimes: PeerTimes;
   /** See PeerClient. A response from before this time may be older than the local clocks say. */
   readonly sessionLostMs: () => number;
   /** Adopts the newer document that a `stale_layout` refusal carries. Never throws. */

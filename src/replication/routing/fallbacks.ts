@@ -3,7 +3,7 @@ import { type Health, nextFallback } from "../../core/layout/fallbacks.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Route } from "./route.ts";
 
-type Deps = Needs<"isSilent" | "membership">;
+type Deps = Needs<"membership" | "peerTimes">;
 
 /** The fallbacks that one request has used. Created only when an owner is missing, which is rare. */
 export class Fallbacks {
@@ -46,7 +46,7 @@ export class Fallbacks {
 }
 
 /** A node that does not respond to this one ranks after all that do. */
-export function fallbackHealth(r: Needs<"membership" | "isSilent">, node: NodeId): Health {
+export function fallbackHealth(r: Needs<"membership" | "peerTimes">, node: NodeId): Health {
   const health = r.membership.liveness(node);
-  return health === "up" && r.isSilent(node) ? "suspect" : health;
+  return health === "up" && r.peerTimes.isSilent(node) ? "suspect" : health;
 }

@@ -19,7 +19,7 @@ import { type Route, routeOf } from "./route.ts";
 /** Above every round trip. */
 const AWAY_MS = 1_000_000_000;
 
-type Deps = Needs<"isSilent" | "membership" | "region">;
+type Deps = Needs<"membership" | "peerTimes" | "region">;
 
 /** The plan of a get. */
 export interface Plan {
@@ -158,12 +158,12 @@ function countsIn({ groups, needed }: Requirement, owner: NodeId): boolean {
  * the complete regions, so that a node without local owners does not pick a region that cannot respond.
  */
 function regionRank(
-  r: Needs<"membership" | "isSilent">,
+  r: Needs<"membership" | "peerTimes">,
   layout: Pick<ActiveLayout, "regionOf">,
   owners: readonly NodeId[],
 ): (region: RegionId) => number {
   const isResponsive = (owner: NodeId) =>
-    r.membership.liveness(owner) !== "down" && !r.isSilent(owner);
+    r.membership.liveness(owner) !== "down" && !r.peerTimes.isSilent(owner);
   return (region) => {
     const all = owners.filter((owner) => layout.regionOf(owner) === region);
     const times = all.filter(isResponsive).map((owner) => r.membership.roundTripMs(owner));

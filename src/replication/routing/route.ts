@@ -53,7 +53,7 @@ const LIVENESS_RANK = { up: 0, suspect: 2, down: 4 } as const;
  * that owes a response is taken to need at least as long as it has owed it.
  */
 export function nearestFirst(
-  r: Needs<"isLagging" | "lag" | "membership" | "region">,
+  r: Needs<"membership" | "peerTimes" | "region">,
   layout: Pick<ActiveLayout, "regionOf">,
   owners: readonly NodeId[],
 ): NodeId[] {
@@ -65,11 +65,11 @@ export function nearestFirst(
   for (const node of owners) {
     let distance = -1;
     if (node !== self) {
-      const waitedMs = r.lag.waitedMs(node);
+      const waitedMs = r.peerTimes.waitedMs(node);
       const elsewhere =
         layout.regionOf(node) === region && waitedMs < LOCAL_WAIT_MS ? 0 : ELSEWHERE;
       let liveness = membership.liveness(node);
-      if (liveness === "up" && r.isLagging?.(node) === true) liveness = "suspect";
+      if (liveness === "up" && r.peerTimes.isLagging?.(node) === true) liveness = "suspect";
       distance = (LIVENESS_RANK[liveness] + elsewhere) * RANK_MS;
       distance += Math.min(Math.max(membership.roundTripMs(node), waitedMs), RANK_MS - 1);
     }

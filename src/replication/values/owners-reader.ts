@@ -19,7 +19,7 @@ import { valueHere } from "./own-values.ts";
 import { askPiece, windowOf } from "./piece-messages.ts";
 import { ReadAhead } from "./read-ahead.ts";
 
-type Deps = RecordSend & Needs<"lag" | "region" | "self">;
+type Deps = RecordSend & Needs<"peerTimes" | "region" | "self">;
 
 /** The pause after a pass over all owners in which none had the value. */
 const ROUND_PAUSE_MS = 100;

@@ -39,7 +39,7 @@ import {
   PUSH_RESPONSE,
 } from "./push-messages.ts";
 
-export type PushDeps = RecordSend & Needs<"counters" | "isSilent" | "lag" | "region" | "self">;
+export type PushDeps = RecordSend & Needs<"counters" | "peerTimes" | "region" | "self">;
 
 /** Earlier releases do not support pushes. Such a node is tried again after this long, in case of an upgrade. */
 const UNKNOWN_PAUSE_MS = 60_000;
@@ -72,7 +72,7 @@ function ownersOf(r: PushDeps, key: Key): Record<"all" | "reads", readonly NodeI
 }
 
 function isResponsive(r: PushDeps, node: NodeId): boolean {
-  return r.membership.liveness(node) !== "down" && !r.isSilent(node);
+  return r.membership.liveness(node) !== "down" && !r.peerTimes.isSilent(node);
 }
 
 function takesPushes(r: PushDeps, node: NodeId): boolean {
@@ -212,7 +212,7 @@ class PushingWriter implements UploadWriter {
       2 * pieceTimeoutMs(this.#r, node);
     try {
       for (let failures = 0; this.#isPushing && membership.liveness(node) !== "down"; ) {
-        if (this.#r.isSilent(node) && !isActive()) break;
+        if (this.#r.peerTimes.isSilent(node) && !isActive()) break;
         target.isAsked = true;
         const options = { timeoutMs: pieceTimeoutMs(this.#r, node), lane: "direct" } as const;
         const sent = channel.send(node, PUSH_END, PUSH_END.request.encode(end), options);

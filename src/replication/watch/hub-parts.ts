@@ -40,7 +40,7 @@ export const WATCH_COUNTS = {
 } as const;
 
 export interface HubDeps {
-  readonly r: Needs<"clock" | "distanceMs" | "env" | "membership">;
+  readonly r: Needs<"clock" | "env" | "membership" | "peerTimes">;
   /** The machine's clock, which times the requests. Jumps of the wall clock must not move a mark. */
   readonly clock: Clock;
   /** Dates the ids. One wrong clock must neither reset a reader nor keep an old id valid. */

@@ -30,7 +30,10 @@ export class Hub implements Watches {
       idLifeMs: deps.graceMs / 3,
       owners: () => this.#ownersNow(),
       inTurn: (scans, page) =>
-        (scans.some(({ source }) => deps.r.distanceMs(source) > FAR_MS) ? far : near).take(page),
+        (scans.some(({ source }) => deps.r.peerTimes.distanceMs(source) > FAR_MS)
+          ? far
+          : near
+        ).take(page),
       report: (error) => this.#report(error),
     };
     const subscriptions = new Subscriptions<Watcher>(deps.limits.ranges);

@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import type { MessageHandler } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { encodeVoteMessage } from "../../../src/replication/atomic/vote-message.ts";
-import { singlePath } from "../../../src/replication/bulk/bulk-path.ts";
 import {
   decodeReadSlice,
   encodeReadSlice,
 } from "../../../src/replication/get/read-slice-message.ts";
 import { encodeRead } from "../../../src/replication/messages/data-messages.ts";
 import type { GetOutcome, GetRequest } from "../../../src/replication/replica/requests.ts";
+import { singlePath } from "../../../src/replication/request-path.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 import { Sources } from "../../support/watch-sources.ts";
 

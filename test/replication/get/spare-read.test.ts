@@ -151,8 +151,11 @@ describe("an owner that lags", () => {
   async function afterStall(overdueMs: number): Promise<Scene> {
     const scene = await sceneWith("v");
     const { replication } = scene.owners[0];
-    const lag = { ...replication.lag, overdueMs: () => overdueMs };
-    Object.assign(replication, { lag, usualMs: () => 0, patienceMs: () => 1_000 });
+    Object.assign(replication.peerTimes, {
+      overdueMs: () => overdueMs,
+      usualMs: () => 0,
+      patienceMs: () => 1_000,
+    });
     return scene;
   }
 
@@ -177,7 +180,7 @@ describe("an owner that lags", () => {
     const [self, near, spare] = scene.owners;
     self.replication.membership.roundTripMs = (node) => (node === spare.id ? 30 : 1);
     const firstAfter = async (waitedMs: number) => {
-      Object.assign(self.replication.lag, {
+      Object.assign(self.replication.peerTimes, {
         waitedMs: (node: string) => (node === near.id ? waitedMs : 0),
       });
       return (await getAt(scene, self)).asked[0];

@@ -40,7 +40,7 @@ describe("an owner whose clock is wrong", () => {
   test("coordinates when all other owners are known to be silent", async () => {
     const cluster = clockOff();
     cluster.drop = () => "lose-answer";
-    Object.assign(cluster.node(0).replication, { isSilent: () => true });
+    Object.assign(cluster.node(0).replication.peerTimes, { isSilent: () => true });
     const put = await cluster.put(0, "k", "v", { consistency: { count: 1 }, timeoutMs: 500 });
     expect(put).toMatchObject({ status: "ok", acks: { primary: 1 } });
     expect(cluster.node(0).sent.map(({ kind }) => kind)).not.toContain("forward");

@@ -6,17 +6,13 @@ import {
   type WireFields,
 } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
-import { peerPatience } from "../../../src/replication/routing/peer-patience.ts";
+import { singleTimes } from "../../../src/replication/routing/single-times.ts";
 import { done, HintCluster, valuesOf } from "../../support/hint-cluster.ts";
+import { peerMeasurements } from "../../support/peer-measurements.ts";
 import type { FakeNode } from "../../support/replication-cluster.ts";
 
 /** How a node sees its peers for a few hundred requests after it has stalled. */
-const afterAStall = {
-  latencyMs: () => 30_000,
-  medianMs: () => 1,
-  silentForMs: () => 0,
-  sessionLostMs: 0,
-};
+const afterAStall = peerMeasurements({ latencyMs: () => 30_000, medianMs: () => 1 });
 
 const THREE_ACKS = { consistency: { count: 3 } } as const;
 
@@ -135,7 +131,7 @@ describe("an owner that keeps silent", () => {
 
   test("that is known to be slow is given its time", async () => {
     const { world, a, b, c } = cluster();
-    Object.assign(a.replication, { patienceMs: () => 400 });
+    Object.assign(a.replication.peerTimes, { patienceMs: () => 400 });
     world.also = (_from, to) => (to === b.id || to === c.id ? "silence" : "deliver");
     const beforeMs = world.clock.monotonicMs();
     done(await world.putAt(a, "k", "v"));
@@ -144,7 +140,7 @@ describe("an owner that keeps silent", () => {
 
   test("is waited for at most half of the put's timeout", async () => {
     const { world, a, b, c } = cluster();
-    Object.assign(a.replication, peerPatience(afterAStall));
+    Object.assign(a.replication.peerTimes, singleTimes(afterAStall));
     world.also = (_from, to) => (to === b.id || to === c.id ? "silence" : "deliver");
     const beforeMs = world.clock.monotonicMs();
     const put = a.coordinator.put(world.putRequest("k", "v", { timeoutMs: 800 }));
@@ -196,7 +192,7 @@ describe("a node that reaches no peer, but believes that all are up", () => {
     world.also = (from, to) => (from === f.id || to === f.id ? "silence" : "deliver");
     const first = await world.putAt(f, "k", "v", ONE);
     expect(first).toMatchObject({ status: "quorum-not-reached", indeterminate: true });
-    Object.assign(f.replication, { isSilent: (node: string) => node !== f.id });
+    Object.assign(f.replication.peerTimes, { isSilent: (node: string) => node !== f.id });
     expect(done(await world.putAt(f, "k", "w", ONE)).acks).toEqual({
       primary: 0,
       fallback: 1,
@@ -212,7 +208,9 @@ describe("a node that reaches no peer, but believes that all are up", () => {
 
   test("goes to the owner that does respond", async () => {
     const { world, f, a, b, c } = cluster();
-    Object.assign(f.replication, { isSilent: (node: string) => node === a.id || node === b.id });
+    Object.assign(f.replication.peerTimes, {
+      isSilent: (node: string) => node === a.id || node === b.id,
+    });
     expect(done(await world.putAt(f, "k", "v", ONE)).acks.primary).toBeGreaterThan(0);
     expect(f.sent.filter(({ kind }) => kind === "forward").map(({ to }) => to)).toEqual([c.id]);
   });

@@ -141,7 +141,7 @@ test.each(LINKS)(
 test("an upload does not wait for an owner that is known to be silent", async () => {
   const { world, entry, far } = scene("owners");
   world.also = (_from, to) => (to === far[0].id ? "silence" : "deliver");
-  Object.assign(entry.replication, { isSilent: (node: string) => node === far[0].id });
+  Object.assign(entry.replication.peerTimes, { isSilent: (node: string) => node === far[0].id });
   done(await endsIn(world, 3_000, world.upload(entry, "k", VALUE, { consistency: { count: 3 } })));
 });
 

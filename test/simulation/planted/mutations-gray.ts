@@ -9,7 +9,7 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     schedule: "late-forward",
     file: "src/replication/put/forward.ts",
     find: "const response = await sendPut(r, node, request, encode, timeoutMs, group);",
-    replace: `const overdue = new Promise((resolve) => r.env.clock.after(r.lag.overdueMs(node), () => resolve(null)));
+    replace: `const overdue = new Promise((resolve) => r.env.clock.after(r.peerTimes.overdueMs(node), () => resolve(null)));
       const response = await Promise.race([sendPut(r, node, request, encode, timeoutMs, group), overdue]);
       if (response === null) continue;`,
   },
@@ -44,7 +44,7 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "latency",
     schedule: "silent-owner",
     file: "src/replication/routing/route.ts",
-    find: "const waitedMs = r.lag.waitedMs(node);",
+    find: "const waitedMs = r.peerTimes.waitedMs(node);",
     replace: "const waitedMs = 0;",
   },
   {
@@ -53,13 +53,13 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "latency",
     schedule: "slow-owners",
     file: "src/replication/put/fan-out.ts",
-    find: "Math.max(r.patienceMs(node, leftMs), heavyMs)",
-    replace: "Math.max(r.lag.overdueMs(node), heavyMs)",
+    find: "Math.max(r.peerTimes.patienceMs(node, leftMs), heavyMs)",
+    replace: "Math.max(r.peerTimes.overdueMs(node), heavyMs)",
     also: [
       {
         file: "src/replication/put/shared-writes.ts",
-        find: "this.#sentMs + patienceMs(node, leftMs)",
-        replace: "this.#sentMs + this.#r.lag.overdueMs(node)",
+        find: "this.#sentMs + peerTimes.patienceMs(node, leftMs)",
+        replace: "this.#sentMs + peerTimes.overdueMs(node)",
       },
     ],
   },
@@ -69,8 +69,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "latency",
     schedule: "slow-owners",
     file: "src/replication/get/read-round.ts",
-    find: "(this.#sloppy && this.#r.isSilent(node))",
-    replace: "(this.#sloppy && this.#r.lag.isOverdue(node))",
+    find: "(this.#sloppy && this.#r.peerTimes.isSilent(node))",
+    replace: "(this.#sloppy && this.#r.peerTimes.isOverdue(node))",
   },
   {
     name: "gray: a slow forward causes no ping",
@@ -86,9 +86,9 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     rule: "Waits follow the median",
     checker: "latency",
     schedule: "silent-owner",
-    file: "src/replication/routing/peer-patience.ts",
-    find: "Math.min(r.patienceMs(node, leftMs), r.lag.overdueMs(node))",
-    replace: "r.patienceMs(node, leftMs)",
+    file: "src/replication/replica/peer-times.ts",
+    find: "Math.min(times.patienceMs(node, leftMs), times.overdueMs(node))",
+    replace: "times.patienceMs(node, leftMs)",
   },
   {
     name: "gray: stalls move the median",
@@ -168,7 +168,7 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "latency",
     schedule: "silent-nearby-writer",
     file: "src/replication/atomic/passing.ts",
-    find: "if (atMs >= endMs || r.lag.isOverdue(node)) moveOn();",
+    find: "if (atMs >= endMs || r.peerTimes.isOverdue(node)) moveOn();",
     replace: "if (atMs >= endMs) moveOn();",
   },
   {
@@ -177,7 +177,7 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "latency",
     schedule: "pass-after-dispute",
     file: "src/replication/atomic/passing.ts",
-    find: "r.lag.isOverdue(node) ? overdueMs",
+    find: "r.peerTimes.isOverdue(node) ? overdueMs",
     replace: "untilOverdueMs <= 0 ? overdueMs",
   },
 ];

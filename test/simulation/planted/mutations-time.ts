@@ -148,7 +148,7 @@ const BUGS: readonly Mutation[] = [
     name: "a past stall lengthens the waits of atomic keys",
     rule: "A past stall lengthens no wait",
     schedule: "past-stall",
-    file: "src/replication/routing/peer-patience.ts",
+    file: "src/replication/routing/single-times.ts",
     find: "Math.max(10 * client.latencyMs(node, 10), FALLBACK_AFTER_MIN_MS)",
     replace: "Infinity",
   },

@@ -5,17 +5,19 @@ import {
   PEER_SILENT_MS,
   SPARE_READ_AFTER_MIN_MS,
 } from "../../../src/core/base/limits.ts";
-import { peerPatience } from "../../../src/replication/routing/peer-patience.ts";
+import { singleTimes } from "../../../src/replication/routing/single-times.ts";
+import { peerMeasurements } from "../../support/peer-measurements.ts";
 
 const PEER = parseNodeId("a".repeat(32));
 
-function after(latencyP99Ms: number, silentForMs: number): ReturnType<typeof peerPatience> {
-  return peerPatience({
-    latencyMs: (_node, percent) => (percent === 99 ? latencyP99Ms : latencyP99Ms / 4),
-    medianMs: () => latencyP99Ms / 4,
-    silentForMs: () => silentForMs,
-    sessionLostMs: 0,
-  });
+function after(latencyP99Ms: number, silentForMs: number): ReturnType<typeof singleTimes> {
+  return singleTimes(
+    peerMeasurements({
+      latencyMs: (_node, percent) => (percent === 99 ? latencyP99Ms : latencyP99Ms / 4),
+      medianMs: () => latencyP99Ms / 4,
+      silentForMs: () => silentForMs,
+    }),
+  );
 }
 
 test("a peer is waited for twice its usual worst latency, but never less than a minimum", () => {

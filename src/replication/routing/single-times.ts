@@ -1,19 +1,23 @@
+import type { PeerLag } from "../../cluster/peers/lanes/peer-lag.ts";
 import type { PeerClient } from "../../cluster/peers/peer-client.ts";
-import type { NodeId } from "../../core/base/ids.ts";
 import {
   FALLBACK_AFTER_MIN_MS,
   PEER_SILENT_MS,
   SPARE_READ_AFTER_MIN_MS,
 } from "../../core/base/limits.ts";
-import type { Needs } from "../replica/context.ts";
+import type { PeerTimes } from "../replica/peer-times.ts";
 
 /** Covers a checkpoint or a garbage collection of a healthy peer. */
 const USUAL_MARGIN_MS = 20;
 
-/** Timeouts for hedged requests, derived from the latencies that this node has measured. */
-export function peerPatience(
-  client: Pick<PeerClient, "latencyMs" | "medianMs" | "silentForMs" | "sessionLostMs">,
-): Needs<"usualMs" | "patienceMs" | "patienceMaxMs" | "isSilent" | "sessionLostMs"> {
+export type PeerMeasurements = PeerLag &
+  Pick<
+    PeerClient,
+    "bulkLatencyMs" | "distanceMs" | "heavyLatencyMs" | "latencyMs" | "medianMs" | "silentForMs"
+  >;
+
+/** The times of peers for single requests, derived from the latencies that this node has measured. */
+export function singleTimes(client: PeerMeasurements): PeerTimes {
   return {
     usualMs: (node) => {
       // The responses that arrive after one stall fill the top percentiles.
@@ -28,16 +32,15 @@ export function peerPatience(
     },
     // Every request during a stall is a slow sample, so repeated stalls move even the median.
     patienceMaxMs: (node) => Math.max(10 * client.latencyMs(node, 10), FALLBACK_AFTER_MIN_MS),
+    heavyMs: (node) => 2 * client.heavyLatencyMs(node),
+    sliceMs: (node) => 2 * client.bulkLatencyMs(node),
+    sliceOverdueMs: (node) =>
+      2 * Math.min(client.bulkLatencyMs(node), 2 * client.bulkLatencyMs(node, 50)),
+    distanceMs: (node) => client.distanceMs(node),
     isSilent: (node) => client.silentForMs(node) >= PEER_SILENT_MS,
-    sessionLostMs: () => client.sessionLostMs,
+    // Bound, not wrapped: gets and puts ask these for each owner, and a wrapper would be one more call.
+    waitedMs: client.waitedMs.bind(client),
+    overdueMs: client.overdueMs.bind(client),
+    isOverdue: client.isOverdue.bind(client),
   };
-}
-
-/** How long to wait for an owner if the alternative is another owner, or no response at all. */
-export function ownerPatienceMs(
-  r: Needs<"lag" | "patienceMs">,
-  node: NodeId,
-  leftMs: number,
-): number {
-  return Math.min(r.patienceMs(node, leftMs), r.lag.overdueMs(node));
 }
