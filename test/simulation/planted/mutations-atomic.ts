@@ -99,7 +99,8 @@ const BUGS: readonly Mutation[] = [
     rule: "A term ends with the next promise, or after 1,000 steps",
     seed: 7,
     file: "src/replication/atomic/terms.ts",
-    find: "return ballotOf(row) === ballot && promiseOf(row) === termOf(ballot);",
+    find: `if (ballot === undefined) return false;
+    return ballotOf(row) === ballot && promiseOf(row) === termOf(ballot);`,
     replace: "return row !== null;",
   },
   {
