@@ -3,13 +3,22 @@ import { readFileSync } from "node:fs";
 
 export const NEEDS_HISTORY = "need the git history (git fetch --unshallow)";
 
+/** The reasons that installing a program does not remove. */
+const BY_DESIGN = {
+  release: "are left to npm run test:release",
+  runtime: "apply to another runtime",
+  system: "need another operating system",
+  root: "cannot run as root",
+  proxy: "need a proxy that reads HTTP",
+  oldNode: "need a Node that is too old for Gyre",
+};
+
 /**
  * What a condition means. The first match counts, and a condition without one is printed as it is.
  * @type {[RegExp, string][]}
  */
 const REASONS = [
-  [/lacksBrowser/, "need Chromium, and run only on Node"],
-  [/CHROMIUM/, "need Chromium"],
+  [/lacksBrowser|CHROMIUM/, "need Chromium"],
   [/HAS_COMPILER/, "need a C compiler, and nodes on Node"],
   [/HAS_REDIS/, "need redis-server"],
   [/HAS_PID_NAMESPACES/, "need root and unshare"],
@@ -21,25 +30,31 @@ const REASONS = [
   [/TOOLS/, "need curl, jq and openssl"],
   [/PRLIMIT/, "need prlimit"],
   [/proxy\.program/, "need nginx with its stream module, or Caddy"],
-  [/seesRequests/, "need a proxy that reads HTTP"],
-  [/OLD_NODE/, "need a Node that is too old for Gyre"],
+  [/seesRequests/, BY_DESIGN.proxy],
+  [/OLD_NODE/, BY_DESIGN.oldNode],
   [/released/, NEEDS_HISTORY],
   [/hasBurst/, "need the git history, and do not apply to Deno"],
-  [/getuid/, "cannot run as root"],
-  [/platform|"\/proc\/|"\/dev\//, "need another operating system"],
-  [/runtime|bun|deno/i, "apply to another runtime"],
+  [/getuid/, BY_DESIGN.root],
+  [/platform|"\/proc\/|"\/dev\//, BY_DESIGN.system],
+  [/runtime|bun|deno/i, BY_DESIGN.runtime],
 ];
 
 /**
  * @param {import("./test-reports.mjs").Skip} skip
  * @param {string[]} leftOut patterns for the names of the tests that the step leaves out
+ * @param {boolean} isOnNode only Node drives a browser
  */
-export function reasonFor({ path, line, name }, leftOut = []) {
-  if (leftOut.some((pattern) => new RegExp(pattern).test(name)))
-    return "are left to npm run test:release";
+export function reasonFor({ path, line, name }, leftOut = [], isOnNode = true) {
+  if (leftOut.some((pattern) => new RegExp(pattern).test(name))) return BY_DESIGN.release;
   const condition = conditionAt(readFileSync(path, "utf8").split("\n"), line);
   if (condition === undefined) return `have no skipIf, so a hook may have failed: ${path}`;
+  if (!isOnNode && condition.includes("lacksBrowser")) return BY_DESIGN.runtime;
   return REASONS.find(([pattern]) => pattern.test(condition))?.[1] ?? `have skipIf(${condition})`;
+}
+
+/** @param {string} reason */
+export function isByDesign(reason) {
+  return Object.values(BY_DESIGN).includes(reason);
 }
 
 /**
@@ -63,15 +78,12 @@ function conditionAt(lines, line) {
 }
 
 /**
- * The lines of the summary, with the commonest reason first.
+ * A line for each reason, the commonest first.
  * @param {string[]} reasons one for each skipped test
  */
 export function describeSkips(reasons) {
   const counted = [...new Set(reasons)]
     .map((reason) => ({ reason, count: reasons.filter((each) => each === reason).length }))
     .sort((a, b) => b.count - a.count);
-  return [
-    `${reasons.length} skipped`,
-    ...counted.map(({ reason, count }) => `${String(count).padStart(6)} skipped: they ${reason}`),
-  ];
+  return counted.map(({ reason, count }) => `${String(count).padStart(6)} skipped: they ${reason}`);
 }

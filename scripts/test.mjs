@@ -5,21 +5,23 @@
 //   node scripts/test.mjs node bun     only these steps, in this order
 //   node scripts/test.mjs work+lint    these steps side by side
 //
-// Must run on Node 18, because it starts on the machine's own Node. The last line on stdout is `N passed, N failed`.
-// The exit code is 0 only if nothing failed.
+// Prints a line for each step as it ends, the output of a step that failed, and the total. All else goes to a log.
+// .ci/run and the release checks read the lines `FAILED in …`, those about skips, and the last: `N passed, N failed`.
+// The exit code is 0 only if nothing failed. Must run on Node 18, because it starts on the machine's own Node.
 import { spawn } from "node:child_process";
-import { mkdirSync, readFileSync, rmSync } from "node:fs";
+import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
+import { stripVTControlCharacters } from "node:util";
 import { COMPILED, ensureInstalled } from "./ensure.mjs";
 import { createMemoryFolder } from "./memory-folder.mjs";
-import { countLastLine } from "./test-reports.mjs";
-import { describeSkips, NEEDS_HISTORY, reasonFor } from "./test-skips.mjs";
+import { describeSkips, isByDesign, NEEDS_HISTORY, reasonFor } from "./test-skips.mjs";
 import { GROUPS, REPORTS, STEPS } from "./test-steps.mjs";
 
 /**
  * @typedef {import("./test-reports.mjs").Counts} Counts
  * @typedef {import("./test-steps.mjs").Step} Step
  * @typedef {{ name: string, seconds: number, reasons: string[] } & Counts} Result
+ * @typedef {{ status: number | null, stdout: string, stderr: string, output: string }} Ended `output` has both streams
  */
 
 const BUNDLES = ".cache/bundles";
@@ -34,7 +36,11 @@ const LAST_OUTPUT_MS = 2_000;
 /** These groups are run interactively, so they stop at the first failed step. */
 const FAIL_FAST = ["quick", "ok"];
 
-await main(process.argv.slice(2));
+const ARGUMENTS = process.argv.slice(2);
+/** Named after the first argument, so that `full` does not replace the log of `quick`. */
+const LOG = `${REPORTS}/${ARGUMENTS[0]}.log`;
+
+await main(ARGUMENTS);
 
 /** @param {string[]} names */
 async function main(names) {
@@ -49,6 +55,8 @@ async function main(names) {
   process.chdir(root);
   for (const cache of [COMPILED, BUNDLES]) rmSync(cache, { recursive: true, force: true });
   mkdirSync(REPORTS, { recursive: true });
+  writeFileSync(LOG, "");
+  console.log(`The full output is in ${LOG}`);
   const failsFast = names.some((name) => FAIL_FAST.includes(name));
   const results = [];
   for (const stage of stages) {
@@ -62,13 +70,13 @@ async function main(names) {
 /**
  * @param {string} name
  * @param {NodeJS.ProcessEnv} env
- * @param {boolean} isBesideOthers its output is then printed in one piece, at its end
+ * @param {boolean} isBesideOthers its output is then logged in one piece, at its end
  * @returns {Promise<Result>}
  */
 async function run(name, env, isBesideOthers) {
   const step = /** @type {Step} */ (STEPS[name]);
   const heading = `\n== ${name}: ${step.command.join(" ")}\n`;
-  if (!isBesideOthers) process.stdout.write(heading);
+  if (!isBesideOthers) log(heading);
   if (step.report) rmSync(step.report, { force: true });
   const started = Date.now();
   try {
@@ -79,51 +87,59 @@ async function run(name, env, isBesideOthers) {
   }
   const temporary = step.onDisk ? null : createMemoryFolder();
   const variables = { ...env, ...step.env, ...(temporary === null ? {} : { TMPDIR: temporary }) };
-  const done = await execute(step, variables, isBesideOthers);
+  const done = await execute(step, variables, isBesideOthers ? undefined : log);
   if (temporary !== null) rmSync(temporary, { recursive: true, force: true, maxRetries: 3 });
-  if (isBesideOthers) process.stdout.write(heading + done.stdout + done.stderr);
+  if (isBesideOthers) log(heading + done.output);
   const counts = judge(step, done);
-  const reasons = (counts.skips ?? []).map((skip) => reasonFor(skip, step.leavesOut));
-  return { name, seconds: (Date.now() - started) / 1000, reasons, ...counts };
+  const isOnNode = step.command[0] === "node";
+  const reasons = (counts.skips ?? []).map((skip) => reasonFor(skip, step.leavesOut, isOnNode));
+  const result = { name, seconds: (Date.now() - started) / 1000, reasons, ...counts };
+  reportStep(result, done);
+  return result;
+}
+
+/** @param {string} text */
+function log(text) {
+  appendFileSync(LOG, text);
 }
 
 /**
  * @param {Step} step
  * @param {NodeJS.ProcessEnv} env
- * @param {boolean} isSilent
- * @returns {Promise<{ status: number | null, stdout: string, stderr: string }>}
+ * @param {(text: string) => void} [onOutput]
+ * @returns {Promise<Ended>}
  */
-function execute(step, env, isSilent) {
+function execute(step, env, onOutput) {
   const [command = "", ...args] = step.command;
-  const isRead = isSilent || step.count === countLastLine;
-  const child = spawn(command, args, {
-    env,
-    stdio: ["ignore", isRead ? "pipe" : "inherit", isSilent ? "pipe" : "inherit"],
-  });
+  const child = spawn(command, args, { env, stdio: ["ignore", "pipe", "pipe"] });
   if (step.hasLowPriority && child.pid !== undefined)
     setPriority(child.pid, Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
   const hung = setTimeout(() => child.kill("SIGKILL"), step.timeoutMs ?? STEP_TIMEOUT_MS);
-  let stdout = "";
-  let stderr = "";
-  child.stdout?.setEncoding("utf8").on("data", (text) => {
-    stdout += text;
-    if (!isSilent) process.stdout.write(text);
-  });
-  child.stderr?.setEncoding("utf8").on("data", (text) => {
-    stderr += text;
-  });
-  child.on("error", (error) => console.error(String(error)));
+  const texts = { stdout: "", stderr: "", output: "" };
+  /**
+   * @param {"stdout" | "stderr"} stream
+   * @param {string} colored
+   */
+  const collect = (stream, colored) => {
+    const text = stripVTControlCharacters(colored);
+    texts[stream] += text;
+    texts.output += text;
+    onOutput?.(text);
+  };
+  child.stdout.setEncoding("utf8").on("data", (text) => collect("stdout", text));
+  child.stderr.setEncoding("utf8").on("data", (text) => collect("stderr", text));
+  child.on("error", (error) => collect("stderr", `${error}\n`));
   child.on("exit", () => {
     const closePipes = () => {
-      child.stdout?.destroy();
-      child.stderr?.destroy();
+      child.stdout.destroy();
+      child.stderr.destroy();
     };
     setTimeout(closePipes, LAST_OUTPUT_MS).unref();
   });
   return new Promise((resolve) => {
     child.on("close", (status) => {
       clearTimeout(hung);
-      resolve({ status, stdout, stderr });
+      resolve({ status, ...texts });
     });
   });
 }
@@ -131,7 +147,7 @@ function execute(step, env, isSilent) {
 /**
  * A step that exits with an error fails, even if its report shows no failure, is missing or is truncated.
  * @param {Step} step
- * @param {{ status: number | null, stdout: string }} done
+ * @param {Ended} done
  * @returns {Counts}
  */
 function judge(step, done) {
@@ -163,15 +179,30 @@ function countsOf(step, stdout) {
   }
 }
 
+/**
+ * @param {Result} result
+ * @param {Ended} done
+ */
+function reportStep({ name, passed, failed, seconds, files = [], failures = [] }, done) {
+  const counts = `${String(passed).padStart(5)} passed, ${failed} failed`;
+  const line = `${failed === 0 ? "ok  " : "FAIL"}  ${name.padEnd(18)}${counts}${seconds.toFixed(1).padStart(8)} s`;
+  log(`${line}\n`);
+  console.log(line);
+  if (failed === 0) return;
+  // Both test runners describe a file's failures on stderr, and vitest lists the files that passed on stdout.
+  const isOfTests = failures.some((text) => files.some(({ path }) => text.startsWith(path)));
+  console.log(`\n${(isOfTests ? done.stderr : done.output).trim()}\n`);
+}
+
 /** @param {Result[]} results */
-function reportSlowest(results) {
+function logSlowest(results) {
   const slowest = results
     .flatMap(({ name, files = [] }) => files.map((file) => ({ ...file, step: name })))
     .sort((a, b) => b.seconds - a.seconds)
     .slice(0, SLOWEST_SHOWN);
-  if (slowest.length > 0) console.log("\nSlowest files:");
+  if (slowest.length > 0) log("\nSlowest files:\n");
   for (const { seconds, path, step } of slowest)
-    console.log(`${seconds.toFixed(1).padStart(7)} s  ${path} (${step})`);
+    log(`${seconds.toFixed(1).padStart(7)} s  ${path} (${step})\n`);
 }
 
 /**
@@ -179,25 +210,21 @@ function reportSlowest(results) {
  * @param {string[]} notRun
  */
 function report(results, notRun) {
-  reportSlowest(results);
+  const reasons = results.flatMap((result) => result.reasons);
+  logSlowest(results);
+  log(["", ...describeSkips(reasons), ""].join("\n"));
   console.log("");
-  // Repeat the failures, because often only the end of a long log is kept.
-  for (const { name, failures = [] } of results) {
-    for (const failure of failures.slice(0, MOST_NAMED))
-      console.log(`FAILED in ${name}: ${failure}`);
+  // Repeat the failures, because often only the end of a long output is kept.
+  for (const { name, failed, failures = [] } of results) {
+    const named = failures.length === 0 && failed > 0 ? ["see its output"] : failures;
+    for (const failure of named.slice(0, MOST_NAMED)) console.log(`FAILED in ${name}: ${failure}`);
   }
-  let passed = 0;
-  let failed = 0;
-  for (const result of results) {
-    passed += result.passed;
-    failed += result.failed;
-    const skipped = result.skipped > 0 ? `, ${result.skipped} skipped` : "";
-    console.log(
-      `${result.name.padEnd(18)} ${result.passed} passed, ${result.failed} failed${skipped}   ${result.seconds.toFixed(1)} s`,
-    );
-  }
-  for (const line of describeSkips(results.flatMap(({ reasons }) => reasons))) console.log(line);
+  console.log(`${reasons.length} skipped`);
+  for (const line of describeSkips(reasons.filter((reason) => !isByDesign(reason))))
+    console.log(line);
   if (notRun.length > 0) console.log(`not run: ${notRun.join(", ")}`);
+  const passed = results.reduce((sum, result) => sum + result.passed, 0);
+  const failed = results.reduce((sum, result) => sum + result.failed, 0);
   console.log(`${passed} passed, ${failed} failed`);
   process.exitCode = failed === 0 ? 0 : 1;
 }

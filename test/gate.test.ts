@@ -1,11 +1,12 @@
 /** The lists of scripts/test-steps.mjs, and the reasons that the gate gives for skipped tests. */
 import { expect, test } from "bun:test";
-import { existsSync, readFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join, resolve } from "node:path";
 
 const ROOT = resolve(import.meta.dirname, "..");
 const { STEPS, GROUPS } = await import(join(ROOT, "scripts/test-steps.mjs"));
-const { describeSkips, reasonFor } = await import(join(ROOT, "scripts/test-skips.mjs"));
+const { describeSkips, isByDesign, reasonFor } = await import(join(ROOT, "scripts/test-skips.mjs"));
 
 test("every file and step that the gate names exists", () => {
   const paths =
@@ -40,9 +41,18 @@ test("a skip is explained by the condition of its test, or of the block around i
   );
 });
 
+test("a browser test counts as lacking a program only on Node", () => {
+  const path = join(mkdtempSync(join(tmpdir(), "gyre-gate-")), "page.ts");
+  writeFileSync(path, 'test.skipIf(lacksBrowser)("renders", () => {});');
+  const reasons = [true, false].map((isOnNode) =>
+    reasonFor({ path, line: 1, name: "" }, [], isOnNode),
+  );
+  rmSync(dirname(path), { recursive: true });
+  expect(reasons.filter((reason) => !isByDesign(reason))).toEqual(["need Chromium"]);
+});
+
 test("skips are counted by reason", () => {
   expect(describeSkips(["need helm", "need zsh", "need zsh"])).toEqual([
-    "3 skipped",
     "     2 skipped: they need zsh",
     "     1 skipped: they need helm",
   ]);

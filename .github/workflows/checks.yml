@@ -31,24 +31,17 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - run: git config --global --add safe.directory '*'
       - run: .ci/run
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: logs
+          path: .cache/test/*.log
+          include-hidden-files: true
 
   release:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 360
-    strategy:
-      fail-fast: false
-      matrix:
-        # test/evidence/evidence.test.ts checks that each step is here, and that each job fits its timeout.
-        steps:
-          - benchmarks
-          - capacity
-          - capacity-restore
-          - kills,power-cuts,corruptions
-          - fuzz,founders,simulator,planted-bugs,unit-tests,e2e-on-disk,conformance,https
-          - monitoring,s3,helm,setup,systemd
-          - upgrade,resize,churn,backup,partition-keys,import,packages
-          - chaos-node,chaos-bun,chaos-upgrade,chaos-atomic-watch
     container:
       image: node:24-bookworm
       # Chaos creates network namespaces and mounts disks.
@@ -61,12 +54,14 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - run: git config --global --add safe.directory '*'
       # Without --again, the runs in the committed record would not be repeated.
-      - run: .ci/run release --again --only ${{ matrix.steps }}
+      - run: .ci/run release --again
         # Leaves time to upload the results.
         timeout-minutes: 345
       - if: always()
         uses: actions/upload-artifact@v6
         with:
-          name: evidence-${{ strategy.job-index }}
-          path: .cache/release/
+          name: evidence
+          path: |
+            .cache/release/
+            .cache/test/*.log
           include-hidden-files: true

@@ -101,6 +101,15 @@ export class Member {
     );
   }
 
+  /** How many of these members it considers up. */
+  async countUp(among: readonly Member[]): Promise<number> {
+    const { ok, text } = await this.request("/v1/cluster");
+    const nodes: readonly { url: string; state: string }[] = ok ? JSON.parse(text).nodes : [];
+    return nodes.filter(
+      ({ url, state }) => state === "up" && among.some((member) => member.url === url),
+    ).length;
+  }
+
   /** The events of all warnings and errors so far. */
   warnings(): string[] {
     return readFileSync(this.#log, "utf8").match(/(?<="event":")[^"]+/g) ?? [];
@@ -159,12 +168,21 @@ export class Cluster {
     await Promise.all(this.members.map(({ server }) => server.stop()));
   }
 
-  /** Waits until the others report the node as down, so that any later suspicion is a false one. */
+  /**
+   * Waits until the others report the node as down, so that any later suspicion is a false one. They must first
+   * consider it up: a node that they still hold for down from an earlier kill would never be reported again.
+   */
   async kill(victim: Member): Promise<void> {
     if (!victim.server.isRunning) return;
+    const { running } = this;
+    for (const member of running)
+      await until(
+        "all members to be up",
+        async () => (await member.countUp(running)) === running.length,
+      );
     const reports = (member: Member): number =>
       member.warnings().filter((event) => event === "member-down").length;
-    const others = this.running
+    const others = running
       .filter((member) => member !== victim)
       .map((member) => ({ member, before: reports(member) }));
     await victim.server.kill();

@@ -3,12 +3,11 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { parse } from "yaml";
 import { NEMESES } from "../chaos/nemeses.ts";
 import { exitCodeOf } from "../support/goals.ts";
 import { lackOf } from "./needs.ts";
 import { Progress } from "./progress.ts";
-import { runSteps } from "./schedule.ts";
+import { clockMinutesOf, runSteps } from "./schedule.ts";
 import { SCOPES } from "./scopes.ts";
 import type { Run, Step } from "./step.ts";
 import { stepsOf } from "./steps.ts";
@@ -102,20 +101,6 @@ describe("the release checks", () => {
     expect(rowOf(step, fixed, []).text).toContain("| 1 on `c2`, 1 on `c1` (earlier) | passed |");
   });
 
-  test("begin with the benchmarks, at full size", async () => {
-    const ran: string[] = [];
-    await runSteps(stepsOf(false, ""), false, {
-      progress: progressIn(newFile()),
-      execute: (_, { command }) => {
-        ran.push(command.slice(3).join(" "));
-        return Promise.resolve({ status: 0, output: "", seconds: 0 });
-      },
-    });
-    const benchmarks = ran.filter((line) => line.startsWith("bench"));
-    expect(ran.slice(0, benchmarks.length)).toEqual(benchmarks);
-    expect(benchmarks).toContain("bench:large --");
-  });
-
   test.each(["399 kills", "skipped"])("fail if a run exits with 0 after %s", async (output) => {
     expect((await attempt(newFile(), step, { a: [0, output] })).isPassed).toBe(false);
   });
@@ -144,6 +129,12 @@ describe("the release checks", () => {
     expect(seen.slice(3)).toEqual(["x", "y"]);
   });
 
+  test("estimate half of the time for the runs that go in pairs", () => {
+    const runs = stepOf(["a", "b"]).runs.map((run) => ({ ...run, isAlone: run.name === "b" }));
+    const sharing = stepOf([], { minutes: 8, sharesMachine: true, runs });
+    expect(clockMinutesOf([stepOf(["x", "y"], { minutes: 10 }), sharing])).toBe(10 + 2 + 4);
+  });
+
   test("leave a run that has failed, or that needs the machine, until the others have ended", async () => {
     const file = newFile();
     await attempt(file, stepOf(["a"]), { a: [1, ""] });
@@ -161,14 +152,12 @@ describe("the steps of a release", () => {
   const commandsOf = (isSmall: boolean) =>
     stepsOf(isSmall, "").flatMap(({ runs }) => runs.map(({ command }) => command));
 
-  test("run every campaign and benchmark, each command once", () => {
+  test("fit into three hours", () => {
+    expect(clockMinutesOf(stepsOf(false, ""))).toBeLessThanOrEqual(180);
+  });
+
+  test("each have a command of their own, by which the record knows them", () => {
     const commands = commandsOf(false);
-    const used = commands.map((command) => command[3]);
-    // The gate runs the directed schedules.
-    const long = Object.keys(scripts).filter((name) =>
-      /^(?:bench|e2e|campaign|chaos|fuzz|sim)(?!:directed)/.test(name),
-    );
-    expect(long.filter((name) => !used.includes(name))).toEqual([]);
     expect(new Set(commands.map(String)).size).toBe(commands.length);
   });
 
@@ -176,35 +165,19 @@ describe("the steps of a release", () => {
     const steps = stepsOf(false, "");
     expect(Object.keys(SCOPES)).toEqual(steps.map(({ name }) => name));
     for (const { name, runs } of steps) {
-      const { covers = [], inputs = [], sample } = SCOPES[name] ?? {};
-      const globs = [
-        ...covers.map((start) => `${start}*`),
-        ...inputs.map((glob) => glob.replace(/\*\*.*/, "*")),
-      ];
+      const { covers = [], sample } = SCOPES[name] ?? {};
+      const globs = covers.map((start) => `${start}*`);
       expect(globs.filter((glob) => globSync(glob, { cwd: ROOT }).length === 0)).toEqual([]);
       if (sample !== undefined) expect(runs.map((run) => run.name)).toContain(sample);
     }
   });
 
-  test("each belong to one weekly job, which needs at most half of its timeout", () => {
-    const { release } = parse(text(".github/workflows/checks.yml")).jobs;
-    const jobs: string[][] = release.strategy.matrix.steps.map((list: string) => list.split(","));
-    const minutes = new Map(stepsOf(false, "").map((step) => [step.name, step.minutes]));
-    expect(jobs.flat().sort()).toEqual([...minutes.keys()].sort());
-    const sums = jobs.map((names) =>
-      names.reduce((sum, name) => sum + (minutes.get(name) ?? 0), 0),
-    );
-    expect(Math.max(...sums)).toBeLessThan(release["timeout-minutes"] / 2);
-  });
-
-  test("run every nemesis for a minute on Node and on Bun", () => {
+  test("run every nemesis for a minute on Node", () => {
     const lines = commandsOf(false)
       .map((command) => command.join(" "))
       .join("\n");
-    for (const { name } of NEMESES) {
-      for (const runtime of ["node", "bun"])
-        expect(lines).toContain(`--nemesis ${name} --runtime ${runtime} --seconds 60 `);
-    }
+    for (const { name } of NEMESES)
+      expect(lines).toContain(`--nemesis ${name} --runtime node --seconds 60 `);
   });
 
   test("pass only flags that the commands declare", () => {

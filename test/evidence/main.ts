@@ -1,5 +1,5 @@
 /**
- * `npm run test:release`: runs all that the gate leaves out, and prints the table of evidence
+ * `npm run test:release`: runs the release checks, and prints the table of evidence
  * (docs/development/testing.md, "Before a release"). scripts/test-release.mjs starts this file in the repository's root.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -7,11 +7,11 @@ import { availableParallelism, cpus } from "node:os";
 import process from "node:process";
 import { VERSION } from "../../src/node/node-config.ts";
 import { readCommandLine } from "../support/command-line.ts";
-import { type Digests, Sources } from "./digests.ts";
+import { codeOf, type Digests, digestsOf, readProduct } from "./digests.ts";
 import { execute, stopAll } from "./execute.ts";
 import { lackOf } from "./needs.ts";
 import { type Ended, outcomeOf, Progress } from "./progress.ts";
-import { runSteps } from "./schedule.ts";
+import { clockMinutesOf, runSteps } from "./schedule.ts";
 import { SCOPES, type Scope } from "./scopes.ts";
 import type { Run, Step } from "./step.ts";
 import { stepsOf } from "./steps.ts";
@@ -30,7 +30,7 @@ const names = stepsOf(false, "").map(({ name }) => name);
 const values = await readCommandLine({
   name: "npm run test:release --",
   description:
-    "Runs all that the gate leaves out. Resumes where it stopped, and repeats what a change concerns",
+    "Runs the release checks. Resumes where it stopped, and repeats what a change concerns",
   options: {
     only: { type: "choices", of: names, default: names.join(), description: "Steps" },
     small: { type: "flag", description: "A small size of each step, to try it. Proves nothing" },
@@ -45,10 +45,12 @@ const onlyReports = values.table || values.publish;
 const folder = `.cache/release/${VERSION}${values.small ? "-small" : ""}`;
 mkdirSync(folder, { recursive: true });
 const steps = stepsOf(values.small, folder);
-const digestsOf = (step: Step, sources: Sources): ReadonlyMap<Run, Digests> =>
-  sources.digestsOf(step, SCOPES[step.name] as Scope);
-const atStart = new Sources(".");
-const digests = new Map(values.list ? [] : steps.flatMap((step) => [...digestsOf(step, atStart)]));
+const product = readProduct(".");
+const digests = new Map(
+  steps.flatMap((step) =>
+    step.runs.map((run) => [run, digestsOf(product, SCOPES[step.name] as Scope, run.name)]),
+  ),
+);
 const progress = new Progress(
   values.small ? `${folder}/record.jsonl` : RECORD,
   { version: VERSION, machine: `${availableParallelism()} cores of ${cpus()[0]?.model}` },
@@ -62,10 +64,12 @@ const missing = new Map(
 function list(): void {
   for (const [{ name, minutes, what }, lacks] of missing) {
     const lack = lacks.length === 0 ? "" : ` (MISSING: ${lacks.join(", ")})`;
-    console.log(`${name.padEnd(19)}${String(minutes).padStart(3)} min  ${what}${lack}`);
+    console.log(`${name.padEnd(19)}${minutes.toFixed(1).padStart(5)} min  ${what}${lack}`);
   }
-  const total = chosen.reduce((sum, { minutes }) => sum + minutes, 0);
-  console.log(`About ${total} minutes on two cores, at full size. Logs: ${folder}\n`);
+  const total = Math.ceil(clockMinutesOf(chosen));
+  console.log(
+    `About ${total} minutes on the clock, at full size on two cores: many runs go in pairs. Logs: ${folder}\n`,
+  );
 }
 
 async function runAndTell(step: Step, run: Run, slot: number): Promise<Ended> {
@@ -73,8 +77,8 @@ async function runAndTell(step: Step, run: Run, slot: number): Promise<Ended> {
   const log = `${folder}/${step.name}-${run.name}-${progress.attemptsOf(run).length + 1}.log`;
   console.log(`== ${title}: ${run.command.join(" ")}`);
   const ended = await execute(run, log, slot);
-  if (digestsOf(step, new Sources(".")).get(run)?.code !== progress.codeOf(run))
-    stop(`The code of ${step.name} changed during the checks. The same command resumes`);
+  if (codeOf(readProduct(".")) !== codeOf(product))
+    stop("The code changed during the checks. The same command resumes");
   const { fault } = outcomeOf(step, ended);
   if (fault === null) console.log(`passed: ${title}, ${ended.seconds.toFixed(0)} s`);
   else {

@@ -10,6 +10,20 @@ export interface ScheduleDeps {
   readonly execute: (step: Step, run: Run, slot: number) => Promise<Ended>;
 }
 
+const canShare = (step: Step, run: Run): boolean =>
+  step.sharesMachine === true && run.isAlone !== true;
+
+/** How long these steps take on the clock, if none fails. The runs of a step count as equally long. */
+export function clockMinutesOf(steps: readonly Step[]): number {
+  return steps
+    .flatMap((step) =>
+      step.runs.map(
+        (run) => step.minutes / step.runs.length / (canShare(step, run) ? SIDE_BY_SIDE : 1),
+      ),
+    )
+    .reduce((sum, minutes) => sum + minutes, 0);
+}
+
 /** Runs what has not passed yet, or everything if `again` is set. A failure does not stop the other runs. */
 export async function runSteps(
   steps: readonly Step[],
@@ -27,12 +41,9 @@ export async function runSteps(
   };
   // A run may have failed for lack of processor time, so it is repeated alone.
   const shares = ({ step, run }: (typeof due)[number]): boolean =>
-    step.sharesMachine === true && run.isAlone !== true && !progress.attemptsOf(run).at(-1)?.fault;
-  const first = due.filter(({ step }) => step.isFirst);
-  const later = due.filter(({ step }) => !step.isFirst);
-  const sharing = later.filter(shares);
-  const alone = later.filter((each) => !shares(each));
-  await drain(first, 0);
+    canShare(step, run) && !progress.attemptsOf(run).at(-1)?.fault;
+  const sharing = due.filter(shares);
+  const alone = due.filter((each) => !shares(each));
   await Promise.all(Array.from({ length: SIDE_BY_SIDE }, (_, slot) => drain(sharing, slot)));
   await drain(alone, 0);
 }

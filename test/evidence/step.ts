@@ -4,14 +4,12 @@ export interface Step {
   readonly name: string;
   /** For the table of evidence. */
   readonly what: string;
-  /** An estimate for two slow cores. */
+  /** The sum over its runs, on two cores. Taken from record.jsonl, and scaled where a run's size has changed. */
   readonly minutes: number;
   /** Programs, absolute paths, or the conditions of needs.ts. The step fails without running if one is missing. */
   readonly needs: readonly string[];
   /** Its runs use no fixed port and judge no speed, so two such runs may share the machine. */
   readonly sharesMachine?: true;
-  /** It runs before all others, because its findings are the likeliest to change the code. */
-  readonly isFirst?: true;
   /** An interrupted step resumes at the first run that has not passed. */
   readonly runs: readonly Run[];
   readonly figures: readonly Figure[];
