@@ -91,7 +91,7 @@ describe("control characters", () => {
   });
 
   test("of a server's message are escaped, and it cannot add a line", async () => {
-    const problem = { status: 400, code: "bad", detail: `${HOSTILE}\ndone` };
+    const problem = { type: "/docs#bad", status: 400, code: "bad", detail: `${HOSTILE}\ndone` };
     const headers = { "content-type": "application/problem+json" };
     platform.servers.set(ORIGIN, async () => Response.json(problem, { status: 400, headers }));
     expect(await platform.run("status")).toBe(1);
