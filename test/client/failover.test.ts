@@ -282,6 +282,22 @@ describe("the health of endpoints", () => {
     expect(sent.filter((each) => each.endsWith("POST"))).toEqual([]);
   });
 
+  test("lets writes return to nodes that take more than half of the timeout", async () => {
+    serve(US, lost);
+    await rejection(fresh({ retries: 0 }).get("k"));
+    const distant: Server = (target, init) => {
+      net.pass(160);
+      return init.signal?.aborted ? Promise.reject(init.signal.reason) : node(target, init);
+    };
+    for (const endpoint of [EU, US]) serve(endpoint, distant);
+    const client = fresh({ timeoutMs: 300 });
+    expect(await rejection(client.put("k", "v"))).toMatchObject({ maybeSent: false });
+    await settle();
+    sent = [];
+    await client.put("k", "v");
+    expect(sent).toEqual(["eu PUT"]);
+  });
+
   test("is used and informed by watches", async () => {
     serve(US, page(522));
     await fresh().watch({ retries: 0 }).next().catch(String);

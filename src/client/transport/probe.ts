@@ -79,8 +79,11 @@ export async function requireUp(
   leftMs: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const failure = await probe(prober, endpoint, Math.min(leftMs / 2, CONFIRM_MS_MAX), signal);
+  const waitMs = Math.min(leftMs / 2, CONFIRM_MS_MAX);
+  const failure = await probe(prober, endpoint, waitMs, signal);
   if (!(failure && isDown(failure))) return;
+  // With a short timeout a healthy node can be too far away for this probe, and for that of every later write.
+  if (waitMs < BACKGROUND_MS && isTimeout(failure.cause)) probeInBackground(prober, endpoint);
   const cause = failure instanceof GyreConnectionError ? failure.cause : failure;
   throw Object.assign(new GyreConnectionError(endpoint, { cause }), { maybeSent: false });
 }
@@ -94,8 +97,12 @@ export function probeAvoided(prober: Prober): void {
   const endpoint = endpoints.order(true)[0] as string;
   if (endpoint === endpoints.order(false)[0]) return;
   endpoints.attempted(endpoint);
+  probeInBackground(prober, endpoint);
+}
+
+function probeInBackground(prober: Prober, endpoint: string): void {
   probe(prober, endpoint, BACKGROUND_MS).then(
-    (failure) => noteOutcome(endpoints, endpoint, failure),
+    (failure) => noteOutcome(prober.endpoints, endpoint, failure),
     () => undefined,
   );
 }
