@@ -189,3 +189,15 @@ claim("a Keyv store warns if two instances give it different namespaces", async 
   ])
     expect(await warningsOf(createKeyvStore, namespaces)).toHaveLength(1);
 });
+
+claim("a rate limit store counts through a client's wrapper without timeoutMs", async (cluster) => {
+  const client = new Proxy(cluster.client(), {
+    get: (target, name) => {
+      const member = name === "timeoutMs" ? undefined : Reflect.get(target, name);
+      return typeof member === "function" ? member.bind(target) : member;
+    },
+  });
+  const store = createRateLimitStore({ client, namespace: "atomic" });
+  store.init({ windowMs: 60_000 });
+  expect((await store.increment("k")).totalHits).toBe(1);
+});
