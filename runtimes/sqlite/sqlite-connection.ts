@@ -123,13 +123,14 @@ class SqliteConnection implements SqliteDatabase {
     if (!this.#shared.isAbandoned) this.#close();
   }
 
-  abandon(): void {
-    if (!openConnections.has(this)) return;
+  abandon(): boolean {
+    if (!openConnections.has(this)) return true;
     this.#shared.isAbandoned = true;
     stuckConnections.delete(this);
     if (this.#file === undefined || this.#detach()) this.#close();
     else if (!closeUnwritten(this.#path, this.#file, () => this.#close()))
       stuckConnections.add(this);
+    return !openConnections.has(this);
   }
 
   #detach(): boolean {

@@ -26,8 +26,9 @@ export interface SqliteDatabase {
   /**
    * Closes as a crash would: the database and its log keep their contents, whereas `close` checkpoints. If the disk
    * allows no such close, the connection keeps its lock, and the next `open` tries again. Statements throw either way.
+   * Returns whether it is closed.
    */
-  abandon(): void;
+  abandon(): boolean;
 }
 
 /** A database has this suffix for a moment during `abandon`, and keeps it if the process dies in that moment. */

@@ -1,8 +1,9 @@
 /** Read-ahead on real files. Only another process can see whether SQLite still has its POSIX lock. */
 import { afterAll, afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { statSync } from "node:fs";
+import { mkdirSync, rmdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { createDriver } from "../../runtimes/sqlite/sqlite-connection.ts";
 import { openPageFile } from "../../runtimes/system/page-file.ts";
 import { createSystemFiles } from "../../runtimes/system/system-files.ts";
 import { createSystemRandom } from "../../runtimes/system/system-random.ts";
@@ -10,7 +11,7 @@ import { parseNamespaceId } from "../../src/core/base/ids.ts";
 import { makeKey } from "../../src/core/base/key.ts";
 import type { Disk, ReadAheadMode } from "../../src/env/disk.ts";
 import type { PageFile } from "../../src/env/files.ts";
-import type { SqliteDatabase } from "../../src/env/sqlite.ts";
+import { IN_MEMORY, type SqliteDatabase } from "../../src/env/sqlite.ts";
 import { openData } from "../../src/offline/open-data.ts";
 import { RowReadAhead } from "../../src/storage/read-ahead/row-read-ahead.ts";
 import { openSqliteDisk } from "../../src/storage/sqlite/open-sqlite-disk.ts";
@@ -75,6 +76,26 @@ test("a data directory that is always to read ahead keeps its lock, and warns on
     RUNTIME === "deno" ? [0, true] : [1, false],
   );
   data.close();
+  expect(await lock()).toBe("free");
+});
+
+test("an abandoned connection that cannot be closed keeps its lock after read-ahead", async () => {
+  // This hides that Bun can close without renaming the file.
+  const renaming = createDriver("renaming", (file, readOnly) => driver.open(file, { readOnly }));
+  const env = { files, clock, logger, hasher, random: createSystemRandom() };
+  const data = openData({
+    ...env,
+    driver: renaming,
+    path: directory.path,
+    durability: "process",
+    readAhead: "always",
+  });
+  await readAhead(data.disk);
+  mkdirSync(`${path}.closing`);
+  data.abandon();
+  expect(await lock()).toBe("locked");
+  rmdirSync(`${path}.closing`);
+  driver.open(IN_MEMORY).close();
   expect(await lock()).toBe("free");
 });
 

@@ -15,9 +15,10 @@ function openForReading({ files, driver }: Parts, file: string): SqliteDatabase 
   };
   let database = driver.open(file, { readOnly: true });
   const mayWrite = !canShareMemory(database);
-  const close = (): void => {
-    database.abandon();
+  const close = (): boolean => {
+    const isClosed = database.abandon();
     removeMade();
+    return isClosed;
   };
   try {
     if (mayWrite) {

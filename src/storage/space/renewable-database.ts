@@ -60,8 +60,10 @@ export class RenewableDatabase implements SqliteDatabase {
     this.onClosed?.();
   }
 
-  abandon(): void {
-    this.#database.abandon();
-    this.onClosed?.();
+  abandon(): boolean {
+    const isClosed = this.#database.abandon();
+    // Otherwise read-ahead keeps its descriptor for good: closing it would drop the lock of the open connection.
+    if (isClosed) this.onClosed?.();
+    return isClosed;
   }
 }
