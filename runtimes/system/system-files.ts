@@ -52,7 +52,7 @@ const NO_SUCH_FILE: readonly unknown[] = ["ENOENT", "ENOTDIR", "EACCES", "ELOOP"
 export function createSystemFiles(driver: SqliteDriver): Files {
   return withNamedErrors({
     makeDirectory: (path) => makeDirectory(path),
-    exists,
+    exists: (path) => exists(path),
     isSymbolicLink: (path) => lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true,
     sizeBytes: (path) => statSync(path, { throwIfNoEntry: false })?.size,
     read: readIfThere,
@@ -129,9 +129,9 @@ function withNamedErrors(files: Files): Files {
 }
 
 /** `existsSync` also returns false after an I/O error. */
-function exists(path: string): boolean {
+export function exists(path: string, stat: (path: string) => unknown = statSync): boolean {
   try {
-    statSync(path);
+    stat(path);
     return true;
   } catch (error) {
     if (NO_SUCH_FILE.includes(codeOf(error))) return false;

@@ -20,6 +20,7 @@ import { freePorts } from "../harness/ports.ts";
 import { startChild } from "../support/child.ts";
 import { CHROMIUM, openPage } from "../support/chromium.ts";
 import { passagesDuring } from "../support/passages.ts";
+import { partsOfRuntime } from "../support/runtime-parts.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../support/sqlite-drivers.ts";
 
 // A browser and other processes have to start.
@@ -89,6 +90,34 @@ test("an idle node stops when another directory takes its path, and keeps its da
   expect(readdirSync(data)).toEqual([]);
   const again = await started({ data: `${data}.moved` });
   expect(await again.client().getText("k")).toBe("v");
+});
+
+test("a node that fails while its listeners open is not returned, and releases its port and data", async () => {
+  const data = newDirectory();
+  // A first start would fail by itself, when it writes the layout.
+  await (await started({ data })).close();
+  const [port] = await freePorts(1);
+  const peerListen = `127.0.0.1:${port}`;
+  const stopped = Promise.withResolvers<void>();
+  const log = (event: string): void => {
+    if (event === "fail-stop") stopped.resolve();
+  };
+  const logger = { debug: log, info: log, warn: log, error: log };
+  const parts = await partsOfRuntime();
+  const { listenPeer } = parts;
+  const listenLate: typeof listenPeer = async (options) => {
+    renameSync(data, `${data}.moved`);
+    await stopped.promise;
+    return await listenPeer(options);
+  };
+  Object.assign(parts, { listenPeer: listenLate });
+  const outcome = await createNode({ data, peerListen, logger }).then(
+    (node) => `returned as ${node.id}`,
+    (error: Error) => error.message,
+  );
+  Object.assign(parts, { listenPeer });
+  expect(outcome).toContain("no longer the data directory");
+  await started({ data: `${data}.moved`, peerListen });
 });
 
 test("a mounted handler wants an access token unless the node is open, and the node's own client none", async () => {

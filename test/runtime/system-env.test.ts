@@ -8,7 +8,7 @@ import { toSqliteError } from "../../runtimes/sqlite/sqlite-errors.ts";
 import { SHORT_BYTES_MAX, shortXxHash64 } from "../../runtimes/system/short-xxhash.ts";
 import { systemClock } from "../../runtimes/system/system-clock.ts";
 import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
-import { createSystemFiles } from "../../runtimes/system/system-files.ts";
+import { createSystemFiles, exists } from "../../runtimes/system/system-files.ts";
 import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
 import { createSystemLogger } from "../../runtimes/system/system-logger.ts";
 import { createSystemRandom } from "../../runtimes/system/system-random.ts";
@@ -195,6 +195,20 @@ describe("the system's files", () => {
     files.remove(`${path}2`);
     files.remove(`${path}2`);
     expect(files.exists(`${path}2`)).toBe(false);
+  });
+
+  test("are missing only if the path leads nowhere, and not after an I/O error", async () => {
+    const files = createSystemFiles(await systemDriver());
+    const path = join(directory.path, "f");
+    writeFileSync(path, "x");
+    const paths = [path, `${path}2`, join(path, "below")];
+    expect(paths.map((each) => files.exists(each))).toEqual([true, false, false]);
+    const failingStat = (): never => {
+      throw Object.assign(new Error("EIO: i/o error, stat"), { code: "EIO" });
+    };
+    expect(() => exists(path, failingStat)).toThrow("EIO");
+    // The only other error that a sound disk can give. `existsSync` hides it too.
+    expect(() => files.exists(`${path}\0`)).toThrow();
   });
 
   test("are locked with every driver of this runtime, and free again after release", async () => {

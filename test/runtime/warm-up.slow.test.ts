@@ -5,13 +5,9 @@ import { warmUpIfDue, warmUpWhileWaiting } from "../../runtimes/startup/warm-up.
 import { createSystemEnv } from "../../runtimes/system/system-env.ts";
 import type { Clock } from "../../src/env/clock.ts";
 import type { LogFields } from "../../src/env/logger.ts";
+import { partsOfRuntime } from "../support/runtime-parts.ts";
 
-async function ownParts(): Promise<RuntimeParts> {
-  if ("Bun" in globalThis) return (await import("../../runtimes/startup/parts-bun.ts")).bunParts;
-  if ("Deno" in globalThis) return (await import("../../runtimes/startup/parts-deno.ts")).denoParts;
-  return (await import("../../runtimes/startup/parts-node.ts")).nodeParts;
-}
-const own = await ownParts();
+const own = await partsOfRuntime();
 
 /** What it writes into the log. */
 async function warm(
