@@ -5,7 +5,7 @@ import { codingRefused, problemResponse } from "./refusals.ts";
 /** A client that is silent for this long is waiting for the response. */
 const SILENCE_MS = 1_000;
 
-/** Bun ends the body before its trailer, then rejects the trailer as a bad request after the put is done. */
+/** Bun 1.4 ends the body before its trailer, then rejects the trailer as a bad request after the put is done. */
 const TRAILER = codingRefused(
   "A node on Bun does not accept trailer fields: send the body without them, or to a node on another runtime",
 );
@@ -42,7 +42,7 @@ class LongBody {
         return;
       }
       this.#isOver = true;
-      // Bun rejects an unannounced trailer in this event loop turn, and a rejected request must not be stored.
+      // Bun 1.4 rejects an unannounced trailer in this event loop turn, and a rejected request must not be stored.
       if (isChunked) await new Promise((resolve) => setImmediate(resolve));
       if (request.signal.aborted) throw new Error("the connection closed with the end of the body");
       controller.close();

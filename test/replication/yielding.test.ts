@@ -119,7 +119,8 @@ test("a page of an increment ends after 64 namespaces, so that it meets its time
     store.write(makeKey(hasher, parseNamespaceId(id), "k"), recordOf(hasher, 1, "v"), null);
   const page = (cursor: string | null) => cluster.settle(incrementPage(replication, {}, cursor));
   expect(await page(null)).toMatchObject({
-    cursor: "65.",
+    // The epochs of the increment's start follow the `~`.
+    cursor: expect.stringMatching(/^65\.~/),
     entries: [{ entry: { namespace: 64 } }],
   });
   expect(await page("65.")).toMatchObject({

@@ -224,16 +224,17 @@ describe("a body", () => {
     expect([status, whole]).toEqual([isBunServe ? "400" : "501", []]);
   });
 
-  // Regression: Bun ended the body before its trailer and then rejected that: 400, but stored.
+  // Regression: Bun 1.4 ended the body before its trailer and then rejected that: 400, but stored.
   test("with a trailer is stored only if the response reports success", async () => {
     const { status, whole } = await taken(
       "transfer-encoding: chunked",
       "1\r\na\r\n0\r\nx: 1\r\n\r\n",
     );
-    expect([status, whole]).toEqual(isBunServe ? ["400", []] : ["204", ["a"]]);
+    const rejectsTrailers = isBunServe && Bun.semver.satisfies(Bun.version, "<1.5.0");
+    expect([status, whole]).toEqual(rejectsTrailers ? ["400", []] : ["204", ["a"]]);
   });
 
-  test("with an announced trailer behaves the same", async () => {
+  test("with an announced trailer is stored, or refused on Bun", async () => {
     const head = "transfer-encoding: chunked\r\ntrailer: x";
     const { status, whole } = await taken(head, "1\r\na\r\n0\r\nx: 1\r\n\r\n");
     expect([status, whole]).toEqual(isBunServe ? ["501", []] : ["204", ["a"]]);

@@ -207,7 +207,7 @@ describe("layout decisions", () => {
         expect(nodeAt(world, 0).cluster.layout()?.namespaceByName(`ns-${i}`)).toBeDefined();
       });
     }
-  }, 30_000);
+  });
 
   test("an acceptor keeps its promise and its acceptance across a restart", async () => {
     const world = await formedWorld(3);

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { demandOf, NEW_SESSION } from "../../../src/core/records/session.ts";
-import type { GetRequest } from "../../../src/replication/replica/requests.ts";
+import type { GetFound, GetRequest } from "../../../src/replication/replica/requests.ts";
 import { QUARANTINE_SIDE_TABLE } from "../../../src/storage/contract/side-tables.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 
@@ -35,7 +35,12 @@ test("a get at a sole owner returns at once, with the outcome of a read round", 
       const outcome = coordinator.get(get);
       expect(outcome).not.toBeInstanceOf(Promise);
       expect(coordinator.get(slowly(get))).toBeInstanceOf(Promise);
-      expect(await outcome).toEqual(await cluster.settle(coordinator.get(slowly(get))));
+      // Only a session is told which nodes hold a record.
+      const holders = text === "never put" ? {} : { holders: "majority" };
+      expect(await cluster.settle(coordinator.get(slowly(get)))).toEqual({
+        ...(await outcome),
+        ...holders,
+      } as GetFound);
     }
   };
   await check();
