@@ -102,6 +102,7 @@ export class ProcessIdentity {
     if (!this.#isLater(other) || this.#rose(other, isRecovering)) return;
     this.#successor = other;
     this.#giveWay(other, "superseded-by-another-process", {
+      otherAddress: other.peerUrl,
       advice: `another process with this node's id started later and has replaced this one. If it has ended, this one exits shortly. ${whichToKeep(other)}`,
     });
   }
@@ -111,6 +112,7 @@ export class ProcessIdentity {
     this.#successor = null;
     if (this.#superseded) return;
     this.#giveWay(twin, "node-id-in-use", {
+      otherAddress: twin.peerUrl,
       teller: reporter,
       advice: `this node is already running elsewhere, so this process will not serve. ${whichToKeep(twin)}`,
     });
@@ -124,7 +126,10 @@ export class ProcessIdentity {
     const isNewest = former.incarnation > (this.#predecessor?.incarnation ?? 0);
     if (isNewest && former.nonce !== this.nonce) this.#predecessor = former;
     if (!this.#isLater(former) || this.#rose(former, isRecovering)) return false;
-    this.#giveWay(former, "database-is-a-copy", { advice: COPY_ADVICE });
+    this.#giveWay(former, "database-is-a-copy", {
+      otherAddress: former.peerUrl,
+      advice: COPY_ADVICE,
+    });
     return true;
   }
 
@@ -145,12 +150,7 @@ export class ProcessIdentity {
     this.#superseded = true;
     const { incarnation } = this;
     const otherIncarnation = other.incarnation;
-    this.#env.logger.error(event, {
-      incarnation,
-      otherIncarnation,
-      otherAddress: other.peerUrl,
-      ...fields,
-    });
+    this.#env.logger.error(event, { incarnation, otherIncarnation, ...fields });
     try {
       this.#onReplaced(other);
       // Save last: the next start outranks the other process, and would not learn that its database is stale.
