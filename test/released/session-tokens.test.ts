@@ -15,7 +15,7 @@ interface OldCodec {
 const NOW = 1_767_225_600_000;
 /** 6 KiB, less the head and the MAC. */
 const OLD_BYTES_MAX = 6 * 1024 - 23;
-const released = takeReleased(RELEASE_0_5);
+const released = takeReleased(RELEASE_0_5, "tsconfig.json");
 const records = `${released?.root}src/core/records/`;
 const old = (released && (await import(`${records}session.ts`))) as typeof today;
 const oldCodec = (released && (await import(`${records}session-codec.ts`))) as OldCodec;
