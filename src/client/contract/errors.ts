@@ -210,8 +210,16 @@ const NOT_CONNECTED_MESSAGES =
  * Only Node's errors prove it. Bun and Deno resend a request when a kept-alive connection dies, so their failure to
  * connect may be that of the second copy.
  */
-function provesNotSent({ syscall, code }: Cause): boolean {
-  return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
+function provesNotSent(cause: Cause): boolean {
+  const syscall = nodeSyscallOf(cause);
+  return (
+    syscall === "connect" || syscall === "getaddrinfo" || cause.code === "UND_ERR_CONNECT_TIMEOUT"
+  );
+}
+
+/** From 1.5 on, Bun's fetch names the system call as Node does. Only Bun adds the URL, as `path`. */
+function nodeSyscallOf({ syscall, path }: Cause): unknown {
+  return path ? undefined : syscall;
 }
 
 /** True if the last thing that the runtime tried was to connect. */
@@ -219,9 +227,10 @@ export function failedToConnect(error: unknown): boolean {
   return (
     error instanceof GyreConnectionError &&
     withCauses(error.cause).some(
-      ({ code, message, syscall }) =>
-        !syscall &&
-        (NOT_CONNECTED_CODES.includes(code) || NOT_CONNECTED_MESSAGES.test(String(message))),
+      (cause) =>
+        !nodeSyscallOf(cause) &&
+        (NOT_CONNECTED_CODES.includes(cause.code) ||
+          NOT_CONNECTED_MESSAGES.test(String(cause.message))),
     )
   );
 }
@@ -246,7 +255,9 @@ function reasonOf(error: unknown): string {
 }
 
 /** Read by shape, because in a sandbox such as Jest or Next.js the runtime's errors are of another realm. */
-type Cause = Partial<Record<"name" | "message" | "code" | "syscall" | "cause" | "errors", unknown>>;
+type Cause = Partial<
+  Record<"name" | "message" | "code" | "syscall" | "path" | "cause" | "errors", unknown>
+>;
 
 function withCauses(error: unknown, depth = 0): Cause[] {
   if (!isObject(error) || depth > 8) return [];
