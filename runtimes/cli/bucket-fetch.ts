@@ -144,7 +144,15 @@ function openTunnel({ target, proxy, trust, signal }: Tunnel): Promise<Duplex> {
     call.on("connect", ({ statusCode: status = 0 }, socket) => {
       if (status >= 200 && status < 300) {
         socket.setTimeout(0);
-        resolve(connectTls({ socket, ...namesOf(target), ...trust }));
+        // Node 24.24 drops a connection that has unread bytes when a request gets it, as one has during a handshake.
+        const secure = connectTls({ socket, ...namesOf(target), ...trust });
+        const cancel = (): void => void secure.destroy(signal.reason);
+        signal.addEventListener("abort", cancel);
+        secure.once("error", reject);
+        secure.once("secureConnect", () => {
+          signal.removeEventListener("abort", cancel);
+          resolve(secure);
+        });
         return;
       }
       socket.destroy();
