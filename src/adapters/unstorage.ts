@@ -49,7 +49,7 @@ export interface Driver {
   getMeta(
     key: string,
     options?: unknown,
-  ): Promise<{ size: number; ttl?: number; metadata?: unknown } | null>;
+  ): Promise<{ size: number; ttl?: number; metadata?: string | number | boolean | object } | null>;
   setItem(key: string, value: string, options?: SetOptions): Promise<void>;
   setItemRaw(key: string, value: PutValue, options?: SetOptions): Promise<void>;
   setItems(
