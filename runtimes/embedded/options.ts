@@ -30,6 +30,8 @@ export interface NodeOptions {
   readonly region?: string | undefined;
   /** The failure domain within the region. Default: `a`. */
   readonly zone?: string | undefined;
+  /** Nodes with the same machine count as one failure. Default: the node is a machine of its own. */
+  readonly machine?: string | undefined;
   /** Share of the data relative to the other nodes. Default: 1. */
   readonly weight?: number | undefined;
   /** A `storage` node (the default) holds data; a `gateway` only coordinates requests. */

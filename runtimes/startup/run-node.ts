@@ -131,11 +131,12 @@ export async function runNode(
     const warmUp = (isStopping: () => boolean): Promise<void> =>
       warmUpWhileWaiting({ parts, sqlite, env, isStopping }, config, node);
     opened.push(inBackground(warmUp));
-    const { region, zone, peerUrl } = config.node;
+    const { region, zone, machine, peerUrl } = config.node;
     logger.info("node-listening", {
       node: node.nodeId,
       region,
       zone,
+      ...(machine !== undefined && { machine }),
       url,
       peerUrl,
       data: dataDirectory,

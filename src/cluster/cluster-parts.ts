@@ -1,7 +1,13 @@
 /** Wires up membership. cluster.ts is the facade, and background-tasks.ts runs the periodic work. */
 
 import { encode } from "@msgpack/msgpack";
-import { type ClusterId, type NodeId, parseRegionId, parseZoneId } from "../core/base/ids.ts";
+import {
+  type ClusterId,
+  type NodeId,
+  parseMachineId,
+  parseRegionId,
+  parseZoneId,
+} from "../core/base/ids.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { FailureDetector } from "../core/layout/failure-detector.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
@@ -427,6 +433,7 @@ function ownEntry(state: ClusterParts): MemberEntry {
     peerUrl: config.peerUrl,
     region: parseRegionId(config.region),
     zone: parseZoneId(config.zone),
+    ...(config.machine !== undefined && { machine: parseMachineId(config.machine) }),
     role: config.role,
     weight: config.weight,
     keys,
@@ -451,6 +458,7 @@ function ownEntry(state: ClusterParts): MemberEntry {
     takesSlices: true,
     skipsNewRows: true,
     knowsWindows: true,
+    knowsMachines: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: config.open,

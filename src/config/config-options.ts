@@ -1,6 +1,7 @@
 /** Declares each option of `gyre serve` once: flag, environment variable, file key, type, default and help. */
 import { z } from "zod";
 import { ADDRESS_CHARACTERS_MAX, FOUNDERS_MAX } from "../cluster/members/cluster-limits.ts";
+import { MACHINE_NAME } from "../core/base/ids.ts";
 import {
   GRACE_DEFAULT_MS,
   GRACE_MAX_MS,
@@ -32,6 +33,7 @@ import {
 } from "./config-values.ts";
 
 const LOCATION_NAME = z.string().regex(/^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/);
+const MACHINE_LABEL = z.string().regex(MACHINE_NAME);
 const NODE_NAME = z.string().regex(/^[\w.~[\]:%/-]{1,255}$/);
 const MIB = 1024 ** 2;
 
@@ -98,6 +100,13 @@ export const SERVE_OPTIONS = {
     hint: "NAME",
     help: "Zone within the region: a group of nodes that may fail together",
     fallback: "a",
+  }),
+  machine: option({
+    schema: MACHINE_LABEL,
+    want: "1 to 63 of a-z, 0-9, dot, _ and -, such as db1",
+    hint: "NAME",
+    help: "Machine of this node: nodes with the same name count as one failure (default: a machine of its own)",
+    fallback: null,
   }),
   weight: option({
     schema: decimalNumber(0.01, 1000),

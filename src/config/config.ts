@@ -92,6 +92,7 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
     node: {
       region: values.region,
       zone: values.zone,
+      ...(values.machine !== undefined && { machine: values.machine }),
       weight: values.weight,
       role: values.role,
       url,

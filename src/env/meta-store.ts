@@ -32,3 +32,6 @@ export const HAS_KINDS_META = "has-kinds";
 
 /** Likewise for the first namespace with a partition key, whose rows an older program would take for misplaced. */
 export const HAS_PARTITION_KEYS_META = "has-partition-keys";
+
+/** Likewise for the first layout that labels a machine, which an older program cannot read. */
+export const HAS_MACHINES_META = "has-machines";

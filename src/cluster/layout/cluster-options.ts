@@ -12,6 +12,8 @@ import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 export interface ClusterConfig {
   readonly region: string;
   readonly zone: string;
+  /** The label that the nodes of one machine share. Default: the node is a machine of its own. */
+  readonly machine?: string;
   readonly weight: number;
   readonly role: "storage" | "gateway";
   /** Client-facing base address that peers may show to users, such as `http://10.0.0.1:7070`. */

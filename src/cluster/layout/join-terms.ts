@@ -107,8 +107,8 @@ function storageNodes({ members }: LayoutDocument, known: KnownMembers): readonl
 }
 
 export function layoutMember(entry: MemberEntry): LayoutMember {
-  const { id, region, zone, weight, role } = entry;
-  return { id, region, zone, weight, role };
+  const { id, region, zone, weight, role, machine } = entry;
+  return { id, region, zone, weight, role, ...(machine !== undefined && { machine }) };
 }
 
 function wait(reason: string): JoinTerms {

@@ -8,6 +8,7 @@ import {
   type NamespaceId,
   type NodeId,
   parseClusterId,
+  parseMachineId,
   parseNamespaceId,
   parseRegionId,
   parseZoneId,
@@ -27,6 +28,7 @@ import type {
   PlacementPolicy,
 } from "../../core/layout/layout.ts";
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
+import { hasMachines } from "../../core/layout/machines.ts";
 import { hasKinds, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.ts";
 import type { Crypto } from "../../env/crypto.ts";
@@ -52,6 +54,7 @@ import {
   nodeId,
   number,
   oneOf,
+  optional,
   ordinal,
   parsed,
   single,
@@ -83,6 +86,8 @@ const FORMAT_WITH_CHANGE = 2;
 const FORMAT_WITH_KINDS = 3;
 /** Format 3, in which namespace ids hold partition key rules. An older node would accept them and misplace rows. */
 const FORMAT_WITH_PARTITION_KEYS = 4;
+/** Format 4, in which some member has the label of a machine. */
+const FORMAT_WITH_MACHINES = 5;
 const ATOMIC = 1;
 const COUNTERS = 2;
 /** A legacy field that held the ring's state before rebalancing existed. */
@@ -94,15 +99,16 @@ const NAME_CHARACTERS_MAX = 63;
 const U32_MAX = 0xffff_ffff;
 const ROLES = ["storage", "gateway"] as const;
 
-const layoutFormat = int(FORMAT, FORMAT_WITH_PARTITION_KEYS);
+const layoutFormat = int(FORMAT, FORMAT_WITH_MACHINES);
 const MEMBER = {
   id: nodeId,
   region: parsed(NAME_CHARACTERS_MAX, parseRegionId),
   zone: parsed(NAME_CHARACTERS_MAX, parseZoneId),
   weight: number(WEIGHT_MIN, WEIGHT_MAX),
   role: ordinal(ROLES),
+  machine: optional(parsed(NAME_CHARACTERS_MAX, parseMachineId)),
 };
-export const layoutMembers = list(struct<LayoutMember>(MEMBER, 5, "member."), MEMBERS_MAX);
+export const layoutMembers = list(struct<LayoutMember>(MEMBER, 6, "member."), MEMBERS_MAX);
 export const placementPolicy = coded(encodePolicy, decodePolicy);
 const namespace = coded((n) => [n.id, n.name, n.policy, ...encodeKind(n)], readNamespace);
 
@@ -154,6 +160,7 @@ export function encodeLayout(document: LayoutDocument): Uint8Array {
 
 /** The oldest format that can hold the document, so that as many versions as possible can read it. */
 function formatOf(document: LayoutDocument): number {
+  if (hasMachines(document)) return FORMAT_WITH_MACHINES;
   if (hasUsedPartitionKeys(document)) return FORMAT_WITH_PARTITION_KEYS;
   if (hasKinds(document)) return FORMAT_WITH_KINDS;
   return document.change === null ? FORMAT : FORMAT_WITH_CHANGE;

@@ -1,14 +1,19 @@
-/** Features of namespaces that change the layout's format, so that older nodes cannot read a layout that uses them. */
+/** Features that change the layout's format, so that older nodes cannot read a layout that uses them. */
 import type { LayoutDocument } from "../../core/layout/layout.ts";
+import { hasMachines } from "../../core/layout/machines.ts";
 import { hasKinds } from "../../core/layout/namespace-kind.ts";
 import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.ts";
-import { HAS_KINDS_META, HAS_PARTITION_KEYS_META } from "../../env/meta-store.ts";
+import {
+  HAS_KINDS_META,
+  HAS_MACHINES_META,
+  HAS_PARTITION_KEYS_META,
+} from "../../env/meta-store.ts";
 import type { Abilities } from "../members/member-entry.ts";
 
 export interface LayoutFeature {
   /** For messages. */
   readonly name: string;
-  readonly ability: "knowsKinds" | "knowsPartitionKeys";
+  readonly ability: "knowsKinds" | "knowsPartitionKeys" | "knowsMachines";
   /** The meta row that raises the format of the database. */
   readonly meta: string;
   readonly isUsed: (document: LayoutDocument) => boolean;
@@ -28,9 +33,16 @@ export const PARTITION_KEYS: LayoutFeature = {
   isUsed: hasUsedPartitionKeys,
 };
 
+export const MACHINES: LayoutFeature = {
+  name: "machine labels",
+  ability: "knowsMachines",
+  meta: HAS_MACHINES_META,
+  isUsed: hasMachines,
+};
+
 /** Newest first. A version that supports one also supports those after it. */
 export function featuresOf(document: LayoutDocument): readonly LayoutFeature[] {
-  return [PARTITION_KEYS, KINDS].filter(({ isUsed }) => isUsed(document));
+  return [MACHINES, PARTITION_KEYS, KINDS].filter(({ isUsed }) => isUsed(document));
 }
 
 /** The feature that keeps a node from reading the layout, if any. */

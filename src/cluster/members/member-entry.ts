@@ -1,5 +1,5 @@
 /** A node's gossip entry, and the order in which newer entries supersede older ones. */
-import { parseRegionId, parseZoneId } from "../../core/base/ids.ts";
+import { parseMachineId, parseRegionId, parseZoneId } from "../../core/base/ids.ts";
 import type { LayoutMember } from "../../core/layout/layout.ts";
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
 import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
@@ -55,6 +55,8 @@ export interface Abilities {
   readonly skipsNewRows: boolean;
   /** Supports adds to sliding windows. */
   readonly knowsWindows: boolean;
+  /** Supports machine labels. Without this, the entry's label is unknown, because older nodes drop both. */
+  readonly knowsMachines: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
    * add it.
@@ -108,6 +110,7 @@ const ABILITIES = [
   "evictsTokens",
   "skipsNewRows",
   "knowsWindows",
+  "knowsMachines",
 ] as const;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
@@ -143,9 +146,30 @@ export function encodeEntry(entry: MemberEntry): WireFields {
     entry.hints.count,
     entry.hints.bytes,
     toBits(ABILITIES, entry),
-    ...(entry.replaces === "" && entry.report === undefined ? [] : [entry.replaces]),
-    ...(entry.report === undefined ? [] : [memberReport.write(entry.report)]),
+    ...encodeTail(entry),
   ];
+}
+
+/** Holds the place of a missing report before a label. Version 0.5.0 would refuse a nil there. */
+const NO_REPORT: MemberReport = {
+  sequence: 0,
+  disk: { fsyncMs: null, peersFsyncMs: null, isSlow: false },
+};
+
+/** The optional fields, up to the last one that has a value. */
+function encodeTail({ replaces, report, machine }: MemberEntry): WireFields {
+  if (machine !== undefined) return [replaces, memberReport.write(report ?? NO_REPORT), machine];
+  if (report !== undefined) return [replaces, memberReport.write(report)];
+  return replaces === "" ? [] : [replaces];
+}
+
+function decodeTail(fields: WireFields): Pick<MemberEntry, "report" | "machine"> {
+  if (fields.length <= 17) return {};
+  const report = memberReport.read(fields, 17, "member.report");
+  if (fields.length === 18) return { report };
+  const machine = readParsed(fields, 18, "member.machine", 63, parseMachineId);
+  // Every version that sends a label also reports `backupMs`.
+  return report.backupMs === undefined ? { machine } : { report, machine };
 }
 
 /** `entry` with the newest parts of the two reports. REQUIRES: both entries are of one process. */
@@ -156,15 +180,24 @@ export function withNewestReport(entry: MemberEntry, { report }: MemberEntry): M
 }
 
 /**
- * Adds the abilities that `other` reports for the same process: version 0.1.0 drops them when it relays an
- * entry, and a process never loses an ability. Returns `entry` itself if nothing is added.
+ * Adds the abilities and the label that `other` reports for the same process: an older node drops them when it
+ * relays an entry, and a process never loses them. Returns `entry` itself if nothing is added.
  */
-export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry {
+export function withAbilities(
+  entry: MemberEntry,
+  other: Abilities & Pick<MemberEntry, "machine">,
+): MemberEntry {
   const own = toBits(ABILITIES, entry);
   const all = own | toBits(ABILITIES, other);
   const replaces = entry.replaces || other.replaces;
   if (all === own && replaces === entry.replaces) return entry;
-  return { ...entry, ...fromBits(ABILITIES, all), replaces };
+  const machine = entry.machine ?? other.machine;
+  return {
+    ...entry,
+    ...fromBits(ABILITIES, all),
+    replaces,
+    ...(machine !== undefined && { machine }),
+  };
 }
 
 export const memberEntry = coded(encodeEntry, decodeEntry);
@@ -195,7 +228,7 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
     ...fromBits(ABILITIES, abilities),
     replaces:
       fields.length > 16 ? readString(fields, 16, "member.replaces", ADDRESS_CHARACTERS_MAX) : "",
-    ...(fields.length > 17 && { report: memberReport.read(fields, 17, "member.report") }),
+    ...decodeTail(fields),
   };
 }
 

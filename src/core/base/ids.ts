@@ -20,6 +20,9 @@ export type ClusterId = Branded<string, "ClusterId">;
 export type RegionId = Branded<string, "RegionId">;
 export type ZoneId = Branded<string, "ZoneId">;
 
+/** The label that nodes on one machine share. It also allows dots and underscores, so that a host name will do. */
+export type MachineId = Branded<string, "MachineId">;
+
 /** A number 0 .. Q-1: one of the Q equal parts of the ring. */
 export type PartitionId = Branded<number, "PartitionId">;
 
@@ -28,6 +31,7 @@ export type NamespaceId = Branded<number, "NamespaceId">;
 
 const HEX_128 = /^[0-9a-f]{32}$/;
 const LOCATION = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
+export const MACHINE_NAME: RegExp = /^[a-z0-9](?:[a-z0-9._-]{0,61}[a-z0-9])?$/;
 
 function parseHexId<T extends string>(kind: string, text: string): T {
   if (!HEX_128.test(text)) throw new TypeError(`Cannot parse ${kind}, want 32 hex digits: ${text}`);
@@ -54,6 +58,14 @@ export function parseRegionId(text: string): RegionId {
 export function parseZoneId(text: string): ZoneId {
   if (!LOCATION.test(text)) throw new TypeError(`Cannot parse zone, want [a-z0-9-]: ${text}`);
   return text as ZoneId;
+}
+
+/** @throws TypeError unless the name is 1 to 63 characters of `[a-z0-9._-]`, with a letter or digit at each end. */
+export function parseMachineId(text: string): MachineId {
+  if (!MACHINE_NAME.test(text)) {
+    throw new TypeError(`Cannot parse machine, want [a-z0-9._-]: ${text}`);
+  }
+  return text as MachineId;
 }
 
 /** Reads 16 bytes at `offset`. @throws TypeError when there are fewer. */

@@ -8,6 +8,7 @@ import {
   type PlacementPolicy,
   replicationFactor,
 } from "./layout.ts";
+import { type MachineKey, machineOf } from "./machines.ts";
 import { buildRing, type Ring, walk } from "./ring.ts";
 import {
   isSameOwners,
@@ -27,6 +28,10 @@ export interface ActiveLayout {
   /** Members that an operator has declared permanently lost. No node waits for data that only they have. */
   readonly lost: ReadonlySet<NodeId>;
   member(node: NodeId): LayoutMember | undefined;
+  /** False if every storage member is alone on its machine, so that counting machines is counting nodes. */
+  readonly hasSharedMachines: boolean;
+  /** A node that is not a member is a machine of its own. */
+  machineOf(node: NodeId): MachineKey;
   namespaceByName(name: string): NamespaceEntry | undefined;
   namespaceById(id: NamespaceId): NamespaceEntry | undefined;
   /**
@@ -88,6 +93,8 @@ class CompiledLayout implements ActiveLayout {
   readonly partitions: number;
   readonly moved: number;
   readonly lost: ReadonlySet<NodeId>;
+  readonly hasSharedMachines: boolean;
+  readonly #machines: ReadonlyMap<NodeId, MachineKey>;
   readonly #leaving: ReadonlySet<NodeId>;
   readonly #members: ReadonlyMap<NodeId, LayoutMember>;
   readonly #numbers: ReadonlyMap<NodeId, number>;
@@ -107,6 +114,9 @@ class CompiledLayout implements ActiveLayout {
     this.#leaving = new Set(leaving.map(({ id }) => id));
     this.lost = new Set(leaving.filter(({ isLost }) => isLost).map(({ id }) => id));
     this.#members = new Map(document.members.map((member) => [member.id, member]));
+    this.#machines = new Map(document.members.map((member) => [member.id, machineOf(member)]));
+    const storage = document.members.filter(({ role }) => role === "storage");
+    this.hasSharedMachines = new Set(storage.map(machineOf)).size < storage.length;
     this.#numbers = new Map(document.members.map(({ id }, index) => [id, index + 1]));
     this.#byName = new Map(document.namespaces.map((entry) => [entry.name, entry]));
     this.#byId = new Map(document.namespaces.map((entry) => [entry.id, entry]));
@@ -129,6 +139,10 @@ class CompiledLayout implements ActiveLayout {
 
   member(node: NodeId): LayoutMember | undefined {
     return this.#members.get(node);
+  }
+
+  machineOf(node: NodeId): MachineKey {
+    return this.#machines.get(node) ?? node;
   }
 
   namespaceByName(name: string): NamespaceEntry | undefined {

@@ -342,5 +342,11 @@ function isFormed(before: boolean, members: readonly LayoutMember[], expect: num
 }
 
 export function isSameMember(a: LayoutMember, b: LayoutMember): boolean {
-  return a.region === b.region && a.zone === b.zone && a.weight === b.weight && a.role === b.role;
+  return (
+    a.region === b.region &&
+    a.zone === b.zone &&
+    a.machine === b.machine &&
+    a.weight === b.weight &&
+    a.role === b.role
+  );
 }

@@ -2,7 +2,15 @@
  * The layout is a versioned document that assigns shards to nodes. Each version is decided by Paxos among the voters of
  * the previous version.
  */
-import type { ClusterId, NamespaceId, NodeId, PartitionId, RegionId, ZoneId } from "../base/ids.ts";
+import type {
+  ClusterId,
+  MachineId,
+  NamespaceId,
+  NodeId,
+  PartitionId,
+  RegionId,
+  ZoneId,
+} from "../base/ids.ts";
 
 /**
  * `{ n }`: replication factor n, spread over regions first and then over their zones. `{ regions }`: an exact number of
@@ -18,6 +26,8 @@ export interface LayoutMember {
   /** Share of the data relative to the others, above 0; 1 unless configured. Gateways own nothing. */
   readonly weight: number;
   readonly role: "storage" | "gateway";
+  /** Members with the same label may fail together, with their disks. Absent: it is a machine of its own. */
+  readonly machine?: MachineId | undefined;
 }
 
 export interface NamespaceEntry {
@@ -72,6 +82,12 @@ export interface Rebalance {
   readonly round: RebalanceRound | null;
 }
 
+/** The time between a change of machine labels and the point at which the cluster has caught up with it. */
+export interface Relabelling {
+  /** The version of the last document that changed labels. */
+  readonly since: number;
+}
+
 export interface LayoutDocument {
   readonly clusterId: ClusterId;
   readonly version: number;
@@ -103,6 +119,7 @@ export interface LayoutDocument {
   readonly assignments: Readonly<Record<string, Assignment>>;
   /** Null if the cluster has never rebalanced. Nodes that predate rebalancing can read only such documents. */
   readonly change: Rebalance | null;
+  readonly relabelling?: Relabelling | undefined;
 }
 
 /** The version under which shards last moved; 0 if none ever has. */

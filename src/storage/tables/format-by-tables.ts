@@ -14,6 +14,7 @@ const STEPS: readonly (readonly string[])[] = [
   ["large_body bytes"],
   ["counter kinds"],
   ["counter partition_keys"],
+  ["counter machines"],
 ];
 /** Added without a migration. */
 const OPTIONAL = "counter dead";

@@ -1,5 +1,9 @@
 /** The database schema and its migrations. See docs/internals/storage-format.md. */
-import { HAS_KINDS_META, HAS_PARTITION_KEYS_META } from "../../env/meta-store.ts";
+import {
+  HAS_KINDS_META,
+  HAS_MACHINES_META,
+  HAS_PARTITION_KEYS_META,
+} from "../../env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { formatByTables } from "./format-by-tables.ts";
 
@@ -84,6 +88,7 @@ const MIGRATIONS: readonly string[] = [
 const RAISED_FORMATS = [
   { meta: HAS_KINDS_META, column: "kinds" },
   { meta: HAS_PARTITION_KEYS_META, column: "partition_keys" },
+  { meta: HAS_MACHINES_META, column: "machines" },
 ] as const;
 
 /** The format of a database that has only had plain namespaces without a partition key. */

@@ -6,7 +6,12 @@ import {
 } from "../../../src/cluster/members/member-entry.ts";
 import { MemberList, type MemberListHooks } from "../../../src/cluster/members/member-list.ts";
 import type { MemberReport } from "../../../src/cluster/members/member-report.ts";
-import { parseNodeId, parseRegionId, parseZoneId } from "../../../src/core/base/ids.ts";
+import {
+  parseMachineId,
+  parseNodeId,
+  parseRegionId,
+  parseZoneId,
+} from "../../../src/core/base/ids.ts";
 import { FailureDetector } from "../../../src/core/layout/failure-detector.ts";
 
 const NODE = parseNodeId("b".repeat(32));
@@ -43,6 +48,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     takesSlices: true,
     skipsNewRows: true,
     knowsWindows: true,
+    knowsMachines: true,
     evictsTokens: true,
     ...changes,
   };
@@ -75,6 +81,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       takesSlices: false,
       skipsNewRows: false,
       knowsWindows: false,
+      knowsMachines: false,
       evictsTokens: false,
     }),
   );
@@ -100,6 +107,17 @@ test("a node that goes back to the released program takes no pieces from then on
   members.merge(entryOf({}), 0);
   members.merge(passedOn(entryOf({ incarnation: 2, nonce: 9 })), 1);
   expect(members.get(NODE)?.entry.takesPieces).toBe(false);
+});
+
+test("a label survives relaying by an older node, and travels with or without a report", () => {
+  const machine = parseMachineId("db1.example");
+  const reported = entryOf({ machine, report: { ...reportOf(1), backupMs: 0 } });
+  expect(decodeEntry(encodeEntry(reported))).toEqual(reported);
+  expect(decodeEntry(encodeEntry(entryOf({ machine })))).toEqual(entryOf({ machine }));
+  const members = listOf();
+  members.merge(entryOf({ machine }), 0);
+  members.merge(passedOn(entryOf({ machine, counter: 2 })), 1);
+  expect(members.get(NODE)?.entry).toEqual(entryOf({ machine, counter: 2 }));
 });
 
 function reportOf(sequence: number): MemberReport {

@@ -91,6 +91,7 @@ describe("member entries", () => {
     takesSlices: true,
     skipsNewRows: true,
     knowsWindows: true,
+    knowsMachines: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: false,

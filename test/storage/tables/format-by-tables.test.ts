@@ -1,7 +1,11 @@
 /** The header's application id and version identify the file and its format. The tables do so too. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { HAS_KINDS_META, HAS_PARTITION_KEYS_META } from "../../../src/env/meta-store.ts";
+import {
+  HAS_KINDS_META,
+  HAS_MACHINES_META,
+  HAS_PARTITION_KEYS_META,
+} from "../../../src/env/meta-store.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -72,6 +76,17 @@ test.each([
     execute(`PRAGMA user_version=${flipped}`);
     expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
     expect(storedFormat()).toBe(6);
+  }
+});
+
+test("a database gets format 7 with its first label of a machine, also after a bit flips", () => {
+  run(({ write }) => write("k", "v"));
+  run(({ store }) => store.meta.set(HAS_MACHINES_META, new Uint8Array([1])));
+  expect(storedFormat()).toBe(7);
+  for (const flipped of [3, 5, 6, 15]) {
+    execute(`PRAGMA user_version=${flipped}`);
+    expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
+    expect(storedFormat()).toBe(7);
   }
 });
 

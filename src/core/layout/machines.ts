@@ -1,0 +1,59 @@
+/**
+ * A machine is the unit of failure: its members may crash together and lose their disks together. So whatever counts
+ * nodes in order to survive a failure counts machines. A member without a label is a machine of its own.
+ */
+import type { MachineId, NodeId } from "../base/ids.ts";
+import type { LayoutDocument, LayoutMember } from "./layout.ts";
+
+/** Equal for two members exactly if they are on one machine. Only for comparing: show people the label or the node. */
+export type MachineKey = NodeId | `machine ${MachineId}`;
+
+type OnMachine = Pick<LayoutMember, "id" | "machine">;
+
+/** A label is prefixed, because it could be spelt like a node id. */
+export function machineOf({ id, machine }: OnMachine): MachineKey {
+  return machine === undefined ? id : `machine ${machine}`;
+}
+
+/** Whether any member has a label. Version 0.5.0 cannot read such a layout. */
+export function hasMachines({ members }: Pick<LayoutDocument, "members">): boolean {
+  return members.some(({ machine }) => machine !== undefined);
+}
+
+/** The machines are in the order of their first members, and each machine's members keep their order. */
+export function membersByMachine<Member extends OnMachine>(
+  members: readonly Member[],
+): ReadonlyMap<MachineKey, readonly Member[]> {
+  const machines = new Map<MachineKey, Member[]>();
+  for (const member of members) {
+    const key = machineOf(member);
+    const siblings = machines.get(key);
+    if (siblings === undefined) machines.set(key, [member]);
+    else siblings.push(member);
+  }
+  return machines;
+}
+
+/**
+ * Whether the counted members are a majority of the machines, where a machine counts only through a majority of its own
+ * members. Two such majorities share a machine, and within it a member. Without labels it is a majority of the members.
+ */
+export function isMajorityOfMembers(
+  members: readonly OnMachine[],
+  isCounted: (node: NodeId) => boolean,
+): boolean {
+  const machines = [...membersByMachine(members).values()];
+  return holdsForMost(machines, (siblings) => holdsForMost(siblings, ({ id }) => isCounted(id)));
+}
+
+function holdsForMost<Item>(items: readonly Item[], holds: (item: Item) => boolean): boolean {
+  return 2 * items.filter(holds).length > items.length;
+}
+
+/**
+ * Whether the copies that acknowledged a write lie on distinct machines, for every write that its owners do not have
+ * yet. After a change of labels, an earlier write may have both its copies on one machine, as hints or orphaned rows.
+ */
+export function areCopiesOnDistinctMachines({ relabelling }: LayoutDocument): boolean {
+  return relabelling === undefined;
+}
