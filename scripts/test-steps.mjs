@@ -26,8 +26,12 @@ const ONLY_ON_BUN = ["test/cluster/", "test/replication/", "test/simulation/"];
 const TEXT_TESTS = ["test/documents.test.ts", "test/tidy.test.ts"];
 /** Long unit tests. `quick` leaves them out, and `full` runs them on Bun. */
 const SLOW = ".slow.test.ts";
-/** `full` runs the slow tests of files and sockets on Node too. The others test logic. */
-const SLOW_ONLY_ON_BUN = [`test/*${SLOW}`, `test/!(released|runtime|storage)/**/*${SLOW}`];
+/** `full` runs the slow tests of files and sockets on Node too. The others test logic, or take minutes. */
+const SLOW_ONLY_ON_BUN = [
+  `test/*${SLOW}`,
+  `test/!(released|runtime|storage)/**/*${SLOW}`,
+  `test/storage/directory/crash-points${SLOW}`,
+];
 const COVERAGE = ["--coverage", "--coverage-reporter=lcov", `--coverage-dir=${REPORTS}`];
 /** The other folders that use platform APIs. The rest runs on Deno only with `npm run test:deno`. */
 const PLATFORM_TESTS = [
@@ -75,10 +79,11 @@ const LONG_E2E_TESTS = [
   "never see more than two siblings in 10000 rewrites",
   "lose no large value, and tear none",
   "large values on bun",
+  "within three starts after many flipped bits",
   "at a node of version 0.2.0 it asks for an upgrade",
 ];
-/** The gate upgrades from the oldest release and from the newest. It still opens the data of all (test/released/). */
-const MIDDLE_UPGRADES = ["a cluster of 0.[234].0(.watch)? is upgraded"];
+/** The gate upgrades from the newest release. It still opens the data of all (test/released/). */
+const OLDER_UPGRADES = ["a cluster of 0.[1234].0(.watch)? is upgraded"];
 /** Hundreds of processes start in these steps, so they run a bundle (scripts/cached-bundle.ts). */
 const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 
@@ -114,7 +119,7 @@ export const STEPS = {
     ...vitest("node-https", NODE, "unit", ["test/runtime/"]),
     env: { TEST_HTTPS: "1" },
   },
-  walls: { command: ["node", "scripts/walls.ts"], count: countLastLine, ...LOW_PRIORITY },
+  walls: { command: ["node", "scripts/walls.ts"], count: countLastLine },
   work: { command: ["node", "test/work/main.ts"], count: countLastLine },
   "sim-quick": {
     command: [...SIMULATE, "--profile", "smoke", "--seeds", "40", "--jobs", "1"],
@@ -132,7 +137,7 @@ export const STEPS = {
   "e2e-rest": e2e("e2e-rest", without([...OWN_E2E_STEPS, ...LONG_E2E_FILES]), LONG_E2E_TESTS),
   "e2e-rest-all": { ...e2e("e2e-rest-all", without(OWN_E2E_STEPS)), ...WHOLE_SUITE },
   "e2e-upgrade": e2e("e2e-upgrade", UPGRADE_E2E),
-  "e2e-upgrade-short": e2e("e2e-upgrade-short", UPGRADE_E2E, MIDDLE_UPGRADES),
+  "e2e-upgrade-short": e2e("e2e-upgrade-short", UPGRADE_E2E, OLDER_UPGRADES),
   conformance: {
     command: ["node", "scripts/conformance.mjs", "--short", "--runtime", "node"],
     count: countLastLine,
@@ -155,7 +160,7 @@ export const GROUPS = {
     "e2e-alone",
     "e2e-rest",
     "e2e-upgrade-short",
-    "conformance+walls",
+    "conformance",
   ],
   ok: ["types", "lint", "dead-code", "bun-quick+sim-quick"],
   e2e: ["e2e-quick", "e2e-client", "e2e-alone", "e2e-rest-all", "e2e-upgrade"],

@@ -234,7 +234,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
 }
 
 function suiteSteps(size: Size): Step[] {
-  const units = [suite("bun", "coverage"), suite("node"), suite("deno-rest")];
+  const units = [suite("bun", "coverage"), suite("node"), suite("deno-rest"), suite("walls")];
   const e2e = [
     suite("e2e-client"),
     suite("e2e-alone"),
@@ -244,8 +244,8 @@ function suiteSteps(size: Size): Step[] {
   return [
     {
       name: "unit-tests",
-      what: "all unit tests on Bun, with their coverage, and on Node; those of platform APIs on Deno",
-      minutes: 7.3,
+      what: "all unit tests on Bun, with their coverage, and on Node; those of platform APIs on Deno; the walls",
+      minutes: 8,
       needs: UNIT_NEEDS,
       runs: size(units, [suite("node-quick")]),
       figures: [passed("tests"), SKIPPED],
