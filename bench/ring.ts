@@ -88,7 +88,7 @@ function balanceOf(assignment: Assignment, members: readonly LayoutMember[], row
   const loads = loadsOf(assignment);
   let weights = 0;
   let slots = 0;
-  for (const [i, member] of shape.members.entries()) {
+  for (const [i, member] of shape.machines.entries()) {
     if (shape.zoneOf[i] !== -1) weights += member.weight;
     slots += loads.get(member.id) ?? 0;
   }
@@ -96,7 +96,7 @@ function balanceOf(assignment: Assignment, members: readonly LayoutMember[], row
   let fromShare = 0;
   let fromMean = 0;
   let fewestSlots = Number.POSITIVE_INFINITY;
-  for (const [i, member] of shape.members.entries()) {
+  for (const [i, member] of shape.machines.entries()) {
     if (shape.zoneOf[i] === -1) continue;
     const share = exact[i] ?? 0;
     const load = loads.get(member.id) ?? 0;
@@ -122,7 +122,7 @@ function lowerBound(before: Assignment, members: readonly LayoutMember[], row: R
   let mustGain = 0;
   let mustLose = 0;
   let stay = 0;
-  for (const [i, { id }] of shape.members.entries()) {
+  for (const [i, { id }] of shape.machines.entries()) {
     const load = loads.get(id) ?? 0;
     stay += load;
     mustGain += Math.max(0, Math.floor((exact[i] ?? 0) + NOISE) - load);

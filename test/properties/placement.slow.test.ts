@@ -124,7 +124,7 @@ describe("every assignment", () => {
           const shape = shapeOf(members, policy);
           const exact = exactSharesOf(shape, partitions);
           const loads = loadsOf(assignment);
-          for (const [i, m] of shape.members.entries()) {
+          for (const [i, m] of shape.machines.entries()) {
             expect(Math.abs((loads.get(m.id) ?? 0) - (exact[i] ?? 0))).toBeLessThan(1);
           }
         }
@@ -182,7 +182,7 @@ describe("shares", () => {
         for (const zone of shape.zones) {
           const perWeight = zone.nodes
             .filter((node) => (exact[node] ?? 0) < partitions - 1e-6)
-            .map((node) => (exact[node] ?? 0) / (shape.members[node]?.weight ?? 1));
+            .map((node) => (exact[node] ?? 0) / (shape.machines[node]?.weight ?? 1));
           for (const load of perWeight)
             expect(Math.abs(load - (perWeight[0] ?? 0))).toBeLessThan(1e-6);
         }

@@ -3,7 +3,7 @@ import { type Share, shareTree } from "../../src/core/layout/placement-shares.ts
 
 /** The shares before rounding, by node index. */
 export function exactSharesOf(shape: Shape, partitions: number): Float64Array {
-  const shares = new Float64Array(shape.members.length);
+  const shares = new Float64Array(shape.machines.length);
   const visit = (share: Share) => {
     if (share.node >= 0) shares[share.node] = share.exact;
     share.children.forEach(visit);

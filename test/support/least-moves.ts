@@ -117,7 +117,7 @@ function build(shape: Shape, previous: Assignment, partitions: number) {
     musts += least;
   };
   const shares = exactSharesOf(shape, partitions);
-  const nodes = shape.members.map((_, i) => {
+  const nodes = shape.machines.map((_, i) => {
     const node = net.node();
     const share = shares[i] as number;
     bounded(node, sink, Math.floor(share + 1e-6), Math.ceil(share - 1e-6));
@@ -135,7 +135,7 @@ function build(shape: Shape, previous: Assignment, partitions: number) {
         const zoneNode = net.node();
         bounded(regionNode, zoneNode, zone.low * count, zone.high * count);
         for (const n of zone.nodes) {
-          const id = shape.members[n]?.id;
+          const id = shape.machines[n]?.id;
           net.arc(zoneNode, nodes[n] ?? sink, count, id !== undefined && owners.has(id) ? 0 : 1);
         }
       }

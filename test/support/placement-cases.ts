@@ -1,6 +1,12 @@
 /** Members, policies and measures for the tests of placement. */
 import fc from "fast-check";
-import { type NodeId, parseNodeId, parseRegionId, parseZoneId } from "../../src/core/base/ids.ts";
+import {
+  type NodeId,
+  parseMachineId,
+  parseNodeId,
+  parseRegionId,
+  parseZoneId,
+} from "../../src/core/base/ids.ts";
 import type { Assignment, LayoutMember, PlacementPolicy } from "../../src/core/layout/layout.ts";
 
 /** A deterministic node id that looks random. */
@@ -24,7 +30,18 @@ export function member(
     zone: position.zone ?? parseZoneId("a"),
     weight: position.weight ?? 1,
     role: position.role ?? "storage",
+    ...(position.machine === undefined ? {} : { machine: position.machine }),
   };
+}
+
+export function onMachine(one: LayoutMember, name: string): LayoutMember {
+  return { ...one, machine: parseMachineId(name) };
+}
+
+/** Members numbered from 0, with `counts` of them on each machine named. */
+export function machines(counts: Readonly<Record<string, number>>): LayoutMember[] {
+  const names = Object.entries(counts).flatMap(([name, count]) => new Array(count).fill(name));
+  return names.map((name, number) => onMachine(member(number), name));
 }
 
 export function regionOf(name: string) {

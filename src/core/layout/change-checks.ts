@@ -1,6 +1,7 @@
 /**
  * Invariants of a layout document during a rebalance. The current layout lags behind the target layout, so owners need
- * not satisfy the policy. But every owner must be a storage member, and every shard must have an owner.
+ * not satisfy the policy, and owners or voters may share a machine. But every owner must be a storage member, and every
+ * shard must have an owner.
  */
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { COPIES_MAX } from "../base/limits.ts";
@@ -8,6 +9,7 @@ import { own } from "../base/own.ts";
 import { blockOf } from "./consistency.ts";
 import type { LayoutDocument, LayoutMember, Rebalance, RebalanceRound } from "./layout.ts";
 import { replicationFactor } from "./layout.ts";
+import { distinctMachinesTest } from "./machine-checks.ts";
 import { shapeOf } from "./placement-shape.ts";
 import { isSameSet } from "./shard-owners.ts";
 import { stayingMembers, UNCHANGED } from "./staying.ts";
@@ -110,6 +112,7 @@ export function checkRebalanceStep(current: LayoutDocument, next: LayoutDocument
   }
   return (
     (isStep ? checkRoundStep(next, before.round, change.round) : null) ??
+    checkNewVoters(current, next) ??
     checkGone(current, next, before) ??
     checkCurrentLayout(current, next, before.round, change.round, lost)
   );
@@ -173,9 +176,13 @@ function checkRoundStep(
     : "The rebalance round does not follow from the previous one";
 }
 
-/** A round must not reduce a shard's owner count, unless there are too few members or the policy requires fewer. */
+/**
+ * A round must move a shard to distinct machines. It must not reduce the owner count, unless there are too few machines
+ * or the policy requires fewer.
+ */
 function checkCopies(document: LayoutDocument, round: RebalanceRound): string | null {
   const staying = stayingMembers(document);
+  const areDistinct = distinctMachinesTest(document.members);
   for (const [name, shards] of Object.entries(round.next)) {
     const policy = own(document.policies, name);
     if (policy === undefined) return `There is no policy ${name}`;
@@ -185,9 +192,21 @@ function checkCopies(document: LayoutDocument, round: RebalanceRound): string | 
       if (owners.length < Math.min(present, possible)) {
         return `Partition ${partition} of ${name} would have fewer copies than possible`;
       }
+      if (!areDistinct(owners)) {
+        return `Partition ${partition} of ${name} would have two copies on one machine`;
+      }
     }
   }
   return null;
+}
+
+/** Voters that a change of labels has put on one machine may stay until they are replaced. */
+function checkNewVoters(
+  current: LayoutDocument,
+  { voters, members }: LayoutDocument,
+): string | null {
+  if (isSameSet(current.voters, voters) || distinctMachinesTest(members)(voters)) return null;
+  return "Two of the new voters are on one machine";
 }
 
 function checkGone(

@@ -2,7 +2,6 @@
  * Invariants of every layout document. Voters check them before accepting a document, and all nodes before adopting
  * one, so an invalid document from a faulty or older program does not spread.
  */
-import type { NodeId } from "../base/ids.ts";
 import { parseNamespaceName } from "../base/key-rules.ts";
 import {
   MEMBERS_MAX,
@@ -15,8 +14,10 @@ import {
 import { own } from "../base/own.ts";
 import { checkRebalance } from "./change-checks.ts";
 import type { Assignment, LayoutDocument } from "./layout.ts";
+import { checkMachineZones, distinctMachinesTest } from "./machine-checks.ts";
 import { checkKind } from "./namespace-kind.ts";
 import { Board } from "./placement-board.ts";
+import { machineIndexes } from "./placement-machines.ts";
 import { checkPolicy, POLICY_NAME_CHARACTERS_MAX } from "./placement-policy.ts";
 import { shapeOf } from "./placement-shape.ts";
 
@@ -39,6 +40,7 @@ export function validateLayout(document: LayoutDocument): string | null {
   return (
     checkHead(document) ??
     checkMembers(document) ??
+    checkMachineZones(document) ??
     checkVoters(document) ??
     checkPolicies(document) ??
     checkNamespaces(document) ??
@@ -101,7 +103,9 @@ function checkVoters(document: LayoutDocument): string | null {
   for (const voter of voters) {
     if (!storage.has(voter)) return `Voter ${voter} is not a storage member`;
   }
-  return null;
+  // During a rebalance the voters may lag behind the labels: see change-checks.ts.
+  if (document.change !== null || distinctMachinesTest(members)(voters)) return null;
+  return "Two voters are on one machine";
 }
 
 function checkPolicies(document: LayoutDocument): string | null {
@@ -161,7 +165,7 @@ function checkAssignments(document: LayoutDocument): string | null {
   return null;
 }
 
-/** Each partition needs as many distinct owners as the policy requires and can get, in the right regions and zones. */
+/** Each partition needs owners on as many machines as the policy requires and can get, in the right regions and zones. */
 function checkAssignment(
   document: LayoutDocument,
   name: string,
@@ -174,14 +178,14 @@ function checkAssignment(
   }
   const shape = shapeOf(document.members, policy);
   const board = new Board(shape, document.partitions);
-  const index = new Map<NodeId, number>(shape.members.map((member, i) => [member.id, i]));
+  const index = machineIndexes(shape.machines);
   for (const [partition, owners] of assignment.entries()) {
     for (const owner of owners) {
       const node = index.get(owner);
       if (node === undefined)
         return `Owner ${owner} of partition ${partition} is not a storage member`;
       if (board.owns(partition, node))
-        return `Partition ${partition} of ${name} has a duplicate owner`;
+        return `Partition ${partition} of ${name} has a duplicate owner, or two on one machine`;
       if (!board.fits(partition, node))
         return `The owners of partition ${partition} violate policy ${name}`;
       board.place(partition, node);

@@ -22,6 +22,7 @@ import type {
   Rebalance,
 } from "./layout.ts";
 import { checkOwnersLeft, checkWeight } from "./layout-checks.ts";
+import { checkMachineZones } from "./machine-checks.ts";
 import { checkKind, isSameKind, kindIsFixed, type NamespaceKind } from "./namespace-kind.ts";
 import { checkRule, isSameRule, ruleIsFixed } from "./namespace-partition-key.ts";
 import { assign, assignInSteps } from "./placement.ts";
@@ -129,6 +130,8 @@ export function* withMembersInSteps(
   if (!sorted.some((member) => member.role === "storage")) {
     return { status: "invalid", reason: "The cluster would have no storage member left" };
   }
+  const split = checkMachineZones({ members: sorted, change: current.change });
+  if (split !== null) return { status: "invalid", reason: split };
   const document = yield* replaceMembers(current, sorted, [...removed].sort(), parentHash);
   const reason = checkOwnersLeft(current, document);
   return reason === null ? { status: "next", document } : { status: "invalid", reason };

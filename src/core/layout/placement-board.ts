@@ -1,6 +1,7 @@
 /**
  * The working state for computing an assignment: each partition's owners, and each node's slot count. It also tests
- * whether a node can be added to a partition so that the remaining owners can still satisfy the policy.
+ * whether a node can be added to a partition so that the remaining owners can still satisfy the policy. A node here is
+ * a whole machine (placement-machines.ts).
  *
  * The test is one sum. The policy bounds the copies per region and zone (placement-shape.ts), which gives the minimum
  * number of copies *needed*:
@@ -32,7 +33,7 @@ export class Board {
   constructor(shape: Shape, partitions: number) {
     this.shape = shape;
     this.partitions = partitions;
-    this.loads = new Int32Array(shape.members.length);
+    this.loads = new Int32Array(shape.machines.length);
     this.rows = new Int32Array(partitions * shape.copies).fill(NO_NODE);
     this.held = new Uint8Array(partitions);
     this.#zoneHeld = new Uint8Array(partitions * shape.zones.length);

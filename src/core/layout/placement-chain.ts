@@ -32,16 +32,16 @@ export class ChainFinder {
     this.#board = board;
     this.#shares = shares;
     this.#before = before;
-    this.#kept = board.shape.members.map(() => []);
-    this.#fresh = board.shape.members.map(() => []);
+    this.#kept = board.shape.machines.map(() => []);
+    this.#fresh = board.shape.machines.map(() => []);
     for (let p = 0; p < board.partitions; p++) {
       for (let i = 0; i < (board.held[p] as number); i++) {
         const node = board.rows[p * board.shape.copies + i] as number;
         this.#ownedLikewise(p, node).push(p);
       }
     }
-    this.#cameFrom = new Int32Array(board.shape.members.length);
-    this.#cameBy = new Int32Array(board.shape.members.length);
+    this.#cameFrom = new Int32Array(board.shape.machines.length);
+    this.#cameBy = new Int32Array(board.shape.machines.length);
   }
 
   /** Uses a cheapest chain to fill the hole, or to take one slot from the node that is above its share. */

@@ -5,7 +5,7 @@
 
 import { own } from "../base/own.ts";
 import type { LayoutMember, PlacementPolicy } from "./layout.ts";
-import { storageMembers } from "./ring.ts";
+import { type StorageMachine, storageMachines } from "./placement-machines.ts";
 
 interface ShapeGroup {
   readonly name: string;
@@ -27,9 +27,9 @@ export interface ShapeRegion extends ShapeGroup {
 }
 
 export interface Shape {
-  /** The storage members, sorted by id. Node numbers are indexes into this list. */
-  readonly members: readonly LayoutMember[];
-  /** Owners per partition: the replication factor, or fewer while nodes are missing. */
+  /** Each is one node of the shape. Node numbers are indexes into this list. */
+  readonly machines: readonly StorageMachine[];
+  /** Owners per partition: the replication factor, or fewer while machines are missing. */
   readonly copies: number;
   readonly regions: readonly ShapeRegion[];
   readonly zones: readonly ShapeZone[];
@@ -62,17 +62,17 @@ interface RegionNodes {
   size: number;
 }
 
-function groupsOf(members: readonly LayoutMember[], policy: PlacementPolicy): RegionNodes[] {
+function groupsOf(machines: readonly StorageMachine[], policy: PlacementPolicy): RegionNodes[] {
   const groups = new Map<string, RegionNodes>();
-  for (const [node, member] of members.entries()) {
-    if ("regions" in policy && (own(policy.regions, member.region) ?? 0) === 0) continue;
-    let group = groups.get(member.region);
+  for (const [node, machine] of machines.entries()) {
+    if ("regions" in policy && (own(policy.regions, machine.region) ?? 0) === 0) continue;
+    let group = groups.get(machine.region);
     if (group === undefined) {
-      group = { name: member.region, zones: new Map(), size: 0 };
-      groups.set(member.region, group);
+      group = { name: machine.region, zones: new Map(), size: 0 };
+      groups.set(machine.region, group);
     }
-    const nodes = group.zones.get(member.zone);
-    if (nodes === undefined) group.zones.set(member.zone, [node]);
+    const nodes = group.zones.get(machine.zone);
+    if (nodes === undefined) group.zones.set(machine.zone, [node]);
     else nodes.push(node);
     group.size++;
   }
@@ -106,13 +106,13 @@ function copiesOf(groups: readonly RegionNodes[], policy: PlacementPolicy): numb
 }
 
 export function shapeOf(members: readonly LayoutMember[], policy: PlacementPolicy): Shape {
-  const storage = storageMembers(members);
-  const groups = groupsOf(storage, policy);
+  const machines = storageMachines(members);
+  const groups = groupsOf(machines, policy);
   const copies = copiesOf(groups, policy);
   const bounds = regionBounds(groups, policy, copies);
   const regions: ShapeRegion[] = [];
   const zones: ShapeZone[] = [];
-  const zoneOf = new Int32Array(storage.length).fill(-1);
+  const zoneOf = new Int32Array(machines.length).fill(-1);
   for (const [region, group] of groups.entries()) {
     const { low, high } = bounds[region] as Bounds;
     const names = [...group.zones.keys()].sort();
@@ -131,5 +131,5 @@ export function shapeOf(members: readonly LayoutMember[], policy: PlacementPolic
     }
     regions.push({ name: group.name, zones: indexes, low, high });
   }
-  return { members: storage, copies, regions, zones, zoneOf };
+  return { machines, copies, regions, zones, zoneOf };
 }

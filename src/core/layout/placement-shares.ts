@@ -7,7 +7,7 @@
  * raised uniformly until the parts, each within its bounds, together carry the total.
  */
 import { assert } from "../base/assert.ts";
-import type { LayoutMember } from "./layout.ts";
+import type { StorageMachine } from "./placement-machines.ts";
 import type { Shape, ShapeZone } from "./placement-shape.ts";
 
 /** Enough bisections to narrow any interval of doubles to adjacent values. */
@@ -19,12 +19,12 @@ const NOISE = 1e-6;
 interface Domain {
   readonly loadAt: (perWeight: number) => number;
   readonly children: readonly Domain[];
-  /** Index of the member; -1 for a group. */
+  /** Index of the machine; -1 for a group. */
   readonly node: number;
 }
 
-function nodeDomain(members: readonly LayoutMember[], node: number, partitions: number): Domain {
-  const weight = members[node]?.weight ?? 0;
+function nodeDomain(machines: readonly StorageMachine[], node: number, partitions: number): Domain {
+  const weight = machines[node]?.weight ?? 0;
   // A node owns a partition once at most.
   return { loadAt: (perWeight) => Math.min(perWeight * weight, partitions), children: [], node };
 }
@@ -41,7 +41,7 @@ function groupDomain(children: readonly Domain[], least: number, most: number): 
 function tree(shape: Shape, partitions: number): Domain {
   const zoneDomain = (zone: ShapeZone) =>
     groupDomain(
-      zone.nodes.map((node) => nodeDomain(shape.members, node, partitions)),
+      zone.nodes.map((node) => nodeDomain(shape.machines, node, partitions)),
       zone.low * partitions,
       zone.high * partitions,
     );
@@ -87,7 +87,7 @@ function shareOf(domain: Domain, exact: number, perWeightMax: number): Share {
 
 export function shareTree(shape: Shape, partitions: number): Share {
   let lightest = Number.POSITIVE_INFINITY;
-  for (const member of shape.members) lightest = Math.min(lightest, member.weight);
+  for (const machine of shape.machines) lightest = Math.min(lightest, machine.weight);
   // At this load per unit of weight, every node is full.
   return shareOf(tree(shape, partitions), shape.copies * partitions, (2 * partitions) / lightest);
 }
@@ -100,7 +100,7 @@ export function shareTree(shape: Shape, partitions: number): Share {
  * @param previous slots each node owned before, by node index.
  */
 export function sharesOf(shape: Shape, partitions: number, previous: Int32Array): Int32Array {
-  const shares = new Int32Array(shape.members.length);
+  const shares = new Int32Array(shape.machines.length);
   const ownedBefore = (share: Share): number => {
     let owned = share.node >= 0 ? (previous[share.node] as number) : 0;
     for (const child of share.children) owned += ownedBefore(child);
@@ -109,19 +109,31 @@ export function sharesOf(shape: Shape, partitions: number, previous: Int32Array)
   const visit = (share: Share, total: number) => {
     if (share.node >= 0) shares[share.node] = total;
     if (share.children.length === 0) return;
-    const domains = round(share.children, total, share.children.map(ownedBefore));
+    const exact = share.children.map((child) => child.exact);
+    const domains = round(exact, total, share.children.map(ownedBefore));
     for (const [i, child] of share.children.entries()) visit(child, domains[i] as number);
   };
   visit(shareTree(shape, partitions), shape.copies * partitions);
   return shares;
 }
 
+/** Divides `total` slots in proportion to the weights, and rounds as `sharesOf` does. */
+export function sharesByWeight(
+  weights: readonly number[],
+  total: number,
+  previous: readonly number[],
+): number[] {
+  const sum = weights.reduce((a, b) => a + b, 0);
+  const exact = weights.map((weight) => (total * weight) / sum);
+  return round(exact, total, previous);
+}
+
 /** Rounds each share down or up so that they add up to the total, which is their sum rounded down or up. */
-function round(shares: readonly Share[], total: number, previous: readonly number[]): number[] {
-  const domains = shares.map((share) => Math.floor(share.exact + NOISE));
+function round(shares: readonly number[], total: number, previous: readonly number[]): number[] {
+  const domains = shares.map((share) => Math.floor(share + NOISE));
   let left = total;
   for (const domain of domains) left -= domain;
-  const fraction = (i: number) => (shares[i] as Share).exact - (domains[i] as number);
+  const fraction = (i: number) => (shares[i] as number) - (domains[i] as number);
   const kept = (i: number) => ((previous[i] as number) > (domains[i] as number) ? 1 : 0);
   const order: number[] = [];
   for (const i of domains.keys()) if (fraction(i) > NOISE) order.push(i);

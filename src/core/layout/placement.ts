@@ -3,6 +3,8 @@
  * owners where policy and shares allow. A slot that must move goes to the first node clockwise on the ring that is
  * below its share and satisfies the policy, or else by the cheapest chain of swaps. See docs/internals/placement.md.
  *
+ * All of that treats a machine as one node (placement-machines.ts). Only the last step turns machines into members.
+ *
  * Bounded loads on the ring alone (Mirrokni et al. 2018) were measured to move up to 2.2 times the necessary slots.
  */
 import type { NodeId } from "../base/ids.ts";
@@ -10,6 +12,8 @@ import { atOnce, eachInSteps, mapInSteps, type Steps } from "../base/steps.ts";
 import type { Assignment, LayoutMember, PlacementPolicy } from "./layout.ts";
 import { Board, NO_NODE } from "./placement-board.ts";
 import { ChainFinder } from "./placement-chain.ts";
+import { machineIndexes, type StorageMachine } from "./placement-machines.ts";
+import { pickMembers } from "./placement-members.ts";
 import { shapeOf } from "./placement-shape.ts";
 import { sharesOf } from "./placement-shares.ts";
 import { buildRing, distanceTo, firstVnodeAt, partitionStart, type Ring } from "./ring.ts";
@@ -24,8 +28,9 @@ export interface AssignInput {
 }
 
 /**
- * Pure, and deterministic across runtimes. Every partition gets as many distinct storage members as the replication
- * factor requires, or all there are. Each node's load is its exact share rounded down or up.
+ * Pure, and deterministic across runtimes. Every partition gets an owner on as many machines as the replication factor
+ * requires, or on all there are. Each machine's load is its exact share rounded down or up, and likewise each member's
+ * part of that load.
  */
 export function assign(input: AssignInput): Assignment {
   return atOnce(assignInSteps(input));
@@ -34,9 +39,9 @@ export function assign(input: AssignInput): Assignment {
 export function* assignInSteps(input: AssignInput): Steps<Assignment> {
   const { previous, members, policy, partitions } = input;
   const shape = shapeOf(members, policy);
-  const ring = buildRing(members);
+  const ring = buildRing(shape.machines);
   const board = new Board(shape, partitions);
-  const before = yield* previousRows(previous, ring, partitions);
+  const before = yield* previousRows(previous, shape.machines, partitions);
   const shares = sharesOf(shape, partitions, countLoads(before, ring.nodes.length));
   yield* keepPrevious(board, shares, before);
   yield* evenOut(board, shares, before);
@@ -45,16 +50,17 @@ export function* assignInSteps(input: AssignInput): Steps<Assignment> {
   yield* eachInSteps(order, (partition) => fillHoles(board, walker, partition));
   yield* eachInSteps(order, (partition) => shedExcess(board, walker, shares, partition));
   yield* settleRest(board, shares, before, order);
-  return yield* ownersInRingOrder(board, ring);
+  const picked = yield* pickAllMembers(board, previous);
+  return yield* ownersInRingOrder(board, ring, picked);
 }
 
-/** Previous owners as node indexes, without those that are gone. */
+/** The previous owners' machines as node indexes, without owners that are gone. */
 function previousRows(
   previous: Assignment | null,
-  ring: Ring,
+  machines: readonly StorageMachine[],
   partitions: number,
 ): Steps<number[][]> {
-  const index = new Map<NodeId, number>(ring.nodes.map((id, i) => [id, i]));
+  const index = machineIndexes(machines);
   return mapInSteps({ length: partitions }, (_, p) => {
     const row: number[] = [];
     for (const id of previous?.[p] ?? []) {
@@ -239,7 +245,24 @@ function* settleRest(
   }
 }
 
-function ownersInRingOrder(board: Board, ring: Ring): Steps<Assignment> {
+/** By node index, the member that owns each of the machine's partitions. Absent for a machine of one member. */
+type PickedMembers = ReadonlyMap<number, ReadonlyMap<number, NodeId>>;
+
+function* pickAllMembers(board: Board, previous: Assignment | null): Steps<PickedMembers> {
+  const { machines, copies } = board.shape;
+  const picked = new Map<number, ReadonlyMap<number, NodeId>>();
+  if (machines.every(({ members }) => members.length === 1)) return picked;
+  const owned = machines.map((): number[] => []);
+  yield* eachInSteps(board.rows, (node, slot) => owned[node]?.push(Math.floor(slot / copies)));
+  for (const [node, { members }] of machines.entries()) {
+    if (members.length === 1) continue;
+    picked.set(node, yield* pickMembers(members, owned[node] as number[], previous));
+    yield;
+  }
+  return picked;
+}
+
+function ownersInRingOrder(board: Board, ring: Ring, picked: PickedMembers): Steps<Assignment> {
   const { copies } = board.shape;
   return mapInSteps({ length: board.partitions }, (_, p) => {
     const start = partitionStart(p, board.partitions);
@@ -248,6 +271,6 @@ function ownersInRingOrder(board: Board, ring: Ring): Steps<Assignment> {
       distance: distanceTo(ring, node, start),
     }));
     row.sort((a, b) => a.distance - b.distance || a.node - b.node);
-    return row.map(({ node }) => ring.nodes[node] as NodeId);
+    return row.map(({ node }) => picked.get(node)?.get(p) ?? (ring.nodes[node] as NodeId));
   });
 }

@@ -26,7 +26,7 @@ export interface Ring {
 }
 
 /** The MurmurHash3 finalizer (Appleby, public domain): a 32-bit bijection with full avalanche. */
-function mix32(value: number): number {
+export function mix32(value: number): number {
   let h = value >>> 0;
   h = Math.imul(h ^ (h >>> 16), 0x85eb_ca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2_ae35);

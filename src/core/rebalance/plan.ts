@@ -2,6 +2,7 @@
 import type { NodeId } from "../base/ids.ts";
 import { atOnce, cachedSteps, eachInSteps, type Steps } from "../base/steps.ts";
 import type { Assignment, LayoutDocument } from "../layout/layout.ts";
+import { type MachineKey, machineOf } from "../layout/machines.ts";
 import { targetInSteps } from "./target-assignments.ts";
 
 export interface ShardMove {
@@ -34,6 +35,7 @@ export function forecast(document: LayoutDocument): RebalanceForecast {
 function* computeForecast(document: LayoutDocument): Steps<RebalanceForecast> {
   const target = yield* targetInSteps(document);
   const moves = new Map<string, { from: NodeId | null; to: NodeId | null; shards: number }>();
+  const machines = new Map(document.members.map((member) => [member.id, machineOf(member)]));
   let shards = 0;
   for (const [policy, wanted] of Object.entries(target)) {
     const present: Assignment = document.assignments[policy] ?? [];
@@ -42,9 +44,7 @@ function* computeForecast(document: LayoutDocument): Steps<RebalanceForecast> {
       const gone = owners.filter((owner) => !next.includes(owner));
       const come = next.filter((owner) => !owners.includes(owner));
       if (gone.length + come.length > 0) shards++;
-      for (let slot = 0; slot < Math.max(gone.length, come.length); slot++) {
-        const from = gone[slot] ?? null;
-        const to = come[slot] ?? null;
+      for (const { from, to } of paired(gone, come, machines)) {
         const name = `${from}>${to}`;
         const move = moves.get(name) ?? { from, to, shards: 0 };
         move.shards++;
@@ -60,6 +60,26 @@ function* computeForecast(document: LayoutDocument): Steps<RebalanceForecast> {
     ),
     shards,
   };
+}
+
+/** Pairs the owners that a shard loses with those that it gains. A copy that stays on its machine is one pair. */
+function paired(
+  gone: readonly NodeId[],
+  come: readonly NodeId[],
+  machines: ReadonlyMap<NodeId, MachineKey>,
+): readonly Omit<ShardMove, "shards">[] {
+  const pairs: Omit<ShardMove, "shards">[] = [];
+  const givers = [...gone];
+  const takers: NodeId[] = [];
+  for (const to of come) {
+    const sibling = givers.findIndex((from) => machines.get(from) === machines.get(to));
+    if (sibling < 0) takers.push(to);
+    else pairs.push({ from: givers.splice(sibling, 1)[0] ?? null, to });
+  }
+  for (let slot = 0; slot < Math.max(givers.length, takers.length); slot++) {
+    pairs.push({ from: givers[slot] ?? null, to: takers[slot] ?? null });
+  }
+  return pairs;
 }
 
 function nameOf({ to, from }: ShardMove): string {

@@ -2,6 +2,7 @@ import type { NodeId } from "../base/ids.ts";
 import { own } from "../base/own.ts";
 import { atOnce, cachedSteps, mapInSteps, type Steps } from "../base/steps.ts";
 import type { Assignment, LayoutDocument } from "../layout/layout.ts";
+import { type MachineKey, machineOf } from "../layout/machines.ts";
 import { assignInSteps } from "../layout/placement.ts";
 import { stayingMembers } from "../layout/staying.ts";
 
@@ -26,11 +27,14 @@ function* computeTarget(document: LayoutDocument): Steps<Target> {
   for (const { id, successor } of document.change?.leaving ?? []) {
     if (successor !== null) successors.set(id, successor);
   }
+  const machines = new Map(members.map((member) => [member.id, machineOf(member)]));
   const target: Record<string, Assignment> = {};
   for (const [name, present] of Object.entries(assignmentsAfterRound(document))) {
     const policy = own(policies, name);
     if (policy === undefined) continue;
-    const previous = yield* mapInSteps(present, (owners) => inherited(owners, successors));
+    const previous = yield* mapInSteps(present, (owners) =>
+      inherited(owners, successors, machines),
+    );
     const wanted = yield* assignInSteps({ previous, members, policy, partitions });
     // If all nodes of a policy's regions are leaving, its shards stay with their current owners.
     target[name] = wanted.map((owners, p) => (owners.length > 0 ? owners : (present[p] ?? [])));
@@ -54,14 +58,21 @@ export function assignmentsAfterRound({
   return after;
 }
 
-/** A successor replaces its leaver, unless it already owns the shard. */
+/**
+ * A successor replaces its leaver, unless its machine already has an owner that stays.
+ *
+ * @param machines the machine of each member that stays.
+ */
 function inherited(
   owners: readonly NodeId[],
   successors: ReadonlyMap<NodeId, NodeId>,
+  machines: ReadonlyMap<NodeId, MachineKey>,
 ): readonly NodeId[] {
   if (successors.size === 0) return owners;
   return owners.map((owner) => {
     const successor = successors.get(owner);
-    return successor === undefined || owners.includes(successor) ? owner : successor;
+    if (successor === undefined) return owner;
+    const machine = machines.get(successor);
+    return owners.some((other) => machines.get(other) === machine) ? owner : successor;
   });
 }

@@ -15,13 +15,15 @@ import type {
 import { replicationFactor } from "../layout/layout.ts";
 import { checkWeight } from "../layout/layout-checks.ts";
 import { checkRegionsExist, type MembersChange } from "../layout/layout-rules.ts";
+import { checkMachineZones } from "../layout/machine-checks.ts";
+import { hasMachines } from "../layout/machines.ts";
 import { canonicalPolicyText, checkPolicy, isSamePolicy } from "../layout/placement-policy.ts";
 import { shapeOf } from "../layout/placement-shape.ts";
 import { stayingMembers, UNCHANGED } from "../layout/staying.ts";
 import { assignmentsAfterRound } from "./target-assignments.ts";
 
 export interface TargetLayout {
-  /** New members, and existing ones whose region, zone, weight or role changes. */
+  /** New members, and existing ones whose region, zone, machine, weight or role changes. */
   readonly members?: readonly LayoutMember[];
   /** Members that are to leave. May also change an existing leaver's successor and `isLost`. */
   readonly leaves?: readonly Leaver[];
@@ -116,7 +118,7 @@ export function changedPolicies(current: LayoutDocument, next: LayoutDocument): 
     .map(([name]) => name);
 }
 
-/** Rejects a target in which a shard would have no owner, or fewer owners than it can have now. */
+/** Rejects a target that splits a machine, or in which a shard would have no owner or fewer than it can have now. */
 function checkTargetLayout(
   current: LayoutDocument,
   next: LayoutDocument,
@@ -125,6 +127,8 @@ function checkTargetLayout(
   if (next.members.length > MEMBERS_MAX) {
     return `The cluster would have ${next.members.length} members: at most ${MEMBERS_MAX}`;
   }
+  const split = checkMachineZones(next);
+  if (split !== null) return split;
   const staying = stayingMembers(next);
   const isStaying = new Set(staying.filter(({ role }) => role === "storage").map(({ id }) => id));
   if (isStaying.size === 0) {
@@ -149,7 +153,7 @@ function checkTargetLayout(
     }
     const isFewer = after < Math.min(before, replicationFactor(policy));
     if (isFewer && !acceptsFewerCopies && !onlyCancelsJoins(current, next, name, after)) {
-      return `Placement policy ${name} wants ${replicationFactor(policy)} copies, and only ${after} would be left: add a node first, or accept fewer copies`;
+      return `Placement policy ${name} wants ${replicationFactor(policy)} copies, and only ${after} would be left${adviceOnCopies(staying)}`;
     }
   }
   return null;
@@ -177,7 +181,7 @@ function onlyCancelsJoins(
   );
 }
 
-/** Rejects a policy that is invalid, names a misspelt or empty region, or needs more nodes than there are. */
+/** Rejects a policy that is invalid, names a misspelt or empty region, or needs more machines than there are. */
 function checkNewCopies(
   next: LayoutDocument,
   name: string,
@@ -190,5 +194,12 @@ function checkNewCopies(
   const wanted = replicationFactor(policy);
   const { copies } = shapeOf(staying, policy);
   if (copies === wanted) return null;
-  return `Placement policy ${name} would want ${wanted} copies (${canonicalPolicyText(policy)}), and the nodes there can hold only ${copies}: add a node first, or accept fewer copies`;
+  return `Placement policy ${name} would want ${wanted} copies (${canonicalPolicyText(policy)}), and the nodes there can hold only ${copies}${adviceOnCopies(staying)}`;
+}
+
+/** Ends a message about too few copies. Another node on a machine that has one would not help. */
+function adviceOnCopies(staying: readonly LayoutMember[]): string {
+  return hasMachines({ members: staying })
+    ? ", because each copy needs a machine of its own: add a machine first, or accept fewer copies"
+    : ": add a node first, or accept fewer copies";
 }
