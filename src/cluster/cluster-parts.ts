@@ -48,6 +48,7 @@ import type { RebalanceWorker } from "./rebalance/work.ts";
 import { Namespaces } from "./settings/namespaces.ts";
 import { SettingsStore } from "./settings/settings-store.ts";
 import { ClockMonitor } from "./time/clock-monitor.ts";
+import { ClockVotes } from "./time/clock-votes.ts";
 import { SampledTime, type TimeSource } from "./time/time-source.ts";
 
 const REMOVED_ADVICE =
@@ -139,9 +140,10 @@ export class ClusterParts {
     this.recovery = new Recovery({ ...this.#consensus(), mayBeAlone: () => this.joining.isDone });
     this.joining = this.#makeJoining(newcomers);
     this.founding = this.#makeFounding();
-    this.clocks = new ClockMonitor(env, () => this.#isOnlyMember());
+    const votes = this.#makeClockVotes();
+    this.clocks = new ClockMonitor(env, () => this.#isOnlyMachine(votes), votes);
     this.gossip = this.#makeGossip();
-    this.time = this.#makeTime();
+    this.time = this.#makeTime(votes);
     loadAddressBook(env, meta, members);
     // The data directory names a cluster, but this is not the database that joined it.
     const forgot = options.actorIsNew || meta.get(BELONGS) === undefined;
@@ -216,9 +218,9 @@ export class ClusterParts {
   }
 
   /** A node without a layout is not: it is about to hear the clocks of the cluster that it joins. */
-  #isOnlyMember(): boolean {
+  #isOnlyMachine(votes: ClockVotes): boolean {
     const members = this.#layoutMembers();
-    return members.length === 1 && members[0]?.id === this.options.self;
+    return members.length > 0 && members.every(({ id }) => votes.isLocal(id));
   }
 
   /** As of the latest gossip round: entries are built far more often. */
@@ -390,10 +392,20 @@ export class ClusterParts {
     return this.layouts.current()?.document.members ?? [];
   }
 
-  #makeTime(): TimeSource {
+  #makeClockVotes(): ClockVotes {
+    const { self, config } = this.options;
+    const own = config.machine === undefined ? undefined : parseMachineId(config.machine);
+    return new ClockVotes({
+      self,
+      gossiped: (node) => (node === self ? own : this.members.get(node)?.entry.machine),
+      inLayout: (node) => this.layouts.current()?.active.member(node)?.machine,
+    });
+  }
+
+  #makeTime(votes: ClockVotes): TimeSource {
     const members = () => this.#layoutMembers();
     const ask = (node: NodeId) => this.gossip.ask(node);
-    return new SampledTime({ self: this.options.self, clocks: this.clocks, members, ask });
+    return new SampledTime({ votes, clocks: this.clocks, members, ask });
   }
 
   #makeGossip(): Gossip {

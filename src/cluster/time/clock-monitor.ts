@@ -2,13 +2,14 @@
  * Estimates this node's clock offset from the times in gossip responses. Causality does not depend on clocks, but
  * expiry and the order of concurrent writes do. So a node far from its peers' median raises an alarm and lets others
  * coordinate. Expiry and stamps use the median of all clocks (heard-clocks.ts). Without samples a node falls back on
- * its own clock, corrected by what it has learned before.
+ * its own clock, corrected by what it has learned before. A peer here stands for another machine (clock-votes.ts).
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { AgreedTime, ClockGuard } from "../../core/records/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { GOSSIP_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import { ClockJumps } from "./clock-jumps.ts";
+import type { ClockVotes } from "./clock-votes.ts";
 import { HeardClocks } from "./heard-clocks.ts";
 import {
   CLOCK_JUMP_HOLD_MS,
@@ -40,9 +41,10 @@ export class ClockMonitor implements ClockGuard {
   readonly #jumps: ClockJumps;
   readonly #isAlone: () => boolean;
   readonly #env: Pick<Env, "clock" | "logger">;
-  /** The precise samples, for the alarm. */
+  readonly #votes: ClockVotes;
+  /** The precise samples, for the alarm. One for each other machine. */
   readonly #samples = new Map<NodeId, Sample>();
-  readonly #heard = new HeardClocks();
+  readonly #heard: HeardClocks;
   /** The local wall clock at monotonic time zero, when the newest peer was heard. */
   #heardAtZeroMs = 0;
   #alarm = false;
@@ -54,9 +56,11 @@ export class ClockMonitor implements ClockGuard {
   /** The local time from before a jump, kept until a peer confirms the new time or `untilMs` passes. */
   #held: { readonly wallAtZeroMs: number; readonly untilMs: number } | null = null;
 
-  /** `isAlone`: this node is the whole cluster. */
-  constructor(env: Pick<Env, "clock" | "logger">, isAlone: () => boolean) {
+  /** `isAlone`: this node's machine is the whole cluster. */
+  constructor(env: Pick<Env, "clock" | "logger">, isAlone: () => boolean, votes: ClockVotes) {
     this.#env = env;
+    this.#votes = votes;
+    this.#heard = new HeardClocks(votes);
     this.#isAlone = isAlone;
     this.#jumps = new ClockJumps(env.logger, (atZeroMs) => {
       if (this.#hasPeerNear(atZeroMs, env.clock.monotonicMs())) return true;
@@ -71,11 +75,17 @@ export class ClockMonitor implements ClockGuard {
     const roundTripMs = nowMs - sentMs;
     // Only a pause of this process makes it longer.
     if (roundTripMs > GOSSIP_TIMEOUT_MS) return;
+    this.#votes.keepOneEach(this.#samples);
+    if (this.#votes.isLocal(peer)) {
+      this.#heard.recount(nowMs);
+      return;
+    }
     const wallAtZeroMs = wallMs + roundTripMs / 2 - nowMs;
     const ownWallMs = this.#env.clock.wallMs();
     this.#checkForJump(ownWallMs, nowMs);
     const ownAtZeroMs = ownWallMs - nowMs;
-    const before = this.#samples.get(peer);
+    const [sampled = peer, before] =
+      [...this.#samples].find(([node]) => this.#votes.isSameClock(node, peer)) ?? [];
     // Both wall clocks advanced but the monotonic one did not: the machine slept, and all samples are stale.
     const sleptMs = before === undefined ? 0 : ownAtZeroMs - before.ownAtZeroMs;
     const peerSleptMs = before === undefined ? 0 : wallAtZeroMs - before.wallAtZeroMs;
@@ -90,6 +100,7 @@ export class ClockMonitor implements ClockGuard {
     this.#heardAtZeroMs = ownAtZeroMs;
     // The peer read its clock at an unknown point of the round trip, so a slow response is too imprecise for the alarm.
     if (roundTripMs > CLOCK_SAMPLE_ROUND_TRIP_MAX_MS) return;
+    this.#samples.delete(sampled);
     this.#samples.set(peer, { wallAtZeroMs, takenMs: nowMs, ownAtZeroMs });
     this.#judge();
   }
@@ -194,7 +205,7 @@ export class ClockMonitor implements ClockGuard {
     });
   }
 
-  /** The local wall clock if it is close to the peers' median or this node is the whole cluster; otherwise null. */
+  /** The local wall clock if it is close to the peers' median or this machine is the whole cluster; otherwise null. */
   confirmedWallMs(): number | null {
     const isNear = (offsetMs: number): boolean => Math.abs(offsetMs) <= CLOCK_OFFSET_ALARM_MS;
     // Between two peers that disagree, the median may match neither.
@@ -204,7 +215,7 @@ export class ClockMonitor implements ClockGuard {
 
   /**
    * Keeps the previous time after a jump if a peer had confirmed it: that peer will soon show which is right. A single
-   * node keeps it after a jump back, unless that corrects an earlier jump. A jump forward may be a suspended machine.
+   * machine keeps it after a jump back, unless that corrects an earlier jump. A jump forward may be a sleep.
    */
   #checkForJump(wallMs: number, nowMs: number): void {
     if (this.#held !== null && nowMs > this.#held.untilMs) this.#held = null;

@@ -1,11 +1,12 @@
 /**
- * The agreed time: the median of this node's wall clock and the peers' clocks that it has sampled
+ * The agreed time: the median of this node's wall clock and the other machines' clocks that it has sampled
  * (docs/decisions/0070-agreed-time.md). A sample is an interval, because the peer read its clock at an unknown point of
  * the round trip. The local clock is used as it is wherever the samples allow that.
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import { CLOCK_SKEW_TOLERATED_MS } from "../../core/base/limits.ts";
 import type { AgreedTime } from "../../core/records/clock.ts";
+import type { ClockVotes } from "./clock-votes.ts";
 import { CLOCK_SAMPLE_LIFE_MS } from "./time-limits.ts";
 
 /** Every time in this file that is not monotonic is a wall clock's reading at local monotonic time zero. */
@@ -30,6 +31,8 @@ interface Bounds {
 }
 
 export class HeardClocks {
+  readonly #votes: ClockVotes;
+  /** One for each other machine. */
   readonly #samples = new Map<NodeId, Heard>();
   /** As the samples were taken, and as they would be after a sleep. */
   #awake: Bounds = { lows: [], highs: [] };
@@ -38,6 +41,10 @@ export class HeardClocks {
   #validUntilMs = Number.POSITIVE_INFINITY;
   /** The last time that more than half of the clocks showed. It decides an even split. */
   #majorityMs = Number.NaN;
+
+  constructor(votes: ClockVotes) {
+    this.#votes = votes;
+  }
 
   add(peer: NodeId, sample: ClockSample, ownMs: number): void {
     this.#samples.set(peer, { ...sample, ownMs, sleptMs: 0 });
@@ -70,6 +77,11 @@ export class HeardClocks {
     this.#majorityMs = Number.NaN;
   }
 
+  /** Applies the labels that are known now to the earlier samples. */
+  recount(nowMs: number): void {
+    this.#sort(nowMs);
+  }
+
   /** In ms since 1970. Null without a sample. */
   agreed(ownWallMs: number, nowMs: number): AgreedTime | null {
     if (nowMs > this.#validUntilMs) this.#sort(nowMs);
@@ -96,6 +108,7 @@ export class HeardClocks {
   }
 
   #sort(nowMs: number): void {
+    this.#votes.keepOneEach(this.#samples);
     this.#validUntilMs = Number.POSITIVE_INFINITY;
     for (const [peer, { takenMs }] of this.#samples) {
       const untilMs = takenMs + CLOCK_SAMPLE_LIFE_MS;

@@ -1,18 +1,19 @@
-/** The time of atomic keys. A wrong one would end a lock or a receipt for good, so it needs a peer's clock too. */
+/** The time of atomic keys. A wrong one would end a lock or a receipt for good, so it needs a second clock. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { AgreedTime } from "../../core/records/clock.ts";
 import { GOSSIP_FANOUT } from "../members/cluster-limits.ts";
 import type { ClockMonitor } from "./clock-monitor.ts";
+import type { ClockVotes } from "./clock-votes.ts";
 
 export interface TimeSource {
-  /** Null while this node has no current sample of a peer's clock, and needs one for a key with these owners. */
+  /** Null while this node has no current sample of another machine, and needs one for a key with these owners. */
   now(owners: readonly NodeId[]): AgreedTime | null;
   /** Asks the owners, or other members, for their time. Resolves with the first response, or when all have failed. */
   sample(owners: readonly NodeId[]): Promise<void>;
 }
 
 export interface TimeSourceParts {
-  readonly self: NodeId;
+  readonly votes: Pick<ClockVotes, "isLocal">;
   readonly clocks: Pick<ClockMonitor, "agreed" | "isSampled">;
   /** The members of the current layout. */
   readonly members: () => readonly { readonly id: NodeId }[];
@@ -31,20 +32,21 @@ export class SampledTime implements TimeSource {
   }
 
   now(owners: readonly NodeId[]): AgreedTime | null {
-    const { self, clocks, members } = this.#parts;
+    const { votes, clocks, members } = this.#parts;
     if (clocks.isSampled) {
       this.#isCutOff = false;
       return clocks.agreed();
     }
-    // A key's only owner needs no peer for a round, and must not come to depend on one.
-    const isOnlyOwner = owners.every((owner) => owner === self);
-    const isAlone = this.#isCutOff || members().every(({ id }) => id === self);
-    return isOnlyOwner && isAlone ? clocks.agreed() : null;
+    // A key's only owner needs no other machine for a round, and must not come to depend on one. Nor do most of its
+    // owners while they share this machine, which they may until the labels are in the layout and the shard has moved.
+    const isQuorumLocal = 2 * owners.filter((owner) => votes.isLocal(owner)).length > owners.length;
+    const isAlone = this.#isCutOff || members().every(({ id }) => votes.isLocal(id));
+    return isQuorumLocal && isAlone ? clocks.agreed() : null;
   }
 
   async sample(owners: readonly NodeId[]): Promise<void> {
-    const { self, members } = this.#parts;
-    const isPeer = (node: NodeId): boolean => node !== self;
+    const { votes, members } = this.#parts;
+    const isPeer = (node: NodeId): boolean => !votes.isLocal(node);
     const anyMembers = (): NodeId[] => members().map(({ id }) => id);
     const peers = owners.some(isPeer)
       ? owners.filter(isPeer)

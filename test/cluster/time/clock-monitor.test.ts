@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { ClockMonitor } from "../../../src/cluster/time/clock-monitor.ts";
 import { type NodeId, parseNodeId } from "../../../src/core/base/ids.ts";
+import { SELF, votesOf } from "../../support/clock-votes.ts";
 
 const [A, B, C, D] = ["a", "b", "c", "d"].map((digit) => parseNodeId(digit.repeat(32))) as [
   NodeId,
@@ -18,7 +19,7 @@ class Watched {
   readonly said: string[] = [];
   readonly watch: ClockMonitor;
 
-  constructor() {
+  constructor(labels: Record<NodeId, string> = {}) {
     const say = (event: string): void => void this.said.push(event);
     this.watch = new ClockMonitor(
       {
@@ -31,6 +32,7 @@ class Watched {
         logger: { debug: say, info: say, warn: say, error: say },
       },
       () => this.isAlone,
+      votesOf(labels),
     );
   }
 
@@ -328,5 +330,58 @@ describe("a wall clock that peers confirm", () => {
     node.respond(A, 20 * HOUR_MS);
     node.respond(B, -30 * HOUR_MS);
     expect(node.watch.confirmedWallMs()).toBeNull();
+  });
+});
+
+describe("the clocks of machines with several nodes", () => {
+  const errorsOf = (node: Watched): number[] => {
+    const { passedMs, startMs } = node.watch.agreed();
+    return [passedMs, startMs].map((ms) => Math.round((ms - node.wallMs) / HOUR_MS) + 0);
+  };
+
+  test("another machine has one vote", () => {
+    const node = new Watched({ [A]: "big", [B]: "big", [C]: "big" });
+    node.respond(D, 0);
+    for (const peer of [A, B, C]) node.respond(peer, HOUR_MS);
+    expect([errorsOf(node), node.watch.isOff]).toEqual([[0, 0], false]);
+  });
+
+  test("this machine has one vote, so two others outvote it", () => {
+    const node = new Watched({ [SELF]: "big", [A]: "big", [B]: "big" });
+    for (const peer of [C, D]) node.respond(peer, HOUR_MS);
+    for (const peer of [A, B]) node.respond(peer, 0);
+    expect([errorsOf(node), node.watch.givesWay]).toEqual([[1, 1], true]);
+  });
+
+  test("one other machine is not enough to give way to", () => {
+    const node = new Watched({ [A]: "big", [B]: "big" });
+    for (const peer of [A, B]) node.respond(peer, HOUR_MS);
+    expect([errorsOf(node), node.watch.givesWay]).toEqual([[0, 1], false]);
+  });
+
+  test("a node of this machine confirms nothing, also if its label is learned late", () => {
+    const labels: Record<NodeId, string> = { [SELF]: "here" };
+    const node = new Watched(labels);
+    node.respond(A, 0);
+    expect(node.watch.isSampled).toBe(true);
+    labels[A] = "here";
+    node.respond(A, 0);
+    expect([node.watch.isSampled, node.watch.confirmedWallMs()]).toEqual([false, null]);
+  });
+
+  test("a jump that only this machine's nodes share is not taken for a sleep", () => {
+    const node = new Watched({ [SELF]: "here", [A]: "here" });
+    for (const peer of [A, B, C]) node.respond(peer, 0);
+    node.wallMs += HOUR_MS;
+    node.respond(A, 0);
+    expect([errorsOf(node), node.watch.isUnsure]).toEqual([[-1, -1], true]);
+  });
+
+  test("a sleep is noticed from any node of a machine that was sampled before", () => {
+    const node = new Watched({ [A]: "there", [B]: "there" });
+    for (const peer of [A, C, D]) node.respond(peer, 0);
+    node.wallMs += HOUR_MS;
+    node.respond(B, 0);
+    expect([node.watch.isOff, node.correctionMs()]).toEqual([false, 0]);
   });
 });

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { HeardClocks } from "../../../src/cluster/time/heard-clocks.ts";
 import { CLOCK_SAMPLE_LIFE_MS } from "../../../src/cluster/time/time-limits.ts";
 import { type NodeId, parseNodeId } from "../../../src/core/base/ids.ts";
+import { votesOf } from "../../support/clock-votes.ts";
 
 const HOUR_MS = 3_600_000;
 /** The true time at monotonic time zero. */
@@ -35,12 +36,12 @@ function errorsOf(clocks: HeardClocks, ownMs: number, nowMs = 0): readonly numbe
 }
 
 const agreed = (ownMs: number, peersMs: readonly number[], marginMs = 0) =>
-  errorsOf(hear(new HeardClocks(), ownMs, peersMs, marginMs), ownMs);
+  errorsOf(hear(new HeardClocks(votesOf()), ownMs, peersMs, marginMs), ownMs);
 
 describe("the agreed time", () => {
   test("is unknown without a sample, and once the last one has expired", () => {
     expect(agreed(0, [])).toBeNull();
-    const clocks = hear(new HeardClocks(), 0, [0]);
+    const clocks = hear(new HeardClocks(votesOf()), 0, [0]);
     expect(errorsOf(clocks, 0, CLOCK_SAMPLE_LIFE_MS)).toEqual([0, 0]);
     expect(errorsOf(clocks, 0, CLOCK_SAMPLE_LIFE_MS + 1)).toBeNull();
   });
@@ -63,7 +64,7 @@ describe("the agreed time", () => {
       [0, HOUR_MS],
       [0, -HOUR_MS],
     ] as const) {
-      const clocks = hear(new HeardClocks(), 0, [0]);
+      const clocks = hear(new HeardClocks(votesOf()), 0, [0]);
       hear(clocks, ownMs, [peerMs], 0, 100 * HOUR_MS);
       expect(errorsOf(clocks, ownMs, 100 * HOUR_MS)).toEqual([0, 0]);
     }
@@ -72,7 +73,7 @@ describe("the agreed time", () => {
   test("does not follow one of two clocks that drifts away", () => {
     for (const stepMs of [-4_000, -100, 100, 4_000]) {
       for (const isOwn of [false, true]) {
-        const clocks = new HeardClocks();
+        const clocks = new HeardClocks(votesOf());
         for (let errorMs = 0; Math.abs(errorMs) <= 60_000; errorMs += stepMs) {
           const [ownMs, peerMs] = isOwn ? [errorMs, 0] : [0, errorMs];
           const [passedMs = 1, startMs = -1] = errorsOf(hear(clocks, ownMs, [peerMs]), ownMs) ?? [];
@@ -83,7 +84,7 @@ describe("the agreed time", () => {
   });
 
   test("does not remember a median that no majority has shown", () => {
-    const clocks = new HeardClocks();
+    const clocks = new HeardClocks(votesOf());
     hear(clocks, HOUR_MS, [0, 2 * HOUR_MS]);
     expect(errorsOf(clocks, HOUR_MS)).toEqual([HOUR_MS, HOUR_MS]);
     hear(clocks, HOUR_MS, [0], 0, CLOCK_SAMPLE_LIFE_MS + 1);

@@ -117,7 +117,7 @@ const BUGS: readonly Mutation[] = [
     rule: "An atomic write needs a peer's clock",
     schedule: "atomic-without-sample",
     file: "src/cluster/time/time-source.ts",
-    find: "isOnlyOwner && isAlone ? clocks.agreed() : null",
+    find: "isQuorumLocal && isAlone ? clocks.agreed() : null",
     replace: "clocks.agreed()",
   },
   {
