@@ -13,9 +13,12 @@ import {
 import { ByteStream } from "../../env/byte-stream.ts";
 import { terminalName } from "../../program/text/output.ts";
 import { type Namespace, type StoredEntry, storedEntries } from "./backup-files.ts";
-import { BACKUP_PATH, isBadRequest, type Session } from "./backup-session.ts";
+import { BACKUP_PATH, type Catalog, isBadRequest, type Session } from "./backup-session.ts";
 
 const NAMESPACES_NAMED_MAX = 5;
+const WHY_NODES_COUNT =
+  ". Each node counts, because the cluster has not caught up with its new machine labels yet: " +
+  "an earlier write may have all its copies on one machine";
 
 export interface Page extends Omit<BackupPageHead, "entries"> {
   readonly entries: readonly StoredEntry[];
@@ -62,13 +65,30 @@ export function describeGap(gap: BackupGap, namespaces: readonly Namespace[]): s
   const where = `${names.length === 1 ? "namespace" : "namespaces"} ${listed}`;
   const what =
     gap.key === undefined ? "Writes to" : `The key ${terminalName(JSON.stringify(gap.key))} of`;
-  const nodes = gap.nodes.map(({ id, problem }) => `node ${id.slice(0, 8)} ${problem}`).sort();
-  return [`${what} the ${where} may be missing: ${nodes.join(", ")}`];
+  const why = gap.countsNodes === true ? WHY_NODES_COUNT : "";
+  return [`${what} the ${where} may be missing: ${describeSuspects(gap.nodes)}${why}`];
 }
 
-export function describeUnreached(nodes: readonly string[]): string[] {
+/** The nodes of a machine stand together, so that the reader can count the machines. */
+function describeSuspects(nodes: BackupGap["nodes"]): string {
+  const parts = [...Map.groupBy(nodes, ({ machine }) => machine)].map(([machine, members]) => {
+    const problems = members.map(({ id, problem }) => `node ${id.slice(0, 8)} ${problem}`);
+    const text = problems.sort().join(", ");
+    return machine === undefined ? text : `machine ${machine} (${text})`;
+  });
+  return parts.sort().join(", ");
+}
+
+export function describeUnreached(
+  nodes: readonly string[],
+  { machines }: Pick<Catalog, "machines">,
+): string[] {
   if (nodes.length === 0) return [];
-  const names = nodes.map((id) => id.slice(0, 8)).join(", ");
+  const nameOf = (id: string): string => {
+    const machine = machines?.[id];
+    return id.slice(0, 8) + (machine === undefined ? "" : ` (machine ${machine})`);
+  };
+  const names = nodes.map(nameOf).join(", ");
   return [
     `Namespaces, settings and revocations may be missing: no response from the nodes ${names}`,
   ];

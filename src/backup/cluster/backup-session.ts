@@ -42,10 +42,17 @@ export interface SessionFlags extends BulkFlags {
 }
 
 /** Its namespaces are typed as in the backup's manifest, where they are stored. */
-export interface Catalog extends Omit<Api<"BackupCatalog">, "namespaces" | "lastBackupMs"> {
+export interface Catalog
+  extends Omit<
+    Api<"BackupCatalog">,
+    "namespaces" | "lastBackupMs" | "machines" | "machineRegions"
+  > {
   readonly namespaces: readonly Namespace[];
   /** Nodes up to 0.3.0 leave it out. */
   readonly lastBackupMs?: number | null;
+  /** Nodes up to 0.5.0 leave both out. Each of their storage members is a machine. */
+  readonly machines?: Readonly<Record<string, string>>;
+  readonly machineRegions?: readonly string[];
 }
 
 export interface Session {

@@ -31,7 +31,9 @@ export class CompleteReads {
   }
 
   catalog(): Promise<Read<Catalog>> {
-    return this.#complete(this.#session.catalog, ({ unreached }) => describeUnreached(unreached));
+    return this.#complete(this.#session.catalog, (catalog) =>
+      describeUnreached(catalog.unreached, catalog),
+    );
   }
 
   /** Without `since`, a page of a full backup. */
@@ -55,7 +57,7 @@ export class CompleteReads {
     if (catalog.tokens === 0) return { value: [], gaps: [] };
     const { value, gaps } = await this.#complete(
       () => session.read(session.admin, `${BACKUP_PATH}/tokens`, jsonOf<Api<"BackupTokens">>),
-      ({ unreached }) => describeUnreached(unreached),
+      ({ unreached }) => describeUnreached(unreached, catalog),
     );
     return { value: value.tokens, gaps };
   }

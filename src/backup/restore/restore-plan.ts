@@ -66,7 +66,7 @@ export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlag
   const example = [...faults.keys()].map((policy) => `${policy}:default`).join(" ");
   throw new CliError(
     `This cluster cannot place the backup's namespaces as they were. Nothing was restored.\n${[...faults.values()].join("")}` +
-      `Add nodes, or choose other policies, as in --map-policy ${shellWord(example)}`,
+      `Add ${hasSharedMachines(target) ? "machines" : "nodes"}, or choose other policies, as in --map-policy ${shellWord(example)}`,
   );
 }
 
@@ -109,7 +109,7 @@ function placementOf(policy: string | Placement, target: Catalog): Placement {
   return typeof policy === "string" ? (target.policies[policy] as Placement) : policy;
 }
 
-/** A cluster may have fewer nodes than its own default asks for: it is configured that way. */
+/** A cluster may have fewer machines than its own default asks for: it is configured that way. */
 function whyNotMet(
   source: Namespace,
   placement: Placement,
@@ -122,8 +122,8 @@ function whyNotMet(
     return `it had ${placementText(was)}, and would have ${placementText(placement)} here`;
   }
   if (!("n" in was)) return whyNotInRegions(was, target, (copies) => copies);
-  if (isDefault || target.regions.length >= was.n) return null;
-  return `it had ${was.n} copies, and this cluster has ${counted(target.regions.length, "storage node")}`;
+  if (isDefault || machineRegions(target).length >= was.n) return null;
+  return `it had ${was.n} copies, and this cluster has ${machinesText(machineRegions(target).length, target)}`;
 }
 
 function whyNotAsMapped(
@@ -141,12 +141,25 @@ function whyNotAsMapped(
 function whyNotInRegions(
   placement: Placement,
   target: Catalog,
-  nodesFor: (copies: number) => number,
+  machinesFor: (copies: number) => number,
 ): string | null {
   for (const [region, copies] of Object.entries("n" in placement ? {} : placement.regions)) {
-    const nodes = target.regions.filter((one) => one === region).length;
-    if (nodes >= nodesFor(copies)) continue;
-    return `it needs ${placementText(placement)}, and this cluster has ${counted(nodes, "storage node")} in ${region}`;
+    const machines = machineRegions(target).filter((one) => one === region).length;
+    if (machines >= machinesFor(copies)) continue;
+    return `it needs ${placementText(placement)}, and this cluster has ${machinesText(machines, target)} in ${region}`;
   }
   return null;
+}
+
+/** A machine holds one copy of a key, however many storage nodes it has. */
+function machineRegions(target: Catalog): readonly string[] {
+  return target.machineRegions ?? target.regions;
+}
+
+function hasSharedMachines(target: Catalog): boolean {
+  return machineRegions(target).length < target.regions.length;
+}
+
+function machinesText(count: number, target: Catalog): string {
+  return counted(count, hasSharedMachines(target) ? "machine" : "storage node");
 }

@@ -24,8 +24,14 @@ export interface BackupEntry {
 
 /** Why a part of the cluster's data may be missing from a backup. */
 export interface BackupGap {
-  /** The nodes that may hold what is missing, each with what is wrong with it. */
-  readonly nodes: readonly { readonly id: string; readonly problem: string }[];
+  /** The nodes that may hold what is missing, each with what is wrong with it, and the label of its machine. */
+  readonly nodes: readonly {
+    readonly id: string;
+    readonly problem: string;
+    readonly machine?: string;
+  }[];
+  /** Set if these nodes are on too few machines for a gap, but a quorum of earlier writes may have shared a machine. */
+  readonly countsNodes?: true;
   /** The placement policy whose namespaces are affected. */
   readonly policy: string;
   /** Set if only this key is affected. */

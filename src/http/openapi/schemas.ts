@@ -21,7 +21,7 @@ import type { Json } from "./operation.ts";
 import { list, optional, primitives } from "./primitives.ts";
 import { usageSchemas } from "./usage-schemas.ts";
 
-function adminSchemas({ text, int, number, flag } = primitives()) {
+function tokenSchemas({ text, number, flag } = primitives()) {
   const grants = z.array(admin.grant());
   const expires = number.nullable().describe("Unix seconds; null for never.");
   const nodes = list({ id: text, url: text });
@@ -31,16 +31,6 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
     openAnyway: nodes.describe("Nodes with --insecure-allow-anonymous."),
   };
   const token = { id: text, name: text, expires };
-  const Namespace = z
-    .object({
-      ...admin.namespaceBody().required().shape,
-      name: text,
-      id: int,
-      policy: text,
-      placement: admin.placement().nullable(),
-      partitionKey: admin.partitionKey(),
-    })
-    .partial({ windowSeconds: true, partitionKey: true });
   return {
     TokenRequest: admin.tokenBody(),
     CreatedToken: z.object({ ...token, token: text, grants, isFirst: flag, ...unreached }),
@@ -53,6 +43,22 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
         grants: grants.nullable().describe("Null if this node is too old to understand them."),
       }),
     }),
+  };
+}
+
+function adminSchemas({ text, int } = primitives()) {
+  const grants = z.array(admin.grant());
+  const Namespace = z
+    .object({
+      ...admin.namespaceBody().required().shape,
+      name: text,
+      id: int,
+      policy: text,
+      placement: admin.placement().nullable(),
+      partitionKey: admin.partitionKey(),
+    })
+    .partial({ windowSeconds: true, partitionKey: true });
+  return {
     NamespaceSettings: admin.namespaceBody(),
     Namespace,
     Namespaces: z.object({
@@ -64,6 +70,8 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
     BackupCatalog: z.object({
       clusterId: text,
       regions: z.array(text).describe("The region of each storage member."),
+      machineRegions: z.array(text).describe("The region of each machine with a storage member."),
+      machines: z.record(text, text).describe("The machine of each member with a label, by id."),
       policies: z.record(text, admin.placement()),
       namespaces: z
         .array(
@@ -327,6 +335,7 @@ export function apiSchemas() {
   return {
     ...keySchemas(),
     ...watchSchemas(),
+    ...tokenSchemas(),
     ...adminSchemas(),
     ...nodeSchemas(),
     ...clusterSchemas(),

@@ -12,6 +12,7 @@ import {
   TOKENS_MAX,
   UPLOAD_BYTES,
 } from "../../core/base/limits.ts";
+import { machineOf } from "../../core/layout/machines.ts";
 import {
   type BackupPageHead,
   encodeBackupEntry,
@@ -71,6 +72,10 @@ async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> 
   return backupJson(deps, req, {
     clusterId: document.clusterId,
     regions: storage.map(({ region }) => region),
+    machineRegions: [...new Map(storage.map((one) => [machineOf(one), one.region])).values()],
+    machines: Object.fromEntries(
+      document.members.flatMap(({ id, machine }) => (machine === undefined ? [] : [[id, machine]])),
+    ),
     policies: document.policies,
     namespaces: document.namespaces.map((entry) => {
       const settings = deps.settings.get(entry.id);

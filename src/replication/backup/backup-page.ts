@@ -118,7 +118,7 @@ async function runPage(
     // A silent member may still return before the last page.
     const awaited = end === null || gaps.length > 0 ? members.length : owners.size;
     const hasAllCounts = counting === awaited && members.length === (marks ?? newMarks).length;
-    // Earlier layouts may have had other members and quorums.
+    // Earlier layouts may have had other members, labels and quorums.
     const isProven =
       hasAllCounts ||
       (firstVersion === layout.version &&

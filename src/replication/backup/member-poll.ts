@@ -4,6 +4,7 @@ import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { BACKUP_WINDOW_TIMEOUT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
+import { areCopiesOnDistinctMachines } from "../../core/layout/machines.ts";
 import type { BackupGap } from "../../core/records/backup-entry.ts";
 import { SqliteError } from "../../env/sqlite.ts";
 import { exchange } from "../messages/ask.ts";
@@ -17,6 +18,8 @@ export type PollDeps = Needs<
 >;
 
 export const TOO_OLD = "runs a version without this kind of backup";
+
+type Suspects = Pick<BackupGap, "nodes" | "countsNodes">;
 
 export class MemberPoll {
   readonly #r: PollDeps;
@@ -101,25 +104,51 @@ export class MemberPoll {
   }
 
   /**
-   * A write that was acknowledged at quorum is on as many nodes as make a majority of its owners, and with a sloppy
-   * quorum these may be any storage members. It can be missing only if that many nodes have not shown all they hold.
-   * Returns those nodes, or null if they are too few. `damaged`: nodes whose row of the key is unreadable.
+   * A write that was acknowledged at quorum is on as many machines as make a majority of its owners. With a sloppy
+   * quorum these may be any machines, and on each of them any storage member. So a machine has shown all it holds only
+   * if all its members have, and the write can be missing only if that many machines have not. One silent member on
+   * each of two machines is therefore a gap, and a whole silent machine is none.
+   *
+   * Returns the members that have not shown all, or null if they are too few. `damaged`: nodes whose row of the key is
+   * unreadable.
    */
   suspects(
     policy: string,
     partition: PartitionId,
     damaged: readonly NodeId[] = [],
-  ): BackupGap["nodes"] | null {
-    const { reads } = this.#layout.owners(policy, partition);
+  ): Suspects | null {
+    const { reads, writes } = this.#layout.owners(policy, partition);
     const shard = shardName(policy, partition);
     const nodes = this.storage.flatMap((id) => {
       if (!reads.includes(id) && !this.#mayHoldOthers(id, policy)) return [];
-      if (damaged.includes(id)) return [{ id, problem: "has a damaged row" }];
+      if (damaged.includes(id)) return [this.#suspect(id, "has a damaged row")];
       const isLacking = this.#lacking.get(id)?.has(shard) === true;
       const problem = this.problems.get(id) ?? (isLacking ? "lacks some of its shards" : null);
-      return problem === null ? [] : [{ id, problem }];
+      return problem === null ? [] : [this.#suspect(id, problem)];
     });
-    return nodes.length >= majorityOf(reads.length) ? nodes : null;
+    const quorum = majorityOf(reads.length);
+    if (this.#machinesOf(nodes.map(({ id }) => id)) >= quorum) return { nodes };
+    if (nodes.length < quorum || this.#areQuorumsOfMachines(writes)) return null;
+    return { nodes, countsNodes: true };
+  }
+
+  #suspect(id: NodeId, problem: string): Suspects["nodes"][number] & { readonly id: NodeId } {
+    const machine = this.#layout.member(id)?.machine;
+    return machine === undefined ? { id, problem } : { id, problem, machine };
+  }
+
+  /**
+   * Whether every quorum that a write to the shard may still rest on was one of machines. A write set with two owners
+   * on one machine counts nodes, and so did every set before the labels. The labels are the layout's, because the
+   * quorums were counted by those.
+   */
+  #areQuorumsOfMachines(writes: readonly (readonly NodeId[])[]): boolean {
+    const isSpread = (set: readonly NodeId[]): boolean => this.#machinesOf(set) === set.length;
+    return areCopiesOnDistinctMachines(this.#layout.document) && writes.every(isSpread);
+  }
+
+  #machinesOf(nodes: readonly NodeId[]): number {
+    return new Set(nodes.map((node) => this.#layout.machineOf(node))).size;
   }
 
   /** What a member held that an operator has declared lost is lost to the cluster too. */

@@ -100,8 +100,8 @@ function merge(r: Deps, layout: ActiveLayout, gathered: GatheredRows) {
     for (const node of damaged) incomplete.add(node);
     const partition = partitionAt(layout, position);
     if (damaged.length > 0 && gathered.poll.suspects(policy, partition) === null) {
-      const nodes = gathered.poll.suspects(policy, partition, damaged);
-      if (nodes !== null) gaps.push({ nodes, policy, key: key?.text ?? byteString(keyBytes) });
+      const found = gathered.poll.suspects(policy, partition, damaged);
+      if (found !== null) gaps.push({ ...found, policy, key: key?.text ?? byteString(keyBytes) });
     }
     const row = copies.reduce((all, one) => mergeRecords(all, one.record ?? all), EMPTY_RECORD);
     const record = dataOf(row);
@@ -157,10 +157,14 @@ export function shardGaps(
   const gaps: BackupGap[] = [];
   for (const policy of new Set(layout.document.namespaces.map((entry) => entry.policy))) {
     const nodes = new Map<string, BackupGap["nodes"][number]>();
+    let countsNodes = false;
     for (let p = partitionAt(layout, from); p <= partitionAt(layout, to); p++) {
-      for (const node of gathered.poll.suspects(policy, p) ?? []) nodes.set(node.id, node);
+      const found = gathered.poll.suspects(policy, p);
+      for (const node of found?.nodes ?? []) nodes.set(node.id, node);
+      countsNodes ||= found?.countsNodes === true;
     }
-    if (nodes.size > 0) gaps.push({ nodes: [...nodes.values()], policy });
+    if (nodes.size > 0)
+      gaps.push({ nodes: [...nodes.values()], policy, ...(countsNodes && { countsNodes }) });
   }
   return gaps;
 }

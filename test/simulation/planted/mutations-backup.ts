@@ -64,8 +64,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     checker: "backups",
     schedule: "quorum-apart",
     file: POLL,
-    find: "return nodes.length >= majorityOf(reads.length) ? nodes : null;",
-    replace: "return nodes.length > majorityOf(reads.length) ? nodes : null;",
+    find: "const quorum = majorityOf(reads.length);",
+    replace: "const quorum = majorityOf(reads.length) + 1;",
   },
   {
     name: "backup: a deleted copy is skipped before the merge",
