@@ -7,6 +7,7 @@ import {
   type Requirement,
   requirementOf,
 } from "../../src/core/layout/consistency.ts";
+import type { MachineKey } from "../../src/core/layout/machines.ts";
 import { QuorumTally, WriteTally } from "../../src/core/layout/quorum.ts";
 
 const nodeOf = (i: number): NodeId => parseNodeId(i.toString(16).padStart(32, "0"));
@@ -29,18 +30,21 @@ function naive(requirement: Requirement, events: readonly Event[]) {
       else failed.add(node);
     }
   }
+  const machinesIn = (nodes: readonly NodeId[]): number =>
+    new Set(nodes.map((node) => requirement.machineOf?.(node) ?? node)).size;
   const won = (voters: (node: NodeId) => boolean) =>
-    [...ownerOf.keys()].filter(voters).length >= requirement.needed &&
+    machinesIn([...ownerOf.keys()].filter(voters)) >= requirement.needed &&
     requirement.groups.every((group) => {
       const voted = [...ownerOf].filter(
         ([node, owner]) => group.owners.includes(owner) && voters(node),
       );
-      return voted.length >= group.needed;
+      return machinesIn(voted.map(([node]) => node)) >= group.needed;
     });
   const isOwner = (node: NodeId) => requirement.owners.includes(node);
+  const primary = [...acked].filter(isOwner).length;
   const counts = {
-    primary: [...acked].filter(isOwner).length,
-    fallback: [...acked].filter((node) => !isOwner(node)).length,
+    primary,
+    fallback: machinesIn([...acked]) - primary,
     of: requirement.owners.length,
   };
   if (won((node) => acked.has(node))) return { outcome: "won", counts };
@@ -57,8 +61,9 @@ const arbitraryRequirement: fc.Arbitrary<Requirement> = fc
     }),
     extra: fc.nat(2),
     more: fc.nat(2),
+    countsMachines: fc.boolean(),
   })
-  .map(({ groups, extra, more }) => {
+  .map(({ groups, extra, more, countsMachines }) => {
     const owners: NodeId[] = [];
     const built: QuorumGroup[] = [];
     for (const { size, part } of groups) {
@@ -68,7 +73,11 @@ const arbitraryRequirement: fc.Arbitrary<Requirement> = fc
     }
     for (let i = 0; i < extra; i++) owners.push(nodeOf(owners.length));
     const needed = built.reduce((sum, group) => sum + group.needed, more);
-    return { owners, groups: built, needed: Math.min(needed, owners.length) };
+    const ofNodes = { owners, groups: built, needed: Math.min(needed, owners.length) };
+    // Each owner has a machine of its own, one machine has none, and the other nodes are dealt out among them.
+    const machineOf = (node: NodeId): MachineKey =>
+      nodeOf(Number.parseInt(node, 16) % (owners.length + 1));
+    return countsMachines ? { ...ofNodes, machineOf } : ofNodes;
   });
 
 test("the tally agrees with a count over the whole history after every event", () => {
@@ -100,6 +109,7 @@ test("the tally agrees with a count over the whole history after every event", (
         const expected = naive(requirement, events);
         expect(tally.outcome() as string).toBe(expected.outcome);
         expect(tally.counts()).toEqual(expected.counts);
+        expect(tally.countedFallbacks()).toHaveLength(expected.counts.fallback);
         expect(tally.missing() === 0).toBe(tally.outcome() === "won");
         reached[tally.outcome()]++;
       }

@@ -14,6 +14,7 @@ import { RECEIPT_LIMITS } from "../../src/core/atomic/ledger.ts";
 import {
   type NodeId,
   parseClusterId,
+  parseMachineId,
   parseNamespaceId,
   parseNodeId,
   parseRegionId,
@@ -146,6 +147,8 @@ export class ReplicationCluster {
       readonly kind?: NamespaceKind;
       readonly namespaceId?: number;
       readonly partitions?: number;
+      /** The label of each node. They are given after the placement, as to a cluster whose shards have yet to move. */
+      readonly machines?: readonly string[];
     } = {},
   ) {
     this.#rebuilding = options.rebuilding ?? [];
@@ -171,7 +174,11 @@ export class ReplicationCluster {
     const id = parseNamespaceId(options.namespaceId ?? this.namespace.id);
     this.namespace = { ...this.namespace, ...options.kind, id };
     const document = changed.status === "next" ? changed.document : one;
-    const layout = compileLayout({ ...document, namespaces: [this.namespace] });
+    const labelled = document.members.map((member, at) => {
+      const machine = options.machines?.[at];
+      return machine === undefined ? member : { ...member, machine: parseMachineId(machine) };
+    });
+    const layout = compileLayout({ ...document, members: labelled, namespaces: [this.namespace] });
     for (const member of members) this.nodes.push(this.#makeNode(member, layout));
   }
 

@@ -1,6 +1,7 @@
 import type { NamespaceId, NodeId, PartitionId, RegionId } from "../base/ids.ts";
 import { own } from "../base/own.ts";
 import { BoundedMap } from "../collections/bounded-map.ts";
+import { orderByMachine } from "./fallback-order.ts";
 import {
   type LayoutDocument,
   type LayoutMember,
@@ -44,7 +45,7 @@ export interface ActiveLayout {
   /**
    * The rest of the preference list: all storage members that do not own the shard and are not leaving, in clockwise
    * order. If the policy names regions, only nodes in the owner's region, so that data stays there. Empty if `owner`
-   * does not own the shard.
+   * does not own the shard. Where members share machines, the order is that of orderByMachine.
    */
   fallbacks(policy: string, partition: PartitionId, owner: NodeId): readonly NodeId[];
   regionOf(node: NodeId): RegionId | undefined;
@@ -102,7 +103,7 @@ class CompiledLayout implements ActiveLayout {
   readonly #byId: ReadonlyMap<NamespaceId, NamespaceEntry>;
   readonly #policies: ReadonlyMap<string, CompiledPolicy>;
   #ring: Ring | undefined;
-  /** Cache of fallback lists by partition, policy and (if the policy names regions) region. Evicts the oldest. */
+  /** Cache of fallback lists by partition, policy, and the owner or its region if they matter. Evicts the oldest. */
   readonly #walks: BoundedMap<string, readonly NodeId[]>;
 
   constructor(document: LayoutDocument) {
@@ -197,16 +198,19 @@ class CompiledLayout implements ActiveLayout {
     if (region === undefined || !owners.includes(owner)) return [];
     const compiled = this.#policy(policy);
     const pinned = "regions" in compiled.policy ? region : "";
-    const key = `${partition} ${pinned} ${policy}`;
+    const key = `${partition} ${this.hasSharedMachines ? owner : pinned} ${policy}`;
     const known = this.#walks.get(key);
     if (known !== undefined) return known;
     this.#ring ??= buildRing(this.document.members);
-    const others = walk(this.#ring, partition, this.partitions).filter(
+    const clockwise = walk(this.#ring, partition, this.partitions).filter(
       (node) =>
         !owners.includes(node) &&
         !this.#leaving.has(node) &&
         (pinned === "" || this.regionOf(node) === pinned),
     );
+    const others = this.hasSharedMachines
+      ? orderByMachine(clockwise, owner, owners, (node) => this.machineOf(node))
+      : clockwise;
     this.#walks.set(key, others);
     return others;
   }

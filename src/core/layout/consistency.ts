@@ -1,6 +1,7 @@
 import { assert } from "../base/assert.ts";
 import type { NodeId, RegionId } from "../base/ids.ts";
 import type { ActiveLayout } from "./active-layout.ts";
+import type { MachineKey } from "./machines.ts";
 
 /** Peer messages and stored settings name a level by its index, so new ones are appended. */
 export const CONSISTENCY_LEVELS = ["one", "local-quorum", "quorum", "each-quorum", "all"] as const;
@@ -24,6 +25,8 @@ export interface Requirement {
   readonly groups: readonly QuorumGroup[];
   /** The total, normally the sum over the groups. A sibling records it as its w. A retried put may need more. */
   readonly needed: number;
+  /** Set if the quorum counts machines, each of them once. Otherwise it counts nodes. See countingMachines. */
+  readonly machineOf?: (node: NodeId) => MachineKey;
 }
 
 export type RequirementOutcome =
@@ -103,6 +106,21 @@ export function requirementOf(args: RequirementArgs): RequirementOutcome {
     case "each-quorum":
       return eachQuorum(args);
   }
+}
+
+/**
+ * Makes a quorum count machines if its owners lie on distinct ones. A set with two owners on one machine is from before
+ * the labels, and counts nodes until its shard has moved: it might have too few machines for any quorum.
+ */
+export function countingMachines(
+  outcome: RequirementOutcome,
+  layout: Pick<ActiveLayout, "machineOf">,
+): RequirementOutcome {
+  if (!outcome.ok) return outcome;
+  const { requirement } = outcome;
+  const machineOf = (node: NodeId): MachineKey => layout.machineOf(node);
+  if (new Set(requirement.owners.map(machineOf)).size < requirement.owners.length) return outcome;
+  return { ...outcome, requirement: { ...requirement, machineOf } };
 }
 
 function ofAll(owners: readonly NodeId[], needed: number, strict: boolean): RequirementOutcome {

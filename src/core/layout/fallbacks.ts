@@ -8,15 +8,15 @@ import type { ActiveLayout } from "./active-layout.ts";
 
 export type Health = "up" | "suspect" | "down";
 
-/** The first node of `walk` that is up and not taken, or else the first suspect one, or else null. */
+/** The first node of `walk` that is up and not excluded, or else the first suspect one, or else null. */
 export function nextFallback(
   walk: readonly NodeId[],
-  isTaken: (node: NodeId) => boolean,
+  isExcluded: (node: NodeId) => boolean,
   healthOf: (node: NodeId) => Health,
 ): NodeId | null {
   let suspect: NodeId | null = null;
   for (const node of walk) {
-    if (isTaken(node)) continue;
+    if (isExcluded(node)) continue;
     const health = healthOf(node);
     if (health === "up") return node;
     if (health === "suspect") suspect ??= node;
@@ -34,13 +34,17 @@ export function mayBeFallback(
   return layout.fallbacks(shard.policy, shard.partition, owner).includes(node);
 }
 
-/** The first owner for which `node` may be the fallback, or null if the policy allows none. Deterministic. */
+/**
+ * The first owner for which `node` may be the fallback, or null if the policy allows none. Deterministic. An owner on
+ * the node's own machine goes first, which leaves the places of the others to further machines.
+ */
 export function firstOwnerFor(
-  layout: Pick<ActiveLayout, "fallbacks">,
+  layout: Pick<ActiveLayout, "fallbacks" | "machineOf">,
   shard: { readonly policy: string; readonly partition: PartitionId },
   owners: readonly NodeId[],
   node: NodeId,
 ): NodeId | null {
-  for (const owner of owners) if (mayBeFallback(layout, shard, node, owner)) return owner;
-  return null;
+  const allowed = owners.filter((owner) => mayBeFallback(layout, shard, node, owner));
+  const machine = layout.machineOf(node);
+  return allowed.find((owner) => layout.machineOf(owner) === machine) ?? allowed[0] ?? null;
 }

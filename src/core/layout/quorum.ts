@@ -1,10 +1,14 @@
 import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Requirement } from "./consistency.ts";
+import type { MachineKey } from "./machines.ts";
 
 export type QuorumOutcome = "pending" | "won" | "lost";
 
-/** `primary=2 fallback=0 of=3`: the owners and the fallbacks that have responded, and the number of owners. */
+/**
+ * `primary=2 fallback=0 of=3`: the owners and the fallbacks that have responded, and the number of owners. A fallback is
+ * left out if its machine is counted without it.
+ */
 export interface AckCounts {
   readonly primary: number;
   readonly fallback: number;
@@ -25,6 +29,10 @@ export interface Responder {
  *
  * The caller defines an ack. For a put it is a durable write. For a get it is a record, or an owner's `absent`. An
  * `unknown` response is a failure, and so is a fallback that has nothing.
+ *
+ * If the requirement counts machines, a machine counts once, through its owner or through any fallback on it. The
+ * owners lie on distinct machines then, so counting nodes gives the same result until a fallback shares a machine with
+ * another responder. Only from then on are the counts recomputed after each change.
  */
 export class QuorumTally {
   readonly #requirement: Requirement;
@@ -36,6 +44,8 @@ export class QuorumTally {
   #openInAll: number;
   #primary = 0;
   #fallback = 0;
+  /** Two responders are on one machine, and the requirement counts machines. */
+  #isMachineShared = false;
 
   constructor(requirement: Requirement) {
     this.#requirement = requirement;
@@ -61,8 +71,20 @@ export class QuorumTally {
     const slot = this.#responder(owner);
     assert(slot !== undefined && !slot.isFallback, "a fallback must replace an owner");
     if (this.#responder(node) !== undefined) return;
+    this.#isMachineShared ||= this.#onMachineOf(node).length > 0;
     this.#responders.push({ node, group: slot.group, isFallback: true, state: "open" });
     this.#opened(slot.group, 1);
+    if (this.#isMachineShared) this.#countMachines();
+  }
+
+  /**
+   * Whether a new fallback could count: no node on its machine has acked or is expected to. `isGivenUp` tells which of
+   * the pending nodes are no longer expected.
+   */
+  couldCount(node: NodeId, isGivenUp: (node: NodeId) => boolean): boolean {
+    return this.#onMachineOf(node).every(
+      (other) => other.state === "failed" || (other.state === "open" && isGivenUp(other.node)),
+    );
   }
 
   /** A late ack after a `fail` counts: the node did what was asked. */
@@ -75,6 +97,7 @@ export class QuorumTally {
     this.#shift(this.#acked, responder.group, 1);
     if (responder.isFallback) this.#fallback++;
     else this.#primary++;
+    if (this.#isMachineShared) this.#countMachines();
   }
 
   /** The node refused, is unreachable, or responded `unknown`. Ignored after the node's ack. */
@@ -84,6 +107,7 @@ export class QuorumTally {
     if (responder.state !== "open") return;
     responder.state = "failed";
     this.#opened(responder.group, -1);
+    if (this.#isMachineShared) this.#countMachines();
   }
 
   /** Retracts an ack that turned out to be invalid. */
@@ -94,6 +118,7 @@ export class QuorumTally {
     this.#shift(this.#acked, responder.group, -1);
     if (responder.isFallback) this.#fallback--;
     else this.#primary--;
+    if (this.#isMachineShared) this.#countMachines();
   }
 
   /** `lost` when the quorum is out of reach even if all pending nodes ack. */
@@ -114,7 +139,7 @@ export class QuorumTally {
     return Math.max(this.#shortInGroups(), this.#shortInAll());
   }
 
-  /** True when an ack from this node would bring the request closer to its quorum. */
+  /** True when an ack from this node, or from a fallback in its place, could bring the request closer to its quorum. */
   needs(node: NodeId): boolean {
     const responder = this.#responder(node);
     if (responder === undefined || responder.state === "acked") return false;
@@ -147,6 +172,39 @@ export class QuorumTally {
     };
   }
 
+  /** The fallbacks that `counts` includes: of each machine whose owner has not acked, the first that has. */
+  countedFallbacks(): NodeId[] {
+    const isCounted = (responder: Responder): boolean => {
+      if (!responder.isFallback || responder.state !== "acked") return false;
+      // The owners come first among the responders.
+      const first = this.#onMachineOf(responder.node).find(({ state }) => state === "acked");
+      return first === undefined || first === responder;
+    };
+    return this.#responders.filter(isCounted).map(({ node }) => node);
+  }
+
+  /** The responders on the node's machine. None if the requirement counts nodes. */
+  #onMachineOf(node: NodeId): Responder[] {
+    const { machineOf } = this.#requirement;
+    if (machineOf === undefined) return [];
+    const machine = machineOf(node);
+    return this.#responders.filter((responder) => machineOf(responder.node) === machine);
+  }
+
+  #countMachines(): void {
+    const { groups, machineOf } = this.#requirement;
+    assert(machineOf !== undefined, "only a requirement that counts machines has shared ones");
+    for (let i = 0; i < groups.length; i++) {
+      const inGroup = this.#responders.filter(({ group }) => group === i);
+      const { acked, open } = machinesOf(inGroup, machineOf);
+      this.#acked[i] = acked;
+      this.#open[i] = open;
+    }
+    const { acked, open } = machinesOf(this.#responders, machineOf);
+    this.#fallback = acked - this.#primary;
+    this.#openInAll = open;
+  }
+
   #responder(node: NodeId): Responder | undefined {
     for (const responder of this.#responders) if (responder.node === node) return responder;
     return undefined;
@@ -177,6 +235,20 @@ export class QuorumTally {
   }
 }
 
+/** How many machines have an ack, and how many others have a pending node. */
+function machinesOf(
+  responders: readonly Responder[],
+  machineOf: (node: NodeId) => MachineKey,
+): { readonly acked: number; readonly open: number } {
+  const acked = new Set<MachineKey>();
+  const reachable = new Set<MachineKey>();
+  for (const { node, state } of responders) {
+    if (state === "acked") acked.add(machineOf(node));
+    if (state !== "failed") reachable.add(machineOf(node));
+  }
+  return { acked: acked.size, open: reachable.size - acked.size };
+}
+
 /**
  * Counts a put's acks separately for each owner set (there are two during a rebalance). The put is won when every set
  * has its quorum. An owner in several sets counts in each, and so does its fallback. Methods are as in QuorumTally.
@@ -193,6 +265,11 @@ export class WriteTally {
     const sets = this.#sets.filter((set) => set.has(owner));
     assert(sets.length > 0, "a fallback must replace an owner");
     for (const set of sets) set.addFallback(node, owner);
+  }
+
+  /** Whether a new fallback for `owner` could count in every set that has that owner. */
+  couldCount(node: NodeId, owner: NodeId, isGivenUp: (node: NodeId) => boolean): boolean {
+    return this.#sets.every((set) => !set.has(owner) || set.couldCount(node, isGivenUp));
   }
 
   ack(node: NodeId): void {
@@ -232,22 +309,17 @@ export class WriteTally {
     return this.#sets.some((set) => set.hasAcked(node));
   }
 
-  /** Each node counts once, even if it is in several sets. */
+  /** Each node counts once, even if it is in several sets. A fallback is included if it counts in any of them. */
   counts(): AckCounts {
     const [first] = this.#sets;
     if (first !== undefined && this.#sets.length === 1) return first.counts();
-    const responders = new Map<NodeId, Responder>();
-    for (const set of this.#sets)
-      for (const responder of set.responders) responders.set(responder.node, responder);
-    let primary = 0;
-    let fallback = 0;
-    let of = 0;
-    for (const { isFallback, state } of responders.values()) {
-      if (!isFallback) of++;
-      if (state !== "acked") continue;
-      if (isFallback) fallback++;
-      else primary++;
+    const owners = new Set<NodeId>();
+    const fallbacks = new Set<NodeId>();
+    for (const set of this.#sets) {
+      for (const { node, isFallback } of set.responders) if (!isFallback) owners.add(node);
+      for (const node of set.countedFallbacks()) fallbacks.add(node);
     }
-    return { primary, fallback, of };
+    const primary = [...owners].filter((owner) => this.hasAcked(owner)).length;
+    return { primary, fallback: fallbacks.size, of: owners.size };
   }
 }

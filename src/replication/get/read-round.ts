@@ -224,17 +224,20 @@ export class ReadRound implements Waiting {
 
   /** Asks a fallback of an owner that the quorum needs. False when the read is strict, or none is left. */
   #askFallback(nowMs: number): boolean {
-    return this.#sloppy && this.#askNextFallback(nowMs, (owner) => this.#tally.needs(owner));
-  }
-
-  #askNextFallback(nowMs: number, helps: (owner: NodeId) => boolean): boolean {
+    if (!this.#sloppy) return false;
     return this.#someFallbacks().roundRobin(
-      (owner) => helps(owner) && this.#askFallbackOf(owner, nowMs),
+      (owner) => this.#tally.needs(owner) && this.#askFallbackOf(owner, nowMs, "to-count"),
     );
   }
 
-  #askFallbackOf(owner: NodeId, nowMs: number): boolean {
-    const node = this.#someFallbacks().take(owner);
+  /** A session looks for what it has seen on any machine, also on one that counts already. */
+  #askFallbackOf(owner: NodeId, nowMs: number, purpose: "to-count" | "to-find"): boolean {
+    // A pending fallback may have nothing, so it does not keep its machine's other members from being asked.
+    const isGivenUp = (other: NodeId): boolean => other === owner || this.#isFallback(other);
+    const node = this.#someFallbacks().take(
+      owner,
+      (one) => purpose === "to-find" || this.#tally.couldCount(one, isGivenUp),
+    );
     if (node === null) return false;
     // A strict read asks a fallback only for what its session has seen, and never counts it.
     if (this.#sloppy) this.#tally.addFallback(node, owner);
@@ -281,7 +284,7 @@ export class ReadRound implements Waiting {
 
   /** The owner is believed down. It was asked in case it is up, but its fallback is asked as well. */
   #expectNothing(owner: NodeId, nowMs: number): void {
-    if (this.#sloppy) this.#askFallbackOf(owner, nowMs);
+    if (this.#sloppy) this.#askFallbackOf(owner, nowMs, "to-count");
     this.#tally.fail(owner);
   }
 
@@ -379,7 +382,8 @@ export class ReadRound implements Waiting {
       this.#ask(node, nowMs);
     }
     // Fallbacks may hold what the session has seen, as hints for owners that were down.
-    while (this.#askNextFallback(nowMs, () => true));
+    const fallbacks = this.#someFallbacks();
+    while (fallbacks.roundRobin((owner) => this.#askFallbackOf(owner, nowMs, "to-find")));
   }
 
   /** The quorum is out of reach. Outstanding responses get one short grace time, as the client is told their number. */
@@ -440,11 +444,11 @@ class ReadFallbacks {
   }
 
   /** Takes another fallback of this owner. Null when none is left or the read has reached its limit. */
-  take(owner: NodeId): NodeId | null {
+  take(owner: NodeId, isUseful: (node: NodeId) => boolean): NodeId | null {
     if (this.#taken.count >= FALLBACK_READS_MAX) return null;
     const { hints, self } = this.#r;
     const keepsHints = ownReadOr(this.#r, false, () => hints.targets(this.#key).length > 0);
-    return this.#taken.next(owner, keepsHints ? self : null);
+    return this.#taken.next(owner, isUseful, keepsHints ? self : null);
   }
 
   /**

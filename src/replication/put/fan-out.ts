@@ -6,32 +6,20 @@
 import { PeerError, type WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import {
-  FALLBACK_AFTER_MIN_MS,
-  HEAVY_RECORD_BYTES,
-  PIECE_WINDOW_MIN,
-  VALUE_WRITE_WAIT_MS,
-} from "../../core/base/limits.ts";
+import { FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import { NO_POSITION } from "../../core/collections/roster.ts";
 import { firstOwnerFor } from "../../core/layout/fallbacks.ts";
 import { type AckCounts, WriteTally } from "../../core/layout/quorum.ts";
-import { hasLargeValue } from "../../core/records/large-value.ts";
-import { recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { decodeAck, encodeWrite, WRITE } from "../messages/data-messages.ts";
 import { encodeHint, HINT } from "../messages/hint-messages.ts";
-import { morePatienceMs } from "../messages/travel-time.ts";
 import { AckedActors } from "../replica/acked-actors.ts";
 import type { Needs, RecordSend } from "../replica/context.ts";
 import type { Waiting } from "../replica/sweeper.ts";
-import { Fallbacks } from "../routing/fallbacks.ts";
 import { countsTo, type PutPlan } from "../routing/plan.ts";
-import type { Route } from "../routing/route.ts";
-import { windowOf } from "../values/piece-messages.ts";
 import { sendRecord } from "../values/send-record.ts";
-
-/** The time that a busy node takes to write one piece. */
-const PIECE_WRITE_MS = 200;
+import { type AskedFallback, PutFallbacks } from "./put-fallbacks.ts";
+import { type Asking, putPatienceMs, silentAtMs } from "./put-patience.ts";
 
 export type FanOutDeps = RecordSend &
   Needs<"actors" | "adoptRefusal" | "counters" | "peerTimes" | "self" | "sweeper">;
@@ -289,11 +277,11 @@ export class FanOut implements Waiting {
     const atMs = this.#r.env.clock.monotonicMs();
     const timeoutMs = this.#deadlineMs - atMs;
     if (timeoutMs <= 0 || !this.#mayAskFallbacks()) return;
-    const { fallbacks, asked } = this.#putFallbacksOf();
-    const node = fallbacks.next(owner);
+    const fallbacks = this.#putFallbacksOf();
+    const node = fallbacks.next(owner, this.#outcome === "won");
     if (node === null) return;
-    const entry: AskedFallback = { node, owner, atMs, replaced: false };
-    asked.add(entry);
+    const entry: AskedFallback = { node, owner, atMs };
+    fallbacks.asked.add(entry);
     this.#checkAtMs = Math.min(
       this.#checkAtMs,
       atMs + putPatienceMs(this.#r, this.#asking(node, atMs)),
@@ -308,10 +296,10 @@ export class FanOut implements Waiting {
     const fields = encodeHint(this.#fields, owner, needed);
     const failed = (error: unknown): void => {
       this.#open--;
-      asked.delete(entry);
+      const wasExpected = fallbacks.giveUp(entry);
       if (error instanceof PeerError && error.code === "stale_layout") this.#refused(error);
       // Try the next node on the ring, unless this one was already replaced for being slow.
-      else if (!entry.replaced) this.#askFallback(owner);
+      else if (wasExpected) this.#askFallback(owner);
       this.#tally.fail(node);
       this.#evaluate();
     };
@@ -323,7 +311,7 @@ export class FanOut implements Waiting {
         return;
       }
       this.#open--;
-      asked.delete(entry);
+      fallbacks.asked.delete(entry);
       this.#evaluate();
     }, failed);
   }
@@ -340,10 +328,9 @@ export class FanOut implements Waiting {
     }
     if (this.#putFallbacks === null) return nextMs;
     for (const entry of this.#putFallbacks.asked) {
-      if (entry.replaced) continue;
       const untilMs = silentAtMs(this.#r, this.#asking(entry.node, entry.atMs));
       if (nowMs >= untilMs) {
-        entry.replaced = true;
+        this.#putFallbacks.giveUp(entry);
         this.#askFallback(entry.owner);
       } else nextMs = Math.min(nextMs, untilMs);
     }
@@ -443,78 +430,7 @@ export class FanOut implements Waiting {
   }
 
   #putFallbacksOf(): PutFallbacks {
-    this.#putFallbacks ??= new PutFallbacks(this.#r, this.#plan);
+    this.#putFallbacks ??= new PutFallbacks(this.#r, this.#plan.route, this.#tally);
     return this.#putFallbacks;
   }
-}
-
-interface AskedFallback {
-  readonly node: NodeId;
-  readonly owner: NodeId;
-  readonly atMs: number;
-  /** Another node was asked because this one was slow. */
-  replaced: boolean;
-}
-
-class PutFallbacks {
-  readonly fallbacks: Fallbacks;
-  /** Owners that were given a fallback, if one was left. */
-  readonly withFallback = new Set<NodeId>();
-  /** Owners that are to get a fallback once the put is won. */
-  readonly postponed = new Set<NodeId>();
-  /** Fallbacks that have not responded yet. */
-  readonly asked = new Set<AskedFallback>();
-  readonly overloaded: NodeId[] = [];
-  readonly #route: Route;
-
-  constructor(r: Needs<"membership" | "peerTimes">, plan: PutPlan) {
-    this.fallbacks = new Fallbacks(r, plan.route);
-    this.#route = plan.route;
-  }
-
-  /** The coordinator keeps the record for `owner` itself. */
-  keptAt(coordinator: NodeId, owner: NodeId): void {
-    this.fallbacks.take(coordinator);
-    // A read asks only the first few fallbacks and may miss this copy, so `owner` gets another unless this is the
-    // first.
-    const { layout, policy, partition } = this.#route;
-    const [first] = layout.fallbacks(policy, partition, owner);
-    if (first === coordinator) this.withFallback.add(owner);
-  }
-}
-
-type PatienceDeps = Needs<"membership" | "peerTimes" | "underWay">;
-
-/** Times are monotonic. */
-interface Asking {
-  readonly node: NodeId;
-  readonly record: CausalRecord;
-  readonly askedMs: number;
-  /** The client's deadline. */
-  readonly endMs: number;
-}
-
-/** How long the node may take to respond before a fallback gets the same record. */
-function putPatienceMs(r: PatienceDeps, { node, record, askedMs, endMs }: Asking): number {
-  const leftMs = endMs - askedMs;
-  const heavyMs =
-    recordBytes(record) > HEAVY_RECORD_BYTES ? Math.min(r.peerTimes.heavyMs(node), leftMs / 2) : 0;
-  return Math.max(r.peerTimes.patienceMs(node, leftMs), heavyMs) + morePatienceMs(record);
-}
-
-/** When the node counts as unresponsive. It does not while it fetches the record's large values. */
-function silentAtMs(r: PatienceDeps, asking: Asking): number {
-  const { node, record, askedMs, endMs } = asking;
-  const patienceMs = putPatienceMs(r, asking);
-  if (!hasLargeValue(record)) return askedMs + patienceMs;
-  const fetchedMs = r.underWay.fetchedMs(node, record);
-  const bufferedMs = (windowOf(r, node) - PIECE_WINDOW_MIN) * PIECE_WRITE_MS;
-  // It may be writing the values or fetching those of earlier puts. Or its disk hangs, so a fallback keeps half the
-  // time.
-  const busyMs = Math.max(
-    fetchedMs + VALUE_WRITE_WAIT_MS + bufferedMs,
-    r.underWay.fetchedAnyMs(node) + patienceMs,
-  );
-  const halfMs = (askedMs + endMs) / 2;
-  return Math.max(Math.max(askedMs, fetchedMs) + patienceMs, Math.min(busyMs, halfMs));
 }

@@ -16,8 +16,15 @@ export class Fallbacks {
     this.#route = route;
   }
 
-  /** Takes the next healthy fallback of `owner` on the ring, or null. `first` is preferred if it is eligible. */
-  next(owner: NodeId, first: NodeId | null = null): NodeId | null {
+  /**
+   * Takes the next healthy fallback of `owner` that is useful, or null. `first` is preferred if it is eligible, whether
+   * useful or not.
+   */
+  next(
+    owner: NodeId,
+    isUseful: (node: NodeId) => boolean,
+    first: NodeId | null = null,
+  ): NodeId | null {
     const { layout, policy, partition } = this.#route;
     const walk = layout.fallbacks(policy, partition, owner);
     const node =
@@ -25,7 +32,7 @@ export class Fallbacks {
         ? first
         : nextFallback(
             walk,
-            (one) => this.#taken.has(one),
+            (one) => this.#taken.has(one) || !isUseful(one),
             (one) => fallbackHealth(this.#r, one),
           );
     if (node !== null) this.#taken.add(node);

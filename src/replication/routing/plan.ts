@@ -6,6 +6,7 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import {
   type Consistency,
   consistencyIn,
+  countingMachines,
   majorityOf,
   type Requirement,
   type RequirementOutcome,
@@ -102,7 +103,7 @@ export function requirementFor(
   const name = "count" in consistency ? consistency.count : consistency.level;
   const stored = known.get(owners)?.get(name);
   if (stored !== undefined) return stored;
-  const required = requirementOf({
+  const ofNodes = requirementOf({
     consistency,
     owners,
     replicationFactor: layout.replicationFactor(policy),
@@ -110,6 +111,7 @@ export function requirementFor(
     coordinatorRegion: r.region,
     regionRank: regionRank(r, layout, owners),
   });
+  const required = layout.hasSharedMachines ? countingMachines(ofNodes, layout) : ofNodes;
   if (name !== "local-quorum") {
     const byName = known.get(owners) ?? new Map<string | number, RequirementOutcome>();
     byName.set(name, required);

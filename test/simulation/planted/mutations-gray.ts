@@ -52,7 +52,7 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     rule: "Lag brings in no fallback",
     checker: "latency",
     schedule: "slow-owners",
-    file: "src/replication/put/fan-out.ts",
+    file: "src/replication/put/put-patience.ts",
     find: "Math.max(r.peerTimes.patienceMs(node, leftMs), heavyMs)",
     replace: "Math.max(r.peerTimes.overdueMs(node), heavyMs)",
     also: [

@@ -11,9 +11,8 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
   {
     name: "no read finds a fallback",
     file: "src/replication/get/read-round.ts",
-    find: "#askFallbackOf(owner: NodeId, nowMs: number): boolean {\n",
-    replace:
-      "#askFallbackOf(owner: NodeId, nowMs: number): boolean {\n    if (nowMs >= 0) return false;\n",
+    find: 'purpose: "to-count" | "to-find"): boolean {\n',
+    replace: 'purpose: "to-count" | "to-find"): boolean {\n    if (nowMs >= 0) return false;\n',
   },
   {
     name: "a 300 shows at most two siblings",
