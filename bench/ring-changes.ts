@@ -63,6 +63,7 @@ function run(
         version,
         copied: change?.round?.id ?? 0,
         emptyUnder: version,
+        deliveredUnder: change?.moved ?? 0,
         mayVote: true,
       }),
     });

@@ -1,6 +1,8 @@
 /** Fetches the layouts, settings and tokens that this node missed: after a start or a pause, and before a backup. */
+
 import type { NodeId } from "../core/base/ids.ts";
 import { majorityOf } from "../core/layout/consistency.ts";
+import { mayHideSettings } from "../core/layout/member-majority.ts";
 import { sleep } from "../env/worker.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
 import type { Membership } from "./members/membership.ts";
@@ -74,8 +76,8 @@ function unlessOlder(error: unknown): void {
 /**
  * Brings this node's layout, namespace settings and access tokens up to date, for a backup.
  *
- * Settings are acknowledged by a majority of the storage members, and layouts and revocations by a majority of the
- * voters. Returns the members that did not respond if they could be such a majority, and otherwise none.
+ * Settings are acknowledged by a majority of the storage members, counted by machine, and layouts and revocations by
+ * a majority of the voters. Returns the members that did not respond if they could be such a majority, and otherwise none.
  */
 export async function syncAll(
   membership: Pick<Membership, "self" | "layout" | "liveness">,
@@ -107,8 +109,11 @@ export async function syncAll(
   };
   await Promise.allSettled(asked.map((node) => sync(node, BEHIND_RETRIES)));
   const missing = (nodes: readonly NodeId[]): NodeId[] => nodes.filter((id) => !reached.has(id));
-  const sets = [storage(), membership.layout()?.document.voters ?? []];
-  return sets.some((set) => missing(set).length >= majorityOf(set.length))
-    ? missing(storage())
-    : [];
+  const document = membership.layout()?.document;
+  if (document === undefined) return [];
+  const { voters } = document;
+  const mayHideNews =
+    missing(voters).length >= majorityOf(voters.length) ||
+    mayHideSettings(document, (node) => !reached.has(node));
+  return mayHideNews ? missing(storage()) : [];
 }

@@ -17,6 +17,7 @@ import { gossipSync } from "./gossip-sync.ts";
 import { Acceptor } from "./layout/acceptor.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import type { ConsensusParts } from "./layout/consensus-parts.ts";
+import { FeatureSupport } from "./layout/feature-support.ts";
 import { Founding } from "./layout/founding.ts";
 import { Freezer } from "./layout/freezer.ts";
 import { JoinAdmission, type Waiting } from "./layout/join-admission.ts";
@@ -209,6 +210,10 @@ export class ClusterParts {
       config,
       worker,
       newcomers,
+      support: new FeatureSupport({
+        ...this.#consensus(),
+        askMember: (node) => this.gossip.ask(node),
+      }),
       mayVote,
       freeBytes,
       admission: this.admission,

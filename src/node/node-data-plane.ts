@@ -117,7 +117,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const workers = (): Worker[] => [
     introductions(r),
     recoveryWorker(r, isStopping, syncHorizons, (peer) => antiEntropy.pullAll(peer)),
-    handoffWorker(r, isStopping),
+    handoffWorker(r, isStopping, transfer.earlierHints),
     ...reaping.workers,
     expired,
     copyCheck,

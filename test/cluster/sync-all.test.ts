@@ -9,7 +9,7 @@ function unreached(code: "behind" | "not_ready", refusals: number): Promise<read
   const members = ["a", "b", "c"].map((id) => ({ id, role: "storage" }));
   const membership = {
     self: "a",
-    layout: () => ({ document: { members, voters: [] } }),
+    layout: () => ({ document: { members, voters: [], change: null } }),
     liveness: () => "up",
   };
   let left = refusals;

@@ -297,7 +297,8 @@ export class ClusterWorld {
       .flat(2)
       .includes(node.id);
     const copied = document?.change?.round?.id ?? 0;
-    return { ...IDLE_WORK, copied, holdsNothing: !owns, ...node.work };
+    const deliveredUnder = document?.relabelling === undefined ? 0 : (document.change?.moved ?? 0);
+    return { ...IDLE_WORK, copied, holdsNothing: !owns, deliveredUnder, ...node.work };
   }
 
   #launch(node: TestNode): void {

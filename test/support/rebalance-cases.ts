@@ -40,6 +40,7 @@ export function diligent(document: LayoutDocument, away: ReadonlySet<NodeId> = n
       version,
       copied,
       emptyUnder: isUp ? version : 0,
+      deliveredUnder: isUp ? (change?.moved ?? 0) : 0,
       mayVote: isUp,
     };
   };

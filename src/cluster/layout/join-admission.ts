@@ -8,6 +8,8 @@ import { MEMBERS_MAX } from "../../core/base/limits.ts";
 import { own } from "../../core/base/own.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
 import { type MembersChange, withMembersInSteps } from "../../core/layout/layout-rules.ts";
+import { withMachinePhases } from "../../core/layout/machine-changes.ts";
+import { hasMachines, withoutLabel } from "../../core/layout/machines.ts";
 import { isSameSet } from "../../core/layout/shard-owners.ts";
 import { withTargetLayout } from "../../core/rebalance/target-layout.ts";
 import { inTurns } from "../../env/worker.ts";
@@ -24,6 +26,7 @@ import {
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { Uses } from "./consensus-parts.ts";
 import type { Freezer } from "./freezer.ts";
+import { takesLabels } from "./join-labels.ts";
 import { type Absence, majorityObstacle, storageObstacle } from "./join-obstacles.ts";
 import { type JoinTerms, joinTerms, layoutMember } from "./join-terms.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
@@ -37,6 +40,8 @@ export const WAITS_FOR_MORE =
 const REPLACES = "It takes over the shards of the member that its --replace names";
 const REUNITING =
   "The cluster was restored, and waits for all of its members. Start them, or give up one that has no backup: gyre cluster force NODE";
+const JOINS_UNLABELLED =
+  "nodes join without their machine labels, because the first label ends downgrades. Once all nodes support labels, apply them with gyre cluster plan";
 const TOO_MANY = `A cluster has at most ${MEMBERS_MAX} members. Stop some of the new nodes, or remove members first`;
 
 export interface JoinAdmissionParts
@@ -143,10 +148,16 @@ export class JoinAdmission {
     const problem = reachability.problem(entry.id);
     if (problem !== null) return { act: "wait", reason: problem };
     return joinTerms(current, entry, {
-      entryOf: (node) => (node === self ? this.#parts.own() : members.get(node)?.entry),
+      entryOf: (node) => this.#entryOf(node),
+      askers: () => this.#askers(current.document, JOINER_FRESH_MS),
       isDown: (node) => node !== self && (members.get(node)?.state ?? "down") === "down",
       rebalanceObstacle: (document, lost) => newcomers.rebalanceObstacle(document, [lost]),
     });
+  }
+
+  #entryOf(node: NodeId): MemberEntry | undefined {
+    const { self, members } = this.#parts;
+    return node === self ? this.#parts.own() : members.get(node)?.entry;
   }
 
   /** All nodes that ask to join, for operators. */
@@ -286,7 +297,7 @@ export class JoinAdmission {
     const { env, newcomers } = this.#parts;
     const { document, hash } = current;
     const byRebalance = document.formed && newcomers.joinByRebalance(document, joiners);
-    const members = joiners.map(layoutMember);
+    const members = this.#asMembers(document, joiners);
     const change = byRebalance
       ? withTargetLayout(document, { members }, hash)
       : await inTurns(env.clock, withMembersInSteps(document, members, [], hash));
@@ -301,7 +312,16 @@ export class JoinAdmission {
       if (obstacle !== null) return obstacle;
     } else if (!(await this.#isSafeAtOnce(current, change, members)))
       return this.#parts.freezer.failure;
-    return await this.#decide(change.document, members.length);
+    const next = byRebalance ? change.document : withMachinePhases(document, change.document);
+    return await this.#decide(next, members.length);
+  }
+
+  #asMembers(document: LayoutDocument, joiners: readonly MemberEntry[]): readonly LayoutMember[] {
+    const members = joiners.map(layoutMember);
+    if (!hasMachines({ members })) return members;
+    if (takesLabels(document, joiners, (node) => this.#entryOf(node))) return members;
+    this.#parts.env.logger.warn("joiners-unlabelled", { advice: JOINS_UNLABELLED });
+    return members.map(withoutLabel);
   }
 
   async #decide(document: LayoutDocument, joiners: number): Promise<string | null> {

@@ -2,11 +2,14 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
+import { usesMachines, withoutLabel } from "../../core/layout/machines.ts";
+import { stayingMembers } from "../../core/layout/staying.ts";
 import { lostShards } from "../../core/rebalance/lost-shards.ts";
 import { withTargetLayout } from "../../core/rebalance/target-layout.ts";
 import { AWAITS_ORDER } from "../../core/text/admission-text.ts";
 import { describeNode, idPrefix, type NamedNode, nodesNamed } from "../../core/text/node-names.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
+import { labelWait } from "./join-labels.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
 
 export type JoinTerms =
@@ -20,6 +23,8 @@ export type JoinTerms =
 export interface KnownMembers {
   entryOf(node: NodeId): MemberEntry | undefined;
   isDown(node: NodeId): boolean;
+  /** The nodes that ask to join. */
+  askers(): readonly MemberEntry[];
   /** Why the cluster cannot rebalance yet, even without the lost node. Null if it can. */
   rebalanceObstacle(document: LayoutDocument, lost: NodeId): string | null;
 }
@@ -32,7 +37,7 @@ export function joinTerms(
   const { document } = current;
   if (newcomer.replaces !== "") return replacement(current, newcomer, known);
   // A cluster that is still forming takes no orders, so no operator could admit the node.
-  if (!document.formed) return { act: "add" };
+  if (!document.formed) return addition(document, newcomer, known);
   const former = formerAt(document, newcomer, known);
   if (former !== undefined) {
     const old = idPrefix(former);
@@ -41,8 +46,17 @@ export function joinTerms(
         `gyre cluster replace ${old} ${idPrefix(newcomer.id)}`,
     );
   }
-  if (!newcomer.joinsOnOrder) return { act: "add" };
-  return wait(AWAITS_ORDER);
+  return newcomer.joinsOnOrder ? wait(AWAITS_ORDER) : addition(document, newcomer, known);
+}
+
+function addition(document: LayoutDocument, newcomer: MemberEntry, known: KnownMembers): JoinTerms {
+  if (newcomer.machine === undefined) return { act: "add" };
+  const reason = labelWait(document, newcomer, [...stayers(document, known), ...known.askers()]);
+  return reason === null ? { act: "add" } : wait(reason);
+}
+
+function stayers(document: LayoutDocument, known: KnownMembers): readonly MemberEntry[] {
+  return stayingMembers(document).flatMap(({ id }) => known.entryOf(id) ?? []);
 }
 
 /**
@@ -91,7 +105,10 @@ function replacement(
   const obstacle = known.rebalanceObstacle(document, old.id);
   if (obstacle !== null) return cannot(obstacle);
   const leaves = [{ id: old.id, successor: newcomer.id, isLost: true }];
-  const next = withTargetLayout(document, { members: [layoutMember(newcomer)], leaves }, hash);
+  // Shards are a copy short, so a replacement does not wait for labels. It takes the old member's place as it is.
+  const member = layoutMember(newcomer);
+  const members = [usesMachines(document) ? member : withoutLabel(member)];
+  const next = withTargetLayout(document, { members, leaves }, hash);
   if (next.status !== "next") return cannot("reason" in next ? next.reason : "nothing to change");
   const lost = lostShards(next.document).length;
   if (lost === 0) return { act: "replace", document: next.document };

@@ -25,10 +25,13 @@ import type {
   LayoutDocument,
   LayoutMember,
   NamespaceEntry,
+  OnMachine,
   PlacementPolicy,
+  Regrouping,
+  Relabelling,
 } from "../../core/layout/layout.ts";
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
-import { hasMachines } from "../../core/layout/machines.ts";
+import { usesMachines } from "../../core/layout/machines.ts";
 import { hasKinds, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.ts";
 import type { Crypto } from "../../env/crypto.ts";
@@ -45,6 +48,7 @@ import {
   readString,
 } from "../peers/wire/wire-read.ts";
 import {
+  appended,
   boolean,
   bytes,
   coded,
@@ -52,6 +56,7 @@ import {
   list,
   mapped,
   nodeId,
+  nullable,
   number,
   oneOf,
   optional,
@@ -86,13 +91,14 @@ const FORMAT_WITH_CHANGE = 2;
 const FORMAT_WITH_KINDS = 3;
 /** Format 3, in which namespace ids hold partition key rules. An older node would accept them and misplace rows. */
 const FORMAT_WITH_PARTITION_KEYS = 4;
-/** Format 4, in which some member has the label of a machine. */
+/** Format 4, in which some member has the label of a machine, or a change of labels is under way. */
 const FORMAT_WITH_MACHINES = 5;
 const ATOMIC = 1;
 const COUNTERS = 2;
 /** A legacy field that held the ring's state before rebalancing existed. */
 const STABLE = "stable";
 const FIELDS = 16;
+const TAIL_FIELDS = 3;
 /** More nodes than the largest cluster loses in its lifetime. */
 const REMOVED_MAX = 65_536;
 const NAME_CHARACTERS_MAX = 63;
@@ -152,15 +158,29 @@ export function encodeLayout(document: LayoutDocument): Uint8Array {
   const format = formatOf(document);
   const policies = Object.keys(document.policies).sort();
   const assignments = policies.map((name) => document.assignments[name] ?? []);
+  const { change, relabelling = null, regrouping = null } = document;
+  const tail = [...tailStruct(node).encode({ change, relabelling, regrouping })];
+  while (tail.at(-1) === null) tail.pop();
   return encode([
     ...layoutStruct(node).encode({ ...document, format, phase: STABLE, assignments }),
-    ...(document.change === null ? [] : [rebalance(node).write(document.change)]),
+    ...tail,
   ]);
+}
+
+/** The fields that a layout may lack. Those after the last one with a value are left out. */
+function tailStruct(node: WireField<NodeId>) {
+  const before = list(struct<OnMachine>({ id: node, machine: MEMBER.machine }, 2), MEMBERS_MAX);
+  const declaration = {
+    change: appended(nullable(rebalance(node)), null),
+    relabelling: appended(nullable(struct<Relabelling>({ since: int(1) }, 1)), null),
+    regrouping: appended(nullable(struct<Regrouping>({ before }, 1)), null),
+  };
+  return wireStruct(declaration, "layout.");
 }
 
 /** The oldest format that can hold the document, so that as many versions as possible can read it. */
 function formatOf(document: LayoutDocument): number {
-  if (hasMachines(document)) return FORMAT_WITH_MACHINES;
+  if (usesMachines(document)) return FORMAT_WITH_MACHINES;
   if (hasUsedPartitionKeys(document)) return FORMAT_WITH_PARTITION_KEYS;
   if (hasKinds(document)) return FORMAT_WITH_KINDS;
   return document.change === null ? FORMAT : FORMAT_WITH_CHANGE;
@@ -230,7 +250,7 @@ export function decodeLayout(bytes: Uint8Array): LayoutDocument {
   } catch (error) {
     throw new BadMessageError("Cannot read layout: not msgpack", { cause: error });
   }
-  const document = readDocument(asFields(decoded as WireValue, "layout", FIELDS + 1));
+  const document = readDocument(asFields(decoded as WireValue, "layout", FIELDS + TAIL_FIELDS));
   // Catches what the readers let through, such as an integer encoded as a float, or an unsorted list.
   if (!equalBytes(encodeLayout(document), bytes)) {
     throw badField("layout", "canonical bytes");
@@ -250,11 +270,15 @@ function readDocument(fields: WireFields): LayoutDocument {
   if (assignments.some(({ length }) => length !== document.partitions)) {
     throw badField("layout.assignment", `${document.partitions} lists of owners`);
   }
-  const hasChange = format >= FORMAT_WITH_KINDS ? fields.length > FIELDS : format !== FORMAT;
+  const { change, relabelling, regrouping } = tailStruct(node).decode(fields.slice(FIELDS));
+  if (format === FORMAT_WITH_CHANGE && change === null)
+    throw badField("layout.change", "a rebalance");
   return {
     ...document,
     assignments: Object.fromEntries(policies.map((name, at) => [name, assignments[at] ?? []])),
-    change: hasChange ? rebalance(node).read(fields, FIELDS, "layout.change") : null,
+    change,
+    ...(relabelling !== null && { relabelling }),
+    ...(regrouping !== null && { regrouping }),
   };
 }
 

@@ -1,6 +1,6 @@
 /** Features that change the layout's format, so that older nodes cannot read a layout that uses them. */
 import type { LayoutDocument } from "../../core/layout/layout.ts";
-import { hasMachines } from "../../core/layout/machines.ts";
+import { usesMachines } from "../../core/layout/machines.ts";
 import { hasKinds } from "../../core/layout/namespace-kind.ts";
 import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.ts";
 import {
@@ -37,7 +37,7 @@ export const MACHINES: LayoutFeature = {
   name: "machine labels",
   ability: "knowsMachines",
   meta: HAS_MACHINES_META,
-  isUsed: hasMachines,
+  isUsed: usesMachines,
 };
 
 /** Newest first. A version that supports one also supports those after it. */

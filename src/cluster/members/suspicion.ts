@@ -10,6 +10,7 @@ import {
   stallMs,
   suspicionTimeoutMs,
 } from "../../core/layout/failure-detector.ts";
+import { machineOf } from "../../core/layout/machines.ts";
 import { call } from "../peers/wire/control-message.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, PROBE_TIMEOUT_MS, SUSPICION_TICK_MS } from "./cluster-limits.ts";
@@ -134,14 +135,21 @@ export class Suspicion {
     }
   }
 
-  /** Picks three random helpers, preferring those that are not overdue themselves. */
+  /**
+   * Picks three random helpers, preferring those that are not overdue themselves. The siblings of this node and of the
+   * accused share their network and their fate, so they are asked only if there is no third machine.
+   */
   #helpers(accused: Member): Member[] {
-    const { env, members, detector } = this.#parts;
+    const { env, members, detector, own } = this.#parts;
+    const candidates = [...members.others()].filter(
+      (member) => member !== accused && member.state !== "down",
+    );
+    const involved = [machineOf(own()), machineOf(accused.entry)];
+    const independent = candidates.filter(({ entry }) => !involved.includes(machineOf(entry)));
     const nowMs = env.clock.monotonicMs();
     const lively: Member[] = [];
     const suspect: Member[] = [];
-    for (const member of members.others()) {
-      if (member === accused || member.state === "down") continue;
+    for (const member of independent.length > 0 ? independent : candidates) {
       const overdue = member.state !== "up" || detector.overdue(member.entry.id, nowMs, 0);
       (overdue ? suspect : lively).push(member);
     }

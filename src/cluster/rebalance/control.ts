@@ -7,7 +7,7 @@ import type { Stall } from "./stall-causes.ts";
 
 /** What an operator wants changed. Each list may be empty. */
 export interface RebalanceOrder {
-  /** Admit the waiting nodes, and apply the weights, zones and regions that the members now run with. */
+  /** Admit the waiting nodes, and apply the weights, machines, zones and regions that the members now run with. */
   readonly takeIn: boolean;
   /** Live nodes that hand off their data and then leave. */
   readonly leave: readonly NodeId[];
@@ -43,6 +43,10 @@ export const NO_ORDER: RebalanceOrder = {
 export interface PlannedMember extends NamedNode {
   readonly region: string;
   readonly zone: string;
+  /** Absent without a label. */
+  readonly machine?: string;
+  /** Present if the plan changes the label of a member: the old one, or null if it had none. */
+  readonly machineBefore?: string | null;
   readonly weight: number;
   /** Null if unchanged. */
   readonly change: "joins" | "leaves" | "lost" | "changes" | null;
@@ -82,6 +86,8 @@ export interface RebalancePlan {
   readonly waves: number;
   /** What an operator should know before applying it, such as too little free space on a node. */
   readonly warnings: readonly string[];
+  /** Why nodes cannot be downgraded afterwards. These are among the warnings too, which is all that older commands show. */
+  readonly endsDowngrades?: readonly string[];
 }
 
 /**

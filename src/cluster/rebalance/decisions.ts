@@ -11,12 +11,14 @@ import { type TargetLayout, withTargetLayout } from "../../core/rebalance/target
 import { inTurns } from "../../env/worker.ts";
 import { askVoters, unavailable } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
+import type { FeatureSupport } from "../layout/feature-support.ts";
 import { encodeLayout } from "../layout/layout-codec.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import type { Newcomers } from "../layout/newcomers.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import type { MessageContext } from "../peers/wire/peer-channel.ts";
 import type { OrderOutcome, OrderRefusal } from "./control.ts";
+import { labelObstacle } from "./first-labels.ts";
 import { prepareTarget } from "./forecast.ts";
 import type { LayoutNotice } from "./layout-notice.ts";
 import {
@@ -33,6 +35,7 @@ export interface RebalanceDecisionsParts
   > {
   readonly newcomers: Newcomers;
   readonly notice: LayoutNotice;
+  readonly support: FeatureSupport;
 }
 
 const SHARDS_NAMED_MAX = 100;
@@ -100,6 +103,8 @@ export class RebalanceDecisions {
     const joiners = (targetLayout.members ?? []).map(({ id }) => id);
     const obstacle = this.#parts.newcomers.featureObstacle(document, joiners);
     if (obstacle !== null) return invalid(obstacle);
+    const unreadable = await labelObstacle(this.#parts.support, document, targetLayout);
+    if (unreadable !== null) return unavailable(unreadable);
     const next = withTargetLayout(document, { ...targetLayout, resumes: true }, hash);
     const shards = next.status === "next" ? lostShards(next.document) : [];
     if (next.status !== "next" || shards.length === 0) return next;
@@ -120,6 +125,9 @@ export class RebalanceDecisions {
       namespaces: [],
       nextNamespaceId: 0,
       change,
+      // These phases end by themselves, and have no effect on placement.
+      relabelling: undefined,
+      regrouping: undefined,
     };
     const digest = this.#parts.env.crypto.sha256(encodeLayout(placement));
     return bytesToHex(digest.subarray(0, PLAN_ID_BYTES));

@@ -28,6 +28,7 @@ import type { MemberEntry } from "../members/member-entry.ts";
 import { LogLimiter } from "../peers/auth/log-limiter.ts";
 import { prepareTarget, roundShards } from "./forecast.ts";
 import type { RebalanceMonitor } from "./monitor.ts";
+import { syncForRegrouping } from "./regrouping.ts";
 import type { RebalanceReports } from "./report.ts";
 import type { RebalanceTracker } from "./tracker.ts";
 import { obstacle, type RebalanceWorker } from "./work.ts";
@@ -62,7 +63,9 @@ export class RebalanceDriver {
   async step(): Promise<number> {
     const { env, layouts, monitor, tracker } = this.#parts;
     const current = layouts.current();
-    if (current === undefined || current.document.change === null) return REBALANCE_TICK_MS;
+    if (current === undefined) return REBALANCE_TICK_MS;
+    const { change, regrouping } = current.document;
+    if (change === null && regrouping === undefined) return REBALANCE_TICK_MS;
     const position = this.#rank(current);
     if (position < 0) return REBALANCE_TICK_MS;
     await prepareTarget(env.clock, current.document);
@@ -82,8 +85,11 @@ export class RebalanceDriver {
       this.#dueUnder = version;
       return position * ORPHAN_MS;
     }
-    if (!(await this.#passOnSettings(current.document, due.document, reports)))
-      return REBALANCE_TICK_MS;
+    const areSettingsSafe =
+      due.act === "regrouped"
+        ? await syncForRegrouping(current.document, reports, (node) => this.#syncSettings(node))
+        : await this.#passOnSettings(current.document, due.document, reports);
+    if (!areSettingsSafe) return REBALANCE_TICK_MS;
     await this.#decide(current, due);
     return MEMBERSHIP_TICK_MS;
   }
@@ -120,7 +126,7 @@ export class RebalanceDriver {
     next: LayoutDocument,
     reports: RebalanceReports,
   ): Promise<boolean> {
-    const { env, self, takeSettings, tracker } = this.#parts;
+    const { self } = this.#parts;
     const staying = new Set(next.members.map(({ id }) => id));
     const going = present.members
       .map(({ id }) => id)
@@ -130,18 +136,22 @@ export class RebalanceDriver {
     const chosen = isSameSet(next.voters, present.voters)
       ? []
       : next.voters.filter((id) => id !== self && reports.get(id) != null);
-    const passOn = async (node: NodeId): Promise<boolean> => {
-      try {
-        await takeSettings(node);
-        return true;
-      } catch (error) {
-        tracker.stepFailed([obstacle("settings", node, String(error))]);
-        if (this.#logLimiter.allow(node))
-          env.logger.warn("settings-not-passed-on", { node, error: String(error) });
-        return false;
-      }
-    };
-    return (await Promise.all([...going, ...chosen].map(passOn))).every(Boolean);
+    const synced = await Promise.all([...going, ...chosen].map((node) => this.#syncSettings(node)));
+    return synced.every(Boolean);
+  }
+
+  async #syncSettings(node: NodeId): Promise<boolean> {
+    const { env, self, takeSettings, tracker } = this.#parts;
+    if (node === self) return true;
+    try {
+      await takeSettings(node);
+      return true;
+    } catch (error) {
+      tracker.stepFailed([obstacle("settings", node, String(error))]);
+      if (this.#logLimiter.allow(node))
+        env.logger.warn("settings-not-passed-on", { node, error: String(error) });
+      return false;
+    }
   }
 
   async #decide(

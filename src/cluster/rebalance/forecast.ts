@@ -10,6 +10,9 @@ import {
   type PlacementPolicy,
   replicationFactor,
 } from "../../core/layout/layout.ts";
+import { membersByMachine } from "../../core/layout/machines.ts";
+import { storageOf } from "../../core/layout/member-majority.ts";
+import { stayingMembers } from "../../core/layout/staying.ts";
 import { shardsWrittenOff } from "../../core/rebalance/lost-shards.ts";
 import { forecast, forecastInSteps, type RebalanceForecast } from "../../core/rebalance/plan.ts";
 import { changedPolicies } from "../../core/rebalance/target-layout.ts";
@@ -23,6 +26,7 @@ import {
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { PlannedMember, PlannedPolicy, RebalancePlan } from "./control.ts";
+import { bringsFirstLabels, ENDS_DOWNGRADES } from "./first-labels.ts";
 
 /** A full disk accepts no puts, and compaction needs free space too. */
 const DISK_PART_MAX = 0.8;
@@ -42,6 +46,8 @@ export interface PlanInput {
   readonly entryOf: (node: NodeId) => MemberEntry | undefined;
   /** Free space on the node's disk; 0 if unknown. */
   readonly freeBytesOf: (node: NodeId) => number;
+  /** Why the plan leaves out the labels that the nodes run with. Null if it does not. */
+  readonly labelsWait: string | null;
 }
 
 /** The average size of one copy of a shard, from the members' reported load. */
@@ -102,7 +108,7 @@ export function crowded(
 }
 
 export function planOf(input: PlanInput): RebalancePlan {
-  const { id, current, next, entryOf, freeBytesOf } = input;
+  const { id, current, next, entryOf, freeBytesOf, labelsWait } = input;
   const ahead = forecast(next);
   const size = shardBytes(ahead.before, entryOf);
   const moves = ahead.moves.map(({ from, to, shards }) => ({
@@ -113,21 +119,16 @@ export function planOf(input: PlanInput): RebalancePlan {
   }));
   const members = plannedMembers(input, ahead, size);
   const policies = plannedPolicies(current, next);
+  const endsDowngrades = bringsFirstLabels(current, next) ? [ENDS_DOWNGRADES] : [];
   const warnings = [
+    ...endsDowngrades,
+    ...(labelsWait === null ? [] : [`This plan leaves out the machine labels. ${labelsWait}`]),
     ...lossWarning(current, next),
     ...crowded(members, freeBytesOf),
     ...policies.flatMap(countWarning),
     ...(ahead.shards > 0 ? skewWarning(next) : []),
+    ...pairWarning(next),
   ];
-  const staying = members.filter(({ change }) => change !== "leaves" && change !== "lost");
-  const storage = next.members.filter(
-    ({ id: node, role }) => role === "storage" && staying.some((one) => one.id === node),
-  );
-  if (storage.length === 2) {
-    warnings.push(
-      "With two storage nodes a quorum needs both: the cluster is available less often than with one or three",
-    );
-  }
   return {
     id,
     layoutVersion: current.version,
@@ -138,7 +139,17 @@ export function planOf(input: PlanInput): RebalancePlan {
     bytes: copiedBytes(moves),
     waves: Math.ceil(ahead.shards / roundShards(ahead, input)),
     warnings,
+    ...(endsDowngrades.length > 0 && { endsDowngrades }),
   };
+}
+
+function pairWarning(next: LayoutDocument): readonly string[] {
+  const storage = storageOf(stayingMembers(next));
+  if (membersByMachine(storage).size !== 2) return [];
+  const pair = storage.length === 2 ? "storage nodes" : "machines";
+  return [
+    `With two ${pair} a quorum needs both: the cluster is available less often than with one or three`,
+  ];
 }
 
 /** The bytes that new owners receive. */
@@ -190,7 +201,8 @@ function plannedMembers(
   const present = new Map(current.members.map((member) => [member.id, member]));
   const leaving = new Map((next.change?.leaving ?? []).map((leaver) => [leaver.id, leaver]));
   return next.members.map((member): PlannedMember => {
-    const { id, region, zone, weight } = member;
+    const { id, region, zone, machine, weight } = member;
+    const was = present.get(id);
     const leaver = leaving.get(id);
     const shardsBefore = before.get(id) ?? 0;
     const shardsAfter = after.get(id) ?? 0;
@@ -203,8 +215,10 @@ function plannedMembers(
       peerUrl: entryOf(id)?.peerUrl ?? "",
       region,
       zone,
+      ...(machine !== undefined && { machine }),
+      ...(was !== undefined && was.machine !== machine && { machineBefore: was.machine ?? null }),
       weight,
-      change: leaver === undefined ? changeOf(present.get(id), member) : departureOf(leaver),
+      change: leaver === undefined ? changeOf(was, member) : departureOf(leaver),
       unitsBefore: shardsBefore,
       unitsAfter: shardsAfter,
       bytesBefore,
@@ -215,7 +229,11 @@ function plannedMembers(
 
 function changeOf(was: LayoutMember | undefined, is: LayoutMember): PlannedMember["change"] {
   if (was === undefined) return "joins";
-  const isSame = was.region === is.region && was.zone === is.zone && was.weight === is.weight;
+  const isSame =
+    was.region === is.region &&
+    was.zone === is.zone &&
+    was.machine === is.machine &&
+    was.weight === is.weight;
   return isSame ? null : "changes";
 }
 

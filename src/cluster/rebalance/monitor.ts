@@ -90,6 +90,7 @@ export class RebalanceMonitor {
         version: known?.version ?? 0,
         copied: known?.work.copied ?? 0,
         emptyUnder: known?.work.holdsNothing === true ? known.version : 0,
+        deliveredUnder: known?.work.deliveredUnder ?? 0,
         mayVote: known?.mayVote ?? false,
       };
     };

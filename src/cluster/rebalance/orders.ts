@@ -1,12 +1,15 @@
 /** Executes operators' rebalance requests, on any node. */
+
 import type { NodeId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { forcedLayout } from "../../core/rebalance/forced-layout.ts";
+import type { TargetLayout } from "../../core/rebalance/target-layout.ts";
 import type { NamedNode } from "../../core/text/node-names.ts";
 import { inTurns } from "../../env/worker.ts";
 import { unavailable } from "../layout/ask-voters.ts";
+import type { FeatureSupport } from "../layout/feature-support.ts";
 import type { JoinAdmission } from "../layout/join-admission.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import {
@@ -26,6 +29,7 @@ import type {
 } from "./control.ts";
 import { ALL_DONE, invalid, type RebalanceDecisions } from "./decisions.ts";
 import type { RebalanceDriver } from "./driver.ts";
+import { bringsFirstLabels, labelObstacle, withoutLabels } from "./first-labels.ts";
 import { crowded, planOf, prepareTarget } from "./forecast.ts";
 import type { RebalanceMonitor, RebalanceMonitorParts } from "./monitor.ts";
 import { targetLayoutOf } from "./order-target.ts";
@@ -35,6 +39,7 @@ import { viewRebalance } from "./view.ts";
 
 export interface RebalanceOrdersParts extends RebalanceMonitorParts {
   readonly admission: JoinAdmission;
+  readonly support: FeatureSupport;
   readonly decided: RebalanceDecisions;
   readonly monitor: RebalanceMonitor;
   readonly driver: RebalanceDriver;
@@ -42,6 +47,12 @@ export interface RebalanceOrdersParts extends RebalanceMonitorParts {
   /** As in ProposerParts. */
   readonly announce: (adopted: AdoptedLayout) => void;
   readonly roundShardsMax: number | undefined;
+}
+
+interface OrderedTarget {
+  readonly targetLayout: TargetLayout;
+  /** Why the labels that the nodes run with were left out. Null if none were. */
+  readonly labelsWait: string | null;
 }
 
 export class RebalanceOrders implements RebalanceControl {
@@ -82,9 +93,11 @@ export class RebalanceOrders implements RebalanceControl {
     const { roundShardsMax = REBALANCE_ROUND_SHARDS_MAX } = this.#parts;
     const current = layouts.current();
     if (current === undefined) return unavailable(NO_LAYOUT);
-    const targetLayout = await this.#targetLayoutOf(order, current.document);
-    if ("status" in targetLayout) return targetLayout;
+    const target = await this.#targetOf(order, current.document);
+    if ("status" in target) return target;
+    const { targetLayout, labelsWait } = target;
     const next = await decided.planned(current, targetLayout);
+    if (next.status === "unchanged" && labelsWait !== null) return unavailable(labelsWait);
     if (next.status === "unchanged") {
       const deadlineMs = env.clock.monotonicMs() + DECISION_TIMEOUT_MS;
       const refusal = { status: "unchanged", reason: ALL_DONE } as const;
@@ -102,6 +115,7 @@ export class RebalanceOrders implements RebalanceControl {
       copyRate: worker.copyRate(),
       entryOf: (node) => this.#entryOf(node),
       freeBytesOf,
+      labelsWait,
     });
     // Departures and policy changes can wait for free space. A lost node's shards cannot, so those only warn.
     const mayWait = order.leave.length > 0 || plan.policies.length > 0;
@@ -115,10 +129,13 @@ export class RebalanceOrders implements RebalanceControl {
     const startMs = env.clock.monotonicMs();
     const current = layouts.current();
     if (current === undefined) return unavailable(NO_LAYOUT);
-    const targetLayout = await this.#targetLayoutOf(order, current.document);
-    return "status" in targetLayout
-      ? targetLayout
-      : decided.propose({ act: "wish", targetLayout, planId }, startMs);
+    const target = await this.#targetOf(order, current.document);
+    if ("status" in target) return target;
+    const { targetLayout, labelsWait } = target;
+    const outcome = await decided.propose({ act: "wish", targetLayout, planId }, startMs);
+    return outcome.status === "unchanged" && labelsWait !== null
+      ? unavailable(labelsWait)
+      : outcome;
   }
 
   abort(): Promise<OrderOutcome> {
@@ -183,6 +200,23 @@ export class RebalanceOrders implements RebalanceControl {
     const silent = others.filter((_, i) => responses[i]?.status === "rejected").map(({ id }) => id);
     if (silent.length === 0) return { status: "ordered", layoutVersion: layouts.version };
     return unavailable(`These nodes did not respond and keep their rate: ${silent.join(", ")}`);
+  }
+
+  /**
+   * Labels wait while a member cannot read them, but the rest of the order does not: a node may have to be added in the
+   * middle of an upgrade. Only an order that applies the members' options sets the first ones.
+   */
+  async #targetOf(
+    order: RebalanceOrder,
+    document: LayoutDocument,
+  ): Promise<OrderedTarget | OrderRefusal> {
+    const wanted = await this.#targetLayoutOf(order, document);
+    if ("status" in wanted) return wanted;
+    if (!bringsFirstLabels(document, wanted)) return { targetLayout: wanted, labelsWait: null };
+    const labelsWait = order.takeIn
+      ? await labelObstacle(this.#parts.support, document, wanted)
+      : "The cluster has none yet: apply them with gyre cluster plan";
+    return { targetLayout: labelsWait === null ? wanted : withoutLabels(wanted), labelsWait };
   }
 
   async #targetLayoutOf(

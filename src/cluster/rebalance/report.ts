@@ -75,6 +75,7 @@ export function encodeReport(report: RebalanceReport): WireFields {
     work.rowsHeld,
     encodeObstacles(work.obstacles),
     observation === null ? null : encodeObservation(observation),
+    ...(work.deliveredUnder === 0 ? [] : [work.deliveredUnder]),
   ];
 }
 
@@ -106,6 +107,7 @@ export function decodeReport(fields: WireFields): RebalanceReport {
     work: {
       copied: count(3, "ring.copied"),
       holdsNothing: readBoolean(fields, 4, "ring.holdsNothing"),
+      deliveredUnder: fields[17] == null ? 0 : count(17, "ring.deliveredUnder"),
       shardsToCopy,
       shardsCopied,
       shareCopied: isOld

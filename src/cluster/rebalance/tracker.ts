@@ -84,13 +84,17 @@ export class RebalanceTracker {
   }
 
   /** Changes with the layout and the awaited members' progress. Retries transfer bytes, so those do not count. */
-  #markOf({ document, reports, step }: Poll): string {
+  #markOf({ document, reports, step, entryOf }: Poll): string {
     const awaited = (step.status === "waits" ? step.for : []).map((node) => {
       const work = reports.get(node)?.work;
       const isCopying = document.change?.round != null;
-      return isCopying
-        ? [node, work?.shareCopied, work?.keysCopied]
-        : [node, work?.rowsHeld ?? work?.orphanedRows];
+      if (isCopying) return [node, work?.shareCopied, work?.keysCopied];
+      // A member that stays also holds rows of its own, which clients add to.
+      const stays = document.change?.leaving.some(({ id }) => id === node) !== true;
+      if (stays && document.relabelling !== undefined) {
+        return [node, work?.orphanedRows, entryOf(node)?.hints.count];
+      }
+      return [node, work?.rowsHeld ?? work?.orphanedRows];
     });
     const text = JSON.stringify([document.generation, document.version, awaited]);
     return bytesToHex(this.#env.crypto.sha256(utf8Encode(text)).subarray(0, MARK_BYTES));

@@ -45,6 +45,8 @@ export interface RebalanceWork {
   readonly copied: number;
   /** No row, no hint, nothing restored: losing this disk would lose nothing. */
   readonly holdsNothing: boolean;
+  /** As in MemberFacts. */
+  readonly deliveredUnder: number;
   readonly shardsToCopy: number;
   readonly shardsCopied: number;
   /** From 0 to 1: this node's part of the round, including shards that it has partly copied. */
@@ -68,6 +70,7 @@ export const COMPARE_COST = 0.1;
 export const IDLE_WORK: RebalanceWork = {
   copied: 0,
   holdsNothing: false,
+  deliveredUnder: 0,
   shardsToCopy: 0,
   shardsCopied: 0,
   shareCopied: 0,

@@ -9,6 +9,7 @@ import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { inTurns } from "../../env/worker.ts";
 import { askVoters, unavailable } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
+import { FeatureSupport, type FeatureSupportParts } from "../layout/feature-support.ts";
 import {
   decodePolicy,
   encodeKind,
@@ -24,7 +25,6 @@ import { call, controlMessage } from "../peers/wire/control-message.ts";
 import type { MessageContext, WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import { asFields, badField, readInt, readString } from "../peers/wire/wire-read.ts";
 import { nullable, ordinal, text, wireStruct } from "../peers/wire/wire-struct.ts";
-import { FeatureSupport, type FeatureSupportParts } from "./feature-support.ts";
 
 type PolicyChoice = { readonly name: string } | PlacementPolicy;
 

@@ -22,6 +22,8 @@ export interface SettingsRequest {
   readonly rows: readonly SettingsRow[];
   readonly part: number;
   readonly parts: number;
+  /** The sender's layout version. Sent only with a change, and only if that layout uses machines. */
+  readonly layoutVersion?: number | undefined;
 }
 
 const settingsRows = list(coded(encodeRow, decodeRow), SETTINGS_ROWS_MAX);
@@ -49,6 +51,22 @@ function withLimitsField<T extends { readonly rows: readonly SettingsRow[] }>(
   };
 }
 
+/** Appends the layout version after the limits, which are then sent even if there are none. */
+function withVersionField(codec: WireCodec<SettingsRequest>): WireCodec<SettingsRequest> {
+  return {
+    encode: (request) => {
+      const fields = codec.encode(request);
+      if (request.layoutVersion === undefined) return fields;
+      const [rows = [], part = 0, parts = 0, limits = []] = fields;
+      return [rows, part, parts, limits, request.layoutVersion];
+    },
+    decode: (fields) => {
+      const layoutVersion = optional(int(1)).read(fields, 4, "layoutVersion");
+      return { ...codec.decode(fields), ...(layoutVersion !== undefined && { layoutVersion }) };
+    },
+  };
+}
+
 const rowsResponse = withLimitsField(
   wireStruct<Pick<SettingsRequest, "rows">>({ rows: settingsRows }),
   1,
@@ -60,13 +78,15 @@ export const SETTINGS = controlMessage({
   name: "settings",
   onDiskFull: "maybe-stored",
   isRepeatable: true,
-  request: withLimitsField(
-    wireStruct<SettingsRequest>({
-      rows: settingsRows,
-      part: int(0, 0xffff),
-      parts: int(0, 0xffff),
-    }),
-    3,
+  request: withVersionField(
+    withLimitsField(
+      wireStruct<Omit<SettingsRequest, "layoutVersion">>({
+        rows: settingsRows,
+        part: int(0, 0xffff),
+        parts: int(0, 0xffff),
+      }),
+      3,
+    ),
   ),
   response: {
     encode: (rows: readonly SettingsRow[]) => rowsResponse.encode({ rows }),

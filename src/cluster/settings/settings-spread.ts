@@ -1,7 +1,7 @@
 /** Sends one change of a namespace's settings to all members, and reports when it is in effect. */
 
-import type { NodeId } from "../../core/base/ids.ts";
-import { majorityOf } from "../../core/layout/consistency.ts";
+import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
+import { isSettingsQuorum } from "../../core/layout/member-majority.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import { DECIDED } from "../layout/layout-codec.ts";
 import { broadcast } from "../members/broadcast.ts";
@@ -18,6 +18,7 @@ type Delivery = "stored" | "outdated" | "deleted";
 type SpreadParts = Uses<"env" | "channel" | "self" | "layouts">;
 
 interface Change {
+  readonly namespace: NamespaceId;
   readonly names: readonly SettingName[];
   readonly deadlineMs: number;
   /** Sends the change to one member. Returns the settings that are later there. @throws PeerError */
@@ -27,26 +28,27 @@ interface Change {
 /**
  * - `stored`: a majority of the storage members has stored the change. So has every other reachable member, so a
  *   later put sees it on any of them.
- * - `outdated`: a majority responded, but some had a later value, or a layout without the namespace. This node has
- *   adopted that, and may retry.
+ * - `outdated`: a majority responded, but some had a later value, or a layout with more members or without the
+ *   namespace. This node has adopted that, and may retry.
  * - `unavailable`: no majority responded in time.
  */
 export async function spreadSettings(parts: SpreadParts, change: Change): Promise<Outcome> {
   const { env, layouts, self } = parts;
-  const members = layouts.current()?.document.members ?? [];
-  const storage = members.filter(({ role }) => role === "storage").map(({ id }) => id);
+  const asked = new Set(layouts.current()?.document.members.map(({ id }) => id));
   const outcomeOf = (deliveries: ReadonlyMap<NodeId, Delivery>): Outcome => {
     if ([...deliveries.values()].includes("deleted")) return "outdated";
-    const responses = storage.flatMap((id) =>
-      id === self ? "stored" : (deliveries.get(id) ?? []),
-    );
-    const needed = majorityOf(storage.length);
-    if (responses.filter((delivery) => delivery === "stored").length >= needed) return "stored";
-    return responses.length >= needed ? "outdated" : "unavailable";
+    // A member may have sent a newer layout, whose majorities count from then on.
+    const document = layouts.current()?.document;
+    if (document === undefined) return "unavailable";
+    const deliveryAt = (node: NodeId) => (node === self ? "stored" : deliveries.get(node));
+    if (isSettingsQuorum(document, (node) => deliveryAt(node) === "stored")) return "stored";
+    const hasNewMembers = document.members.some(({ id }) => !asked.has(id));
+    const hasResponses = isSettingsQuorum(document, (node) => deliveryAt(node) !== undefined);
+    return hasResponses || hasNewMembers ? "outdated" : "unavailable";
   };
   const sentLayout = new Set<NodeId>();
   const deliveries = await broadcast<Delivery>(env.clock, {
-    members: members.map(({ id }) => id).filter((id) => id !== self),
+    members: [...asked].filter((id) => id !== self),
     deliver: (node) => deliver(parts, node, change, sentLayout),
     isEnough: (soFar, isAwaiting) => {
       const outcome = outcomeOf(soFar);
@@ -64,20 +66,25 @@ async function deliver(
   change: Change,
   sentLayout: Set<NodeId>,
 ): Promise<Delivery | null> {
+  const { version } = parts.layouts;
   try {
     const later = await change.deliver(node);
     return change.names.some((name) => later.includes(name)) ? "outdated" : "stored";
   } catch (error) {
     parts.env.logger.debug("settings-not-delivered", { node, error: String(error) });
     const code = error instanceof PeerError ? error.code : "";
-    if (code === "stale_layout" && adopted(parts, error)) return "deleted";
+    if (code === "stale_layout" && adopted(parts, error)) {
+      const { layouts } = parts;
+      if (layouts.known()?.active.namespaceById(change.namespace) === undefined) return "deleted";
+      return layouts.version > version ? await deliver(parts, node, change, sentLayout) : null;
+    }
     if (code !== "behind" || sentLayout.has(node)) return null;
     sentLayout.add(node);
     return (await sendLayout(parts, node)) ? await deliver(parts, node, change, sentLayout) : null;
   }
 }
 
-/** Adopts the newer layout in a member's refusal. The namespace is deleted in it. */
+/** Adopts the newer layout in a member's refusal. */
 function adopted({ layouts, env }: SpreadParts, error: unknown): boolean {
   try {
     const { detail } = error as PeerError;

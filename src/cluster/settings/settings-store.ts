@@ -7,6 +7,7 @@ import { decode, encode } from "@msgpack/msgpack";
 import { equalBytes } from "../../core/base/bytes.ts";
 import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
+import { usesMachines } from "../../core/layout/machines.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import { refusal, staleLayout } from "../layout/acceptor.ts";
@@ -106,16 +107,40 @@ export class SettingsStore implements NamespaceSettingsStore {
       const row = stampSettings(known, change, names, Math.floor(env.clock.wallMs() * 1000));
       this.#store(row);
       const outcome = await spreadSettings(this.#parts, {
+        namespace,
         names,
         deadlineMs,
         deliver: async (node) => {
-          const [theirs] = await this.#send(node, { rows: [row], part: 0, parts: 0 });
+          const layoutVersion = this.#versionForChanges();
+          const [theirs] = await this.#send(node, {
+            rows: [row],
+            part: 0,
+            parts: 0,
+            layoutVersion,
+          });
           return theirs === undefined ? [] : laterSettings(theirs, row);
         },
       });
       if (outcome !== "outdated") return outcome;
     }
     return "unavailable";
+  }
+
+  /** Undefined without machines, where a majority means the same under every version. */
+  #versionForChanges(): number | undefined {
+    const document = this.#parts.layouts.known()?.document;
+    return document !== undefined && usesMachines(document) ? document.version : undefined;
+  }
+
+  /** A node with an older layout may count majorities by other machines (cluster/rebalance/regrouping.ts). */
+  #refuseIfOlder(layoutVersion: number | undefined): void {
+    const known = this.#parts.layouts.known();
+    if (known === undefined) return;
+    const isOlder =
+      layoutVersion === undefined
+        ? usesMachines(known.document)
+        : layoutVersion < known.document.version;
+    if (isOlder) throw staleLayout(known);
   }
 
   /**
@@ -139,9 +164,11 @@ export class SettingsStore implements NamespaceSettingsStore {
    * A change is sent with `parts` 0. Otherwise two nodes compare everything, in several messages: each holds the rows
    * with namespace id % `parts` == `part`, and the response adds the rows of that part that the sender lacks.
    * @throws PeerError `behind` if this node does not know the namespace yet; PeerError
-   * `stale_layout` for a change to a deleted namespace, which the sender must not count as stored.
+   * `stale_layout` for a change to a deleted namespace or under outdated machines, which the sender must not count as
+   * stored.
    */
-  respond({ rows, part, parts }: SettingsRequest): readonly SettingsRow[] {
+  respond({ rows, part, parts, layoutVersion }: SettingsRequest): readonly SettingsRow[] {
+    if (parts === 0) this.#refuseIfOlder(layoutVersion);
     for (const row of rows) {
       const isTaken = this.#take(row);
       const known = this.#parts.layouts.known();

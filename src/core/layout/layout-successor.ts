@@ -5,6 +5,7 @@ import { checkRebalanceStep } from "./change-checks.ts";
 import type { LayoutDocument, LayoutMember, NamespaceEntry } from "./layout.ts";
 import { checkOwnersLeft, validateLayout } from "./layout-checks.ts";
 import { isSameMember } from "./layout-rules.ts";
+import { checkMachinePhases } from "./machine-changes.ts";
 import { isSameKind } from "./namespace-kind.ts";
 import { isSamePolicy } from "./placement-policy.ts";
 
@@ -44,7 +45,10 @@ function checkChange(current: LayoutDocument, next: LayoutDocument): string | nu
 
 /** The cluster is rebalancing or has done so before. Policies may then change like members do, and rounds follow. */
 function checkRebalanced(current: LayoutDocument, next: LayoutDocument): string | null {
-  const fault = checkRebalanceStep(current, next) ?? checkMemberChange(current, next);
+  const fault =
+    checkRebalanceStep(current, next) ??
+    checkMemberChange(current, next) ??
+    checkMachinePhases(current, next);
   if (fault !== null || hasSameNamespaces(current, next)) return fault;
   const isAlone =
     hasSameMembers(current, next) &&

@@ -82,9 +82,21 @@ export interface Rebalance {
   readonly round: RebalanceRound | null;
 }
 
-/** The time between a change of machine labels and the point at which the cluster has caught up with it. */
+/** What tells a member's machine. */
+export type OnMachine = Pick<LayoutMember, "id" | "machine">;
+
+/** The joint phase in which namespace settings move from one kind of majority to another (member-majority.ts). */
+export interface Regrouping {
+  /** The members of the earlier majorities, with their labels at that time. Sorted by id. */
+  readonly before: readonly OnMachine[];
+}
+
+/**
+ * Members have come to share a machine, so an earlier write may have all its copies on one. It ends when the shards have
+ * moved, and the hints and orphaned rows from before are delivered.
+ */
 export interface Relabelling {
-  /** The version of the last document that changed labels. */
+  /** The version of the last document that changed which members share a machine. */
   readonly since: number;
 }
 
@@ -120,6 +132,7 @@ export interface LayoutDocument {
   /** Null if the cluster has never rebalanced. Nodes that predate rebalancing can read only such documents. */
   readonly change: Rebalance | null;
   readonly relabelling?: Relabelling | undefined;
+  readonly regrouping?: Regrouping | undefined;
 }
 
 /** The version under which shards last moved; 0 if none ever has. */

@@ -3,21 +3,38 @@
  * nodes in order to survive a failure counts machines. A member without a label is a machine of its own.
  */
 import type { MachineId, NodeId } from "../base/ids.ts";
-import type { LayoutDocument, LayoutMember } from "./layout.ts";
+import type { LayoutDocument, LayoutMember, OnMachine } from "./layout.ts";
 
 /** Equal for two members exactly if they are on one machine. Only for comparing: show people the label or the node. */
 export type MachineKey = NodeId | `machine ${MachineId}`;
-
-type OnMachine = Pick<LayoutMember, "id" | "machine">;
 
 /** A label is prefixed, because it could be spelt like a node id. */
 export function machineOf({ id, machine }: OnMachine): MachineKey {
   return machine === undefined ? id : `machine ${machine}`;
 }
 
-/** Whether any member has a label. Version 0.5.0 cannot read such a layout. */
+/** Whether any member has a label. */
 export function hasMachines({ members }: Pick<LayoutDocument, "members">): boolean {
   return members.some(({ machine }) => machine !== undefined);
+}
+
+/** Whether the layout has labels, or has yet to catch up with their removal. Version 0.5.0 cannot read such a layout. */
+export function usesMachines(document: LayoutDocument): boolean {
+  const { relabelling, regrouping } = document;
+  return hasMachines(document) || relabelling !== undefined || regrouping !== undefined;
+}
+
+export function withoutLabel({ machine: _, ...member }: LayoutMember): LayoutMember {
+  return member;
+}
+
+/** Whether the same members share machines in the same way, whatever the labels are. REQUIRES: both are sorted by id. */
+export function isSameGrouping(a: readonly OnMachine[], b: readonly OnMachine[]): boolean {
+  const text = (members: readonly OnMachine[]): string =>
+    [...membersByMachine(members).values()]
+      .map((siblings) => siblings.map(({ id }) => id).join())
+      .join(" ");
+  return text(a) === text(b);
 }
 
 /** The machines are in the order of their first members, and each machine's members keep their order. */

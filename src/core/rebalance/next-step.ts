@@ -3,10 +3,17 @@
  * is a pure function of the document and the members' reports. docs/internals/rebalance.md has the rules, and the
  * failure that each one prevents.
  */
+
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { atOnce, eachInSteps, type Steps } from "../base/steps.ts";
 import { blockOf, majorityOf } from "../layout/consistency.ts";
-import type { Assignment, LayoutDocument, RebalanceRound } from "../layout/layout.ts";
+import {
+  type Assignment,
+  type LayoutDocument,
+  movedOf,
+  type RebalanceRound,
+} from "../layout/layout.ts";
+import { mayEndRegrouping, storageOf } from "../layout/member-majority.ts";
 import { isSameSet, type Shard } from "../layout/shard-owners.ts";
 import { stayingMembers, UNCHANGED } from "../layout/staying.ts";
 import { chooseVoters } from "../layout/voters.ts";
@@ -17,6 +24,8 @@ import {
   endedRound,
   switchedRound,
   withoutLeaver,
+  withoutRegrouping,
+  withoutRelabelling,
   withVoters,
 } from "./round-steps.ts";
 import { targetAssignments } from "./target-assignments.ts";
@@ -36,11 +45,17 @@ export interface MemberFacts {
   readonly copied: number;
   /** The layout version under which it reported that it holds no data for any node; 0 if it has not. */
   readonly emptyUnder: number;
+  /**
+   * During a relabelling, the step (`Rebalance.moved`) since which it has delivered all its orphaned rows and earlier
+   * hints; 0 if it has not.
+   */
+  readonly deliveredUnder: number;
   /** It may make Paxos promises: it is neither recovering nor abstaining. */
   readonly mayVote: boolean;
 }
 
-export type RebalanceAct = "begin" | "switch" | "give-up" | "end" | "electors" | "remove";
+export type RebalanceAct =
+  "begin" | "switch" | "give-up" | "end" | "electors" | "remove" | "regrouped" | "relabelled";
 
 export type RebalanceStep =
   | { readonly status: "next"; readonly act: RebalanceAct; readonly document: LayoutDocument }
@@ -51,7 +66,7 @@ export type RebalanceStep =
 /**
  * `paused`: an operator has stopped the rebalance. `copying`: the nodes do not have their new shards yet. `switching`:
  * they have not adopted the newest layout. `away`: the next round needs them, and they are down. `handing-over`: they
- * are leaving and still hold data.
+ * are leaving and still hold data, or hold hints or orphaned rows from before a change of machine labels.
  */
 export type WaitReason = "paused" | "copying" | "switching" | "away" | "handing-over";
 
@@ -71,10 +86,21 @@ export function nextStep(input: StepInput): RebalanceStep {
 
 export function* nextStepInSteps(input: StepInput): Steps<RebalanceStep> {
   const { current } = input;
+  const regrouping = regroupingStep(input);
+  // Settings need two majorities until this step, so it comes first. But rounds do not wait for it.
+  if (regrouping !== null && (regrouping.status === "next" || current.change === null)) {
+    return regrouping;
+  }
   const round = current.change?.round ?? null;
   if (round?.phase === "copying") return whileCopying(input, round);
   if (round?.phase === "switched") return whileSwitched(input, round);
-  return (yield* newRound(input)) ?? newVoters(input) ?? removal(input) ?? { status: "settled" };
+  return (yield* newRound(input)) ?? newVoters(input) ?? regrouping ?? lastStep(input);
+}
+
+/** Neither waits for the other. REQUIRES: no joint phase is on, because it may need the settings of a leaver. */
+function lastStep(input: StepInput): RebalanceStep {
+  const steps = [removal(input), relabellingStep(input)].filter((step) => step !== null);
+  return steps.find(({ status }) => status === "next") ?? steps[0] ?? { status: "settled" };
 }
 
 interface Move {
@@ -278,4 +304,38 @@ function isInUse({ assignments, voters }: LayoutDocument, node: NodeId): boolean
   return Object.values(assignments).some((assignment) =>
     assignment.some((owners) => owners.includes(node)),
   );
+}
+
+/** Null unless the joint phase is on. The driver must sync the settings before it takes the step. */
+function regroupingStep(input: StepInput): RebalanceStep | null {
+  const { current, parentHash, factsOf } = input;
+  if (current.regrouping === undefined) return null;
+  const hasAdopted = (node: NodeId): boolean => factsOf(node).version >= current.version;
+  if (mayEndRegrouping(current, hasAdopted)) {
+    return { status: "next", act: "regrouped", document: withoutRegrouping(current, parentHash) };
+  }
+  const late = awaitedMembers(input).filter((node) => !hasAdopted(node));
+  return { status: "waits", why: "switching", for: late };
+}
+
+/**
+ * Null unless a relabelling is on. It waits for every storage member, because any may hold the second copy of an
+ * earlier write. REQUIRES: no round is running, and all shards have their target owners.
+ */
+function relabellingStep(input: StepInput): RebalanceStep | null {
+  const { current, parentHash, factsOf } = input;
+  if (current.relabelling === undefined) return null;
+  const holders = awaitedMembers(input).filter(
+    (node) => factsOf(node).deliveredUnder !== movedOf(current),
+  );
+  if (holders.length > 0) return { status: "waits", why: "handing-over", for: holders };
+  return { status: "next", act: "relabelled", document: withoutRelabelling(current, parentHash) };
+}
+
+/** A lost member is awaited only if it has returned after all. */
+function awaitedMembers({ current, factsOf }: StepInput): readonly NodeId[] {
+  const lost = new Set(current.change?.leaving.filter(({ isLost }) => isLost).map(({ id }) => id));
+  return storageOf(current.members)
+    .map(({ id }) => id)
+    .filter((node) => !lost.has(node) || factsOf(node).isUp);
 }

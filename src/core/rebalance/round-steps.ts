@@ -1,6 +1,8 @@
 /** The steps of a rebalance round. Each builds the next layout document; next-step.ts decides when to take it. */
+
 import type { NodeId } from "../base/ids.ts";
 import type { LayoutDocument, Rebalance, RebalanceRound } from "../layout/layout.ts";
+import { withMachinePhases } from "../layout/machine-changes.ts";
 import { UNCHANGED } from "../layout/staying.ts";
 import { assignmentsAfterRound } from "./target-assignments.ts";
 
@@ -9,7 +11,8 @@ function nextDocument(
   parentHash: string,
   parts: Partial<Omit<LayoutDocument, "version" | "parent">>,
 ): LayoutDocument {
-  return { ...current, ...parts, version: current.version + 1, parent: parentHash };
+  const next = { ...current, ...parts, version: current.version + 1, parent: parentHash };
+  return withMachinePhases(current, next);
 }
 
 /** Records a step of a round. Requests made under older versions are refused from then on. */
@@ -85,4 +88,14 @@ export function withoutLeaver(
     removed: [...current.removed, leaver].sort(),
     change: { ...before, leaving: before.leaving.filter(({ id }) => id !== leaver) },
   });
+}
+
+export function withoutRegrouping(current: LayoutDocument, parentHash: string): LayoutDocument {
+  const { regrouping: _, ...rest } = current;
+  return nextDocument(rest, parentHash, {});
+}
+
+export function withoutRelabelling(current: LayoutDocument, parentHash: string): LayoutDocument {
+  const { relabelling: _, ...rest } = current;
+  return nextDocument(rest, parentHash, {});
 }

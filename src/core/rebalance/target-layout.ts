@@ -2,6 +2,7 @@
  * Changes the target layout: members, leavers and replication factors. This moves no data by itself. Rebalance rounds
  * do that afterwards (next-step.ts).
  */
+
 import type { NodeId } from "../base/ids.ts";
 import { MEMBERS_MAX } from "../base/limits.ts";
 import { own } from "../base/own.ts";
@@ -15,6 +16,7 @@ import type {
 import { replicationFactor } from "../layout/layout.ts";
 import { checkWeight } from "../layout/layout-checks.ts";
 import { checkRegionsExist, type MembersChange } from "../layout/layout-rules.ts";
+import { withMachinePhases } from "../layout/machine-changes.ts";
 import { checkMachineZones } from "../layout/machine-checks.ts";
 import { hasMachines } from "../layout/machines.ts";
 import { canonicalPolicyText, checkPolicy, isSamePolicy } from "../layout/placement-policy.ts";
@@ -93,7 +95,8 @@ export function withTargetLayout(
   };
   if (isSameTargetLayout(current, document)) return { status: "unchanged" };
   const reason = checkTargetLayout(current, document, targetLayout.acceptsFewerCopies === true);
-  return reason === null ? { status: "next", document } : { status: "invalid", reason };
+  if (reason !== null) return { status: "invalid", reason };
+  return { status: "next", document: withMachinePhases(current, document) };
 }
 
 function checkNotRemoved({ removed }: LayoutDocument, id: NodeId): string | null {

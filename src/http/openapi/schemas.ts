@@ -253,9 +253,44 @@ function explanation({ text, int, flag } = primitives()) {
   });
 }
 
-function rebalanceSchemas({ text, int, number, flag } = primitives()) {
+function planSchema({ text, int, number } = primitives()) {
   const texts = z.array(text);
   const placement = admin.placement();
+  return z.object({
+    id: text,
+    layoutVersion: int,
+    policies: list({ name: text, before: placement, after: placement, namespaces: texts }),
+    members: list({
+      id: text,
+      url: text,
+      peerUrl: text,
+      region: text,
+      zone: text,
+      machine: text.optional(),
+      machineBefore: text
+        .nullable()
+        .optional()
+        .describe("Only if the plan changes a member's label: the old one, or null."),
+      weight: number,
+      change: z.enum(["joins", "leaves", "lost", "changes"]).nullable(),
+      unitsBefore: int,
+      unitsAfter: int,
+      bytesBefore: int,
+      bytesAfter: int,
+    }),
+    moves: list({ from: text.nullable(), to: text.nullable(), units: int, bytes: int }),
+    units: int.describe("Number of shards that move."),
+    bytes: int,
+    waves: int.describe("Number of rebalance rounds."),
+    warnings: texts,
+    endsDowngrades: texts
+      .optional()
+      .describe("Why nodes cannot be downgraded afterwards. Also among the warnings."),
+  });
+}
+
+function rebalanceSchemas({ text, int, number, flag } = primitives()) {
+  const texts = z.array(text);
   const why = z.enum(["paused", "copying", "switching", "away", "handing-over"]);
   return {
     Lost: admin.forceBody(),
@@ -263,29 +298,7 @@ function rebalanceSchemas({ text, int, number, flag } = primitives()) {
     PlanId: admin.applyBody(),
     CopyRate: admin.copyRateBody(),
     Ordered: z.object({ layoutVersion: int }),
-    Plan: z.object({
-      id: text,
-      layoutVersion: int,
-      policies: list({ name: text, before: placement, after: placement, namespaces: texts }),
-      members: list({
-        id: text,
-        url: text,
-        peerUrl: text,
-        region: text,
-        zone: text,
-        weight: number,
-        change: z.enum(["joins", "leaves", "lost", "changes"]).nullable(),
-        unitsBefore: int,
-        unitsAfter: int,
-        bytesBefore: int,
-        bytesAfter: int,
-      }),
-      moves: list({ from: text.nullable(), to: text.nullable(), units: int, bytes: int }),
-      units: int.describe("Number of shards that move."),
-      bytes: int,
-      waves: int.describe("Number of rebalance rounds."),
-      warnings: texts,
-    }),
+    Plan: planSchema(),
     Change: z.object({
       layoutVersion: int,
       state: z.enum(["settled", "copying", "switched", "waiting", "paused"]),

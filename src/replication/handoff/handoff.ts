@@ -18,6 +18,7 @@ import { DiskFullError, type PositionCursor, type SideTableUsage } from "../../e
 import type { Worker } from "../../env/worker.ts";
 import type { SideRecord, SideRowFound } from "../../storage/contract/record-store.ts";
 import type { Needs, RecordMerge, RowJudge } from "../replica/context.ts";
+import { EarlierHints } from "../replica/earlier-hints.ts";
 import { decodeHintNote } from "../replica/hint-note.ts";
 import { hintTarget, isCorruptName } from "../replica/hint-rows.ts";
 import { type Delivery, deliverHint } from "./handoff-row.ts";
@@ -52,6 +53,8 @@ interface SideTable {
   pauseShare: number;
   /** This pass made progress or hit a failure, so the next one should start soon. */
   hasMoved: boolean;
+  /** The rebalance step under which this pass began. Null once it has left the custody of a hint open. */
+  deliveredUnder: number | null;
   /** The sequences of hints whose custody has ended, by key. They wait only for their target. */
   readonly ended: Map<string, number>;
   /** Sequences of rows that the previous pass could not read. */
@@ -63,8 +66,12 @@ interface Verdict {
   readonly delivery: Delivery;
 }
 
-export function handoffWorker(r: Deps, isStopping: () => boolean = () => false): Worker {
-  const handoff = new Handoff(r, isStopping);
+export function handoffWorker(
+  r: Deps,
+  isStopping: () => boolean = () => false,
+  earlierHints = new EarlierHints(r.store),
+): Worker {
+  const handoff = new Handoff(r, isStopping, earlierHints);
   return {
     name: "handoff",
     step: () => handoff.step(),
@@ -79,6 +86,7 @@ export function handoffWorker(r: Deps, isStopping: () => boolean = () => false):
 class Handoff {
   readonly #r: Deps;
   readonly #isStopping: () => boolean;
+  readonly #earlierHints: EarlierHints;
   readonly #sideTables = new Map<string, SideTable>();
   /** Damaged side table names that have already been logged. */
   readonly #damaged = new Set<string>();
@@ -89,7 +97,8 @@ class Handoff {
   /** All side tables were empty at the last poll. */
   isResting = false;
 
-  constructor(r: Deps, isStopping: () => boolean) {
+  constructor(r: Deps, isStopping: () => boolean, earlierHints: EarlierHints) {
+    this.#earlierHints = earlierHints;
     this.#r = r;
     this.#isStopping = isStopping;
   }
@@ -111,16 +120,27 @@ class Handoff {
     if (sideTable.cursor === null) {
       sideTable.passBeganMs = beganMs;
       sideTable.hasMoved = false;
+      sideTable.deliveredUnder = layout.moved;
     }
     const { rows, next } = await this.#scan(name, sideTable.cursor, rowsAtOnce(usage));
     const hints = rows.filter((row) => row.state === "record");
     if (!(await this.#areDurable(hints))) return RETRY_MS;
     sideTable.cursor = next;
+    // If this step fails, the pass has skipped its hints.
+    const { deliveredUnder } = sideTable;
+    sideTable.deliveredUnder = null;
     if (this.#r.store.mayCommit) this.#dropUnreadable(name, sideTable, rows);
     const verdicts = await this.#r.scheduler.timed("handoff", () =>
       this.#deliver(layout, sideTable, hints),
     );
     if (this.#isStopping()) return IDLE_MS;
+    if (
+      deliveredUnder === layout.moved &&
+      verdicts.every(({ delivery }) => delivery.custodyEnded)
+    ) {
+      sideTable.deliveredUnder = deliveredUnder;
+      if (next === null) this.#earlierHints.noteDelivered(name, deliveredUnder);
+    }
     const drop = (): void => this.#drop(layout, name, sideTable, verdicts);
     await this.#r.store.whenMayCommit(() => this.#r.scheduler.timed("handoff", drop));
     this.#schedule(sideTable, verdicts, this.#r.env.clock.monotonicMs());
@@ -217,6 +237,7 @@ class Handoff {
         wasServed: false,
         pauseShare: 1,
         hasMoved: false,
+        deliveredUnder: null,
         ended: new Map(),
         unreadable: new Set(),
       };

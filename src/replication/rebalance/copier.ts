@@ -32,7 +32,10 @@ const FULL_PAUSE_MS = 10_000;
 /** The shortest interval over which throughput is measured. */
 const RATE_MS = 1_000;
 
-export type CopierView = Omit<RebalanceWork, "holdsNothing" | "orphanedRows" | "rowsHeld">;
+export type CopierView = Omit<
+  RebalanceWork,
+  "deliveredUnder" | "holdsNothing" | "orphanedRows" | "rowsHeld"
+>;
 
 interface ShardToCopy extends Shard {
   /** Current owners whose rows have all been copied in this round. */

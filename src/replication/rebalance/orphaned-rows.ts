@@ -65,6 +65,8 @@ export class OrphanedRows implements Worker {
   #shards: readonly Shard[] = [];
   /** The layout of the last check. */
   #checkedUnder: ActiveLayout | null = null;
+  /** That check saw all shards, because the Merkle trees were built. */
+  #wasCheckExact = false;
   /** The number of orphaned rows. */
   #rows = 0;
   /** Rows that the current pass had to keep. */
@@ -90,10 +92,16 @@ export class OrphanedRows implements Worker {
   get rows(): number {
     const layout = this.#parts.r.membership.layout();
     // The caller may be checking for the end of a rebalance before the worker has seen the final layout.
-    if (layout !== undefined && layout.moved > 0 && layout !== this.#checkedUnder) {
+    const haveTreesGrown = !this.#wasCheckExact && this.#parts.trees.state === "built";
+    if (
+      layout !== undefined &&
+      layout.moved > 0 &&
+      (layout !== this.#checkedUnder || haveTreesGrown)
+    ) {
       const shards = layout.partitions * Object.keys(layout.document.policies).length;
       if (shards <= REPORT_SHARDS_MAX) atOnce(this.#check(layout));
-      else if (layout.moved !== this.#checkedUnder?.moved) return Math.max(1, this.#rows);
+      else if (haveTreesGrown || layout.moved !== this.#checkedUnder?.moved)
+        return Math.max(1, this.#rows);
     }
     return this.#shards.length === 0 ? 0 : Math.max(1, this.#rows);
   }
@@ -142,8 +150,10 @@ export class OrphanedRows implements Worker {
   }
 
   *#check(layout: ActiveLayout): Steps {
-    const shards = yield* orphanedShards(this.#parts, layout);
     const { trees } = this.#parts;
+    const wereBuilt = trees.state === "built";
+    const shards = yield* orphanedShards(this.#parts, layout);
+    this.#wasCheckExact = wereBuilt;
     this.#rows = 0;
     for (const { policy, partition } of shards) this.#rows += trees.rowsIn(policy, partition) ?? 0;
     if (layout.moved !== this.#checkedUnder?.moved) this.#failures.clear();

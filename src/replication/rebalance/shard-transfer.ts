@@ -1,4 +1,5 @@
 /** This node's part in a rebalance: it copies the shards that it gains and hands over those that it loses. */
+
 import { type MessageHandlers, PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import {
   type Obstacle,
@@ -17,6 +18,7 @@ import { QUARANTINE_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import { checkedLayout, type Guard } from "../messages/declaration.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
+import { EarlierHints } from "../replica/earlier-hints.ts";
 import { hintUsage } from "../replica/hint-rows.ts";
 import { Throttle } from "../replica/throttle.ts";
 import { HELD_ROWS, handleHeldRows, MANY_HELD_ROWS } from "../transfer/held-rows.ts";
@@ -44,6 +46,8 @@ export interface ShardTransfer {
   readonly workers: readonly Worker[];
   /** False only if this node certainly has no orphaned rows. */
   readonly mayHaveOrphans: () => boolean;
+  /** Hinted handoff reports its passes here. */
+  readonly earlierHints: EarlierHints;
   handlers(guard: Guard): MessageHandlers;
 }
 
@@ -62,15 +66,21 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
   };
   const copier = new Copier(parts, syncHorizons);
   const orphanedRows = new OrphanedRows(parts);
+  const earlierHints = new EarlierHints(r.store);
+  const mayHaveOrphans = (): boolean => trees.state !== "built" || orphanedRows.rows > 0;
   const work = (): RebalanceWork => {
     const copying = copier.view();
-    const isInRound = r.membership.layout()?.document.change?.round != null;
-    const failures = isInRound
-      ? copying.obstacles
-      : [...orphanedRows.obstacles, ...sideTableObstacles(r)];
+    const layout = r.membership.layout();
+    const isInRound = layout?.document.change?.round != null;
+    const isRelabelling = layout?.document.relabelling !== undefined && !isInRound;
+    const hasEarlierHints = isRelabelling && !earlierHints.areDelivered(layout.moved);
+    const isDelivered = isRelabelling && !hasEarlierHints && showsAllRows(r) && !mayHaveOrphans();
+    const held = hasEarlierHints ? [obstacle("hints")] : sideTableObstacles(r);
+    const failures = isInRound ? copying.obstacles : [...orphanedRows.obstacles, ...held];
     return {
       ...copying,
       holdsNothing: holdsNothing(r),
+      deliveredUnder: isDelivered ? layout.moved : 0,
       orphanedRows: orphanedRows.rows,
       rowsHeld: rowsHeld(r),
       obstacles: obstaclesOf(parts, failures),
@@ -88,7 +98,8 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
   return {
     worker: { work, copyRate: () => rate, setCopyRate },
     workers: [copier, orphanedRows],
-    mayHaveOrphans: () => trees.state !== "built" || orphanedRows.rows > 0,
+    mayHaveOrphans,
+    earlierHints,
     handlers: (guard) => [
       guard.serve(SHARD_ROWS, limited(parts, shardPages)),
       guard.serve(ROW_RUN, limited(parts, runSource())),
@@ -101,6 +112,11 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
 /** True if there are no rows, hints or restored rows, including quarantined ones. */
 function holdsNothing({ store }: Needs<"store">): boolean {
   return store.usage().rows === 0 && store.sideTableUsage().size === 0 && !store.isRestoring;
+}
+
+/** The rows of a restored or copied database may yet turn into hints. */
+function showsAllRows({ may, store }: Needs<"may" | "store">): boolean {
+  return may.showRows && !store.isRestoring;
 }
 
 function rowsHeld({ store }: Needs<"store">): number {

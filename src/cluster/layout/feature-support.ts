@@ -1,9 +1,9 @@
 /** The first use of a feature needs every member to support it: older nodes cannot read its layout, or ignore it. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
-import type { Uses } from "../layout/consensus-parts.ts";
 import type { Abilities } from "../members/member-entry.ts";
 import { PeerError } from "../peers/wire/peer-channel.ts";
+import type { Uses } from "./consensus-parts.ts";
 
 /** Keeps the advice within the length of a proposal's reason. */
 const MEMBERS_NAMED_MAX = 8;

@@ -1,0 +1,55 @@
+/**
+ * What becomes of a newcomer's machine label when the cluster admits it without an operator. The first label ends
+ * downgrades, so in a formed cluster only a plan sets it.
+ */
+import type { NodeId } from "../../core/base/ids.ts";
+import type { LayoutDocument } from "../../core/layout/layout.ts";
+import { usesMachines } from "../../core/layout/machines.ts";
+import { idPrefix } from "../../core/text/node-names.ts";
+import type { MemberEntry } from "../members/member-entry.ts";
+
+/** A cluster that is still forming takes no plans, and takes labels if all its nodes can read them. */
+export function takesLabels(
+  document: LayoutDocument,
+  joiners: readonly MemberEntry[],
+  entryOf: (node: NodeId) => MemberEntry | undefined,
+): boolean {
+  if (usesMachines(document)) return true;
+  const entries = [...document.members.map(({ id }) => entryOf(id)), ...joiners];
+  return !document.formed && entries.every((entry) => entry?.knowsMachines === true);
+}
+
+/**
+ * Why the newcomer must wait for an operator, or null. One that is alone on its machine loses nothing by joining
+ * without its label. One with a sibling would get copies of the sibling's keys, unless the layout has both labels.
+ *
+ * @param others the members that stay, and the other nodes that ask to join.
+ */
+export function labelWait(
+  document: LayoutDocument,
+  newcomer: MemberEntry,
+  others: readonly MemberEntry[],
+): string | null {
+  const { id, machine, region, zone, role } = newcomer;
+  if (machine === undefined) return null;
+  const elsewhere = document.members.find(
+    (member) => member.machine === machine && (member.region !== region || member.zone !== zone),
+  );
+  if (elsewhere !== undefined) {
+    return `Its machine ${machine} is in zone ${elsewhere.zone} of region ${elsewhere.region}, and a machine lies in one zone. Correct its --machine, --zone or --region`;
+  }
+  if (!document.formed || role !== "storage") return null;
+  const isLabelled = (node: NodeId): boolean => {
+    const member = document.members.find((one) => one.id === node);
+    return member === undefined ? usesMachines(document) : member.machine === machine;
+  };
+  const sibling = others.find(
+    (one) =>
+      one.id !== id && one.role === "storage" && one.machine === machine && !isLabelled(one.id),
+  );
+  if (sibling === undefined) return null;
+  return (
+    `It shares the machine ${machine} with node ${idPrefix(sibling.id)}, and that label is not in effect yet. ` +
+    "Once all nodes support machine labels, apply them with gyre cluster plan"
+  );
+}
