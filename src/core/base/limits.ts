@@ -198,7 +198,7 @@ export const COPY_CHECK_INTERVAL_MS = 1_000;
 export const COPY_CHECK_WAIT_MS = 3_000;
 /** With `--wait-for-co-owners`, a node that waits longer than that logs whom it waits for this often. */
 export const CO_OWNER_WAIT_LOG_MS = 60_000;
-/** Peers asked in each such check. */
+/** Peers on other machines that are asked in each such check. */
 export const COPY_CHECK_PEERS = 2;
 /** Remote actors whose newest sequences are kept in memory. More: the least recently seen is evicted. */
 export const ACTORS_SEEN_MAX = 4_096;

@@ -193,10 +193,25 @@ export class CopyCheck implements Worker {
     return env.failStop("this database was rolled back, or is a copy of one that went on");
   }
 
-  /** The next few members, in rotation. */
+  /**
+   * The next few members, in rotation. Those on this machine may be rolled back with it, so they take no turn from the
+   * others. One of them is asked in addition, as it can tell if only this node's directory was rolled back.
+   */
   #some(members: readonly NodeId[]): NodeId[] {
-    const first = this.#rotation++ * COPY_CHECK_PEERS;
-    const count = Math.min(COPY_CHECK_PEERS, members.length);
-    return Array.from({ length: count }, (_, i) => members[(first + i) % members.length] as NodeId);
+    const { membership, self } = this.#r;
+    const layout = membership.layout();
+    const isHere = (node: NodeId): boolean => layout?.machineOf(node) === layout?.machineOf(self);
+    const elsewhere = members.filter((node) => !isHere(node));
+    const turn = this.#rotation++;
+    return [
+      ...inTurn(elsewhere, COPY_CHECK_PEERS, turn),
+      ...inTurn(members.filter(isHere), 1, turn),
+    ];
   }
+}
+
+/** Up to `count` nodes, beginning where the previous turn has ended. */
+function inTurn(nodes: readonly NodeId[], count: number, turn: number): NodeId[] {
+  const length = Math.min(count, nodes.length);
+  return Array.from({ length }, (_, i) => nodes[(turn * count + i) % nodes.length] as NodeId);
 }

@@ -279,11 +279,16 @@ export class RebuildState {
 
   /**
    * An outdated database may own nothing under its own layout, and shards under the cluster's. A scan needs the same
-   * layout on both sides, so one is enough to tell.
+   * layout on both sides, so one is enough to tell. It must be of another machine if there is one, because the members
+   * of this machine may have been rolled back to the same layout.
    */
   #mayLackLayouts(layout: ActiveLayout): boolean {
     if (!this.outdated.isSet || layout.member(this.#self)?.role !== "storage") return false;
-    return this.#heard.size === 0 && this.unheard(layout).length > 0;
+    const unheard = this.unheard(layout);
+    const machine = layout.machineOf(this.#self);
+    const isElsewhere = (node: NodeId): boolean => layout.machineOf(node) !== machine;
+    if (unheard.some(isElsewhere)) return ![...this.#heard.keys()].some(isElsewhere);
+    return this.#heard.size === 0 && unheard.length > 0;
   }
 
   /** Earlier scans stay valid under a new layout unless shards have moved. A new namespace has lost nothing. */

@@ -27,8 +27,12 @@ import { done, HintCluster } from "../../support/hint-cluster.ts";
 import { byName, type HandlersByName, MESSAGES } from "../../support/peer-messages.ts";
 import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
 
-function cluster(): ReplicationCluster {
-  const c = new ReplicationCluster(["eu", "eu", "eu"]);
+function cluster(machines: readonly string[] = ["a", "b", "c"]): ReplicationCluster {
+  const c = new ReplicationCluster(
+    machines.map(() => "eu"),
+    3,
+    { machines },
+  );
   for (const { handlers, store } of c.nodes) {
     Object.assign(handlers, byName(new ActorsSeen(store, c.clock).handlers()));
   }
@@ -94,6 +98,19 @@ async function run(c: ReplicationCluster, node: FakeNode): Promise<void> {
   await process.step(c);
   expect(process.check.isPending).toBe(false);
 }
+
+test("each check of a running node reaches two members on other machines, and one on its own", async () => {
+  const c = cluster(["a", "a", "a", "a", "b", "c"]);
+  const node = c.node(0);
+  const process = started(node);
+  await process.step(c);
+  await process.step(c);
+  for (const sibling of [1, 2, 3]) {
+    node.sent.length = 0;
+    await process.step(c);
+    expect(node.sent.map(({ to }) => to)).toEqual([4, 5, sibling].map((at) => c.node(at).id));
+  }
+});
 
 describe("a database that is no copy", () => {
   test("is left alone through puts and starts", async () => {

@@ -64,6 +64,20 @@ test("an outdated database that owns nothing keeps its mark until a peer confirm
   expect(replication.rebuild.outdated.isSet).toBe(false);
 });
 
+test("a member of the same machine, which may be as outdated, does not confirm the layout", async () => {
+  const options = { rebuilding: [0], machines: ["a", "a", "b"] };
+  const cluster = new ReplicationCluster(["eu", "eu", "eu"], 1, options);
+  new RebalancingRing(cluster).give([2]);
+  const { replication } = cluster.node(0);
+  replication.rebuild.outdated.set(OTHER);
+  cluster.drop = (_from, to) => (to === cluster.node(2).id ? "refuse" : "deliver");
+  await cluster.settle(recoveryWorker(replication).step());
+  expect(replication.rebuild.outdated.isSet).toBe(true);
+  cluster.drop = () => "deliver";
+  await cluster.settle(recoveryWorker(replication).step());
+  expect(replication.rebuild.outdated.isSet).toBe(false);
+});
+
 test("the older of two directories stays the older when it meets the other again", () => {
   const { store, id } = new ReplicationCluster(["eu"], 1).node(0);
   new OutdatedMark(store.meta, id).set(OTHER);
