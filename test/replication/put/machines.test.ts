@@ -183,6 +183,15 @@ describe("the fallback of an owner", () => {
     expect(texts(await world.getAt(a.owner, "k", THREE_ACKS))).toEqual(["v"]);
   });
 
+  test("is the coordinator on its machine if no owner is left, so that each machine counts", async () => {
+    const { world, a, b, c } = cluster(3);
+    world.leave(a.owner, b.owner, c.owner);
+    const put = done(await world.putAt(c.others[0], "k", "v", THREE_ACKS));
+    expect(put.acks).toEqual({ primary: 0, fallback: 3, of: 3 });
+    for (const { owner, others } of [a, b, c])
+      expect(world.hint(others[0], "k", owner)).toBeDefined();
+  });
+
   test("is also the first of its machine if a later one coordinates, so that gets find the write", async () => {
     const { world, a, b, c } = cluster(3, 12);
     world.leave(a.owner, b.owner, ...c.all);
