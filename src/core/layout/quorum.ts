@@ -6,8 +6,8 @@ import type { MachineKey } from "./machines.ts";
 export type QuorumOutcome = "pending" | "won" | "lost";
 
 /**
- * `primary=2 fallback=0 of=3`: the owners and the fallbacks that have responded, and the number of owners. A fallback is
- * left out if its machine is counted without it.
+ * `primary=2 fallback=0 of=3`: the owners and the fallbacks that have responded, and the number of owners. A fallback
+ * is left out if its machine is counted without it.
  */
 export interface AckCounts {
   readonly primary: number;
