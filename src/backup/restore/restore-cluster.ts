@@ -34,7 +34,8 @@ export interface Restored {
   readonly planned: readonly Planned[];
   readonly checked: Checked;
   readonly tokens: readonly ListedToken[];
-  readonly storageNodes: number;
+  /** The catalog of the cluster that was restored into. */
+  readonly target: Catalog;
 }
 
 /**
@@ -93,7 +94,7 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
   const tokens = withTokens ? await loadTokens(session, backup.tokens) : [];
   // With its journal, the same command loads the missing keys again.
   if (checked.missing === 0) await journal.remove();
-  return { planned, checked, tokens, storageNodes: target.regions.length };
+  return { planned, checked, tokens, target };
 }
 
 async function restoreKeys(

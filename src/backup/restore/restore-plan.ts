@@ -152,7 +152,7 @@ function whyNotInRegions(
 }
 
 /** A machine holds one copy of a key, however many storage nodes it has. */
-function machineRegions(target: Catalog): readonly string[] {
+export function machineRegions(target: Catalog): readonly string[] {
   return target.machineRegions ?? target.regions;
 }
 
@@ -160,6 +160,7 @@ function hasSharedMachines(target: Catalog): boolean {
   return machineRegions(target).length < target.regions.length;
 }
 
-function machinesText(count: number, target: Catalog): string {
+/** Says "storage node" where that is the same as a machine. */
+export function machinesText(count: number, target: Catalog): string {
   return counted(count, hasSharedMachines(target) ? "machine" : "storage node");
 }

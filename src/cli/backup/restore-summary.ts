@@ -4,7 +4,7 @@ import { totalsOf } from "../../backup/cluster/backup-files.ts";
 import { type Backup, describeGaps } from "../../backup/cluster/verify-backup.ts";
 import type { Checked } from "../../backup/restore/restore-check.ts";
 import type { Restored } from "../../backup/restore/restore-cluster.ts";
-import type { Planned } from "../../backup/restore/restore-plan.ts";
+import { machineRegions, machinesText, type Planned } from "../../backup/restore/restore-plan.ts";
 import { describeTokens } from "../../backup/restore/restore-tokens.ts";
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Platform } from "../../program/platform/platform.ts";
@@ -15,7 +15,7 @@ export async function summarize(
   platform: Platform,
   backup: Backup,
   flags: { readonly json?: boolean | undefined; readonly namespace?: string | undefined },
-  { planned, checked, tokens, storageNodes }: Restored,
+  { planned, checked, tokens, target }: Restored,
 ): Promise<void> {
   const { notRestored, ...counts } = checked;
   const namespaces = planned.map(({ name, placement, partitionKey, source }) => {
@@ -39,8 +39,9 @@ export async function summarize(
   text += table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows);
   text += planned.map(describeConversion).join("") + planned.map(describeProtection).join("");
   text += describeChecked(checked) + describeGaps(backup.manifest);
-  if (planned.some(({ placement }) => "n" in placement && placement.n > storageNodes)) {
-    text += `This cluster has ${counted(storageNodes, "storage node")}, so it keeps no more copies than that until others join.\n`;
+  const machines = machineRegions(target).length;
+  if (planned.some(({ placement }) => "n" in placement && placement.n > machines)) {
+    text += `This cluster has ${machinesText(machines, target)}, so it keeps no more copies than that until others join.\n`;
   }
   if (tokens.length > 0) text += describeTokens(tokens, platform.clock.wallMs());
   else if (backup.tokens.length > 0 && flags.namespace === undefined) {

@@ -5,7 +5,7 @@ import type { Catalog } from "../../../src/backup/cluster/backup-session.ts";
 import { planRestore } from "../../../src/backup/restore/restore-plan.ts";
 import type { Placement } from "../../../src/program/text/placement.ts";
 import { LiveCluster } from "../../support/live-cluster.ts";
-import { ok } from "../cluster/live-commands.ts";
+import { cli, ok, succeeds } from "../cluster/live-commands.ts";
 
 const cluster = await LiveCluster.start(7000, ["eu", "eu"], { config: { machine: "m" } });
 afterAll(() => cluster.stop());
@@ -24,6 +24,12 @@ test.each<Placement>([{ n: 2 }, { regions: { eu: 2 } }])(
     expect(plan(placement, older)).toHaveLength(1);
   },
 );
+
+test("a restore into fewer machines than copies says so", async () => {
+  const { stored } = await succeeds(cli(cluster), "backup", "--cluster", "b");
+  const run = await succeeds(cli(cluster, stored), "restore", "b");
+  expect(run.outText()).toContain("This cluster has 1 machine, so it keeps no more copies");
+});
 
 test("members that did not respond are named with their machines", () => {
   const [id = ""] = Object.keys(catalog.machines ?? {});

@@ -139,14 +139,14 @@ describe.each<Kind>(["ring order", "key order", "an increment"])("%s", (kind) =>
   });
 });
 
-test("a pass in key order starts over if the labels change while a machine is down", async () => {
+test("a pass in key order starts over if a machine is down and an earlier page may have had other labels", async () => {
   const machines = new Machines().label();
   const { cluster } = machines;
   for (const { replication } of cluster.nodes) Object.assign(replication, { runRows: 2 });
   for (const key of ["k1", "k2", "k3"]) await cluster.put(A1, key, "v");
   const { cursor } = await machines.stop(C1, C2).page("key order", null);
   expect((await machines.page("key order", cursor)).cursor).toBeNull();
-  machines.label({ since: 1 });
+  machines.label();
   expect((await machines.page("key order", cursor)).cursor).toBe(STARTING_OVER.cursor);
 });
 
