@@ -4,7 +4,7 @@
  */
 import type { ClusterId, NodeId, PartitionId } from "../base/ids.ts";
 import { atOnce } from "../base/steps.ts";
-import type { Assignment, LayoutDocument, Rebalance } from "./layout.ts";
+import type { Assignment, LayoutDocument, LayoutMember, Rebalance } from "./layout.ts";
 import { replaceMembers } from "./layout-rules.ts";
 import { UNCHANGED } from "./staying.ts";
 
@@ -28,10 +28,7 @@ export function layoutOfNewCluster(
   const members = former.members.filter(isLeft);
   if (members.length === 0) return null;
   // A single node takes over all shards. If all storage members are restored, each already has the rows it owns.
-  const left: LayoutDocument =
-    onlyNode === null
-      ? { ...former, members }
-      : { ...atOnce(replaceMembers(former, members, former.removed, former.parent)), change: null };
+  const left = onlyNode === null ? { ...former, members } : withSoleMember(former, members);
   const assignments: Record<string, Assignment> = {};
   for (const [policy, assignment] of Object.entries(left.assignments)) {
     assignments[policy] = assignment.map((owners) => owners.map(nodeId));
@@ -52,6 +49,29 @@ export function layoutOfNewCluster(
     removed: [],
     assignments,
     change: left.change === null ? null : renamedChange(withoutGateways(left), nodeId),
+    ...renamedPhases(left, nodeId),
+  };
+}
+
+/** Ends the rebalance and the phases after a change of machines, which would wait for the other members forever. */
+function withSoleMember(former: LayoutDocument, members: readonly LayoutMember[]): LayoutDocument {
+  const { relabelling: _relabelling, regrouping: _regrouping, ...settled } = former;
+  return {
+    ...atOnce(replaceMembers(settled, members, former.removed, former.parent)),
+    change: null,
+  };
+}
+
+/** Doubles version numbers, as layoutOfNewCluster does. */
+function renamedPhases(
+  { relabelling, regrouping }: LayoutDocument,
+  nodeId: NewIdentities["nodeId"],
+): Pick<LayoutDocument, "relabelling" | "regrouping"> {
+  const before = regrouping?.before.map((member) => ({ ...member, id: nodeId(member.id) }));
+  before?.sort((a, b) => (a.id < b.id ? -1 : 1));
+  return {
+    ...(relabelling !== undefined && { relabelling: { since: 2 * relabelling.since } }),
+    ...(before !== undefined && { regrouping: { before } }),
   };
 }
 

@@ -5,7 +5,8 @@ import { layoutOfNewCluster } from "../../../src/core/layout/new-cluster.ts";
 import { withTargetLayout } from "../../../src/core/rebalance/target-layout.ts";
 import { withMembers, withNamespace } from "../../support/layout-at-once.ts";
 import { hash, next, six } from "../../support/layout-cases.ts";
-import { member, nodeId } from "../../support/placement-cases.ts";
+import { machines, member, nodeId } from "../../support/placement-cases.ts";
+import { cluster, settle } from "../../support/rebalance-cases.ts";
 
 /** Reverses the order of ids. */
 const renamed = (former: NodeId): NodeId =>
@@ -44,6 +45,19 @@ describe("a cluster made of another one's backups", () => {
     for (const assignment of Object.values(doc?.assignments ?? {})) {
       expect(assignment.every((owners) => owners.join() === renamed(nodeId(3)))).toBe(true);
     }
+  });
+
+  test("keeps the labels, and finishes a labelling under its own ids unless it has one node", () => {
+    const members = machines({ a: 2, b: 2, c: 2 });
+    const labelling = next(withTargetLayout(cluster(6), { members }, hash));
+    const whole = layoutOfNewCluster(labelling, ids, null);
+    if (whole === null) throw new Error("no layout");
+    expect(whole.members).toContainEqual({ ...member(0), ...members[0], id: renamed(nodeId(0)) });
+    expect(whole.relabelling).toEqual({ since: whole.version });
+    expect(whole.regrouping?.before.map(({ id }) => id)).toEqual(whole.members.map(({ id }) => id));
+    expect(settle(whole).end).toBe("settled");
+    const single = layoutOfNewCluster(labelling, ids, nodeId(3));
+    expect([single?.relabelling, single?.regrouping]).toEqual([undefined, undefined]);
   });
 
   // The later version's parent is a document of the former cluster, so no node could have adopted it.
