@@ -11,6 +11,7 @@ import {
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { FailureDetector } from "../core/layout/failure-detector.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
+import { withoutLabel } from "../core/layout/machines.ts";
 import { AccessStore } from "./access/access-store.ts";
 import { AccessTokens } from "./access/access-tokens.ts";
 import { gossipSync } from "./gossip-sync.ts";
@@ -129,6 +130,7 @@ export class ClusterParts {
       newcomers,
       own: this.own,
       joinPauseMs: config.joinPauseMs,
+      foundersAllowLabels: () => this.founding.allowsLabels,
       sendNotice: (current, next) => this.rebalancer.notice.send(current, next),
     });
     this.settings = new SettingsStore({ env, meta, channel, self, layouts });
@@ -288,7 +290,8 @@ export class ClusterParts {
   create(clusterId: ClusterId): void {
     const { env, config } = this.options;
     const { bootstrapExpect: expect, partitions, copies } = config;
-    const member = layoutMember(this.own());
+    const labelled = layoutMember(this.own());
+    const member = this.founding.allowsLabels ? labelled : withoutLabel(labelled);
     const policy = { n: copies };
     this.access.found();
     this.layouts.adopt(firstLayout({ clusterId, member, expect, partitions, policy }));

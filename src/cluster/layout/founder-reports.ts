@@ -6,11 +6,13 @@ import { ADDRESS_CHARACTERS_MAX, FOUNDERS_MAX } from "../members/cluster-limits.
 import { controlMessage } from "../peers/wire/control-message.ts";
 import type { PeerError } from "../peers/wire/peer-channel.ts";
 import {
+  boolean,
   count,
   type Decoded,
   list,
   nodeId,
   nullable,
+  optional,
   ordinal,
   parsed,
   struct,
@@ -38,6 +40,8 @@ export interface FounderReport {
    */
   readonly state: "empty" | "gateway" | "seeking" | "forming" | "formed";
   readonly reservation: Reservation | null;
+  /** Absent up to version 0.5.0, which cannot read a layout with machine labels. */
+  readonly knowsMachines?: boolean | undefined;
 }
 
 const clusterId = parsed(32, parseClusterId);
@@ -56,6 +60,7 @@ export const FOUNDERS = controlMessage({
     founders,
     state: ordinal(["empty", "gateway", "seeking", "forming", "formed"]),
     reservation: nullable(reservationField),
+    knowsMachines: optional(boolean),
   }),
 });
 

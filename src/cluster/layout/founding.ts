@@ -55,6 +55,8 @@ export class Founding {
   readonly #founders: readonly string[];
   /** The founders' addresses that lead to this node. */
   readonly #own: Set<string>;
+  /** The addresses of the founders whose last report showed that they do not support machine labels. */
+  readonly #withoutMachines = new Set<string>();
   readonly #logLimiter: LogLimiter;
   /** The address of a member of an existing cluster that has looked for its peers here. */
   #caller: string | null = null;
@@ -87,6 +89,14 @@ export class Founding {
     return this.#isWaiting ? this.#reason : null;
   }
 
+  /**
+   * Whether a cluster that is forming may take machine labels. A founder that cannot read them could never join, and
+   * the cluster would wait for it forever. It may not have asked to join yet, so the members' entries do not tell.
+   */
+  get allowsLabels(): boolean {
+    return this.#withoutMachines.size === 0;
+  }
+
   get #isWaiting(): boolean {
     const { clusterId, layouts } = this.#parts;
     return clusterId() === undefined || layouts.current()?.document.formed === false;
@@ -117,7 +127,8 @@ export class Founding {
   #report(): FounderReport {
     const { self: id, nonce } = this.#parts;
     const reservation = this.#reservation();
-    return { id, nonce, founders: this.#founders, state: this.#state(), reservation };
+    const state = this.#state();
+    return { id, nonce, founders: this.#founders, state, reservation, knowsMachines: true };
   }
 
   #state(): FounderReport["state"] {
@@ -192,6 +203,8 @@ export class Founding {
       const report = FOUNDERS.response.decode(response, request);
       if (this.#isSelf(report)) this.#own.add(url);
       else this.#own.delete(url);
+      if (report.knowsMachines === true) this.#withoutMachines.delete(url);
+      else this.#withoutMachines.add(url);
       return { url, report };
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;

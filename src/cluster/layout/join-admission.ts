@@ -50,6 +50,8 @@ export interface JoinAdmissionParts
   readonly newcomers: Newcomers;
   readonly own: () => MemberEntry;
   readonly joinPauseMs: number | undefined;
+  /** See Founding.allowsLabels. */
+  readonly foundersAllowLabels: () => boolean;
   /** Notifies the members of newcomers before the decision. Returns an obstacle or null (see LayoutNotice). */
   readonly sendNotice: (current: AdoptedLayout, next: LayoutDocument) => Promise<string | null>;
 }
@@ -319,7 +321,8 @@ export class JoinAdmission {
   #asMembers(document: LayoutDocument, joiners: readonly MemberEntry[]): readonly LayoutMember[] {
     const members = joiners.map(layoutMember);
     if (!hasMachines({ members })) return members;
-    if (takesLabels(document, joiners, (node) => this.#entryOf(node))) return members;
+    const entryOf = (node: NodeId) => this.#entryOf(node);
+    if (takesLabels(document, joiners, entryOf, this.#parts.foundersAllowLabels())) return members;
     this.#parts.env.logger.warn("joiners-unlabelled", { advice: JOINS_UNLABELLED });
     return members.map(withoutLabel);
   }

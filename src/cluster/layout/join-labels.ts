@@ -8,15 +8,17 @@ import { usesMachines } from "../../core/layout/machines.ts";
 import { idPrefix } from "../../core/text/node-names.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 
-/** A cluster that is still forming takes no plans, and takes labels if all its nodes can read them. */
+/** A cluster that is still forming takes no plans, and takes labels if all its nodes and founders can read them. */
 export function takesLabels(
   document: LayoutDocument,
   joiners: readonly MemberEntry[],
   entryOf: (node: NodeId) => MemberEntry | undefined,
+  foundersAllowLabels: boolean,
 ): boolean {
   if (usesMachines(document)) return true;
+  if (document.formed || !foundersAllowLabels) return false;
   const entries = [...document.members.map(({ id }) => entryOf(id)), ...joiners];
-  return !document.formed && entries.every((entry) => entry?.knowsMachines === true);
+  return entries.every((entry) => entry?.knowsMachines === true);
 }
 
 /**
