@@ -58,7 +58,7 @@ export async function recordMessages(root: string): Promise<Map<MessageKind, Rec
   client.sendTo = recording(client.sendTo, recorded);
 
   for (const [profile, seeds] of SEEDS) {
-    for (let seed = 1; seed <= seeds; seed++) await runSeed(seed, hasher, profile);
+    for (let seed = 1; seed <= seeds; seed++) await runSeed(seed, hasher, { profile });
   }
   const schedules: Schedule[] = directed.SCHEDULES.filter(({ name }: Schedule) =>
     SCHEDULES.includes(name),

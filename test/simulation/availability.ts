@@ -1,12 +1,14 @@
 /**
- * Checks availability while owners are unreachable. A sloppy put must succeed if W of the nodes that its policy allows
- * are reachable, and so must a sloppy get, which reads from fallbacks. The check runs on a healed cluster, because
- * during the faults it is unknown which nodes are reachable.
+ * Checks availability while owners are unreachable. A sloppy put must succeed if nodes that its policy allows are
+ * reachable on W machines, and so must a sloppy get, which reads from fallbacks. The check runs on a healed cluster,
+ * because during the faults it is unknown which nodes are reachable.
  */
 import { parseNamespaceId } from "../../src/core/base/ids.ts";
 import { makeKey } from "../../src/core/base/key.ts";
+import { copiesPossible } from "./checkers/machines.ts";
 import type { KeyResponse } from "./client-call.ts";
 import type { KeyState } from "./key-state.ts";
+import { presentOn } from "./machines/sharing.ts";
 import { type SeededRandom, streamOf } from "./seeded-random.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { Terms } from "./terms.ts";
@@ -31,7 +33,7 @@ export async function staysAvailable(world: World, workload: Workload): Promise<
   const keys = [...world.ledger.keys.values()].filter(({ isStrict }) => !isStrict);
   if (keys.length === 0) return false;
   const key = random.pick(keys);
-  const away = awayOf(random, key);
+  const away = perhapsWithMachines(world, awayOf(random, key));
   const here = world.present.filter(({ index }) => !away.includes(index));
   const most = reachable(world, key, here);
   if (most === 0) return false;
@@ -84,6 +86,14 @@ function awayOf(random: SeededRandom, key: KeyState): number[] {
   );
 }
 
+/** Each owner alone, or with the other nodes of its machine. */
+function perhapsWithMachines(world: World, owners: readonly number[]): number[] {
+  const random = streamOf(world.options.seed, "machines out of reach");
+  return owners.flatMap((owner) =>
+    random.chance(0.5) ? presentOn(world.node(owner).machine).map(({ index }) => index) : [owner],
+  );
+}
+
 /** The most acks that a put can get. Fallbacks for a replica that is pinned to a region must be in that region. */
 function reachable(world: World, key: KeyState, here: readonly SimNode[]): number {
   const { namespace } = world.options;
@@ -93,13 +103,8 @@ function reachable(world: World, key: KeyState, here: readonly SimNode[]): numbe
     key.space === namespace?.name
       ? namespace.policy
       : world.ring?.newest?.document.policies["default"];
-  if (policy === undefined || "n" in policy) return Math.min(key.owners.length, storage.length);
-  let count = 0;
-  for (const [region, copies] of Object.entries(policy.regions)) {
-    const there = storage.filter((node) => `region-${node.region}` === region);
-    count += Math.min(copies, there.length);
-  }
-  return count;
+  const isAnywhere = policy === undefined || "n" in policy;
+  return copiesPossible(isAnywhere ? { n: key.owners.length } : policy, storage);
 }
 
 async function tryThere(
@@ -137,15 +142,15 @@ async function tryThere(
 }
 
 /** Retries the request until it succeeds. */
-async function untilSuccess(
+export async function untilSuccess(
   world: World,
   what: string,
-  ask: (onResponse: (response: KeyResponse | null) => void) => void,
+  ask: (onResponse: (response: Pick<KeyResponse, "status"> | null) => void) => void | Promise<void>,
 ): Promise<void> {
   const endMs = world.nowMs + LIMIT_MS;
   for (;;) {
     let status: number | null = null;
-    ask((response) => {
+    await ask((response) => {
       status = response?.status ?? 0;
     });
     // An upload takes a silent link for a congested one for up to 30 s (docs/reference/limits.md).

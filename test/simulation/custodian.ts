@@ -11,6 +11,7 @@ import {
   type LeavingAck,
 } from "./checkers/custody.ts";
 import type { Mint } from "./checkers/dot-reuse.ts";
+import { judgeMachinesOfWrite } from "./checkers/machines.ts";
 import type { Report } from "./checkers/report.ts";
 import type { Op } from "./history.ts";
 import { isHintSideTable, OWN_ROWS } from "./holdings.ts";
@@ -85,6 +86,7 @@ export class Custodian {
     judgeCountedAcks(this.#report, op, key, response, (owner, mint) =>
       this.#namedBy(owner, mint, op, key),
     );
+    judgeMachinesOfWrite(this.#report, this.#nodes, key, op);
   }
 
   /** Returns Infinity if the generation is unknown. */

@@ -1,6 +1,6 @@
 /**
  * Small rebalancing worlds, for many seeds in little time. They start with one to three nodes and have at most four
- * machines. All of them have faults, and one round moves all shards that have to move.
+ * nodes. All of them have faults, and one round moves all shards that have to move.
  */
 import { drawFaults } from "./draw-options.ts";
 import { drawSmoke } from "./draw-smoke.ts";
@@ -10,10 +10,13 @@ import { streamOf } from "./seeded-random.ts";
 /** By number of founders, the weights of: join, leave, die, replace. A single node can only be joined. */
 const FIRST_TARGETS = { 1: [1], 2: [4, 3, 1], 3: [2, 4, 2, 1] };
 
-export function drawRingSmoke(seed: number): SimOptions {
+export function drawRingSmoke(
+  seed: number,
+  foundersToPick: readonly (1 | 2 | 3)[] = [1, 2, 3],
+): SimOptions {
   const small = drawSmoke(seed);
   const random = streamOf(seed, "options of a small ring");
-  const founders = random.pick([1, 2, 3] as const);
+  const founders = random.pick(foundersToPick);
   const safetyMs = random.integer(3_000, 5_000);
   return {
     ...small,

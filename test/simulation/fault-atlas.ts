@@ -1,7 +1,8 @@
 /**
  * Decides which faults may be injected. Durability is promised only while fewer than W of the nodes that acknowledged a
- * write lose it. Damage counts until it is repaired. The last good copy of a write that was or may yet be acknowledged
- * is never destroyed, whether an owner or a fallback holds it. So every fault is survivable, and any loss is a bug.
+ * write lose it. Where a key's owners lie on different machines, all nodes of a machine count as one. Damage counts
+ * until it is repaired. The last good copy of a write that was or may yet be acknowledged is never destroyed, whether
+ * an owner or a fallback holds it. So every fault is survivable, and any loss is a bug.
  */
 
 import { covers } from "../../src/core/records/context.ts";
@@ -12,6 +13,8 @@ import type { Mint } from "./checkers/dot-reuse.ts";
 import { isHintSideTable } from "./holdings.ts";
 import type { KeyState } from "./key-state.ts";
 import type { Ledger } from "./ledger.ts";
+import { areApart, machinesAmong, trueLabels } from "./machines/labels.ts";
+import { machinesOf } from "./machines/sharing.ts";
 import { fewestCopies, setsDuring } from "./ring/owner-sets.ts";
 import { largeNamesOf, type SimNode } from "./sim-node.ts";
 import { majority } from "./terms.ts";
@@ -78,29 +81,37 @@ export class FaultAtlas {
     // A row that is not durable is only in memory yet.
     if (this.#nodes[node]?.rowOf(key) !== this.#nodes[node]?.durableRowOf(key)) return false;
     const voters = this.#voters();
-    if (voters !== null && !this.#mayLoseMember(node, voters)) return false;
-    return this.#survivable(node, key);
+    if (voters !== null && !this.#mayLoseMembers([node], voters)) return false;
+    return this.#survivable([node], key);
   }
 
   mayLoseDatabase(node: number): boolean {
-    const voters = this.#voters();
-    const isSafe = voters === null ? this.#mayLoseOne() : this.#mayLoseMember(node, voters);
-    return isSafe && this.keysAt(node).every((key) => this.#survivable(node, key));
+    return this.mayLoseDatabases([node]);
   }
 
+  /** All at once. REQUIRES: the nodes share a machine. */
+  mayLoseDatabases(nodes: readonly number[]): boolean {
+    const voters = this.#voters();
+    if (!(voters === null ? this.#mayLoseOne() : this.#mayLoseMembers(nodes, voters))) return false;
+    const keys = new Set(nodes.flatMap((node) => this.keysAt(node)));
+    return [...keys].every((key) => this.#survivable(nodes, key));
+  }
+
+  /** Without rebalancing the nodes have their labels from the start, so a machine has one voter and one owner at most. */
   #mayLoseOne(): boolean {
     const storage = this.#nodes.filter((other) => other.role === "storage");
-    const lost = storage.filter(hasLostData);
-    // In the worst case all lost nodes are voters, and owners of the same shard.
-    return [this.#fewestOwners, storage.length].every((all) => mayLoseOneMore(all, lost.length));
+    const lost = machinesOf(storage.filter(hasLostData)).length;
+    // In the worst case all lost machines have voters, and owners of the same shard.
+    const sizes = [this.#fewestOwners, machinesOf(storage).length];
+    return sizes.every((all) => mayLoseOneMore(all, lost));
   }
 
   /**
    * For rebalancing worlds: only a minority of the voters, and of each shard's owners, may be lost or rebuilding. A
-   * dead machine counts as lost for as long as the layout names it.
+   * dead node counts as lost for as long as the layout names it.
    */
-  #mayLoseMember(node: number, voters: VoterSets): boolean {
-    if (this.#nodes[node]?.part !== "here") return false;
+  #mayLoseMembers(nodes: readonly number[], voters: VoterSets): boolean {
+    if (nodes.some((node) => this.#nodes[node]?.part !== "here")) return false;
     const isLost = (index: number): boolean => {
       const one = this.#nodes[index];
       if (one === undefined || one.part === "gone") return true;
@@ -108,15 +119,27 @@ export class FaultAtlas {
       return hasLostData(one) || this.isRotten(index);
     };
     for (const set of voters) {
-      const left = set.filter((index) => index !== node && !isLost(index));
+      const left = set.filter((index) => !nodes.includes(index) && !isLost(index));
       if (left.length < majority(set.length)) return false;
     }
-    const lost = this.#nodes.filter(({ index }) => index !== node && isLost(index));
-    const owners = new Set([...this.#ledger.keys.values()].flatMap((key) => key.owners));
-    const lostOwners = lost.filter(({ index }) => owners.has(index)).length;
-    return (
-      lostOwners + 1 < majority(Math.min(...[...this.#ledger.keys.values()].map(fewestCopies)))
-    );
+    const keys = [...this.#ledger.keys.values()];
+    const owners = [...new Set(keys.flatMap((key) => key.owners))];
+    const lost = owners.filter((owner) => !nodes.includes(owner) && isLost(owner));
+    return this.#failures(nodes, lost, keys) < majority(Math.min(...keys.map(fewestCopies)));
+  }
+
+  /** How many failures it is for these keys if the nodes of one machine fail, beside the `damaged` ones. */
+  #failures(
+    nodes: readonly number[],
+    damaged: readonly number[],
+    keys: readonly KeyState[],
+  ): number {
+    const labels = trueLabels(this.#nodes);
+    const sets = keys.flatMap((key) => setsDuring(key, { startMs: Number.POSITIVE_INFINITY }));
+    if (sets.every((set) => areApart(labels, set)))
+      return machinesAmong(labels, [...nodes, ...damaged]);
+    const owners = sets.map((set) => set.filter((owner) => nodes.includes(owner)).length);
+    return damaged.length + Math.max(1, ...owners);
   }
 
   forgotRow(node: number, key: KeyState): void {
@@ -213,21 +236,24 @@ export class FaultAtlas {
    * An atomic key may lose any minority of its copies, even the only one of a ballot. A counter must also keep every
    * share, because any of them may have been acknowledged at `consistency=one`.
    */
-  #isKindSurvivable(node: number, key: KeyState): boolean {
+  #isKindSurvivable(nodes: readonly number[], key: KeyState): boolean {
     const others = [
       ...new Set(setsDuring(key, { startMs: Number.POSITIVE_INFINITY }).flat()),
-    ].filter((index) => index !== node);
+    ].filter((index) => !nodes.includes(index));
     for (const index of others) {
       const copyId = `${index}/${key.name}`;
       if (this.#uncounted.has(copyId) && this.isCounting(index, key))
         this.#uncounted.delete(copyId);
     }
     const whole = others.filter((index) => !this.#uncounted.has(`${index}/${key.name}`));
-    if (others.length - whole.length + 1 >= majority(fewestCopies(key))) return false;
+    const damaged = others.filter((index) => !whole.includes(index));
+    if (this.#failures(nodes, damaged, [key]) >= majority(fewestCopies(key))) return false;
     if (key.kind === "atomic") return true;
-    const one = this.#nodes[node];
-    const rows = [one?.rowOf(key), ...(one?.disk.sideRows() ?? [])];
-    if (this.#ledger.rotten.has(`${node}/${key.name}`)) rows.shift();
+    const rows = nodes.flatMap((node) => {
+      const one = this.#nodes[node];
+      const own = this.#ledger.rotten.has(`${node}/${key.name}`) ? undefined : one?.rowOf(key);
+      return [own, ...(one?.disk.sideRows() ?? [])];
+    });
     const dots = rows.flatMap((row) =>
       row !== undefined && this.#ledger.keyOf(row) === key ? decodeHead(row.head).context : [],
     );
@@ -239,11 +265,11 @@ export class FaultAtlas {
     });
   }
 
-  #survivable(node: number, key: KeyState): boolean {
-    if (key.kind !== "plain") return this.#isKindSurvivable(node, key);
-    const others = this.#nodes.map((one) => one.index).filter((index) => index !== node);
-    const damaged = others.filter((index) => this.#isDamaged(index, key)).length;
-    if (damaged + 1 > majority(fewestCopies(key)) - 1) return false;
+  #survivable(nodes: readonly number[], key: KeyState): boolean {
+    if (key.kind !== "plain") return this.#isKindSurvivable(nodes, key);
+    const others = this.#nodes.map((one) => one.index).filter((index) => !nodes.includes(index));
+    const damaged = others.filter((index) => this.#isDamaged(index, key));
+    if (this.#failures(nodes, damaged, [key]) >= majority(fewestCopies(key))) return false;
     const contexts = others.flatMap((index) => this.#contextsAt(index, key));
     return this.#promisedDots(key).every((dot) => contexts.some((context) => covers(context, dot)));
   }

@@ -69,7 +69,8 @@ export async function askAndWait(
   let failure: unknown = null;
   ask(world, node, path, init).then(
     async (response) => {
-      found = { ...((await response.json()) as object), status: response.status };
+      const body = response.status === 204 ? {} : ((await response.json()) as object);
+      found = { ...body, status: response.status };
     },
     (error: unknown) => {
       failure = error;

@@ -14,6 +14,7 @@ import { drawOptions } from "./draw-options.ts";
 import { type Condition, type Op, valueText } from "./history.ts";
 import type { KeyState } from "./key-state.ts";
 import { observedDisk } from "./observed-disk.ts";
+import type { SimOptions } from "./options.ts";
 import type { SimDiskHandle } from "./sim-disk.ts";
 import { defaultTerms, type Terms } from "./terms.ts";
 import { World } from "./world.ts";
@@ -28,8 +29,8 @@ export class HandMade {
   readonly #disks: readonly SimDiskHandle[];
   #sequence = 0;
 
-  constructor(hasher: Hasher) {
-    const drawn = drawOptions(1);
+  constructor(hasher: Hasher, options: Partial<SimOptions> = {}) {
+    const drawn = { ...drawOptions(1), ...options };
     const workload = { ...drawn.workload, expiring: 0 };
     const freeing = { keptMs: 0, ttlMaxMs: 1 };
     this.world = new World({ ...drawn, namespace: null, workload, freeing }, hasher, false);

@@ -27,6 +27,7 @@ const CONVERGE_STEP_MS = 1_000;
 const REAP_LIVES = 8;
 
 export async function heal(world: World, workload: Workload, faults: Faults): Promise<void> {
+  faults.operator.labelling.finish();
   faults.operator.goOn();
   await untilReady(world, FORM_LIMIT_MS);
   if (world.options.hasQuotas) await setQuotas(world, null);

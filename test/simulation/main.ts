@@ -8,6 +8,7 @@
  * npm run sim -- --smoke --part seeds|schedules     one part of that; the canary runs with the schedules
  * npm run sim -- ... --profile smoke                small worlds with the commonest faults (default: `full`)
  * npm run sim -- ... --partition-keys               every world has partition keys (default: two in three)
+ * npm run sim -- ... --machines                     nodes share machines, which fail as a whole
  *
  * Exit code 1 on any violation. A failing seed replays exactly, on any of the three runtimes.
  */
@@ -30,6 +31,7 @@ const SMOKE_SEEDS: Partial<Record<Profile, number>> = {
   watch: 30,
   expiry: 8,
   quota: 4,
+  machines: 6,
 };
 const FRESH_SEEDS_MIN = 2;
 /** Results are saved in portions of this size, so an interrupted run with --table loses fewer seeds than this. */
@@ -63,8 +65,7 @@ async function one(
   hashOnly: boolean,
 ): Promise<boolean> {
   if (!hashOnly) print(`SEED=${seed} commit=${commit()}`);
-  const { profile, partitionKeys } = variant;
-  const result = await runSeed(seed, await createSystemHasher(), profile, trace, partitionKeys);
+  const result = await runSeed(seed, await createSystemHasher(), variant, trace);
   if (hashOnly) {
     print(result.hash);
     return result.violations.length === 0;
@@ -217,6 +218,7 @@ const COMMAND_LINE = {
       description: "Every world has partition keys; by default two in three have",
     },
     "without-partition-keys": { type: "flag", description: "No world has partition keys" },
+    machines: { type: "flag", description: "Nodes share machines, which fail as a whole" },
     jobs: { type: "count", default: 2, description: "Child processes" },
     table: {
       type: "text",
@@ -236,9 +238,10 @@ const COMMAND_LINE = {
 
 async function main(): Promise<void> {
   const values = await readCommandLine(COMMAND_LINE);
-  const { jobs, profile, first } = values;
+  const { jobs, profile, first, machines } = values;
   const isForced = values["partition-keys"] || values["without-partition-keys"];
-  const variant = { profile, partitionKeys: isForced ? values["partition-keys"] : undefined };
+  const partitionKeys = isForced ? values["partition-keys"] : undefined;
+  const variant = { profile, partitionKeys, machines };
   if (values.serve) return serveSeeds();
   if (values.smoke) return smoke(values.part, jobs);
   if (values.seed !== undefined) {

@@ -126,7 +126,7 @@ export interface ReapingOptions {
   readonly reapRoundKeys?: number;
 }
 
-/** Machines join and leave while clients are running. */
+/** Nodes join and leave while clients are running. */
 export interface RingOptions {
   /** The number of initial nodes. The others are spares. */
   readonly founders: number;
@@ -203,11 +203,29 @@ export interface PartitionKeyOptions {
   readonly stems: readonly string[];
 }
 
+/** Nodes share machines. The intervals are mean virtual ms between two faults of a whole machine; 0 for never. */
+export interface MachineOptions {
+  /** By node: the index of its machine. */
+  readonly ofNodes: readonly number[];
+  /** When and how the operator labels the running cluster. Null if the nodes have their labels from the start. */
+  readonly labelling: { readonly afterMs: number; readonly isNodeByNode: boolean } | null;
+  /** A node that has a machine to itself gets a label too. */
+  readonly labelsSingleNodes: boolean;
+  readonly crashMs: number;
+  readonly pauseMs: number;
+  readonly cutMs: number;
+  readonly loseDiskMs: number;
+  /** At the end, the cluster must do without one machine (machines/outage.ts). */
+  readonly endsWithOutage: boolean;
+}
+
 export interface SimOptions {
   readonly seed: number;
   /** Storage members; gateways come after them. */
   readonly nodes: number;
   readonly gateways: number;
+  /** By default each node has a machine to itself, and no label. */
+  readonly machines?: MachineOptions;
   readonly regions: number;
   readonly copies: number;
   readonly partitions: number;

@@ -1,9 +1,10 @@
 /**
- * A profile selects the kind of world. `full` has everything but rebalancing, and in `ring` machines join and leave.
+ * A profile selects the kind of world. `full` has everything but rebalancing, and in `ring` nodes join and leave.
  * `smoke` and `ring-smoke` are their small versions. `backup` adds cluster backups to `full` and `ring` worlds,
  * and `chain` adds restore points to `full` worlds and the small ones.
  * `atomic` has small worlds with atomic keys and counters, and `watch` adds readers to such worlds and to plain ones.
  * `expiry` frees the expired values of worlds of all those. `quota` puts `smoke` and `atomic` worlds above a quota.
+ * `machines` has small worlds whose nodes share machines, which `--machines` adds to any other profile.
  */
 import { withWrongClocks } from "./clocks/draw-clocks.ts";
 import { drawExpiry } from "./draw-expiry.ts";
@@ -14,6 +15,7 @@ import { drawRing } from "./draw-ring.ts";
 import { drawRingSmoke } from "./draw-ring-smoke.ts";
 import { drawSmoke } from "./draw-smoke.ts";
 import { drawWatch } from "./draw-watch.ts";
+import { drawSmallMachines, withMachines } from "./machines/draw-machines.ts";
 import type { SimOptions } from "./options.ts";
 import { withOverload } from "./overload.ts";
 import { drawQuota } from "./quotas.ts";
@@ -28,7 +30,8 @@ export type Profile =
   | "atomic"
   | "watch"
   | "expiry"
-  | "quota";
+  | "quota"
+  | "machines";
 
 export const PROFILES = [
   "full",
@@ -41,6 +44,7 @@ export const PROFILES = [
   "watch",
   "expiry",
   "quota",
+  "machines",
 ] as const satisfies readonly Profile[];
 
 const BACKUPS = 24;
@@ -55,17 +59,22 @@ export interface Variant {
   readonly profile: Profile;
   /** By default the seed decides whether namespaces have partition keys. */
   readonly partitionKeys?: boolean | undefined;
+  /** Nodes share machines. */
+  readonly machines?: boolean;
 }
 
 /** The flags of `npm run sim` that select the variant. */
-export function flagsOf({ profile, partitionKeys }: Variant): string[] {
-  if (partitionKeys === undefined) return ["--profile", profile];
-  return ["--profile", profile, partitionKeys ? "--partition-keys" : "--without-partition-keys"];
+export function flagsOf({ profile, partitionKeys, machines }: Variant): string[] {
+  const flags = ["--profile", profile, ...(machines ? ["--machines"] : [])];
+  if (partitionKeys === undefined) return flags;
+  return [...flags, partitionKeys ? "--partition-keys" : "--without-partition-keys"];
 }
 
-export function drawWorld(seed: number, { profile, partitionKeys }: Variant): SimOptions {
+export function drawWorld(seed: number, { profile, partitionKeys, machines }: Variant): SimOptions {
   const drawn = withOverload(withWrongClocks(withAppends(drawProfile(seed, profile), profile)));
-  return withListQuota(withPartitionKeys(drawn, partitionKeys));
+  const options = withListQuota(withPartitionKeys(drawn, partitionKeys));
+  const isSmall = profile === "machines";
+  return isSmall || machines ? withMachines(options, isSmall) : options;
 }
 
 /** In one world of four, because the appends can cost as much as the rest of it. */
@@ -86,6 +95,7 @@ function drawProfile(seed: number, profile: Profile): SimOptions {
   if (profile === "watch") return drawWatch(seed);
   if (profile === "expiry") return drawExpiry(seed);
   if (profile === "quota") return drawQuota(seed);
+  if (profile === "machines") return drawSmallMachines(seed);
   if (profile === "ring") return drawRing(seed);
   if (profile === "ring-smoke") return drawRingSmoke(seed);
   return profile === "full" ? drawOptions(seed) : drawSmoke(seed);

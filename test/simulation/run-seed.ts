@@ -17,9 +17,10 @@ import { converge, heal, strictOperationsSucceed } from "./healing.ts";
 import { judgeKinds } from "./kinds/judge-kinds.ts";
 import { withLateness } from "./late/draw-lateness.ts";
 import { Lateness } from "./late/lateness.ts";
+import { survivesOutage } from "./machines/outage.ts";
 import { narrowListsStayAvailable } from "./narrow-lists.ts";
 import type { SimOptions } from "./options.ts";
-import { drawWorld, type Profile } from "./profile.ts";
+import { drawWorld, type Variant } from "./profile.ts";
 import { setQuotas } from "./quotas.ts";
 import { Readers } from "./watch/readers.ts";
 import { Token } from "./watch/token.ts";
@@ -45,11 +46,10 @@ export interface SeedResult {
 export async function runSeed(
   seed: number,
   hasher: Hasher,
-  profile: Profile = "full",
+  variant: Variant = { profile: "full" },
   keepTrace = false,
-  partitionKeys?: boolean,
 ): Promise<SeedResult> {
-  const drawn = drawWorld(seed, { profile, partitionKeys });
+  const drawn = drawWorld(seed, variant);
   const world = new World(withGrayFaults(withSyncs(withLateness(drawn))), hasher, keepTrace);
   try {
     await run(world);
@@ -130,6 +130,7 @@ async function run(world: World): Promise<void> {
     await judgeStartCounts(world);
     await judgeValueFiles(world);
   }
-  if (world.violations.length === 0) await narrowListsStayAvailable(world, workload);
+  if (world.violations.length > 0 || (await survivesOutage(world, workload, backups))) return;
+  await narrowListsStayAvailable(world, workload);
   if (world.violations.length === 0) await outrunPass(world);
 }

@@ -129,8 +129,8 @@ export async function serveSeeds(): Promise<void> {
   // A lossy network causes thousands of errors. Their unread stack traces would take a sixth of the time.
   Error.stackTraceLimit = 0;
   for await (const line of createInterface({ input: process.stdin })) {
-    const { seed, profile, partitionKeys }: SeedJob = JSON.parse(line);
-    const result = await runSeed(seed, hasher, profile, false, partitionKeys);
+    const { seed, ...variant }: SeedJob = JSON.parse(line);
+    const result = await runSeed(seed, hasher, variant);
     process.stdout.write(`${JSON.stringify(result)}\n`);
   }
 }

@@ -55,6 +55,12 @@ const SALTS = {
   "requests of the latency check": 0x0fc19dc7,
   "peer streams": 0x240ca1cd,
   "options of expiry": 0x2de92c6f,
+  "options of machines": 0x5cb0a9dd,
+  "faults of machines": 0x76f988db,
+  "orders for machines": 0x983e5153,
+  labelling: 0xa831c66d,
+  "machines out of reach": 0xb00327c9,
+  "outage of a machine": 0xbf597fc7,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

@@ -1,8 +1,14 @@
-/** One simulated machine: what outlives its processes (disk, identity, boot counter), and its current process. */
+/** One simulated node: what outlives its processes (disk, identity, boot counter), and its current process. */
 import { decode } from "@msgpack/msgpack";
 import { decodeLayout } from "../../src/cluster/layout/layout-codec.ts";
 import { FormatError } from "../../src/core/base/errors.ts";
-import { type ClusterId, type NodeId, parseNodeId } from "../../src/core/base/ids.ts";
+import {
+  type ClusterId,
+  type MachineId,
+  type NodeId,
+  parseNodeId,
+} from "../../src/core/base/ids.ts";
+import type { LayoutDocument } from "../../src/core/layout/layout.ts";
 import { largeValueOf } from "../../src/core/records/large-value.ts";
 import { decodeRecord } from "../../src/core/records/record-codec.ts";
 import type { DiskRow } from "../../src/env/disk.ts";
@@ -27,9 +33,20 @@ export function generationMeta(node: SimNode): string {
   return `actor-of/${node.id}`;
 }
 
+/** Its nodes share a region and a wall clock, and faults/machine-faults.ts makes them fail together. */
+export interface SimMachine {
+  readonly index: number;
+  readonly region: number;
+  /** What its nodes get as `--machine`, once they are labelled. A machine with one node may have none. */
+  readonly label: MachineId | undefined;
+  /** Including spare nodes, and those that are gone. */
+  readonly nodes: SimNode[];
+}
+
 export class SimNode {
   readonly index: number;
   readonly id: NodeId;
+  readonly machine: SimMachine;
   readonly region: number;
   readonly role: "storage" | "gateway";
   readonly disk: SimDisk;
@@ -42,9 +59,11 @@ export class SimNode {
   isSetBack = false;
   /** It was rolled back after it had announced a later state. That may be in flight, or only in a peer's memory. */
   mayBeReported = false;
-  /** A spare machine starts when the operator adds it. A machine that is gone never returns. */
+  /** A spare node starts when the operator adds it. A node that is gone never returns. */
   part: "spare" | "here" | "gone" = "here";
   weight = 1;
+  /** The `--machine` of its next process. */
+  label: MachineId | undefined;
   /** The `--join` addresses of its last process. */
   join: readonly string[] = [];
   process: SimProcess | null = null;
@@ -60,9 +79,10 @@ export class SimNode {
   #jumpedMs = 0;
 
   /** `lazy`: its commits are not synced. */
-  constructor(index: number, region: number, role: "storage" | "gateway", lazy: boolean) {
+  constructor(index: number, machine: SimMachine, role: "storage" | "gateway", lazy: boolean) {
     this.index = index;
-    this.region = region;
+    this.machine = machine;
+    this.region = machine.region;
     this.role = role;
     this.disk = new SimDisk(lazy);
     this.valueFiles = new SimValueFiles(lazy);
@@ -78,6 +98,12 @@ export class SimNode {
   /** True from the loss of its database until it has rebuilt from enough peers. */
   get rebuilding(): boolean {
     return this.forgotten || this.disk.meta("in-doubt") !== undefined;
+  }
+
+  /** The layout on its disk. */
+  get layout(): LayoutDocument | undefined {
+    const stored = this.disk.meta("layout/document");
+    return stored === undefined ? undefined : decodeLayout(stored);
   }
 
   /** True if it may have lost its Paxos promises. It cannot vote until the layout after the one it recovered. */
@@ -102,7 +128,12 @@ export class SimNode {
     return this.#jumpedMs;
   }
 
+  /** Sets the wall clock of its machine, and so of all nodes on that. */
   jump(byMs: number): void {
+    for (const node of this.machine.nodes) node.#jump(byMs);
+  }
+
+  #jump(byMs: number): void {
     this.#jumpedMs += byMs;
     this.farthestMs = Math.max(this.farthestMs, Math.abs(this.#jumpedMs));
     this.process?.clock.jump(byMs);

@@ -18,6 +18,7 @@ import { judgeReplaced } from "./checkers/conditions.ts";
 import { judgeNamed } from "./checkers/durable-values.ts";
 import { judgeFreed } from "./checkers/freeing.ts";
 import { Losses } from "./checkers/losses.ts";
+import { judgeMachinesOfStep } from "./checkers/machines.ts";
 import { ReapBook, reapingLifeMs } from "./checkers/reaping.ts";
 import type { Violation } from "./checkers/report.ts";
 import { takeScans } from "./checkers/scan-responses.ts";
@@ -28,6 +29,7 @@ import type { ExcuseName } from "./excuses.ts";
 import { FaultAtlas } from "./fault-atlas.ts";
 import { KindBook } from "./kinds/kind-book.ts";
 import { Ledger } from "./ledger.ts";
+import { createNodes } from "./machines/sharing.ts";
 import { observedDisk } from "./observed-disk.ts";
 import { fewestOwners, type SimOptions } from "./options.ts";
 import { Overload } from "./overload.ts";
@@ -38,7 +40,7 @@ import { SetBacks } from "./set-backs.ts";
 import { simCrypto } from "./sim-crypto.ts";
 import type { SimDiskHandle } from "./sim-disk.ts";
 import { peerUrlOf, SimNetwork } from "./sim-network.ts";
-import { SimNode } from "./sim-node.ts";
+import type { SimNode } from "./sim-node.ts";
 import { simPages } from "./sim-pages.ts";
 import { type CrashPoint, ProcessExit, SimProcess } from "./sim-process.ts";
 import { slowSomeSlices } from "./slow-slices.ts";
@@ -62,7 +64,7 @@ export class World {
   hasSlowDisks = false;
   readonly clock = new VirtualClock({ isSealed: true });
   readonly trace: Trace;
-  readonly nodes: SimNode[] = [];
+  readonly nodes: readonly SimNode[];
   readonly network: SimNetwork;
   readonly ledger: Ledger;
   readonly atlas: FaultAtlas;
@@ -114,13 +116,10 @@ export class World {
       judgeNamed(report, this.node(index), row, options.durability === "process");
     };
     this.ledger.lacksValue = (index, row) => this.node(index).lacksValue(row);
-    for (let index = 0; index < options.nodes + options.gateways; index++) {
-      const role = index < options.nodes ? "storage" : "gateway";
-      const isLazy = options.durability === "process";
-      const node = new SimNode(index, index % options.regions, role, isLazy);
-      node.disk.onSynced = (commits) => this.ledger.synced(index, commits);
+    this.nodes = createNodes(options);
+    for (const node of this.nodes) {
+      node.disk.onSynced = (commits) => this.ledger.synced(node.index, commits);
       node.disk.checkpointCommits = options.syncs?.checkpointCommits ?? Number.POSITIVE_INFINITY;
-      this.nodes.push(node);
     }
     this.clocks = new ClockBook(this);
     this.#reaps = new ReapBook({
@@ -208,7 +207,10 @@ export class World {
       count: (event) => this.count(event),
       trace: (text) => this.trace.add(this.nowMs, text),
       report: (checker, text) => this.violate(checker, text),
-      onNewest: (layout) => meanwhile.step(layout),
+      onNewest: (layout, before) => {
+        meanwhile.step(layout);
+        judgeMachinesOfStep(this, before?.document, layout.document);
+      },
       onMoves: (key, newOwners) => {
         for (const node of newOwners) this.losses.join(node, key);
         this.weakOwners.passOn(key);
@@ -222,7 +224,7 @@ export class World {
     return ring;
   }
 
-  /** The machines that are members, or are joining. */
+  /** The nodes that are members, or are joining. */
   get present(): readonly SimNode[] {
     return this.ring === null ? this.nodes : this.nodes.filter(({ part }) => part === "here");
   }
@@ -393,6 +395,7 @@ export class World {
     return {
       region: `region-${node.region}`,
       zone: "a",
+      ...(node.label && { machine: node.label }),
       weight: node.weight,
       role: node.role,
       url: `http://node-${index}:7070`,

@@ -8,10 +8,12 @@ import type { Op } from "../history.ts";
 import { isHintSideTable } from "../holdings.ts";
 import { isDoubled, type KeyState, metWeakOwner } from "../key-state.ts";
 import { isSurelyLive, isSurelyOver, type Reading } from "../lifetimes.ts";
-import { asksMajority, setsDuring } from "../ring/owner-sets.ts";
+import { areApart, machinesAmong, trueLabels } from "../machines/labels.ts";
+import { asksMajority, fewestNeeded, setsDuring } from "../ring/owner-sets.ts";
 import type { SimNode } from "../sim-node.ts";
 import { majority } from "../terms.ts";
 import type { World } from "../world.ts";
+import { holdersOf } from "./machines.ts";
 
 export interface BackedUpKey {
   readonly namespace: number;
@@ -52,10 +54,24 @@ export class BackupPromise {
       const key = ledger.key(write.key);
       if (key.strong.includes(write) || ledger.mayBeReaped(key, write.id)) continue;
       const needed = majority(Math.max(...setsDuring(key, this).map((set) => set.length)));
-      if (nodes.filter((node) => this.#holds(node, key, write)).length >= needed) continue;
+      const holders = nodes.filter((node) => this.#holds(node, key, write));
+      if (this.#failuresToLose(key, write, holders, needed) >= needed) continue;
       this.#owed.delete(write);
       this.#world.excuse("sloppy write in a backup", write.id);
     }
+  }
+
+  /**
+   * Counts machines, except for a write that has never had a quorum of them because it is older than the labels. That
+   * one is owed while enough nodes have it.
+   */
+  #failuresToLose(key: KeyState, write: Op, holders: readonly SimNode[], needed: number): number {
+    const labels = key.moves.at(-1)?.labels ?? trueLabels(this.#world.nodes);
+    const indexes = holders.map(({ index }) => index);
+    if (areApart(labels, indexes)) return holders.length;
+    const isOlder =
+      fewestNeeded(key, write) >= needed && machinesAmong(labels, holdersOf(key, write)) < needed;
+    return isOlder ? holders.length : machinesAmong(labels, indexes);
   }
 
   /** REQUIRES: the backup is complete, and no page had a gap. */

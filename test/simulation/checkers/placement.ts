@@ -1,13 +1,17 @@
 /**
  * All keys of a partition key have the same owners, and their rows lie in the ring partition of the partition key's own
- * hash. Their positions still differ, because sessions and Merkle trees tell keys apart by them.
+ * hash. Their positions still differ, because sessions and Merkle trees tell keys apart by them. No two owners or
+ * voters share a machine (machines.ts).
  */
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import type { KeyState } from "../key-state.ts";
+import { machinesOf } from "../machines/sharing.ts";
 import { partitionKeyOf } from "../partition-keys.ts";
 import type { World } from "../world.ts";
+import { misplacement } from "./machines.ts";
 
 export function judgePlacement(world: World): void {
+  judgeMachines(world);
   const groups = new Map<string, KeyState[]>();
   for (const key of world.ledger.keys.values()) {
     const partitionKey = partitionKeyOf(world.options, key);
@@ -21,6 +25,16 @@ export function judgePlacement(world: World): void {
     judgeRows(world, key, partitionKey);
   }
   if (groups.size > 1) world.count("several partition keys");
+}
+
+/** Worlds that rebalance have waited for this already (ring/rest.ts). */
+function judgeMachines(world: World): void {
+  const layout = world.options.machines && world.present[0]?.layout;
+  if (layout === undefined) return;
+  const misplaced = misplacement(layout, world.nodes);
+  if (misplaced !== null) world.violate("placement", misplaced);
+  const machines = machinesOf(world.present.filter(({ role }) => role === "storage"));
+  if (machines.length < world.options.copies) world.count("fewer machines than copies");
 }
 
 function judgePair(world: World, key: KeyState, other: KeyState): void {

@@ -2,19 +2,22 @@ import { describe, expect, test } from "bun:test";
 import type { GyreNode } from "../../../src/node.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 import { drawOptions } from "../draw-options.ts";
-import { SimNode } from "../sim-node.ts";
+import { createNodes } from "../machines/sharing.ts";
+import type { SimNode } from "../sim-node.ts";
 import { ClockBook } from "./clock-book.ts";
+import { type MachineSample, votesOfMachine } from "./heard-clocks.ts";
 
 const HOUR_MS = 3_600_000;
 
 /** Node 0 runs, and has sampled the clocks of nodes 1, 2 and so on. All are wrong by these amounts. */
 function hearing(ownMs: number, ...peersMs: number[]) {
   const clock = new VirtualClock();
-  const nodes = [ownMs, ...peersMs].map((_, index) => new SimNode(index, 0, "storage", false));
+  const options = { ...drawOptions(1), nodes: 1 + peersMs.length, gateways: 0 };
+  const nodes = createNodes(options);
   const [own, ...peers] = nodes as [SimNode, ...SimNode[]];
   const excused = new Set<string>();
   const book = new ClockBook({
-    options: { ...drawOptions(1), skewMs: 0, driftPpm: 0 },
+    options: { ...options, skewMs: 0, driftPpm: 0 },
     clock,
     nodes,
     ledger: { keys: new Map() },
@@ -73,5 +76,25 @@ describe("the ground truth about clocks", () => {
     const { book, clock } = hearing(HOUR_MS);
     const nowMs = clock.wallMs();
     expect(book.errors("atomic", new Set())(nowMs, nowMs).endAheadMs).toBeLessThan(100);
+  });
+});
+
+describe("the votes of a machine", () => {
+  /** From the oldest sample to the newest. */
+  function votes(hasLabel: boolean, ...wrongByMs: number[]): number[] {
+    const samples = wrongByMs.map(
+      (ms, at): MachineSample => ({ wrongByMs: ms, widthMs: 0, untilMs: at, hasLabel }),
+    );
+    return votesOfMachine(samples).map((vote) => vote.wrongByMs);
+  }
+
+  test("are its newest sample alone", () => {
+    expect(votes(true, HOUR_MS, HOUR_MS, HOUR_MS)).toEqual([HOUR_MS]);
+    expect(votes(true, HOUR_MS, HOUR_MS, 0)).toEqual([0]);
+  });
+
+  test("are each wrong sample from before its label, but only one right one", () => {
+    expect(votes(false, HOUR_MS, HOUR_MS, 0)).toEqual([HOUR_MS, HOUR_MS]);
+    expect(votes(false, 0, 0)).toEqual([0]);
   });
 });

@@ -4,6 +4,7 @@
  */
 import { GOSSIP_TIMEOUT_MS } from "../../../src/cluster/members/cluster-limits.ts";
 import { CLOCK_JUMP_HOLD_MS, CLOCK_SAMPLE_LIFE_MS } from "../../../src/cluster/time/time-limits.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
 import { CLOCK_JUMP_MIN_MS } from "../../../src/core/base/limits.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import type { Clock, Timer } from "../../../src/env/clock.ts";
@@ -18,7 +19,9 @@ import {
   type Deviation,
   deviationOf,
   type HeardClock,
+  type MachineSample,
   type TimeErrors,
+  votesOfMachine,
 } from "./heard-clocks.ts";
 
 /** The part of the world that this module needs. */
@@ -52,7 +55,7 @@ interface Sample extends HeardClock {
 }
 
 interface Listener {
-  readonly samples: Map<SimNode, Sample>;
+  readonly samples: Map<SimNode, MachineSample>;
   wasMisled: boolean;
   /** The error of the node's own clock at the last review. */
   ownMs: number;
@@ -72,6 +75,8 @@ export class ClockBook {
   /** The true wall time at which the run began. */
   readonly #zeroMs: number;
   readonly #listeners = new Map<SimNode, Listener>();
+  /** When each node first started with its label. */
+  readonly #labelledMs = new Map<SimNode, number>();
   readonly #episodes: Episode[] = [];
   #highestStampMs = 0;
 
@@ -86,12 +91,13 @@ export class ClockBook {
     return this.#zeroMs + atMs;
   }
 
-  /** The errors of a right clock. They are the same after each restart. */
+  /** The errors of a right clock. They are the same after each restart, and for all nodes of a machine. */
   rightClockOf(index: number): { readonly skewMs: number; readonly driftPpm: number } {
     const { seed, skewMs, driftPpm } = this.#world.options;
     const within = (max: number, at: number): number =>
       ((Math.imul(at + seed, 0x9e3779b1) >>> 0) % (2 * max + 1)) - max;
-    return { skewMs: within(skewMs, index), driftPpm: within(driftPpm, index + 1) };
+    const machine = this.#world.nodes[index]?.machine.index ?? index;
+    return { skewMs: within(skewMs, machine), driftPpm: within(driftPpm, machine + 1) };
   }
 
   /** Follows the samples of a new process. */
@@ -103,12 +109,17 @@ export class ClockBook {
       kept: [],
     };
     this.#listeners.set(node, listener);
+    if (node.label !== undefined && !this.#labelledMs.has(node)) {
+      this.#labelledMs.set(node, this.#world.clock.wallMs());
+      for (const other of this.#listeners.keys()) this.#review(other);
+    }
     const observe = clocks.observe.bind(clocks);
     clocks.observe = (id, wallMs, sentMs) => {
       const peer = this.#world.nodes.find((one) => one.id === id);
       const sample = peer && this.#sampleOf(peer, wallMs, this.wallAt(sentMs));
       if (peer && sample) {
-        listener.samples.set(peer, sample);
+        const hasLabel = this.wallAt(sentMs) >= (this.#labelledMs.get(peer) ?? Infinity);
+        listener.samples.set(peer, { ...sample, hasLabel });
         const balance = this.#heardBy(node).reduce(
           (sum, one) => sum + (one.wrongByMs === 0 ? -1 : 1),
           0,
@@ -206,13 +217,15 @@ export class ClockBook {
     return lastMs;
   }
 
-  /** A node that hears no other clock does not use its own for an atomic key, unless it is the only owner. */
+  /** A node that hears no other clock does not use its own for an atomic key, unless its machine has most owners. */
   #excuseOf({ excuse, node }: Episode, kind: TimeKind): ExcuseName | null {
     if (kind !== "atomic" || excuse !== "no other clock") return excuse;
-    const wasOnlyOwner = [...this.#world.ledger.keys.values()]
+    const { nodes } = this.#world;
+    const isHere = (owner: number): boolean => isLocal(nodes[node], nodes[owner]?.id);
+    const hadMostOwners = [...this.#world.ledger.keys.values()]
       .flatMap(({ owners, moves }) => [owners, ...moves.flatMap(({ writes }) => writes)])
-      .some((owners) => owners.length === 1 && owners[0] === node);
-    return wasOnlyOwner ? "most clocks wrong" : null;
+      .some((owners) => 2 * owners.filter(isHere).length > owners.length);
+    return hadMostOwners ? "most clocks wrong" : null;
   }
 
   /** How far the stamps that were issued until `atMs` can be ahead then. */
@@ -259,17 +272,21 @@ export class ClockBook {
     return { wrongByMs, widthMs, untilMs: nowMs + CLOCK_SAMPLE_LIFE_MS };
   }
 
+  /** One clock for each labelled machine, and for each node without a label. */
   #heardBy(node: SimNode): Sample[] {
     const nowMs = this.#world.clock.wallMs();
-    const samples = [...(this.#listeners.get(node)?.samples.values() ?? [])];
-    const own = { wrongByMs: node.jumpedMs, widthMs: 0, untilMs: Infinity };
-    return [own, ...samples.filter(({ untilMs }) => untilMs > nowMs)];
+    const samples = [...(this.#listeners.get(node)?.samples ?? [])];
+    const own = { wrongByMs: node.jumpedMs, widthMs: 0, untilMs: Infinity, hasLabel: true };
+    const heard = [[node, own] as const, ...samples.filter(([, { untilMs }]) => untilMs > nowMs)];
+    const byMachine = Map.groupBy(heard, ([peer]) => peer.label ?? peer);
+    return [...byMachine.values()].flatMap((group) => votesOfMachine(group.map(([, one]) => one)));
   }
 
   #keptBy(node: SimNode, listener: Listener): readonly Sample[] {
     const { clock, nodes, ring } = this.#world;
     const nowMs = clock.wallMs();
-    const isAlone = (ring?.newest?.document.members.length ?? nodes.length) === 1;
+    const members = ring?.newest?.document.members ?? nodes;
+    const isAlone = members.length === 1 || members.every(({ id }) => isLocal(node, id));
     if (isAlone && listener.ownMs !== 0 && node.jumpedMs < listener.ownMs) {
       // The hold begins when the node next reads its clock, which it does at least once in each round of gossip.
       const untilMs = nowMs + CLOCK_JUMP_HOLD_MS + this.#world.options.gossipIntervalMs;
@@ -305,6 +322,12 @@ export class ClockBook {
     listener.episode = { ...deviation, name, node: node.index, fromMs: nowMs, untilMs: Infinity };
     this.#episodes.push(listener.episode);
   }
+}
+
+/** True for the node itself, and for those that run with its label. */
+function isLocal(node: SimNode | undefined, id: NodeId | undefined): boolean {
+  const other = node?.machine.nodes.find((one) => one.id === id);
+  return other === node || (other?.label !== undefined && other.label === node?.label);
 }
 
 const ERROR_NAMES = ["endAheadMs", "endBehindMs", "startAheadMs", "startBehindMs"] as const;

@@ -9,6 +9,29 @@ export interface HeardClock {
   readonly widthMs: number;
 }
 
+/** What a node has heard from one node of a machine. */
+export interface MachineSample extends HeardClock {
+  /** When it expires. Infinity for the node's own clock. */
+  readonly untilMs: number;
+  /** It came from a process that had the machine's label. */
+  readonly hasLabel: boolean;
+}
+
+/**
+ * The votes of one labelled machine: its newest sample. A node may not know yet that a sample from before the label is
+ * of this machine, so the worst case holds for those: each counts if it is wrong, and none adds a right vote.
+ * REQUIRES: at least one sample.
+ */
+export function votesOfMachine<T extends MachineSample>(samples: readonly T[]): readonly T[] {
+  const newest = samples
+    .filter(({ hasLabel }) => hasLabel)
+    .reduce<T | null>((a, b) => (a !== null && a.untilMs > b.untilMs ? a : b), null);
+  const possible = samples.filter((one) => one === newest || !one.hasLabel);
+  const widthMs = Math.max(...possible.map((one) => one.widthMs));
+  const wrong = possible.filter(({ wrongByMs }) => wrongByMs !== 0);
+  return (wrong.length > 0 ? wrong : possible.slice(0, 1)).map((one) => ({ ...one, widthMs }));
+}
+
 /** How far a node's time can be from the true time, both ways: the time that ends a TTL, and the one that starts it. */
 export interface TimeErrors {
   readonly endAheadMs: number;

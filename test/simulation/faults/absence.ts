@@ -5,7 +5,7 @@
  */
 import { ACTIVE_SHARE, PERIODS } from "../workload/periods.ts";
 import type { FaultKit } from "./fault-kit.ts";
-import { type Cut, cutDuring, pairOf } from "./network-faults.ts";
+import { cutDuring, linksAround, pairOf } from "./network-faults.ts";
 
 /** An absence starts at most this long before the deletes, or this long after them. */
 const BEFORE_MS = 1_200;
@@ -42,19 +42,9 @@ function beAway(kit: FaultKit, forMs: number): void {
       kit.later(forMs, () => kit.up(away));
       break;
     case 1:
-      cutDuring(kit, linksOf(kit, away.index), forMs);
+      cutDuring(kit, linksAround(world, [away]), forMs);
       break;
     default:
       cutDuring(kit, pairOf(kit, other.chance(0.3)), forMs);
   }
-}
-
-function linksOf({ world }: FaultKit, lone: number): Cut[] {
-  return world.nodes
-    .map(({ index }) => index)
-    .filter((index) => index !== lone)
-    .flatMap((index): Cut[] => [
-      [lone, index],
-      [index, lone],
-    ]);
 }

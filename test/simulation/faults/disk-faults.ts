@@ -27,7 +27,11 @@ export function forgetRow(kit: FaultKit): void {
 }
 
 /** Prefers a choice that hurts. Damage that other replicas repair at once tests little. */
-function worst<T>(kit: FaultKit, choices: readonly T[], hurts: (choice: T) => boolean): T | null {
+export function worst<T>(
+  kit: FaultKit,
+  choices: readonly T[],
+  hurts: (choice: T) => boolean,
+): T | null {
   if (choices.length === 0) return null;
   const painful = kit.random.chance(0.8) ? choices.filter(hurts) : [];
   return kit.random.pick(painful.length > 0 ? painful : choices);
@@ -67,13 +71,19 @@ function rotValue(kit: FaultKit, node: SimNode, key: KeyState): boolean {
 }
 
 export function loseDatabase(kit: FaultKit): void {
-  const { world } = kit;
   const node = worstNode(kit);
-  if (node === null) {
-    world.count("damage withheld");
-    return;
-  }
-  kit.down(node);
+  if (node === null) kit.world.count("damage withheld");
+  else loseDatabases(kit, [node]);
+}
+
+/** REQUIRES: the atlas allows it. */
+export function loseDatabases(kit: FaultKit, nodes: readonly SimNode[]): void {
+  for (const node of nodes) kit.down(node);
+  for (const node of nodes) wipe(kit, node);
+}
+
+function wipe(kit: FaultKit, node: SimNode): void {
+  const { world } = kit;
   world.count("database lost");
   kit.trace(`lose ${node.index}`);
   const keys = world.atlas.keysAt(node.index);

@@ -7,6 +7,7 @@ import { absences } from "./absence.ts";
 import { jumpClock, wrongClocks } from "./clock-faults.ts";
 import { cutPower, fillDisk, forgetRow, loseDatabase } from "./disk-faults.ts";
 import { FaultKit } from "./fault-kit.ts";
+import { machineFaults } from "./machine-faults.ts";
 import { flap, natResets, partition, refusePasses, slowNode } from "./network-faults.ts";
 import { crash, stall } from "./process-faults.ts";
 import { loseNewest, restoreBackup, rollBack, takeBackup } from "./restore-faults.ts";
@@ -47,6 +48,7 @@ export class Faults {
     kit.repeat(faults.clockJumpMs, () => jumpClock(kit));
     wrongClocks(kit);
     slowDisks(kit);
+    machineFaults(kit);
     natResets(kit);
     absences(kit);
     refusePasses(kit);

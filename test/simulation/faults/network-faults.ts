@@ -5,6 +5,7 @@ import { MESSAGES } from "../../support/peer-messages.ts";
 import type { PartitionShape } from "../options.ts";
 import { streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
+import type { World } from "../world.ts";
 import type { FaultKit } from "./fault-kit.ts";
 
 export type Cut = readonly [from: number, to: number];
@@ -69,6 +70,18 @@ export function pairOf(kit: FaultKit, oneWay: boolean): Cut[] {
         [a, b],
         [b, a],
       ];
+}
+
+/** The links between these nodes and all others, in both directions. */
+export function linksAround({ nodes }: World, side: readonly SimNode[]): Cut[] {
+  return nodes
+    .filter((node) => !side.includes(node))
+    .flatMap(({ index: outside }) =>
+      side.flatMap(({ index: inside }): Cut[] => [
+        [inside, outside],
+        [outside, inside],
+      ]),
+    );
 }
 
 function cutFor(kit: FaultKit, cuts: readonly Cut[]): void {

@@ -7,6 +7,7 @@ import { FOUNDING_MUTATIONS } from "./mutations-founding.ts";
 import { FREEING_MUTATIONS } from "./mutations-freeing.ts";
 import { GRAY_MUTATIONS } from "./mutations-gray.ts";
 import { LIST_MUTATIONS } from "./mutations-lists.ts";
+import { MACHINE_MUTATIONS } from "./mutations-machines.ts";
 import { OVERLOAD_MUTATIONS } from "./mutations-overload.ts";
 import { PARTITION_KEY_MUTATIONS } from "./mutations-partition-keys.ts";
 import { PASS_MUTATIONS } from "./mutations-passes.ts";
@@ -228,4 +229,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...WATCH_MUTATIONS,
   ...DEAD_KEY_MUTATIONS,
   ...PARTITION_KEY_MUTATIONS,
+  ...MACHINE_MUTATIONS,
 ];

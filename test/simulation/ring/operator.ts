@@ -1,6 +1,6 @@
 /**
- * A simulated operator. It adds, removes and replaces machines, changes the replication factor, and aborts rebalances.
- * Like a person, it retries an order until the cluster accepts it.
+ * A simulated operator. It adds, removes and replaces nodes and whole machines, changes the replication factor, and
+ * aborts rebalances. Like a person, it retries an order until the cluster accepts it.
  */
 import {
   NO_ORDER,
@@ -15,11 +15,14 @@ import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { World } from "../world.ts";
 import { ClosedPorts } from "./closed-ports.ts";
+import { Labelling } from "./labelling.ts";
 
 const RESPONSE_LIMIT_MS = 8_000;
 const AGAIN_MS = 700;
-/** The longest delay between the death of a machine and the order to remove it. */
+/** The longest delay between the death of a node and the order to remove it. */
 const NOTICED_WITHIN_MS = 2_000;
+/** The share of joins, leaves and deaths that concern all nodes of a machine. */
+const WHOLE_MACHINE_SHARE = 0.5;
 
 const giveUp = ({ id }: SimNode): Partial<RebalanceOrder> => ({
   remove: [id],
@@ -27,19 +30,25 @@ const giveUp = ({ id }: SimNode): Partial<RebalanceOrder> => ({
   acceptsLoss: true,
 });
 
+const indexesOf = (nodes: readonly SimNode[]): string => nodes.map(({ index }) => index).join(" ");
+
 /** How the operator follows up on an order. */
 interface Care {
-  /** True if the order is obsolete, because the machine has died meanwhile. */
+  /** True if the order is obsolete, because the node has died meanwhile. */
   readonly isMoot?: () => boolean;
   readonly onRefused?: () => void;
   /** Set for an abort, which is sent only once, whatever the response. */
   readonly onStop?: () => void;
+  /** Called once the order is accepted or definitely refused. */
+  readonly onEnd?: () => void;
 }
 
 export class Operator {
+  readonly labelling: Labelling;
   readonly #kit: FaultKit;
   readonly #world: World;
   readonly #random: SeededRandom;
+  readonly #ofMachines: SeededRandom;
   readonly #ports: ClosedPorts;
   /** Indexes of the nodes that were ordered to leave. */
   readonly #leaving = new Set<number>();
@@ -53,7 +62,9 @@ export class Operator {
     this.#kit = kit;
     this.#world = kit.world;
     this.#random = streamOf(kit.world.options.seed, "wishes");
+    this.#ofMachines = streamOf(kit.world.options.seed, "orders for machines");
     this.#ports = new ClosedPorts(kit);
+    this.labelling = new Labelling(kit, (ask, onEnd) => this.#ask("labels", ask, { onEnd }));
   }
 
   /** Orders that the cluster has not accepted yet, and ports that are still closed. */
@@ -62,7 +73,7 @@ export class Operator {
   }
 
   /**
-   * Called after the faults. Resumes an aborted rebalance, and removes dead machines, including those that still looked
+   * Called after the faults. Resumes an aborted rebalance, and removes dead nodes, including those that still looked
    * alive when their replacement was ordered.
    */
   goOn(): void {
@@ -101,6 +112,7 @@ export class Operator {
   start(): void {
     const { ring } = this.#world.options;
     if (ring === null) return;
+    this.labelling.start();
     const next = (): void => {
       this.#kit.later(this.#random.between(0.1, 1.9) * ring.targetMs, () => {
         this.#act(this.#random.weighted(ring.targets));
@@ -149,17 +161,36 @@ export class Operator {
     return this.#world.present.filter(({ role }) => role === "storage");
   }
 
+  get #spares(): readonly SimNode[] {
+    return this.#world.nodes.filter(({ part }) => part === "spare");
+  }
+
   #spare(): SimNode | null {
-    const spares = this.#world.nodes.filter(({ part }) => part === "spare");
+    const spares = this.#spares;
     return spares.length === 0 ? null : this.#random.pick(spares);
   }
 
   #join(): void {
     const spare = this.#spare();
     if (spare === null) return;
-    this.#say(`join ${spare.index}`);
-    this.#enter(spare);
+    const nodes = this.#perhapsWithMachine(spare, this.#spares);
+    this.#say(`join ${indexesOf(nodes)}`);
+    for (const node of nodes) this.#enter(node);
     this.#ports.mayClose(spare);
+    this.#countChange(nodes, "joins");
+  }
+
+  /** The node alone, or with all others of `among` that share its machine. */
+  #perhapsWithMachine(node: SimNode, among: readonly SimNode[]): readonly SimNode[] {
+    if (!this.#ofMachines.chance(WHOLE_MACHINE_SHARE)) return [node];
+    return among.filter(({ machine }) => machine === node.machine);
+  }
+
+  #countChange(nodes: readonly SimNode[], change: "joins" | "leaves" | "dies"): void {
+    const others = this.#storage.filter((node) => !nodes.includes(node));
+    if (others.some(({ machine }) => machine === nodes[0]?.machine))
+      this.#world.count(`node of a shared machine ${change}`);
+    else if (nodes.length > 1) this.#world.count(`shared machine ${change}`);
   }
 
   #enter(spare: SimNode): void {
@@ -172,14 +203,21 @@ export class Operator {
     const staying = this.#storage.filter(({ index }) => !this.#leaving.has(index));
     if (staying.length < 2) return;
     const node = this.#random.pick(staying);
-    this.#say(`leave ${node.index}`);
-    this.#leaving.add(node.index);
+    const chosen = this.#perhapsWithMachine(node, staying);
+    const nodes = chosen.length < staying.length ? chosen : [node];
+    const what = `leave ${indexesOf(nodes)}`;
+    this.#say(what);
+    this.#countChange(nodes, "leaves");
+    for (const { index } of nodes) this.#leaving.add(index);
+    const acceptsFewerCopies = this.#world.options.ring?.mayShrink === true;
     this.#order(
-      `leave ${node.index}`,
-      { leave: [node.id], acceptsFewerCopies: this.#world.options.ring?.mayShrink === true },
+      what,
+      { leave: nodes.map(({ id }) => id), acceptsFewerCopies },
       {
-        isMoot: () => this.#dead.has(node.index),
-        onRefused: () => void this.#leaving.delete(node.index),
+        isMoot: () => nodes.some(({ index }) => this.#dead.has(index)),
+        onRefused: () => {
+          for (const { index } of nodes) this.#leaving.delete(index);
+        },
       },
     );
   }
@@ -196,19 +234,31 @@ export class Operator {
     this.#order(`stay ${index}`, { stay: [id] }, { isMoot: () => this.#dead.has(index) });
   }
 
-  /** Destroys a machine. `by` replaces it. If that is null, the others share its shards. */
+  /** Destroys a node, or its whole machine. `by` replaces the node. If that is null, the others share its shards. */
   #die(by: SimNode | null): void {
-    const { world } = this.#kit;
-    const { atlas } = world;
-    const choices = this.#storage.filter(
-      ({ index }) => atlas.mayLoseDatabase(index) && world.losses.isSureWithout(index),
-    );
+    const world = this.#world;
+    const choices = this.#storage.filter((node) => this.#mayDie([node]));
     if (choices.length === 0) {
       world.count("death withheld");
       return;
     }
     const node = this.#random.pick(choices);
-    world.count("machine died");
+    const chosen = this.#perhapsWithMachine(node, world.present);
+    const nodes = chosen.length > 1 && this.#mayDie(chosen) ? chosen : [node];
+    this.#countChange(nodes, "dies");
+    for (const one of nodes) this.#destroy(one, one === node ? by : null);
+  }
+
+  #mayDie(nodes: readonly SimNode[]): boolean {
+    const { atlas, losses } = this.#world;
+    const indexes = nodes.map(({ index }) => index);
+    return atlas.mayLoseDatabases(indexes) && indexes.every((index) => losses.isSureWithout(index));
+  }
+
+  #destroy(node: SimNode, by: SimNode | null): void {
+    const world = this.#world;
+    const { atlas } = world;
+    world.count("node died");
     this.#say(`die ${node.index} for ${by?.index ?? "-"}`);
     this.#kit.down(node);
     const keys = atlas.keysAt(node.index);
@@ -224,7 +274,7 @@ export class Operator {
       by === null
         ? giveUp(node)
         : { replace: [{ node: node.id, by: by.id }], acceptsFewerCopies: true };
-    // Not `kit.later`: a dead machine must be removed even after the faults end.
+    // Not `kit.later`: a dead node must be removed even after the faults end.
     world.clock.after(this.#random.between(0, NOTICED_WITHIN_MS), () => {
       this.#remove(node, order);
     });
@@ -273,7 +323,7 @@ export class Operator {
     this.#order(`copies ${text}`, { policies: { default: policy }, acceptsFewerCopies: true });
   }
 
-  /** Restarts a machine with a new weight. */
+  /** Restarts a node with a new weight. */
   #weigh(): void {
     const choices = this.#storage.filter(({ alive }) => alive);
     if (choices.length === 0) return;
@@ -293,7 +343,7 @@ export class Operator {
   #ask(
     what: string,
     ask: (control: RebalanceControl) => Promise<OrderOutcome>,
-    { isMoot, onRefused, onStop }: Care,
+    { isMoot, onRefused, onStop, onEnd }: Care,
   ): void {
     const { clock } = this.#world;
     this.#open++;
@@ -324,6 +374,7 @@ export class Operator {
         }
         this.#open--;
         onStop?.();
+        onEnd?.();
         if (status === "invalid") onRefused?.();
       };
       clock.after(RESPONSE_LIMIT_MS, () => done(null));

@@ -1,5 +1,6 @@
 /** A key's owners over time, which decide what a client was promised. Without rebalancing there is only one set. */
 import type { Op } from "../history.ts";
+import type { Labels } from "../machines/labels.ts";
 import { majority, neededOf } from "../terms.ts";
 
 /** The owners of a key under one layout, by node number. */
@@ -10,6 +11,7 @@ export interface OwnerSets {
   /** The set that reads ask. */
   readonly reads: readonly number[];
   readonly all: readonly number[];
+  readonly labels: Labels;
   /** The nodes that use this layout now. */
   readonly actors: Set<number>;
   /** When the last node stopped using this layout. Infinity until then. */

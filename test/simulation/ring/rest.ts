@@ -2,13 +2,11 @@
  * Waits for rebalancing to end: the layout matches its target, every shard has all its owners, and every node uses it.
  */
 import { JOINER_FRESH_MS } from "../../../src/cluster/members/cluster-limits.ts";
-import type { LayoutMember, PlacementPolicy } from "../../../src/core/layout/layout.ts";
 import { isAtRest } from "../../../src/core/rebalance/plan.ts";
+import { misplacement } from "../checkers/machines.ts";
 import type { Faults } from "../faults/faults.ts";
 import type { World } from "../world.ts";
 
-/** The voters are an odd number of storage members, up to this many. */
-const VOTERS_MAX = 7;
 /** Allows for several rounds in a row, and for a node that joined at the last moment. */
 const REST_LIMIT_MS = 90_000;
 const STEP_MS = 1_000;
@@ -37,6 +35,7 @@ export async function ringComesToRest(world: World, { operator, stepCuts }: Faul
       return;
     }
     if (operator.open === 0) operator.giveUpDead();
+    operator.labelling.apply();
     if (world.nowMs >= startMs + REST_LIMIT_MS / 2) operator.keepQuarantined();
     await world.clock.run(world.nowMs + STEP_MS);
   }
@@ -50,7 +49,7 @@ function hasDeadJoiner({ ring, nodes }: World): boolean {
 function unrest({ ring, present, nodes }: World): string | null {
   const document = ring?.newest?.document;
   if (ring === null || document === undefined) return "there is no layout";
-  const { change, members, assignments, voters, policies, version } = document;
+  const { change, members, version } = document;
   if (change !== null && change.round !== null)
     return `round ${change.round.id} is ${change.round.phase}`;
   if (change !== null && change.leaving.length > 0) return `${change.leaving.length} are leaving`;
@@ -62,31 +61,10 @@ function unrest({ ring, present, nodes }: World): string | null {
     ({ id, part }) => part !== "here" && members.some((one) => one.id === id),
   );
   if (dead !== undefined) return `node ${dead.index} is still a member`;
-  for (const [name, policy] of Object.entries(policies)) {
-    const copies = copiesPossible(policy, members);
-    // All nodes of the policy's regions are gone. The last owners keep the data.
-    if (copies === 0) continue;
-    const short = assignments[name]?.findIndex((owners) => owners.length !== copies) ?? -1;
-    if (short >= 0) {
-      return `partition ${short} has ${assignments[name]?.[short]?.length} owners, not ${copies}`;
-    }
-  }
-  const storage = members.filter(({ role }) => role === "storage").length;
-  const wanted = Math.min(VOTERS_MAX, storage - ((storage + 1) % 2));
-  if (voters.length !== wanted) return `there are ${voters.length} voters, not ${wanted}`;
+  const misplaced = misplacement(document, nodes);
+  if (misplaced !== null) return misplaced;
   const late = present.find(({ index }) => ring.versionOf(index) !== version);
   return late === undefined
     ? null
     : `node ${late.index} uses layout ${ring.versionOf(late.index)}, not ${version}`;
-}
-
-/** The policy's replication factor, limited by the available nodes. */
-function copiesPossible(policy: PlacementPolicy, members: readonly LayoutMember[]): number {
-  const storage = members.filter(({ role }) => role === "storage");
-  if ("n" in policy) return Math.min(storage.length, policy.n);
-  let copies = 0;
-  for (const [name, wanted] of Object.entries(policy.regions)) {
-    copies += Math.min(storage.filter(({ region }) => region === name).length, wanted);
-  }
-  return copies;
 }

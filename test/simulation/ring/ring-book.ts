@@ -12,6 +12,7 @@ import { routeOf } from "../../../src/replication/routing/route.ts";
 import type { Report } from "../checkers/report.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
+import { labelsIn } from "../machines/labels.ts";
 import type { SimNode } from "../sim-node.ts";
 import { majority } from "../terms.ts";
 import type { OwnerSets } from "./owner-sets.ts";
@@ -26,7 +27,7 @@ export interface RingBookParts {
   readonly count: (event: string) => void;
   readonly trace: (text: string) => void;
   readonly report: Report;
-  readonly onNewest: (layout: ActiveLayout) => void;
+  readonly onNewest: (layout: ActiveLayout, before: ActiveLayout | null) => void;
   /** Called when a key's shard begins to move, before any node has copied from it. */
   readonly onMoves: (key: KeyState, newOwners: readonly number[]) => void;
 }
@@ -135,8 +136,9 @@ export class RingBook {
     for (const { id } of this.#newest?.document.members ?? []) {
       if (layout.member(id) === undefined) this.#judgeRemoved(this.indexOf(id));
     }
+    const before = this.#newest;
     this.#newest = layout;
-    this.#parts.onNewest(layout);
+    this.#parts.onNewest(layout, before);
     this.onStep(layout, knows);
   }
 
@@ -162,6 +164,7 @@ export class RingBook {
       writes: owners.writes.map(indexes),
       reads: indexes(owners.reads),
       all: indexes(owners.all),
+      labels: labelsIn(layout.document, this.#parts.nodes),
       actors: new Set(),
       endMs: Number.POSITIVE_INFINITY,
     };

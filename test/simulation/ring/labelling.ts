@@ -1,0 +1,92 @@
+/**
+ * The operator labels a running cluster: it restarts nodes with `--machine`, and then plans and applies the change,
+ * after each node or after all of them.
+ */
+import {
+  NO_ORDER,
+  type OrderOutcome,
+  type RebalanceControl,
+} from "../../../src/cluster/rebalance/control.ts";
+import type { FaultKit } from "../faults/fault-kit.ts";
+import { type SeededRandom, streamOf } from "../seeded-random.ts";
+import type { SimNode } from "../sim-node.ts";
+
+/** Between two restarts, and until the operator looks at the layout again. */
+const STEP_MS = [20, 400] as const;
+
+/** Sends an order to random nodes until it is accepted or definitely refused. */
+type Ask = (ask: (control: RebalanceControl) => Promise<OrderOutcome>, onEnd: () => void) => void;
+
+export class Labelling {
+  readonly #kit: FaultKit;
+  readonly #ask: Ask;
+  readonly #random: SeededRandom;
+  #isApplying = false;
+
+  constructor(kit: FaultKit, ask: Ask) {
+    this.#kit = kit;
+    this.#ask = ask;
+    this.#random = streamOf(kit.world.options.seed, "labelling");
+  }
+
+  start(): void {
+    const labelling = this.#kit.world.options.machines?.labelling ?? null;
+    if (labelling === null) return;
+    this.#kit.later(labelling.afterMs, () => {
+      this.#kit.world.count(labelling.isNodeByNode ? "labelled node by node" : "labelled at once");
+      this.#step(labelling.isNodeByNode);
+    });
+  }
+
+  /** Called after the faults. Restarts the nodes whose turn has not come. */
+  finish(): void {
+    for (const node of this.#unlabelled) this.#restart(node);
+    this.apply();
+  }
+
+  /** The node that plans may not have heard of a restart yet, so it can take several orders. */
+  apply(): void {
+    if (this.#isApplying || !this.#isPending) return;
+    this.#isApplying = true;
+    this.#ask(planAndApply, () => {
+      this.#isApplying = false;
+    });
+  }
+
+  #step(isNodeByNode: boolean): void {
+    const left = this.#unlabelled;
+    if (this.#isPending && (isNodeByNode || left.length === 0)) this.apply();
+    else if (left.length > 0) this.#restart(this.#random.pick(left));
+    this.#kit.later(this.#random.between(...STEP_MS), () => this.#step(isNodeByNode));
+  }
+
+  get #unlabelled(): readonly SimNode[] {
+    return this.#kit.world.nodes.filter(({ label, machine }) => label !== machine.label);
+  }
+
+  /** True if a member that stays runs with a label that the layout lacks. */
+  get #isPending(): boolean {
+    const { present, ring } = this.#kit.world;
+    const { members = [], change = null } = ring?.newest?.document ?? {};
+    return present.some(
+      ({ id, label }) =>
+        members.some((member) => member.id === id && member.machine !== label) &&
+        change?.leaving.some((leaver) => leaver.id === id) !== true,
+    );
+  }
+
+  /** A node that is down, or spare, gets the label at its next start. */
+  #restart(node: SimNode): void {
+    node.label = node.machine.label;
+    this.#kit.trace(`operator: label ${node.index} ${node.label}`);
+    if (!node.alive) return;
+    this.#kit.down(node);
+    this.#kit.world.boot(node.index);
+  }
+}
+
+async function planAndApply(control: RebalanceControl): Promise<OrderOutcome> {
+  const order = { ...NO_ORDER, takeIn: true, acceptsFewerCopies: true };
+  const planned = await control.plan(order);
+  return planned.status === "planned" ? control.order(order, planned.plan.id) : planned;
+}
