@@ -165,7 +165,7 @@ function checkAssignments(document: LayoutDocument): string | null {
   return null;
 }
 
-/** Each partition needs owners on as many machines as the policy requires and can get, in the right regions and zones. */
+/** Each partition needs as many machines as the policy requires and can get, in the right regions and zones. */
 function checkAssignment(
   document: LayoutDocument,
   name: string,
