@@ -94,7 +94,14 @@ async function onlyRenews(
   machine: Machine,
   flags: SetupFlags,
 ): Promise<boolean> {
-  const others = [flags.peers, flags["join-token"], flags.region, flags.zone, flags.address];
+  const others = [
+    flags.peers,
+    flags["join-token"],
+    flags.region,
+    flags.zone,
+    flags.machine,
+    flags.address,
+  ];
   if (flags["https-cert"] === undefined || others.some((flag) => flag !== undefined)) return false;
   if ((await files.sizeBytes(HTTPS_DROP_IN)) === undefined) return false;
   const isInterrupted = (await files.sizeBytes(RESTART_DUE)) !== undefined;
@@ -111,7 +118,8 @@ export async function printJoinToken(platform: Platform, plan: Plan): Promise<vo
 }
 
 function summaryOf({ config: { node }, certificate }: Plan): string {
-  const summary = `Node ${node.peerUrl} in region ${node.region}, zone ${node.zone}.`;
+  const machine = node.machine === undefined ? "" : `, machine ${node.machine}`;
+  const summary = `Node ${node.peerUrl} in region ${node.region}, zone ${node.zone}${machine}.`;
   if (certificate === null || certificate.url !== null) return summary;
   return (
     `${summary}\nWarning: the certificate is for ${certificate.names}, so clients will refuse it at ${node.url}. ` +

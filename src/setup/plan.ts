@@ -25,6 +25,7 @@ export interface SetupFlags {
   readonly "join-token": string | undefined;
   readonly region: string | undefined;
   readonly zone: string | undefined;
+  readonly machine: string | undefined;
   readonly address: string | undefined;
   readonly "behind-nat": boolean | undefined;
   readonly "https-cert": string | undefined;
@@ -67,7 +68,7 @@ export async function makePlan(
   const present = before === undefined ? undefined : readVariables(before);
   const founders =
     flags.peers === undefined ? token?.founders : await parsePeers(machine, flags.peers);
-  const { region, zone, "https-cert": certFile, "https-key": keyFile } = flags;
+  const { region, zone, machine: label, "https-cert": certFile, "https-key": keyFile } = flags;
   const hasHttps =
     certFile !== undefined ||
     (await files.sizeBytes(hasSystemd ? HTTPS_DROP_IN : CERT_FILE)) !== undefined;
@@ -86,6 +87,7 @@ export async function makePlan(
     ...(present === undefined && firstOptions(machine, flags, current, token)),
     ...(region !== undefined && { GYRE_REGION: region }),
     ...(zone !== undefined && { GYRE_ZONE: zone }),
+    ...(label !== undefined && { GYRE_MACHINE: label }),
     ...(await addressOptions(machine, current, founders, flags)),
   };
   // A listener that a drop-in chooses stays.
@@ -100,7 +102,7 @@ export async function makePlan(
   const secretFile = secretFileOf(environment, dropIns);
   const path = environment["GYRE_CONFIG"];
   const file = path ? { path, text: (await files.readText(path)) ?? "" } : null;
-  const config = resolveServeConfig({ flags: { region, zone }, environment, file });
+  const config = resolveServeConfig({ flags: { region, zone, machine: label }, environment, file });
   return {
     options: withVariables(before ?? OPTIONS_HEADER, wanted),
     environment,

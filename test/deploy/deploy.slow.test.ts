@@ -358,7 +358,7 @@ describe("gyre.service", () => {
     }
   });
 
-  test("as a template makes nodes of one machine that share nothing but their zone", () => {
+  test("as a template makes nodes of one machine that share nothing but their zone and label", () => {
     const settings = [...oneACore.matchAll(/^# +([A-Z_]+)=(\S*)/gm)];
     const all = Object.fromEntries(settings.map(([, key = "", value = ""]) => [key, value]));
     const { PRIVATE_ADDRESS: address = "", ...environment } = all;
@@ -369,18 +369,22 @@ describe("gyre.service", () => {
         .replaceAll("%l", "host-1")
         .replaceAll(`\${PRIVATE_ADDRESS}`, address) // the unit's variable, not ours
         .split(" ");
-      const [zone, listen, peerListen, advertisePeer] = [
-        "zone",
-        "listen",
-        "peer-listen",
-        "advertise-peer",
-      ].map((name) => words[words.indexOf(`--${name}`) + 1] ?? "");
-      const flags = { zone, listen, peerListen, advertisePeer };
+      const flag = (name: string) => words[words.indexOf(`--${name}`) + 1] ?? "";
+      const flags = {
+        zone: flag("zone"),
+        machine: flag("machine"),
+        listen: flag("listen"),
+        peerListen: flag("peer-listen"),
+        advertisePeer: flag("advertise-peer"),
+        healthListen: flag("health-listen"),
+      };
       const secret = { GYRE_CLUSTER_SECRET_FILE: "secret" };
       return resolveServeConfig({ flags, environment: { ...environment, ...secret }, file: null });
     };
     const [first, second] = [nodeOf("01"), nodeOf("02")];
     expect([first.node.zone, second.node.zone]).toEqual(["host-1", "host-1"]);
+    expect([first.node.machine, second.node.machine]).toEqual(["host-1", "host-1"]);
+    expect([first.healthListen?.port, second.healthListen?.port]).toEqual([7201, 7202]);
     expect([first.listen?.port, second.listen?.port]).toEqual([7101, 7102]);
     expect([first.node.peerUrl, second.node.peerUrl]).toEqual([
       "http://10.0.0.1:8101",

@@ -26,6 +26,13 @@ function join(host: FakeHost, token: string, ...args: string[]): Promise<number>
 }
 
 describe("the first machine", () => {
+  test("gets a label with --machine, which a later run keeps", async () => {
+    const host = createFakeHost();
+    expect(await host.setup(...FIRST, "--machine", "db1")).toBe(0);
+    expect(await host.setup()).toBe(0);
+    expect(optionsOf(host)).toMatchObject({ GYRE_MACHINE: "db1" });
+  });
+
   test("gets the program, the secret, the options and the units of deploy/", async () => {
     const host = createFakeHost();
     host.systemdVersion = 249;
@@ -83,6 +90,7 @@ describe("the first machine", () => {
     [["--peers", "10.0.0.1"], "Missing --region"],
     [[...FIRST, "--zone", "A"], 'Cannot use --zone "A"'],
     [[...FIRST, "--zone", "a\nGYRE_DATA=/"], "Cannot use --zone"],
+    [[...FIRST, "--machine", "a\nGYRE_DATA=/"], "Cannot use --machine"],
     [[...FIRST, "--https-cert", "c"], "Give both"],
     [[...FIRST, "--join-token", "-"], "does not go with --peers"],
     [[...FIRST, "--address", "10.0.0.9"], "This machine has 10.0.0.1"],

@@ -17,6 +17,10 @@ const SETUP_ARGS = {
   ),
   region: valueFlag("NAME", "Region of this machine (default: that in the join token)"),
   zone: valueFlag("NAME", "Zone of this machine (default: its host name)"),
+  machine: valueFlag(
+    "NAME",
+    "Label of this machine, if further nodes will run on it (default: none)",
+  ),
   address: valueFlag(
     "ADDRESS",
     "Where other nodes reach this machine (default: its address among the peers)",
