@@ -37,11 +37,29 @@ describe.skipIf(spawnSync("helm", ["version"]).status !== 0)("the chart", () => 
       ],
       ...["commonLabels", "commonAnnotations", "platformAssignsIds", "podSecurityContext"],
       ...["securityContext", "serviceAccountName", "serviceAccount", "backup.podAnnotations"],
+      "hostSpread",
       ...pod.flatMap((key) => [key, `backup.${key}`]),
     ];
     const at = render(...missing.map((key) => `${key}=null`));
     expect(at("")).toEqual(render()(""));
     expect(at(`${NODE}.spec.securityContext`)).toMatchObject({ runAsUser: 1000, fsGroup: 1000 });
+  });
+
+  test("keeps pods off each other's hosts, only by choice at the cost of a pending pod", () => {
+    const anti = `${NODE}.spec.affinity.podAntiAffinity`;
+    const at = render();
+    const term = {
+      topologyKey: "kubernetes.io/hostname",
+      labelSelector: at("StatefulSet gyre.spec.selector"),
+    };
+    expect(at(anti)).toEqual({
+      preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: term }],
+    });
+    const required = "requiredDuringSchedulingIgnoredDuringExecution";
+    const own = `affinity.podAntiAffinity.${required}[0].topologyKey=rack`;
+    expect(render("hostSpread=required", own)(anti)).toEqual({
+      [required]: [{ topologyKey: "rack" }, term],
+    });
   });
 
   test("labels and annotates every object, but leaves alone what Kubernetes cannot change", () => {
@@ -94,7 +112,7 @@ describe.skipIf(spawnSync("helm", ["version"]).status !== 0)("the chart", () => 
         allowPrivilegeEscalation: false,
       });
       expect(at(`${pod}.spec.serviceAccountName`)).toBe("shop");
-      expect(at(`${pod}.spec.affinity`)).toEqual({ [name]: { a: "b" } });
+      expect(at(`${pod}.spec.affinity.${name}`)).toEqual({ a: "b" });
       expect(at(`${pod}.spec.volumes`)).toContainEqual({ name });
       expect(at(`${pod}.spec.containers.0.volumeMounts`)).toContainEqual({
         name,

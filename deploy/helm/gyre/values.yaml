@@ -74,6 +74,9 @@ resources:
 
 # `required` leaves a pod pending rather than crowd a zone. It needs a zone label on the machines.
 zoneSpread: preferred
+# Pods avoid each other's hosts. With too few hosts, `preferred` lets pods share one, whose loss may then take
+# acknowledged writes with it, and `required` leaves a pod pending.
+hostSpread: preferred
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

@@ -117,3 +117,18 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
 {{ include "gyre.securityContext" (list $context .Values.securityContext) }}
 {{- end }}
+
+{{/* The user's affinity, and a term that keeps the nodes' pods off each other's hosts. */}}
+{{- define "gyre.affinity" -}}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- $anti := $affinity.podAntiAffinity | default dict }}
+{{- $selector := dict "matchLabels" (include "gyre.selector" . | fromYaml) }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
+{{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- if ne (.Values.hostSpread | default "preferred") "required" }}
+  {{- $key = "preferredDuringSchedulingIgnoredDuringExecution" }}
+  {{- $term = dict "weight" 100 "podAffinityTerm" $term }}
+{{- end }}
+{{- $_ := set $anti $key (append (get $anti $key | default list) $term) }}
+{{- set $affinity "podAntiAffinity" $anti | toJson }}
+{{- end }}

@@ -69,9 +69,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}
-      {{- with .Values.affinity }}
-      affinity: {{ toJson . }}
-      {{- end }}
+      affinity: {{ include "gyre.affinity" . }}
       # Longer than preStop and the 15 s that a node may take to drain its connections and commit.
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
