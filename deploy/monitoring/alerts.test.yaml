@@ -3,6 +3,87 @@
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
+  # Machine a has most nodes and is cut off. It sees b down, but only the others' view counts.
+  - name: GyreMachineDown
+    interval: 1m
+    input_series:
+      - { series: 'gyre_ready{job="gyre",instance="a1"}', values: 1x40 }
+      - { series: 'gyre_machine_info{job="gyre",instance="a1",machine="a"}', values: 1x40 }
+      - { series: 'gyre_ready{job="gyre",instance="a2"}', values: 1x40 }
+      - { series: 'gyre_machine_info{job="gyre",instance="a2",machine="a"}', values: 1x40 }
+      - { series: 'gyre_ready{job="gyre",instance="a3"}', values: 1x40 }
+      - { series: 'gyre_machine_info{job="gyre",instance="a3",machine="a"}', values: 1x40 }
+      - { series: 'gyre_ready{job="gyre",instance="b1"}', values: 1x40 }
+      - { series: 'gyre_machine_info{job="gyre",instance="b1",machine="b"}', values: 1x40 }
+      - { series: 'gyre_ready{job="gyre",instance="c1"}', values: 1x40 }
+      - { series: 'gyre_machine_info{job="gyre",instance="c1",machine="c"}', values: 1x40 }
+      - { series: 'gyre_machine_down{job="gyre",instance="a1",machine="b",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="a1",member="b1",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="a1",member="b1",machine="b"}', values: 1x40 }
+      - { series: 'gyre_machine_down{job="gyre",instance="a2",machine="b",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="a2",member="b1",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="a2",member="b1",machine="b"}', values: 1x40 }
+      - { series: 'gyre_machine_down{job="gyre",instance="a3",machine="b",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="a3",member="b1",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="a3",member="b1",machine="b"}', values: 1x40 }
+      - { series: 'gyre_machine_down{job="gyre",instance="b1",machine="a",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="b1",member="a1",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="b1",member="a1",machine="a"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="b1",member="a2",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="b1",member="a2",machine="a"}', values: 1x40 }
+      - { series: 'gyre_machine_down{job="gyre",instance="c1",machine="a",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="c1",member="a1",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="c1",member="a1",machine="a"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="c1",member="a2",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="c1",member="a2",machine="a"}', values: 1x40 }
+    promql_expr_test:
+      - expr: count by (machine) (ALERTS{alertname="GyreMachineDown",alertstate="firing"})
+        eval_time: 0m
+        exp_samples: []
+      - expr: count by (machine) (ALERTS{alertname="GyreMachineDown",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{machine="a"}', value: 1 }
+      - expr: count(ALERTS{alertname=~"GyreMember.*|GyreMachineStopped"})
+        eval_time: 15m
+        exp_samples: []
+  # Machine a was stopped, and is one alert. Of machine b only one member has failed, which has its own.
+  - name: GyreMachineStopped
+    interval: 1m
+    input_series:
+      - { series: 'gyre_ready{job="gyre",instance="a1"}', values: 1 stale }
+      - { series: 'gyre_machine_info{job="gyre",instance="a1",machine="a"}', values: 1 stale }
+      - { series: 'up{job="gyre",instance="a1"}', values: 1 0x40 }
+      - { series: 'gyre_ready{job="gyre",instance="b1"}', values: 1x40 }
+      - { series: 'gyre_machine_info{job="gyre",instance="b1",machine="b"}', values: 1x40 }
+      - { series: 'up{job="gyre",instance="b1"}', values: 1x40 }
+      - { series: 'gyre_ready{job="gyre",instance="c1"}', values: 1x40 }
+      - { series: 'gyre_machine_info{job="gyre",instance="c1",machine="c"}', values: 1x40 }
+      - { series: 'gyre_machine_down{job="gyre",instance="b1",machine="a",reason="stopped"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="b1",member="a1",reason="stopped"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="b1",member="a1",machine="a"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="b1",member="b2",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="b1",member="b2",machine="b"}', values: 1x40 }
+      - { series: 'gyre_machine_down{job="gyre",instance="c1",machine="a",reason="stopped"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="c1",member="a1",reason="stopped"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="c1",member="a1",machine="a"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="c1",member="b2",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down_info{job="gyre",instance="c1",member="b2",machine="b"}', values: 1x40 }
+    promql_expr_test:
+      - expr: count by (machine) (ALERTS{alertname="GyreMachineStopped",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (machine) (ALERTS{alertname="GyreMachineStopped",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{machine="a"}', value: 1 }
+      - expr: count by (member) (ALERTS{alertname="GyreMemberDown",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{member="b2"}', value: 1 }
+      - expr: count(ALERTS{alertname=~"GyreMachineDown|GyreMemberStopped|GyreNodeNotScraped"})
+        eval_time: 15m
+        exp_samples: []
   - name: GyreMemberDown
     interval: 1m
     input_series:

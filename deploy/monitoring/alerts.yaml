@@ -22,20 +22,55 @@ groups:
             == on (job) group_left max by (job) (gyre_backup_last_success_timestamp_seconds))
           or max by (job) (gyre_backup_last_success_timestamp_seconds) * 0 + 93600
 
+      # A machine that is cut off sees all others down, so half of the scraped machines must agree on a failure, however
+      # many nodes each has. `observer` names the machine of a scraped node, or the node itself if it has no label.
+      - record: gyre:observer:info
+        expr: |
+          group by (job, instance, observer) (
+            label_replace(gyre_machine_info, "observer", "machine $1", "machine", "(.*)")
+            or on (job, instance) label_replace(gyre_ready, "observer", "$1", "instance", "(.*)"))
+      - record: gyre:observers:half
+        expr: count by (job) (group by (job, observer) (gyre:observer:info)) / 2
+      - record: gyre:machine_down:agreed
+        expr: |
+          count by (job, machine) (group by (job, machine, observer) (
+            gyre_machine_down * on (job, instance) group_left (observer) gyre:observer:info))
+            >= on (job) group_left gyre:observers:half
+      # These members get no alert of their own.
+      - record: gyre:machine_down:members
+        expr: group by (job, member) (gyre_member_down_info and on (job, machine) gyre:machine_down:agreed)
+
       # Act immediately.
-      # Half of the scraped nodes must agree, because a node that is cut off sees all others down.
+      - alert: GyreMachineDown
+        expr: gyre:machine_down:agreed unless on (job, machine) gyre_machine_down{reason="stopped"}
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Machine {{ $labels.machine }} is down"
+          runbook_url: docs/operations/alerts.md#gyremachinedown
+      - alert: GyreMachineStopped
+        expr: gyre:machine_down:agreed and on (job, machine) gyre_machine_down{reason="stopped"}
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "The nodes of machine {{ $labels.machine }} were stopped and have not returned"
+          runbook_url: docs/operations/alerts.md#gyremachinestopped
       - alert: GyreMemberDown
         expr: |
-          count by (job, member, address) (gyre_member_down{reason="failed"})
-            >= on (job) group_left count by (job) (gyre_ready) / 2
+          count by (job, member, address) (group by (job, member, address, observer) (
+            gyre_member_down{reason="failed"} * on (job, instance) group_left (observer) gyre:observer:info))
+            >= on (job) group_left gyre:observers:half
           unless on (job, member) gyre_member_down{reason="stopped"}
+          unless on (job, member) gyre:machine_down:members
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "Member {{ $labels.member }} ({{ $labels.address }}) is down"
           runbook_url: docs/operations/alerts.md#gyrememberdown
       - alert: GyreMemberStopped
-        expr: count by (job, member, address) (gyre_member_down{reason="stopped"})
+        expr: |
+          count by (job, member, address) (gyre_member_down{reason="stopped"})
+          unless on (job, member) gyre:machine_down:members
         for: 10m
         labels: { severity: critical }
         annotations:
@@ -128,7 +163,10 @@ groups:
 
       # Act within hours.
       - alert: GyreNodeNotScraped
-        expr: up{job=~".*gyre.*"} == 0
+        # A machine that is down has an alert of its own.
+        expr: |
+          up{job=~".*gyre.*"} == 0
+          unless on (job, instance) (last_over_time(gyre_machine_info[1d]) and on (job, machine) gyre:machine_down:agreed)
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -1,8 +1,9 @@
-/** The metrics that say whether a node and its cluster are well: version, readiness, members, links and disk space. */
+/** The metrics that say whether a node and its cluster are well: version, readiness, members, machines, links and disk space. */
 import type { ProcessReport } from "../cluster/members/member-report.ts";
 import type { MemberStatus } from "../cluster/members/membership.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import { counter, gauge, type Metric } from "../core/base/metrics.ts";
+import { membersByMachine } from "../core/layout/machines.ts";
 import { versionText } from "../core/text/version-text.ts";
 
 export interface Health {
@@ -38,6 +39,10 @@ export function healthMetrics({
     ),
     ...(diskBytes === 0 ? [] : space),
     ...memberMetrics(members.filter(({ inLayout }) => inLayout)),
+    ...machineMetrics(
+      self,
+      members.filter(({ inLayout }) => inLayout),
+    ),
     ...linkMetrics(self, members),
   ];
 }
@@ -76,4 +81,38 @@ function memberMetrics(members: readonly MemberStatus[]): Metric[] {
       }),
     );
   return [...byState, ...byVersion, ...down];
+}
+
+/** None without labels. The series of members cannot gain a label, so alert rules join them with the `_info` series. */
+function machineMetrics(self: NodeId, members: readonly MemberStatus[]): Metric[] {
+  if (members.every(({ machine }) => machine === undefined)) return [];
+  const machines = [...membersByMachine(members).values()];
+  const byState = (["up", "degraded", "down"] as const).map((state) => {
+    const count = machines.filter((siblings) => machineState(siblings) === state).length;
+    return gauge("machines", "Machines, as this node sees them.", count, { state });
+  });
+  const own = members.flatMap(({ id, machine }) =>
+    id === self && machine !== undefined
+      ? gauge("machine_info", "Always 1. The label names this node's machine.", 1, { machine })
+      : [],
+  );
+  const down = machines.flatMap((siblings) => {
+    const machine = siblings[0]?.machine;
+    if (machine === undefined || machineState(siblings) !== "down") return [];
+    return gauge("machine_down", "1 for each labelled machine whose members are all down.", 1, {
+      machine,
+      reason: siblings.every(({ isStopped }) => isStopped) ? "stopped" : "failed",
+    });
+  });
+  const ofDown = members.flatMap(({ id, state, machine }) => {
+    if (state !== "down" || machine === undefined) return [];
+    const help = "Always 1. The labels name the machine of a member that is down.";
+    return gauge("member_down_info", help, 1, { member: id.slice(0, 8), machine });
+  });
+  return [...byState, ...own, ...down, ...ofDown];
+}
+
+function machineState(members: readonly MemberStatus[]): "up" | "degraded" | "down" {
+  if (members.every(({ state }) => state === "up")) return "up";
+  return members.every(({ state }) => state === "down") ? "down" : "degraded";
 }

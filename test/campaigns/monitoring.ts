@@ -126,6 +126,9 @@ async function checkNames(): Promise<void> {
   );
   // It has a series only while a link is cut, which loopback cannot do. The tests of gyre doctor check the name.
   names.delete("gyre_link_cut");
+  // These need machine labels, which would replace the alerts of members. test/cli/doctor/machines.test.ts checks them.
+  for (const name of ["gyre_machine_info", "gyre_machine_down", "gyre_member_down_info"])
+    names.delete(name);
   for (const name of names)
     assert.notDeepEqual(await query(`count_over_time(${name}[1h])`), [], name);
   console.log(`${names.size} metrics of the rules were scraped`);

@@ -36,6 +36,28 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     expect(await colour(".node.down .swatch")).not.toBe(before);
   });
 
+  test("groups the nodes of a machine, and names a machine that is down and a label that waits", async () => {
+    site.intercept("/v1/cluster", async (pass) => {
+      const body = (await (await pass()).json()) as Partial<Api<"Cluster">>;
+      const [up, down] = body.nodes ?? [];
+      if (body.layout === undefined || !up || !down) return Response.json(body);
+      const nodes = [
+        { ...up, machine: "db1" },
+        { ...up, pendingMachine: "db1" },
+        { ...down, machine: "db2" },
+        { ...down, machine: "db2" },
+      ].map((node, index) => ({ ...node, region: "eu", id: String(index + 1).repeat(32) }));
+      return Response.json({ ...body, nodes });
+    });
+    await site.open("/#/cluster");
+    await user.see("#summary", "machine db2 is down; 2 of 4 nodes up");
+    expect(await user.texts(".machine legend")).toEqual([
+      "machine db2 0 of 2 up",
+      "machine db1 1 of 1 up",
+    ]);
+    await user.see(".node .trouble", "db1: waits for a plan");
+  });
+
   test.each([320, 360, 390])(
     "shows whole tabs and a dead region on the first screen of a phone of %d px",
     async (width) => {

@@ -15,7 +15,11 @@ export type Adjust = (options: NodeOptions, index: number) => NodeOptions;
 /** A production node: its own zone and address, a certificate, and half of its disk free. */
 const healthy: Adjust = (options, index) => ({
   ...options,
-  config: { ...options.config, zone: `z${index}`, peerUrl: `http://10.0.0.1:${index + 1}` },
+  config: {
+    ...options.config,
+    zone: `z${index}`,
+    peerUrl: `http://10.0.0.${index + 1}:${index + 1}`,
+  },
   data: { ...options.data, freeSpace: () => ({ bytes: 100 * GIB, freeBytes: 50 * GIB }) },
   tls: {
     trouble: () => null,

@@ -12,6 +12,7 @@ import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG, OBSERVER_ARGS } from "../kit/flags.ts";
 import { clusterFindings, uncheckedNotes } from "./cluster-checks.ts";
 import { CHECKS, type Check, type Examined, type Finding } from "./finding.ts";
+import { machineFindings } from "./machine-checks.ts";
 import { httpsFindings, nodeFindings } from "./node-checks.ts";
 import { placementFindings } from "./placement-checks.ts";
 import { quotaFindings, readQuotaUsage, uncheckedQuotas } from "./quota-checks.ts";
@@ -55,7 +56,14 @@ export const doctorCommand = makeCommand({
       backupAgeMaxMs: withinMs ?? backupAgeMaxMs(state.cluster.backupIntervalMs ?? null),
       commandLine: commandLineFor(platform, args),
     };
-    const checks = [clusterFindings, nodeFindings, httpsFindings, placementFindings, quotaFindings];
+    const checks = [
+      clusterFindings,
+      nodeFindings,
+      httpsFindings,
+      placementFindings,
+      machineFindings,
+      quotaFindings,
+    ];
     const findings = checks.flatMap((find) => find(examined));
     const unchecked = [...uncheckedNotes(examined), ...uncheckedQuotas(examined)];
     return report(findings, unchecked, examined.members.length);

@@ -24,6 +24,8 @@ export const CHECKS = [
   "rebalance",
   "rebuilding",
   "copies",
+  "machines",
+  "voters",
   "zones",
   "regions",
   "disk-speed",

@@ -13,7 +13,7 @@ import {
   sendGet,
   urlsOf,
 } from "../../program/remote/connection.ts";
-import type { ClusterView, NodeView } from "../../program/remote/views.ts";
+import type { ClusterView } from "../../program/remote/views.ts";
 
 /** Members that are asked at the same time. */
 const CONCURRENT_MAX = 32;
@@ -33,14 +33,14 @@ export interface Survey {
 }
 
 /**
- * Asks at the addresses of `--url` first, and then at those that the remaining members advertise. Of `stopping`, only
- * the view matters. @throws GyreError if the token lacks a right, or the namespace does not exist.
+ * Asks at the addresses of `--url` first, and then at those that the remaining members advertise. Of the nodes in
+ * `stopping`, only the view matters. @throws GyreError if the token lacks a right, or the namespace does not exist.
  */
 export async function surveyMembers(
   platform: Platform,
   flags: ConnectionFlags,
   cluster: ClusterView,
-  stopping: NodeView,
+  stopping: ReadonlySet<string>,
 ): Promise<Survey> {
   const answers = new Map<string, MemberAnswer>();
   const silent = new Map<string, string>();
@@ -59,7 +59,7 @@ export async function surveyMembers(
       return null;
     });
     if (view?.clusterId !== cluster.clusterId) return;
-    const problems = view.self === stopping.id ? [] : await problemsOf(client);
+    const problems = stopping.has(view.self) ? [] : await problemsOf(client);
     answers.set(view.self, { view, problems });
   };
   // Behind a load balancer, each request may reach another node.
@@ -69,7 +69,7 @@ export async function surveyMembers(
   );
   const rest = cluster.nodes.filter(
     ({ id, state, inLayout }) =>
-      id !== stopping.id && state !== "down" && inLayout !== false && !answers.has(id),
+      !stopping.has(id) && state !== "down" && inLayout !== false && !answers.has(id),
   );
   await forEach(rest, async ({ id, url }) => {
     if (url === "" || advertisers(url) > 1) silent.set(id, "it advertises no address of its own");

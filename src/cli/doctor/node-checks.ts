@@ -3,9 +3,10 @@
 import { replicationFactor } from "../../core/layout/layout.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import type { NodeView } from "../../program/remote/views.ts";
-import { humanBytes, isoTime } from "../../program/text/output.ts";
+import { counted, humanBytes, isoTime } from "../../program/text/output.ts";
 import { ADDRESS_TAKEN, cutPeers, cutText, dropsLarge, nameOf } from "../kit/links.ts";
-import type { Examined, Finding } from "./finding.ts";
+import { downMachines } from "../kit/machines.ts";
+import { type Examined, type Finding, some } from "./finding.ts";
 
 const DAY_MS = 86_400_000;
 /** The same thresholds as in deploy/monitoring/alerts.yaml. */
@@ -13,7 +14,10 @@ const FREE_SHARE = { warning: 0.15, serious: 0.05 } as const;
 const CERTIFICATE_LEFT_MS = { warning: 14 * DAY_MS, serious: 3 * DAY_MS } as const;
 
 export function nodeFindings(examined: Examined): Finding[] {
-  return examined.members.flatMap((node) =>
+  // With the nodes that wait to join, because one of them may be running on the machine, in place of a member.
+  const machines = downMachines(examined.cluster.nodes);
+  const others = examined.members.filter(({ machine = "" }) => !machines.has(machine));
+  const ofMembers = others.flatMap((node) =>
     node.state === "down"
       ? [down(examined, node)]
       : [
@@ -30,6 +34,19 @@ export function nodeFindings(examined: Examined): Finding[] {
           rebuilding,
         ].flatMap((check) => check(node, examined) ?? []),
   );
+  const ofMachines = Array.from(machines, ([label, nodes]) => machineDown(examined, label, nodes));
+  return [...ofMachines, ...ofMembers];
+}
+
+function machineDown({ members }: Examined, label: string, nodes: readonly NodeView[]): Finding {
+  const join = members.find(({ state }) => state === "up")?.peerUrl;
+  return {
+    check: "members",
+    severity: "serious",
+    problem: `Machine ${label} is down, with ${counted(nodes.length, "member")}: ${some(nodes.map(nameOf))}`,
+    advice: "Start it again. If it will never return, start a new node in place of each member:",
+    command: `gyre serve --machine MACHINE --replace NODE --join ${shellWord(join ?? "PEER_URL")} ...`,
+  };
 }
 
 function down({ cluster, members, commandLine }: Examined, node: NodeView): Finding {
@@ -51,7 +68,8 @@ function down({ cluster, members, commandLine }: Examined, node: NodeView): Find
     };
   }
   const join = members.find(({ state }) => state === "up")?.peerUrl;
-  const command = `gyre serve --replace ${id} --join ${shellWord(join ?? "PEER_URL")} ...`;
+  const label = node.machine === undefined ? "" : " --machine MACHINE";
+  const command = `gyre serve${label} --replace ${id} --join ${shellWord(join ?? "PEER_URL")} ...`;
   if (node.isAddressTaken === true) {
     return {
       check: "members",
@@ -138,8 +156,8 @@ function diskSpace(node: NodeView, examined: Examined): Finding | null {
     problem: `The disk of ${nameOf(node)} has ${free}`,
     ...(isRelievedByNewNode(node, examined)
       ? {
-          advice: `${enlarge}. Or, before it is full, add a node in its zone, which takes over some data:`,
-          command: `gyre serve --region ${node.region} --zone ${shellWord(node.zone)} --join ${shellWord(node.peerUrl ?? "PEER_URL")} ...`,
+          advice: `${enlarge}. Or, before it is full, add a ${node.machine === undefined ? "node" : "machine"} in its zone, which takes over some data:`,
+          command: `gyre serve --region ${node.region} --zone ${shellWord(node.zone)}${node.machine === undefined ? "" : " --machine MACHINE"} --join ${shellWord(node.peerUrl ?? "PEER_URL")} ...`,
         }
       : {
           advice: `${enlarge}. To see what uses it, on that machine:`,

@@ -1,9 +1,10 @@
-/** Finds the keys without a quorum, and the nodes, zones and regions whose loss would take data or a quorum with it. */
+/** Finds the keys without a quorum, and the nodes, machines, zones and regions whose loss would take data or a quorum with it. */
 
 import { type PlacementPolicy, replicationFactor } from "../../core/layout/layout.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import type { NodeView } from "../../program/remote/views.ts";
 import { counted } from "../../program/text/output.ts";
+import { countMachines, machineKey } from "../kit/machines.ts";
 import { type ClusterState, type Examined, type Finding, some } from "./finding.ts";
 
 /** The smallest replication factor whose majority survives a loss. */
@@ -21,18 +22,31 @@ interface Policy {
 export function placementFindings(examined: Examined): Finding[] {
   return policiesInUse(examined).flatMap((policy) => {
     const copies = Math.min(...new Set(policy.shards.map(({ length }) => length)));
-    const checks = copies < COPIES_MIN ? [quorum, fewCopies] : [quorum, zones, regions];
+    const checks =
+      copies < COPIES_MIN ? [quorum, fewCopies] : [quorum, fewMachines, machines, zones, regions];
     return checks.flatMap((check) => check(examined, policy, copies) ?? []);
   });
 }
 
-/** The namespaces, by policy, in which some keys have no majority of their owners without `node`. */
-export function namespacesNeeding(state: ClusterState, node: NodeView): string[] {
-  const needsIt = (owners: readonly NodeView[]): boolean =>
-    owners.length < COPIES_MIN && owners.some(({ id }) => id === node.id);
-  return policiesInUse(state)
-    .filter(({ shards }) => shards.some(needsIt))
-    .map(({ namespaces }) => namespaces);
+/**
+ * The namespaces, by policy, in which some keys have no majority of their owners without these nodes: because they
+ * have too few copies to lose any, or because several of their copies are on the nodes.
+ */
+export function namespacesNeeding(
+  state: ClusterState,
+  nodeIds: ReadonlySet<string>,
+): Record<"withFewCopies" | "withSeveralCopies", string[]> {
+  const needsThem = (owners: readonly NodeView[]): boolean =>
+    owners.length > 0 && 2 * owners.filter(({ id }) => !nodeIds.has(id)).length <= owners.length;
+  const policies = policiesInUse(state);
+  const having = (fits: (copies: number) => boolean): string[] =>
+    policies
+      .filter(({ shards }) => shards.some((owners) => fits(owners.length) && needsThem(owners)))
+      .map(({ namespaces }) => namespaces);
+  return {
+    withFewCopies: having((copies) => copies < COPIES_MIN),
+    withSeveralCopies: having((copies) => copies >= COPIES_MIN),
+  };
 }
 
 function policiesInUse({ ring, members, namespaces }: ClusterState): Policy[] {
@@ -67,19 +81,60 @@ function quorum(_: Examined, { shards, namespaces }: Policy): Finding | null {
 function fewCopies({ commandLine, members }: Examined, policy: Policy, copies: number): Finding {
   const { name, placement, namespaces } = policy;
   const storage = members.filter(({ role }) => role === "storage");
-  const lacksNodes = storage.length < COPIES_MIN || copies < replicationFactor(placement);
+  const isLabelled = hasLabels(storage);
+  const lacksNodes = countMachines(storage) < COPIES_MIN || copies < replicationFactor(placement);
   const isChosen = name !== "default" && copies === replicationFactor(placement);
   const consequence = copies < 2 ? "loses data" : "leaves them without a quorum";
   return {
     check: "copies",
     severity: copies < 2 && !isChosen ? "serious" : "warning",
-    problem: `Keys in ${namespaces} have ${counted(copies, "copy", "copies")}: the loss of one node ${consequence}`,
+    problem: `Keys in ${namespaces} have ${counted(copies, "copy", "copies")}: the loss of one ${isLabelled ? "machine" : "node"} ${consequence}`,
     ...(lacksNodes
       ? {
-          advice: "Add storage nodes, until there are three or more:",
-          command: `gyre serve --zone ZONE --join ${shellWord(storage[0]?.peerUrl ?? "PEER_URL")} ...`,
+          advice: isLabelled
+            ? "A machine holds one copy, however many nodes it has. Add machines, until there are three or more:"
+            : "Add storage nodes, until there are three or more:",
+          command: joinCommand(storage, "--zone ZONE"),
         }
       : { advice: "Raise the replication factor:", command: commandLine(copiesWords(name)) }),
+  };
+}
+
+function hasLabels(nodes: readonly NodeView[]): boolean {
+  return nodes.some(({ machine }) => machine !== undefined);
+}
+
+/** Starts a node on a new machine. */
+function joinCommand(storage: readonly NodeView[], place: string): string {
+  const label = hasLabels(storage) ? " --machine MACHINE" : "";
+  return `gyre serve ${place}${label} --join ${shellWord(storage[0]?.peerUrl ?? "PEER_URL")} ...`;
+}
+
+/** The nodes may be enough for the replication factor, so nothing else shows the operator that copies are missing. */
+function fewMachines({ members }: Examined, policy: Policy, copies: number): Finding | null {
+  const storage = members.filter(({ role }) => role === "storage");
+  const wanted = replicationFactor(policy.placement);
+  if (copies >= wanted || countMachines(storage) === storage.length) return null;
+  return {
+    check: "copies",
+    severity: "warning",
+    problem: `Keys in ${policy.namespaces} have ${copies} of their ${wanted} copies, because a machine holds only one`,
+    advice: "Add machines, until there is one for each copy:",
+    command: joinCommand(storage, "--zone ZONE"),
+  };
+}
+
+/** Placement keeps copies apart, so this finds only shards that have not moved since their owners were labelled. */
+function machines({ change, commandLine }: Examined, policy: Policy): Finding | null {
+  const loss = worstLoss(policy, machineKey);
+  if (loss === null) return null;
+  const isPaused = change?.state === "paused";
+  return {
+    check: "machines",
+    severity: loss.losesData ? "serious" : "warning",
+    problem: `The loss of ${loss.text}`,
+    advice: `The rebalance moves their copies apart. To ${isPaused ? "continue" : "follow"} it:`,
+    command: commandLine(isPaused ? "cluster plan" : "cluster ring"),
   };
 }
 
@@ -87,17 +142,56 @@ function copiesWords(policy: string): string {
   return `cluster copies ${COPIES_MIN}${policy === "default" ? "" : ` --policy ${shellWord(policy)}`}`;
 }
 
-function zones({ commandLine }: Examined, policy: Policy): Finding | null {
-  const loss = worstLoss(policy, ({ region, zone }) => `${region}/${zone}`);
+function zoneOf({ region, zone }: NodeView): string {
+  return `${region}/${zone}`;
+}
+
+function zones(examined: Examined, policy: Policy): Finding | null {
+  const loss = worstLoss(policy, zoneOf);
   if (loss === null) return null;
   return {
     check: "zones",
     severity: loss.losesData ? "serious" : "warning",
     problem: `The loss of zone ${loss.text}`,
-    advice:
-      "Run nodes in three failure domains, and restart each with the name of its own in --zone. Then:",
-    command: commandLine("cluster plan"),
+    ...zonesRemedy(examined, policy, loss.domain),
   };
+}
+
+function zonesRemedy(
+  { members, change, commandLine }: Examined,
+  { shards }: Policy,
+  crowded: string,
+): Pick<Finding, "advice" | "command"> {
+  const storage = members.filter(({ role }) => role === "storage");
+  const countZones = (nodes: readonly NodeView[]): number => new Set(nodes.map(zoneOf)).size;
+  if (countZones(storage) < COPIES_MIN) {
+    return {
+      advice:
+        "Run nodes in three failure domains, and restart each with the name of its own in --zone. Then:",
+      command: commandLine("cluster plan"),
+    };
+  }
+  // Copies are spread over regions first, so zones elsewhere do not help a region that has too few.
+  const region = storage.find((node) => zoneOf(node) === crowded)?.region ?? "REGION";
+  const inRegion = (nodes: readonly NodeView[]) => nodes.filter((node) => node.region === region);
+  const copies = Math.max(...new Set(shards.map((owners) => inRegion(owners).length)));
+  const zoneCount = countZones(inRegion(storage));
+  if (zoneCount < copies) {
+    return {
+      advice: `Region ${region} holds up to ${copies} copies of a key in ${counted(zoneCount, "zone")}. Add a node in another zone there:`,
+      command: joinCommand(storage, `--region ${region} --zone ZONE`),
+    };
+  }
+  const isMoving = change !== null && change.state !== "settled" && change.state !== "paused";
+  return isMoving
+    ? {
+        advice: "There are enough zones, and a rebalance is running. To follow it:",
+        command: commandLine("cluster ring"),
+      }
+    : {
+        advice: "There are enough zones, but the copies have not moved yet. Apply what this shows:",
+        command: commandLine("cluster plan"),
+      };
 }
 
 /** One region is a choice, for the cluster or for a policy. With several, the operator expects to survive a loss. */
@@ -114,7 +208,7 @@ function regions({ members, commandLine }: Examined, policy: Policy): Finding | 
     advice: hasEnough ? "Keep one copy in each of three regions:" : "Add a node in a third region:",
     command: hasEnough
       ? commandLine(copiesWords(policy.name))
-      : `gyre serve --region REGION --join ${shellWord(storage[0]?.peerUrl ?? "PEER_URL")} ...`,
+      : joinCommand(storage, "--region REGION"),
   };
 }
 
@@ -122,7 +216,7 @@ function regions({ members, commandLine }: Examined, policy: Policy): Finding | 
 function worstLoss(
   { shards, namespaces }: Policy,
   domainOf: (node: NodeView) => string,
-): { readonly text: string; readonly losesData: boolean } | null {
+): { readonly domain: string; readonly text: string; readonly losesData: boolean } | null {
   const losses = [...new Set(shards.flat().map(domainOf))].sort().map((domain) => {
     const left = shards.map((owners) => owners.filter((node) => domainOf(node) !== domain).length);
     const stopped = left.filter((count, at) => 2 * count <= (shards[at]?.length ?? 0)).length;
@@ -133,5 +227,5 @@ function worstLoss(
   const { domain, lost, stopped } = worst;
   const keys = `${Math.ceil((100 * (lost || stopped)) / shards.length)} % of the keys in ${namespaces}`;
   const effect = lost > 0 ? `take every copy of ${keys}` : `leave ${keys} without a quorum`;
-  return { text: `${domain} would ${effect}`, losesData: lost > 0 };
+  return { domain, text: `${domain} would ${effect}`, losesData: lost > 0 };
 }

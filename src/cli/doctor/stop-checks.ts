@@ -1,15 +1,17 @@
-/** Decides whether a node can be stopped: all other members must serve, and reach each other without it. */
+/** Decides whether a node or machine can be stopped: all other members must serve, and reach each other without it. */
 
 import type { ClusterView, NodeView } from "../../program/remote/views.ts";
 import { cutText, nameOf } from "../kit/links.ts";
 import { type ClusterState, some } from "./finding.ts";
+import { majorityOfVoters } from "./machine-checks.ts";
 import type { Survey } from "./member-survey.ts";
 import { namespacesNeeding } from "./placement-checks.ts";
+import type { StopTarget } from "./stop-target.ts";
 
 export interface Verdict {
   /** Null if the cluster could not be read. */
-  readonly node: NodeView | null;
-  /** The node can be stopped if there is none. */
+  readonly target: StopTarget | null;
+  /** It can be stopped if there is none. */
   readonly obstacles: readonly string[];
   /** What its stop costs however long one waits. */
   readonly warnings: readonly string[];
@@ -17,12 +19,14 @@ export interface Verdict {
 }
 
 export function judgeStop(
-  node: NodeView,
+  target: StopTarget,
   state: ClusterState,
   { answers, silent }: Survey,
   allowsUnchecked: boolean,
 ): Verdict {
-  const others = state.members.filter(({ id }) => id !== node.id);
+  const stopping = new Set(target.nodes.map(({ id }) => id));
+  const others = state.members.filter(({ id }) => !stopping.has(id));
+  const { withFewCopies, withSeveralCopies } = namespacesNeeding(state, stopping);
   // An obstacle in any member's view counts, because an older node reports no links, and shows a refused member as up.
   const views = [state.cluster, ...Array.from(answers.values(), ({ view }) => view)];
   const reporting = new Set(
@@ -31,7 +35,11 @@ export function judgeStop(
   const unasked = others.filter(({ id }) => silent.has(id));
   const unknown = unasked.filter(({ id }) => !reporting.has(id));
   const obstacles = [
-    ...views.flatMap((view) => obstaclesIn(view, node)),
+    ...withSeveralCopies.map(
+      (names) =>
+        `Keys in ${names} have several copies on this machine, and no quorum without it. Stop its nodes one by one, or let a plan move the copies apart first`,
+    ),
+    ...views.flatMap((view) => obstaclesIn(view, stopping)),
     ...others.flatMap((member) =>
       (answers.get(member.id)?.problems ?? []).map((problem) => about(member, problem)),
     ),
@@ -46,13 +54,10 @@ export function judgeStop(
   const reported = unasked.filter(({ id }) => reporting.has(id));
   const note = (members: readonly NodeView[], topic: string, reason: string): string[] =>
     members.length === 0 ? [] : [`${topic} ${members.map(nameOf).join(", ")}: ${reason}`];
-  const needing = namespacesNeeding(state, node);
   return {
-    node,
+    target,
     obstacles: [...new Set(obstacles)],
-    warnings: needing.map(
-      (names) => `Keys in ${names} have too few copies to keep a quorum without this node`,
-    ),
+    warnings: warningsOf(target, state, withFewCopies),
     unchecked: [
       ...note(linkless, "the links of", "versions up to 0.3.0 neither report nor relay them"),
       ...note(allowsUnchecked ? unknown : [], "readiness and a quorum read at", "not asked"),
@@ -61,14 +66,29 @@ export function judgeStop(
   };
 }
 
+function warningsOf(
+  { machine, nodes }: StopTarget,
+  state: ClusterState,
+  withFewCopies: readonly string[],
+): string[] {
+  const what = machine === null ? "node" : "machine";
+  const voters = machine === null ? null : majorityOfVoters(state, nodes);
+  return [
+    ...withFewCopies.map(
+      (names) => `Keys in ${names} have too few copies to keep a quorum without this ${what}`,
+    ),
+    ...(voters === null ? [] : [`It has ${voters}, so the layout cannot change without it`]),
+  ];
+}
+
 /** By its id alone, because older nodes know other addresses than newer ones, and each obstacle is shown once. */
 function about({ id }: NodeView, problem: string): string {
   return `Member ${id.slice(0, 8)} ${problem}`;
 }
 
-function obstaclesIn({ nodes }: ClusterView, stopping: NodeView): string[] {
+function obstaclesIn({ nodes }: ClusterView, stopping: ReadonlySet<string>): string[] {
   return nodes
-    .filter(({ id, inLayout }) => id !== stopping.id && inLayout !== false)
+    .filter(({ id, inLayout }) => !stopping.has(id) && inLayout !== false)
     .flatMap((member) => {
       const problem = problemOf(member, nodes, stopping);
       return problem === null ? [] : [about(member, problem)];
@@ -78,7 +98,7 @@ function obstaclesIn({ nodes }: ClusterView, stopping: NodeView): string[] {
 function problemOf(
   member: NodeView,
   nodes: readonly NodeView[],
-  stopping: NodeView,
+  stopping: ReadonlySet<string>,
 ): string | null {
   const { state, refused, unreachable, links } = member;
   if (refused !== undefined) return `is refused. ${refused}`;
@@ -88,11 +108,12 @@ function problemOf(
   if (member.disk?.fault !== undefined) return `has a failing disk: ${member.disk.fault}`;
   if (member.isReady === false) return "is not ready";
   if (links === undefined) return null;
-  // A link to the node that stops is lost anyway.
-  if (links.cutCount > (links.cut.includes(stopping.id) ? 1 : 0)) return cutText(member, nodes);
+  // A link to a node that stops is lost anyway.
+  if (links.cutCount > links.cut.filter((id) => stopping.has(id)).length)
+    return cutText(member, nodes);
   // A member that is not up is an obstacle of its own.
   const awaited = nodes.filter(
-    ({ id, state }) => links.unconfirmed.includes(id) && id !== stopping.id && state === "up",
+    ({ id, state }) => links.unconfirmed.includes(id) && !stopping.has(id) && state === "up",
   );
   return awaited.length === 0 ? null : `has no response yet from ${some(awaited.map(nameOf))}`;
 }

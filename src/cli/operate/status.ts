@@ -27,6 +27,7 @@ import { booleanFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG, OBSERVER_ARGS } from "../kit/flags.ts";
 import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
+import { countMachines, downMachines, pendingLabels } from "../kit/machines.ts";
 import { outdatedLines, outdatedNotes } from "../kit/outdated.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { policyText } from "./namespace-settings.ts";
@@ -72,9 +73,13 @@ export const statusCommand = makeCommand({
 function failedChecks({ layout, nodes }: ClusterView): string[] {
   // A node without a cluster lists only itself, as up.
   if (layout.formed === false) return ["This node is not in a formed cluster"];
-  const missing = nodes
-    .filter(({ state }) => state !== "up")
-    .map((node) => `${node.id.slice(0, 8)} (${stateText(node)})`);
+  const machines = downMachines(nodes);
+  const missing = [
+    ...Array.from(machines.keys(), (label) => `machine ${label} (down)`),
+    ...nodes
+      .filter(({ state, machine = "" }) => state !== "up" && !machines.has(machine))
+      .map((node) => `${node.id.slice(0, 8)} (${stateText(node)})`),
+  ];
   const links = linkLines(nodes);
   const disks = nodes.flatMap(unusableDiskLines);
   return [
@@ -121,14 +126,19 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
   const addressOf = (node: NodeView): string => ownAddress(node, cluster.nodes);
   const nodes = [...cluster.nodes].sort(
     (a, b) =>
-      compare(a.region, b.region) || compare(a.zone, b.zone) || compare(addressOf(a), addressOf(b)),
+      compare(a.region, b.region) ||
+      compare(a.zone, b.zone) ||
+      compare(a.machine ?? "", b.machine ?? "") ||
+      compare(addressOf(a), addressOf(b)),
   );
   const showsPeers = nodes.some((node) => addressOf(node) !== node.url);
+  const showsMachines = nodes.some(({ machine }) => machine !== undefined);
   const up = nodes.filter((node) => node.state === "up").length;
   const regions = new Set(nodes.map((node) => node.region)).size;
   const rows = nodes.map((node) => [
     node.region,
     node.zone,
+    ...(showsMachines ? [node.machine ?? "-"] : []),
     stateText(node),
     node.role,
     node.url,
@@ -139,16 +149,18 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     node.id.slice(0, 8),
     versionOf(cluster, node),
   ]);
+  const onMachines = showsMachines ? ` on ${machinesUpText(nodes)}` : "";
   const { version, state, formed } = cluster.layout;
   return [
     `Cluster ${cluster.clusterId ?? "(none yet)"} as ${url} sees it`,
-    `${up} of ${nodes.length} nodes up in ${regions} ${regions === 1 ? "region" : "regions"}; layout version ${version}, ` +
+    `${up} of ${nodes.length} nodes up${onMachines} in ${counted(regions, "region")}; layout version ${version}, ` +
       `${state}${changeNote(state, formed)}`,
     "",
     table(
       [
         "REGION",
         "ZONE",
+        ...(showsMachines ? ["MACHINE"] : []),
         "STATE",
         "ROLE",
         "URL",
@@ -161,6 +173,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
       ],
       rows,
     ),
+    ...machineLines(cluster),
     ...nodes.flatMap(troubleLines),
     ...linkLines(nodes),
     ...nodes.flatMap(unusableDiskLines),
@@ -177,6 +190,28 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
   ].join("\n");
 }
 
+/** `3 machines`, or `2 of 3 machines` if one has no node up. */
+function machinesUpText(nodes: readonly NodeView[]): string {
+  const all = countMachines(nodes);
+  const up = countMachines(nodes.filter(({ state }) => state === "up"));
+  return `${up === all ? "" : `${up} of `}${counted(all, "machine")}`;
+}
+
+function machineLines({ nodes, layout }: ClusterView): string[] {
+  const lines = Array.from(
+    downMachines(nodes),
+    ([label, members]) => `Machine ${label} is down, with ${counted(members.length, "node")}`,
+  );
+  const waiting = pendingLabels(nodes);
+  if (waiting.length > 0) {
+    lines.push(`Labels waiting for \`gyre cluster plan\`: ${waiting.join(", ")}`);
+  }
+  if (layout.isRelabelling === true) {
+    lines.push("New labels are taking effect: a write may still have its copies on one machine");
+  }
+  return lines.map(terminalName);
+}
+
 function backupLines({ lastBackupMs: atMs, backupIntervalMs = null }: ClusterView): string[] {
   if (atMs === undefined) return [];
   const due = backupIntervalMs === null ? "" : `, due every ${formatDuration(backupIntervalMs)}`;
@@ -189,6 +224,7 @@ function stateText(node: NodeView): string {
   return [
     refused === undefined ? reach : "refused",
     ...(inLayout === false ? ["not joined"] : []),
+    ...(node.pendingMachine === undefined ? [] : ["label waits"]),
     ...((links?.cutCount ?? 0) > 0 ? ["cut link"] : []),
     ...(clockIsOff === true ? ["clock off"] : []),
     ...(disk?.fault === undefined ? [] : ["disk failing"]),

@@ -13,10 +13,12 @@ const MOVES_SHOWN_MAX = 12;
 /** The plan, without the hint on how to apply it. */
 export function planText(plan: PlanView): string {
   const { policies, members, moves, warnings } = plan;
+  const showsMachines = members.some((member) => machineText(member) !== "-");
   const rows = members.map((member) => [
     idPrefix(member.id),
     ownAddress(member, members) || "(unknown)",
     member.region,
+    ...(showsMachines ? [machineText(member)] : []),
     member.change ?? "stays",
     fromTo(member.unitsBefore, member.unitsAfter, String),
     fromTo(member.bytesBefore, member.bytesAfter, humanBytes),
@@ -26,7 +28,18 @@ export function planText(plan: PlanView): string {
   return [
     ...policies.map(policyLine),
     ...(policies.length === 0 ? [] : [""]),
-    table(["NODE", "ADDRESS", "REGION", "PLAN", "SHARDS", "BYTES"], rows),
+    table(
+      [
+        "NODE",
+        "ADDRESS",
+        "REGION",
+        ...(showsMachines ? ["MACHINE"] : []),
+        "PLAN",
+        "SHARDS",
+        "BYTES",
+      ],
+      rows,
+    ),
     moveText(plan),
     ...largest.map(
       ({ from, to, units: count, bytes: size }) =>
@@ -36,6 +49,12 @@ export function planText(plan: PlanView): string {
     ...warnings.map((warning) => `Warning: ${warning}`),
     "",
   ].join("\n");
+}
+
+/** `db1`, or `(none) -> db1` if the plan changes the label. */
+function machineText({ machine, machineBefore }: PlanView["members"][number]): string {
+  if (machineBefore === undefined) return machine ?? "-";
+  return `${machineBefore ?? "(none)"} -> ${machine ?? "(none)"}`;
 }
 
 function policyLine({ name, before, after, namespaces }: PlanView["policies"][number]): string {

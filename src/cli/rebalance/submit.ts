@@ -19,7 +19,7 @@ export const WAIT_ARG = {
 
 export const FEWER_COPIES_ARG = {
   "accept-fewer-copies": booleanFlag(
-    "Proceed even if too few nodes remain for the replication factor",
+    "Proceed even if too few nodes or machines remain for the replication factor",
   ),
 } as const;
 
@@ -45,7 +45,9 @@ export async function submitOrder(
   for (let plans = 1; ; plans++) {
     const plan = await makePlan(client, order).catch(unchanged);
     if (typeof plan === "string") return await finish(platform, flags, plan);
-    if (flags.json !== true) await platform.stderr.write(planText(plan));
+    // With --json the plan is not shown, but what cannot be undone must be said before the question.
+    const notices = (plan.endsDowngrades ?? []).map((notice) => `Warning: ${notice}\n`).join("");
+    await platform.stderr.write(flags.json === true ? notices : planText(plan));
     await confirmed(platform, flags, question);
     try {
       const outcome = await applyPlan(client, plan.id).catch(unchanged);

@@ -1,4 +1,5 @@
 import type { NodeId } from "../../core/base/ids.ts";
+import type { LayoutMember } from "../../core/layout/layout.ts";
 import { UNANSWERED_DOWN_MS } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { Member, MemberList } from "../members/member-list.ts";
@@ -19,9 +20,10 @@ export function memberStatuses(
   const add = (entry: MemberEntry, state: Liveness): void => {
     const { id, region, zone, role, url, peerUrl, incarnation, clockIsOff, isOpenAnyway } = entry;
     const { keys, bytes, hints, report } = entry;
-    const inLayout = current?.active.member(id) !== undefined;
+    const member = current?.active.member(id);
+    const place = { inLayout: member !== undefined, ...labelsOf(entry, member) };
     const node = { id, region, zone, role, url, peerUrl, state, incarnation, ...versionOf(entry) };
-    const status = { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, inLayout };
+    const status = { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, ...place };
     const unreachable = reachability.problem(id);
     const refused = refusalOf(entry, state, reachability, current);
     if (refused !== null) statuses.set(id, { ...status, state: "down", refused });
@@ -49,9 +51,10 @@ export function memberStatuses(
     clockIsOff: false,
     isOpenAnyway: false,
   };
-  for (const { id, region, zone, role } of current?.document.members ?? []) {
+  for (const { id, region, zone, role, machine } of current?.document.members ?? []) {
     if (statuses.has(id)) continue;
-    statuses.set(id, { id, region, zone, role, ...unheard, state: "down", inLayout: true });
+    const place = { region, zone, inLayout: true, ...(machine !== undefined && { machine }) };
+    statuses.set(id, { id, role, ...place, ...unheard, state: "down" });
   }
   const isDown = (id: NodeId): boolean => (statuses.get(id)?.state ?? "down") === "down";
   const all = [...statuses.values()];
@@ -68,6 +71,19 @@ export function memberStatuses(
   return all
     .map((status) => withLinks(withDns(withAddress(status)), isDown))
     .sort((a, b) => (a.region === b.region ? compare(a.id, b.id) : compare(a.region, b.region)));
+}
+
+/** An entry that an older node has relayed has lost its label, and tells nothing about it. */
+function labelsOf(
+  entry: MemberEntry,
+  member: LayoutMember | undefined,
+): Pick<MemberStatus, "machine" | "pendingMachine"> {
+  const { machine } = member ?? entry;
+  const isPending = entry.knowsMachines && entry.machine !== machine;
+  return {
+    ...(machine !== undefined && { machine }),
+    ...(isPending && { pendingMachine: entry.machine ?? null }),
+  };
 }
 
 /** A member that is down is reported as that, and not once more by each of its links. */

@@ -1,6 +1,6 @@
 /** The view of the cluster that replication and HTTP get. Implemented by cluster.ts; faked in tests. */
 
-import type { NodeId } from "../../core/base/ids.ts";
+import type { MachineId, NodeId } from "../../core/base/ids.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
@@ -19,6 +19,10 @@ export interface MemberStatus
   extends NamedNode,
     Pick<MemberEntry, "region" | "zone" | "role" | "incarnation" | "keys" | "bytes" | "hints"> {
   readonly state: Liveness;
+  /** Its label in the layout, or that of a joining node. Absent for a machine of its own. */
+  readonly machine?: MachineId;
+  /** Set if it runs with another label than the layout has, which waits for a plan. Null: it runs with none. */
+  readonly pendingMachine?: MachineId | null;
   /** Set if it is running but cannot be reached at its peer address, with the reason. Its state is then "down". */
   readonly unreachable?: string;
   /** Set if it is running but its version, secret or options do not fit, with the reason. Its state is then "down". */

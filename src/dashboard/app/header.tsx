@@ -1,5 +1,11 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { type Cluster, countUp, deadRegions, type Member } from "./cluster/members.ts";
+import {
+  type Cluster,
+  countUp,
+  deadMachines,
+  deadRegions,
+  type Member,
+} from "./cluster/members.ts";
 import { accessToken, setAccessToken, statusOf } from "./kit/api.ts";
 import { BASE_URL } from "./kit/browser.ts";
 import type { Resource } from "./kit/resource.ts";
@@ -32,7 +38,12 @@ function healthOf({ value, error }: Resource<Cluster>): Health {
   );
   if (value.layout.state !== "stable") named.push(`layout ${value.layout.state}`);
   // First, because the end of a long summary is cut off.
-  const dead = deadRegions(value.nodes).map((region) => `region ${region} is down`);
+  const regions = deadRegions(value.nodes);
+  const elsewhere = value.nodes.filter(({ region }) => !regions.includes(region));
+  const dead = [
+    ...regions.map((region) => `region ${region} is down`),
+    ...deadMachines(elsewhere).map((machine) => `machine ${machine} is down`),
+  ];
   return {
     text: [...dead, `${countUp(value.nodes)} nodes up`, ...named].join("; "),
     trouble: ailing.map(([state, nodes]) => `${nodes.length} ${state}`).join(", "),

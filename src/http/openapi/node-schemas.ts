@@ -161,3 +161,13 @@ export function whyUnreached({ text, flag } = primitives()) {
       .describe("It is down, and a node outside this cluster responds at its peer address."),
   };
 }
+
+export function machineLabels({ text } = primitives()) {
+  return {
+    machine: text.optional().describe("Its label in the layout. Absent for a machine of its own."),
+    pendingMachine: text
+      .nullable()
+      .optional()
+      .describe("Present while it runs with another label, or none, which waits for a plan."),
+  };
+}

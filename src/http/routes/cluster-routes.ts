@@ -65,6 +65,7 @@ function readCluster(deps: HttpDeps, req: HttpRequest): Response {
       formed: document?.formed ?? false,
       expect: document?.expect ?? 0,
       partitions: document?.partitions ?? 0,
+      ...(document?.relabelling !== undefined && { isRelabelling: true }),
     },
     antiEntropy: info.antiEntropy,
     reaping: info.reaping,
@@ -83,6 +84,8 @@ function nodeJson(deps: HttpDeps, member: MemberStatus): Api<"Cluster">["nodes"]
     id: member.id,
     region: member.region,
     zone: member.zone,
+    ...(member.machine !== undefined && { machine: member.machine }),
+    ...(member.pendingMachine !== undefined && { pendingMachine: member.pendingMachine }),
     role: member.role,
     url: member.url,
     state: member.state,
@@ -138,6 +141,7 @@ function readRing(deps: HttpDeps, req: HttpRequest): Response {
     version: document.version,
     partitions: document.partitions,
     nodes,
+    voters: document.voters.map((voter) => indexes.get(voter) ?? -1),
     policies,
   } satisfies Api<"Ring">);
 }

@@ -63,7 +63,7 @@ test("a member that is down comes before a warning, each with its command", asyn
   const url = cluster.live.url;
   const { code, out } = await run("doctor", "--backup-within", "20s", "--url", url);
   expect(out.replace(/2026-\S+/, "TIME").split("\n")).toEqual([
-    `SERIOUS (members) Member ${idOf(2)} (http://10.0.0.1:3) in ap/z2 is down`,
+    `SERIOUS (members) Member ${idOf(2)} (http://10.0.0.3:3) in ap/z2 is down`,
     "  Start it again. If it will never return, start a new node in its place:",
     `    gyre serve --replace ${idOf(2)} --join http://10.0.0.1:1 ...`,
     "",
@@ -119,7 +119,7 @@ test("an HTTPS certificate is reported from another member when it expires or is
     await cluster.pass(3_000);
     return (await examine()).join("\n");
   };
-  const subject = `certificates: The HTTPS certificate of ${idOf(1)} (http://10.0.0.1:2)`;
+  const subject = `certificates: The HTTPS certificate of ${idOf(1)} (http://10.0.0.2:2)`;
   expect(await after(15)).toBe("");
   expect(await after(13)).toContain(`warning ${subject} expires at`);
   expect(await after(-1)).toContain(`serious ${subject} expired at`);
@@ -137,7 +137,7 @@ test("two members that die together leave no quorum", async () => {
 
 test("a node at the address of a member that is down is offered as its successor", async () => {
   const { cluster, run, examine, idOf } = await start((options, index) =>
-    index === 3 ? configured({ peerUrl: "http://10.0.0.1:3" })(options, index) : options,
+    index === 3 ? configured({ peerUrl: "http://10.0.0.3:3" })(options, index) : options,
   );
   cluster.silent.add(2);
   await cluster.pass(30_000);
@@ -308,7 +308,7 @@ test("the interval of a backup reaches every node, and decides when it is overdu
 
 test("a member whose address a second cluster has taken is not merely down", async () => {
   const { cluster, run, examine, idOf } = await start((options, index) =>
-    index === 3 ? configured({ peerUrl: "http://10.0.0.1:3", join: [] })(options, index) : options,
+    index === 3 ? configured({ peerUrl: "http://10.0.0.3:3", join: [] })(options, index) : options,
   );
   cluster.live.add("ap");
   const { nodes } = cluster.live;
@@ -349,7 +349,7 @@ test("nodes that share a client address are shown with their peer addresses", as
     const lines = (await succeed(...words)).split("\n");
     for (const index of [0, 1, 2, 3]) {
       expect(lines.find((line) => line.includes(idOf(index)))).toContain(
-        `http://10.0.0.1:${index + 1}`,
+        `http://10.0.0.${index + 1}:${index + 1}`,
       );
     }
   }

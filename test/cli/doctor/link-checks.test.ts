@@ -7,9 +7,9 @@ test("a link that is cut in one direction shows in doctor, status and the metric
   const { cluster, run, succeed, examine, idOf, environment } = await start();
   cluster.cut.add("1>2");
   await cluster.pass(30_000);
-  const cut = `cannot reach ${idOf(2)} (http://10.0.0.1:3)`;
+  const cut = `cannot reach ${idOf(2)} (http://10.0.0.3:3)`;
   expect(await examine()).toEqual([
-    `serious links: Member ${idOf(1)} (http://10.0.0.1:2) ${cut}, although both ends are up`,
+    `serious links: Member ${idOf(1)} (http://10.0.0.2:2) ${cut}, although both ends are up`,
   ]);
   expect(await succeed("status")).toContain(`\nNode ${idOf(1)} ${cut}\n`);
   expect(await run("status", "--check")).toMatchObject({
@@ -22,7 +22,7 @@ test("a link that is cut in one direction shows in doctor, status and the metric
     return (await cluster.settle(text)).match(/^gyre_(?:cut_links|link_cut).*/gm)?.join("\n");
   };
   expect([await scrape(1), await scrape(2)]).toEqual([
-    `gyre_cut_links 1\ngyre_link_cut{member="${idOf(2)}",address="http://10.0.0.1:3"} 1`,
+    `gyre_cut_links 1\ngyre_link_cut{member="${idOf(2)}",address="http://10.0.0.3:3"} 1`,
     "gyre_cut_links 0",
   ]);
   cluster.cut.clear();
@@ -46,11 +46,11 @@ test("a link that drops large packets is named as that, and leaves its ends read
   );
   bytesMax = 1_300;
   await cluster.pass(55_000);
-  const cut = `cannot reach ${idOf(2)} (http://10.0.0.1:3) with large packets (MTU)`;
+  const cut = `cannot reach ${idOf(2)} (http://10.0.0.3:3) with large packets (MTU)`;
   expect(await examine()).toEqual([
-    `serious links: Member ${idOf(1)} (http://10.0.0.1:2) ${cut}, although both ends are up`,
+    `serious links: Member ${idOf(1)} (http://10.0.0.2:2) ${cut}, although both ends are up`,
   ]);
-  expect((await run("doctor")).out).toContain("ping -c 3 -M do -s 1472 10.0.0.1\n");
+  expect((await run("doctor")).out).toContain("ping -c 3 -M do -s 1472 10.0.0.3\n");
   expect(await run("status", "--check")).toMatchObject({
     code: 1,
     err: expect.stringContaining(cut),

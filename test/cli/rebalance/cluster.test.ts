@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { RebalanceView } from "../../../src/cluster/rebalance/control.ts";
-import { parseClusterId } from "../../../src/core/base/ids.ts";
+import { parseClusterId, parseMachineId } from "../../../src/core/base/ids.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../../support/cli-platform.ts";
 import { PLAN, SETTLED } from "../../support/fake-ring.ts";
 import { createHttpWorld, type HttpWorld, NODE_B, ORIGIN } from "../../support/http-world.ts";
@@ -186,6 +186,21 @@ describe("gyre cluster plan", () => {
         "",
       ].join("\n"),
     );
+  });
+
+  test("shows changed labels, and that they end downgrades before any question", async () => {
+    const machine = parseMachineId("db1");
+    const members = PLAN.members.map((member, index) =>
+      index === 0 ? { ...member, machine, machineBefore: null } : member,
+    );
+    const endsDowngrades = ["No way back"];
+    const plan = { ...PLAN, members, endsDowngrades, warnings: endsDowngrades };
+    world.ring.planned = { status: "planned", plan };
+    expect(await platform.run("cluster", "plan")).toBe(0);
+    expect(platform.outText()).toMatch(/REGION +MACHINE +PLAN.*\n.* \(none\) -> db1 .*\n.* us +- /);
+    expect(platform.outText()).toContain("\nWarning: No way back\n");
+    expect(await platform.run("cluster", "leave", "us.test", "--json")).toBe(2);
+    expect(platform.errText()).toStartWith("Warning: No way back\n");
   });
 
   test("with nothing to do is no failure", async () => {

@@ -3,7 +3,7 @@ import { NodeName } from "../kit/node-name.tsx";
 import { Facts } from "../kit/parts.tsx";
 import type { Resource } from "../kit/resource.ts";
 import { bytes, counted, dateTime, number, relative, rounded, shortId } from "../model/format.ts";
-import { type Cluster, countUp, isUp, type Member, regionsOf } from "./members.ts";
+import { type Cluster, countUp, isUp, type Member, machinesOf, regionsOf } from "./members.ts";
 import { Rebalance } from "./rebalance.tsx";
 import { Ring } from "./ring.tsx";
 import { Traffic } from "./traffic.tsx";
@@ -30,11 +30,10 @@ export function ClusterView({
           {regionsOf(value.nodes).map(([region, nodes]) => (
             <section key={region} class="stack">
               <h3>
-                {region}{" "}
-                <span class={nodes.every(isUp) ? "soft" : "soft trouble"}>{countUp(nodes)} up</span>
+                {region} <UpCount nodes={nodes} />
               </h3>
-              {nodes.map((node) => (
-                <NodeCard key={node.id} node={node} isSelf={node.id === value.self} />
+              {machinesOf(nodes).map(([label, members]) => (
+                <Machine key={label} label={label} nodes={members} self={value.self} />
               ))}
             </section>
           ))}
@@ -45,6 +44,30 @@ export function ClusterView({
       <LastBackup atMs={value.lastBackupMs} />
       <Ring cluster={value} />
     </div>
+  );
+}
+
+function UpCount({ nodes }: { readonly nodes: readonly Member[] }) {
+  return <span class={nodes.every(isUp) ? "soft" : "soft trouble"}>{countUp(nodes)} up</span>;
+}
+
+function Machine(props: {
+  readonly label: string;
+  readonly nodes: readonly Member[];
+  readonly self: string;
+}) {
+  const { label, nodes, self } = props;
+  const cards = nodes.map((node) => (
+    <NodeCard key={node.id} node={node} isSelf={node.id === self} />
+  ));
+  if (label === "") return <>{cards}</>;
+  return (
+    <fieldset class="machine stack">
+      <legend>
+        machine {label} <UpCount nodes={nodes} />
+      </legend>
+      {cards}
+    </fieldset>
   );
 }
 
@@ -79,6 +102,9 @@ function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: bo
           links: links && links.cutCount > 0 && <CutLinks links={links} />,
           address: /^https?:/.test(url) && <a href={url}>{url}</a>,
           role: `${node.role} in zone ${node.zone}`,
+          machine: node.pendingMachine !== undefined && (
+            <span class="trouble">{`${node.pendingMachine ?? "no label"}: waits for a plan`}</span>
+          ),
           keys: `${number(node.keys)}, ${bytes(node.bytes)}`,
           hints: hints.count > 0 && `${number(hints.count)}, ${bytes(hints.bytes)}`,
           fsync: <Fsync disk={node.disk} />,

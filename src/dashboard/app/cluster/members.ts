@@ -32,6 +32,21 @@ export function deadRegions(nodes: readonly Member[]): string[] {
     .map(([region]) => region);
 }
 
+/**
+ * The nodes by machine label, with "" for those that have none. Machines keep the order of their first nodes, so those
+ * with a node that is not up come first.
+ */
+export function machinesOf(nodes: readonly Member[]): [label: string, nodes: Member[]][] {
+  return [...Map.groupBy(nodes, ({ machine = "" }) => machine)];
+}
+
+/** The labelled machines on which every node is down. */
+export function deadMachines(nodes: readonly Member[]): string[] {
+  return machinesOf(nodes)
+    .filter(([label, members]) => label !== "" && members.every(({ state }) => state === "down"))
+    .map(([label]) => label);
+}
+
 export const isUp = ({ state }: Member): boolean => state === "up";
 
 export const countUp = (nodes: readonly Member[]): string =>

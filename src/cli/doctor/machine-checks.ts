@@ -1,0 +1,121 @@
+/** Finds nodes that fail together without the cluster knowing it, and a machine without which the layout cannot change. */
+
+import { isLoopback } from "../../config/loopback.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
+import type { NodeView } from "../../program/remote/views.ts";
+import { counted } from "../../program/text/output.ts";
+import { countMachines, nodesByLabel, pendingLabels, runningMachine } from "../kit/machines.ts";
+import { type ClusterState, type Examined, type Finding, some } from "./finding.ts";
+
+/** The fewest machines of which a majority survives the loss of one. */
+const MACHINES_MIN = 3;
+
+export function machineFindings(examined: Examined): Finding[] {
+  return [sharedHosts, waitingLabels, voters].flatMap((check) => check(examined) ?? []);
+}
+
+/** Such as `3 of the 5 voters`, if these nodes are a majority of them. Null too from nodes that do not report voters. */
+export function majorityOfVoters(
+  { ring }: ClusterState,
+  nodes: readonly NodeView[],
+): string | null {
+  const all = ring?.voters?.map((index) => ring.nodes[index]) ?? [];
+  const held = nodes.filter(({ id }) => all.includes(id)).length;
+  if (2 * held <= all.length) return null;
+  return all.length === 1 ? "the only voter" : `${held} of the ${all.length} voters`;
+}
+
+function storageOf({ members }: Examined): NodeView[] {
+  return members.filter(({ role }) => role === "storage");
+}
+
+/** Null on loopback: such a cluster is all on one machine by design, and labels would leave its keys one copy. */
+function hostOf({ peerUrl = "" }: NodeView): string | null {
+  if (!URL.canParse(peerUrl)) return null;
+  const { hostname } = new URL(peerUrl);
+  return isLoopback(hostname.replace(/^\[|\]$/g, "")) ? null : hostname;
+}
+
+/** The hosts that several storage nodes advertise, of which at least one has no label. */
+function unlabelledHosts(examined: Examined): [host: string, nodes: NodeView[]][] {
+  return [...Map.groupBy(storageOf(examined), hostOf)].flatMap(([host, nodes]) =>
+    host !== null && nodes.length > 1 && nodes.some((node) => runningMachine(node) === undefined)
+      ? [[host, nodes]]
+      : [],
+  );
+}
+
+/** Never serious, because it is a guess: machines behind one NAT gateway share an address too. */
+function sharedHosts(examined: Examined): Finding | null {
+  const hosts = unlabelledHosts(examined).map(
+    ([host, nodes]) => `${host} (${counted(nodes.length, "node")})`,
+  );
+  if (hosts.length === 0) return null;
+  const isTooOld = examined.ring !== null && examined.ring.voters === undefined;
+  return {
+    check: "machines",
+    severity: "warning",
+    problem: `Nodes without --machine seem to share a host: ${some(hosts)}. Each counts as a failure of its own, so one disk may hold every copy of an acknowledged write`,
+    advice: `${isTooOld ? "Upgrade every node, because 0.5.0 has no labels. Restart" : "Restart"} them one by one with the name of their machine in --machine, as in docs/operations/rebalancing.md. Then:`,
+    command: examined.commandLine("cluster plan"),
+  };
+}
+
+function waitingLabels({ members, commandLine }: Examined): Finding | null {
+  const waiting = pendingLabels(members);
+  if (waiting.length === 0) return null;
+  return {
+    check: "machines",
+    severity: "warning",
+    problem: `Machine labels wait for a plan, and do not count yet: ${some(waiting)}`,
+    advice: "Once every node runs with its label, apply what this shows:",
+    command: commandLine("cluster plan"),
+  };
+}
+
+function voters(examined: Examined): Finding | null {
+  const storage = storageOf(examined);
+  const groups = [
+    ...[...nodesByLabel(storage, runningMachine)].map(([label, nodes]) => ({
+      name: `Machine ${label}`,
+      nodes,
+    })),
+    ...unlabelledHosts(examined).map(([host, nodes]) => ({ name: `The host ${host}`, nodes })),
+  ];
+  // A cluster on a single machine loses more than its voters with it, which other checks report.
+  for (const { name, nodes } of groups.filter(({ nodes }) => nodes.length < storage.length)) {
+    const share = majorityOfVoters(examined, nodes);
+    if (share === null) continue;
+    return {
+      check: "voters",
+      severity: "warning",
+      problem: `${name} has ${share}: without it, no namespace can be created and no node replaced`,
+      ...votersRemedy(examined, nodes),
+    };
+  }
+  return null;
+}
+
+function votersRemedy(
+  examined: Examined,
+  nodes: readonly NodeView[],
+): Pick<Finding, "advice" | "command"> {
+  const { commandLine } = examined;
+  const storage = storageOf(examined);
+  if (countMachines(nodes) > 1) {
+    return {
+      advice: "Each machine gets at most one voter, once its nodes' labels are in the layout:",
+      command: commandLine("cluster plan"),
+    };
+  }
+  if (countMachines(storage) >= MACHINES_MIN) {
+    return {
+      advice: "The voters move with the rebalance. To see what it waits for:",
+      command: commandLine("cluster ring"),
+    };
+  }
+  return {
+    advice: "Add a storage node on a third machine:",
+    command: `gyre serve --machine MACHINE --zone ZONE --join ${shellWord(storage[0]?.peerUrl ?? "PEER_URL")} ...`,
+  };
+}
