@@ -1,4 +1,5 @@
 /** Several Clusters on an in-memory network with one virtual clock, to test membership without sockets or disks. */
+import { decodeEntry, encodeEntry } from "../../src/cluster/members/member-entry.ts";
 import { createHash } from "node:crypto";
 import { decode, encode } from "@msgpack/msgpack";
 import { Cluster } from "../../src/cluster/cluster.ts";
@@ -129,6 +130,8 @@ export class ClusterWorld {
   readonly aliases = new Map<string, TestNode>();
   /** Indexes of nodes that speak as version 0.1.0 does, and know no access tokens. */
   readonly released = new Set<number>();
+  /** Indexes of nodes that report and relay no support for machine labels, as version 0.5.0. */
+  readonly withoutMachines = new Set<number>();
   latencyMs = 1;
   interfere: Interference = () => undefined;
   readonly #random: Random;
@@ -439,6 +442,7 @@ export class ClusterWorld {
 
   /** Without what version 0.1.0 leaves out: the last field of gossip, and that of entries. */
   #asSpoken(index: number, kind: MessageName, fields: WireFields): WireFields {
+    if (this.withoutMachines.has(index)) return withoutLabels(fields);
     if (!this.released.has(index)) return fields;
     const known = withoutAbilities(fields);
     return kind === "gossip" ? known.slice(0, RELEASED_GOSSIP_FIELDS) : known;
@@ -470,9 +474,19 @@ export class ClusterWorld {
 }
 
 /** Member entries, which begin with an id, occur in several kinds of messages. */
+function isEntry(fields: WireFields): boolean {
+  return fields.length > RELEASED_ENTRY_FIELDS && String(fields[0]).length === 32;
+}
+
+function withoutLabels(fields: WireFields): WireFields {
+  if (!isEntry(fields)) {
+    return fields.map((field) => (Array.isArray(field) ? withoutLabels(field as WireFields) : field));
+  }
+  return encodeEntry({ ...decodeEntry(fields), machine: undefined, knowsMachines: false });
+}
+
 function withoutAbilities(fields: WireFields): WireFields {
-  const isEntry = fields.length > RELEASED_ENTRY_FIELDS && String(fields[0]).length === 32;
-  return (isEntry ? fields.slice(0, RELEASED_ENTRY_FIELDS) : fields).map((field) =>
+  return (isEntry(fields) ? fields.slice(0, RELEASED_ENTRY_FIELDS) : fields).map((field) =>
     Array.isArray(field) ? withoutAbilities(field as WireFields) : field,
   );
 }
