@@ -51,7 +51,9 @@ const QUICK_E2E = ["test/e2e/dev.test.ts"];
 /** A step of its own, because it installs more runtimes. */
 const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts", "test/e2e/worker-example.test.ts"];
 /** A step of its own, because it takes a cluster of each release through an upgrade, one after another. */
-const UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
+const ROLLING_UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
+/** Only `test:release` and `test:e2e` run all of them. */
+const UPGRADE_E2E = [...ROLLING_UPGRADE_E2E, "test/e2e/machines-released.test.ts"];
 /** These have failed by chance beside other clusters, so they run one at a time with the machine to themselves. */
 const ALONE_E2E = ["test/e2e/copied-directory.test.ts", "test/e2e/region-down.test.ts"];
 const OWN_E2E_STEPS = [...ALONE_E2E, ...QUICK_E2E, ...CLIENT_E2E, ...UPGRADE_E2E];
@@ -137,7 +139,7 @@ export const STEPS = {
   "e2e-rest": e2e("e2e-rest", without([...OWN_E2E_STEPS, ...LONG_E2E_FILES]), LONG_E2E_TESTS),
   "e2e-rest-all": { ...e2e("e2e-rest-all", without(OWN_E2E_STEPS)), ...WHOLE_SUITE },
   "e2e-upgrade": e2e("e2e-upgrade", UPGRADE_E2E),
-  "e2e-upgrade-short": e2e("e2e-upgrade-short", UPGRADE_E2E, OLDER_UPGRADES),
+  "e2e-upgrade-short": e2e("e2e-upgrade-short", ROLLING_UPGRADE_E2E, OLDER_UPGRADES),
   conformance: {
     command: ["node", "scripts/conformance.mjs", "--short", "--runtime", "node"],
     count: countLastLine,

@@ -114,7 +114,7 @@ export class ClusterParts {
     this.tokens = this.#makeTokens();
     this.suspicion = this.#makeSuspicion(detector);
     const isMember = (node: NodeId): boolean => layouts.known()?.active.member(node) !== undefined;
-    this.reachability = new Reachability({ env, channel, members, isMember });
+    this.reachability = new Reachability({ env, channel, members, isMember, own: this.own });
     this.links = this.#makeLinks();
     // Paxos, and the parts that propose layouts.
     const acceptor = new Acceptor(options, layouts);

@@ -35,6 +35,8 @@ export interface ServeClusterOptions {
   readonly founders?: number;
   /** Assigned round robin. */
   readonly regions: readonly string[];
+  /** The zone of all nodes. Default: one for each. */
+  readonly zone?: string;
   readonly runtime?: Runtime;
   /** Returns the command for a node, at each of its starts. Default: these sources on `runtime`. */
   readonly program?: (index: number) => readonly string[];
@@ -208,7 +210,7 @@ export class ServeCluster {
     const args = [
       ...["--data", data],
       ...["--listen", client, "--peer-listen", `127.0.0.1:${peerPort}`],
-      ...["--region", region, "--zone", `z${name}`],
+      ...["--region", region, "--zone", this.#options.zone ?? `z${name}`],
       ...["--cluster-secret-file", this.secretFile],
       ...["--bootstrap-expect", String(this.#founders), "--log-format", "json"],
       ...(joins && peers.length > 0 ? ["--join", peers.join(",")] : []),

@@ -1,5 +1,7 @@
 /** The nodes that this one knows: the newest entry of each, and the local opinion of its health. */
 
+import type { OnMachine } from "../../core/layout/layout.ts";
+import { machineOf } from "../../core/layout/machines.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { FailureDetector } from "../../core/layout/failure-detector.ts";
 import type { Env } from "../../env/env.ts";
@@ -146,4 +148,18 @@ export class MemberList {
 export function draw<T>({ random }: Env, pool: T[], count: number): T[] {
   const length = Math.min(count, pool.length);
   return Array.from({ length }, () => pool.splice(random.below(pool.length), 1)[0] as T);
+}
+
+/**
+ * The candidates who may testify on whether `own` reaches `other`. The siblings of both share their network and their
+ * fate, so they are asked only if there is no third machine.
+ */
+export function witnessesAmong(
+  candidates: readonly Member[],
+  own: OnMachine,
+  other: OnMachine,
+): readonly Member[] {
+  const involved = [machineOf(own), machineOf(other)];
+  const independent = candidates.filter(({ entry }) => !involved.includes(machineOf(entry)));
+  return independent.length > 0 ? independent : candidates;
 }

@@ -9,11 +9,12 @@ import { PeerError } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, REACH_PROBE_MS, UNREACHABLE_PROBES } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
-import { draw, type MemberParts } from "./member-list.ts";
+import { draw, type MemberParts, witnessesAmong } from "./member-list.ts";
 
 export interface ReachabilityParts extends MemberParts {
   /** Whether the node is in the layout. */
   readonly isMember: (node: NodeId) => boolean;
+  readonly own: () => MemberEntry;
 }
 
 /** A node that has not responded since a request to it failed. */
@@ -115,7 +116,7 @@ export class Reachability {
     unanswered.probeAtMs = Number.POSITIVE_INFINITY;
     const failure = await this.#probe(id);
     // A node that asks to join must be reached by the voter that admits it, so no other member can vouch for it.
-    const isVouchedFor = failure !== null && isMember(id) && (await this.#mayBeOwnFault(id));
+    const isVouchedFor = failure !== null && isMember(id) && (await this.#mayBeOwnFault(entry));
     if (this.#unanswered.get(id) !== unanswered) return;
     if (failure === null || isVouchedFor) {
       this.#unanswered.delete(id);
@@ -144,12 +145,14 @@ export class Reachability {
   }
 
   /** True if another member reaches the node, or if this node reaches none of the members that it asks. */
-  async #mayBeOwnFault(node: NodeId): Promise<boolean> {
-    const { env, channel, members, isMember } = this.#parts;
-    const others = [...members.others()]
-      .filter(({ entry, state }) => entry.id !== node && state === "up" && isMember(entry.id))
-      .map(({ entry }) => entry.id);
-    const helpers = draw(env, others, PROBE_HELPERS);
+  async #mayBeOwnFault(target: MemberEntry): Promise<boolean> {
+    const { env, channel, members, isMember, own } = this.#parts;
+    const node = target.id;
+    const others = [...members.others()].filter(
+      ({ entry, state }) => entry.id !== node && state === "up" && isMember(entry.id),
+    );
+    const witnesses = witnessesAmong(others, own(), target).map(({ entry }) => entry.id);
+    const helpers = draw(env, witnesses, PROBE_HELPERS);
     const reports = await Promise.allSettled(
       helpers.map((helper) => call(channel, helper, PROBE, node, REQUEST)),
     );

@@ -10,12 +10,11 @@ import {
   stallMs,
   suspicionTimeoutMs,
 } from "../../core/layout/failure-detector.ts";
-import { machineOf } from "../../core/layout/machines.ts";
 import { call } from "../peers/wire/control-message.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, PROBE_TIMEOUT_MS, SUSPICION_TICK_MS } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
-import { draw, type Member, type MemberParts } from "./member-list.ts";
+import { draw, type Member, type MemberParts, witnessesAmong } from "./member-list.ts";
 
 export interface SuspicionParts extends MemberParts {
   readonly detector: FailureDetector;
@@ -135,21 +134,16 @@ export class Suspicion {
     }
   }
 
-  /**
-   * Picks three random helpers, preferring those that are not overdue themselves. The siblings of this node and of the
-   * accused share their network and their fate, so they are asked only if there is no third machine.
-   */
+  /** Picks three random helpers, preferring those that are not overdue themselves. */
   #helpers(accused: Member): Member[] {
     const { env, members, detector, own } = this.#parts;
     const candidates = [...members.others()].filter(
       (member) => member !== accused && member.state !== "down",
     );
-    const involved = [machineOf(own()), machineOf(accused.entry)];
-    const independent = candidates.filter(({ entry }) => !involved.includes(machineOf(entry)));
     const nowMs = env.clock.monotonicMs();
     const lively: Member[] = [];
     const suspect: Member[] = [];
-    for (const member of independent.length > 0 ? independent : candidates) {
+    for (const member of witnessesAmong(candidates, own(), accused.entry)) {
       const overdue = member.state !== "up" || detector.overdue(member.entry.id, nowMs, 0);
       (overdue ? suspect : lively).push(member);
     }

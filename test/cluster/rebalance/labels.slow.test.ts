@@ -250,3 +250,15 @@ test("the witnesses of a suspicion are on a third machine", async () => {
   await world.runFor(100);
   expect(witnesses).toEqual([6]);
 });
+
+test("a member behind a firewall is unreachable, although its siblings reach it", async () => {
+  const world = new ClusterWorld();
+  for (const machine of "abccc") world.add({ ...EU, machine, bootstrapExpect: 5 });
+  await world.runFor(5_000);
+  world.interfere = (from, to, _kind, isResponse) =>
+    from < 2 && to === 4 && !isResponse ? null : undefined;
+  await world.runFor(40_000);
+  expect(world.logged("peer-unreachable").map(({ fields }) => fields["node"])).toContain(
+    world.nodes[4]?.id,
+  );
+});
