@@ -55,8 +55,12 @@ test.skipIf(released === null)(
     try {
       await cluster.start();
       const { url } = cluster.node(1);
-      expect((await ask(`${url}/v1/kv/default/first`, { method: "PUT", body: "v" })).status).toBeLessThan(300);
-      expect(jsonOf(await plan(url))).toMatchObject({ detail: expect.stringContaining("All nodes must support machine labels") });
+      expect(
+        (await ask(`${url}/v1/kv/default/first`, { method: "PUT", body: "v" })).status,
+      ).toBeLessThan(300);
+      expect(jsonOf(await plan(url))).toMatchObject({
+        detail: expect.stringContaining("All nodes must support machine labels"),
+      });
       expect(jsonOf(await plan(cluster.node(0).url))).toMatchObject({ code: "ring_unchanged" });
 
       old.delete(0);
@@ -82,7 +86,7 @@ test.skipIf(released === null)(
       for (const index of [0, 1]) cluster.node(index).signal("SIGKILL");
       for (const key of ["first", ...statuses.map((_, at) => `k${at}`)]) {
         const { body } = await ask(`${cluster.node(2).url}/v1/kv/default/${key}`);
- expect(new TextDecoder().decode(body)).toBe("v");
+        expect(new TextDecoder().decode(body)).toBe("v");
       }
     } finally {
       await cluster.close();

@@ -1,9 +1,10 @@
 /** Several Clusters on an in-memory network with one virtual clock, to test membership without sockets or disks. */
-import { decodeEntry, encodeEntry } from "../../src/cluster/members/member-entry.ts";
+
 import { createHash } from "node:crypto";
 import { decode, encode } from "@msgpack/msgpack";
 import { Cluster } from "../../src/cluster/cluster.ts";
 import type { ClusterConfig, ClusterOptions } from "../../src/cluster/layout/cluster-options.ts";
+import { decodeEntry, encodeEntry } from "../../src/cluster/members/member-entry.ts";
 import {
   type PeerChannel,
   PeerError,
@@ -480,7 +481,9 @@ function isEntry(fields: WireFields): boolean {
 
 function withoutLabels(fields: WireFields): WireFields {
   if (!isEntry(fields)) {
-    return fields.map((field) => (Array.isArray(field) ? withoutLabels(field as WireFields) : field));
+    return fields.map((field) =>
+      Array.isArray(field) ? withoutLabels(field as WireFields) : field,
+    );
   }
   return encodeEntry({ ...decodeEntry(fields), machine: undefined, knowsMachines: false });
 }

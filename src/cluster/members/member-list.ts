@@ -1,9 +1,9 @@
 /** The nodes that this one knows: the newest entry of each, and the local opinion of its health. */
 
-import type { OnMachine } from "../../core/layout/layout.ts";
-import { machineOf } from "../../core/layout/machines.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { FailureDetector } from "../../core/layout/failure-detector.ts";
+import type { OnMachine } from "../../core/layout/layout.ts";
+import { machineOf } from "../../core/layout/machines.ts";
 import type { Env } from "../../env/env.ts";
 import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 import { INCARNATION_JUMP_MAX, KNOWN_MEMBERS_MAX } from "./cluster-limits.ts";

@@ -90,7 +90,7 @@ describe("labels", () => {
     const [first, , old] = world.nodes as [TestNode, TestNode, TestNode];
     await world.runFor(5_000);
     await restartAs(world, "ab");
-    const refusal = { status: "unavailable", reason: expect.stringContaining(old.id) };
+    const refusal = { status: "unavailable", reason: expect.stringContaining(old.id) } as const;
     expect(await world.settle(first.cluster.rebalancer.plan(TAKE_IN))).toEqual(refusal);
     expect(await world.settle(first.cluster.rebalancer.order(TAKE_IN, null))).toEqual(refusal);
     world.add({ ...EU, machine: "a" });
@@ -108,7 +108,10 @@ describe("labels", () => {
     const { world, first } = await withData(3, EU);
     await restartAs(world, "abc");
     await apply(world, first);
-    expect([layoutOf(first).relabelling, layoutOf(first).regrouping]).toEqual([undefined, undefined]);
+    expect([layoutOf(first).relabelling, layoutOf(first).regrouping]).toEqual([
+      undefined,
+      undefined,
+    ]);
     world.withoutMachines.add(3);
     const old = world.add(EU);
     await world.runFor(5_000);

@@ -22,7 +22,10 @@ function ordered(current: LayoutDocument, target: TargetLayout): LayoutDocument 
 
 /** One letter for each member. More letters than members add members. */
 function labelled(current: LayoutDocument, labels: string): LayoutDocument {
-  const members = [...labels].map((label, at) => ({ ...member(at), machine: parseMachineId(label) }));
+  const members = [...labels].map((label, at) => ({
+    ...member(at),
+    machine: parseMachineId(label),
+  }));
   return ordered(current, { members });
 }
 

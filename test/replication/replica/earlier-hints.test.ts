@@ -29,7 +29,11 @@ function buildTrees({ trees }: FakeNode): void {
 test("a hint is delivered once enough owners have it, although its table is never empty", async () => {
   const { c, relabel, hasDelivered } = world();
   const fallback = c.node(3);
-  const handoff = handoffWorker(fallback.replication, undefined, fallback.shardTransfer.earlierHints);
+  const handoff = handoffWorker(
+    fallback.replication,
+    undefined,
+    fallback.shardTransfer.earlierHints,
+  );
   const pass = async (): Promise<void> => {
     await c.clock.run(c.clock.monotonicMs() + 20_000);
     for (let steps = 0; steps < 4; steps++) await c.settle(handoff.step());
@@ -60,7 +64,10 @@ test("orphaned rows are not delivered while the Merkle trees may hide them", asy
   const owners = (assignments["default"] ?? []).map((kept, at) => (at === lost ? others : kept));
   ring.decideOther({ assignments: { default: owners } });
   relabel();
-  expect([former.shardTransfer.worker.work().orphanedRows, hasDelivered(former)]).toEqual([0, false]);
+  expect([former.shardTransfer.worker.work().orphanedRows, hasDelivered(former)]).toEqual([
+    0,
+    false,
+  ]);
   buildTrees(former);
   expect(hasDelivered(former)).toBe(false);
   for (const worker of former.shardTransfer.workers) await c.settle(worker.step(), 600_000);
