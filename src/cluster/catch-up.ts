@@ -76,8 +76,9 @@ function unlessOlder(error: unknown): void {
 /**
  * Brings this node's layout, namespace settings and access tokens up to date, for a backup.
  *
- * Settings are acknowledged by a majority of the storage members, counted by machine, and layouts and revocations by
- * a majority of the voters. Returns the members that did not respond if they could be such a majority, and otherwise none.
+ * Settings are acknowledged by a majority of the storage members, counted by machine, and layouts and revocations by a
+ * majority of the voters. Returns the members that did not respond if they could be such a majority, and otherwise
+ * none.
  */
 export async function syncAll(
   membership: Pick<Membership, "self" | "layout" | "liveness">,

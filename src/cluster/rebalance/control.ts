@@ -86,7 +86,9 @@ export interface RebalancePlan {
   readonly waves: number;
   /** What an operator should know before applying it, such as too little free space on a node. */
   readonly warnings: readonly string[];
-  /** Why nodes cannot be downgraded afterwards. These are among the warnings too, which is all that older commands show. */
+  /**
+   * Why nodes cannot be downgraded afterwards. These are among the warnings too, which is all that older commands show.
+   */
   readonly endsDowngrades?: readonly string[];
 }
 

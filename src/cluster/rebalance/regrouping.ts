@@ -1,4 +1,6 @@
-/** Copies namespace settings from the majorities of the old machines to one of the new (core/layout/member-majority.ts). */
+/**
+ * Copies namespace settings from the majorities of the old machines to one of the new (core/layout/member-majority.ts).
+ */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { mayEndRegrouping, storageOf } from "../../core/layout/member-majority.ts";

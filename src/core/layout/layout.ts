@@ -92,8 +92,8 @@ export interface Regrouping {
 }
 
 /**
- * Members have come to share a machine, so an earlier write may have all its copies on one. It ends when the shards have
- * moved, and the hints and orphaned rows from before are delivered.
+ * Members have come to share a machine, so an earlier write may have all its copies on one. It ends when the shards
+ * have moved, and the hints and orphaned rows from before are delivered.
  */
 export interface Relabelling {
   /** The version of the last document that changed which members share a machine. */

@@ -18,7 +18,9 @@ export function hasMachines({ members }: Pick<LayoutDocument, "members">): boole
   return members.some(({ machine }) => machine !== undefined);
 }
 
-/** Whether the layout has labels, or has yet to catch up with their removal. Version 0.5.0 cannot read such a layout. */
+/**
+ * Whether the layout has labels, or has yet to catch up with their removal. Version 0.5.0 cannot read such a layout.
+ */
 export function usesMachines(document: LayoutDocument): boolean {
   const { relabelling, regrouping } = document;
   return hasMachines(document) || relabelling !== undefined || regrouping !== undefined;
@@ -28,7 +30,9 @@ export function withoutLabel({ machine: _, ...member }: LayoutMember): LayoutMem
   return member;
 }
 
-/** Whether the same members share machines in the same way, whatever the labels are. REQUIRES: both are sorted by id. */
+/**
+ * Whether the same members share machines in the same way, whatever the labels are. REQUIRES: both are sorted by id.
+ */
 export function isSameGrouping(a: readonly OnMachine[], b: readonly OnMachine[]): boolean {
   const text = (members: readonly OnMachine[]): string =>
     [...membersByMachine(members).values()]

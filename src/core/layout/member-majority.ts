@@ -3,11 +3,11 @@
  * acknowledged a change.
  *
  * Two majorities of one grouping into machines share a member, but majorities of two groupings need not. Of nine
- * unlabelled nodes, five are a majority. Once they are labelled as machines of 7, 1 and 1, the two single nodes are one,
- * and may both lack a setting. The same holds when machines gain or lose members. So a change of the grouping begins a
- * joint phase, `document.regrouping`, in which a majority must be one under the old grouping as well as the new. The
- * driver ends it after it has copied the settings from the old to the new (cluster/rebalance/regrouping.ts). Further
- * changes meanwhile keep the oldest grouping, because every setting is still on one of its majorities.
+ * unlabelled nodes, five are a majority. Once they are labelled as machines of 7, 1 and 1, the two single nodes are
+ * one, and may both lack a setting. The same holds when machines gain or lose members. So a change of the grouping
+ * begins a joint phase, `document.regrouping`, in which a majority must be one under the old grouping as well as the
+ * new. The driver ends it after it has copied the settings from the old to the new (cluster/rebalance/regrouping.ts).
+ * Further changes meanwhile keep the oldest grouping, because every setting is still on one of its majorities.
  */
 import type { NodeId } from "../base/ids.ts";
 import type { LayoutDocument, LayoutMember, OnMachine } from "./layout.ts";

@@ -72,9 +72,9 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
     const copying = copier.view();
     const layout = r.membership.layout();
     const isInRound = layout?.document.change?.round != null;
-    const isRelabelling = layout?.document.relabelling !== undefined && !isInRound;
-    const hasEarlierHints = isRelabelling && !earlierHints.areDelivered(layout.moved);
-    const isDelivered = isRelabelling && !hasEarlierHints && showsAllRows(r) && !mayHaveOrphans();
+    const isAwaited = layout?.document.relabelling !== undefined && !isInRound && showsAllRows(r);
+    const hasEarlierHints = isAwaited && !earlierHints.areDelivered(layout.moved);
+    const isDelivered = isAwaited && !hasEarlierHints && !mayHaveOrphans();
     const held = hasEarlierHints ? [obstacle("hints")] : sideTableObstacles(r);
     const failures = isInRound ? copying.obstacles : [...orphanedRows.obstacles, ...held];
     return {
