@@ -200,7 +200,7 @@ describe("gyre cluster plan", () => {
     expect(platform.outText()).toMatch(/REGION +MACHINE +PLAN.*\n.* \(none\) -> db1 .*\n.* us +- /);
     expect(platform.outText()).toContain("\nWarning: No way back\n");
     expect(await platform.run("cluster", "leave", "us.test", "--json")).toBe(2);
-    expect(platform.errText()).toStartWith("Warning: No way back\n");
+    expect(platform.errText()).toMatch(/^Warning: No way back\n/);
   });
 
   test("with nothing to do is no failure", async () => {
