@@ -1,4 +1,4 @@
-/** The metrics that say whether a node and its cluster are well: version, readiness, members, machines, links and disk space. */
+/** The health of a node and its cluster, as metrics: version, readiness, members, machines, links and disk space. */
 import type { ProcessReport } from "../cluster/members/member-report.ts";
 import type { MemberStatus } from "../cluster/members/membership.ts";
 import type { NodeId } from "../core/base/ids.ts";

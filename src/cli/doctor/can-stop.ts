@@ -1,4 +1,4 @@
-/** `gyre cluster can-stop`: says whether the cluster stays available without one node or machine. It changes nothing. */
+/** `gyre cluster can-stop`: says whether the cluster can do without a node or machine. It changes nothing. */
 
 import type { GyreClient } from "../../client/client.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";

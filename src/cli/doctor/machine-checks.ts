@@ -1,4 +1,4 @@
-/** Finds nodes that fail together without the cluster knowing it, and a machine without which the layout cannot change. */
+/** Finds nodes that fail together without the cluster knowing it, and a machine that has most voters. */
 
 import { isLoopback } from "../../config/loopback.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
@@ -14,7 +14,7 @@ export function machineFindings(examined: Examined): Finding[] {
   return [sharedHosts, waitingLabels, voters].flatMap((check) => check(examined) ?? []);
 }
 
-/** Such as `3 of the 5 voters`, if these nodes are a majority of them. Null too from nodes that do not report voters. */
+/** Such as `3 of the 5 voters`, if these nodes are a majority of them. Always null from 0.5.0 and older. */
 export function majorityOfVoters(
   { ring }: ClusterState,
   nodes: readonly NodeView[],

@@ -1,4 +1,7 @@
-/** Finds the keys without a quorum, and the nodes, machines, zones and regions whose loss would take data or a quorum with it. */
+/**
+ * Finds the keys without a quorum, and the nodes, machines, zones and regions whose loss would take data or a quorum
+ * with it.
+ */
 
 import { type PlacementPolicy, replicationFactor } from "../../core/layout/layout.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
