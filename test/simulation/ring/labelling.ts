@@ -22,6 +22,7 @@ export class Labelling {
   readonly #ask: Ask;
   readonly #random: SeededRandom;
   #isApplying = false;
+  #hasStopped = false;
 
   constructor(kit: FaultKit, ask: Ask) {
     this.#kit = kit;
@@ -38,14 +39,25 @@ export class Labelling {
     });
   }
 
-  /** Called after the faults. Restarts the nodes whose turn has not come. */
+  /** Called after the faults. Restarts the nodes whose turn has not come, and applies labels until `stop`. */
   finish(): void {
+    const { options, clock } = this.#kit.world;
+    if (options.machines?.labelling == null) return;
     for (const node of this.#unlabelled) this.#restart(node);
-    this.apply();
+    const poll = (): void => {
+      if (this.#hasStopped) return;
+      this.#apply();
+      clock.after(this.#random.between(...STEP_MS), poll);
+    };
+    poll();
+  }
+
+  stop(): void {
+    this.#hasStopped = true;
   }
 
   /** The node that plans may not have heard of a restart yet, so it can take several orders. */
-  apply(): void {
+  #apply(): void {
     if (this.#isApplying || !this.#isPending) return;
     this.#isApplying = true;
     this.#ask(planAndApply, () => {
@@ -55,7 +67,7 @@ export class Labelling {
 
   #step(isNodeByNode: boolean): void {
     const left = this.#unlabelled;
-    if (this.#isPending && (isNodeByNode || left.length === 0)) this.apply();
+    if (this.#isPending && (isNodeByNode || left.length === 0)) this.#apply();
     else if (left.length > 0) this.#restart(this.#random.pick(left));
     this.#kit.later(this.#random.between(...STEP_MS), () => this.#step(isNodeByNode));
   }
@@ -64,15 +76,16 @@ export class Labelling {
     return this.#kit.world.nodes.filter(({ label, machine }) => label !== machine.label);
   }
 
-  /** True if a member that stays runs with a label that the layout lacks. */
+  /** True if a member that stays runs with a label that the layout lacks, or a new node brings the first one. */
   get #isPending(): boolean {
     const { present, ring } = this.#kit.world;
     const { members = [], change = null } = ring?.newest?.document ?? {};
-    return present.some(
-      ({ id, label }) =>
-        members.some((member) => member.id === id && member.machine !== label) &&
-        change?.leaving.some((leaver) => leaver.id === id) !== true,
-    );
+    const hasLabels = members.some(({ machine }) => machine !== undefined);
+    return present.some(({ id, label }) => {
+      const member = members.find((one) => one.id === id);
+      if (member === undefined) return label !== undefined && !hasLabels;
+      return member.machine !== label && change?.leaving.some((one) => one.id === id) !== true;
+    });
   }
 
   /** A node that is down, or spare, gets the label at its next start. */

@@ -24,6 +24,7 @@ export async function ringComesToRest(world: World, { operator, stepCuts }: Faul
     const mayBeTakenIn = world.nowMs < startMs + DEAD_JOINER_MS && hasDeadJoiner(world);
     if (why === null && stepCuts.open === 0 && !mayBeTakenIn) {
       stepCuts.stop();
+      operator.labelling.stop();
       world.count(
         "virtual seconds until the ring rests",
         Math.ceil((world.nowMs - startMs) / 1_000),
@@ -35,7 +36,6 @@ export async function ringComesToRest(world: World, { operator, stepCuts }: Faul
       return;
     }
     if (operator.open === 0) operator.giveUpDead();
-    operator.labelling.apply();
     if (world.nowMs >= startMs + REST_LIMIT_MS / 2) operator.keepQuarantined();
     await world.clock.run(world.nowMs + STEP_MS);
   }
