@@ -215,6 +215,8 @@ export interface MachineOptions {
   readonly pauseMs: number;
   readonly cutMs: number;
   readonly loseDiskMs: number;
+  /** The probability of such a fault at a step of a relabelling or a rebalance round. */
+  readonly atSteps: number;
   /** At the end, the cluster must do without one machine (machines/outage.ts). */
   readonly endsWithOutage: boolean;
 }

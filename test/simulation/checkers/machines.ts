@@ -70,9 +70,9 @@ export function judgeMachinesOfStep(
   document: LayoutDocument,
 ): void {
   const { nodes } = world;
+  const labels = labelsIn(document, nodes);
   const round = document.change?.round ?? null;
   if (round?.id === document.version) {
-    const labels = labelsIn(document, nodes);
     const sets = Object.values(round.next).flatMap((shards) => [...shards.values()]);
     const crowded = sets.map((set) => indexesOf(nodes, set)).find((set) => !areApart(labels, set));
     if (crowded !== undefined) {
@@ -80,9 +80,15 @@ export function judgeMachinesOfStep(
       world.violate("placement", text);
     }
   }
+  const voters = indexesOf(nodes, document.voters);
+  // Voters that new labels put on one machine stay until they are replaced.
+  if (before?.voters.join() !== document.voters.join() && !areApart(labels, voters)) {
+    const text = `layout ${document.version} makes nodes ${voters.join(" ")} the voters, of which two share a machine`;
+    world.violate("placement", text);
+  }
   if (before?.relabelling !== undefined && document.relabelling === undefined) {
     world.count("relabelling ended");
-    judgeEarlierWrites(world, labelsIn(document, nodes));
+    judgeEarlierWrites(world, labels);
   }
 }
 

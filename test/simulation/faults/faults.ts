@@ -7,7 +7,7 @@ import { absences } from "./absence.ts";
 import { jumpClock, wrongClocks } from "./clock-faults.ts";
 import { cutPower, fillDisk, forgetRow, loseDatabase } from "./disk-faults.ts";
 import { FaultKit } from "./fault-kit.ts";
-import { machineFaults } from "./machine-faults.ts";
+import { MachineFaults } from "./machine-faults.ts";
 import { flap, natResets, partition, refusePasses, slowNode } from "./network-faults.ts";
 import { crash, stall } from "./process-faults.ts";
 import { loseNewest, restoreBackup, rollBack, takeBackup } from "./restore-faults.ts";
@@ -20,11 +20,13 @@ export class Faults {
   readonly operator: Operator;
   readonly stepCuts: StepCuts;
   readonly #kit: FaultKit;
+  readonly #machines: MachineFaults;
 
   constructor(world: World, workload: Workload) {
     this.#kit = new FaultKit(world, workload);
     this.operator = new Operator(this.#kit);
-    this.stepCuts = new StepCuts(this.#kit);
+    this.#machines = new MachineFaults(this.#kit);
+    this.stepCuts = new StepCuts(this.#kit, this.#machines);
   }
 
   /** Faults of each kind at random moments, from now until `stop`. */
@@ -48,7 +50,7 @@ export class Faults {
     kit.repeat(faults.clockJumpMs, () => jumpClock(kit));
     wrongClocks(kit);
     slowDisks(kit);
-    machineFaults(kit);
+    this.#machines.start();
     natResets(kit);
     absences(kit);
     refusePasses(kit);

@@ -84,6 +84,7 @@ function drawFaults(
     pauseMs: often(0.35, 3),
     cutMs: often(0.5, 3),
     loseDiskMs: often(0.7, 6),
+    atSteps: random.pick([0, 0.2, 0.5]),
     endsWithOutage: random.chance(OUTAGE_SHARE) && outrun === undefined,
   };
 }

@@ -19,6 +19,7 @@ const MACHINES: MachineOptions = {
   pauseMs: 0,
   cutMs: 0,
   loseDiskMs: 0,
+  atSteps: 0,
   endsWithOutage: false,
 };
 

@@ -59,8 +59,7 @@ async function cutOff(
   random: SeededRandom,
 ): Promise<void> {
   for (const [from, to] of linksAround(world, away)) world.network.cut(from, to);
-  const later = (delayMs: number, act: () => void): void => void world.clock.after(delayMs, act);
-  writeInside({ world, workload, later }, away, WRITES_WITHIN_MS, random);
+  writeInside({ world, workload }, away, WRITES_WITHIN_MS, random);
   await world.clock.run(world.nowMs + WRITES_WITHIN_MS);
 }
 

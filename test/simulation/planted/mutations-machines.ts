@@ -24,6 +24,11 @@ export const MACHINE_MUTATIONS: readonly Mutation[] = [
         find: 'return "Two voters are on one machine";',
         replace: "return null;",
       },
+      {
+        file: "src/core/layout/change-checks.ts",
+        find: 'return "Two of the new voters are on one machine";',
+        replace: "return null;",
+      },
     ],
   },
 ];

@@ -7,6 +7,7 @@ import type { ActiveLayout } from "../../../src/core/layout/active-layout.ts";
 import { isAtRest } from "../../../src/core/rebalance/plan.ts";
 import { loseDatabase } from "../faults/disk-faults.ts";
 import type { FaultKit } from "../faults/fault-kit.ts";
+import type { MachineFaults } from "../faults/machine-faults.ts";
 import type { KeyState } from "../key-state.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import { majority, STRICT_READ, type Terms } from "../terms.ts";
@@ -32,27 +33,32 @@ const READS_WITHIN_MS = 800;
 
 export class StepCuts {
   readonly #kit: FaultKit;
+  readonly #machines: MachineFaults;
   readonly #random: SeededRandom;
   #left = CUTS_MAX;
   #open = 0;
   /** Keys of which an owner has missed writes. */
   readonly #missed = new Set<KeyState>();
 
-  constructor(kit: FaultKit) {
+  constructor(kit: FaultKit, machines: MachineFaults) {
     this.#kit = kit;
+    this.#machines = machines;
     this.#random = streamOf(kit.world.options.seed, "cuts at steps");
   }
 
   /** Cuts that have not ended yet. */
   get open(): number {
-    return this.#open;
+    return this.#open + this.#machines.open;
   }
 
   start(): void {
     const { ring, options } = this.#kit.world;
     const chance = options.ring?.stepCuts ?? 0;
-    if (ring === null || chance === 0) return;
-    ring.onStep = (layout, knows) => this.#strike(layout, knows, chance);
+    if (ring === null) return;
+    ring.onStep = (layout, knows) => {
+      if (chance > 0) this.#strike(layout, knows, chance);
+      this.#machines.atStep(layout.document);
+    };
   }
 
   stop(): void {
