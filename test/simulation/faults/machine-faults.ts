@@ -97,7 +97,8 @@ export class MachineFaults {
     return worst(
       this.#kit,
       shared.filter((nodes) => atlas.mayLoseDatabases(nodes.map(({ index }) => index))),
-      (nodes) => nodes.some(({ index }) => atlas.keysAt(index).some((key) => atlas.hurts(index, key))),
+      (nodes) =>
+        nodes.some(({ index }) => atlas.keysAt(index).some((key) => atlas.hurts(index, key))),
     );
   }
 
