@@ -12,14 +12,20 @@ const LAST = 31_000;
 const RANGES = 4;
 const RANGE = (LAST - FIRST) / RANGES;
 
-/** Distinct ports that were free a moment ago. */
-export async function freePorts(count: number): Promise<number[]> {
-  const ports = new Set<number>();
-  while (ports.size < count) {
-    const port = drawn();
-    if (await isFree(port)) ports.add(port);
+/** Ports that were free a moment ago, as were those at these distances from each. No two of them all are the same. */
+export async function freePorts(
+  count: number,
+  distances: readonly number[] = [0],
+): Promise<number[]> {
+  const ports: number[] = [];
+  const taken = new Set<number>();
+  while (ports.length < count) {
+    const port = await freePortRange(distances);
+    if (distances.some((distance) => taken.has(port + distance))) continue;
+    for (const distance of distances) taken.add(port + distance);
+    ports.push(port);
   }
-  return [...ports];
+  return ports;
 }
 
 /** A base port such that the ports at these offsets from it were free a moment ago. */

@@ -12,6 +12,8 @@ import { ask, type ClusterView, jsonOf, until } from "./requests.ts";
 import { ServeNode } from "./serve-node.ts";
 
 const READY_MS = 120_000;
+/** The default of `--member-port-step`. */
+const MEMBER_PORT_STEP = 100;
 
 /** Which runtime the end-to-end tests start: GYRE_E2E_RUNTIME=bun runs them all on Bun. */
 export const E2E_RUNTIME: Runtime = runtimeOf(process.env["GYRE_E2E_RUNTIME"] ?? "node");
@@ -38,6 +40,10 @@ export interface ServeClusterOptions {
   /** The zone of all nodes. Default: one for each. */
   readonly zone?: string;
   readonly runtime?: Runtime;
+  /** Makes each node a machine with this `--cores`. */
+  readonly cores?: number;
+  /** The most that `setCores` will ask for, so that the members' ports are free. Default: `cores`. */
+  readonly coresMax?: number;
   /** Returns the command for a node, at each of its starts. Default: these sources on `runtime`. */
   readonly program?: (index: number) => readonly string[];
   /** Each node also listens for HTTPS, with the test certificate. */
@@ -55,6 +61,7 @@ export class ServeCluster {
   readonly #options: ServeClusterOptions;
   #setups: NodeSetup[] = [];
   #nodes: ServeNode[] = [];
+  readonly #cores = new Map<number, number | null>();
 
   constructor(options: ServeClusterOptions) {
     this.#options = options;
@@ -89,6 +96,22 @@ export class ServeCluster {
     return port === undefined ? this.node(index).url : `https://127.0.0.1:${port}`;
   }
 
+  /** The address of the plain listener that this member of the machine has to itself. */
+  ownUrlOf(index: number, stripe: number): string {
+    const port = (this.#setups[index]?.clientPort ?? 0) + (stripe + 1) * MEMBER_PORT_STEP;
+    return `http://127.0.0.1:${port}`;
+  }
+
+  /** Sets `--cores` for the node's next starts. Null leaves it out. */
+  setCores(index: number, cores: number | null): void {
+    this.#cores.set(index, cores);
+  }
+
+  #coresOf(index: number): number | null {
+    const cores = this.#cores.get(index);
+    return cores === undefined ? (this.#options.cores ?? null) : cores;
+  }
+
   /** Closes the cluster to requests without a token. */
   async createAdminToken(): Promise<string> {
     const [command, ...prefix] = gyreCommand("node");
@@ -105,8 +128,9 @@ export class ServeCluster {
 
   /** Resolves when every node sees every node up. */
   async start(): Promise<void> {
-    const { nodes, regions, https } = this.#options;
-    const ports = await freePorts((https === true ? 3 : 2) * nodes);
+    const { nodes, regions, https, cores = 0, coresMax = cores } = this.#options;
+    const distances = Array.from({ length: coresMax + 1 }, (_, step) => step * MEMBER_PORT_STEP);
+    const ports = await freePorts((https === true ? 3 : 2) * nodes, distances);
     if (https === true) {
       const { ca, pems } = testCertificate();
       for (const [name, text] of Object.entries({ ca, ...pems }))
@@ -155,8 +179,9 @@ export class ServeCluster {
     return node;
   }
 
-  /** Resolves when these nodes (all, if none are named) see every node up. */
+  /** Resolves when these nodes (all, if none are named) see every member up. */
   async untilAllUp(observers: readonly ServeNode[] = this.#nodes): Promise<void> {
+    const members = this.#nodes.reduce((sum, _, index) => sum + (this.#coresOf(index) ?? 1), 0);
     for (const node of observers) {
       await until(`${node.name} to see all nodes up`, async () => {
         const response = await ask(`${node.url}/v1/cluster`);
@@ -164,7 +189,7 @@ export class ServeCluster {
         if (response.status === 503) return undefined;
         const { nodes } = jsonOf<ClusterView>(response);
         const up = nodes.filter((member) => member.state === "up").length;
-        return up === this.#nodes.length ? true : undefined;
+        return up === members ? true : undefined;
       });
     }
   }
@@ -201,6 +226,7 @@ export class ServeCluster {
     const client = `127.0.0.1:${clientPort}`;
     const { program, runtime = E2E_RUNTIME } = this.#options;
     const data = join(this.directory, name);
+    const cores = this.#coresOf(index);
     const environment = Object.fromEntries(
       Object.entries(this.#options.environment ?? {}).map(([key, value]) => [
         key,
@@ -214,6 +240,7 @@ export class ServeCluster {
       ...["--cluster-secret-file", this.secretFile],
       ...["--bootstrap-expect", String(this.#founders), "--log-format", "json"],
       ...(joins && peers.length > 0 ? ["--join", peers.join(",")] : []),
+      ...(cores === null ? [] : ["--cores", String(cores)]),
       ...this.#httpsFlags(setup),
       ...this.#wanFlags(),
       ...(this.#options.flags ?? []),
