@@ -1,21 +1,16 @@
 /** One run: a fresh cluster, clients, a nemesis, healing, and all checkers over the history. */
-import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { gyreCommand, type Runtime } from "../harness/dev-cluster.ts";
+import type { Runtime } from "../harness/dev-cluster.ts";
 import type { ReleasedProgram } from "../harness/released-program.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import { checkRows } from "./checkers/convergence.ts";
-import { checkFinalState } from "./checkers/final-state.ts";
-import { checkLists } from "./checkers/lists.ts";
-import { checkSessions } from "./checkers/sessions.ts";
-import { checkSet } from "./checkers/sets.ts";
-import { checkStaleReads } from "./checkers/stale-reads.ts";
-import { checkStrictReads } from "./checkers/strict-reads.ts";
+import { checkVerify } from "./checkers/verify.ts";
 import type { Violation } from "./checkers/violation.ts";
+import { checkHistory } from "./checkers/whole-history.ts";
 import { type Coverage, coverageOf, uncovered } from "./coverage.ts";
 import { Health } from "./health.ts";
-import { History, mayBeStale } from "./history.ts";
+import { History } from "./history.ts";
 import { type Nemesis, strikeWhile } from "./nemeses.ts";
 import { finalValues, ringOf, untilAgreed, untilHandedOver } from "./settle.ts";
 import { Workload } from "./workload.ts";
@@ -123,7 +118,8 @@ class Run {
     await new Promise((wake) => setTimeout(wake, AFTER_HEALING_MS));
     await this.#workload.stop();
     const { keys } = this.#workload;
-    const { tookMs, apart } = await untilAgreed(this.#cluster, keys, healedMs, CONVERGED_WITHIN_MS);
+    const urls = this.#cluster.nodes.map(({ url }) => url);
+    const { tookMs, apart } = await untilAgreed(urls, keys, healedMs, CONVERGED_WITHIN_MS);
     // An older release does not report orphaned rows, and its files cannot be compared with today's.
     const upgradeStartMs = performance.now();
     if (this.#options.release?.rebalances === false)
@@ -134,21 +130,13 @@ class Run {
     }
     for (const key of apart)
       this.#report("convergence", key, "its owners do not agree after a minute");
-    const final = await finalValues(this.#cluster, keys);
+    const final = await finalValues(urls, keys);
     this.#violations.push(...final.violations);
     const ring = await ringOf(this.#cluster);
     for (const name of await this.#cluster.stop()) this.#report("stop", name, "had to be killed");
-    this.#violations.push(
-      ...checkRows(
-        ring,
-        this.#cluster.nodes.map((node) => node.data),
-      ),
-    );
-    for (const { key, text } of this.#workload.wrongBytes) this.#report("wrong bytes", key, text);
-    for (const node of this.#cluster.nodes) {
-      for (const fault of faultsOf(node.data)) this.#report("verify", `node ${node.number}`, fault);
-    }
-    this.#check(final.values);
+    const directories = this.#cluster.nodes.map((node) => node.data);
+    this.#violations.push(...checkRows(ring, directories), ...checkVerify(directories));
+    this.#violations.push(...checkHistory(this.#history, this.#workload, final.values));
     return this.#result(tookMs);
   }
 
@@ -173,33 +161,6 @@ class Run {
     };
     await wait(1_000);
     this.#strikes = await strikeWhile(nemesis, strike, () => performance.now() < endMs);
-  }
-
-  #check(values: Awaited<ReturnType<typeof finalValues>>["values"]): void {
-    this.#violations.push(...checkLists(this.#history.listings, this.#history.operations));
-    for (const text of this.#workload.failedLists) this.#report("bug", "list", text);
-    for (const [key, operations] of this.#history.byKey()) {
-      const group = operations[0]?.group;
-      const final = values.get(key);
-      if (final !== undefined) {
-        this.#violations.push(...checkFinalState(key, operations, final.visible));
-        if (group === "set") this.#violations.push(...checkSet(key, operations, final.elements));
-      }
-      if (group === "strict" || group === "large") {
-        this.#violations.push(
-          ...checkStrictReads(
-            key,
-            operations.filter((each) => !mayBeStale(each)),
-          ),
-        );
-        this.#violations.push(...checkStaleReads(key, operations));
-      }
-      if (group === "session") this.#violations.push(...checkSessions(key, operations));
-      for (const { response, node } of operations) {
-        if (response.startsWith("500"))
-          this.#report("bug", key, `node ${node} answered ${response}`);
-      }
-    }
   }
 
   #report(checker: string, key: string, text: string): void {
@@ -236,15 +197,6 @@ class Run {
         uncovered(coverage).length > 0,
     };
   }
-}
-
-/** What `gyre verify` finds wrong with a stopped node's directory. */
-function faultsOf(directory: string): readonly string[] {
-  const [command, ...prefix] = gyreCommand("node");
-  const args = [...prefix, "verify", directory, "--json"];
-  const { status, stdout, stderr } = spawnSync(command, args, { encoding: "utf8" });
-  if (status === 0) return [];
-  return [`${stdout}${stderr}`.slice(0, 500)];
 }
 
 /** Mulberry32. The seed decides the faults and their timing, but not how the processes react. */

@@ -23,7 +23,7 @@ interface Owner {
  * (null after `timeoutMs`), and what still differs.
  */
 export async function untilAgreed(
-  cluster: ChaosCluster,
+  urls: readonly string[],
   keys: readonly KeyState[],
   sinceMs: number,
   timeoutMs: number,
@@ -32,7 +32,7 @@ export async function untilAgreed(
   for (;;) {
     const still: KeyState[] = [];
     await eachOf(apart, async (key) => {
-      if (!(await agree(cluster, key))) still.push(key);
+      if (!(await agree(urls, key))) still.push(key);
     });
     apart = still;
     const tookMs = performance.now() - sinceMs;
@@ -64,8 +64,8 @@ export async function untilHandedOver(
   }
 }
 
-async function agree(cluster: ChaosCluster, key: KeyState): Promise<boolean> {
-  const { url } = cluster.node(key.name.length % cluster.nodes.length);
+async function agree(urls: readonly string[], key: KeyState): Promise<boolean> {
+  const url = urls[key.name.length % urls.length];
   const called = await call(`${url}/v1/cluster/explain/default/${key.name}`, "GET", {});
   if (called.status !== 200) return false;
   const { owners } = JSON.parse(called.body) as { owners: Owner[] };
@@ -82,7 +82,7 @@ export interface FinalValue {
 
 /** Reads each key from all replicas. A key that cannot be read is a violation. */
 export async function finalValues(
-  cluster: ChaosCluster,
+  urls: readonly string[],
   keys: readonly KeyState[],
 ): Promise<{ readonly values: Map<string, FinalValue>; readonly violations: Violation[] }> {
   const values = new Map<string, FinalValue>();
@@ -92,7 +92,7 @@ export async function finalValues(
       void violations.push({ checker: "final read", key, text });
     const query = "consistency=all&conflict=siblings";
     const accept = { accept: "application/json, */*;q=0.5" };
-    const { url } = cluster.node(key.length % cluster.nodes.length);
+    const url = urls[key.length % urls.length];
     const called = await call(`${url}/v1/kv/default/${key}?${query}`, "GET", accept);
     if (called.outcome !== "ok")
       return report(`cannot be read from all replicas: ${called.response}`);

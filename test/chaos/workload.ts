@@ -12,7 +12,6 @@
  * The first four groups are also read and written in batches, and the strict keys are also read with `stale=`.
  */
 import { call } from "./call.ts";
-import type { ChaosNode } from "./chaos-node.ts";
 import { type Group, type History, NONE } from "./history.ts";
 import { type Asked, type Client, KeyClient, type KeyState, type Known } from "./key-client.ts";
 
@@ -41,12 +40,22 @@ const BATCH_CLIENTS = 2;
 const BATCH_KEYS = 80;
 const LIST_PAGE_KEYS = 40;
 
+/** An address that the clients use. */
+export interface Server {
+  readonly number: number;
+  readonly url: string;
+  /** Null once it runs today's program. */
+  readonly release: object | null;
+}
+
 export interface WorkloadOptions {
-  readonly nodes: readonly ChaosNode[];
+  readonly nodes: readonly Server[];
   readonly history: History;
   /** False if the nemesis loses disks, because a write that only one replica acknowledged may then be lost. */
   readonly sessionsWriteOne: boolean;
   readonly random: () => number;
+  /** Multiplies the clients' pauses, to leave the machine to another load. */
+  readonly slowdown?: number;
 }
 
 export class Workload {
@@ -132,8 +141,8 @@ export class Workload {
         if (session !== null) owner = this.#below(this.#options.nodes.length);
         const answered = await this.#turn(group, rules, client, owner);
         if (answered === "info") break;
-        if (answered === "fail") await pause(REFUSED_PAUSE_MS * (1 + this.#options.random()));
-        await pause((rules.pauseMsMax ?? PAUSE_MS_MAX) * this.#options.random());
+        if (answered === "fail") await this.#pause(REFUSED_PAUSE_MS * (1 + this.#options.random()));
+        await this.#pause((rules.pauseMsMax ?? PAUSE_MS_MAX) * this.#options.random());
       }
       owner = this.#below(this.#options.nodes.length);
     }
@@ -147,7 +156,7 @@ export class Workload {
     owner: number,
   ): Promise<"ok" | "fail" | "info"> {
     const state = this.#pickKey(group);
-    const node = this.#options.nodes[owner] as ChaosNode;
+    const node = this.#options.nodes[owner] as Server;
     const asked: Asked = { client, node: owner, url: node.url, query: rules.reads };
     let known = await this.#client.get(state, asked);
     // A failed read has no effects, so its client can continue.
@@ -182,6 +191,7 @@ export class Workload {
       const client = { process, session: group === "session" ? session : null };
       // These sessions overflow, which versions up to 0.5.0 do not notice.
       const servers = group === "session" ? this.#upgradedNodes : nodes;
+      if (servers.length === 0) continue;
       const share = random();
       const keys = [
         this.#pickKey(group),
@@ -198,18 +208,19 @@ export class Workload {
         process = this.#processes++;
         session = { id: process, token: "new" };
       }
-      await pause(SLOW_PAUSE_MS_MAX * random());
+      await this.#pause(SLOW_PAUSE_MS_MAX * random());
     }
   }
 
   /** Reads a key several times at one node, so that its cache is hit while others write the key. */
   async #runStaleGets(): Promise<void> {
+    await this.#untilOneUpgraded();
     while (!this.#stopped) {
       const state = this.#pickKey("strict");
       const asked = this.#askOneOf(this.#upgradedNodes, STRICT);
       for (let left = 1 + this.#below(40); left > 0 && !this.#stopped; left--) {
         const known = await this.#client.get(state, asked, true);
-        await pause(2 * PAUSE_MS_MAX * this.#options.random());
+        await this.#pause(2 * PAUSE_MS_MAX * this.#options.random());
         if (known === null) break;
       }
     }
@@ -222,16 +233,17 @@ export class Workload {
       const state = this.#newKey("listed");
       const nothing = { context: null, seen: NONE, elements: [] };
       const { next } = await this.#client.put(state, this.#askOneOf(nodes, writes), nothing);
-      await pause(0.4 * SLOW_PAUSE_MS_MAX * random());
+      await this.#pause(0.4 * SLOW_PAUSE_MS_MAX * random());
       if (next !== null && random() < 0.3)
         await this.#client.delete(state, this.#askOneOf(nodes, writes), next);
     }
   }
 
   async #runLists(): Promise<void> {
+    await this.#untilOneUpgraded();
     while (!this.#stopped) {
       await this.#list(this.#askOneOf(this.#upgradedNodes, "&consistency=one"));
-      await pause(0.5 * SLOW_PAUSE_MS_MAX * this.#options.random());
+      await this.#pause(0.5 * SLOW_PAUSE_MS_MAX * this.#options.random());
     }
   }
 
@@ -257,12 +269,16 @@ export class Workload {
   }
 
   /** Released nodes refuse `stale=`, and `consistency=` in a list. They still serve as replicas for those. */
-  get #upgradedNodes(): readonly ChaosNode[] {
+  get #upgradedNodes(): readonly Server[] {
     return this.#options.nodes.filter(({ release }) => release === null);
   }
 
-  #askOneOf(nodes: readonly ChaosNode[], query: string, client?: Client): Asked {
-    const { number, url } = nodes[this.#below(nodes.length)] as ChaosNode;
+  async #untilOneUpgraded(): Promise<void> {
+    while (!this.#stopped && this.#upgradedNodes.length === 0) await this.#pause(REFUSED_PAUSE_MS);
+  }
+
+  #askOneOf(nodes: readonly Server[], query: string, client?: Client): Asked {
+    const { number, url } = nodes[this.#below(nodes.length)] as Server;
     return {
       client: client ?? { process: this.#processes++, session: null },
       node: number,
@@ -285,8 +301,8 @@ export class Workload {
   #below(limit: number): number {
     return Math.floor(this.#options.random() * limit);
   }
-}
 
-function pause(delayMs: number): Promise<void> {
-  return new Promise((wake) => setTimeout(wake, delayMs));
+  #pause(delayMs: number): Promise<void> {
+    return new Promise((wake) => setTimeout(wake, delayMs * (this.#options.slowdown ?? 1)));
+  }
 }
