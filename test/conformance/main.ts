@@ -1,6 +1,7 @@
 /**
  * Runs every `*.check.ts` below this folder against three nodes, and again with one of them killed. The programs drive
- * third-party clients and hosts, and always run on Node. scripts/conformance.mjs starts this file.
+ * third-party clients and hosts, and always run on Node. With `--cores`, they use each machine's one address.
+ * scripts/conformance.mjs starts this file.
  */
 import { execFile } from "node:child_process";
 import { globSync } from "node:fs";
@@ -28,6 +29,7 @@ const values = await readCommandLine({
     short: { type: "flag", description: "Three nodes on the first runtime, and two on the others" },
     operations: { type: "count", default: 300, description: "How many to compare with Miniflare" },
     seed: { type: "count", default: 1, description: "The seed of those operations" },
+    cores: { type: "count", description: "Make each node a machine of this many cores" },
     https: { type: "flag", description: "Use the nodes' HTTPS listeners" },
     verbose: { type: "flag", description: "Also print the checks that pass" },
   },
@@ -39,6 +41,7 @@ const programs = globSync("**/*.check.ts", { cwd, exclude: ["node_modules"] })
   .sort();
 /** A `*.once.check.ts` does not depend on the nodes' runtime or number, so it runs in one pass only. */
 const started = new Set<string>();
+const shape = values.cores === undefined ? "nodes" : `machines of ${values.cores} cores`;
 let passed = 0;
 let failed = 0;
 
@@ -89,6 +92,7 @@ async function runOn(runtime: Runtime, index: number): Promise<void> {
     runtime,
     flags,
     https: values.https,
+    ...(values.cores !== undefined && { cores: values.cores }),
   });
   try {
     await cluster.start();
@@ -112,7 +116,7 @@ async function runOn(runtime: Runtime, index: number): Promise<void> {
         // These follow the guide's own addresses, or use no node.
         if (path.endsWith(".once.check.ts") && values.https) continue;
         started.add(path);
-        await runProgram(path, `${up} nodes on ${runtime}`, env);
+        await runProgram(path, `${up} ${shape} on ${runtime}`, env);
       }
     }
     // A client may hide a 500 by retrying.
