@@ -140,7 +140,11 @@ export class ClusterParts {
     });
     this.rebalancer = this.#makeRebalancer(worker, newcomers);
     // Finding the cluster and staying in touch with it.
-    this.recovery = new Recovery({ ...this.#consensus(), mayBeAlone: () => this.joining.isDone });
+    this.recovery = new Recovery({
+      ...this.#consensus(),
+      mayBeAlone: () => this.joining.isDone,
+      seeds: () => this.joining.seeds,
+    });
     this.joining = this.#makeJoining(newcomers);
     this.founding = this.#makeFounding();
     const votes = this.#makeClockVotes();

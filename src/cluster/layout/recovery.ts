@@ -31,6 +31,8 @@ export interface RecoveryParts
   > {
   /** True once a member has responded since the start, or if this node has no seeds. */
   readonly mayBeAlone: () => boolean;
+  /** The addresses of other nodes that this node was started with. */
+  readonly seeds: () => readonly string[];
 }
 
 interface WitnessReport {
@@ -143,7 +145,7 @@ export class Recovery {
       try {
         await this.fetchFrom(node);
       } catch (error) {
-        const isOlder = error instanceof PeerError && error.code === "behind";
+        const isOlder = hasCode(error, "behind");
         if (!isOlder) return env.logger.debug("not-reunited", { node, error: String(error) });
       }
       this.#reunited.add(node);
@@ -172,14 +174,20 @@ export class Recovery {
     // A very early backup may list no other member. This node must not take itself for the whole cluster just because
     // the others are down.
     if (needed === 0 && !mayBeAlone()) return false;
-    const responses = await Promise.all(witnesses.map((node) => this.#askWitness(node)));
+    const responses = await Promise.all(witnesses.map((node) => this.#askWitness(node, known)));
     // A response brought a newer document. Only its voters can tell whether there is a still newer one.
     if (layouts.known() !== known) return false;
-    const reports = responses.filter((response) => response !== null);
-    if (reports.some(({ accepted }) => accepted > 0) || reports.length < needed) return false;
+    const reports = responses.filter((response) => response !== null && response !== "recovering");
+    const recovering = witnesses.filter((_, at) => responses[at] === "recovering");
+    if (reports.some(({ accepted }) => accepted > 0)) return false;
+    if (reports.length + recovering.length < needed) return false;
+    // The same holds for an early backup that lists only this machine.
+    if (recovering.length > 0 && reports.length === 0 && this.#hasSeedBesides(recovering)) {
+      return false;
+    }
     const { version } = document;
     const alone = isSoleVoter(document, self);
-    this.#lacksNewest = alone && !isNewest(document, reports);
+    this.#lacksNewest = alone && !isNewest(document, reports, recovering);
     if (this.#lacksNewest) return false;
     const isStorage = known.active.member(self)?.role === "storage";
     // This node may also have forgotten a freeze. So it accepts no write under this version, unless another storage
@@ -196,9 +204,15 @@ export class Recovery {
   /**
    * Asks one witness. Null if it does not respond, or has a newer document, which is then adopted. Also fetches
    * namespace settings: without them a strict namespace would be served with the defaults.
+   *
+   * The members of a machine lose their databases together, and then the sole voter's siblings wait for it. So it does
+   * not wait for them in turn: one that is recovering and has nothing newer has forgotten as much as the voter has.
    */
-  async #askWitness(node: NodeId): Promise<WitnessReport | null> {
-    const { env, layouts, takeSettings } = this.#parts;
+  async #askWitness(
+    node: NodeId,
+    { document, active }: AdoptedLayout,
+  ): Promise<WitnessReport | "recovering" | null> {
+    const { env, layouts, takeSettings, self } = this.#parts;
     try {
       const report = await this.#ask(node, "recover");
       if (report.document !== null) {
@@ -209,8 +223,26 @@ export class Recovery {
       return report;
     } catch (error) {
       env.logger.debug("recovery-no-testimony", { node, error: String(error) });
+      const isSibling = active.machineOf(node) === active.machineOf(self);
+      const waitsForThis = isSibling && isSoleVoter(document, self) && hasCode(error, "not_ready");
+      return waitsForThis && (await this.#hasNothingNewer(node)) ? "recovering" : null;
     }
-    return null;
+  }
+
+  /** Adopts the node's document if it is newer after all. */
+  async #hasNothingNewer(node: NodeId): Promise<boolean> {
+    try {
+      await this.fetchFrom(node);
+      return true;
+    } catch (error) {
+      return hasCode(error, "behind") || hasCode(error, "not_ready");
+    }
+  }
+
+  #hasSeedBesides(nodes: readonly NodeId[]): boolean {
+    const { members, seeds } = this.#parts;
+    const urls = nodes.map((node) => members.get(node)?.entry.peerUrl);
+    return seeds().some((seed) => !urls.includes(seed));
   }
 
   async #ask(node: NodeId, purpose: LayoutRequest["purpose"]): Promise<WitnessReport> {
@@ -224,6 +256,10 @@ export class Recovery {
   }
 }
 
+function hasCode(error: unknown, code: string): boolean {
+  return error instanceof PeerError && error.code === code;
+}
+
 function isSoleVoter({ voters }: LayoutDocument, node: NodeId): boolean {
   return voters.length === 1 && voters[0] === node;
 }
@@ -234,8 +270,14 @@ function isSoleVoter({ voters }: LayoutDocument, node: NodeId): boolean {
  * froze or were notified (rebalance/layout-notice.ts), so one witness that knows of no newcomer proves that none was
  * admitted. An unformed cluster does not freeze, and may have formed without the witnesses.
  */
-function isNewest(document: LayoutDocument, reports: readonly WitnessReport[]): boolean {
-  const storage = document.members.filter(({ role }) => role === "storage");
+function isNewest(
+  document: LayoutDocument,
+  reports: readonly WitnessReport[],
+  recovering: readonly NodeId[],
+): boolean {
+  const storage = document.members.filter(
+    ({ id, role }) => role === "storage" && !recovering.includes(id),
+  );
   return storage.length === 1 || (document.formed && reports.some(({ vows }) => vows));
 }
 

@@ -96,3 +96,38 @@ describe("a sole voter that has lost its database and reaches only a node that w
     });
   });
 });
+
+describe("a sole voter whose machine has lost all its databases", () => {
+  async function twoMachines(): Promise<ClusterWorld> {
+    const world = new ClusterWorld();
+    for (const machine of "aabb") world.add({ bootstrapExpect: 4, region: "eu", machine });
+    await world.until(() => areServing(world.nodes), 30_000, "formed");
+    expect(world.nodes[0]?.cluster.layout()?.document.voters).toEqual([
+      world.nodes[0]?.id as never,
+    ]);
+    return world;
+  }
+
+  const areServing = (nodes: readonly TestNode[]): boolean =>
+    nodes.every(({ cluster }) => !cluster.refusesWrites());
+
+  test("recovers with its sibling, once every member of the other machine has responded", async () => {
+    const world = await twoMachines();
+    const [voter, sibling, , other] = world.nodes as [TestNode, TestNode, TestNode, TestNode];
+    world.kill(other);
+    for (const node of [voter, sibling]) world.restart(node, true);
+    await world.runFor(20_000);
+    expect(voter.cluster.layout()).toBeUndefined();
+    world.restart(other);
+    await world.until(() => areServing(world.nodes), 30_000, "recovered");
+  });
+
+  test("waits for a sibling that is down, which may know a newer layout", async () => {
+    const world = await twoMachines();
+    const [voter, sibling] = world.nodes as [TestNode, TestNode];
+    world.kill(sibling);
+    world.restart(voter, true);
+    await world.runFor(20_000);
+    expect(voter.cluster.layout()).toBeUndefined();
+  });
+});
