@@ -4,6 +4,7 @@
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
+import { membersNotLost } from "../../core/layout/machine-checks.ts";
 import { usesMachines } from "../../core/layout/machines.ts";
 import { idPrefix } from "../../core/text/node-names.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
@@ -34,9 +35,10 @@ export function labelWait(
 ): string | null {
   const { id, machine, region, zone, role } = newcomer;
   if (machine === undefined) return null;
-  const elsewhere = document.members.find(
-    (member) => member.machine === machine && (member.region !== region || member.zone !== zone),
-  );
+  const inLayout = membersNotLost(document).filter((member) => member.machine === machine);
+  // Newcomers that disagree about a new machine wait, or the layout would refuse them with all others that ask.
+  const siblings = inLayout.length > 0 ? inLayout : others.filter((one) => one.machine === machine);
+  const elsewhere = siblings.find((one) => one.region !== region || one.zone !== zone);
   if (elsewhere !== undefined) {
     return `Its machine ${machine} is in zone ${elsewhere.zone} of region ${elsewhere.region}, and a machine lies in one zone. Correct its --machine, --zone or --region`;
   }

@@ -8,12 +8,10 @@ import { machineOf, membersByMachine } from "./machines.ts";
  * Says which machine lies in two zones, worded for an operator, or returns null. Lost members do not count, so that a
  * machine can be rebuilt elsewhere under its name. Other leavers do, because they stay if the rebalance is stopped.
  */
-export function checkMachineZones({
-  members,
-  change,
-}: Pick<LayoutDocument, "members" | "change">): string | null {
-  const lost = new Set(change?.leaving.filter(({ isLost }) => isLost).map(({ id }) => id));
-  const labelled = members.filter(({ id, machine }) => machine !== undefined && !lost.has(id));
+export function checkMachineZones(
+  document: Pick<LayoutDocument, "members" | "change">,
+): string | null {
+  const labelled = membersNotLost(document).filter(({ machine }) => machine !== undefined);
   for (const [first, ...others] of membersByMachine(labelled).values()) {
     const apart = others.find(
       ({ region, zone }) => region !== first?.region || zone !== first.zone,
@@ -25,6 +23,14 @@ export function checkMachineZones({
     );
   }
   return null;
+}
+
+export function membersNotLost({
+  members,
+  change,
+}: Pick<LayoutDocument, "members" | "change">): readonly LayoutMember[] {
+  const lost = new Set(change?.leaving.filter(({ isLost }) => isLost).map(({ id }) => id));
+  return members.filter(({ id }) => !lost.has(id));
 }
 
 function whereIs({ id, region, zone }: LayoutMember): string {

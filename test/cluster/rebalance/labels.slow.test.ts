@@ -156,6 +156,15 @@ describe("a labelled newcomer", () => {
     await caughtUp(world, first);
     expect((await viewOf(world, first)).newcomers[0]?.reason).toContain("one zone");
   });
+
+  test("that disagrees with another about their machine's zone keeps no third node out", async () => {
+    const world = await formedWorld(1, 1, { ...EU, machine: "a" });
+    const [first] = world.nodes as [TestNode];
+    for (const zone of "xy") world.add({ ...EU, machine: "b", zone });
+    world.add({ ...EU, machine: "c" });
+    await world.until(() => labelsOf(first).includes("c"), 20_000, "the third joins");
+    expect(labelsOf(first)).toBe("ac");
+  });
 });
 
 describe("a relabelling", () => {
