@@ -12,7 +12,7 @@ export interface ServeOption<Value, Fallback extends string | null = string | nu
   readonly help: string;
   /** The default, written as in a flag. Null if the option has none. */
   readonly fallback: Fallback;
-  /** Passed by `gyre dev` to the nodes it starts. Documented, but hidden from the help. */
+  /** Passed by `gyre dev` or a supervisor to the nodes it starts. Documented, but hidden from the help. */
   readonly internal?: true;
   readonly isPath?: true;
 }

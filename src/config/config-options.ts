@@ -8,6 +8,7 @@ import {
   MESSAGE_LIFE_MS,
   REQUEST_TIMEOUT_MAX_MS,
 } from "../core/base/limits.ts";
+import { CORES_OPTIONS, MEMBER_OPTIONS } from "./config-cores.ts";
 import { HTTPS_OPTIONS } from "./config-https.ts";
 import {
   choice,
@@ -108,6 +109,7 @@ export const SERVE_OPTIONS = {
     help: "Machine of this node: nodes with the same name count as one failure (default: a machine of its own)",
     fallback: null,
   }),
+  ...CORES_OPTIONS,
   weight: option({
     schema: decimalNumber(0.01, 1000),
     want: "a number from 0.01 to 1000",
@@ -279,6 +281,7 @@ export const SERVE_OPTIONS = {
     fallback: "false",
     internal: true,
   }),
+  ...MEMBER_OPTIONS,
 } as const;
 
 export type ServeOptionKey = keyof typeof SERVE_OPTIONS;

@@ -6,6 +6,7 @@ import type { NodeConfig } from "../node/node-config.ts";
 import { ConfigError } from "./config-error.ts";
 import { parseFile } from "./config-file.ts";
 import { type HttpsConfig, httpsOf } from "./config-https.ts";
+import { checkMembers, type MemberConfig, memberSettings } from "./config-members.ts";
 import { findUnknownVariables } from "./config-names.ts";
 import type { ServeOption } from "./config-option.ts";
 import {
@@ -25,6 +26,11 @@ import { encodingFault } from "./text-encoding.ts";
 /** Everything needed to start a node, except the secrets, which the runtime reads from their file. */
 export interface ServeConfig {
   readonly node: Omit<NodeConfig, "secrets">;
+  /** Not null: this process is the supervisor of so many members, and this is the configuration of their machine. */
+  readonly cores: number | "all" | null;
+  readonly memberPortStep: number;
+  /** Not null: this process is a member of a machine, and shares `listen`, `https` and `healthListen` with the others. */
+  readonly member: MemberConfig | null;
   readonly dataDirectory: string;
   readonly readAhead: "auto" | "always" | "never";
   /** Null: in the data directory. */
@@ -80,6 +86,29 @@ export interface ConfigSources {
 export function resolveServeConfig(sources: ConfigSources): ServeConfig {
   const file = sources.file === null ? {} : parseFile(sources.file);
   const values = resolveValues(sources, file);
+  const config = configOf(values, sources, file);
+  const { cores, machine, memberIndex: index, memberChannel: channelDirectory } = values;
+  if (index === undefined) {
+    if (typeof cores === "number") checkMembers(config, { cores, count: cores });
+    return config;
+  }
+  if (typeof cores !== "number" || machine === undefined || channelDirectory === undefined) {
+    throw new ConfigError(
+      "Cannot use --member-index without --cores N, --machine and --member-channel: a supervisor sets all of them",
+    );
+  }
+  const count = Math.max(values.memberCount ?? cores, cores, index + 1);
+  const isLeaving = values.memberLeaves;
+  const place = { index, cores, count, machine, channelDirectory, isLeaving };
+  return { ...config, ...memberSettings(config, place), cores: null };
+}
+
+/** The configuration of a single node, or of a whole machine. */
+function configOf(
+  values: ServeValues,
+  sources: ConfigSources,
+  file: Readonly<Record<string, unknown>>,
+): ServeConfig {
   const isDefault = (key: ServeOptionKey) => findGiven(key, sources, file)?.from === DEFAULT;
   const listen = sources.isEmbedded && isDefault("listen") ? null : values.listen;
   checkCombinations(values);
@@ -119,6 +148,9 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
       // The certificate's name is not local, but says nothing of who reaches --listen.
       ...(https?.choosesUrl === true && listen !== null && { checksHost: isLoopback(listen.host) }),
     },
+    cores: values.cores ?? null,
+    memberPortStep: values.memberPortStep,
+    member: null,
     dataDirectory: values.data,
     readAhead: values.readAhead,
     backupDirectory: values.backups ?? null,
@@ -137,11 +169,15 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
     warmUpMs: values.warmUpMs ?? null,
     untilStdinCloses: values.untilStdinCloses,
     suspiciousPaths: SERVE_OPTION_KEYS.flatMap((key) => findSuspiciousPath(key, sources, file)),
-    warnings: findUnknownVariables(sources.environment).map(({ name, meant }) => ({
-      event: "unknown-variable",
-      fields: { name, ...(meant !== undefined && { didYouMean: meant }) },
-    })),
+    warnings: variableWarnings(sources),
   };
+}
+
+function variableWarnings({ environment }: ConfigSources): ConfigWarning[] {
+  return findUnknownVariables(environment).map(({ name, meant }) => ({
+    event: "unknown-variable",
+    fields: { name, ...(meant !== undefined && { didYouMean: meant }) },
+  }));
 }
 
 function findSuspiciousPath(

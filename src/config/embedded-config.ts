@@ -10,8 +10,13 @@ import {
   type ServeOptionKey,
 } from "./config-options.ts";
 
-/** Options of the command line only. An application has its own logger, and says `open` for anonymous access. */
-const CLI_ONLY_KEYS: readonly ServeOptionKey[] = ["logFormat", "insecureAllowAnonymous"];
+/** Options of the command line only. An application has its own logger and processes, and says `open` for anonymous access. */
+const CLI_ONLY_KEYS: readonly ServeOptionKey[] = [
+  "logFormat",
+  "insecureAllowAnonymous",
+  "cores",
+  "memberPortStep",
+];
 
 export const EMBEDDED_KEYS = SERVE_OPTION_KEYS.filter((key) => {
   const option: ServeOption<unknown> = SERVE_OPTIONS[key];

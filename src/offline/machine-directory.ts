@@ -1,0 +1,98 @@
+/**
+ * The data directory of a machine that runs with `--cores`. It is also the directory of member 0, and member i has
+ * `members/i` in it. `machine.json` records what must stay the same from one start to the next:
+ *
+ *     {"version":1,"label":"m-5f0c9a1e","cores":4,"all":4,"leaving":[4,5]}
+ *
+ * `all` and `leaving` may be absent. Which members exist is told by their directories, and not by this file.
+ */
+import { z } from "zod";
+import { CORES_MAX } from "../config/config-cores.ts";
+import { memberDirectory } from "../config/config-members.ts";
+import { utf8Encode } from "../core/base/bytes.ts";
+import { MACHINE_NAME } from "../core/base/ids.ts";
+import type { Files } from "../env/files.ts";
+import { IDENTITY_FILES } from "../storage/directory/identity-file.ts";
+
+export const MACHINE_FILE = "machine.json";
+
+export interface MachineRecord {
+  /** Used unless `--machine` is given. */
+  readonly label: string;
+  /** The N of the last `--cores N` that the cluster accepted. 0 before the first. */
+  readonly cores: number;
+  /** What `--cores all` was resolved to. Absent unless the last start used `all`. */
+  readonly all?: number | undefined;
+  /** The members that were told to leave. Their directories are deleted once they have drained and are removed. */
+  readonly leaving?: readonly number[] | undefined;
+}
+
+export interface MemberDirectory {
+  readonly index: number;
+  readonly path: string;
+}
+
+const count = z.number().int().min(0).max(CORES_MAX);
+const RECORD = z.object({
+  version: z.literal(1),
+  label: z.string().regex(MACHINE_NAME),
+  cores: count,
+  all: count.min(1).optional(),
+  leaving: z.array(count.min(1)).optional(),
+});
+
+export function encodeMachine(record: MachineRecord): string {
+  return `${JSON.stringify({ version: 1, ...record })}\n`;
+}
+
+/** `path` is for the message. @throws Error with advice for the operator. */
+export function decodeMachine(path: string, text: string): MachineRecord {
+  try {
+    const { version: _, ...record } = RECORD.parse(JSON.parse(text));
+    return record;
+  } catch (cause) {
+    throw new Error(
+      `Cannot parse ${path}: it is damaged, or of a newer version of Gyre. If it is damaged, delete it, and start ` +
+        "with --cores N and the --machine that `gyre status` shows for these members",
+      { cause },
+    );
+  }
+}
+
+/** Null if the directory has never run with `--cores`. @throws Error if the file is unreadable or damaged. */
+export function readMachine(files: Pick<Files, "read">, root: string): MachineRecord | null {
+  const path = `${root}/${MACHINE_FILE}`;
+  const bytes = files.read(path);
+  return bytes === undefined ? null : decodeMachine(path, new TextDecoder().decode(bytes));
+}
+
+/** Atomic and durable. */
+export function writeMachine(
+  files: Pick<Files, "write">,
+  root: string,
+  record: MachineRecord,
+): void {
+  files.write(`${root}/${MACHINE_FILE}`, utf8Encode(encodeMachine(record)));
+}
+
+/**
+ * The members' directories, in the order of their indexes, which may have gaps. Member 0 is always first, so a single
+ * node's directory has one entry. The others are listed once they hold a node.
+ */
+export function memberDirectories(
+  files: Pick<Files, "list" | "exists">,
+  root: string,
+): MemberDirectory[] {
+  const others = files
+    .list(`${root}/members`)
+    .filter((name) => /^[1-9]\d*$/.test(name) && Number(name) < CORES_MAX)
+    .map((name) => ({ index: Number(name), path: memberDirectory(root, Number(name)) }))
+    .filter(({ path }) => holdsNode(files, path))
+    .toSorted((a, b) => a.index - b.index);
+  return [{ index: 0, path: root }, ...others];
+}
+
+/** Whether a node has started in this directory, or was restored to it. */
+export function holdsNode(files: Pick<Files, "exists">, path: string): boolean {
+  return [...IDENTITY_FILES, "gyre.db"].some((name) => files.exists(`${path}/${name}`));
+}

@@ -1,0 +1,31 @@
+import { expect, test } from "bun:test";
+import {
+  decodeMachine,
+  encodeMachine,
+  memberDirectories,
+} from "../../src/offline/machine-directory.ts";
+
+test("machine.json has the documented format", () => {
+  const text = '{"version":1,"label":"m-5f0c9a1e","cores":4,"all":4,"leaving":[4,5]}\n';
+  const record = { label: "m-5f0c9a1e", cores: 4, all: 4, leaving: [4, 5] };
+  expect([encodeMachine(record), decodeMachine("f", text)]).toEqual([text, record]);
+});
+
+test.each([
+  "",
+  '{"version":2,"label":"a","cores":1}',
+  '{"version":1,"label":"a","cores":1,"leaving":[0]}',
+])("the machine.json %j is refused", (text) => {
+  expect(() => decodeMachine("/d/machine.json", text)).toThrow("Cannot parse /d/machine.json");
+});
+
+test("only numbered directories that hold a node are members", () => {
+  const names = ["0", "01", "1", "10", "2", "3", "3.removed", "64"];
+  const files = { list: () => names, exists: (path: string) => !path.includes("/2/") };
+  expect(memberDirectories(files, "/d").map(({ path }) => path)).toEqual([
+    "/d",
+    "/d/members/1",
+    "/d/members/3",
+    "/d/members/10",
+  ]);
+});
