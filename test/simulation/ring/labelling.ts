@@ -15,9 +15,14 @@ import type { SimNode } from "../sim-node.ts";
 const STEP_MS = [20, 400] as const;
 
 /** Sends an order to random nodes until it is accepted or definitely refused. */
-type Ask = (ask: (control: RebalanceControl) => Promise<OrderOutcome>, onEnd: () => void) => void;
+type Ask = (
+  ask: (control: RebalanceControl) => Promise<OrderOutcome>,
+  onEnd: (status: string) => void,
+) => void;
 
 export class Labelling {
+  /** When the cluster last accepted an order with labels. */
+  appliedMs = 0;
   readonly #kit: FaultKit;
   readonly #ask: Ask;
   readonly #random: SeededRandom;
@@ -60,7 +65,8 @@ export class Labelling {
   #apply(): void {
     if (this.#isApplying || !this.#isPending) return;
     this.#isApplying = true;
-    this.#ask(planAndApply, () => {
+    this.#ask(planAndApply, (status) => {
+      if (status === "ordered") this.appliedMs = this.#kit.world.nowMs;
       this.#isApplying = false;
     });
   }

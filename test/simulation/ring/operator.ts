@@ -40,7 +40,7 @@ interface Care {
   /** Set for an abort, which is sent only once, whatever the response. */
   readonly onStop?: () => void;
   /** Called once the order is accepted or definitely refused. */
-  readonly onEnd?: () => void;
+  readonly onEnd?: (status: string) => void;
 }
 
 export class Operator {
@@ -374,7 +374,7 @@ export class Operator {
         }
         this.#open--;
         onStop?.();
-        onEnd?.();
+        onEnd?.(status);
         if (status === "invalid") onRefused?.();
       };
       clock.after(RESPONSE_LIMIT_MS, () => done(null));

@@ -31,7 +31,12 @@ export async function ringComesToRest(world: World, { operator, stepCuts }: Faul
       );
       return;
     }
-    if (world.nowMs >= startMs + REST_LIMIT_MS) {
+    // Labels that are applied late begin a rebalance of their own.
+    const sinceMs = Math.min(
+      Math.max(startMs, operator.labelling.appliedMs),
+      startMs + REST_LIMIT_MS,
+    );
+    if (world.nowMs >= sinceMs + REST_LIMIT_MS) {
       world.violate("liveness", `rebalancing has not ended after ${REST_LIMIT_MS} ms: ${why}`);
       return;
     }
