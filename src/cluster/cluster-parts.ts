@@ -1,13 +1,7 @@
 /** Wires up membership. cluster.ts is the facade, and background-tasks.ts runs the periodic work. */
 
 import { encode } from "@msgpack/msgpack";
-import {
-  type ClusterId,
-  type NodeId,
-  parseMachineId,
-  parseRegionId,
-  parseZoneId,
-} from "../core/base/ids.ts";
+import { type ClusterId, type NodeId, parseMachineId } from "../core/base/ids.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { FailureDetector } from "../core/layout/failure-detector.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
@@ -45,6 +39,7 @@ import type { MemberReport } from "./members/member-report.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
 import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
+import { ownEntry } from "./own-entry.ts";
 import { Rebalancer } from "./rebalance/rebalancer.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 import { Namespaces } from "./settings/namespaces.ts";
@@ -435,59 +430,6 @@ export class ClusterParts {
 }
 
 const trimSlash = (url: string): string => url.replace(/\/$/, "");
-
-/** The entry that this node gossips about itself. */
-function ownEntry(state: ClusterParts): MemberEntry {
-  const { options, identity, layouts, clocks, disk, lastBackup, report, leaving } = state;
-  const { self, config, load } = options;
-  const { keys, bytes, hints } = load();
-  const known = layouts.known();
-  const isMember = known?.active.member(self) !== undefined;
-  const asks = !isMember && !layouts.recovering && !layouts.isRemoved;
-  const { autoJoin = true, replace = "" } = config;
-  const joinsOnOrder = asks && (!autoJoin || replace !== "");
-  // No operator can admit a node to a cluster that is still forming.
-  const isFounder = known?.document.formed === false && replace === "";
-  return {
-    id: self,
-    incarnation: identity.incarnation,
-    nonce: identity.nonce,
-    counter: identity.counter,
-    url: config.url,
-    peerUrl: config.peerUrl,
-    region: parseRegionId(config.region),
-    zone: parseZoneId(config.zone),
-    ...(config.machine !== undefined && { machine: parseMachineId(config.machine) }),
-    role: config.role,
-    weight: config.weight,
-    keys,
-    bytes,
-    hints,
-    wantsToJoin: asks && (!joinsOnOrder || isFounder),
-    joinsOnOrder,
-    replaces: asks ? replace : "",
-    leaving,
-    clockIsOff: clocks.isOff,
-    report: {
-      ...disk.report,
-      backupMs: lastBackup.atMs ?? 0,
-      ...report,
-      scheduledBackup: lastBackup.scheduled,
-    },
-    takesPieces: true,
-    knowsRebalance: true,
-    knowsKinds: true,
-    knowsPartitionKeys: true,
-    knowsLimits: true,
-    takesSlices: true,
-    skipsNewRows: true,
-    knowsWindows: true,
-    knowsMachines: true,
-    evictsTokens: true,
-    knowsTokens: true,
-    isOpenAnyway: config.open,
-  };
-}
 
 /**
  * Sends a decided layout to its members and to all other known nodes. The members' addresses go with it, because a node

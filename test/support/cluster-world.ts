@@ -485,7 +485,12 @@ function withoutLabels(fields: WireFields): WireFields {
       Array.isArray(field) ? withoutLabels(field as WireFields) : field,
     );
   }
-  return encodeEntry({ ...decodeEntry(fields), machine: undefined, knowsMachines: false });
+  return encodeEntry({
+    ...decodeEntry(fields),
+    machine: undefined,
+    knowsMachines: false,
+    knowsStripes: false,
+  });
 }
 
 function withoutAbilities(fields: WireFields): WireFields {

@@ -44,6 +44,17 @@ export function machines(counts: Readonly<Record<string, number>>): LayoutMember
   return names.map((name, number) => onMachine(member(number), name));
 }
 
+/** Machines m0, m1 and so on of weight 1, with these numbers of members. Member s of machine m is node 100 m + s. */
+export function supervised(counts: readonly number[]): LayoutMember[] {
+  return counts.flatMap((cores, machine) =>
+    Array.from({ length: cores }, (_, stripe) => ({
+      ...onMachine(member(100 * machine + stripe, { weight: 1 / cores }), `m${machine}`),
+      stripe,
+      cores,
+    })),
+  );
+}
+
 export function regionOf(name: string) {
   return parseRegionId(name);
 }

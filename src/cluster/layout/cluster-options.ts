@@ -14,10 +14,16 @@ export interface ClusterConfig {
   readonly zone: string;
   /** The label that the nodes of one machine share. Default: the node is a machine of its own. */
   readonly machine?: string;
+  /** A supervised member's number on its machine, below `cores`. Both need `machine`. */
+  readonly stripe?: number;
+  /** How many members its supervisor runs (`--cores`). Default: the node has no supervisor. */
+  readonly cores?: number;
   readonly weight: number;
   readonly role: "storage" | "gateway";
   /** Client-facing base address that peers may show to users, such as `http://10.0.0.1:7070`. */
   readonly url: string;
+  /** A supervised member's own client address. Its `url` is that of the whole machine. */
+  readonly ownUrl?: string;
   /** Peer-facing base address. */
   readonly peerUrl: string;
   /** Seed addresses. Without them and `founders`, the node resumes the cluster in its directory, or creates one. */
@@ -30,7 +36,7 @@ export interface ClusterConfig {
   readonly autoJoin?: boolean;
   /** Names the dead member whose shards a new node takes over. Ignored once the node is a member. */
   readonly replace?: string;
-  /** How many storage members the cluster waits for before it accepts data. Used only by the creator. */
+  /** How many storage nodes or supervisors the cluster waits for before it accepts data. Used only by the creator. */
   readonly bootstrapExpect: number;
   /** Q, used only by the creator. */
   readonly partitions: number;

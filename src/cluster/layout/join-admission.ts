@@ -11,6 +11,7 @@ import { type MembersChange, withMembersInSteps } from "../../core/layout/layout
 import { withMachinePhases } from "../../core/layout/machine-changes.ts";
 import { hasMachines, withoutLabel } from "../../core/layout/machines.ts";
 import { isSameSet } from "../../core/layout/shard-owners.ts";
+import { countTowardsExpect } from "../../core/layout/stripes.ts";
 import { withTargetLayout } from "../../core/rebalance/target-layout.ts";
 import { inTurns } from "../../env/worker.ts";
 import {
@@ -261,10 +262,8 @@ export class JoinAdmission {
     joiners: readonly MemberEntry[],
   ): number {
     const { newcomers, joinPauseMs = JOIN_PAUSE_MS } = this.#parts;
-    const storage = (of: readonly { role: string }[]): number =>
-      of.filter((member) => member.role === "storage").length;
     // All expected members are present, so do not wait.
-    const complete = !formed && storage(present) + storage(joiners) >= expect;
+    const complete = !formed && countTowardsExpect([...present, ...joiners]) >= expect;
     if (complete) return this.#askingSinceMs;
     // A replacement is urgent, because shards are a copy short.
     const isUrgent = joiners.some(({ replaces }) => replaces !== "");

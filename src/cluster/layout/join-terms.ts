@@ -124,8 +124,9 @@ function storageNodes({ members }: LayoutDocument, known: KnownMembers): readonl
 }
 
 export function layoutMember(entry: MemberEntry): LayoutMember {
-  const { id, region, zone, weight, role, machine } = entry;
-  return { id, region, zone, weight, role, ...(machine !== undefined && { machine }) };
+  const { id, region, zone, weight, role, machine, stripe, cores } = entry;
+  if (machine === undefined) return { id, region, zone, weight, role };
+  return { id, region, zone, weight, role, machine, ...(cores !== undefined && { stripe, cores }) };
 }
 
 function wait(reason: string): JoinTerms {

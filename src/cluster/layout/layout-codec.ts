@@ -113,8 +113,10 @@ const MEMBER = {
   weight: number(WEIGHT_MIN, WEIGHT_MAX),
   role: ordinal(ROLES),
   machine: optional(parsed(NAME_CHARACTERS_MAX, parseMachineId)),
+  stripe: optional(int(0, MEMBERS_MAX - 1)),
+  cores: optional(int(1, MEMBERS_MAX)),
 };
-export const layoutMembers = list(struct<LayoutMember>(MEMBER, 6, "member."), MEMBERS_MAX);
+export const layoutMembers = list(struct<LayoutMember>(MEMBER, 8, "member."), MEMBERS_MAX);
 export const placementPolicy = coded(encodePolicy, decodePolicy);
 const namespace = coded((n) => [n.id, n.name, n.policy, ...encodeKind(n)], readNamespace);
 

@@ -1,5 +1,6 @@
 /** A node's gossip entry, and the order in which newer entries supersede older ones. */
 import { parseMachineId, parseRegionId, parseZoneId } from "../../core/base/ids.ts";
+import { MEMBERS_MAX } from "../../core/base/limits.ts";
 import type { LayoutMember } from "../../core/layout/layout.ts";
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
 import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
@@ -57,6 +58,8 @@ export interface Abilities {
   readonly knowsWindows: boolean;
   /** Supports machine labels. Without this, the entry's label is unknown, because older nodes drop both. */
   readonly knowsMachines: boolean;
+  /** Places partitions by stripe, and supports the members of a supervisor. */
+  readonly knowsStripes: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
    * add it.
@@ -71,6 +74,8 @@ export interface MemberEntry extends Liveliness, Abilities, LayoutMember {
   /** Client-facing ("" when it serves no clients) and peer-facing base addresses. */
   readonly url: string;
   readonly peerUrl: string;
+  /** The client address of a supervised member alone. Its `url` leads to any member of its machine. */
+  readonly ownUrl?: string | undefined;
   /** Load: rows and bytes held. */
   readonly keys: number;
   readonly bytes: number;
@@ -85,6 +90,9 @@ export interface MemberEntry extends Liveliness, Abilities, LayoutMember {
   /** Older nodes send none, and drop it when they relay an entry. */
   readonly report?: MemberReport;
 }
+
+/** Only a supervised member declares a stripe. The layout gives one to the others. Older nodes drop all of these. */
+export type PlaceOnMachine = Pick<MemberEntry, "machine" | "stripe" | "cores" | "ownUrl">;
 
 /** Positive if `a` is newer. */
 export function compareLiveliness(a: Liveliness, b: Liveliness): number {
@@ -111,6 +119,7 @@ const ABILITIES = [
   "skipsNewRows",
   "knowsWindows",
   "knowsMachines",
+  "knowsStripes",
 ] as const;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
@@ -157,19 +166,32 @@ const NO_REPORT: MemberReport = {
 };
 
 /** The optional fields, up to the last one that has a value. */
-function encodeTail({ replaces, report, machine }: MemberEntry): WireFields {
-  if (machine !== undefined) return [replaces, memberReport.write(report ?? NO_REPORT), machine];
+function encodeTail(entry: MemberEntry): WireFields {
+  const { replaces, report, machine, stripe = 0, cores, ownUrl = "" } = entry;
+  if (machine !== undefined) {
+    const supervised = cores === undefined ? [] : [stripe, cores, ownUrl];
+    return [replaces, memberReport.write(report ?? NO_REPORT), machine, ...supervised];
+  }
   if (report !== undefined) return [replaces, memberReport.write(report)];
   return replaces === "" ? [] : [replaces];
 }
 
-function decodeTail(fields: WireFields): Pick<MemberEntry, "report" | "machine"> {
+function decodeTail(fields: WireFields): Pick<MemberEntry, "report"> & PlaceOnMachine {
   if (fields.length <= 17) return {};
   const report = memberReport.read(fields, 17, "member.report");
   if (fields.length === 18) return { report };
-  const machine = readParsed(fields, 18, "member.machine", 63, parseMachineId);
+  const place = decodePlace(fields);
   // Every version that sends a label also reports `backupMs`.
-  return report.backupMs === undefined ? { machine } : { report, machine };
+  return report.backupMs === undefined ? place : { report, ...place };
+}
+
+function decodePlace(fields: WireFields): PlaceOnMachine {
+  const machine = readParsed(fields, 18, "member.machine", 63, parseMachineId);
+  if (fields.length === 19) return { machine };
+  const cores = readInt(fields, 20, "member.cores", 1, MEMBERS_MAX);
+  const stripe = readInt(fields, 19, "member.stripe", 0, cores - 1);
+  if (fields[21] === "") return { machine, stripe, cores };
+  return { machine, stripe, cores, ownUrl: readAddress(fields, 21, "member.ownUrl") };
 }
 
 /** `entry` with the newest parts of the two reports. REQUIRES: both entries are of one process. */
@@ -180,23 +202,22 @@ export function withNewestReport(entry: MemberEntry, { report }: MemberEntry): M
 }
 
 /**
- * Adds the abilities and the label that `other` reports for the same process: an older node drops them when it
+ * Adds the abilities and the place on a machine that `other` reports for the same process: an older node drops them when it
  * relays an entry, and a process never loses them. Returns `entry` itself if nothing is added.
  */
-export function withAbilities(
-  entry: MemberEntry,
-  other: Abilities & Pick<MemberEntry, "machine">,
-): MemberEntry {
+export function withAbilities(entry: MemberEntry, other: Abilities & PlaceOnMachine): MemberEntry {
   const own = toBits(ABILITIES, entry);
   const all = own | toBits(ABILITIES, other);
   const replaces = entry.replaces || other.replaces;
   if (all === own && replaces === entry.replaces) return entry;
-  const machine = entry.machine ?? other.machine;
+  const { machine, stripe, cores, ownUrl } = entry.machine === undefined ? other : entry;
   return {
     ...entry,
     ...fromBits(ABILITIES, all),
     replaces,
     ...(machine !== undefined && { machine }),
+    ...(cores !== undefined && { stripe, cores }),
+    ...(ownUrl !== undefined && { ownUrl }),
   };
 }
 

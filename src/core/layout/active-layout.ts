@@ -18,6 +18,7 @@ import {
   type ShardOwners,
   stableOwners,
 } from "./shard-owners.ts";
+import { type StripedMachine, stripedMachine, stripeGroups } from "./stripes.ts";
 
 /** An immutable layout document, indexed for fast lookup. A node builds one whenever it adopts a document. */
 export interface ActiveLayout {
@@ -33,6 +34,11 @@ export interface ActiveLayout {
   readonly hasSharedMachines: boolean;
   /** A node that is not a member is a machine of its own. */
   machineOf(node: NodeId): MachineKey;
+  /**
+   * The member of `node`'s machine that should handle the shard: its owner there, or else the one that the stripe rule
+   * picks. `node` itself if it has no siblings, or is not a member. After the first call, it allocates nothing.
+   */
+  memberFor(node: NodeId, policy: string, partition: PartitionId): NodeId;
   namespaceByName(name: string): NamespaceEntry | undefined;
   namespaceById(id: NamespaceId): NamespaceEntry | undefined;
   /**
@@ -103,6 +109,7 @@ class CompiledLayout implements ActiveLayout {
   readonly #byId: ReadonlyMap<NamespaceId, NamespaceEntry>;
   readonly #policies: ReadonlyMap<string, CompiledPolicy>;
   #ring: Ring | undefined;
+  #striped: ReadonlyMap<NodeId, StripedMachine> | undefined;
   /** Cache of fallback lists by partition, policy, and the owner or its region if they matter. Evicts the oldest. */
   readonly #walks: BoundedMap<string, readonly NodeId[]>;
 
@@ -144,6 +151,29 @@ class CompiledLayout implements ActiveLayout {
 
   machineOf(node: NodeId): MachineKey {
     return this.#machines.get(node) ?? node;
+  }
+
+  memberFor(node: NodeId, policy: string, partition: PartitionId): NodeId {
+    this.#striped ??= this.#stripeMachines();
+    const machine = this.#striped.get(node);
+    if (machine === undefined) return node;
+    // The read set has the rows, so one of its nodes coordinates a put.
+    for (const owner of this.owners(policy, partition).reads) {
+      if (this.#striped.get(owner) === machine && !this.lost.has(owner)) return owner;
+    }
+    return machine.members[machine.table[partition] as number] as NodeId;
+  }
+
+  /** By member, for those that have siblings. The rule picks leavers only where no member stays. */
+  #stripeMachines(): ReadonlyMap<NodeId, StripedMachine> {
+    const striped = new Map<NodeId, StripedMachine>();
+    for (const siblings of stripeGroups(this.document.members)) {
+      if (siblings.length === 1) continue;
+      const staying = siblings.filter(({ id }) => !this.#leaving.has(id));
+      const machine = stripedMachine(staying.length > 0 ? staying : siblings, this.partitions);
+      for (const { id } of siblings) striped.set(id, machine);
+    }
+    return striped;
   }
 
   namespaceByName(name: string): NamespaceEntry | undefined {
@@ -209,7 +239,10 @@ class CompiledLayout implements ActiveLayout {
         (pinned === "" || this.regionOf(node) === pinned),
     );
     const others = this.hasSharedMachines
-      ? orderByMachine(clockwise, owner, owners, (node) => this.machineOf(node))
+      ? orderByMachine(clockwise, owner, owners, {
+          machineOf: (node) => this.machineOf(node),
+          memberFor: (node) => this.memberFor(node, policy, partition),
+        })
       : clockwise;
     this.#walks.set(key, others);
     return others;

@@ -20,6 +20,7 @@ import { Board } from "./placement-board.ts";
 import { machineIndexes } from "./placement-machines.ts";
 import { checkPolicy, POLICY_NAME_CHARACTERS_MAX } from "./placement-policy.ts";
 import { shapeOf } from "./placement-shape.ts";
+import { countTowardsExpect } from "./stripes.ts";
 
 /** Weights are relative, so any unit will do. Within this range, rounding errors in their sums are negligible. */
 export const WEIGHT_MIN = 0.001;
@@ -88,7 +89,7 @@ function checkMembers(document: LayoutDocument): string | null {
     if (gone.has(member.id)) return `Member ${member.id} was removed and cannot rejoin`;
   }
   if (storageCount(document) === 0) return "There is no storage member";
-  if (!formed && storageCount(document) >= expect)
+  if (!formed && countTowardsExpect(members) >= expect)
     return "All expected members have joined, but the cluster is not formed";
   return null;
 }

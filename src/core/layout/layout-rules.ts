@@ -33,6 +33,7 @@ import {
   POLICY_NAME_CHARACTERS_MAX,
 } from "./placement-policy.ts";
 import { stayingMembers } from "./staying.ts";
+import { countTowardsExpect, withStripes } from "./stripes.ts";
 import { chooseVoters } from "./voters.ts";
 
 /** `nextNamespaceId` must fit 32 bits too. */
@@ -55,7 +56,7 @@ export interface FirstLayoutInput {
 /** Version 1 of a new cluster: one member, and the `default` policy and namespace. */
 export function firstLayout(input: FirstLayoutInput): LayoutDocument {
   const { clusterId, member, expect, partitions, policy } = input;
-  const members = [member];
+  const members = withStripes([], { members: [member], change: null });
   // With one member, all partitions have the same owners.
   const [owners = []] = assign({ previous: null, members, policy, partitions: 1 });
   return {
@@ -99,7 +100,6 @@ export function* withMembersInSteps(
     current.members.map((member) => [member.id, member]),
   );
   const removed = new Set(current.removed);
-  let changed = false;
   for (const join of joins) {
     const fault = checkWeight(join.weight);
     if (fault !== null) return { status: "invalid", reason: fault };
@@ -109,24 +109,22 @@ export function* withMembersInSteps(
         reason: `Node ${join.id} was removed and cannot come back: give it an empty data directory`,
       };
     }
-    const present = members.get(join.id);
-    if (present !== undefined && isSameMember(present, join)) continue;
     members.set(join.id, join);
-    changed = true;
   }
   for (const leave of leaves) {
-    if (!members.delete(leave)) continue;
-    removed.add(leave);
-    changed = true;
+    if (members.delete(leave)) removed.add(leave);
   }
-  if (!changed) return { status: "unchanged" };
   if (members.size > MEMBERS_MAX) {
     return {
       status: "invalid",
       reason: `The cluster would have ${members.size} members: at most ${MEMBERS_MAX}`,
     };
   }
-  const sorted = [...members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+  const sorted = withStripes(current.members, {
+    members: [...members.values()].sort((a, b) => (a.id < b.id ? -1 : 1)),
+    change: current.change,
+  });
+  if (areSameMembers(current.members, sorted)) return { status: "unchanged" };
   if (!sorted.some((member) => member.role === "storage")) {
     return { status: "invalid", reason: "The cluster would have no storage member left" };
   }
@@ -341,14 +339,22 @@ function withoutPolicy(change: Rebalance | null, policy: string): Rebalance | nu
 }
 
 function isFormed(before: boolean, members: readonly LayoutMember[], expect: number): boolean {
-  return before || members.filter((member) => member.role === "storage").length >= expect;
+  return before || countTowardsExpect(members) >= expect;
 }
 
-export function isSameMember(a: LayoutMember, b: LayoutMember): boolean {
+/** REQUIRES: both are sorted by id. */
+export function areSameMembers(a: readonly LayoutMember[], b: readonly LayoutMember[]): boolean {
+  return a.length === b.length && a.every((one, at) => isSameMember(one, b[at] as LayoutMember));
+}
+
+function isSameMember(a: LayoutMember, b: LayoutMember): boolean {
   return (
+    a.id === b.id &&
     a.region === b.region &&
     a.zone === b.zone &&
     a.machine === b.machine &&
+    a.stripe === b.stripe &&
+    a.cores === b.cores &&
     a.weight === b.weight &&
     a.role === b.role
   );

@@ -2,9 +2,9 @@
 
 import { own } from "../base/own.ts";
 import { checkRebalanceStep } from "./change-checks.ts";
-import type { LayoutDocument, LayoutMember, NamespaceEntry } from "./layout.ts";
+import type { LayoutDocument, NamespaceEntry } from "./layout.ts";
 import { checkOwnersLeft, validateLayout } from "./layout-checks.ts";
-import { isSameMember } from "./layout-rules.ts";
+import { areSameMembers } from "./layout-rules.ts";
 import { checkMachinePhases } from "./machine-changes.ts";
 import { isSameKind } from "./namespace-kind.ts";
 import { isSamePolicy } from "./placement-policy.ts";
@@ -65,8 +65,7 @@ function isSameList<T>(a: readonly T[], b: readonly T[], same: (x: T, y: T) => b
 const isSame = <T>(a: T, b: T) => a === b;
 
 function hasSameMembers(current: LayoutDocument, next: LayoutDocument): boolean {
-  const same = (a: LayoutMember, b: LayoutMember) => a.id === b.id && isSameMember(a, b);
-  return isSameList(current.members, next.members, same);
+  return areSameMembers(current.members, next.members);
 }
 
 function isSameNamespace(a: NamespaceEntry, b: NamespaceEntry): boolean {

@@ -23,11 +23,18 @@ export interface LayoutMember {
   readonly id: NodeId;
   readonly region: RegionId;
   readonly zone: ZoneId;
-  /** Share of the data relative to the others, above 0; 1 unless configured. Gateways own nothing. */
+  /**
+   * Share of the data relative to the others, above 0; 1 unless configured. Gateways own nothing. The members of a
+   * machine pool their weights, and own equal parts.
+   */
   readonly weight: number;
   readonly role: "storage" | "gateway";
   /** Members with the same label may fail together, with their disks. Absent: it is a machine of its own. */
   readonly machine?: MachineId | undefined;
+  /** Its number on its machine, from 0, which decides the partitions that it owns there (stripes.ts). Needs a label. */
+  readonly stripe?: number | undefined;
+  /** The number of members of its supervisor (`--cores`). Absent without one. Needs a stripe. */
+  readonly cores?: number | undefined;
 }
 
 export interface NamespaceEntry {
@@ -110,7 +117,7 @@ export interface LayoutDocument {
    * one, regardless of version.
    */
   readonly generation: number;
-  /** How many storage members the cluster waits for before it accepts data (`--bootstrap-expect`). */
+  /** How many storage nodes the cluster waits for before it accepts data (countTowardsExpect). */
   readonly expect: number;
   /** False until `expect` members have joined once; client puts are refused until then. Never goes back to false. */
   readonly formed: boolean;

@@ -26,8 +26,8 @@ export function usesMachines(document: LayoutDocument): boolean {
   return hasMachines(document) || relabelling !== undefined || regrouping !== undefined;
 }
 
-export function withoutLabel({ machine: _, ...member }: LayoutMember): LayoutMember {
-  return member;
+export function withoutLabel({ id, region, zone, weight, role }: LayoutMember): LayoutMember {
+  return { id, region, zone, weight, role };
 }
 
 /**

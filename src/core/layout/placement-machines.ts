@@ -1,6 +1,6 @@
 /**
  * The machines among which placement chooses. The ring, the shape, the shares and the chains treat each as one node,
- * which is why no machine gets two copies of a partition. placement-members.ts then picks a member on each.
+ * which is why no machine gets two copies of a partition. placement-stripes.ts then picks a member on each.
  */
 import type { NodeId } from "../base/ids.ts";
 import type { LayoutMember } from "./layout.ts";

@@ -117,17 +117,6 @@ export function sharesOf(shape: Shape, partitions: number, previous: Int32Array)
   return shares;
 }
 
-/** Divides `total` slots in proportion to the weights, and rounds as `sharesOf` does. */
-export function sharesByWeight(
-  weights: readonly number[],
-  total: number,
-  previous: readonly number[],
-): number[] {
-  const sum = weights.reduce((a, b) => a + b, 0);
-  const exact = weights.map((weight) => (total * weight) / sum);
-  return round(exact, total, previous);
-}
-
 /** Rounds each share down or up so that they add up to the total, which is their sum rounded down or up. */
 function round(shares: readonly number[], total: number, previous: readonly number[]): number[] {
   const domains = shares.map((share) => Math.floor(share + NOISE));

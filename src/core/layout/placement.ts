@@ -13,10 +13,11 @@ import type { Assignment, LayoutMember, PlacementPolicy } from "./layout.ts";
 import { Board, NO_NODE } from "./placement-board.ts";
 import { ChainFinder } from "./placement-chain.ts";
 import { machineIndexes, type StorageMachine } from "./placement-machines.ts";
-import { pickMembers } from "./placement-members.ts";
 import { shapeOf } from "./placement-shape.ts";
 import { sharesOf } from "./placement-shares.ts";
+import { pickMembers } from "./placement-stripes.ts";
 import { buildRing, distanceTo, firstVnodeAt, partitionStart, type Ring } from "./ring.ts";
+import { stripedMachine } from "./stripes.ts";
 
 export interface AssignInput {
   /** The previous document's assignment, or null. It may name owners that are no longer members. */
@@ -29,8 +30,8 @@ export interface AssignInput {
 
 /**
  * Pure, and deterministic across runtimes. Every partition gets an owner on as many machines as the replication factor
- * requires, or on all there are. Each machine's load is its exact share rounded down or up, and likewise each member's
- * part of that load.
+ * requires, or on all there are. Each machine's load is its exact share rounded down or up, and its members own
+ * about equal parts of it.
  */
 export function assign(input: AssignInput): Assignment {
   return atOnce(assignInSteps(input));
@@ -256,7 +257,8 @@ function* pickAllMembers(board: Board, previous: Assignment | null): Steps<Picke
   yield* eachInSteps(board.rows, (node, slot) => owned[node]?.push(Math.floor(slot / copies)));
   for (const [node, { members }] of machines.entries()) {
     if (members.length === 1) continue;
-    picked.set(node, yield* pickMembers(members, owned[node] as number[], previous));
+    const machine = stripedMachine(members, board.partitions);
+    picked.set(node, yield* pickMembers(machine, owned[node] as number[], previous));
     yield;
   }
   return picked;

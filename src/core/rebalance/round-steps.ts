@@ -4,6 +4,7 @@ import type { NodeId } from "../base/ids.ts";
 import type { LayoutDocument, Rebalance, RebalanceRound } from "../layout/layout.ts";
 import { withMachinePhases } from "../layout/machine-changes.ts";
 import { UNCHANGED } from "../layout/staying.ts";
+import { withStripes } from "../layout/stripes.ts";
 import { assignmentsAfterRound } from "./target-assignments.ts";
 
 function nextDocument(
@@ -51,7 +52,10 @@ export function stoppedRebalance(current: LayoutDocument, parentHash: string): L
   const change = isCopying ? moved(current, null) : before;
   // Lost nodes remain leavers, so that no node waits for data that only they have.
   const leaving = before.leaving.filter(({ isLost }) => isLost);
-  return nextDocument(current, parentHash, { change: { ...change, leaving, isPaused: true } });
+  const stopped = { ...change, leaving, isPaused: true };
+  // A leaver that stays after all may have the stripe of its successor.
+  const members = withStripes(current.members, { members: current.members, change: stopped });
+  return nextDocument(current, parentHash, { members, change: stopped });
 }
 
 /** REQUIRES: the round is switched. */

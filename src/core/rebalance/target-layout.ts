@@ -15,13 +15,14 @@ import type {
 } from "../layout/layout.ts";
 import { replicationFactor } from "../layout/layout.ts";
 import { checkWeight } from "../layout/layout-checks.ts";
-import { checkRegionsExist, type MembersChange } from "../layout/layout-rules.ts";
+import { areSameMembers, checkRegionsExist, type MembersChange } from "../layout/layout-rules.ts";
 import { withMachinePhases } from "../layout/machine-changes.ts";
 import { checkMachineZones } from "../layout/machine-checks.ts";
 import { hasMachines } from "../layout/machines.ts";
 import { canonicalPolicyText, checkPolicy, isSamePolicy } from "../layout/placement-policy.ts";
 import { shapeOf } from "../layout/placement-shape.ts";
 import { stayingMembers, UNCHANGED } from "../layout/staying.ts";
+import { withStripes } from "../layout/stripes.ts";
 import { assignmentsAfterRound } from "./target-assignments.ts";
 
 export interface TargetLayout {
@@ -89,7 +90,7 @@ export function withTargetLayout(
     ...current,
     version: current.version + 1,
     parent: parentHash,
-    members: [...members.values()].sort(byId),
+    members: withStripes(current.members, { members: [...members.values()].sort(byId), change }),
     policies: { ...current.policies, ...targetLayout.policies },
     change,
   };
@@ -106,9 +107,13 @@ function checkNotRemoved({ removed }: LayoutDocument, id: NodeId): string | null
 }
 
 function isSameTargetLayout(current: LayoutDocument, next: LayoutDocument): boolean {
-  const text = ({ members, change }: LayoutDocument) =>
-    JSON.stringify([members, (change ?? UNCHANGED).leaving, change?.isPaused === true]);
-  return text(current) === text(next) && changedPolicies(current, next).length === 0;
+  const text = ({ change }: LayoutDocument) =>
+    JSON.stringify([(change ?? UNCHANGED).leaving, change?.isPaused === true]);
+  return (
+    areSameMembers(current.members, next.members) &&
+    text(current) === text(next) &&
+    changedPolicies(current, next).length === 0
+  );
 }
 
 /** The names of the policies that `next` redefines. */

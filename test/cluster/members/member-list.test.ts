@@ -49,6 +49,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     skipsNewRows: true,
     knowsWindows: true,
     knowsMachines: true,
+    knowsStripes: true,
     evictsTokens: true,
     ...changes,
   };
@@ -82,6 +83,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       skipsNewRows: false,
       knowsWindows: false,
       knowsMachines: false,
+      knowsStripes: false,
       evictsTokens: false,
     }),
   );

@@ -92,6 +92,7 @@ describe("member entries", () => {
     skipsNewRows: true,
     knowsWindows: true,
     knowsMachines: true,
+    knowsStripes: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: false,

@@ -52,7 +52,9 @@ describe("a cluster made of another one's backups", () => {
     const labelling = next(withTargetLayout(cluster(6), { members }, hash));
     const whole = layoutOfNewCluster(labelling, ids, null);
     if (whole === null) throw new Error("no layout");
-    expect(whole.members).toContainEqual({ ...member(0), ...members[0], id: renamed(nodeId(0)) });
+    expect(whole.members).toEqual(
+      expect.arrayContaining(labelling.members.map((one) => ({ ...one, id: renamed(one.id) }))),
+    );
     expect(whole.relabelling).toEqual({ since: whole.version });
     expect(whole.regrouping?.before.map(({ id }) => id)).toEqual(whole.members.map(({ id }) => id));
     expect(settle(whole).end).toBe("settled");

@@ -6,6 +6,7 @@ import { atOnce } from "../../../src/core/base/steps.ts";
 import type { LayoutDocument, LayoutMember } from "../../../src/core/layout/layout.ts";
 import { validateLayout } from "../../../src/core/layout/layout-checks.ts";
 import { legalSuccessor } from "../../../src/core/layout/layout-successor.ts";
+import { assign } from "../../../src/core/layout/placement.ts";
 import { forcedLayout } from "../../../src/core/rebalance/forced-layout.ts";
 import { lostShards } from "../../../src/core/rebalance/lost-shards.ts";
 import { forecast } from "../../../src/core/rebalance/plan.ts";
@@ -72,7 +73,10 @@ describe("labelling", () => {
       ...one,
       zone: zoneOf(one.machine ?? ""),
     }));
-    const before = founded(members.map(({ machine: _, ...plain }) => plain));
+    const unlabelled = founded(members.map(({ machine: _, ...plain }) => plain));
+    const { partitions } = unlabelled;
+    const striped = assign({ previous: null, members, policy: { n: 3 }, partitions });
+    const before = { ...unlabelled, assignments: { default: striped } };
     const target = ordered(before, { members });
     expect(labels(target, target.voters)).toBe("aaabc");
     const { current, acts } = settle(target);

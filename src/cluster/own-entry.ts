@@ -1,0 +1,83 @@
+/** The entry that this node gossips about itself. */
+import { parseMachineId, parseRegionId, parseZoneId } from "../core/base/ids.ts";
+import type { ClusterConfig, ClusterOptions } from "./layout/cluster-options.ts";
+import type { LayoutStore } from "./layout/layout-store.ts";
+import type { DiskMonitor } from "./members/disk-monitor.ts";
+import type { ProcessIdentity } from "./members/identity.ts";
+import type { LastBackup } from "./members/last-backup.ts";
+import type { MemberEntry, PlaceOnMachine } from "./members/member-entry.ts";
+import type { MemberReport } from "./members/member-report.ts";
+import type { ClockMonitor } from "./time/clock-monitor.ts";
+
+export interface OwnState {
+  readonly options: ClusterOptions;
+  readonly identity: ProcessIdentity;
+  readonly layouts: LayoutStore;
+  readonly clocks: ClockMonitor;
+  readonly disk: DiskMonitor;
+  readonly lastBackup: LastBackup;
+  readonly report: Pick<MemberReport, "process" | "serving" | "reads">;
+  readonly leaving: boolean;
+}
+
+export function ownEntry(state: OwnState): MemberEntry {
+  const { options, identity, layouts, clocks, disk, lastBackup, report, leaving } = state;
+  const { self, config, load } = options;
+  const { keys, bytes, hints } = load();
+  const known = layouts.known();
+  const isMember = known?.active.member(self) !== undefined;
+  const asks = !isMember && !layouts.recovering && !layouts.isRemoved;
+  const { autoJoin = true, replace = "" } = config;
+  const joinsOnOrder = asks && (!autoJoin || replace !== "");
+  // No operator can admit a node to a cluster that is still forming.
+  const isFounder = known?.document.formed === false && replace === "";
+  return {
+    id: self,
+    incarnation: identity.incarnation,
+    nonce: identity.nonce,
+    counter: identity.counter,
+    url: config.url,
+    peerUrl: config.peerUrl,
+    region: parseRegionId(config.region),
+    zone: parseZoneId(config.zone),
+    ...placeOnMachine(config),
+    role: config.role,
+    weight: config.weight,
+    keys,
+    bytes,
+    hints,
+    wantsToJoin: asks && (!joinsOnOrder || isFounder),
+    joinsOnOrder,
+    replaces: asks ? replace : "",
+    leaving,
+    clockIsOff: clocks.isOff,
+    report: {
+      ...disk.report,
+      backupMs: lastBackup.atMs ?? 0,
+      ...report,
+      scheduledBackup: lastBackup.scheduled,
+    },
+    takesPieces: true,
+    knowsRebalance: true,
+    knowsKinds: true,
+    knowsPartitionKeys: true,
+    knowsLimits: true,
+    takesSlices: true,
+    skipsNewRows: true,
+    knowsWindows: true,
+    knowsMachines: true,
+    knowsStripes: true,
+    evictsTokens: true,
+    knowsTokens: true,
+    isOpenAnyway: config.open,
+  };
+}
+
+function placeOnMachine({ machine, stripe, cores, ownUrl }: ClusterConfig): PlaceOnMachine {
+  if (machine === undefined) return {};
+  return {
+    machine: parseMachineId(machine),
+    ...(stripe !== undefined && cores !== undefined && { stripe, cores }),
+    ...(cores !== undefined && ownUrl !== undefined && { ownUrl }),
+  };
+}
