@@ -23,6 +23,7 @@ import type { HttpsStatus } from "./env/https-status.ts";
 import type { PeerTlsStatus } from "./env/peer-tls-status.ts";
 import type { ProcessStats } from "./env/process-stats.ts";
 import { Scheduler } from "./env/scheduler.ts";
+import type { Siblings } from "./env/siblings.ts";
 import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
 import { type RunningWorker, startWorker } from "./env/worker.ts";
@@ -134,6 +135,8 @@ export interface NodeOptions {
   readonly tls?: PeerTlsStatus;
   /** Absent without an HTTPS listener. */
   readonly https?: HttpsStatus;
+  /** The machine's other members. Absent unless it has several. */
+  readonly siblings?: Siblings | undefined;
   /** Absent in the simulator. */
   readonly processStats?: () => ProcessStats;
   /** How the volume of the data directory fails; null while it works. Absent where there are no files. */

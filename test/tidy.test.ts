@@ -158,9 +158,10 @@ const RUNTIME_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   system: [],
   tls: [],
   sqlite: ["system"],
+  siblings: [],
   "http-server": ["system", "tls"],
   "peer-transport": ["system", "tls", "http-server"],
-  startup: ["system", "tls", "sqlite", "http-server", "peer-transport"],
+  startup: ["system", "tls", "sqlite", "http-server", "peer-transport", "siblings"],
   embedded: ["system", "http-server"],
   cli: ["system", "tls", "startup"],
 };

@@ -6,6 +6,7 @@ import { parseSecrets, type ServeConfig } from "../../src/config/config.ts";
 import { CountingLogger } from "../../src/env/counting-logger.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { Files } from "../../src/env/files.ts";
+import type { LogFields } from "../../src/env/logger.ts";
 import type { Transport } from "../../src/env/transport.ts";
 import { startWorker } from "../../src/env/worker.ts";
 import {
@@ -31,6 +32,7 @@ import { VolumeProbe } from "../system/volume-probe.ts";
 import { type HttpsCertificate, openHttpsCertificate } from "../tls/https-certificate.ts";
 import { urlNamedBy } from "../tls/https-credentials.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
+import { channelOf, type MemberChannel } from "./open-siblings.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 import { warmUpIfDue, warmUpWhileWaiting } from "./warm-up.ts";
 
@@ -108,6 +110,7 @@ export async function runNode(
     opened.unshift({ stop: () => closeTransport(transport, tls) });
     world.onData?.(data.abandon);
     await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
+    const channel = channelOf(config, data.nodeId, env);
     const node = createNode({
       config: { ...config.node, url, secrets, ...limitsOfMachine(dataDirectory) },
       env: { ...env, transport: withWan(transport, env.clock, config) },
@@ -116,6 +119,7 @@ export async function runNode(
       processStats,
       diskFault: volume.fault,
       logged: logger,
+      siblings: channel?.siblings,
       ...(tls !== null && { tls }),
       ...(https !== null && { https }),
     });
@@ -124,21 +128,18 @@ export async function runNode(
     opened.push({ stop: monitorOpenFiles((error) => logLackOfFiles(logger, config, error)) });
     const fetch = world.wrap?.(node.fetch) ?? node.fetch;
     const clientFetch = world.wrapListener?.(node.fetch) ?? node.fetch;
-    const served = { node, signs: health.signs, clientFetch, logger, tls, https };
+    const served = { node, signs: health.signs, clientFetch, logger, tls, https, channel };
     for await (const each of listeners(parts, config, served)) opened.push(each);
     node.start();
     health.serve(fetch);
     const warmUp = (isStopping: () => boolean): Promise<void> =>
       warmUpWhileWaiting({ parts, sqlite, env, isStopping }, config, node);
     opened.push(inBackground(warmUp));
-    const { region, zone, machine, peerUrl } = config.node;
     logger.info("node-listening", {
       node: node.nodeId,
-      region,
-      zone,
-      ...(machine !== undefined && { machine }),
+      ...placeOf(config),
       url,
-      peerUrl,
+      peerUrl: config.node.peerUrl,
       data: dataDirectory,
       starts: data.incarnation,
       pid: process.pid,
@@ -154,6 +155,10 @@ export async function runNode(
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
     throw error;
   }
+}
+
+function placeOf({ node: { region, zone, machine } }: ServeConfig): LogFields {
+  return { region, zone, ...(machine !== undefined && { machine }) };
 }
 
 function closeTransport(transport: { close(): void }, tls: PeerTls | null): void {
@@ -291,19 +296,21 @@ interface Served {
   readonly logger: Env["logger"];
   readonly tls: PeerTls | null;
   readonly https: HttpsCertificate | null;
+  readonly channel: MemberChannel | undefined;
 }
 
 /** Listeners close in reverse order. */
 async function* listeners(
   parts: RuntimeParts,
   config: ServeConfig,
-  { node, signs, clientFetch, logger, tls, https }: Served,
+  { node, signs, clientFetch, logger, tls, https, channel }: Served,
 ): AsyncGenerator<Opened, void, void> {
   yield await listening("peers", config.peerListen, {
     listen: parts.listenPeer,
     options: { handler: node.peer, admit: node.admitPeer, tls, ...PEER_LISTENER_LIMITS },
   });
   yield { stop: () => announceStop(node), abandon: () => undefined };
+  if (channel !== undefined) yield await channel.connect();
   const options = {
     fetch: config.healthListen === null ? clientFetch : signs.of(clientFetch),
     logger,
@@ -322,6 +329,7 @@ async function* listeners(
   }
   // A stream never ends by itself, so the listener would wait for its whole grace period.
   yield { stop: () => node.endWatches() };
+  if (channel !== undefined) yield { stop: () => channel.siblings.beginStop() };
 }
 
 /** Closes all at once, so that their grace periods do not add up. */

@@ -1,0 +1,171 @@
+/** A member's end of the local channel: a link to each connected sibling, and their common stop. It does no I/O. */
+import { Buffer } from "node:buffer";
+import type { Clock } from "../../src/env/clock.ts";
+import type { Logger } from "../../src/env/logger.ts";
+import {
+  type MemberId,
+  type SiblingCallOptions,
+  SiblingError,
+  type SiblingHandler,
+  type Siblings,
+} from "../../src/env/siblings.ts";
+import { sleep } from "../../src/env/worker.ts";
+import { FRAME } from "./frames.ts";
+import { Link, type LinkOwner, PHASE, type Pipe } from "./link.ts";
+
+export interface ChannelOptions {
+  readonly index: number;
+  readonly count: number;
+  readonly nodeId: MemberId;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Members run one program, unless it was replaced on disk before one of them restarted. */
+const VERSION = 1;
+/** The members of a stopping machine get their signals one after another, within this time. */
+const SIGNALS_SPREAD_MS = 100;
+const STOP_POLL_MS = 10;
+const NO_OPTIONS: SiblingCallOptions = {};
+
+interface Hello {
+  readonly version: number;
+  readonly index: number;
+  readonly nodeId: MemberId;
+}
+
+export class SiblingChannel implements Siblings {
+  readonly index: number;
+  readonly count: number;
+  readonly #nodeId: MemberId;
+  readonly #clock: Clock;
+  readonly #owner: LinkOwner;
+  readonly #handlers = new Map<number, SiblingHandler>();
+  /** Also those that have not said hello. */
+  readonly #links = new Set<Link>();
+  readonly #connected = new Map<number, { readonly link: Link; readonly nodeId: MemberId }>();
+  readonly #indexes = new Map<MemberId, number>();
+  #phase: number = PHASE.serving;
+  #stoppingSinceMs = Number.NEGATIVE_INFINITY;
+
+  constructor({ index, count, nodeId, clock, logger }: ChannelOptions) {
+    this.index = index;
+    this.count = count;
+    this.#nodeId = nodeId;
+    this.#clock = clock;
+    this.#indexes.set(nodeId, index);
+    this.#owner = {
+      clock,
+      logger,
+      handlerOf: (kind) => (this.#phase === PHASE.draining ? undefined : this.#handlers.get(kind)),
+      onHello: (link, hello) =>
+        this.#onHello(link, JSON.parse(Buffer.from(hello).toString()) as Hello),
+      onClosed: (link) => this.#onClosed(link),
+    };
+  }
+
+  nodeIdOf(index: number): MemberId | undefined {
+    return index === this.index ? this.#nodeId : this.#connected.get(index)?.nodeId;
+  }
+
+  indexOf(node: MemberId): number | undefined {
+    return this.#indexes.get(node);
+  }
+
+  isReachable(index: number): boolean {
+    return this.#connected.get(index)?.link.obstacle() === null;
+  }
+
+  call(
+    index: number,
+    kind: number,
+    bytes: Uint8Array,
+    timeoutMs: number,
+    options: SiblingCallOptions = NO_OPTIONS,
+  ): Promise<Uint8Array> {
+    const link = this.#connected.get(index)?.link;
+    if (link !== undefined) return link.call(kind, bytes, timeoutMs, options);
+    const error = new SiblingError(`Member ${index} of this machine is not connected`, false);
+    return Promise.reject(error);
+  }
+
+  handle(kind: number, handler: SiblingHandler): void {
+    if (this.#handlers.has(kind)) throw new Error(`Calls of kind ${kind} already have a handler`);
+    this.#handlers.set(kind, handler);
+  }
+
+  /** Takes a new connection. The caller must pass its data and its end to the result. */
+  attach(pipe: Pipe): Pick<Link, "onData" | "close"> {
+    const link = new Link(this.#owner, pipe);
+    this.#links.add(link);
+    const hello: Hello = { version: VERSION, index: this.index, nodeId: this.#nodeId };
+    link.send(FRAME.hello, 0, 0, Buffer.from(JSON.stringify(hello)));
+    link.send(FRAME.phase, this.#phase, 0);
+    return link;
+  }
+
+  /** To be called before the client listeners close. Siblings that stop too will then wait for this member. */
+  beginStop(): void {
+    this.#stoppingSinceMs = this.#clock.monotonicMs();
+    this.#enter(PHASE.stopping);
+  }
+
+  /**
+   * To be called when this member's own clients have their responses. The clients of a stopping sibling may still need
+   * this member, for passed requests or as a replica, so it first waits for those. Then it takes no more calls, and
+   * finishes those that it has. It waits for no hung sibling, and for at most `graceMs` in all.
+   */
+  async drain(graceMs: number): Promise<void> {
+    const untilMs = this.#clock.monotonicMs() + graceMs;
+    const spreadMs = this.#stoppingSinceMs + SIGNALS_SPREAD_MS - this.#clock.monotonicMs();
+    if (spreadMs > 0 && this.#connected.size > 0) await sleep(this.#clock, spreadMs);
+    this.#enter(PHASE.quiet);
+    // A busy sibling may not have seen its signal yet. It has by the time that it answers a ping.
+    await this.#until(untilMs, (link) => link.isCurrent && link.phase !== PHASE.stopping);
+    this.#enter(PHASE.draining);
+    await this.#until(untilMs, (link) => link.isIdle);
+  }
+
+  close(): void {
+    for (const link of this.#links) link.close();
+  }
+
+  #enter(phase: number): void {
+    this.#phase = phase;
+    for (const link of this.#links) {
+      link.send(FRAME.phase, phase, 0);
+      link.ping();
+    }
+  }
+
+  async #until(untilMs: number, isDone: (link: Link) => boolean): Promise<void> {
+    while (this.#clock.monotonicMs() < untilMs) {
+      const awaited = [...this.#links].filter((link) => !link.isHung && !isDone(link));
+      if (awaited.length === 0) return;
+      for (const link of awaited) link.probe();
+      await sleep(this.#clock, STOP_POLL_MS);
+    }
+  }
+
+  #onHello(link: Link, { version, index, nodeId }: Hello): void {
+    if (version !== VERSION) {
+      throw new Error(`A sibling speaks version ${version}, want ${VERSION}: restart the machine`);
+    }
+    if (!(index >= 0 && index < this.count) || index === this.index || link.index !== -1) {
+      throw new Error(`Member ${this.index} of ${this.count} has no sibling ${index}`);
+    }
+    // The sibling has restarted, and the end of its old connection has not been read yet.
+    this.#connected.get(index)?.link.close();
+    link.index = index;
+    this.#connected.set(index, { link, nodeId });
+    this.#indexes.set(nodeId, index);
+  }
+
+  #onClosed(link: Link): void {
+    this.#links.delete(link);
+    const sibling = this.#connected.get(link.index);
+    if (sibling?.link !== link) return;
+    this.#connected.delete(link.index);
+    this.#indexes.delete(sibling.nodeId);
+  }
+}

@@ -1,0 +1,83 @@
+/** The local channel between the members of one machine (docs/internals/channel.md). */
+import type { NodeId } from "../core/base/ids.ts";
+
+/** For the runtimes, which cannot import `core`. */
+export type MemberId = NodeId;
+
+/** The most bytes in one request, response or part. */
+export const SIBLING_MESSAGE_BYTES_MAX = 32 * 1024 * 1024;
+/** A sibling that has ignored a ping for this long counts as hung, until it is heard again. */
+export const SIBLING_HUNG_MS = 500;
+/** How often calls are checked for their timeouts, and so how late one may fail. */
+export const SIBLING_CHECK_MS = 50;
+
+/** A call failed. `sent` is false only if it is certain that no handler has run for it, or ever will. */
+export class SiblingError extends Error {
+  override readonly name = "SiblingError";
+  readonly sent: boolean;
+  constructor(message: string, sent: boolean) {
+    super(message);
+    this.sent = sent;
+  }
+}
+
+export interface SiblingCallOptions {
+  /**
+   * After its timeout, the call goes on until the sibling has also been silent for this long. A sibling that runs is
+   * never silent, however long its handler takes. The call is sent even to a hung sibling that has been silent for less.
+   */
+  readonly silenceMs?: number;
+  /** Polled while the call waits. Once it is true, so is `isGone` in the handler, whose response is still awaited. */
+  readonly isGone?: () => boolean;
+  /** Takes what the handler passes to `sendPart`. The next part comes after the promise has resolved. Never rejects. */
+  readonly onPart?: (bytes: Uint8Array) => Promise<void>;
+}
+
+/** What a handler knows of its call. */
+export interface SiblingCall {
+  /** The caller's index. */
+  readonly from: number;
+  /** How long the request took from `call` to the handler. It is long if either member was paused. */
+  readonly ageMs: number;
+  /** Nobody waits for the response any more. */
+  readonly isGone: boolean;
+  /** Sends a part ahead of the response, and waits until the caller has taken it. False if it has gone. One at a time. */
+  sendPart(bytes: Uint8Array): Promise<boolean>;
+}
+
+/** If it throws or rejects, the error is logged and the call fails. `bytes` may be a view of a larger buffer. */
+export type SiblingHandler = (
+  bytes: Uint8Array,
+  call: SiblingCall,
+) => Uint8Array | Promise<Uint8Array>;
+
+/**
+ * Only members of the machine can reach the channel, so its messages are trusted. Handlers for one caller begin in the
+ * order of its calls. Everything for one sibling travels in one write for each turn of the event loop.
+ */
+export interface Siblings {
+  /** This member's stripe. */
+  readonly index: number;
+  /** The machine's members, this one included. */
+  readonly count: number;
+  /** Undefined while that member is not connected. */
+  nodeIdOf(index: number): NodeId | undefined;
+  /** The inverse of `nodeIdOf`. */
+  indexOf(node: NodeId): number | undefined;
+  /** False if a call without options would fail at once: the sibling is down, hung, stopping or far behind. */
+  isReachable(index: number): boolean;
+  /**
+   * Copies `bytes` before it returns. The response may be a view of a larger buffer. Kinds 1 to 15 are for passed
+   * requests, and 16 to 31 for what speaks for the whole machine. REQUIRES: `index` is not this member's.
+   * @throws SiblingError and nothing else, by rejecting.
+   */
+  call(
+    index: number,
+    kind: number,
+    bytes: Uint8Array,
+    timeoutMs: number,
+    options?: SiblingCallOptions,
+  ): Promise<Uint8Array>;
+  /** REQUIRES: once for each kind, before the node starts. */
+  handle(kind: number, handler: SiblingHandler): void;
+}
