@@ -1,11 +1,13 @@
 import { createBLAKE3, createXXHash64, type IHasher } from "hash-wasm";
+import { shortXxHash64 } from "../../src/core/base/short-xxhash.ts";
 import type { Env } from "../../src/env/env.ts";
-import { SHORT_BYTES_MAX, shortXxHash64 } from "./short-xxhash.ts";
 
 type Hash64 = ReturnType<Env["hasher"]["hash64"]>;
 type Hash64Parts = ReturnType<Env["hasher"]["hash64InParts"]>;
 
 const DIGEST_BITS = 128;
+/** On Node 22, hash-wasm is faster from about here. */
+const PURE_BYTES_MAX = 256;
 
 /** Bun's native xxHash64 takes 35 ns for a key, against 185 in WebAssembly. */
 interface BunApi {
@@ -28,7 +30,7 @@ export async function createSystemHasher(): Promise<Env["hasher"]> {
 
 function portableHash64(state: IHasher): Env["hasher"]["hash64"] {
   return (bytes) =>
-    bytes.length <= SHORT_BYTES_MAX ? shortXxHash64(bytes) : hash64Of(state.init().update(bytes));
+    bytes.length <= PURE_BYTES_MAX ? shortXxHash64(bytes) : hash64Of(state.init().update(bytes));
 }
 
 /** Saves the state between parts, because other hashes use the shared instance meanwhile. */

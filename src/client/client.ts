@@ -38,7 +38,9 @@ export function createClient(options: ClientOptions): GyreClient {
   const create = (options.coalesce || createRequester) as typeof createRequester;
   if (typeof create !== "function")
     throw wrongType("coalesce", create, "the export of gyre/client/coalesce");
-  const { writeFailover = "probe" } = options;
+  const { writeFailover = "probe", routing } = options;
+  if (routing && typeof routing !== "function")
+    throw wrongType("routing", routing, "the export of gyre/client/routing");
   if (writeFailover !== "probe" && writeFailover !== "strict")
     throw wrongType("writeFailover", writeFailover, '"probe" or "strict"');
   warnOfUnknown("createClient", options, CLIENT_OPTIONS);
@@ -56,6 +58,8 @@ export function createClient(options: ClientOptions): GyreClient {
     health: sharedHealth(options.world ?? {}),
     isStrict: writeFailover === "strict",
   };
+  // Routing adds `route` for the requester, and `sendBatch` for the methods.
+  if (routing) Object.assign(transport, routing(transport as never));
   const requester = create(transport);
   const namespace = options.namespace ?? "default";
   const ids = new WriteIds(requester, clock);

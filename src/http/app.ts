@@ -49,6 +49,7 @@ import { KvRoutes } from "./routes/kv-routes.ts";
 import { listRoute } from "./routes/list-routes.ts";
 import { namespaceRoutes } from "./routes/namespace-routes.ts";
 import { opsRoutes } from "./routes/ops-routes.ts";
+import { LAYOUT_HEADER, ownersRoute, withNewerLayout } from "./routes/owners-route.ts";
 import { quarantineRoute } from "./routes/quarantine-route.ts";
 import { rebalanceRoutes } from "./routes/rebalance-routes.ts";
 import type { HttpParts, KeyParts, KeyRoute, OpenRoute, Route } from "./routes/route.ts";
@@ -114,6 +115,7 @@ function otherKeyRoutes(parts: KeyParts): readonly KeyRoute[] {
 function nodeRoutes(parts: HttpParts): readonly Route[] {
   return [
     ...namespaceRoutes(parts),
+    ownersRoute(parts),
     ...clusterRoutes(parts),
     ...usageRoutes(parts),
     ...rebalanceRoutes(parts),
@@ -282,6 +284,11 @@ function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpen
       const { url } = request;
       ({ path: req.path, query: req.query } = targetOf(url, info));
       req.cors = guard.check(url, method, req.headers, req.isHttps);
+      // Read in place, so that the requests of clients that do not route cost no further call.
+      const routedBy =
+        wire === undefined ? request.headers.get(LAYOUT_HEADER) : wire[LAYOUT_HEADER];
+      if (typeof routedBy === "string" && method !== "OPTIONS")
+        req.cors = withNewerLayout(deps, routedBy, req.cors);
       if (method !== "OPTIONS" || req.cors === null) return req;
       return new Response(null, { status: 204, headers: guard.preflightHeaders(req.cors) });
     } catch (error) {

@@ -37,6 +37,17 @@ test("coalescing adds less than 4 KiB", () => {
   expect(both - shippedBytes(CLIENT)).toBeLessThan(4 * 1024);
 });
 
+test("routing adds less than 3.5 KiB, and a client without it ships none of it", () => {
+  const both = `${CLIENT} export * from "./routing/routing.ts";`;
+  expect(shippedBytes(both) - shippedBytes(CLIENT)).toBeLessThan(3.5 * 1024);
+  const has = (contents: string) =>
+    ["/owners", "BigUint64Array"].map((text) => Buffer.from(minified(contents)).includes(text));
+  expect([has(CLIENT), has(both)]).toEqual([
+    [false, false],
+    [true, true],
+  ]);
+});
+
 test.each([
   ["lock", 3.75],
   ["rate-limit", 4.75],

@@ -9,6 +9,7 @@ import { SHARING_CASE } from "./client-suite/coalesce-cases.ts";
 import { ControlServer } from "./client-suite/control.ts";
 import { BLACK_HOLE_CASE, CELLS } from "./client-suite/failover-cases.ts";
 import { NAMESPACES } from "./client-suite/protocol.ts";
+import { ROUTING_CASE } from "./client-suite/routing-cases.ts";
 import { type ClientRuntime, RUNTIMES, type Runner } from "./client-suite/runtimes.ts";
 import { CASES } from "./client-suite/suite.ts";
 
@@ -77,6 +78,8 @@ for (const runtime of RUNTIMES) {
 
     for (const name of Object.keys(CASES))
       if (name !== BLACK_HOLE_CASE) test(name, () => run(name));
+
+    test("routes by what an earlier request has learned", () => run(ROUTING_CASE));
 
     test("coalesces for concurrent requests that use the same keys", async () => {
       const prefix = `${++jobs}:`;

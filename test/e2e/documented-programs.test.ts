@@ -20,6 +20,7 @@ const ROOT = resolve(import.meta.dirname, "../..");
 /** Order matters: a name comes before those that are a prefix of it. */
 const ENTRY_POINTS = {
   "gyre/client/coalesce": join(ROOT, "src/client/coalesce/coalesce.ts"),
+  "gyre/client/routing": join(ROOT, "src/client/routing/routing.ts"),
   "gyre/client/lock": join(ROOT, "src/client/coordination/lock.ts"),
   "gyre/client/rate-limit": join(ROOT, "src/client/coordination/rate-limit.ts"),
   "gyre/client": join(ROOT, "src/client/client.ts"),

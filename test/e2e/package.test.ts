@@ -49,6 +49,7 @@ const TYPED = `import { createClient, type GetResult, type GyreClient, GyreError
 import { coalesce } from "gyre/client/coalesce";
 import { withLock } from "gyre/client/lock";
 import { createRateLimiter } from "gyre/client/rate-limit";
+import { routing } from "gyre/client/routing";
 import { createSecondaryStorage } from "gyre/better-auth";
 export { createKVNamespace } from "gyre/cloudflare";
 export { createSessionStore } from "gyre/express-session";
@@ -57,7 +58,7 @@ import { createRateLimitStore } from "gyre/rate-limit-store";
 import createDriver from "gyre/unstorage";
 export const adapters = [createSecondaryStorage, createKeyv5Store, createKeyvStore, createRateLimitStore, createDriver]
   .map((create) => create({ endpoints: "http://127.0.0.1:7101", prefix: "app:" }));
-const client: GyreClient = createClient({ endpoints: "http://127.0.0.1:7101", coalesce });
+const client: GyreClient = createClient({ endpoints: "http://127.0.0.1:7101", coalesce, routing });
 export const fenced = (): Promise<number> => withLock(client, "job", ({ token }) => token);
 export const limiter = createRateLimiter(client, { algorithm: "local", limit: 20 });
 export const found = async (): Promise<GetResult> => await client.get("k", { consistency: "one" });
@@ -110,7 +111,8 @@ test("reads, writes and reports errors", async () => {
   await client.put("bytes", new TextEncoder().encode("text"));
   expect(await client.getText("bytes")).toBe("text");
   await expect(client.put("bytes", "", { ifMatch: '"other"' })).rejects.toBeInstanceOf(GyreError);
-  const coalescing = createClient({ endpoints, coalesce: require("gyre/client/coalesce").coalesce });
+  const { routing } = require("gyre/client/routing");
+  const coalescing = createClient({ endpoints, routing, coalesce: require("gyre/client/coalesce").coalesce });
   const calls = [coalescing.getText("bytes"), coalescing.put("json", "", { ifNoneMatch: "*" }).catch((error) => error)];
   expect(await Promise.all(calls)).toEqual(["text", expect.any(GyreError)]);
   const { tryLock, WrongKindError } = require("gyre/client/lock");
@@ -180,7 +182,8 @@ beforeAll(() => {
 import { coalesce } from "gyre/client/coalesce";
 import "gyre/client/lock";
 import "gyre/client/rate-limit";
-const client = createClient({ endpoints: process.argv[2], coalesce });
+import { routing } from "gyre/client/routing";
+const client = createClient({ endpoints: process.argv[2], coalesce, routing });
 await client.put("from/the client", "read back");
 const got = await client.get("from/the client");
 console.log(new TextDecoder().decode(got.value.bytes));

@@ -157,6 +157,11 @@ const ROWS: Readonly<Record<string, Row>> = {
     status: 200,
     open: [...ANY_IN_DEFAULT, "metrics"],
   },
+  "GET /v1/namespaces/{ns}/owners": {
+    target: "/v1/namespaces/default/owners",
+    status: 200,
+    open: [...ANY_IN_DEFAULT, "metrics"],
+  },
   "PUT /v1/namespaces/{ns}": {
     target: "/v1/namespaces/default",
     body: "{}",

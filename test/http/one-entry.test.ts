@@ -98,6 +98,7 @@ const NATIVE: readonly Row[] = [
 const ADMINISTRATION: readonly Row[] = [
   admin("GET /v1/namespaces"),
   admin("GET /v1/namespaces/{ns}"),
+  admin("GET /v1/namespaces/{ns}/owners"),
   admin("PUT /v1/namespaces/{ns}"),
   admin("DELETE /v1/namespaces/{ns}"),
   admin("GET /v1/cluster"),

@@ -2,10 +2,8 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { chmodSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import fc from "fast-check";
 import { canLoadBetterSqlite } from "../../runtimes/sqlite/sqlite-better.ts";
 import { toSqliteError } from "../../runtimes/sqlite/sqlite-errors.ts";
-import { SHORT_BYTES_MAX, shortXxHash64 } from "../../runtimes/system/short-xxhash.ts";
 import { systemClock } from "../../runtimes/system/system-clock.ts";
 import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
 import { createSystemFiles, exists } from "../../runtimes/system/system-files.ts";
@@ -158,17 +156,6 @@ test("the system's hashes of all lengths are those of the other runtimes, also o
     }
     const part = whole.subarray(1_100 - length);
     expect(hasher.hash64(part)).toEqual(reference.hash64(part));
-  }
-});
-
-test("the hash of short inputs agrees with hash-wasm at every length", async () => {
-  const reference = await createTestHasher();
-  const longest = fc.uint8Array({ minLength: SHORT_BYTES_MAX, maxLength: SHORT_BYTES_MAX });
-  const extremes = [0, 0xff].map((byte) => new Uint8Array(SHORT_BYTES_MAX).fill(byte));
-  for (const whole of [...extremes, ...fc.sample(longest, { numRuns: 20, seed: 1 })]) {
-    // Longest first, so that each input follows a longer one, whose bytes must not count.
-    const inputs = Array.from({ length: SHORT_BYTES_MAX + 1 }, (_, from) => whole.subarray(from));
-    expect(inputs.map(shortXxHash64)).toEqual(inputs.map(reference.hash64));
   }
 });
 

@@ -3,7 +3,14 @@ import { parseJson } from "../../core/encoding/json-numbers.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import type { BatchResult } from "../contract/types.ts";
 import type { Readable } from "../contract/value.ts";
-import { type Bytes, encodeMetadata, fromBase64, fromUtf8, toBytes } from "../contract/wire.ts";
+import {
+  type Bytes,
+  encodeMetadata,
+  fromBase64,
+  fromUtf8,
+  LAYOUT,
+  toBytes,
+} from "../contract/wire.ts";
 import type { Outgoing } from "../transport/upload.ts";
 import { isPlainHeader } from "./operation.ts";
 
@@ -64,6 +71,8 @@ export function responseOf(
   if (metadata !== undefined) headers.set("gyre-metadata", encodeMetadata(metadata));
   if (expires !== undefined) headers.set("gyre-expires", String(expires));
   if (item.revision !== undefined) headers.set("gyre-revision", String(item.revision));
+  const layout = batch.headers.get(LAYOUT);
+  if (layout !== null) headers.set(LAYOUT, layout);
   let body: Bytes = item.value === undefined ? NOTHING : fromBase64(item.value);
   if (error !== undefined) {
     const { code } = error;

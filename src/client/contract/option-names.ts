@@ -30,6 +30,7 @@ export const CLIENT_OPTIONS: Known<ClientOptions> = {
   headers: true,
   numbers: true,
   coalesce: true,
+  routing: true,
   world: true,
 };
 

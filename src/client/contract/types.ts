@@ -50,11 +50,19 @@ export interface ClientOptions {
   readonly numbers?: KeptNumbers;
   /** Pass `coalesce` of `gyre/client/coalesce` to send the gets, puts and deletes of one tick as one batch. */
   readonly coalesce?: Coalescer | false | undefined;
+  /**
+   * Pass `routing` of `gyre/client/routing` to send each key to a nearby node that owns it. Only nodes with the host
+   * and scheme of one of the `endpoints` are used.
+   */
+  readonly routing?: Routing | false | undefined;
   readonly world?: Partial<ClientWorld>;
 }
 
 /** Opaque: only `createClient` calls it. */
 export type Coalescer = (options: never) => unknown;
+
+/** Opaque: only `createClient` calls it. */
+export type Routing = (options: never) => unknown;
 
 export interface GyreClient {
   /** The namespace of calls that name none. */

@@ -11,6 +11,9 @@ export const ISSUED = "gyre-issued";
 /** Only the responses of atomic keys have this header. */
 export const REVISION = "gyre-revision";
 
+/** In a request, the layout version by which it was routed. In a response, a newer one. */
+export const LAYOUT = "gyre-layout";
+
 export const CONTENT_TYPE = "content-type";
 export const JSON_TYPE = "application/json";
 

@@ -16,7 +16,6 @@ import type { Defaults } from "./defaults.ts";
 import { inNamespace } from "./namespaces.ts";
 import { REDATES_MAX } from "./write-ids.ts";
 
-/** Sends the operations that a key refuses for this client's clock again, with the time that the refusal names. */
 export async function runBatch(
   defaults: Defaults,
   sender: Requester,
@@ -25,11 +24,24 @@ export async function runBatch(
 ): Promise<readonly BatchResult[]> {
   if (!Array.isArray(given as unknown)) throw wrongType("operations", given, "an array");
   warnOfUnknown("batch", options, BATCH_OPTIONS);
-  const { ids, written, numbers, pacer } = defaults;
-  const namespace = options.namespace ?? defaults.namespace;
   // Encoded once, because the caller may reuse its buffers.
   const operations = given.map(wireOperation) as BatchOperation[];
-  const writes = given.filter((operation) => operation.op !== "get");
+  return await (defaults.sendBatch ?? sendBatch)(defaults, sender, operations, options);
+}
+
+/**
+ * Sends the operations that a key refuses for this client's clock again, with the time that the refusal names.
+ * REQUIRES: the operations are in their wire form.
+ */
+export async function sendBatch(
+  defaults: Defaults,
+  sender: Requester,
+  operations: readonly BatchOperation[],
+  options: BatchOptions,
+): Promise<readonly BatchResult[]> {
+  const { ids, written, numbers, pacer } = defaults;
+  const namespace = options.namespace ?? defaults.namespace;
+  const writes = operations.filter((operation) => operation.op !== "get");
   for (const { key } of writes) written.add(namespace, key);
   // One id serves all operations. It would override a key of the caller's.
   const needsId = writes.length > 0 && writes.every((each) => each.idempotencyKey === undefined);

@@ -1,6 +1,7 @@
 /** What a client and its sessions share. */
 
 import type { NamespaceKind } from "../contract/errors.ts";
+import type { BatchOperation, BatchOptions, BatchResult } from "../contract/types.ts";
 import type { WrittenKeys } from "../transport/caching.ts";
 import type { Pacer, Requester } from "../transport/request.ts";
 import type { WatchContext } from "../watch/reconnect.ts";
@@ -13,6 +14,13 @@ export interface Defaults extends WatchContext {
   readonly pacer: Requester & Pacer;
   readonly written: WrittenKeys;
   readonly ids: WriteIds;
+  /** Routing substitutes its own, which splits a batch by owner. */
+  readonly sendBatch?: (
+    defaults: Defaults,
+    sender: Requester,
+    operations: readonly BatchOperation[],
+    options: BatchOptions,
+  ) => Promise<readonly BatchResult[]>;
   /** The kind of namespace that the client's options call for, or an add, touch or take. */
   kindOf(namespace: string, isChange?: boolean): NamespaceKind;
 }

@@ -57,7 +57,8 @@ export function createEndpoints(
   };
 }
 
-function parseEndpoint(address: string): string {
+/** @throws TypeError */
+export function parseEndpoint(address: string): string {
   try {
     const { protocol, search, origin, pathname } = new URL(address);
     if (/^https?:$/.test(protocol) && !search) return origin + pathname.replace(/\/+$/, "");

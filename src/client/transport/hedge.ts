@@ -15,6 +15,7 @@ import { TOKENS_MAX, TOKENS_PER_CALL } from "./retry-budget.ts";
  * @param isUrgent hedges even if the budget is spent.
  */
 export type Race = (
+  endpoints: Endpoints,
   first: string,
   send: (endpoint: string, hedge: Hedge) => Promise<HttpResponse>,
   askNext: (start: (endpoint: string) => void, over: AbortSignal) => Promise<void>,
@@ -27,11 +28,11 @@ export type Race = (
  * it wins while the first server responds to no other race: a paused server may hold any number of calls. Winning alone
  * proves nothing, because an overloaded node serves its newest requests first.
  */
-export function createRace(endpoints: Endpoints): Race {
+export function createRace(): Race {
   let tokens = TOKENS_MAX;
   /** The attempt that each server has responded to last. */
   const heard = new Map<string, Hedge>();
-  return (first, send, askNext, isVerdict, isUrgent) =>
+  return (endpoints, first, send, askNext, isVerdict, isUrgent) =>
     new Promise((resolve, reject) => {
       const open = new Set<Hedge>();
       const over = new AbortController();

@@ -55,6 +55,8 @@ export interface RequesterOptions {
   readonly health?: Health;
   /** See `writeFailover` in ClientOptions. */
   readonly isStrict?: boolean;
+  /** Routing substitutes the servers of one request, and the way to send to them. */
+  readonly route?: (request: Outgoing, context: SendContext) => SendContext;
 }
 
 /** Base and cap of the backoff, with full jitter (Brooker, "Exponential Backoff And Jitter", 2015). */
@@ -75,7 +77,7 @@ export function createRequester(
     const endMs = world.nowMs() + (timeoutMs ?? options.timeoutMs);
     return () => endMs - world.nowMs();
   };
-  const context = { ...options, endpoints, send, race: createRace(endpoints) };
+  const context = { ...options, endpoints, send, race: createRace() };
   const budget = createRetryBudget();
   return {
     send: async (request) => {
@@ -84,7 +86,7 @@ export function createRequester(
       try {
         const sent = await sendWithRetries(
           request,
-          context,
+          options.route?.(request, context) ?? context,
           countdown(request.timeoutMs),
           allowance,
         );
@@ -100,7 +102,7 @@ export function createRequester(
   };
 }
 
-interface SendContext extends Omit<RequesterOptions, "endpoints"> {
+export interface SendContext extends Omit<RequesterOptions, "endpoints"> {
   readonly endpoints: Endpoints;
   readonly send: typeof exchange;
   readonly race: Race;
@@ -160,7 +162,7 @@ async function sendWithRetries(
     kept = undefined;
     try {
       return await (mayHedge && othersLeft() > 1
-        ? context.race(endpoint, send, askNext, isVerdict, urgent)
+        ? context.race(endpoints, endpoint, send, askNext, isVerdict, urgent)
         : send(endpoint, warningOf(request, endpoints, endpoint)));
     } catch (thrown) {
       if (isVerdict(thrown)) throw thrown;
@@ -206,7 +208,7 @@ function leastBusyOf(tried: Map<string, number>, endpoints: Endpoints): readonly
 }
 
 /** An add may turn out to be one to a counter. */
-function isSafeToRepeat({ repeatable, mayBeCounter }: Outgoing): boolean {
+export function isSafeToRepeat({ repeatable, mayBeCounter }: Outgoing): boolean {
   return repeatable && !mayBeCounter;
 }
 

@@ -77,12 +77,13 @@ export function memberStatuses(
 function labelsOf(
   entry: MemberEntry,
   member: LayoutMember | undefined,
-): Pick<MemberStatus, "machine" | "pendingMachine"> {
+): Pick<MemberStatus, "machine" | "pendingMachine" | "ownUrl"> {
   const { machine } = member ?? entry;
   const isPending = entry.knowsMachines && entry.machine !== machine;
   return {
     ...(machine !== undefined && { machine }),
     ...(isPending && { pendingMachine: entry.machine ?? null }),
+    ...(entry.ownUrl !== undefined && { ownUrl: entry.ownUrl }),
   };
 }
 

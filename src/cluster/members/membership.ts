@@ -23,6 +23,8 @@ export interface MemberStatus
   readonly machine?: MachineId;
   /** Set if it runs with another label than the layout has, which waits for a plan. Null: it runs with none. */
   readonly pendingMachine?: MachineId | null;
+  /** The client address of a supervised member alone. Its `url` leads to any member of its machine. */
+  readonly ownUrl?: string;
   /** Set if it is running but cannot be reached at its peer address, with the reason. Its state is then "down". */
   readonly unreachable?: string;
   /** Set if it is running but its version, secret or options do not fit, with the reason. Its state is then "down". */

@@ -112,7 +112,7 @@ export interface HttpRequest {
   /** This request's share of `bodies.heldBytes`, and its lease on `bodies.uploads`. `releaseBody` returns both. */
   heldBytes: number;
   lease: UploadLease | null;
-  /** Headers for every response; null unless the request came from an allowed foreign origin. */
+  /** Headers for every response: those of CORS for an allowed foreign origin, and Gyre-Layout. Usually null. */
   readonly cors: Readonly<Record<string, string>> | null;
 }
 

@@ -102,6 +102,15 @@ export const NAMESPACE_OPERATIONS: Operations = {
     responses: { 204: response("Deleted.", null, ["Gyre-Tokens"]) },
     problems: [400, 403, 404, 409, 500, 503, 507],
   },
+  "GET /v1/namespaces/{ns}/owners": {
+    id: "getNamespaceOwners",
+    summary: "The nearby owners of each partition of a namespace",
+    description:
+      "For clients that route. Any token for the namespace may ask. Only owners in the region of the responding node are named.",
+    parameters: ["ns"],
+    responses: { 200: response("As this node sees it now.", json("Owners")) },
+    problems: [400, 403, 404, 500, 503],
+  },
   "GET /v1/namespaces/{ns}/usage": {
     id: "getNamespaceUsage",
     summary: "Size and request rates of a namespace",

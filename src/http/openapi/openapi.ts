@@ -23,8 +23,17 @@ import {
 import { HEADERS, PARAMETERS } from "./parameters.ts";
 import { jsonSchemas } from "./schemas.ts";
 
-const READ_TERMS = ["keyOption", "consistency", "r", "sloppy", "conflict", "stale", "session"];
-const WRITE_TERMS = ["keyOption", "consistency", "w", "sloppy", "conflict", "session"];
+const READ_TERMS = [
+  "keyOption",
+  "consistency",
+  "r",
+  "sloppy",
+  "conflict",
+  "stale",
+  "session",
+  "layout",
+];
+const WRITE_TERMS = ["keyOption", "consistency", "w", "sloppy", "conflict", "session", "layout"];
 const READ_CONDITIONS = ["wantedTag", "wantedSince", "knownTag", "knownSince"];
 const RANGE = ["range", "ifRange"];
 const LIST_RANGE = ["prefix", "start", "end", "reverse"];
@@ -41,6 +50,7 @@ const VALUE_HEADERS = [
   "ETag",
   "Gyre-Context",
   "Gyre-Session",
+  "Gyre-Layout",
   "Gyre-Siblings",
   "Gyre-Deleted-Siblings",
   "Gyre-Acks",
@@ -56,6 +66,7 @@ const WRITE_HEADERS = [
   "ETag",
   "Gyre-Context",
   "Gyre-Session",
+  "Gyre-Layout",
   "Gyre-Siblings",
   "Gyre-Acks",
   "Gyre-Durability",
@@ -83,7 +94,7 @@ function getOperation(id: string, summary: string, body: Json | null): Json {
         body === null
           ? null
           : { "multipart/mixed": { schema: { type: "string" } }, ...json("Siblings") },
-        [...VALUE_HEADERS.slice(0, 6), "Gyre-Default-TTL", "Age", "Content-Security-Policy"],
+        [...VALUE_HEADERS.slice(0, 7), "Gyre-Default-TTL", "Age", "Content-Security-Policy"],
       ),
       304: response("It still has one of the ETags in If-None-Match.", null, headers),
     },
@@ -121,7 +132,7 @@ function batchBody(schema: string): Json {
 }
 
 function batchResults(): Json {
-  const headers = ["Gyre-Rate-Limit", "Gyre-Session"];
+  const headers = ["Gyre-Rate-Limit", "Gyre-Session", "Gyre-Layout"];
   return response("A result for each operation, in order.", batchBody("BatchAnswer"), headers);
 }
 
@@ -281,6 +292,7 @@ const PROBLEM_HEADERS: Readonly<Record<number, readonly string[]>> = {
   404: [
     "Gyre-Context",
     "Gyre-Session",
+    "Gyre-Layout",
     "Gyre-Siblings",
     "Gyre-Deleted-Siblings",
     "Gyre-Acks",
@@ -350,7 +362,17 @@ const MULTI_KEY_OPERATIONS: Operations = {
       "on one key run in order. Each result has the status of the equivalent single " +
       "request. Omit optional fields; null is not allowed. The response has the request's type. " +
       "In MessagePack, values are bytes instead of base64.",
-    parameters: ["ns", "consistency", "r", "w", "sloppy", "conflict", "session", "writeId"],
+    parameters: [
+      "ns",
+      "consistency",
+      "r",
+      "w",
+      "sloppy",
+      "conflict",
+      "session",
+      "layout",
+      "writeId",
+    ],
     body: batchBody("BatchRequest"),
     responses: { 200: batchResults() },
     problems: [400, 403, 404, 408, 413, 415, 429, 500, 503],

@@ -19,6 +19,7 @@ import {
   whyUnreached,
 } from "./node-schemas.ts";
 import type { Json } from "./operation.ts";
+import { ownerSchemas } from "./owner-schemas.ts";
 import { list, optional, primitives } from "./primitives.ts";
 import { usageSchemas } from "./usage-schemas.ts";
 
@@ -358,6 +359,7 @@ export function apiSchemas() {
     ...clusterSchemas(),
     ...rebalanceSchemas(),
     ...usageSchemas(),
+    ...ownerSchemas(),
   };
 }
 

@@ -126,6 +126,7 @@ export const NAMESPACES = {
   atomic: { kind: "atomic" },
   counters: { kind: "counters", windowSeconds: 86_400 },
   cached: { maxAgeSeconds: 600 },
+  single: { policy: { n: 1 } },
   large: { valueBytesMax: 16 * 1024 * 1024 },
 } as const;
 

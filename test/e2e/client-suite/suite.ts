@@ -6,6 +6,7 @@ import { FEATURE_CASES } from "./feature-cases.ts";
 import { KIND_CASES } from "./kind-cases.ts";
 import { LOSS_CASES } from "./loss-cases.ts";
 import type { Job, Outcome } from "./protocol.ts";
+import { ROUTING_CASES } from "./routing-cases.ts";
 import { STREAM_CASES } from "./stream-cases.ts";
 import { WATCH_CASES } from "./watch-cases.ts";
 
@@ -16,6 +17,7 @@ export const CASES: Cases = {
   ...KIND_CASES,
   ...WATCH_CASES,
   ...COALESCE_CASES,
+  ...ROUTING_CASES,
   ...FAILOVER_CASES,
 };
 

@@ -61,6 +61,7 @@ test.each([
   ["GET", "/v1/cluster/ring", "Ring", null],
   ["GET", "/v1/cluster/traffic", "Traffic", null],
   ["GET", "/v1/cluster/usage", "Usage", null],
+  ["GET", "/v1/namespaces/default/owners", "Owners", null],
   ["GET", "/v1/namespaces/default/usage", "NamespaceUsage", null],
   ["GET", "/v1/cluster/top", "Top", null],
   ["GET", "/v1/cluster/change", "Change", null],

@@ -1,15 +1,15 @@
 /**
  * xxHash64 with seed 0 for short inputs (XXH64 in doc/xxhash_spec.md of the xxHash project). For those, a call through
- * hash-wasm takes four times as long.
+ * hash-wasm takes four times as long. The client needs it too, because a Worker cannot compile WebAssembly.
  *
  * V8 compiles BigInt arithmetic to machine words only if each shift is by a literal, and each result is cut to 64 bits
  * before it leaves a function or an iteration. So the rotations are written out, and the accumulators are in typed
  * arrays. With a function for the rotation, the hash took 40 times as long.
  */
-import type { Env } from "../../src/env/env.ts";
+import type { Hash64 } from "./hasher.ts";
 
-/** On Node 22, hash-wasm is faster from about here. */
-export const SHORT_BYTES_MAX = 256;
+/** Fits the longest key and its namespace id. */
+export const SHORT_BYTES_MAX = 516;
 const LANES = 4;
 const WORD_BYTES = 8;
 const STRIPE_BYTES = LANES * WORD_BYTES;
@@ -27,7 +27,7 @@ const lanes = new BigUint64Array(LANES) as BigUint64Array & Record<0 | 1 | 2 | 3
 const sum = new BigUint64Array(1) as BigUint64Array & Record<0, bigint>;
 
 /** REQUIRES: at most SHORT_BYTES_MAX bytes. */
-export function shortXxHash64(bytes: Uint8Array): ReturnType<Env["hasher"]["hash64"]> {
+export function shortXxHash64(bytes: Uint8Array): Hash64 {
   const { length } = bytes;
   const stripesEnd = length - (length % STRIPE_BYTES);
   input.set(bytes);
