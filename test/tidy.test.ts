@@ -147,7 +147,8 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     import: ["kit"],
     backup: ["kit"],
     rebalance: ["kit"],
-    nodes: ["kit", "rebalance"],
+    supervisor: [],
+    nodes: ["kit", "supervisor", "rebalance"],
     doctor: ["kit", "rebalance"],
     operate: ["kit"],
     bench: ["kit", "operate"],
@@ -164,7 +165,8 @@ const RUNTIME_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   "peer-transport": ["system", "tls", "http-server"],
   startup: ["system", "tls", "sqlite", "http-server", "peer-transport", "siblings"],
   embedded: ["system", "http-server"],
-  cli: ["system", "tls", "startup"],
+  supervisor: ["system", "startup"],
+  cli: ["system", "tls", "supervisor", "startup"],
 };
 /** Folders of the top layer. A test in any folder may cover their files. */
 const TOP_LAYER_FOLDERS = ["config", "node", "offline"];

@@ -113,7 +113,7 @@ function cannotStart(command: string, error: Error): Error {
   });
 }
 
-function commandLine(program: Program, runtime: RuntimeName): [string, ...string[]] {
+export function commandLine(program: Program, runtime: RuntimeName): [string, ...string[]] {
   const { entries } = program;
   if (entries === null) {
     if (runtime === program.runtime) return [process.execPath];

@@ -10,11 +10,12 @@ import { withPriority } from "../system/journal.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { systemCrypto } from "../system/system-crypto.ts";
 import { createSystemRandom } from "../system/system-random.ts";
+import { usableCores } from "../system/usable-cores.ts";
 import { fetchBucket } from "./bucket-fetch.ts";
 import { fetchPatiently } from "./patient-fetch.ts";
 import { pipeOutputOnDeno } from "./pipe-output-deno.ts";
 import { cliFiles, createSha256, streamOfDescriptor } from "./platform-files.ts";
-import { type Program, shellCommand, spawnGyre } from "./platform-spawn.ts";
+import { commandLine, type Program, shellCommand, spawnGyre } from "./platform-spawn.ts";
 import { createProgressBar } from "./progress-bar.ts";
 import { trusting } from "./trusting-fetch.ts";
 
@@ -61,6 +62,11 @@ export function createPlatform(
     onStopSignal,
     exitNow: exitWithoutWrites,
     startNode,
+    openMachineHost: async (config) => {
+      const { openMachineHost } = await import("../supervisor/machine-host.ts");
+      return await openMachineHost(commandLine(program, program.runtime), config);
+    },
+    usableCores: () => usableCores(),
     openDataWorld,
     openMachine: async () => (await import("./machine.ts")).createMachine(program),
     spawnGyre: (options) => spawnGyre(program, options),

@@ -1,5 +1,5 @@
 import type { Server } from "node:net";
-import { urlOf } from "./listener.ts";
+import { type ClientListenOptions, urlOf } from "./listener.ts";
 
 const ACCEPT_AGAIN_MS = 1_000;
 const BACKLOG = 511;
@@ -15,12 +15,12 @@ interface Handle {
  */
 export async function bindServer(
   server: Server,
-  { host, port }: { readonly host: string; readonly port: number },
+  { host, port, reusePort }: Pick<ClientListenOptions, "host" | "port" | "reusePort">,
   onFailure: (error: unknown) => void,
 ): Promise<string> {
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
-    server.listen({ host, port }, () => {
+    server.listen({ host, port, ...(reusePort === true && { reusePort }) }, () => {
       server.off("error", reject);
       server.on("error", onFailure);
       resolve();

@@ -21,7 +21,7 @@ interface BunApi {
     readonly hostname: string;
     readonly port: number;
     readonly development: false;
-    readonly reusePort: false;
+    readonly reusePort: boolean;
     readonly idleTimeout: number;
     readonly maxRequestBodySize: number;
     readonly fetch: (request: Request) => Promise<Response> | Response;
@@ -64,7 +64,7 @@ export function listenClient(options: ClientListenOptions): Promise<Listener> {
 }
 
 function serve(
-  { host, port }: { readonly host: string; readonly port: number },
+  { host, port, reusePort = false }: ClientListenOptions,
   fetch: (request: Request) => Promise<Response> | Response,
 ): BunServer {
   const { Bun } = globalThis as unknown as { readonly Bun: BunApi };
@@ -72,8 +72,8 @@ function serve(
     hostname: host,
     port,
     development: false,
-    // Otherwise `development: false` lets another process share the port, and the two respond alternately.
-    reusePort: false,
+    // Unless it is false, `development: false` lets another process share the port, and the two respond alternately.
+    reusePort,
     idleTimeout: IDLE_SECONDS,
     // The application rejects oversized bodies. Bun would close the connection before the client read the response.
     maxRequestBodySize: Number.MAX_SAFE_INTEGER,

@@ -39,6 +39,8 @@ export interface ClientListenOptions {
   readonly host: string;
   /** 0 for any free one. */
   readonly port: number;
+  /** Other processes of this user may listen there too, and the kernel spreads the connections. */
+  readonly reusePort?: boolean;
   readonly fetch: ClientFetch;
   /**
    * Target prefixes whose requests may take the HTTP fast path (Node). For them, `fetch` must read only `method` and

@@ -2,25 +2,18 @@
 import { resolve } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseSecrets, type ServeConfig } from "../../src/config/config.ts";
+import type { ServeConfig } from "../../src/config/config.ts";
+import { ownUrlOf } from "../../src/config/config-members.ts";
 import { CountingLogger } from "../../src/env/counting-logger.ts";
 import type { Env } from "../../src/env/env.ts";
-import type { Files } from "../../src/env/files.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import type { Transport } from "../../src/env/transport.ts";
 import { startWorker } from "../../src/env/worker.ts";
-import {
-  BODY_LIMITS,
-  createNode,
-  type GyreNode,
-  KEYS_PATH,
-  PEER_LISTENER_LIMITS,
-  WATCH_PATH,
-} from "../../src/node.ts";
+import { BODY_LIMITS, createNode, type GyreNode, PEER_LISTENER_LIMITS } from "../../src/node.ts";
+import { refuseSeveralMembers } from "../../src/offline/machine-directory.ts";
 import { openData, PROBED_FILES } from "../../src/offline/open-data.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
-import { listenHttps } from "../http-server/listen-node.ts";
-import type { ClientFetch, Listener } from "../http-server/listener.ts";
+import type { ClientFetch } from "../http-server/listener.ts";
 import { createNetTransport } from "../peer-transport/transport-net.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
@@ -32,7 +25,11 @@ import { VolumeProbe } from "../system/volume-probe.ts";
 import { type HttpsCertificate, openHttpsCertificate } from "../tls/https-certificate.ts";
 import { urlNamedBy } from "../tls/https-credentials.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
+import { clientListeners } from "./client-listeners.ts";
+import { type Supervised, UNTIL_THE_NODE_HAS_IT } from "./member-duties.ts";
 import { channelOf, type MemberChannel } from "./open-siblings.ts";
+import { inBackground, listening, type Opened, takeDown } from "./opened.ts";
+import { readSecrets } from "./read-secrets.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 import { warmUpIfDue, warmUpWhileWaiting } from "./warm-up.ts";
 
@@ -58,19 +55,13 @@ export interface StartedNode {
   readonly fetch: ClientFetch;
   /** Resolves when the cluster has permanently removed this node. */
   readonly removed: Promise<void>;
+  readonly supervised: Supervised;
   stop(): Promise<void>;
   /** Stops as a crash would: writes nothing more, and does not wait for requests in flight. */
   abandon(): Promise<void>;
 }
 
 const { peerBytesMax } = BODY_LIMITS;
-
-/** An open resource, and the two ways to close it. */
-interface Opened {
-  stop(): void | Promise<void>;
-  /** Defaults to `stop`. */
-  abandon?(): void | Promise<void>;
-}
 
 /** @throws Error with a message for the operator: locked or unreadable directory, port in use, bad secret file. */
 export async function runNode(
@@ -88,6 +79,7 @@ export async function runNode(
   const dataDirectory = resolve(config.dataDirectory);
   const opened: Opened[] = [];
   try {
+    if (config.member === null) refuseSeveralMembers(files, dataDirectory);
     const { https, url } = await openHttps(config, env, opened);
     const health = await openHealth(config, logger, opened);
     const probe = new VolumeProbe(dataDirectory, PROBED_FILES);
@@ -112,7 +104,7 @@ export async function runNode(
     await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
     const channel = channelOf(config, data.nodeId, env);
     const node = createNode({
-      config: { ...config.node, url, secrets, ...limitsOfMachine(dataDirectory) },
+      config: { ...withUrl(config, url), secrets, ...limitsOfMachine(dataDirectory) },
       env: { ...env, transport: withWan(transport, env.clock, config) },
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
@@ -149,12 +141,18 @@ export async function runNode(
       nodeId: node.nodeId,
       fetch,
       removed: node.removed,
+      supervised: UNTIL_THE_NODE_HAS_IT,
       ...endings(opened, data.abandon, logger),
     };
   } catch (error) {
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
     throw error;
   }
+}
+
+/** A certificate may have changed the host of the advertised URL. */
+function withUrl({ node, member }: ServeConfig, url: string): ServeConfig["node"] {
+  return { ...node, url, ...(member !== null && { ownUrl: ownUrlOf(url, member) }) };
 }
 
 function placeOf({ node: { region, zone, machine } }: ServeConfig): LogFields {
@@ -273,18 +271,6 @@ function withWan(transport: Transport, clock: Env["clock"], config: ServeConfig)
   return withWanDelay(transport, clock, { region: config.node.region, ...config.wan });
 }
 
-/** Stopping it tells the task to end, and waits until it has. */
-function inBackground(task: (isStopping: () => boolean) => Promise<void>): Opened {
-  let isStopping = false;
-  const ended = task(() => isStopping);
-  return {
-    stop: () => {
-      isStopping = true;
-      return ended;
-    },
-  };
-}
-
 function limitsOfMachine(dataDirectory: string) {
   return { diskBytes: freeSpaceAt(dataDirectory).bytes, longConnectionsMax: longConnectionsMax() };
 }
@@ -311,33 +297,11 @@ async function* listeners(
   });
   yield { stop: () => announceStop(node), abandon: () => undefined };
   if (channel !== undefined) yield await channel.connect();
-  const options = {
-    fetch: config.healthListen === null ? clientFetch : signs.of(clientFetch),
-    logger,
-    fastPath: [KEYS_PATH, WATCH_PATH],
-  };
-  const clients: Opened[] = [];
-  yield together(clients);
-  if (config.listen !== null) {
-    clients.push(
-      await listening("clients", config.listen, { listen: parts.listenClient, options }),
-    );
-  }
-  if (config.https !== null && https !== null) {
-    const how = { listen: listenHttps, options: { ...options, certificate: https } };
-    clients.push(await listening("HTTPS clients", config.https.listen, how));
-  }
+  const fetch = config.healthListen === null ? clientFetch : signs.of(clientFetch);
+  yield* clientListeners(config, { parts, node, fetch, logger, https });
   // A stream never ends by itself, so the listener would wait for its whole grace period.
   yield { stop: () => node.endWatches() };
   if (channel !== undefined) yield { stop: () => channel.siblings.beginStop() };
-}
-
-/** Closes all at once, so that their grace periods do not add up. */
-function together(all: readonly Opened[]): Opened {
-  const close = (how: keyof Opened) => async (): Promise<void> => {
-    await Promise.all(all.map((each) => takeDown([each], how)));
-  };
-  return { stop: close("stop"), abandon: close("abandon") };
 }
 
 /** Peers must stop forwarding puts before their connections close: a put in transit then would be indeterminate. */
@@ -352,50 +316,4 @@ function logLackOfFiles(logger: Env["logger"], config: ServeConfig, cause: Error
   });
   if (config.listen !== null || config.https !== null)
     logger.error("client-listener-failed", { error: cause.message });
-}
-
-/** Closes in reverse order: clients first, so that their requests can still reach peers, and the data last. */
-async function takeDown(opened: Opened[], how: keyof Opened): Promise<void> {
-  for (let each = opened.pop(); each !== undefined; each = opened.pop()) {
-    await (how === "abandon" && each.abandon !== undefined ? each.abandon() : each.stop());
-  }
-}
-
-async function listening<Options>(
-  whom: string,
-  address: NonNullable<ServeConfig["listen"]>,
-  how: {
-    listen(options: Options & NonNullable<ServeConfig["listen"]>): Promise<Listener>;
-    readonly options: Options;
-  },
-): Promise<Opened> {
-  try {
-    const listener = await how.listen({ ...how.options, ...address });
-    return { stop: () => listener.close(), abandon: () => listener.close(0) };
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new Error(`Cannot listen for ${whom} on ${address.host}:${address.port}: ${reason}`, {
-      cause: error,
-    });
-  }
-}
-
-function readSecrets(config: ServeConfig, files: Files, ownSecret: () => Uint8Array): Uint8Array[] {
-  const path = config.clusterSecretFile;
-  if (path === null) return [ownSecret()];
-  const content = readSecretFile(files, path);
-  if (content === undefined) throw new Error(`Cannot find the cluster secret file ${path}`);
-  return parseSecrets(path, new TextDecoder().decode(content));
-}
-
-function readSecretFile(files: Files, path: string): Uint8Array | undefined {
-  try {
-    return files.read(path);
-  } catch (cause) {
-    const isDirectory = (cause as { readonly code?: unknown } | null)?.code === "EISDIR";
-    const reason = isDirectory
-      ? "it is a directory. Docker creates one if the file to mount is missing on the host: replace it there with the file, and start again"
-      : String(cause instanceof Error ? cause.message : cause);
-    throw new Error(`Cannot read the cluster secret file ${path}: ${reason}`, { cause });
-  }
 }

@@ -1,37 +1,49 @@
 /** Runs a node that owns its process: it logs to stderr and exits on unhandled errors. */
-import process from "node:process";
 import type { ServeConfig } from "../../src/config/config.ts";
+import { ConfigError } from "../../src/config/config-error.ts";
 import type { Logger } from "../../src/env/logger.ts";
+import { EXIT } from "../../src/program/platform/errors.ts";
+import type { RunningNode } from "../../src/program/platform/platform.ts";
 import { exitWithoutWrites } from "../system/exit.ts";
-import { createStderrLogger } from "../system/stderr-logger.ts";
+import { systemClock } from "../system/system-clock.ts";
 import { createSystemEnv } from "../system/system-env.ts";
+import { startDuties } from "./member-duties.ts";
+import { openProcessLog } from "./process-log.ts";
 import { runNode, type StartedNode } from "./run-node.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
+import { report, watchSupervisor } from "./supervisor-link.ts";
 
 /** @throws Error as `runNode` does. */
 export async function startNode(
   parts: RuntimeParts,
   config: ServeConfig,
   isStopping: () => boolean,
-): Promise<Pick<StartedNode, "removed" | "stop">> {
-  const format = config.logFormat ?? (process.stderr.isTTY === true ? "text" : "json");
-  const logger = createStderrLogger(config.logLevel, format);
-  endOnUnhandled(logger);
-  // Register early, so that SIGHUP cannot kill a node that is still loading its data.
-  process.on("SIGHUP", () => logger.info("hangup-ignored"));
-  for (const { event, fields } of config.warnings) logger.warn(event, fields);
-  return await runNode(parts, config, { env: await createSystemEnv(logger), isStopping });
+): Promise<RunningNode> {
+  const { logger } = openProcessLog(config);
+  const run = async (): Promise<StartedNode> =>
+    await runNode(parts, config, { env: await createSystemEnv(logger), isStopping });
+  if (config.member === null || !config.untilStdinCloses) return await run();
+  return await runSupervised(run, config.member.isLeaving, logger);
 }
 
-/** An unhandled error is a bug that leaves unknown state, so the node must not keep serving. */
-function endOnUnhandled(logger: Logger): void {
-  const end = (kind: string) => (cause: unknown) => {
-    logger.error(kind, {
-      error: cause instanceof Error ? (cause.stack ?? cause.message) : String(cause),
-    });
-    exitWithoutWrites(1);
+/** A failure goes to the supervisor, which prints it once for all members. */
+async function runSupervised(
+  run: () => Promise<StartedNode>,
+  isLeaving: boolean,
+  logger: Logger,
+): Promise<RunningNode> {
+  watchSupervisor(logger);
+  const node = await run().catch((error: unknown) => {
+    report({ kind: "failed", message: error instanceof Error ? error.message : String(error) });
+    return exitWithoutWrites(error instanceof ConfigError ? EXIT.usage : EXIT.failed);
+  });
+  report({ kind: "started" });
+  const duties = startDuties({ node, isLeaving, clock: systemClock, logger, report });
+  return {
+    removed: duties.left,
+    stop: () => {
+      duties.stop();
+      return node.stop();
+    },
   };
-  // These come before the listeners of run-program.ts, which would print a trace that is no log line.
-  process.prependListener("unhandledRejection", end("unhandled-rejection"));
-  process.prependListener("uncaughtException", end("uncaught-exception"));
 }

@@ -1,5 +1,5 @@
-/** Sizes libuv's thread pool for a node. Imports only node: modules, because it must run before the pool starts. */
-import { readFileSync } from "node:fs";
+/** Sizes libuv's thread pool for a node. Depends only on node: modules, because it must run before the pool starts. */
+import { readIfThere } from "../system/read-if-there.ts";
 
 /** For read-ahead. */
 const POOL_THREADS = 32;
@@ -26,12 +26,4 @@ export function processLimit(read: (path: string) => string = readIfThere): numb
   }
   // A group without a limit says "max".
   return Math.min(...limits.map(Number).filter((limit) => limit > 0));
-}
-
-function readIfThere(path: string): string {
-  try {
-    return readFileSync(path, "latin1");
-  } catch {
-    return "";
-  }
 }

@@ -52,6 +52,10 @@ export class LogBuffer {
     return this.#lost;
   }
 
+  get heldBytes(): number {
+    return this.#heldBytes;
+  }
+
   /** Writes the line before it returns, unless the reader is behind. `text` has no newline. */
   add(text: string, kind: LineKind): void {
     const bytes = Buffer.from(`${text}\n`);

@@ -17,8 +17,19 @@ const IS_DENO = "Deno" in globalThis;
 /** A pipe or a local socket takes a write of this size whole, or not at all. */
 const ATOMIC_BYTES = process.platform === "linux" ? 4_096 : 512;
 
+/** Above this, a supervisor stops reading its members' logs. */
+const RELAY_BYTES_MAX = 2 ** 20;
+
+/** A log to which a supervisor adds the lines of its members. As the only writer, it keeps every line whole. */
+export interface SharedLog {
+  readonly logger: Logger;
+  /** Adds a line that another process has logged. It is not dropped if the caller respects `isBehind`. */
+  relay(entry: object): void;
+  isBehind(): boolean;
+}
+
 /** `text` is for a person at a terminal: `12:00:00.000 info  node-ready url=http://127.0.0.1:7070`. */
-export function createStderrLogger(level: SystemLogLevel, format: "json" | "text"): Logger {
+export function openStderrLog(level: SystemLogLevel, format: "json" | "text"): SharedLog {
   const shown = (line: string, lineLevel: string): string =>
     withPriority(escaped(format === "json" ? line : textOf(line)), lineLevel);
   const output = {
@@ -36,7 +47,12 @@ export function createStderrLogger(level: SystemLogLevel, format: "json" | "text
   const logger = createSystemLogger(level, (line, kind, lineLevel) =>
     buffer.add(shown(line, lineLevel), kind),
   );
-  return { ...logger, flush, lostLines: () => buffer.lost };
+  return {
+    logger: { ...logger, flush, lostLines: () => buffer.lost },
+    relay: (entry) =>
+      buffer.add(shown(JSON.stringify(entry), "level" in entry ? `${entry.level}` : ""), "admin"),
+    isBehind: () => buffer.heldBytes > RELAY_BYTES_MAX,
+  };
 }
 
 /** Writes are synchronous, because the last line before a crash is the one that matters. But they must not block. */

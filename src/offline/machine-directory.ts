@@ -8,6 +8,7 @@
  */
 import { z } from "zod";
 import { CORES_MAX } from "../config/config-cores.ts";
+import { ConfigError } from "../config/config-error.ts";
 import { memberDirectory } from "../config/config-members.ts";
 import { utf8Encode } from "../core/base/bytes.ts";
 import { MACHINE_NAME } from "../core/base/ids.ts";
@@ -95,4 +96,16 @@ export function memberDirectories(
 /** Whether a node has started in this directory, or was restored to it. */
 export function holdsNode(files: Pick<Files, "exists">, path: string): boolean {
   return [...IDENTITY_FILES, "gyre.db"].some((name) => files.exists(`${path}/${name}`));
+}
+
+/** A single node would run member 0 alone, and leave the others' data unserved. @throws ConfigError */
+export function refuseSeveralMembers(files: Pick<Files, "list" | "exists">, root: string): void {
+  const members = memberDirectories(files, root);
+  if (members.length === 1) return;
+  const cores = (members.at(-1)?.index ?? 0) + 1;
+  throw new ConfigError(
+    `Cannot start without --cores: ${root} holds ${members.length} members. Start with --cores ${cores}. To go back ` +
+      `to one process, start with --cores 1, wait until the others have drained and ${root}/members is empty, and ` +
+      "then drop the option",
+  );
 }

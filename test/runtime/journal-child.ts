@@ -3,10 +3,10 @@ import process from "node:process";
 import { createPlatform } from "../../runtimes/cli/platform.ts";
 import { describeProgram } from "../../runtimes/cli/platform-spawn.ts";
 import { runProgram } from "../../runtimes/cli/run-program.ts";
-import { createStderrLogger } from "../../runtimes/system/stderr-logger.ts";
+import { openStderrLog } from "../../runtimes/system/stderr-logger.ts";
 import type { Platform } from "../../src/program/platform/platform.ts";
 
-const logger = createStderrLogger("debug", "json");
+const { logger } = openStderrLog("debug", "json");
 for (const level of ["debug", "info", "warn", "error"] as const)
   logger[level]("event", { text: "a\nb" });
 const program = describeProgram("node", import.meta.url);

@@ -119,6 +119,8 @@ export function createFakePlatform(): FakePlatform {
       throw new Error(`exitNow(${code})`);
     },
     startNode: () => Promise.reject(new Error("no node here")),
+    openMachineHost: () => Promise.reject(new Error("no members here")),
+    usableCores: () => 1,
     openDataWorld: () => Promise.reject(new Error("no data directories here")),
     openMachine: () => Promise.reject(new Error("no machine here")),
     spawnGyre: () => Promise.reject(new Error("no processes here")),

@@ -2,15 +2,16 @@ import { type ConfigWarning, resolveServeConfig, type ServeConfig } from "../../
 import type { ServeOption } from "../../config/config-option.ts";
 import { flagName, SERVE_OPTION_KEYS, SERVE_OPTIONS } from "../../config/config-options.ts";
 import { findPathSlip } from "../../config/config-slips.ts";
+import { optionsAsVariables } from "../../config/config-variables.ts";
 import { sleep } from "../../env/worker.ts";
 import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkSuspiciousPath, clusterDirectoryWarnings } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
+import { STOP_TIMEOUT_MS } from "../../program/platform/supervision.ts";
 import { type ArgDef, type ArgsDef, booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-
-/** How long a shutdown waits for requests in flight and the last commit. */
-const STOP_TIMEOUT_MS = 15_000;
+import { runMachine } from "../supervisor/run-machine.ts";
+import { watchForStop } from "../supervisor/stop-requests.ts";
 
 export const serveCommand = makeCommand({
   name: "serve",
@@ -26,11 +27,16 @@ export const serveCommand = makeCommand({
     const file = await readConfigFile(platform, args["config"]);
     const { environment } = platform;
     const config = resolveServeConfig({ flags, environment, file });
+    // Its supervisor has checked the paths, and logged the warnings.
+    if (config.member !== null) return await runNode(platform, { ...config, warnings: [] });
     const warnings = [...(file?.warnings ?? []), ...config.warnings];
     for (const path of config.suspiciousPaths)
       warnings.push(await checkSuspiciousPath(platform, path));
     warnings.push(...(await clusterDirectoryWarnings(platform, config.dataDirectory)));
-    return await runUntilStopped(platform, { ...config, warnings });
+    if (config.cores === null) return await runNode(platform, { ...config, warnings });
+    const variables = optionsAsVariables({ flags, environment, file });
+    await runMachine(platform, { config: { ...config, warnings }, cores: config.cores, variables });
+    return EXIT.done;
   },
 });
 
@@ -77,22 +83,11 @@ async function readConfigFile(platform: Platform, flag: unknown): Promise<Config
   return { path, text, warnings };
 }
 
-/** The first signal shuts down cleanly. A second SIGINT exits immediately. */
-async function runUntilStopped(platform: Platform, config: ServeConfig): Promise<ExitCode> {
-  let stopping = false;
-  const { promise: asked, resolve } = Promise.withResolvers<void>();
-  // Register before startup, which has the database open for seconds.
-  platform.onStopSignal((signal) => {
-    // A closed terminal or a log rotation must not stop a store, and systemd would treat it as a clean exit.
-    if (signal === "SIGHUP") return;
-    if (stopping && signal === "SIGINT") platform.exitNow(EXIT.failed);
-    stopping = true;
-    resolve();
-  });
-  const node = await platform.startNode(config, () => stopping);
-  void node.removed.then(resolve);
-  if (config.untilStdinCloses) stdinEnd(platform).then(resolve, resolve);
-  await asked;
+async function runNode(platform: Platform, config: ServeConfig): Promise<ExitCode> {
+  // Before startup, which has the database open for seconds.
+  const { asked, isAsked } = watchForStop(platform, config.untilStdinCloses);
+  const node = await platform.startNode(config, isAsked);
+  await Promise.race([asked, node.removed]);
   const stopped = node.stop().then(() => true);
   const late = sleep(platform.clock, STOP_TIMEOUT_MS).then(() => false);
   if (await Promise.race([stopped, late])) return EXIT.done;
@@ -101,9 +96,4 @@ async function runUntilStopped(platform: Platform, config: ServeConfig): Promise
     "error",
   );
   return EXIT.failed;
-}
-
-async function stdinEnd(platform: Platform): Promise<void> {
-  const reader = platform.stdin.stream().getReader();
-  while (!(await reader.read()).done);
 }

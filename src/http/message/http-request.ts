@@ -53,6 +53,8 @@ export interface RequestInfo {
   readonly isDirect?: boolean;
   /** It came to the HTTPS listener, which needs an access token even on an open node, and serves any host name. */
   readonly isHttps?: boolean;
+  /** It came to a member's own port, and not to the address that it shares with its siblings. */
+  readonly isOwnPort?: boolean;
 }
 
 /**

@@ -7,6 +7,7 @@ import type { DataWorld } from "../../offline/data-tools.ts";
 import type { BucketFetch } from "./bucket-fetch.ts";
 import type { Machine } from "./machine.ts";
 import type { SourceAccess } from "./source-access.ts";
+import type { MachineHost } from "./supervision.ts";
 
 export type RuntimeName = "node" | "bun" | "deno";
 
@@ -141,6 +142,10 @@ export interface Platform extends Fetches {
   exitNow(code: number): never;
   /** Once `isStopping` returns true, startup skips its slow, optional steps. */
   startNode(config: ServeConfig, isStopping: () => boolean): Promise<RunningNode>;
+  /** For `gyre serve --cores`. @throws Error as a node does whose directory is in use or unusable. */
+  openMachineHost(config: ServeConfig): Promise<MachineHost>;
+  /** How many cores this process can keep busy, by its affinity and its CPU quota. At least 1. */
+  usableCores(): number;
   /** For commands that read data directories. */
   openDataWorld(): Promise<DataWorld>;
   /** For `gyre setup`. */

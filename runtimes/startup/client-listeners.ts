@@ -1,0 +1,68 @@
+/** The listeners for clients: those of a single node, or a member's own ones and those that it shares. */
+import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ServeConfig } from "../../src/config/config.ts";
+import type { ListenAddress } from "../../src/config/config-values.ts";
+import type { Logger } from "../../src/env/logger.ts";
+import { type GyreNode, KEYS_PATH, WATCH_PATH } from "../../src/node.ts";
+import { listenHttps } from "../http-server/listen-node.ts";
+import type { ClientFetch } from "../http-server/listener.ts";
+import type { HttpsCertificate } from "../tls/https-certificate.ts";
+import { inBackground, listening, type Opened, together } from "./opened.ts";
+import type { RuntimeParts } from "./runtime-parts.ts";
+
+/**
+ * Only Linux spreads the connections over the sockets that share a port. Elsewhere one of them would get all, or the
+ * runtime refuses. There member 0 listens alone, and passes requests to its siblings as it does everywhere.
+ */
+const CAN_SHARE_PORTS = process.platform === "linux";
+const ADMISSION_POLL_MS = 50;
+
+export interface ClientSide {
+  readonly parts: Pick<RuntimeParts, "listenClient">;
+  readonly node: Pick<GyreNode, "keysWhileWaiting">;
+  readonly fetch: ClientFetch;
+  readonly logger: Logger;
+  readonly https: HttpsCertificate | null;
+}
+
+/** Yields each resource as it opens, so that the caller can close it if a later one fails. */
+export async function* clientListeners(
+  config: ServeConfig,
+  side: ClientSide,
+): AsyncGenerator<Opened, void, void> {
+  const { member } = config;
+  const { parts, node, logger, https } = side;
+  const all: Opened[] = [];
+  const open = async (
+    plain: ListenAddress | null,
+    secure: ListenAddress | null,
+    how: { readonly fetch: ClientFetch; readonly reusePort: boolean },
+  ): Promise<void> => {
+    const options = { ...how, logger, fastPath: [KEYS_PATH, WATCH_PATH] };
+    if (plain !== null)
+      all.push(await listening("clients", plain, { listen: parts.listenClient, options }));
+    if (secure !== null && https !== null) {
+      const withTls = { listen: listenHttps, options: { ...options, certificate: https } };
+      all.push(await listening("HTTPS clients", secure, withTls));
+    }
+  };
+  const reusePort = member !== null && CAN_SHARE_PORTS;
+  const openShared = (): Promise<void> =>
+    open(config.listen, config.https?.listen ?? null, { fetch: side.fetch, reusePort });
+  yield together(all);
+  if (member === null) return await openShared();
+  const fetch: ClientFetch = (request, info) => side.fetch(request, { ...info, isOwnPort: true });
+  await open(member.ownListen, member.ownHttpsListen, { fetch, reusePort: false });
+  if (member.index === 0) return await openShared();
+  if (!CAN_SHARE_PORTS) return;
+  if (node.keysWhileWaiting() === null) return await openShared();
+  // A new member would take clients from siblings that serve them better, for as long as it waits for the operator.
+  yield inBackground(async (isStopping) => {
+    while (node.keysWhileWaiting() !== null && !isStopping()) await sleep(ADMISSION_POLL_MS);
+    if (isStopping()) return;
+    await openShared().catch((error: Error) =>
+      logger.error("client-listener-failed", { error: error.message }),
+    );
+  });
+}

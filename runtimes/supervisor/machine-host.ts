@@ -1,0 +1,84 @@
+/** The system as a supervisor sees it. It loads neither SQLite nor the node. */
+import { rm } from "node:fs/promises";
+import type { Server } from "node:net";
+import { resolve } from "node:path";
+import process from "node:process";
+import type { ServeConfig } from "../../src/config/config.ts";
+import { memberDirectory } from "../../src/config/config-members.ts";
+import { PATH_REPLACED } from "../../src/env/env.ts";
+import type { Files } from "../../src/env/files.ts";
+import type { Logger } from "../../src/env/logger.ts";
+import type { MachineHost } from "../../src/program/platform/supervision.ts";
+import { openProcessLog } from "../startup/process-log.ts";
+import { endAbruptly } from "../system/exit.ts";
+import { createSystemFiles } from "../system/system-files.ts";
+import { type Surroundings, spawnMember } from "./member-process.ts";
+import { endOrphans } from "./orphans.ts";
+import { reservePorts } from "./reserve-ports.ts";
+import { lockRunDirectory } from "./run-directory.ts";
+
+/** A directory with this suffix is being deleted. */
+const DISCARDED = ".drained";
+
+/** Only locks and the checks of open databases use the driver. */
+const NO_SQLITE = {
+  name: "none",
+  open: (): never => {
+    throw new Error("A supervisor opens no database");
+  },
+};
+
+/** @throws Error with advice for the operator. */
+export async function openMachineHost(
+  command: Surroundings["command"],
+  config: ServeConfig,
+): Promise<MachineHost> {
+  const log = openProcessLog(config);
+  const { logger } = log;
+  const root = resolve(config.dataDirectory);
+  const files = createSystemFiles(NO_SQLITE);
+  const run = await lockRunDirectory(root);
+  const held: Server[] = [];
+  try {
+    await endOrphans(run.path, root, logger);
+    finishDiscards(files, root, logger);
+  } catch (error) {
+    run.release();
+    throw error;
+  }
+  return {
+    pid: process.pid,
+    root,
+    channelDirectory: run.shortPath,
+    logger,
+    files,
+    reserve: (listeners) => reservePorts(listeners, held),
+    spawn: (start) => spawnMember({ command, log, runDirectory: run.path }, start),
+    discard: async (index) => {
+      const path = memberDirectory(root, index);
+      await rm(path + DISCARDED, { recursive: true, force: true });
+      files.rename(path, path + DISCARDED);
+      await rm(path + DISCARDED, { recursive: true, force: true });
+    },
+    endAsReplaced: () => {
+      logger.flush?.();
+      return endAbruptly(PATH_REPLACED);
+    },
+    close: () => {
+      for (const server of held) server.close();
+      run.release();
+      return Promise.resolve();
+    },
+  };
+}
+
+/** In the background, because a large directory takes long. */
+function finishDiscards(files: Files, root: string, logger: Logger): void {
+  for (const name of files.list(`${root}/members`)) {
+    if (name !== `${Number.parseInt(name, 10)}${DISCARDED}`) continue;
+    const data = `${root}/members/${name}`;
+    files
+      .removeDirectory(data)
+      .catch((error) => logger.error("member-not-deleted", { data, error: String(error) }));
+  }
+}

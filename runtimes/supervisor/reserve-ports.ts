@@ -1,0 +1,55 @@
+/** Makes an address that members share as exclusive as that of a single node. */
+import { createServer, type ListenOptions, type Server } from "node:net";
+import process from "node:process";
+import type { MachineListener } from "../../src/config/config-members.ts";
+import { cannotListen } from "../startup/opened.ts";
+
+const WHOM = {
+  listen: "clients",
+  "https-listen": "HTTPS clients",
+  "peer-listen": "peers",
+} as const;
+
+/**
+ * With `reusePort`, any process of the same user could listen beside the members, and would silently get a part of
+ * their clients. A plain bind fails if anyone listens already. But it must end before the members start, and a machine
+ * has no listener while its members restart. So the supervisor also holds a name for the address. On Linux, abstract
+ * sockets have the scope of ports, the network namespace, and end with their process.
+ *
+ * `held` gets those sockets, for the caller to close. @throws Error as a node that cannot listen does.
+ */
+export async function reservePorts(
+  listeners: readonly MachineListener[],
+  held: Server[],
+): Promise<void> {
+  for (const { flag, member, address } of listeners) {
+    // The supervisor listens there itself.
+    if (flag === "health-listen") continue;
+    try {
+      const probe = createServer((socket) => socket.destroy());
+      await listenOn(probe, { ...address, exclusive: true });
+      await new Promise((resolve) => probe.close(resolve));
+      if (member === null && process.platform === "linux") held.push(await holdName(address));
+    } catch (error) {
+      throw cannotListen(WHOM[flag], address, error);
+    }
+  }
+}
+
+async function holdName({ host, port }: MachineListener["address"]): Promise<Server> {
+  const server = createServer((socket) => socket.destroy()).unref();
+  try {
+    await listenOn(server, { path: `\0gyre-listen-${port}-${host}`.slice(0, 100) });
+    return server;
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code !== "EADDRINUSE") throw cause;
+    throw new Error(`listen EADDRINUSE: address already in use ${host}:${port}`, { cause });
+  }
+}
+
+/** Later errors, of accepting, are ignored: such a server only has to exist. */
+export function listenOn(server: Server, options: ListenOptions): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.on("error", reject).listen(options, resolve);
+  });
+}

@@ -1,0 +1,301 @@
+/** Starts, restarts and stops the members of a machine (docs/operations/cores.md). */
+import { memberDirectory } from "../../config/config-members.ts";
+import type { Clock, Timer } from "../../env/clock.ts";
+import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
+import {
+  type MachineHost,
+  type MemberExit,
+  type MemberProcess,
+  type MemberReport,
+  STOP_TIMEOUT_MS,
+} from "../../program/platform/supervision.ts";
+import type { MachinePlan } from "./machine-plan.ts";
+import type { StoredMachine } from "./stored-machine.ts";
+
+/** The pause before a restart doubles from the first to the second. */
+const RESTART_MIN_MS = 250;
+const RESTART_MAX_MS = 30_000;
+/** After a run of this length, the pause is the shortest again. */
+const STEADY_MS = 60_000;
+/** A killed process still waits for a disk that hangs. The supervisor does not. */
+const KILL_TIMEOUT_MS = 2_000;
+
+export type Ending =
+  /** By request, or because all members are removed. */
+  | { readonly kind: "stopped" }
+  | { readonly kind: "failed"; readonly error: unknown }
+  /** A member has found another directory at its path. */
+  | { readonly kind: "replaced" };
+
+export interface SupervisorParts {
+  readonly host: MachineHost;
+  readonly clock: Clock;
+  readonly plan: MachinePlan;
+  readonly stored: StoredMachine;
+  /** The machine's options. */
+  readonly variables: Readonly<Record<string, string>>;
+}
+
+/** One process of a member. */
+interface Run {
+  readonly process: MemberProcess;
+  readonly sinceMs: number;
+  failure?: string;
+  removal?: { readonly isDrained: boolean };
+}
+
+export class Supervisor {
+  /** Resolves when no member runs any more. */
+  readonly ended: Promise<Ending>;
+  readonly #parts: SupervisorParts;
+  readonly #resolve: (ending: Ending) => void;
+  readonly #runs = new Map<number, Run>();
+  /** The members that wait for a restart. */
+  readonly #restarts = new Map<number, Timer>();
+  readonly #lastPausesMs = new Map<number, number>();
+  /** The members that have listened at least once. */
+  readonly #started = new Set<number>();
+  /** Those of them that may have changed the layout. */
+  readonly #acted = new Set<number>();
+  /** Directories that are being deleted. */
+  #discards = 0;
+  #isAccepted = false;
+  /** Why the last member that is not restarted has exited, unless it was removed. */
+  #wrongOptions: CliError | null = null;
+  /** Not null once the machine is stopping. */
+  #ending: Ending | null = null;
+  #deadline: Timer | null = null;
+
+  constructor(parts: SupervisorParts) {
+    const { promise, resolve } = Promise.withResolvers<Ending>();
+    this.#parts = parts;
+    this.ended = promise;
+    this.#resolve = resolve;
+  }
+
+  /** @throws Error if `machine.json` cannot be written. No member runs then. */
+  start(): void {
+    const { plan, stored } = this.#parts;
+    this.#isAccepted = !plan.needsVerdict;
+    if (this.#isAccepted) stored.accept();
+    else stored.begin();
+    for (const index of plan.present) this.#spawn(index);
+  }
+
+  stop(): void {
+    this.#end({ kind: "stopped" });
+  }
+
+  /** For a supervisor that is about to exit at once. */
+  kill(): void {
+    for (const run of this.#runs.values()) run.process.kill();
+  }
+
+  #spawn(index: number): void {
+    const { host, clock, plan, stored, variables } = this.#parts;
+    const isLeaving = stored.isLeaving(index);
+    const process = host.spawn({
+      index,
+      count: plan.count,
+      variables,
+      args: [
+        "serve",
+        `--data=${host.root}`,
+        `--cores=${plan.record.cores}`,
+        `--machine=${plan.record.label}`,
+        `--member-index=${index}`,
+        `--member-count=${plan.count}`,
+        `--member-channel=${host.channelDirectory}`,
+        ...(isLeaving ? ["--member-leaves"] : []),
+        "--log-format=json",
+        "--until-stdin-closes",
+      ],
+      onReport: (report) => this.#guarded(() => this.#onReport(index, run, report)),
+      onExit: (exit) => this.#guarded(() => this.#onExit(index, run, exit)),
+    });
+    const run: Run = { process, sinceMs: clock.monotonicMs() };
+    this.#runs.set(index, run);
+    host.logger.info("member-started", {
+      memberIndex: index,
+      pid: process.pid,
+      ...(isLeaving && { leaves: true }),
+    });
+  }
+
+  #guarded(act: () => void): void {
+    try {
+      act();
+    } catch (error) {
+      this.#end({ kind: "failed", error });
+    }
+    this.#settle();
+  }
+
+  #onReport(index: number, run: Run, report: MemberReport): void {
+    switch (report.kind) {
+      case "started":
+        this.#started.add(index);
+        this.#acted.add(index);
+        return;
+      case "failed":
+        run.failure = report.message;
+        return;
+      case "stripes-allowed":
+        this.#accept();
+        return;
+      case "stripes-refused":
+        this.#refuseStripes(index, report.reason);
+        return;
+      case "leave-refused":
+        this.#refuseLowering(index, report.reason);
+        return;
+      case "removed":
+        run.removal = report;
+        return;
+    }
+  }
+
+  #accept(): void {
+    if (this.#isAccepted || this.#ending !== null) return;
+    this.#parts.stored.accept();
+    this.#isAccepted = true;
+    for (const index of this.#parts.plan.missing) this.#spawn(index);
+  }
+
+  #refuseStripes(index: number, reason: string): void {
+    if (this.#isAccepted) return;
+    this.#acted.delete(index);
+    const error = usageError(
+      `Cannot use --cores yet: ${reason}. Start without --cores, upgrade every node of the cluster, and then add it`,
+    );
+    this.#end({ kind: "failed", error });
+  }
+
+  #refuseLowering(index: number, reason: string): void {
+    const { record, count } = this.#parts.plan;
+    this.#acted.delete(index);
+    const error = usageError(
+      `Cannot lower --cores to ${record.cores}, because member ${index} cannot leave: ${reason}. Nothing is lost. ` +
+        `Start with --cores ${count}, remove that obstacle, and then lower it again`,
+    );
+    this.#end({ kind: "failed", error });
+  }
+
+  #onExit(index: number, run: Run, { code, signal }: MemberExit): void {
+    const { logger } = this.#parts.host;
+    const fields = { memberIndex: index, pid: run.process.pid, code, signal, error: run.failure };
+    this.#runs.delete(index);
+    if (this.#ending !== null) {
+      // A signal ends a member that is still loading, and has nothing open.
+      const isClean = code === EXIT.done || signal === "SIGTERM" || signal === "SIGINT";
+      if (!isClean && run.failure === undefined) this.#stoppedBadly(index, fields);
+    } else if (signal === "SIGALRM") {
+      // A restart might create an empty node, and the other directories are on the same path.
+      logger.error("member-exited", fields);
+      this.#end({ kind: "replaced" });
+    } else if (run.removal !== undefined) {
+      this.#onRemoved(index, run.removal.isDrained);
+    } else if (!this.#started.has(index) && code !== null && code !== EXIT.done) {
+      // The machine's start cannot work. The first such message speaks for all members.
+      this.#end({ kind: "failed", error: failureOf(index, run, code) });
+    } else if (code === EXIT.usage) {
+      logger.error("member-exited", { ...fields, restart: "never: its options are wrong" });
+      this.#wrongOptions = failureOf(index, run, code);
+    } else {
+      const restartInMs = this.#restartLater(index, run);
+      logger[code === EXIT.done ? "warn" : "error"]("member-exited", { ...fields, restartInMs });
+    }
+  }
+
+  #stoppedBadly(index: number, fields: MemberExit): void {
+    this.#parts.host.logger.error("member-exited", { ...fields });
+    this.#worsen(new CliError(`member ${index} did not shut down cleanly`));
+  }
+
+  #restartLater(index: number, run: Run): number {
+    const { clock } = this.#parts;
+    const wasSteady = clock.monotonicMs() - run.sinceMs >= STEADY_MS;
+    const lastMs = wasSteady ? 0 : (this.#lastPausesMs.get(index) ?? 0);
+    const pauseMs = Math.min(RESTART_MAX_MS, Math.max(RESTART_MIN_MS, 2 * lastMs));
+    const restart = (): void => {
+      this.#restarts.delete(index);
+      this.#spawn(index);
+    };
+    this.#lastPausesMs.set(index, pauseMs);
+    this.#restarts.set(
+      index,
+      clock.after(pauseMs, () => this.#guarded(restart)),
+    );
+    return pauseMs;
+  }
+
+  #onRemoved(index: number, isDrained: boolean): void {
+    const { host, stored } = this.#parts;
+    const fields = { memberIndex: index, data: memberDirectory(host.root, index) };
+    if (!stored.isLeaving(index) || !isDrained) {
+      host.logger.warn("member-not-restarted", {
+        ...fields,
+        reason: "the cluster has removed it; its directory is kept",
+      });
+      return;
+    }
+    this.#discards++;
+    const replace = (): void => {
+      stored.hasLeft(index);
+      host.logger.info("member-drained", fields);
+      if (index < this.#parts.plan.record.cores && this.#ending === null) this.#spawn(index);
+    };
+    void host
+      .discard(index)
+      .then(replace)
+      // The next start tries again.
+      .catch((error) => host.logger.error("member-not-deleted", { ...fields, error: `${error}` }))
+      .then(() => this.#guarded(() => this.#discards--));
+  }
+
+  /** Signals all members at once. One by one, the last would get the requests of the others, and then stop too. */
+  #end(ending: Ending): void {
+    if (this.#ending !== null) return;
+    const { host, clock } = this.#parts;
+    this.#ending = ending;
+    if (this.#started.size > 0) host.logger.info("supervisor-stopping");
+    for (const timer of this.#restarts.values()) timer.cancel();
+    this.#restarts.clear();
+    for (const run of this.#runs.values()) run.process.terminate();
+    this.#deadline = clock.after(STOP_TIMEOUT_MS, () => {
+      const limit = `${STOP_TIMEOUT_MS / 1000} s`;
+      this.#worsen(new CliError(`could not shut down cleanly within ${limit}; exiting anyway`));
+      this.kill();
+      this.#deadline = clock.after(KILL_TIMEOUT_MS, () => this.#finish());
+    });
+    this.#settle();
+  }
+
+  #worsen(error: CliError): void {
+    if (this.#ending?.kind === "stopped") this.#ending = { kind: "failed", error };
+  }
+
+  /** Runs after every event. */
+  #settle(): void {
+    if (this.#runs.size === 0 && this.#restarts.size === 0 && this.#discards === 0) this.#finish();
+  }
+
+  #finish(): void {
+    const error = this.#wrongOptions;
+    this.#ending ??= error === null ? { kind: "stopped" } : { kind: "failed", error };
+    this.#deadline?.cancel();
+    this.#resolve(this.#ending);
+  }
+
+  /** After a failure, leaves `machine.json` as far as possible as the start found it. */
+  undoStart(): void {
+    const { plan, stored } = this.#parts;
+    const hasWorked = this.#isAccepted && plan.present.every((index) => this.#acted.has(index));
+    if (!hasWorked) stored.undo(this.#acted);
+  }
+}
+
+function failureOf(index: number, { failure }: Run, code: number): CliError {
+  const exitCode = code === EXIT.usage ? EXIT.usage : EXIT.failed;
+  return new CliError(failure ?? `member ${index} exited with code ${code}`, { exitCode });
+}

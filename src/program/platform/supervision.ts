@@ -1,0 +1,70 @@
+/** What the supervisor of `gyre serve --cores` needs from the system, and what its members tell it. */
+import type { MachineListener } from "../../config/config-members.ts";
+import type { Files } from "../../env/files.ts";
+import type { Logger } from "../../env/logger.ts";
+
+/** How long a shutdown waits for requests in flight and the last commit. */
+export const STOP_TIMEOUT_MS = 15_000;
+
+/** A member writes each report as one line of JSON to its standard output. */
+export type MemberReport =
+  /** It listens. */
+  | { readonly kind: "started" }
+  /** It could not start, and exits. A single node would print the message. */
+  | { readonly kind: "failed"; readonly message: string }
+  /** Every member of the cluster understands stripes. */
+  | { readonly kind: "stripes-allowed" }
+  | { readonly kind: "stripes-refused"; readonly reason: string }
+  /** It was told to leave, but the cluster cannot do without it. */
+  | { readonly kind: "leave-refused"; readonly reason: string }
+  /** It is no member of the cluster, and exits. `isDrained`: its directory has nothing that the cluster lacks. */
+  | { readonly kind: "removed"; readonly isDrained: boolean };
+
+export interface MemberExit {
+  readonly code: number | null;
+  readonly signal: string | null;
+}
+
+export interface MemberStart {
+  readonly index: number;
+  /** How many members share the machine's limits. */
+  readonly count: number;
+  readonly args: readonly string[];
+  /** Set in addition to the supervisor's own environment. */
+  readonly variables: Readonly<Record<string, string>>;
+  onReport(report: MemberReport): void;
+  /** Called once, after the last report, and never before `spawn` has returned. */
+  onExit(exit: MemberExit): void;
+}
+
+export interface MemberProcess {
+  /** Undefined if it could not be started. It then reports `failed`, and exits. */
+  readonly pid: number | undefined;
+  /** Also wakes a member that is paused. */
+  terminate(): void;
+  kill(): void;
+}
+
+/** A machine's data directory, locked against other supervisors. No member of an earlier supervisor still runs. */
+export interface MachineHost {
+  readonly pid: number;
+  /** Absolute. */
+  readonly root: string;
+  readonly channelDirectory: string;
+  /** The members' lines go to the same log. */
+  readonly logger: Logger;
+  readonly files: Pick<Files, "read" | "write" | "list" | "exists" | "remove">;
+  /**
+   * Checks that the addresses are free, and keeps other supervisors off the shared ones until `close`.
+   * @throws Error as a node that cannot listen does.
+   */
+  reserve(listeners: readonly MachineListener[]): Promise<void>;
+  /** The member stops by itself when this process ends. */
+  spawn(start: MemberStart): MemberProcess;
+  /** Deletes a member's directory. After a crash it is either whole or gone. */
+  discard(index: number): Promise<void>;
+  /** Ends the process as a node does whose directory was replaced, so that systemd does not restart it. */
+  endAsReplaced(): never;
+  /** REQUIRES: all members have exited. */
+  close(): Promise<void>;
+}
