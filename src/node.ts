@@ -5,6 +5,7 @@ import type { ProcessReport } from "./cluster/members/member-report.ts";
 import { Keyring } from "./cluster/peers/auth/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
 import type { RebalanceControl } from "./cluster/rebalance/control.ts";
+import type { SupervisedMember } from "./cluster/supervised-member.ts";
 import type { ClockMonitor } from "./cluster/time/clock-monitor.ts";
 import type { TrafficPoll } from "./cluster/traffic.ts";
 import { assert } from "./core/base/assert.ts";
@@ -102,6 +103,8 @@ export interface GyreNode {
   readonly scheduler: Scheduler;
   /** The operator's interface to rebalancing. */
   readonly rebalancer: RebalanceControl;
+  /** The supervisor's interface to its member. */
+  readonly supervised: Pick<SupervisedMember, "stripeVerdict" | "orderLeave" | "isDrained">;
   /** Takes every sample of a peer's clock. */
   readonly clocks: Pick<ClockMonitor, "observe">;
   /** This node's response to a peer that reads the key. */
@@ -184,6 +187,7 @@ export function createNode(options: NodeOptions): GyreNode {
     repair: plane,
     scheduler: base.scheduler,
     rebalancer: cluster.rebalancer,
+    supervised: cluster.supervised,
     clocks: cluster.clocks,
     counters: plane.replication.counters,
     ownResponse: (key) => localRead(plane.replication, key),

@@ -4,8 +4,10 @@ import { encode } from "@msgpack/msgpack";
 import { type ClusterId, type NodeId, parseMachineId } from "../core/base/ids.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { FailureDetector } from "../core/layout/failure-detector.ts";
+import { type LayoutDocument, replicationFactor } from "../core/layout/layout.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
 import { withoutLabel } from "../core/layout/machines.ts";
+import { storageMachines } from "../core/layout/placement-machines.ts";
 import { AccessStore } from "./access/access-store.ts";
 import { AccessTokens } from "./access/access-tokens.ts";
 import { gossipSync } from "./gossip-sync.ts";
@@ -16,8 +18,8 @@ import { FeatureSupport } from "./layout/feature-support.ts";
 import { Founding } from "./layout/founding.ts";
 import { Freezer } from "./layout/freezer.ts";
 import { JoinAdmission, type Waiting } from "./layout/join-admission.ts";
-import { layoutMember } from "./layout/join-terms.ts";
 import { Joining } from "./layout/joining.ts";
+import { layoutMember } from "./layout/known-members.ts";
 import { DECIDED } from "./layout/layout-codec.ts";
 import { type AdoptedLayout, BELONGS, LayoutStore } from "./layout/layout-store.ts";
 import { Newcomers } from "./layout/newcomers.ts";
@@ -51,6 +53,9 @@ import { SampledTime, type TimeSource } from "./time/time-source.ts";
 const REMOVED_ADVICE =
   "this node was removed from its cluster and is stopping. If it was removed while it was down, its data directory " +
   "may hold writes that no other node has. With a new one, the machine can join again as a new node";
+const FEW_MACHINES_ADVICE =
+  "a machine stores one copy of a key at most, however many nodes it runs, so keys have fewer copies than intended: " +
+  "add machines, or correct --machine";
 
 export class ClusterParts {
   readonly options: ClusterOptions;
@@ -85,6 +90,7 @@ export class ClusterParts {
   layoutListener: ((layout: ActiveLayout) => void) | undefined;
   leaving = false;
   addressesChanged = false;
+  #isForming = false;
   readonly #decisions = new Serial();
   #report: Pick<MemberReport, "process" | "serving" | "reads"> | undefined;
 
@@ -199,9 +205,23 @@ export class ClusterParts {
     const isSuperseded = (): boolean => this.identity.superseded || this.firstContact.suspectsTwin;
     return new LayoutStore(env, meta, self, isSuperseded, ({ active }) => {
       this.settings.forgetDeleted();
+      this.#warnOfFewMachines(active.document);
       this.layoutListener?.(active);
       this.endIfRemoved();
     });
+  }
+
+  /** Nodes that are labelled by hand count singly towards `expect`, so they may form a cluster on too few machines. */
+  #warnOfFewMachines(document: LayoutDocument): void {
+    const hasJustFormed = this.#isForming && document.formed;
+    this.#isForming = !document.formed;
+    const { default: policy } = document.policies;
+    if (!hasJustFormed || policy === undefined) return;
+    const machines = storageMachines(document.members).length;
+    const copies = replicationFactor(policy);
+    if (machines >= Math.min(copies, document.expect)) return;
+    const fields = { machines, copies, advice: FEW_MACHINES_ADVICE };
+    this.options.env.logger.warn("formed-on-few-machines", fields);
   }
 
   #makeRebalancer(worker: RebalanceWorker, newcomers: Newcomers): Rebalancer {

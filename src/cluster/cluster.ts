@@ -34,6 +34,7 @@ import type { RebalanceControl } from "./rebalance/control.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 import type { NamespaceSettingsStore } from "./settings/namespace-settings.ts";
 import { SharedRun } from "./shared-run.ts";
+import { SupervisedMember } from "./supervised-member.ts";
 import type { ClockMonitor } from "./time/clock-monitor.ts";
 import type { TimeSource } from "./time/time-source.ts";
 
@@ -45,6 +46,7 @@ export class Cluster implements Membership {
   readonly handlers: MessageHandlers;
   readonly settings: NamespaceSettingsStore;
   readonly rebalancer: RebalanceControl;
+  readonly supervised: SupervisedMember;
   readonly access: ClientAccess;
   /** This node's wall clock against the median of its peers'. */
   readonly clocks: ClockMonitor;
@@ -72,6 +74,7 @@ export class Cluster implements Membership {
     this.handlers = makeClusterHandlers(this.#parts);
     this.settings = this.#parts.settings;
     this.rebalancer = this.#parts.rebalancer.orders;
+    this.supervised = new SupervisedMember(this.#parts, worker);
     this.access = this.#parts.tokens;
     this.clocks = this.#parts.clocks;
     this.time = this.#parts.time;

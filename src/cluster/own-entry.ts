@@ -2,6 +2,7 @@
 import { parseMachineId, parseRegionId, parseZoneId } from "../core/base/ids.ts";
 import type { ClusterConfig, ClusterOptions } from "./layout/cluster-options.ts";
 import type { LayoutStore } from "./layout/layout-store.ts";
+import { isSurplus } from "./layout/supervised-joins.ts";
 import type { DiskMonitor } from "./members/disk-monitor.ts";
 import type { ProcessIdentity } from "./members/identity.ts";
 import type { LastBackup } from "./members/last-backup.ts";
@@ -26,7 +27,7 @@ export function ownEntry(state: OwnState): MemberEntry {
   const { keys, bytes, hints } = load();
   const known = layouts.known();
   const isMember = known?.active.member(self) !== undefined;
-  const asks = !isMember && !layouts.recovering && !layouts.isRemoved;
+  const asks = !isMember && !layouts.recovering && !layouts.isRemoved && !isSurplus(config);
   const { autoJoin = true, replace = "" } = config;
   const joinsOnOrder = asks && (!autoJoin || replace !== "");
   // No operator can admit a node to a cluster that is still forming.

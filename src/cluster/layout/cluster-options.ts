@@ -14,7 +14,7 @@ export interface ClusterConfig {
   readonly zone: string;
   /** The label that the nodes of one machine share. Default: the node is a machine of its own. */
   readonly machine?: string;
-  /** A supervised member's number on its machine, below `cores`. Both need `machine`. */
+  /** A supervised member's number on its machine. From `cores` upwards, it is to leave. Both need `machine`. */
   readonly stripe?: number;
   /** How many members its supervisor runs (`--cores`). Default: the node has no supervisor. */
   readonly cores?: number;

@@ -97,6 +97,11 @@ export class Founding {
     return this.#withoutMachines.size === 0;
   }
 
+  /** The addresses of the founders that keep `allowsLabels` false. */
+  get oldFounders(): readonly string[] {
+    return [...this.#withoutMachines];
+  }
+
   get #isWaiting(): boolean {
     const { clusterId, layouts } = this.#parts;
     return clusterId() === undefined || layouts.current()?.document.formed === false;
@@ -153,11 +158,20 @@ export class Founding {
       return JOIN_RETRY_MAX_MS;
     }
     const replies = await this.#askAll(null);
-    const verdict = judgeFounders(replies);
+    const verdict = this.#judge(replies);
     const isFirst = this.#isSelf(replies[0]?.report ?? null);
     if (verdict.kind === "agreed" && isFirst && this.#hasListened()) await this.#create();
     else this.#explain(verdict);
     return FOUNDERS_POLL_MS;
+  }
+
+  /** A supervised founder must not create a cluster without its label, because its siblings could never join that. */
+  #judge(replies: readonly Reply[]): Verdict {
+    const verdict = judgeFounders(replies);
+    const needsLabels = this.#parts.config.cores !== undefined;
+    if (verdict.kind !== "agreed" || !needsLabels || this.allowsLabels) return verdict;
+    const reason = `these founders do not support --cores: ${this.oldFounders.join(", ")}. Upgrade them`;
+    return { kind: "blocked", reason };
   }
 
   /** Whether a surviving member has had the time to call. After a reservation, its call would be ignored. */
@@ -178,7 +192,7 @@ export class Founding {
     // The requests wait until this is durable, so that a restart continues with the same id.
     if (!isReserved(this.respond({ founders: this.#founders, reserve }, self))) return;
     const replies = await this.#askAll(reserve);
-    const verdict = judgeFounders(replies);
+    const verdict = this.#judge(replies);
     const reports = [this.#report(), ...replies.map(({ report }) => report)];
     if (verdict.kind !== "agreed" || !reports.every(isReserved)) {
       this.#explain(verdict);

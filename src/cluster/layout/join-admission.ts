@@ -16,6 +16,7 @@ import { withTargetLayout } from "../../core/rebalance/target-layout.ts";
 import { inTurns } from "../../env/worker.ts";
 import {
   DECISION_TIMEOUT_MS,
+  JOIN_GATHER_MS,
   JOIN_PAUSE_MS,
   JOIN_PAUSES_MAX,
   JOIN_QUIET_MS,
@@ -29,10 +30,12 @@ import type { Uses } from "./consensus-parts.ts";
 import type { Freezer } from "./freezer.ts";
 import { takesLabels } from "./join-labels.ts";
 import { type Absence, majorityObstacle, storageObstacle } from "./join-obstacles.ts";
-import { type JoinTerms, joinTerms, layoutMember } from "./join-terms.ts";
+import { type JoinTerms, joinTerms } from "./join-terms.ts";
+import { layoutMember } from "./known-members.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
 import { reportedState } from "./member-status.ts";
 import { type Newcomers, versionObstacle } from "./newcomers.ts";
+import { resizedMembers } from "./supervised-joins.ts";
 
 /** A refused node retries only after JOIN_REFUSED_RETRY_MS. */
 const REFUSED_FRESH_MS = 3 * JOIN_REFUSED_RETRY_MS;
@@ -79,6 +82,8 @@ export class JoinAdmission {
   /** Those of them that have responded during the pause, and when. */
   readonly #reachedAtMs = new Map<NodeId, number>();
   #probeAtMs = 0;
+  /** Since when each node that asks to join has been seen waiting for its siblings. */
+  #gatheringSinceMs = new Map<NodeId, number>();
 
   constructor(parts: JoinAdmissionParts) {
     this.#parts = parts;
@@ -97,7 +102,10 @@ export class JoinAdmission {
       this.#reachedAtMs.clear();
       this.#askingSinceMs = nowMs;
     }
-    if (joiners.length === 0) return false;
+    if (joiners.length === 0) {
+      await this.#resize(current);
+      return false;
+    }
     const leftMs = this.#dueMs(current, joiners) - nowMs;
     if (leftMs > JOIN_QUIET_MS && this.#position(current.document) === 0)
       await this.#probe(joiners);
@@ -108,6 +116,17 @@ export class JoinAdmission {
     this.#askingSinceMs = this.#parts.env.clock.monotonicMs();
     this.#firstAskedMs = this.#askingSinceMs;
     return true;
+  }
+
+  /** Follows a change of `--cores` with which no member joins or leaves, as when a drain was cancelled. */
+  async #resize(current: AdoptedLayout): Promise<void> {
+    if (this.#position(current.document) !== 0 || this.#resized(current.document, []).length === 0)
+      return;
+    await this.#parts.decisions.run(() => this.#add(current, []));
+  }
+
+  #resized(document: LayoutDocument, joiners: readonly LayoutMember[]): readonly LayoutMember[] {
+    return resizedMembers(document, joiners, (node) => this.#entryOf(node));
   }
 
   /** Finds a closed port at the start of the pause instead of its end. */
@@ -142,19 +161,27 @@ export class JoinAdmission {
   /** The nodes that the cluster admits without an operator. */
   #automatic(current: AdoptedLayout): readonly MemberEntry[] {
     return this.#eligible(current.document).filter(
-      (entry) => this.#termsOf(current, entry).act !== "wait",
+      (entry) => !("reason" in this.#termsOf(current, entry)),
     );
   }
 
-  #termsOf(current: AdoptedLayout, entry: MemberEntry): JoinTerms {
-    const { self, members, reachability, newcomers } = this.#parts;
+  /** @param reached the nodes that have just responded, if all were asked. */
+  #termsOf(
+    current: AdoptedLayout,
+    entry: MemberEntry,
+    reached?: readonly MemberEntry[],
+  ): JoinTerms {
+    const { self, members, reachability, newcomers, foundersAllowLabels } = this.#parts;
     const problem = reachability.problem(entry.id);
     if (problem !== null) return { act: "wait", reason: problem };
     return joinTerms(current, entry, {
       entryOf: (node) => this.#entryOf(node),
       askers: () => this.#askers(current.document, JOINER_FRESH_MS),
       isDown: (node) => node !== self && (members.get(node)?.state ?? "down") === "down",
-      rebalanceObstacle: (document, lost) => newcomers.rebalanceObstacle(document, [lost]),
+      rebalanceObstacle: (document, lost) => newcomers.rebalanceObstacle(document, lost),
+      isReached: (node) =>
+        reached?.some(({ id }) => id === node) ?? reachability.problem(node) === null,
+      foundersAllowLabels,
     });
   }
 
@@ -170,6 +197,8 @@ export class JoinAdmission {
     const automatic = this.#automatic(current);
     const dueMs = this.#quietUntilMs(document, automatic) - env.clock.monotonicMs();
     const isFull = document.members.length + automatic.length > MEMBERS_MAX;
+    const gatheringSinceMs = this.#gatheringSinceMs;
+    this.#gatheringSinceMs = new Map();
     return this.#askers(document, REFUSED_FRESH_MS).map((entry) => {
       const terms = this.#termsOf(current, entry);
       const without = (isAbsent: (node: NodeId) => boolean): string | null =>
@@ -179,6 +208,18 @@ export class JoinAdmission {
       const obstacle =
         without((node) => this.#isDown(node)) ?? (isFull ? TOO_MANY : this.#obstacle);
       if (obstacle !== null) return { entry, takenInMs: null, reason: obstacle, isCleared: false };
+      if (terms.act === "gather") {
+        const nowMs = env.clock.monotonicMs();
+        const sinceMs = gatheringSinceMs.get(entry.id) ?? nowMs;
+        this.#gatheringSinceMs.set(entry.id, sinceMs);
+        const leftMs = Math.ceil(sinceMs + JOIN_GATHER_MS - nowMs);
+        return {
+          entry,
+          takenInMs: leftMs > 0 ? leftMs : null,
+          reason: terms.reason,
+          isCleared: false,
+        };
+      }
       const reachedMs = this.#reachedAtMs.get(entry.id);
       const isCleared =
         reachedMs !== undefined && without((node) => !this.#isSoundSince(node, reachedMs)) === null;
@@ -284,12 +325,13 @@ export class JoinAdmission {
         current.active.member(entry.id) === undefined &&
         versionObstacle(current.document, entry) === null,
     );
-    const terms = joiners.map((entry) => this.#termsOf(current, entry));
+    const terms = joiners.map((entry) => this.#termsOf(current, entry, joiners));
     const replacement = terms.find((one) => one.act === "replace");
     const added = joiners.filter((_, i) => terms[i]?.act === "add");
     if (replacement !== undefined) {
       const { document } = replacement;
-      return (await this.#sendNotice(current, document)) ?? (await this.#decide(document, 1));
+      const count = document.members.length - current.document.members.length;
+      return (await this.#sendNotice(current, document)) ?? (await this.#decide(document, count));
     }
     return added.length > 0 ? await this.#add(current, added) : null;
   }
@@ -297,8 +339,10 @@ export class JoinAdmission {
   async #add(current: AdoptedLayout, joiners: readonly MemberEntry[]): Promise<string | null> {
     const { env, newcomers } = this.#parts;
     const { document, hash } = current;
-    const byRebalance = document.formed && newcomers.joinByRebalance(document, joiners);
-    const members = this.#asMembers(document, joiners);
+    const byRebalance =
+      document.formed && (joiners.length === 0 || newcomers.joinByRebalance(document, joiners));
+    const added = this.#asMembers(document, joiners);
+    const members = [...added, ...this.#resized(document, added)];
     const change = byRebalance
       ? withTargetLayout(document, { members }, hash)
       : await inTurns(env.clock, withMembersInSteps(document, members, [], hash));
@@ -314,7 +358,7 @@ export class JoinAdmission {
     } else if (!(await this.#isSafeAtOnce(current, change, members)))
       return this.#parts.freezer.failure;
     const next = byRebalance ? change.document : withMachinePhases(document, change.document);
-    return await this.#decide(next, members.length);
+    return await this.#decide(next, added.length);
   }
 
   #asMembers(document: LayoutDocument, joiners: readonly MemberEntry[]): readonly LayoutMember[] {

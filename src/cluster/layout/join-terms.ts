@@ -1,33 +1,23 @@
-/** Decides whether a node that asks to join is added, takes a member's place, or waits for an operator. */
+/** Decides whether a node that asks to join is added, takes a member's place, or waits. */
 
 import type { NodeId } from "../../core/base/ids.ts";
-import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
-import { usesMachines, withoutLabel } from "../../core/layout/machines.ts";
-import { stayingMembers } from "../../core/layout/staying.ts";
-import { lostShards } from "../../core/rebalance/lost-shards.ts";
-import { withTargetLayout } from "../../core/rebalance/target-layout.ts";
+import type { LayoutDocument } from "../../core/layout/layout.ts";
+import { usesMachines } from "../../core/layout/machines.ts";
 import { AWAITS_ORDER } from "../../core/text/admission-text.ts";
-import { describeNode, idPrefix, type NamedNode, nodesNamed } from "../../core/text/node-names.ts";
+import { idPrefix } from "../../core/text/node-names.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import { labelWait } from "./join-labels.ts";
+import { replacement } from "./join-replacement.ts";
+import { type KnownMembers, stayingEntries } from "./known-members.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
+import { siblingWait, stripeWait, withSupervisorOf } from "./supervised-joins.ts";
 
 export type JoinTerms =
   | { readonly act: "add" }
   /** `document` is the next layout. */
   | { readonly act: "replace"; readonly document: LayoutDocument }
-  /** `reason` is worded for the operator. */
-  | { readonly act: "wait"; readonly reason: string };
-
-/** What this node knows of the members, itself included. */
-export interface KnownMembers {
-  entryOf(node: NodeId): MemberEntry | undefined;
-  isDown(node: NodeId): boolean;
-  /** The nodes that ask to join. */
-  askers(): readonly MemberEntry[];
-  /** Why the cluster cannot rebalance yet, even without the lost node. Null if it can. */
-  rebalanceObstacle(document: LayoutDocument, lost: NodeId): string | null;
-}
+  /** It `gather`s its siblings, which takes a moment, or it `wait`s for an operator, for whom `reason` is worded. */
+  | { readonly act: "gather" | "wait"; readonly reason: string };
 
 export function joinTerms(
   current: AdoptedLayout,
@@ -35,7 +25,10 @@ export function joinTerms(
   known: KnownMembers,
 ): JoinTerms {
   const { document } = current;
-  if (newcomer.replaces !== "") return replacement(current, newcomer, known);
+  const group = joiningWith(newcomer, known);
+  // The `--replace` of one member speaks for its siblings.
+  const name = group.find(({ replaces }) => replaces !== "")?.replaces;
+  if (name !== undefined) return replacing(current, name, group, known);
   // A cluster that is still forming takes no orders, so no operator could admit the node.
   if (!document.formed) return addition(document, newcomer, known);
   const former = formerAt(document, newcomer, known);
@@ -49,14 +42,57 @@ export function joinTerms(
   return newcomer.joinsOnOrder ? wait(AWAITS_ORDER) : addition(document, newcomer, known);
 }
 
-function addition(document: LayoutDocument, newcomer: MemberEntry, known: KnownMembers): JoinTerms {
-  if (newcomer.machine === undefined) return { act: "add" };
-  const reason = labelWait(document, newcomer, [...stayers(document, known), ...known.askers()]);
-  return reason === null ? { act: "add" } : wait(reason);
+/** The newcomer and those of its supervisor's members that also ask to join, in the order of their stripes. */
+function joiningWith(newcomer: MemberEntry, known: KnownMembers): [MemberEntry, ...MemberEntry[]] {
+  if (newcomer.cores === undefined) return [newcomer];
+  const siblings = withSupervisorOf(newcomer, known.askers()).filter(
+    ({ id }) => id !== newcomer.id,
+  );
+  const group: [MemberEntry, ...MemberEntry[]] = [newcomer, ...siblings];
+  return group.sort((a, b) => (a.stripe ?? 0) - (b.stripe ?? 0));
 }
 
-function stayers(document: LayoutDocument, known: KnownMembers): readonly MemberEntry[] {
-  return stayingMembers(document).flatMap(({ id }) => known.entryOf(id) ?? []);
+function addition(document: LayoutDocument, newcomer: MemberEntry, known: KnownMembers): JoinTerms {
+  if (newcomer.machine === undefined) return { act: "add" };
+  const reason = stripeWait(document, newcomer, known) ?? labelWaitOf(document, newcomer, known);
+  if (reason !== null) return wait(reason);
+  return gathering(document, newcomer, known) ?? { act: "add" };
+}
+
+function replacing(
+  current: AdoptedLayout,
+  name: string,
+  group: readonly [MemberEntry, ...MemberEntry[]],
+  known: KnownMembers,
+): JoinTerms {
+  const { document } = current;
+  const [first] = group;
+  const cannot = (why: string): JoinTerms =>
+    wait(`It cannot replace ${JSON.stringify(name)}: ${why}`);
+  const gather = usesMachines(document) ? gathering(document, first, known) : null;
+  if (gather !== null) return gather;
+  const next = replacement(current, name, group, known);
+  if (typeof next === "string") return cannot(next);
+  const mayShare = usesMachines(document) && first.cores !== undefined;
+  const unlabelled = mayShare ? labelWaitOf(next, first, known) : null;
+  return unlabelled === null ? { act: "replace", document: next } : wait(unlabelled);
+}
+
+function gathering(
+  document: LayoutDocument,
+  newcomer: MemberEntry,
+  known: KnownMembers,
+): JoinTerms | null {
+  const reason = siblingWait(document, newcomer, known);
+  return reason === null ? null : { act: "gather", reason };
+}
+
+function labelWaitOf(
+  document: LayoutDocument,
+  newcomer: MemberEntry,
+  known: KnownMembers,
+): string | null {
+  return labelWait(document, newcomer, [...stayingEntries(document, known), ...known.askers()]);
 }
 
 /**
@@ -75,58 +111,6 @@ function formerAt(
     ({ id, role }) =>
       role === "storage" && known.entryOf(id)?.peerUrl === newcomer.peerUrl && !isLost(id),
   )?.id;
-}
-
-/** Does what `gyre cluster replace` does, but only for a member that is down, and never accepts a loss. */
-function replacement(
-  { document, hash }: AdoptedLayout,
-  newcomer: MemberEntry,
-  known: KnownMembers,
-): JoinTerms {
-  const cannot = (why: string): JoinTerms =>
-    wait(`It cannot replace ${JSON.stringify(newcomer.replaces)}: ${why}`);
-  if (!document.formed) return cannot("the cluster is still forming. Start it without --replace");
-  const named = nodesNamed(newcomer.replaces, storageNodes(document, known));
-  const [old] = named;
-  if (old === undefined) return cannot("no storage member has that name. Correct its --replace");
-  if (named.length > 1) {
-    const names = named.map((node) => describeNode(node, named));
-    return cannot(`that matches ${names.join(", ")}. Give an id in --replace`);
-  }
-  const command = `gyre cluster replace ${idPrefix(old.id)} ${idPrefix(newcomer.id)}`;
-  const successor = document.change?.leaving.find(({ id }) => id === old.id)?.successor ?? null;
-  if (successor !== null)
-    return cannot(
-      `node ${idPrefix(successor)} is already replacing it. Stop this node, or start it without --replace`,
-    );
-  if (!known.isDown(old.id)) {
-    return cannot(`that node is not down. To have it hand off its data and leave: ${command}`);
-  }
-  const obstacle = known.rebalanceObstacle(document, old.id);
-  if (obstacle !== null) return cannot(obstacle);
-  const leaves = [{ id: old.id, successor: newcomer.id, isLost: true }];
-  // Shards are a copy short, so a replacement does not wait for labels. It takes the old member's place as it is.
-  const member = layoutMember(newcomer);
-  const members = [usesMachines(document) ? member : withoutLabel(member)];
-  const next = withTargetLayout(document, { members, leaves }, hash);
-  if (next.status !== "next") return cannot("reason" in next ? next.reason : "nothing to change");
-  const lost = lostShards(next.document).length;
-  if (lost === 0) return { act: "replace", document: next.document };
-  return cannot(
-    `acknowledged writes of ${lost} shards may be gone. To accept that: ${command} --accept-loss`,
-  );
-}
-
-function storageNodes({ members }: LayoutDocument, known: KnownMembers): readonly NamedNode[] {
-  return members
-    .filter(({ role }) => role === "storage")
-    .map(({ id }) => known.entryOf(id) ?? { id, url: "", peerUrl: "" });
-}
-
-export function layoutMember(entry: MemberEntry): LayoutMember {
-  const { id, region, zone, weight, role, machine, stripe, cores } = entry;
-  if (machine === undefined) return { id, region, zone, weight, role };
-  return { id, region, zone, weight, role, machine, ...(cores !== undefined && { stripe, cores }) };
 }
 
 function wait(reason: string): JoinTerms {

@@ -189,7 +189,8 @@ function decodePlace(fields: WireFields): PlaceOnMachine {
   const machine = readParsed(fields, 18, "member.machine", 63, parseMachineId);
   if (fields.length === 19) return { machine };
   const cores = readInt(fields, 20, "member.cores", 1, MEMBERS_MAX);
-  const stripe = readInt(fields, 19, "member.stripe", 0, cores - 1);
+  // After `--cores` was lowered, the members that leave have stripes beyond it.
+  const stripe = readInt(fields, 19, "member.stripe", 0, MEMBERS_MAX - 1);
   if (fields[21] === "") return { machine, stripe, cores };
   return { machine, stripe, cores, ownUrl: readAddress(fields, 21, "member.ownUrl") };
 }

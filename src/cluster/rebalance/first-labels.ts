@@ -1,6 +1,7 @@
 /** The first machine label changes the layout's format. It needs every member's support, and ends downgrades. */
-import type { LayoutDocument } from "../../core/layout/layout.ts";
+import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
 import { hasMachines, usesMachines, withoutLabel } from "../../core/layout/machines.ts";
+import { asSingleNode } from "../../core/layout/stripes.ts";
 import type { TargetLayout } from "../../core/rebalance/target-layout.ts";
 import type { FeatureSupport } from "../layout/feature-support.ts";
 import { MACHINES } from "../layout/layout-features.ts";
@@ -31,6 +32,13 @@ export async function labelObstacle(
   return support.obstacle(document, MACHINES);
 }
 
+/**
+ * The part of the target that needs no labels. The members of a supervisor wait for theirs, or two copies would land on
+ * their machine. Only a successor does not wait, and stands in for the whole machine until then.
+ */
 export function withoutLabels(target: TargetLayout): TargetLayout {
-  return { ...target, members: (target.members ?? []).map(withoutLabel) };
+  const { members = [], leaves = [] } = target;
+  const mayGoOn = ({ id, cores, stripe }: LayoutMember): boolean =>
+    cores === undefined || (stripe === 0 && leaves.some(({ successor }) => successor === id));
+  return { ...target, members: members.filter(mayGoOn).map(asSingleNode) };
 }

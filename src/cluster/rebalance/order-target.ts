@@ -2,20 +2,11 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument, LayoutMember, Leaver } from "../../core/layout/layout.ts";
 import type { TargetLayout } from "../../core/rebalance/target-layout.ts";
-import { layoutMember } from "../layout/join-terms.ts";
-import type { MemberEntry } from "../members/member-entry.ts";
+import { labelWait } from "../layout/join-labels.ts";
+import { layoutMember, stayingEntries } from "../layout/known-members.ts";
 import type { OrderRefusal, RebalanceOrder } from "./control.ts";
 import { invalid } from "./decisions.ts";
-
-/** What is known of the nodes when the order arrives. */
-export interface KnownNodes {
-  readonly document: LayoutDocument;
-  /** Nodes that ask to join and are eligible. */
-  readonly newcomers: readonly MemberEntry[];
-  /** Undefined for an unknown node. */
-  entryOf(node: NodeId): MemberEntry | undefined;
-  isUp(node: NodeId): boolean;
-}
+import { byMachines, type KnownNodes } from "./machine-replacement.ts";
 
 /** An order may be repeated: departures that are under way or complete are not an error. */
 export function targetLayoutOf(
@@ -75,15 +66,22 @@ function targetLayoutOfRest(order: RebalanceOrder, known: KnownNodes): TargetLay
     ...order.leave.map((id) => ({ id, successor: null, isLost: false })),
     ...order.remove.map((id) => ({ id, successor: null, isLost: true })),
   ];
-  for (const { node, by } of order.replace) {
-    const newcomer = newcomers.find(({ id }) => id === by);
-    if (newcomer !== undefined) members.set(by, layoutMember(newcomer));
-    else if (!document.members.some(({ id }) => id === by)) {
-      return invalid(
-        `Node ${by} is not a member, and either does not ask to join or cannot be reached at its peer address: start it with --join, and see gyre cluster ring`,
-      );
-    }
-    leaves.push({ id: node, successor: by, isLost: !isUp(node) });
+  const stranger = order.replace.find(
+    ({ by }) => ![...newcomers, ...document.members].some(({ id }) => id === by),
+  );
+  if (stranger !== undefined) {
+    return invalid(
+      `Node ${stranger.by} is not a member, and either does not ask to join or cannot be reached at its peer address: start it with --join, and see gyre cluster ring`,
+    );
+  }
+  const { successors, admitted } = byMachines(order.replace, known);
+  for (const [id, successor] of successors) leaves.push({ id, successor, isLost: !isUp(id) });
+  for (const newcomer of admitted) {
+    const others = stayingEntries(document, known).filter(({ id }) => !successors.has(id));
+    const isAtRisk = newcomer.cores !== undefined && !order.takeIn;
+    const reason = isAtRisk ? labelWait(document, newcomer, others) : null;
+    if (reason !== null) return invalid(`Node ${newcomer.id} cannot join. ${reason}`);
+    members.set(newcomer.id, layoutMember(newcomer));
   }
   if (order.takeIn) {
     for (const newcomer of newcomers) members.set(newcomer.id, layoutMember(newcomer));

@@ -138,6 +138,12 @@ export class RebalanceOrders implements RebalanceControl {
       : outcome;
   }
 
+  /** For a target that no operator has ordered. */
+  propose(targetLayout: TargetLayout): Promise<OrderOutcome> {
+    const { env, decided } = this.#parts;
+    return decided.propose({ act: "wish", targetLayout, planId: null }, env.clock.monotonicMs());
+  }
+
   abort(): Promise<OrderOutcome> {
     const { env, decided } = this.#parts;
     return decided.propose({ act: "stop" }, env.clock.monotonicMs());

@@ -1,7 +1,7 @@
 /** Which member of a machine has which stripe. stripe-rule.ts tells which partitions belong to a stripe. */
 import type { NodeId } from "../base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "./layout.ts";
-import { membersByMachine } from "./machines.ts";
+import { membersByMachine, withoutLabel } from "./machines.ts";
 import { stripeTable } from "./stripe-rule.ts";
 
 /** A machine's members with the rule that divides the partitions among them. */
@@ -90,6 +90,11 @@ function deal(
     dealt.set(free, id);
   }
   return dealt;
+}
+
+/** A member as it stands in for its whole machine, in a layout that cannot have labels yet. */
+export function asSingleNode(member: LayoutMember): LayoutMember {
+  return { ...withoutLabel(member), weight: member.weight * (member.cores ?? 1) };
 }
 
 /** The stripes below `cores` that none of a machine's members declares. */

@@ -1,0 +1,148 @@
+/** What a supervisor (`--cores`) asks of its members, to learn whether it may add some, and to drain those it no longer wants. */
+import type { NodeId } from "../core/base/ids.ts";
+import type { LayoutDocument, LayoutMember } from "../core/layout/layout.ts";
+import { membersNotLost } from "../core/layout/machine-checks.ts";
+import { usesMachines } from "../core/layout/machines.ts";
+import { stayingMembers } from "../core/layout/staying.ts";
+import type { TargetLayout } from "../core/rebalance/target-layout.ts";
+import { idPrefix } from "../core/text/node-names.ts";
+import type { ClusterParts } from "./cluster-parts.ts";
+import { isSurplus } from "./layout/supervised-joins.ts";
+import { PeerError } from "./peers/wire/peer-channel.ts";
+import type { RebalanceWorker } from "./rebalance/work.ts";
+
+/** `pending`: ask again. `refused`: it takes an operator. The reason is worded for one. */
+interface Obstacle {
+  readonly status: "pending" | "refused";
+  readonly reason: string;
+}
+
+export type StripeVerdict = { readonly status: "allowed" } | Obstacle;
+/** `not-a-member`: the cluster has never admitted this node, which therefore holds no data. */
+export type LeaveOutcome = { readonly status: "ordered" | "not-a-member" } | Obstacle;
+
+const NO_LAYOUT: Obstacle = {
+  status: "pending",
+  reason: "This node has not found its cluster yet",
+};
+
+export class SupervisedMember {
+  readonly #parts: ClusterParts;
+  readonly #worker: RebalanceWorker;
+
+  constructor(parts: ClusterParts, worker: RebalanceWorker) {
+    this.#parts = parts;
+    this.#worker = worker;
+  }
+
+  /**
+   * Whether every member of the cluster understands stripes. Only a member's own response leads to a refusal. What was
+   * last heard of a silent one may be outdated, as when all machines are upgraded and restarted at once.
+   */
+  async stripeVerdict(): Promise<StripeVerdict> {
+    const { layouts, founding } = this.#parts;
+    const document = layouts.known()?.document;
+    if (document !== undefined && usesMachines(document)) return { status: "allowed" };
+    if (document?.formed !== true && !founding.allowsLabels) return tooOld(founding.oldFounders);
+    if (document === undefined) return NO_LAYOUT;
+    const responders = await Promise.all(
+      this.#unconfirmed(document).map(async (node) => ((await this.#responds(node)) ? node : null)),
+    );
+    const unconfirmed = this.#unconfirmed(document);
+    if (unconfirmed.length === 0) return { status: "allowed" };
+    const names = unconfirmed.map((node) => this.#name(node));
+    if (unconfirmed.some((node) => responders.includes(node))) return tooOld(names);
+    return {
+      status: "pending",
+      reason: `These nodes do not respond, and may be too old for --cores. Start them, or remove those that will never return: ${names.join(", ")}`,
+    };
+  }
+
+  #unconfirmed(document: LayoutDocument): readonly NodeId[] {
+    const { members, options } = this.#parts;
+    return membersNotLost(document)
+      .map(({ id }) => id)
+      .filter((id) => id !== options.self && members.get(id)?.entry.knowsStripes !== true);
+  }
+
+  /** The response also brings the member's entry, from which no older node has dropped an ability. */
+  async #responds(node: NodeId): Promise<boolean> {
+    try {
+      await this.#parts.gossip.ask(node);
+      return true;
+    } catch (error) {
+      if (!(error instanceof PeerError)) throw error;
+      return false;
+    }
+  }
+
+  #name(node: NodeId): string {
+    const url = this.#parts.members.get(node)?.entry.peerUrl;
+    return url === undefined ? idPrefix(node) : `${idPrefix(node)} (${url})`;
+  }
+
+  /**
+   * Orders the leave of this node and of its surplus siblings, and gives those that stay their new weights. Repeat it
+   * until the node is removed: that is harmless, and an operator may have stopped the rebalance.
+   * REQUIRES: this node's stripe is not below its `cores`.
+   */
+  async orderLeave(): Promise<LeaveOutcome> {
+    const { layouts, rebalancer, options } = this.#parts;
+    if (layouts.isRemoved) return { status: "ordered" };
+    const current = layouts.current();
+    if (current === undefined) return NO_LAYOUT;
+    const { document, active } = current;
+    const isMember = active.member(options.self) !== undefined;
+    if (document.change?.leaving.some(({ id }) => id === options.self))
+      return { status: "ordered" };
+    if (!document.formed) return { status: "pending", reason: "The cluster is still forming" };
+    // Every order resumes the rebalance, and that is for the operator to do.
+    if (document.change?.isPaused === true) {
+      return {
+        status: "pending",
+        reason: "The rebalance was stopped. Resume it with gyre cluster plan",
+      };
+    }
+    // An empty order has the voters confirm the layout, of which a newer version might have admitted this node.
+    const outcome = await rebalancer.orders.propose(isMember ? this.#shrunk(document) : {});
+    if (outcome.status === "ordered" && isMember) return { status: "ordered" };
+    if (outcome.status === "ordered" || layouts.current() !== current) {
+      return { status: "pending", reason: "The layout has just changed" };
+    }
+    if (outcome.status === "unchanged" && !isMember) return { status: "not-a-member" };
+    return { status: outcome.status === "invalid" ? "refused" : "pending", reason: outcome.reason };
+  }
+
+  /** This node's options stand for those of its siblings, which may not have been heard since the restart. */
+  #shrunk(document: LayoutDocument): TargetLayout {
+    const { members, own } = this.#parts;
+    const { id: self, machine, cores, weight, role } = own();
+    const siblings = stayingMembers(document).flatMap((member): LayoutMember | [] => {
+      if (member.id === self || member.machine !== machine || member.role !== role) return [];
+      const declared = members.get(member.id)?.entry ?? member;
+      return declared.cores === undefined
+        ? []
+        : { ...member, stripe: declared.stripe, cores, weight };
+    });
+    const leavers = [self, ...siblings.filter(isSurplus).map(({ id }) => id)];
+    return {
+      members: siblings.filter((member) => !isSurplus(member)),
+      leaves: leavers.map((id) => ({ id, successor: null, isLost: false })),
+    };
+  }
+
+  /**
+   * Whether the node holds no row or hint, so that its directory can go once it is removed. One that an operator
+   * removed as lost may hold writes that no other node has. REQUIRES: the node has not been stopped.
+   */
+  isDrained(): boolean {
+    return this.#worker.work().holdsNothing;
+  }
+}
+
+function tooOld(names: readonly string[]): Obstacle {
+  return {
+    status: "refused",
+    reason: `All nodes must support --cores. Upgrade these first, and run this one without --cores until then: ${names.join(", ")}`,
+  };
+}
