@@ -176,8 +176,7 @@ export function createNode(options: NodeOptions): GyreNode {
       isOverQuota: (namespace): boolean => usage.isOverQuota(namespace),
     }),
   );
-  const { replication } = plane;
-  const usage = new NodeUsage({ ...base, cluster, client, store, replication });
+  const usage = new NodeUsage({ ...base, cluster, client, store, replication: plane.replication });
   const { peer, traffic } = createPeerListener(base, client, plane, usage.poll.handlers);
   const app = createHttpApp(base, store, client, plane, { traffic, usage });
   let background: RunningWorker[] = [];

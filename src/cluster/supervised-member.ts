@@ -2,7 +2,7 @@
 import type { NodeId } from "../core/base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "../core/layout/layout.ts";
 import { membersNotLost } from "../core/layout/machine-checks.ts";
-import { usesMachines } from "../core/layout/machines.ts";
+import { usesMachines, withoutLabel } from "../core/layout/machines.ts";
 import { stayingMembers } from "../core/layout/staying.ts";
 import type { TargetLayout } from "../core/rebalance/target-layout.ts";
 import { idPrefix } from "../core/text/node-names.ts";
@@ -18,8 +18,7 @@ interface Obstacle {
 }
 
 export type StripeVerdict = { readonly status: "allowed" } | Obstacle;
-/** `not-a-member`: the cluster has never admitted this node, which therefore holds no data. */
-export type LeaveOutcome = { readonly status: "ordered" | "not-a-member" } | Obstacle;
+export type LeaveOutcome = { readonly status: "ordered" } | Obstacle;
 
 const NO_LAYOUT: Obstacle = {
   status: "pending",
@@ -103,14 +102,23 @@ export class SupervisedMember {
         reason: "The rebalance was stopped. Resume it with gyre cluster plan",
       };
     }
-    // An empty order has the voters confirm the layout, of which a newer version might have admitted this node.
-    const outcome = await rebalancer.orders.propose(isMember ? this.#shrunk(document) : {});
-    if (outcome.status === "ordered" && isMember) return { status: "ordered" };
-    if (outcome.status === "ordered" || layouts.current() !== current) {
-      return { status: "pending", reason: "The layout has just changed" };
-    }
-    if (outcome.status === "unchanged" && !isMember) return { status: "not-a-member" };
-    return { status: outcome.status === "invalid" ? "refused" : "pending", reason: outcome.reason };
+    const target = isMember ? this.#shrunk(document) : this.#passingThrough();
+    const outcome = await rebalancer.orders.propose(current, target);
+    if (outcome.status === "ordered") return { status: "ordered" };
+    const isFinal = outcome.status === "invalid" && layouts.current() === current;
+    return { status: isFinal ? "refused" : "pending", reason: outcome.reason };
+  }
+
+  /**
+   * This node is not a member, but an earlier process may have asked to join, and a voter may still act on that. Only a
+   * removed id is safe from it. So the node enters the layout as a gateway, which owns nothing, and is already leaving.
+   */
+  #passingThrough(): TargetLayout {
+    const member = withoutLabel(this.#parts.own());
+    return {
+      members: [{ ...member, role: "gateway" }],
+      leaves: [{ id: member.id, successor: null, isLost: false }],
+    };
   }
 
   /** This node's options stand for those of its siblings, which may not have been heard since the restart. */

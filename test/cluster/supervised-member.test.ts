@@ -210,6 +210,7 @@ describe("--cores", () => {
     const { world, first, c } = await threeMachines(3);
     const [, second, third] = c as [TestNode, TestNode, TestNode];
     restartWith(world, c, "c", 1);
+    await world.runFor(3_000);
     const leave = ({ cluster }: TestNode) => world.settle(cluster.supervised.orderLeave());
     expect([await leave(third), third.cluster.supervised.isDrained()]).toEqual([
       { status: "ordered" },
@@ -234,14 +235,15 @@ describe("--cores", () => {
     expect([shapeOf(first, "c"), third.cluster.supervised.isDrained()]).toEqual(["0/1:1", true]);
   });
 
-  test("lowered again before a member was admitted leaves that member out", async () => {
+  test("lowered again before a member was admitted removes its id", async () => {
     const { world, first } = await threeMachines(1);
     const [surplus] = start(world, "c", 1, {}, [1]) as [TestNode];
     await world.runFor(8_000);
     expect(await world.settle(surplus.cluster.supervised.orderLeave())).toEqual({
-      status: "not-a-member",
+      status: "ordered",
     });
-    expect(layoutOf(first).members.length).toBe(3);
+    await world.until(() => surplus.removed > 0, 30_000, "it is removed");
+    expect([layoutOf(first).members.length, layoutOf(first).removed]).toEqual([3, [surplus.id]]);
   });
 
   test("with the label of another machine waits", async () => {

@@ -138,10 +138,15 @@ export class RebalanceOrders implements RebalanceControl {
       : outcome;
   }
 
-  /** For a target that no operator has ordered. */
-  propose(targetLayout: TargetLayout): Promise<OrderOutcome> {
+  /** For a target that a node has derived from `current`. It is refused if the members have changed since. */
+  async propose(current: AdoptedLayout, targetLayout: TargetLayout): Promise<OrderOutcome> {
     const { env, decided } = this.#parts;
-    return decided.propose({ act: "wish", targetLayout, planId: null }, env.clock.monotonicMs());
+    const startMs = env.clock.monotonicMs();
+    const next = await decided.planned(current, targetLayout);
+    if (next.status === "unchanged") return { status: "unchanged", reason: ALL_DONE };
+    if (next.status !== "next") return next;
+    const planId = decided.planId(next.document);
+    return decided.propose({ act: "wish", targetLayout, planId }, startMs);
   }
 
   abort(): Promise<OrderOutcome> {
