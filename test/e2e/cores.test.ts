@@ -1,0 +1,70 @@
+/** What only real processes show of `gyre serve --cores`. test/cli/supervisor/ has the supervisor's decisions. */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { gyreCommand, isAlive } from "../harness/dev-cluster.ts";
+import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/requests.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+import { ServeNode } from "../harness/serve-node.ts";
+
+setDefaultTimeout(120_000);
+
+const directory = mkdtempSync(join(tmpdir(), "gyre-cores-"));
+const started: ServeNode[] = [];
+afterAll(async () => {
+  await Promise.all(started.map((node) => node.stop()));
+  rmSync(directory, { recursive: true, force: true });
+});
+
+/** The pids of a member's processes that have listened, in order. */
+function pidsOf(machine: ServeNode, index: number): number[] {
+  const lines = machine.output.split("\n").slice(0, -1);
+  return lines
+    .map((line) => JSON.parse(line) as { event: string; memberIndex?: number; pid: number })
+    .filter(({ event, memberIndex }) => event === "node-listening" && memberIndex === index)
+    .map(({ pid }) => pid);
+}
+
+test("a machine of two members serves as one node, restarts a member, and dies with its supervisor", async () => {
+  const [port = 0, peerPort = 0] = await freePorts(2, [0, 100, 200]);
+  const serve = (name: string): ServeNode => {
+    const node = new ServeNode(name, `http://127.0.0.1:${port}`, gyreCommand(E2E_RUNTIME), [
+      ...["--cores", "2", "--partitions", "16", "--data", join(directory, name)],
+      ...["--listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${peerPort}`],
+    ]);
+    started.push(node);
+    return node;
+  };
+  const keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
+  const urlOf = (key: string, step = 0) => `http://127.0.0.1:${port + step}/v1/kv/default/${key}`;
+  const machine = serve("one");
+  await machine.ready(60_000);
+  for (const key of keys) {
+    expect((await fetch(urlOf(key), { method: "PUT", body: key })).ok).toBe(true);
+  }
+
+  for (const [name, message] of [
+    ["one", "another process is using it"],
+    ["other", `Cannot listen for clients on 127.0.0.1:${port}`],
+  ] as const) {
+    const second = serve(name);
+    expect([await second.ended, second.output]).toEqual([1, expect.stringContaining(message)]);
+  }
+
+  process.kill(await until("member 1", () => pidsOf(machine, 1)[0]), "SIGKILL");
+  const pids = [await until("its restart", () => pidsOf(machine, 1)[1]), ...pidsOf(machine, 0)];
+  for (const key of keys) {
+    const value = await until(`${key} at the restarted member's own port`, async () => {
+      const response = await fetch(urlOf(key, 200));
+      const text = await response.text();
+      return response.status === 503 ? undefined : text;
+    });
+    expect(value).toBe(key);
+  }
+
+  machine.signal("SIGKILL");
+  await until("the members to end", () => !pids.some(isAlive) || undefined);
+});
