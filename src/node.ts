@@ -104,7 +104,7 @@ export interface GyreNode {
   /** The operator's interface to rebalancing. */
   readonly rebalancer: RebalanceControl;
   /** The supervisor's interface to its member. */
-  readonly supervised: Pick<SupervisedMember, "stripeVerdict" | "orderLeave" | "isDrained">;
+  readonly supervised: Pick<SupervisedMember, keyof SupervisedMember>;
   /** Takes every sample of a peer's clock. */
   readonly clocks: Pick<ClockMonitor, "observe">;
   /** This node's response to a peer that reads the key. */

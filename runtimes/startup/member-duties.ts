@@ -1,4 +1,5 @@
 /** What a member finds out and does for its supervisor, which is no member of the cluster itself. */
+import type { MemberPlace } from "../../src/config/config-members.ts";
 import type { Clock } from "../../src/env/clock.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import { type RunningWorker, startWorker } from "../../src/env/worker.ts";
@@ -10,84 +11,97 @@ const POLL_MIN_MS = 20;
 const POLL_MS = 1_000;
 /** An ordinary start waits for a moment too. */
 const QUIET_MS = 5_000;
+/** By then a member has heard of any leave that was ordered before its start. */
+const STAY_MS = 30_000;
 
 export interface DutyParts {
-  readonly node: Pick<GyreNode, "removed"> & { readonly supervised: Supervised };
-  readonly isLeaving: boolean;
+  readonly node: Pick<GyreNode, "supervised" | "removed">;
+  readonly place: Pick<MemberPlace, "index" | "cores" | "isLeaving">;
   readonly clock: Clock;
   readonly logger: Logger;
   report(report: MemberReport): void;
 }
 
 export interface Duties {
-  /** Resolves, after the report, when the member has no place in the cluster any more. */
-  readonly left: Promise<void>;
+  /** Resolves, after the report, when the cluster has removed the member. */
+  readonly removed: Promise<void>;
+  /** REQUIRES: the node has not been stopped yet. */
   stop(): void;
 }
 
-export function startDuties({ node, isLeaving, clock, logger, report }: DutyParts): Duties {
-  const { supervised } = node;
-  const sinceMs = clock.monotonicMs();
-  const neverJoined = Promise.withResolvers<void>();
+/** One poll. It returns the final report, the reason why it must be repeated, or null if that is no news. */
+type Poll = () => Promise<MemberReport | { readonly waitsFor: string } | null>;
+
+export function startDuties(parts: DutyParts): Duties {
+  const { node, place, report } = parts;
+  const isSurplus = place.index >= place.cores;
+  const workers = isSurplus
+    ? [repeat(parts, "leave-waiting", leaving(parts))]
+    : [repeat(parts, "cores-waiting", verdict(parts))];
+  if (!isSurplus && place.isLeaving) workers.push(repeat(parts, "leave-waiting", staying(parts)));
   let isStopped = false;
+  const removed = node.removed.then(() => {
+    if (!isStopped) report({ kind: "removed", isDrained: node.supervised.isDrained() });
+  });
+  const stop = (): void => {
+    isStopped = true;
+    // It does not wait for a request to a peer that hangs.
+    for (const worker of workers) void worker.stop();
+  };
+  return { removed, stop };
+}
+
+function verdict({ node }: DutyParts): Poll {
+  return async () => {
+    const outcome = await node.supervised.stripeVerdict();
+    if (outcome.status === "allowed") return { kind: "stripes-allowed" };
+    const { status, reason } = outcome;
+    return status === "pending" ? { waitsFor: reason } : { kind: "stripes-refused", reason };
+  };
+}
+
+/** Repeated to the end, because an operator may cancel the order. */
+function leaving({ node }: DutyParts): Poll {
   let wasOrdered = false;
+  return async () => {
+    const outcome = await node.supervised.orderLeave();
+    if (outcome.status === "ordered") {
+      wasOrdered = true;
+      return null;
+    }
+    const { status, reason } = outcome;
+    // An obstacle that comes up later must not stop a machine that is serving.
+    const mayWait = status === "pending" || wasOrdered;
+    return mayWait ? { waitsFor: reason } : { kind: "leave-refused", reason };
+  };
+}
+
+/** For a member that was surplus, and is wanted again. Its leave may or may not have been ordered meanwhile. */
+function staying({ node, clock }: DutyParts): Poll {
+  let sinceMs = clock.monotonicMs();
+  return () => {
+    if (!node.supervised.isStaying()) sinceMs = clock.monotonicMs();
+    return Promise.resolve(clock.monotonicMs() - sinceMs >= STAY_MS ? { kind: "stays" } : null);
+  };
+}
+
+/** Logs `event` for each new reason of a wait that lasts. */
+function repeat({ clock, logger, report }: DutyParts, event: string, poll: Poll): RunningWorker {
+  const sinceMs = clock.monotonicMs();
   let lastReason = "";
-  const wait = (event: string, reason: string): number => {
+  const step = async (): Promise<number> => {
+    const result = await poll();
     const waitedMs = clock.monotonicMs() - sinceMs;
-    if (waitedMs >= QUIET_MS && reason !== lastReason) {
-      lastReason = reason;
-      logger.warn(event, { reason });
+    if (result === null) return POLL_MS;
+    if ("kind" in result) {
+      report(result);
+      void worker.stop();
+    } else if (waitedMs >= QUIET_MS && result.waitsFor !== lastReason) {
+      lastReason = result.waitsFor;
+      logger.warn(event, { reason: lastReason });
     }
     return Math.min(POLL_MS, POLL_MIN_MS + waitedMs / 10);
   };
-  const done = (): number => {
-    void worker.stop();
-    return POLL_MS;
-  };
-  const askForVerdict = async (): Promise<number> => {
-    const verdict = await supervised.stripeVerdict();
-    if (verdict.status === "pending") return wait("cores-waiting", verdict.reason);
-    if (verdict.status === "allowed") report({ kind: "stripes-allowed" });
-    else report({ kind: "stripes-refused", reason: verdict.reason });
-    return done();
-  };
-  // Repeated to the end, because an operator's abort cancels the order.
-  const leave = async (): Promise<number> => {
-    const order = await supervised.orderLeave();
-    if (!("reason" in order)) {
-      wasOrdered = true;
-      if (order.status === "not-a-member") neverJoined.resolve();
-      return POLL_MS;
-    }
-    // An obstacle that comes up later must not stop a machine that is serving.
-    if (order.status === "pending" || wasOrdered) return wait("leave-waiting", order.reason);
-    report({ kind: "leave-refused", reason: order.reason });
-    return done();
-  };
-  const step = isLeaving ? leave : askForVerdict;
-  const worker: RunningWorker = startWorker(clock, logger, { name: "member-duties", step }, 0);
-  const left = Promise.race([node.removed, neverJoined.promise]).then(() => {
-    if (!isStopped) report({ kind: "removed", isDrained: supervised.isDrained() });
-  });
-  return {
-    left,
-    stop: () => {
-      isStopped = true;
-      // It does not wait for a request to a peer that hangs.
-      void worker.stop();
-    },
-  };
+  const worker = startWorker(clock, logger, { name: "member-duties", step }, 0);
+  return worker;
 }
-
-type Undecided = { readonly status: "pending" | "refused"; readonly reason: string };
-export interface Supervised {
-  stripeVerdict(): Promise<{ readonly status: "allowed" } | Undecided>;
-  orderLeave(): Promise<{ readonly status: "ordered" | "not-a-member" } | Undecided>;
-  isDrained(): boolean;
-}
-
-export const UNTIL_THE_NODE_HAS_IT: Supervised = {
-  stripeVerdict: () => Promise.resolve({ status: "allowed" }),
-  orderLeave: () => Promise.resolve({ status: "refused", reason: "it cannot order its leave" }),
-  isDrained: () => false,
-};

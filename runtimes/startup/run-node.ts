@@ -26,7 +26,6 @@ import { type HttpsCertificate, openHttpsCertificate } from "../tls/https-certif
 import { urlNamedBy } from "../tls/https-credentials.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import { clientListeners } from "./client-listeners.ts";
-import { type Supervised, UNTIL_THE_NODE_HAS_IT } from "./member-duties.ts";
 import { channelOf, type MemberChannel } from "./open-siblings.ts";
 import { inBackground, listening, type Opened, takeDown } from "./opened.ts";
 import { readSecrets } from "./read-secrets.ts";
@@ -55,7 +54,7 @@ export interface StartedNode {
   readonly fetch: ClientFetch;
   /** Resolves when the cluster has permanently removed this node. */
   readonly removed: Promise<void>;
-  readonly supervised: Supervised;
+  readonly supervised: GyreNode["supervised"];
   stop(): Promise<void>;
   /** Stops as a crash would: writes nothing more, and does not wait for requests in flight. */
   abandon(): Promise<void>;
@@ -141,7 +140,7 @@ export async function runNode(
       nodeId: node.nodeId,
       fetch,
       removed: node.removed,
-      supervised: UNTIL_THE_NODE_HAS_IT,
+      supervised: node.supervised,
       ...endings(opened, data.abandon, logger),
     };
   } catch (error) {

@@ -1,6 +1,7 @@
 /** Runs a node that owns its process: it logs to stderr and exits on unhandled errors. */
 import type { ServeConfig } from "../../src/config/config.ts";
 import { ConfigError } from "../../src/config/config-error.ts";
+import type { MemberPlace } from "../../src/config/config-members.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import { EXIT } from "../../src/program/platform/errors.ts";
 import type { RunningNode } from "../../src/program/platform/platform.ts";
@@ -23,13 +24,13 @@ export async function startNode(
   const run = async (): Promise<StartedNode> =>
     await runNode(parts, config, { env: await createSystemEnv(logger), isStopping });
   if (config.member === null || !config.untilStdinCloses) return await run();
-  return await runSupervised(run, config.member.isLeaving, logger);
+  return await runSupervised(run, config.member, logger);
 }
 
 /** A failure goes to the supervisor, which prints it once for all members. */
 async function runSupervised(
   run: () => Promise<StartedNode>,
-  isLeaving: boolean,
+  place: MemberPlace,
   logger: Logger,
 ): Promise<RunningNode> {
   watchSupervisor(logger);
@@ -38,9 +39,9 @@ async function runSupervised(
     return exitWithoutWrites(error instanceof ConfigError ? EXIT.usage : EXIT.failed);
   });
   report({ kind: "started" });
-  const duties = startDuties({ node, isLeaving, clock: systemClock, logger, report });
+  const duties = startDuties({ node, place, clock: systemClock, logger, report });
   return {
-    removed: duties.left,
+    removed: duties.removed,
     stop: () => {
       duties.stop();
       return node.stop();

@@ -139,6 +139,14 @@ export class SupervisedMember {
     };
   }
 
+  /** Whether the node has a layout to act on, in which it is not leaving. */
+  isStaying(): boolean {
+    const { layouts, options } = this.#parts;
+    const document = layouts.current()?.document;
+    if (document === undefined) return false;
+    return document.change?.leaving.some(({ id }) => id === options.self) !== true;
+  }
+
   /**
    * Whether the node holds no row or hint, so that its directory can go once it is removed. One that an operator
    * removed as lost may hold writes that no other node has. REQUIRES: the node has not been stopped.

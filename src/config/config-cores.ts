@@ -50,7 +50,7 @@ export const MEMBER_OPTIONS = {
     internal: true,
   }),
   memberLeaves: {
-    ...switchOption("This member orders its own leave, because --cores was lowered"),
+    ...switchOption("This member was told to leave, because --cores was lowered"),
     internal: true,
   },
 } as const;

@@ -35,7 +35,7 @@ export interface MemberPlace {
   readonly machine: string;
   /** Private to the machine's user. */
   readonly channelDirectory: string;
-  /** The member must order its own leave, because `--cores` was lowered. */
+  /** This start or an earlier one has told the member to leave, because `--cores` was lowered. */
   readonly isLeaving: boolean;
 }
 

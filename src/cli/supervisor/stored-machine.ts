@@ -42,8 +42,8 @@ export class StoredMachine {
     this.#save();
   }
 
-  /** The member's directory is gone. */
-  hasLeft(index: number): void {
+  /** The member's directory is gone, or it stays after all. */
+  endLeave(index: number): void {
     this.#leaving.delete(index);
     this.#save();
   }

@@ -149,6 +149,9 @@ export class Supervisor {
       case "leave-refused":
         this.#refuseLowering(index, report.reason);
         return;
+      case "stays":
+        this.#parts.stored.endLeave(index);
+        return;
       case "removed":
         run.removal = report;
         return;
@@ -165,9 +168,7 @@ export class Supervisor {
   #refuseStripes(index: number, reason: string): void {
     if (this.#isAccepted) return;
     this.#acted.delete(index);
-    const error = usageError(
-      `Cannot use --cores yet: ${reason}. Start without --cores, upgrade every node of the cluster, and then add it`,
-    );
+    const error = usageError(`Cannot use --cores yet. ${reason}`);
     this.#end({ kind: "failed", error });
   }
 
@@ -175,7 +176,7 @@ export class Supervisor {
     const { record, count } = this.#parts.plan;
     this.#acted.delete(index);
     const error = usageError(
-      `Cannot lower --cores to ${record.cores}, because member ${index} cannot leave: ${reason}. Nothing is lost. ` +
+      `Cannot lower --cores to ${record.cores}, because member ${index} cannot leave. ${reason.replace(/\.$/, "")}. Nothing is lost. ` +
         `Start with --cores ${count}, remove that obstacle, and then lower it again`,
     );
     this.#end({ kind: "failed", error });
@@ -241,7 +242,7 @@ export class Supervisor {
     }
     this.#discards++;
     const replace = (): void => {
-      stored.hasLeft(index);
+      stored.endLeave(index);
       host.logger.info("member-drained", fields);
       if (index < this.#parts.plan.record.cores && this.#ending === null) this.#spawn(index);
     };

@@ -17,6 +17,8 @@ export type MemberReport =
   | { readonly kind: "stripes-refused"; readonly reason: string }
   /** It was told to leave, but the cluster cannot do without it. */
   | { readonly kind: "leave-refused"; readonly reason: string }
+  /** It was told to leave by an earlier start, is wanted again, and its leave was never ordered. */
+  | { readonly kind: "stays" }
   /** It is no member of the cluster, and exits. `isDrained`: its directory has nothing that the cluster lacks. */
   | { readonly kind: "removed"; readonly isDrained: boolean };
 

@@ -172,6 +172,16 @@ describe("with fewer cores", () => {
     expect(machine.record?.leaving).toBeUndefined();
   });
 
+  test("a member that stays after all is not replaced when an operator removes it later", async () => {
+    const machine = await stopped(2);
+    await machine.run(1);
+    await machine.stop();
+    await machine.run(2);
+    machine.member(1).onReport({ kind: "stays" });
+    await remove(machine, 1, true);
+    expect([machine.running, machine.hasDirectory(1)]).toEqual([[0], true]);
+  });
+
   test("a leave that is refused ends the start, and is forgotten", async () => {
     const machine = await stopped(2);
     const before = machine.record;
