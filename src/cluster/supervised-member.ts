@@ -1,4 +1,4 @@
-/** What a supervisor (`--cores`) asks of its members, to learn whether it may add some, and to drain those it no longer wants. */
+/** What a supervisor (`--cores`) asks of its members: whether it may add some, and that the surplus ones leave. */
 import type { NodeId } from "../core/base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "../core/layout/layout.ts";
 import { membersNotLost } from "../core/layout/machine-checks.ts";

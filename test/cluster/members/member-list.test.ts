@@ -96,6 +96,15 @@ test("the ability to take pieces survives relaying by a released node", () => {
   expect(members.get(NODE)?.entry).toEqual(entryOf({ counter: 2 }));
 });
 
+test("a supervised member's place on its machine survives the wire, and relaying by a released node", () => {
+  // A member that leaves after `--cores` was lowered.
+  const place = { machine: parseMachineId("a"), stripe: 3, cores: 2, ownUrl: "http://a:7470" };
+  const members = listOf();
+  members.merge(decodeEntry(encodeEntry(entryOf(place))), 0);
+  members.merge(passedOn(entryOf({ ...place, counter: 2 })), 1);
+  expect(members.get(NODE)?.entry).toEqual(entryOf({ ...place, counter: 2 }));
+});
+
 test("that a process takes pieces is learned from an older entry too", () => {
   const members = listOf();
   members.merge(passedOn(entryOf({ counter: 3 })), 0);
