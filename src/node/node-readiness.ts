@@ -1,5 +1,6 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { NodeId } from "../core/base/ids.ts";
+import { countTowardsExpect } from "../core/layout/stripes.ts";
 import { ADMISSION_DUE, NOT_ADMITTED, NOT_IN_LAYOUT } from "../core/text/admission-text.ts";
 import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 import type { CopyCheck } from "../replication/recovery/copy-check.ts";
@@ -23,7 +24,8 @@ export function readiness(
   if (layout?.member(self) === undefined) return { ready: false, reason: whyNoMember(cluster) };
   if (!layout.document.formed) {
     const { members, expect } = layout.document;
-    return { ready: false, reason: `waiting for members: ${members.length} of ${expect}` };
+    const joined = countTowardsExpect(members);
+    return { ready: false, reason: `waiting for members: ${joined} of ${expect}` };
   }
   const { awaited } = copyCheck;
   if (awaited !== null) {

@@ -233,6 +233,7 @@ function changeOf(was: LayoutMember | undefined, is: LayoutMember): PlannedMembe
     was.region === is.region &&
     was.zone === is.zone &&
     was.machine === is.machine &&
+    was.stripe === is.stripe &&
     was.weight === is.weight;
   return isSame ? null : "changes";
 }
