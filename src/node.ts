@@ -406,7 +406,8 @@ function createService(
 ): Service {
   const { config } = base;
   const cluster = base.cluster.get();
-  return new Service({
+  const isReady = (): boolean => readiness(cluster, cluster.self, plane.copyCheck, base).ready;
+  const deps: ServiceDeps = {
     ...shared,
     store: plane.coordinator,
     watches: plane.hub,
@@ -422,7 +423,8 @@ function createService(
     nowForStartMs: (seen) => plane.replication.clock.nowForStartMs(seen),
     isClockUnsure: () => cluster.clocks.isUnsure,
     barrier: store.meta.whenDurable,
-  });
+  };
+  return new Service(deps, base.siblings && { siblings: base.siblings, isReady });
 }
 
 function createHttpApp(
@@ -474,6 +476,7 @@ function createHttpApp(
       () => httpsMetrics(options.https),
       () => plane.hub.collect(),
       () => service.admission.collect(),
+      () => service.machine?.router.collect() ?? [],
       () => usage.collect(),
       () => cluster.lastBackup.collect(),
     ],

@@ -117,6 +117,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     openapi: ["message"],
     routes: ["message", "auth", "body", "response", "request", "batch", "openapi"],
     cloudflare: ["message", "auth", "body", "response", "request", "batch", "routes"],
+    siblings: ["message", "request", "routes", "cloudflare"],
   },
   "src/dashboard": {
     "app/model": [],

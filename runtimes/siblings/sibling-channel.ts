@@ -37,7 +37,7 @@ interface Hello {
 export class SiblingChannel implements Siblings {
   readonly index: number;
   readonly count: number;
-  readonly #nodeId: MemberId;
+  readonly nodeId: MemberId;
   readonly #clock: Clock;
   readonly #owner: LinkOwner;
   readonly #handlers = new Map<number, SiblingHandler>();
@@ -51,7 +51,7 @@ export class SiblingChannel implements Siblings {
   constructor({ index, count, nodeId, clock, logger }: ChannelOptions) {
     this.index = index;
     this.count = count;
-    this.#nodeId = nodeId;
+    this.nodeId = nodeId;
     this.#clock = clock;
     this.#indexes.set(nodeId, index);
     this.#owner = {
@@ -65,7 +65,7 @@ export class SiblingChannel implements Siblings {
   }
 
   nodeIdOf(index: number): MemberId | undefined {
-    return index === this.index ? this.#nodeId : this.#connected.get(index)?.nodeId;
+    return index === this.index ? this.nodeId : this.#connected.get(index)?.nodeId;
   }
 
   indexOf(node: MemberId): number | undefined {
@@ -98,7 +98,7 @@ export class SiblingChannel implements Siblings {
   attach(pipe: Pipe): Pick<Link, "onData" | "close"> {
     const link = new Link(this.#owner, pipe);
     this.#links.add(link);
-    const hello: Hello = { version: VERSION, index: this.index, nodeId: this.#nodeId };
+    const hello: Hello = { version: VERSION, index: this.index, nodeId: this.nodeId };
     link.send(FRAME.hello, 0, 0, Buffer.from(JSON.stringify(hello)));
     link.send(FRAME.phase, this.#phase, 0);
     return link;

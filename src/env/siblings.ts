@@ -25,6 +25,7 @@ export interface SiblingCallOptions {
   /**
    * After its timeout, the call goes on until the sibling has also been silent for this long. A sibling that runs is
    * never silent, however long its handler takes. The call is sent even to a hung sibling that has been silent for less.
+   * It may be changed while the call waits.
    */
   readonly silenceMs?: number;
   /** Polled while the call waits. Once it is true, so is `isGone` in the handler, whose response is still awaited. */
@@ -58,8 +59,10 @@ export type SiblingHandler = (
 export interface Siblings {
   /** This member's stripe. */
   readonly index: number;
-  /** The machine's members, this one included. */
+  /** Every member's index is below this. Some may not be running. */
   readonly count: number;
+  /** This member's. */
+  readonly nodeId: NodeId;
   /** Undefined while that member is not connected. */
   nodeIdOf(index: number): NodeId | undefined;
   /** The inverse of `nodeIdOf`. */

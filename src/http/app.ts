@@ -56,6 +56,8 @@ import type { HttpParts, KeyParts, KeyRoute, OpenRoute, Route } from "./routes/r
 import { tokenRoutes } from "./routes/token-routes.ts";
 import { namespaceUsageRoute, usageRoutes } from "./routes/usage-routes.ts";
 import { watchRoute } from "./routes/watch-route.ts";
+import { RequestPasser } from "./siblings/pass-requests.ts";
+import { type RequestState, servePassedRequests } from "./siblings/serve-passed.ts";
 
 export interface HttpApp {
   /**
@@ -79,7 +81,8 @@ export function createApp(given: HttpDeps): HttpApp {
   const parts: HttpParts = { deps, auth, representations: new Representations(deps.env.hasher) };
   const kv = new KvRoutes(parts);
   const backlog = new PauseBacklog(deps.env);
-  const openRequest = createRequestOpener(deps, backlog);
+  const state: RequestState = { bodies: createBodies(deps), backlog };
+  const openRequest = createRequestOpener(deps, state);
   const routes = [
     ...kv.routes(),
     ...otherKeyRoutes(parts),
@@ -104,7 +107,22 @@ export function createApp(given: HttpDeps): HttpApp {
       releaseBody(req);
     }
   };
-  return { fetch, routes: [...routes, ...cloudflareRoutes(parts)], worker: backlog };
+  const app = { fetch, routes: [...routes, ...cloudflareRoutes(parts)], worker: backlog };
+  const { machine } = deps.service;
+  if (machine === undefined) return app;
+
+  // The end of `fetch`, which does not call this, so that a node without siblings pays nothing for them.
+  const serve = (req: HttpRequest): Response | Promise<Response> => {
+    if (isCloudflare(req)) return serveCloudflare(parts, req);
+    return req.path.startsWith(KV_PREFIX) ? kv.handle(req) : routed(req);
+  };
+  servePassedRequests(deps, machine, state, serve);
+  const passer = new RequestPasser(deps, machine, serve);
+  const fetchOrPass: HttpApp["fetch"] = (request, info) => {
+    const req = openRequest(request, info);
+    return "requestId" in req ? passer.handle(req) : req;
+  };
+  return { ...app, fetch: fetchOrPass };
 }
 
 function otherKeyRoutes(parts: KeyParts): readonly KeyRoute[] {
@@ -233,19 +251,22 @@ type RequestOpener = (
   info: RequestInfo | undefined,
 ) => HttpRequest | Response | Promise<Response>;
 
+function createBodies({ env, config }: HttpDeps): Bodies {
+  return {
+    timeoutMs: config.requestTimeoutMs,
+    heldBytes: 0,
+    uploads: new UploadBudget(env.clock, UPLOADS_BYTES_MAX),
+  };
+}
+
 /** Gives every request its id and start time before anything can fail. */
-function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpener {
+function createRequestOpener(deps: HttpDeps, { bodies, backlog }: RequestState): RequestOpener {
   const { env, config } = deps;
   const guard = createOriginGuard({
     ownUrl: config.url,
     checksHost: config.checksHost,
     corsOrigins: allowedOrigins(env.logger, config.corsOrigins),
   });
-  const bodies: Bodies = {
-    timeoutMs: config.requestTimeoutMs,
-    heldBytes: 0,
-    uploads: new UploadBudget(env.clock, UPLOADS_BYTES_MAX),
-  };
   // The prefix makes ids unique across nodes and restarts, the number within this process.
   const prefix = `${bytesToHex(env.random.bytes(5))}-`;
   let count = 0;

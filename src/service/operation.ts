@@ -10,6 +10,11 @@ export interface AuditedClient extends Client {
   remote?(): Remote;
 }
 
+export interface PassedClient {
+  /** How long the request was under way between the members of this machine. Undefined if it was not. */
+  passingMs?(): number | undefined;
+}
+
 /** A client that sends a body. */
 export interface Sender extends AuditedClient {
   /** The length of the value or the batch, if it is known in advance. Must not throw. */
@@ -24,7 +29,7 @@ interface Described<Kind, Key> {
   readonly namespace: string;
   readonly key: Key;
   /** Asked only if the operation has to wait. */
-  readonly client: Patience & AuditedClient;
+  readonly client: Patience & AuditedClient & PassedClient;
 }
 
 /** `change` is a request that does not say whether it is an add, a touch or a take. It ends in a refusal. */

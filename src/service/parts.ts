@@ -1,4 +1,5 @@
 /** What the operations of the service share: its dependencies, and what it builds from them. */
+import type { Key } from "../core/base/key.ts";
 import type { AuditLog } from "./audit.ts";
 import type { ServiceDeps } from "./deps.ts";
 import type { Entry } from "./entry.ts";
@@ -10,6 +11,6 @@ export interface ServiceParts extends ServiceDeps {
   readonly entry: Entry;
   readonly audit: AuditLog;
   readonly sealer: Sealer;
-  readonly staleCache: Pick<StaleCache, "get" | "evict">;
+  readonly staleCache: Pick<StaleCache, "get"> & { evict(key: Key): void };
   readonly resentAdds: Pick<ResentAdds, "change">;
 }

@@ -10,6 +10,7 @@ import { within } from "../env/worker.ts";
 import type {
   ChangeOutcome,
   ChangeRequest,
+  Failure,
   ReplicatedStore,
 } from "../replication/replica/requests.ts";
 
@@ -20,7 +21,8 @@ export interface WriteId {
   readonly issuedMs: number;
 }
 
-const UNKNOWN: ChangeOutcome = {
+/** Of a write that another part of this machine has begun, and that has not ended in time. */
+export const UNKNOWN_OUTCOME: Failure = {
   status: "quorum-not-reached",
   acks: { primary: 0, fallback: 0, of: 0 },
   needed: 1,
@@ -51,7 +53,7 @@ export class ResentAdds {
     const known = this.#outcomes.get(name);
     if (known !== undefined) {
       // The copy may have waited longer for admission than the first, and so have the earlier deadline.
-      return (await within(this.#clock, request.timeoutMs, known)) ?? UNKNOWN;
+      return (await within(this.#clock, request.timeoutMs, known)) ?? UNKNOWN_OUTCOME;
     }
     const outcome = Promise.resolve(store.change(request));
     this.#outcomes.set(name, outcome);

@@ -60,6 +60,7 @@ import { checkQuota, isRefusableEarly } from "./quota.ts";
 import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
+import { type SiblingDeps, SiblingService } from "./sibling-service.ts";
 import { type AgedOutcome, StaleCache } from "./stale-cache.ts";
 import {
   findNamespace,
@@ -91,6 +92,10 @@ export interface Steps extends Pick<Service, "get" | "put" | "delete"> {
 /** Operations return refusals. They throw only for a bug, or an error of the interface's own input. */
 export class Service {
   readonly #parts: ServiceParts;
+  /** The same, unless siblings run the operations of batches. */
+  readonly #batchParts: ServiceParts;
+  /** Undefined for a node without siblings. */
+  readonly machine: SiblingService | undefined;
   /** Seals the sessions of outcomes, for interfaces that pass them to clients. */
   readonly sealer: Pick<Sealer, "ofSession">;
   readonly metrics: OperationMetrics;
@@ -105,7 +110,7 @@ export class Service {
   /** Waits for this node's tokens, settings and layout to be durable. False if a request's timeout passes first. */
   readonly whenDurable: () => Promise<boolean> | null;
 
-  constructor(deps: ServiceDeps) {
+  constructor(deps: ServiceDeps, siblings?: SiblingDeps) {
     this.whenDurable = () => deps.barrier?.(deps.requestTimeoutMs) ?? null;
     const sealer = new Sealer(deps.env, deps.keyring, deps.confirmedWallMs);
     const staleCache = new StaleCache(deps);
@@ -121,41 +126,49 @@ export class Service {
     this.limiter = new NamespaceLimiter(deps);
     this.audit = new AuditLog(deps);
     const entry = new Entry(admission, this.limiter);
-    this.#parts = { ...deps, entry, audit: this.audit, sealer, staleCache, resentAdds };
+    const alone = { ...deps, entry, audit: this.audit, sealer, staleCache, resentAdds };
+    const own = { staleCache, admission, limiter: this.limiter };
+    this.machine = siblings && new SiblingService(siblings, alone, own);
+    this.#parts = this.machine?.parts ?? alone;
+    this.#batchParts = this.machine?.batchParts ?? alone;
     this.sealer = sealer;
-    this.staleCache = staleCache;
+    this.staleCache = this.machine?.staleCache ?? staleCache;
     this.metrics = new OperationMetrics(deps.env.clock);
   }
 
   /** Returns a promise only if it must wait, because a promise costs as much as the rest of a local get. */
   get(permit: Permit, input: KeyInput): ReadOutcome | Promise<ReadOutcome> {
-    return this.#get(permit, input, null);
+    return this.#get(this.#parts, permit, input, null);
   }
 
   #get(
+    parts: ServiceParts,
     permit: Permit,
     input: KeyInput,
     parent: Running | null,
   ): ReadOutcome | Promise<ReadOutcome> {
-    const parts = this.#parts;
     return parts.entry.run(keyOperation("get", permit, input), parent, (running) => {
       const located = locateKey(parts, running, input);
       parts.store.noteSingleRequest();
       const timeoutMs = parts.requestTimeoutMs - running.waitedMs;
-      if (!(located instanceof Promise)) return this.#read(located, input, timeoutMs);
-      return located.then((target) => this.#read(target, input, timeoutMs)).catch(refused);
+      if (!(located instanceof Promise)) return this.#read(parts, located, input, timeoutMs);
+      return located.then((target) => this.#read(parts, target, input, timeoutMs)).catch(refused);
     });
   }
 
-  #read(target: KeyTarget, input: KeyInput, timeoutMs: number): ReadOutcome | Promise<ReadOutcome> {
-    const parts = this.#parts;
+  #read(
+    parts: ServiceParts,
+    target: KeyTarget,
+    input: KeyInput,
+    timeoutMs: number,
+  ): ReadOutcome | Promise<ReadOutcome> {
     const { options } = input;
     const terms = termsOf(options, target, "r");
     const request = keyRequest(target, terms, timeoutMs);
     const staleSeconds = staleSecondsOf(options);
     // A session may have seen more than the cache, through another node.
     if (staleSeconds !== null && target.session === null) {
-      return this.#readStale(target, request, staleSeconds);
+      return this.#readStale(parts, target, request, staleSeconds);
     }
     const found = parts.store.get(request);
     if (!(found instanceof Promise)) return readOutcome(parts, target, target.session, found);
@@ -163,15 +176,16 @@ export class Service {
   }
 
   #readStale(
+    parts: ServiceParts,
     target: KeyTarget,
     request: GetRequest,
     seconds: number,
   ): ReadOutcome | Promise<ReadOutcome> {
     const outcomeOf = ({ found, ageMs }: AgedOutcome): ReadOutcome => {
-      const outcome = readOutcome(this.#parts, target, null, found);
+      const outcome = readOutcome(parts, target, null, found);
       return outcome.kind === "read" ? { ...outcome, stale: { seconds, ageMs } } : outcome;
     };
-    const aged = this.#parts.staleCache.get(request, seconds * 1000);
+    const aged = parts.staleCache.get(request, seconds * 1000);
     return aged instanceof Promise ? aged.then(outcomeOf, refused) : outcomeOf(aged);
   }
 
@@ -363,7 +377,7 @@ export class Service {
     permit: Permit,
     input: BatchInput<Result>,
   ): Promise<BatchDone<Result> | Refusal> {
-    const parts = this.#parts;
+    const parts = this.#batchParts;
     const operation = batchOperation(permit, input.namespace, ["read", "write"], input);
     try {
       return await parts.entry.run(operation, null, (running) =>
@@ -395,11 +409,12 @@ export class Service {
     return {
       get: (permit, input) => {
         parent.received();
-        return this.#get(permit, input, parent);
+        return this.#get(this.#batchParts, permit, input, parent);
       },
       put: (permit, input) => this.#put(permit, input, parent),
       delete: (permit, input) => this.#delete(permit, input, parent),
-      batch: (permit, input) => runBatch(this.#parts, parent, permit, input).catch(refusedBatch),
+      batch: (permit, input) =>
+        runBatch(this.#batchParts, parent, permit, input).catch(refusedBatch),
       chargeItems: (count) => parent.chargeItems(count),
       findNamespace: (name) => findNamespace(this.#parts, name),
     };

@@ -112,7 +112,7 @@ export class StaleCache {
   }
 
   /** To be called when a write has ended, in any way. Reads in flight may have missed it, so they are dropped too. */
-  evict({ id }: Key): void {
+  evict({ id }: Pick<Key, "id">): void {
     if (this.#entries.size > 0) this.#entries.delete(id);
     if (this.#flights.size > 0) this.#flights.delete(id);
   }

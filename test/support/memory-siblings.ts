@@ -22,8 +22,11 @@ export class MemorySiblings {
   readonly #members = new Map<number, SiblingChannel>();
   readonly #directions = new Set<Direction>();
   readonly #frozen = new Set<number>();
-  /** Writes to all pipes so far. */
+  /** Writes to all pipes so far, and their bytes. */
   writes = 0;
+  bytes = 0;
+  /** How long a write takes to arrive, at most. */
+  delayMs = 0;
 
   /** REQUIRES: the members' clocks run at the rate of `clock`. */
   constructor(clock: Clock, count: number) {
@@ -72,6 +75,7 @@ export class MemorySiblings {
     return {
       write: (bytes) => {
         this.writes++;
+        this.bytes += bytes.length;
         push(new Uint8Array(bytes));
       },
       queuedBytes: () => direction.chunks.reduce((sum, chunk) => sum + (chunk?.length ?? 0), 0),
@@ -81,7 +85,7 @@ export class MemorySiblings {
 
   #deliverSoon(direction: Direction): void {
     if (direction.chunks.length === 0) return;
-    this.#clock.after(0, () => {
+    this.#clock.after(this.delayMs, () => {
       if (this.#frozen.has(direction.from) || this.#frozen.has(direction.to)) return;
       for (const chunk of direction.chunks.splice(0)) {
         if (chunk !== null) direction.reader?.onData(chunk);

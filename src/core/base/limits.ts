@@ -83,6 +83,8 @@ export const READER_SILENCE_MAX_MS = 120_000;
 export const CLIENT_BODIES_BYTES_MAX = 256 * MIB;
 /** The part of it for bodies above BODY_BYTES_UNTIMED, so that slow uploads cannot starve small puts. More: 503. */
 export const CLIENT_LONG_BODIES_BYTES_MAX = 192 * MIB;
+/** Short bodies that a member awaits, before any token is checked, to pass them to siblings. It handles more itself. */
+export const PASSED_BODIES_ARRIVING_BYTES_MAX = 16 * MIB;
 /**
  * Memory budget for large uploads and batches. Callers within their fair share of it may use as much again. Others
  * queue until their request times out. Then: 503 overloaded.

@@ -65,6 +65,7 @@ export function keyInput(call: Call, staleSeconds: number | null = null): KeyInp
     options,
     isGone: () => isGone(req),
     remote: () => remoteOf(req),
+    passingMs: () => req.passingMs,
     mayPredatePause: () => mayPredatePause(req),
   };
 }

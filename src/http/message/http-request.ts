@@ -90,10 +90,12 @@ export interface HttpRequest {
   readonly query: string;
   readonly requestId: string;
   readonly startedMs: number;
+  /** How long it was under way between the members of this machine. Absent if it was not. */
+  readonly passingMs?: number;
   readonly isHost: boolean;
   readonly isHttps: boolean;
   /** Null for a direct call. */
-  readonly backlog: PauseBacklog | null;
+  readonly backlog: Pick<PauseBacklog, "includes"> | null;
   readonly respond: Respond;
   /** These eight are described in RequestInfo. */
   readonly respondLive?: RequestInfo["respondLive"];
@@ -121,6 +123,10 @@ export interface HttpRequest {
 /** See Arrival in src/service/inputs.ts. */
 export function mayPredatePause({ backlog, startedMs }: HttpRequest): boolean {
   return backlog?.includes(startedMs) === true;
+}
+
+export function isRead({ method }: HttpRequest): boolean {
+  return method === "GET" || method === "HEAD";
 }
 
 /** Whether nobody waits for the response any more. */

@@ -51,6 +51,10 @@ export class HttpKeyInput implements KeyInput {
   isGone(): boolean {
     return isGone(this.req);
   }
+
+  passingMs(): number | undefined {
+    return this.req.passingMs;
+  }
 }
 
 export class HttpWriteInput extends HttpKeyInput implements PutInput {

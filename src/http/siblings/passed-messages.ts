@@ -1,0 +1,37 @@
+/** The heads of a passed request and of its response (docs/internals/channel.md). */
+import type { WireHeaders } from "../message/header-reader.ts";
+import type { HeaderRecord } from "../message/http-request.ts";
+
+/** The request, and all that its listener knew. Its host and origin have been checked. */
+export type RequestHead = readonly [
+  method: string,
+  path: string,
+  query: string,
+  headers: WireHeaders,
+  requestId: string,
+  address: string | null,
+  cors: Readonly<HeaderRecord> | null,
+  /** Whole microseconds from the start of the request to its passing. */
+  elapsedUs: number,
+  flags: number,
+];
+
+export const FLAG = {
+  isHttps: 1,
+  isHost: 2,
+  /** It may have waited through a long pause of the member that received it. */
+  mayPredatePause: 4,
+  /** That member could serve it too. */
+  isCallerReady: 8,
+} as const;
+
+export type ResponseHead = readonly [
+  status: number,
+  headers: HeaderRecord,
+  hasBody: boolean,
+  /** "" for the usual one. */
+  reasonPhrase: string,
+];
+
+/** A streamed response travels in parts: its head, then its chunks. The call's response is one of these. */
+export const STREAM_END = { whole: Uint8Array.of(1), broken: Uint8Array.of(0) } as const;

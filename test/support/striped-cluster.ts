@@ -1,0 +1,115 @@
+/** Three machines in virtual time. Nodes 0 and 1 are the members of the first, and 2 and 3 are single nodes. */
+import type { SiblingChannel } from "../../runtimes/siblings/sibling-channel.ts";
+import { READER_SILENCE_MAX_MS } from "../../src/core/base/limits.ts";
+import type { Clock } from "../../src/env/clock.ts";
+import type { LogFields } from "../../src/env/logger.ts";
+import type { RequestInfo } from "../../src/http/message/http-request.ts";
+import type { GyreNode, NodeOptions } from "../../src/node.ts";
+import { DistantCluster } from "./distant-cluster.ts";
+import { MemorySiblings } from "./memory-siblings.ts";
+
+const CORES = 2;
+/** More than pings take during one request, and less than its response. */
+const PINGS_BYTES = 200;
+/** Replaces READER_SILENCE_MAX_MS, because minutes of gossip take seconds to run. */
+export const READER_SILENCE_MS = 3_000;
+const ORIGIN = "http://127.0.0.1:7070";
+
+export interface Call {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** Its length is announced, unless it is a stream. */
+  readonly body?: string | Uint8Array | ReadableStream<Uint8Array>;
+  readonly info?: RequestInfo;
+}
+
+export interface Reply {
+  readonly status: number;
+  readonly headers: Headers;
+  readonly text: string;
+}
+
+export class StripedCluster {
+  readonly cluster: DistantCluster;
+  readonly channel: MemorySiblings;
+  readonly members: SiblingChannel[] = [];
+  readonly audits: LogFields[] = [];
+  /** How the disk of a member of the first machine fails. */
+  readonly diskFaults = new Map<number, string>();
+
+  static async start(): Promise<StripedCluster> {
+    const striped = new StripedCluster();
+    await striped.cluster.settle(striped.cluster.live.ready());
+    await striped.cluster.pass(3_000);
+    return striped;
+  }
+
+  private constructor() {
+    let channel: MemorySiblings | undefined;
+    const adjust = (options: NodeOptions, index: number): NodeOptions => {
+      const { config, env, data } = options;
+      if (index >= CORES) return options;
+      const member = {
+        ...options,
+        config: { ...config, machine: "m", stripe: index, cores: CORES },
+      };
+      channel ??= new MemorySiblings(env.clock, CORES);
+      const siblings = channel.join(index, data.nodeId);
+      this.members.push(siblings);
+      const audit = (_: string, fields: LogFields): void => void this.audits.push(fields);
+      const diskFault = (): string | null => this.diskFaults.get(index) ?? null;
+      const own = { ...env, clock: impatient(env.clock), logger: { ...env.logger, audit } };
+      return { ...member, siblings, diskFault, env: own };
+    };
+    const config = { bootstrapExpect: 3, corsOrigins: ["https://app.example"] };
+    this.cluster = new DistantCluster(new Array(CORES + 2).fill("eu"), 0, config, adjust);
+    this.channel = channel as MemorySiblings;
+  }
+
+  /** Sends a request to a node, and lets no time pass. */
+  async begin(at: number, target: string, call: Call = {}): Promise<Response> {
+    const { body, info, method = body === undefined ? "GET" : "PUT" } = call;
+    const headers = new Headers(call.headers);
+    if (body !== undefined && !(body instanceof ReadableStream)) {
+      headers.set("content-length", String(Buffer.byteLength(body)));
+    }
+    const init = { method, headers, body, duplex: "half" } as RequestInit;
+    const node = this.cluster.live.nodes[at] as GyreNode;
+    return await node.fetch(new Request(ORIGIN + target, init), info);
+  }
+
+  send(at: number, target: string, call: Call = {}): Promise<Reply> {
+    const reply = async (): Promise<Reply> => {
+      const response = await this.begin(at, target, call);
+      return { status: response.status, headers: response.headers, text: await response.text() };
+    };
+    return this.cluster.settle(reply());
+  }
+
+  /** A sample of one node's metrics; 0 if it has none. */
+  async metric(at: number, name: string): Promise<number> {
+    const { text } = await this.send(at, "/metrics");
+    const line = text.split("\n").find((each) => each.startsWith(`gyre_${name} `));
+    return Number(line?.split(" ").at(-1) ?? 0);
+  }
+
+  /** A key with this prefix and suffix that member 0 passes to member 1. */
+  async keyOfSecond(namespace: string, prefix: string, suffix = ""): Promise<string> {
+    for (let number = 0; ; number++) {
+      const key = `${prefix}${number}${suffix}`;
+      const before = this.channel.bytes;
+      await this.send(0, `/v1/kv/${namespace}/${key}`);
+      if (this.channel.bytes > before + PINGS_BYTES) return key;
+      if (number === 50) throw new Error("Member 0 passes no request");
+    }
+  }
+}
+
+function impatient(clock: Clock): Clock {
+  return {
+    wallMs: () => clock.wallMs(),
+    monotonicMs: () => clock.monotonicMs(),
+    endOfTurn: (act) => clock.endOfTurn(act),
+    after: (ms, act) => clock.after(ms === READER_SILENCE_MAX_MS ? READER_SILENCE_MS : ms, act),
+  };
+}
