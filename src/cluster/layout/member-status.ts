@@ -21,7 +21,12 @@ export function memberStatuses(
     const { id, region, zone, role, url, peerUrl, incarnation, clockIsOff, isOpenAnyway } = entry;
     const { keys, bytes, hints, report } = entry;
     const member = current?.active.member(id);
-    const place = { inLayout: member !== undefined, ...labelsOf(entry, member) };
+    const place = {
+      inLayout: member !== undefined,
+      ...labelsOf(entry, member),
+      ...supervisionOf(entry.knowsStripes ? entry : member),
+      ...(entry.knowsStripes && { knowsStripes: true as const }),
+    };
     const node = { id, region, zone, role, url, peerUrl, state, incarnation, ...versionOf(entry) };
     const status = { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, ...place };
     const unreachable = reachability.problem(id);
@@ -51,10 +56,11 @@ export function memberStatuses(
     clockIsOff: false,
     isOpenAnyway: false,
   };
-  for (const { id, region, zone, role, machine } of current?.document.members ?? []) {
+  for (const member of current?.document.members ?? []) {
+    const { id, region, zone, role, machine } = member;
     if (statuses.has(id)) continue;
     const place = { region, zone, inLayout: true, ...(machine !== undefined && { machine }) };
-    statuses.set(id, { id, role, ...place, ...unheard, state: "down" });
+    statuses.set(id, { id, role, ...place, ...supervisionOf(member), ...unheard, state: "down" });
   }
   const isDown = (id: NodeId): boolean => (statuses.get(id)?.state ?? "down") === "down";
   const all = [...statuses.values()];
@@ -77,14 +83,21 @@ export function memberStatuses(
 function labelsOf(
   entry: MemberEntry,
   member: LayoutMember | undefined,
-): Pick<MemberStatus, "machine" | "pendingMachine" | "ownUrl"> {
+): Pick<MemberStatus, "machine" | "pendingMachine"> {
   const { machine } = member ?? entry;
   const isPending = entry.knowsMachines && entry.machine !== machine;
   return {
     ...(machine !== undefined && { machine }),
     ...(isPending && { pendingMachine: entry.machine ?? null }),
-    ...(entry.ownUrl !== undefined && { ownUrl: entry.ownUrl }),
   };
+}
+
+/** The layout gives stripes to nodes without a supervisor too, but their operator need not know them. */
+function supervisionOf(
+  member: Pick<MemberEntry, "stripe" | "cores" | "ownUrl"> | undefined,
+): Pick<MemberStatus, "stripe" | "cores" | "ownUrl"> {
+  const { stripe = 0, cores, ownUrl } = member ?? {};
+  return cores === undefined ? {} : { stripe, cores, ...(ownUrl !== undefined && { ownUrl }) };
 }
 
 /** A member that is down is reported as that, and not once more by each of its links. */

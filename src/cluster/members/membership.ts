@@ -23,8 +23,11 @@ export interface MemberStatus
   readonly machine?: MachineId;
   /** Set if it runs with another label than the layout has, which waits for a plan. Null: it runs with none. */
   readonly pendingMachine?: MachineId | null;
-  /** The client address of a supervised member alone. Its `url` leads to any member of its machine. */
-  readonly ownUrl?: string;
+  /** Its number on its machine, and the number of its supervisor's members. Absent without a supervisor. */
+  readonly stripe?: number;
+  readonly cores?: number;
+  /** Set if its version is known to support `--cores`. */
+  readonly knowsStripes?: true;
   /** Set if it is running but cannot be reached at its peer address, with the reason. Its state is then "down". */
   readonly unreachable?: string;
   /** Set if it is running but its version, secret or options do not fit, with the reason. Its state is then "down". */

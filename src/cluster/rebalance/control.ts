@@ -2,7 +2,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import type { RebalanceAct, WaitReason } from "../../core/rebalance/next-step.ts";
-import type { NamedNode } from "../../core/text/node-names.ts";
+import type { AddressedNode, NamedNode } from "../../core/text/node-names.ts";
 import type { Stall } from "./stall-causes.ts";
 
 /** What an operator wants changed. Each list may be empty. */
@@ -40,7 +40,7 @@ export const NO_ORDER: RebalanceOrder = {
 };
 
 /** A member before and after the change. Bytes are estimated from its reported load. */
-export interface PlannedMember extends NamedNode {
+export interface PlannedMember extends AddressedNode {
   readonly region: string;
   readonly zone: string;
   /** Absent without a label. */
@@ -107,7 +107,7 @@ export type OrderOutcome =
   { readonly status: "ordered"; readonly layoutVersion: number } | OrderRefusal;
 
 /** A member's part in the running rebalance. */
-export interface RebalanceMemberView extends NamedNode {
+export interface RebalanceMemberView extends AddressedNode {
   /** `removed` members are not listed. */
   readonly role: "stays" | "joins" | "leaves" | "lost";
   readonly units: number;
@@ -144,7 +144,7 @@ export interface RebalanceView {
   readonly waits: { readonly why: WaitReason; readonly for: readonly NodeId[] } | null;
   readonly lastAct: RebalanceAct | null;
   /** Nodes waiting to join. `takenInMs` is the time until automatic admission; if it is null, see `reason`. */
-  readonly newcomers: readonly (NamedNode & {
+  readonly newcomers: readonly (AddressedNode & {
     readonly takenInMs: number | null;
     readonly reason: string;
   })[];

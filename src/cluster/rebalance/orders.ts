@@ -83,8 +83,8 @@ export class RebalanceOrders implements RebalanceControl {
 
   departed(): readonly NamedNode[] {
     return (this.#parts.layouts.current()?.document.removed ?? []).map((id) => {
-      const { url = "", peerUrl = "" } = this.#entryOf(id) ?? {};
-      return { id, url, peerUrl };
+      const { url = "", peerUrl = "", machine, ownUrl } = this.#entryOf(id) ?? {};
+      return { id, url, peerUrl, machine, ownUrl };
     });
   }
 

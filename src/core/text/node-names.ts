@@ -1,11 +1,17 @@
 /** The short names that operators use for nodes instead of 32-digit ids. */
 import type { NodeId } from "../base/ids.ts";
 
-export interface NamedNode {
+export interface AddressedNode {
   readonly id: NodeId;
   /** "" when unknown. */
   readonly url: string;
   readonly peerUrl: string;
+}
+
+export interface NamedNode extends AddressedNode {
+  readonly machine?: string | undefined;
+  /** The client address of a supervisor's member. Its `url` is that of the whole machine. */
+  readonly ownUrl?: string | undefined;
 }
 
 /** A shorter id prefix is more likely a typo. */
@@ -21,6 +27,22 @@ export function nodesNamed(text: string, nodes: readonly NamedNode[]): readonly 
   );
 }
 
+/**
+ * The nodes of the machine that a text names: by its label, or by an address that all of them have, as the members of a
+ * supervisor do. Empty if the text names no machine, or also a node elsewhere.
+ */
+export function machineNamed<Node extends NamedNode>(
+  text: string,
+  nodes: readonly Node[],
+): readonly Node[] {
+  const named = nodesNamed(text, nodes);
+  const isLabel = nodes.some(({ machine }) => machine === plainName(text));
+  const label = isLabel ? plainName(text) : named[0]?.machine;
+  if (label === undefined || named.some(({ machine }) => machine !== label)) return [];
+  const members = nodes.filter(({ machine }) => machine === label);
+  return isLabel || (named.length > 1 && named.length === members.length) ? members : [];
+}
+
 /** In lower case, without scheme and trailing slashes. */
 export function plainName(text: string): string {
   return text
@@ -31,8 +53,8 @@ export function plainName(text: string): string {
 }
 
 /** `10.0.0.4:7070`, `10.0.0.4` and `7070`; of `gyre-3.gyre-nodes:7070` also `gyre-3`. */
-export function namesOf({ url, peerUrl }: NamedNode): readonly string[] {
-  return [url, peerUrl]
+export function namesOf({ url, peerUrl, ownUrl = "" }: NamedNode): readonly string[] {
+  return [url, peerUrl, ownUrl]
     .filter((each) => each !== "")
     .flatMap((each) => {
       const address = plainName(each);

@@ -162,12 +162,20 @@ export function whyUnreached({ text, flag } = primitives()) {
   };
 }
 
-export function machineLabels({ text } = primitives()) {
+export function machineLabels({ text, int, flag } = primitives()) {
   return {
     machine: text.optional().describe("Its label in the layout. Absent for a machine of its own."),
     pendingMachine: text
       .nullable()
       .optional()
       .describe("Present while it runs with another label, or none, which waits for a plan."),
+    ...optional({
+      stripe: int.describe("With `--cores`: its number on its machine, from 0."),
+      cores: int.describe("The `--cores` of its supervisor."),
+      ownUrl: text.describe(
+        "With `--cores`: its own client address. `url` is that of its machine.",
+      ),
+      knowsStripes: flag.describe("Its version is known to support `--cores`."),
+    }),
   };
 }

@@ -5,6 +5,7 @@ import { editDistance } from "../../core/text/edit-distance.ts";
 import {
   describeNode,
   ID_DIGITS_MIN,
+  machineNamed,
   type NamedNode,
   namesOf,
   nodesNamed,
@@ -33,7 +34,31 @@ export function findNode(text: string, nodes: readonly NamedNode[]): NodeId {
     only === undefined || near.length > 1
       ? `: want an id prefix or address of one of ${nodes.map(describe).join(", ")}`
       : `. Did you mean ${describe(only)}?`;
-  throw badRequest(`There is no node ${JSON.stringify(text)}${hint}`);
+  const labels = [...new Set(nodes.flatMap(({ machine }) => machine ?? []))].sort();
+  const machines = labels.length === 0 ? "" : ` (machines: ${labels.join(", ")})`;
+  throw badRequest(`There is no node ${JSON.stringify(text)}${machines}${hint}`);
+}
+
+/** The nodes of the machine with this name, or else the one node. @throws as findNode */
+export function findNodeOrMachine(text: string, nodes: readonly NamedNode[]): NodeId[] {
+  const members = machineNamed(text, nodes);
+  if (members.length > 0) return members.map(({ id }) => id);
+  const node = findNode(text, nodes);
+  if (nodes.every(({ machine }) => machine !== plainName(text))) return [node];
+  throw badRequest(
+    `${JSON.stringify(text)} is ambiguous, it matches a machine and also node ${shortId(node, nodes)}: give ids`,
+  );
+}
+
+/** A departed node of this name. A new node may have taken over its address or label, so present nodes come first. */
+export function findDeparted(
+  text: string,
+  present: readonly NamedNode[],
+  departed: readonly NamedNode[],
+): NodeId | undefined {
+  const among = (nodes: readonly NamedNode[]): NamedNode | undefined =>
+    nodesNamed(text, nodes)[0] ?? machineNamed(text, nodes)[0];
+  return among(present) === undefined ? among(departed)?.id : undefined;
 }
 
 /** An id prefix that no other node shares. */

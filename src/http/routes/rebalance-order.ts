@@ -7,35 +7,35 @@ import { NO_ORDER, type RebalanceOrder } from "../../cluster/rebalance/control.t
 import type { NodeId } from "../../core/base/ids.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
-import { type NamedNode, nodesNamed } from "../../core/text/node-names.ts";
+import type { NamedNode } from "../../core/text/node-names.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import type { orderBody } from "../openapi/admin-bodies.ts";
-import { findNode, shortId } from "../request/find-node.ts";
+import { findDeparted, findNodeOrMachine, shortId } from "../request/find-node.ts";
+import { findReplacements, type PlacedNode } from "../request/find-replacements.ts";
 
 type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 
 /**
- * An order that names nothing adds the waiting nodes. It may name `departed` nodes, so that it can be repeated.
+ * An order that names nothing adds the waiting nodes. The name of a machine stands for all its nodes. An order may name
+ * `departed` nodes, so that it can be repeated.
  * @throws HttpProblem 400, naming the node.
  */
 export function parseOrder(
   body: z.output<ReturnType<typeof orderBody>>,
-  nodes: readonly NamedNode[],
+  nodes: readonly PlacedNode[],
   departed: readonly NamedNode[],
 ): RebalanceOrder {
-  // A new node may have taken over the address of a departed one, so present nodes come first.
-  const findLeaver = (name: string, successor?: NodeId): NodeId => {
-    const [gone] = nodesNamed(name, departed);
-    const isPresent = nodesNamed(name, nodes).some(({ id }) => id !== successor);
-    return gone === undefined || isPresent ? findNode(name, nodes) : gone.id;
-  };
-  const leave = [...new Set(body.leave?.map((name) => findLeaver(name)))];
-  const remove = [...new Set(body.remove?.map((name) => findLeaver(name)))];
+  const findLeavers = (names: readonly string[] = []): NodeId[] => [
+    ...new Set(
+      names.flatMap(
+        (name) => findDeparted(name, nodes, departed) ?? findNodeOrMachine(name, nodes),
+      ),
+    ),
+  ];
+  const leave = findLeavers(body.leave);
+  const remove = findLeavers(body.remove);
   const stay = findNodes(body.stay ?? [], nodes);
-  const replace = (body.replace ?? []).map((pair) => {
-    const by = findNode(pair.by, nodes);
-    return { node: findLeaver(pair.node, by), by };
-  });
+  const replace = (body.replace ?? []).flatMap((pair) => findReplacements(pair, nodes, departed));
   const named = [...leave, ...remove, ...stay, ...replace.map(({ node }) => node)];
   const twice = named.find((node, index) => named.indexOf(node) !== index);
   if (twice !== undefined) {
@@ -55,7 +55,7 @@ export function parseOrder(
 
 /** Drops duplicates. @throws HttpProblem 400, naming the node. */
 export function findNodes(names: readonly string[], nodes: readonly NamedNode[]): NodeId[] {
-  return [...new Set(names.map((name) => findNode(name, nodes)))];
+  return [...new Set(names.flatMap((name) => findNodeOrMachine(name, nodes)))];
 }
 
 /** Such as `join+leave:129b5f54@3f9a`: the order, then the id that the cluster gave the plan. */
