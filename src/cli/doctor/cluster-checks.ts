@@ -7,6 +7,7 @@ import { versionOf } from "../../program/remote/views.ts";
 import { formatDuration } from "../../program/text/duration.ts";
 import { counted, isoTime } from "../../program/text/output.ts";
 import { nameOf } from "../kit/links.ts";
+import { groupByServer } from "../kit/machines.ts";
 import { outdatedNotes } from "../kit/outdated.ts";
 import { isBlocked, waitNote } from "../rebalance/render.ts";
 import { type Examined, type Finding, some } from "./finding.ts";
@@ -49,7 +50,10 @@ function isLocal(url: string | undefined): boolean {
 
 function formation({ cluster: { layout }, members }: Examined): Finding | null {
   if (layout.formed !== false) return null;
-  const joined = members.filter(({ role }) => role === "storage").length;
+  // A supervisor counts as one, once all its members have joined.
+  const joined = groupByServer(members.filter(({ role }) => role === "storage")).filter(
+    (nodes) => nodes.length >= (nodes[0].cores ?? 1),
+  ).length;
   return {
     check: "formation",
     severity: "serious",

@@ -4,14 +4,45 @@ import { isLoopback } from "../../config/loopback.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import type { NodeView } from "../../program/remote/views.ts";
 import { counted } from "../../program/text/output.ts";
-import { countMachines, nodesByLabel, pendingLabels, runningMachine } from "../kit/machines.ts";
+import {
+  countMachines,
+  nodesByLabel,
+  pendingLabels,
+  runningMachine,
+  supervisorOf,
+} from "../kit/machines.ts";
 import { type ClusterState, type Examined, type Finding, some } from "./finding.ts";
 
 /** The fewest machines of which a majority survives the loss of one. */
 const MACHINES_MIN = 3;
 
 export function machineFindings(examined: Examined): Finding[] {
-  return [sharedHosts, waitingLabels, voters].flatMap((check) => check(examined) ?? []);
+  return [
+    ...missingMembers(examined),
+    ...[sharedHosts, waitingLabels, voters].flatMap((check) => check(examined) ?? []),
+  ];
+}
+
+/** A member that has never reached the cluster, or has left it, is in no list. Only its siblings tell of it. */
+function missingMembers({ cluster }: Examined): Finding[] {
+  return [...nodesByLabel(cluster.nodes, supervisorOf)].flatMap(([label, nodes]) => {
+    const running = nodes.filter(({ state }) => state !== "down");
+    const cores = Math.max(0, ...running.map((node) => node.cores ?? 0));
+    // A member that this node has never heard has only what the layout says.
+    const known = cluster.nodes.filter((node) => runningMachine(node) === label);
+    const missing = Array.from({ length: cores }, (_, index) => index).filter((index) =>
+      known.every(({ stripe }) => stripe !== index),
+    );
+    if (missing.length === 0) return [];
+    return {
+      check: "members",
+      severity: "warning",
+      problem: `Machine ${label} runs with --cores ${cores}, but the cluster lacks its ${missing.length === 1 ? "member" : "members"} ${some(missing.map(String))}`,
+      advice:
+        "If you let members leave, lower --cores. Otherwise the supervisor's log says why they do not join. Under systemd, on that machine:",
+      command: "journalctl --unit gyre --lines 50",
+    };
+  });
 }
 
 /** Such as `3 of the 5 voters`, if these nodes are a majority of them. Always null from 0.5.0 and older. */

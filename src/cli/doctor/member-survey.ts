@@ -47,7 +47,8 @@ export async function surveyMembers(
   const given = urlsOf(platform, flags);
   const hasToken = (await givenToken(platform, flags)) !== undefined;
   const advertisers = (url: string): number =>
-    cluster.nodes.filter((node) => node.url === url && node.state !== "down").length;
+    cluster.nodes.filter((node) => [node.url, node.ownUrl].includes(url) && node.state !== "down")
+      .length;
   /** By URL: why a server that does respond could not be asked. */
   const refusals = new Map<string, string>();
   const ask = async (url: string): Promise<void> => {
@@ -59,6 +60,9 @@ export async function surveyMembers(
       return null;
     });
     if (view?.clusterId !== cluster.clusterId) return;
+    // At a machine's shared address, too, each request may reach another member.
+    const { ownUrl = url } = cluster.nodes.find(({ id }) => id === view.self) ?? {};
+    if (ownUrl !== url) return;
     const problems = stopping.has(view.self) ? [] : await problemsOf(client);
     answers.set(view.self, { view, problems });
   };
@@ -71,7 +75,7 @@ export async function surveyMembers(
     ({ id, state, inLayout }) =>
       !stopping.has(id) && state !== "down" && inLayout !== false && !answers.has(id),
   );
-  await forEach(rest, async ({ id, url }) => {
+  await forEach(rest, async ({ id, url: shared, ownUrl: url = shared }) => {
     if (url === "" || advertisers(url) > 1) silent.set(id, "it advertises no address of its own");
     else if (hasToken && !maySendToken(url, given)) {
       silent.set(id, `the access token would go to ${url} unencrypted`);

@@ -5,7 +5,7 @@ import { shellWord } from "../../core/text/shell-word.ts";
 import type { NodeView } from "../../program/remote/views.ts";
 import { counted, humanBytes, isoTime } from "../../program/text/output.ts";
 import { ADDRESS_TAKEN, cutPeers, cutText, dropsLarge, nameOf } from "../kit/links.ts";
-import { downMachines } from "../kit/machines.ts";
+import { downMachines, groupByServer, supervisorOf } from "../kit/machines.ts";
 import { type Examined, type Finding, some } from "./finding.ts";
 
 const DAY_MS = 86_400_000;
@@ -17,35 +17,60 @@ export function nodeFindings(examined: Examined): Finding[] {
   // With the nodes that wait to join, because one of them may be running on the machine, in place of a member.
   const machines = downMachines(examined.cluster.nodes);
   const others = examined.members.filter(({ machine = "" }) => !machines.has(machine));
-  const ofMembers = others.flatMap((node) =>
-    node.state === "down"
-      ? [down(examined, node)]
-      : [
-          links,
-          diskFault,
-          diskSpace,
-          inodes,
-          diskSpeed,
-          reads,
-          reaping,
-          clock,
-          expiry,
-          refusedFiles,
-          rebuilding,
-        ].flatMap((check) => check(node, examined) ?? []),
-  );
+  const ofMembers = groupByServer(others).flatMap((nodes) => {
+    const running = nodes.filter(({ state }) => state !== "down");
+    const ofEach = (check: NodeCheck): Finding[] =>
+      running.flatMap((node) => check(node, examined, nameOf(node)) ?? []);
+    const shared = (check: NodeCheck): Finding[] => oncePerMachine(check, running, examined);
+    return [
+      ...nodes.filter(({ state }) => state === "down").map((node) => down(examined, node)),
+      ...ofEach(links),
+      ...[diskFault, diskSpace, inodes, diskSpeed, reads].flatMap(shared),
+      ...ofEach(reaping),
+      ...[clock, expiry, refusedFiles].flatMap(shared),
+      ...ofEach(rebuilding),
+    ];
+  });
   const ofMachines = Array.from(machines, ([label, nodes]) => machineDown(examined, label, nodes));
   return [...ofMachines, ...ofMembers];
 }
 
+/** `name` is what the finding calls the node. */
+type NodeCheck = (node: NodeView, examined: Examined, name: string) => Finding | null;
+
+/**
+ * The members of a supervisor share their disk, memory, clock and certificates. So what several of them report is one
+ * finding about their machine, and the most severe one.
+ */
+function oncePerMachine(
+  check: NodeCheck,
+  nodes: readonly NodeView[],
+  examined: Examined,
+): Finding[] {
+  const own = nodes.flatMap((node) => check(node, examined, nameOf(node)) ?? []);
+  if (own.length < 2) return own;
+  const all = nodes.flatMap((node) => check(node, examined, `machine ${supervisorOf(node)}`) ?? []);
+  const serious = all.filter(({ severity }) => severity === "serious");
+  return [...serious, ...all].slice(0, 1);
+}
+
 function machineDown({ members }: Examined, label: string, nodes: readonly NodeView[]): Finding {
   const join = members.find(({ state }) => state === "up")?.peerUrl;
+  const rest = `--join ${shellWord(join ?? "PEER_URL")} ...`;
   return {
     check: "members",
     severity: "serious",
     problem: `Machine ${label} is down, with ${counted(nodes.length, "member")}: ${some(nodes.map(nameOf))}`,
-    advice: "Start it again. If it will never return, start a new node in place of each member:",
-    command: `gyre serve --machine MACHINE --replace NODE --join ${shellWord(join ?? "PEER_URL")} ...`,
+    ...(nodes.some(({ cores }) => cores !== undefined)
+      ? {
+          advice: "Start it again. If it will never return, start a new machine in its place:",
+          command: `gyre serve --cores ${nodes.length} --replace ${shellWord(label)} ${rest}`,
+        }
+      : {
+          advice:
+            "Start it again. If it will never return, start a new node in place of each member:",
+          command: `gyre serve --machine MACHINE --replace NODE ${rest}`,
+        }),
   };
 }
 
@@ -65,6 +90,20 @@ function down({ cluster, members, commandLine }: Examined, node: NodeView): Find
       problem,
       advice: "A node without its data waits at its address. If the data is lost:",
       command: commandLine(`cluster replace ${id} ${successor.id.slice(0, 8)}`),
+    };
+  }
+  const machine = supervisorOf(node);
+  if (machine !== undefined) {
+    return {
+      check: "members",
+      severity: "serious",
+      problem,
+      advice: `It is member ${node.stripe} of machine ${machine}. ${
+        reason === undefined
+          ? "The supervisor's log says why it does not run. Under systemd, on that machine:"
+          : "Each member has a peer port of its own, which the firewall must let through. To see the log, on that machine:"
+      }`,
+      command: "journalctl --unit gyre --lines 50",
     };
   }
   const join = members.find(({ state }) => state === "up")?.peerUrl;
@@ -118,12 +157,12 @@ function fullSizePing({ peerUrl = "" }: NodeView): string {
   return `ping -c 3 -M do -s ${isIpv6 ? 1452 : 1472} ${shellWord(isIpv6 ? host.slice(1, -1) : host)}`;
 }
 
-function diskFault(node: NodeView): Finding | null {
+function diskFault(node: NodeView, _: Examined, name: string): Finding | null {
   if (node.disk?.fault === undefined) return null;
   return {
     check: "disk-health",
     severity: "serious",
-    problem: `Member ${nameOf(node)} is not ready, because its disk fails: ${node.disk.fault}`,
+    problem: `${name === nameOf(node) ? "Member" : "The"} ${name} is not ready, because its disk fails: ${node.disk.fault}`,
     advice:
       "Stop no other node. Check that its volume is still attached. If the disk is lost, see docs/operations/disks.md. On that machine:",
     command: "dmesg --level err,warn && findmnt -T DATA_DIR",
@@ -134,7 +173,7 @@ function severityOf(freeShare: number): Finding["severity"] {
   return freeShare < FREE_SHARE.serious ? "serious" : "warning";
 }
 
-function diskSpace(node: NodeView, examined: Examined): Finding | null {
+function diskSpace(node: NodeView, examined: Examined, name: string): Finding | null {
   const { bytes = 0, freeBytes = 0, isFull } = node.disk ?? {};
   const share = bytes === 0 ? 1 : freeBytes / bytes;
   const free = `${humanBytes(freeBytes)} free, ${Math.floor(share * 100)} % of ${humanBytes(bytes)}`;
@@ -142,7 +181,7 @@ function diskSpace(node: NodeView, examined: Examined): Finding | null {
     return {
       check: "disk-space",
       severity: "serious",
-      problem: `The disk of ${nameOf(node)} has refused writes in the last five minutes${bytes === 0 ? "" : `. It has ${free}`}`,
+      problem: `The disk of ${name} has refused writes in the last five minutes${bytes === 0 ? "" : `. It has ${free}`}`,
       advice:
         "Free some space or enlarge the disk: a rebalance needs space there too. With free bytes, it lacks inodes or has reached a quota, as its log event disk-full says. On that machine:",
       command: "df -h DATA_DIR && df -i DATA_DIR",
@@ -153,7 +192,7 @@ function diskSpace(node: NodeView, examined: Examined): Finding | null {
   return {
     check: "disk-space",
     severity: severityOf(share),
-    problem: `The disk of ${nameOf(node)} has ${free}`,
+    problem: `The disk of ${name} has ${free}`,
     ...(isRelievedByNewNode(node, examined)
       ? {
           advice: `${enlarge}. Or, before it is full, add a ${node.machine === undefined ? "node" : "machine"} in its zone, which takes over some data:`,
@@ -175,7 +214,7 @@ function isRelievedByNewNode({ role }: NodeView, { ring }: Examined): boolean {
   return role === "storage" && !lacksCopies;
 }
 
-function inodes(node: NodeView): Finding | null {
+function inodes(node: NodeView, _: Examined, name: string): Finding | null {
   const percent = node.disk?.freeInodesPercent ?? 100;
   if (percent / 100 >= FREE_SHARE.warning) return null;
   const free =
@@ -183,14 +222,14 @@ function inodes(node: NodeView): Finding | null {
   return {
     check: "disk-space",
     severity: severityOf(percent / 100),
-    problem: `The disk of ${nameOf(node)} has ${free}, and each value above 256 KiB needs one`,
+    problem: `The disk of ${name} has ${free}, and each value above 256 KiB needs one`,
     advice:
       "Enlarge the file system, or move other files off it. To see which has many, on that machine:",
     command: "du --inodes --one-file-system --max-depth 2 MOUNT_POINT",
   };
 }
 
-function diskSpeed(node: NodeView): Finding | null {
+function diskSpeed(node: NodeView, _: Examined, name: string): Finding | null {
   if (node.disk?.isSlow !== true) return null;
   const { fsyncMs, peersFsyncMs } = node.disk;
   const duration = (ms: number | null): string => `${Number((ms ?? 0).toPrecision(3))} ms`;
@@ -198,18 +237,18 @@ function diskSpeed(node: NodeView): Finding | null {
   return {
     check: "disk-speed",
     severity: "warning",
-    problem: `The disk of ${nameOf(node)} is slow: an fsync takes ${duration(fsyncMs)}${peers}`,
+    problem: `The disk of ${name} is slow: an fsync takes ${duration(fsyncMs)}${peers}`,
     advice: "Check the disk's health, its I/O quota and what else uses it. On that machine:",
     command: "iostat -x 1",
   };
 }
 
-function reads(node: NodeView): Finding | null {
+function reads(node: NodeView, _: Examined, name: string): Finding | null {
   if (node.disk?.isReadBound !== true) return null;
   return {
     check: "memory",
     severity: "warning",
-    problem: `Requests at ${nameOf(node)} have waited for disk reads for most of a minute`,
+    problem: `Requests at ${name} have waited for disk reads for most of a minute`,
     advice: "It needs more memory for the page cache, or a faster disk. On that machine:",
     command: "free -h && iostat -x 1",
   };
@@ -226,12 +265,12 @@ function reaping(node: NodeView, { commandLine }: Examined): Finding | null {
   };
 }
 
-function clock(node: NodeView): Finding | null {
+function clock(node: NodeView, _: Examined, name: string): Finding | null {
   if (node.clockIsOff !== true) return null;
   return {
     check: "clocks",
     severity: "serious",
-    problem: `The clock of ${nameOf(node)} is more than 5 s away from its peers' clocks`,
+    problem: `The clock of ${name} is more than 5 s away from its peers' clocks`,
     advice: "Synchronize it. On that machine:",
     command: "timedatectl set-ntp true",
   };
@@ -247,25 +286,25 @@ function renewal({ id }: NodeView): string {
   );
 }
 
-function expiry(node: NodeView, { nowMs }: Examined): Finding | null {
+function expiry(node: NodeView, { nowMs }: Examined, name: string): Finding | null {
   const atMs = node.peerTls?.expiresAtMs;
   if (atMs === undefined || atMs - nowMs >= CERTIFICATE_LEFT_MS.warning) return null;
   return {
     check: "certificates",
     severity: atMs - nowMs < CERTIFICATE_LEFT_MS.serious ? "serious" : "warning",
-    problem: `The peer certificate of ${nameOf(node)}, or its CA, ${atMs < nowMs ? "expired" : "expires"} at ${isoTime(atMs)}`,
+    problem: `The peer certificate of ${name}, or its CA, ${atMs < nowMs ? "expired" : "expires"} at ${isoTime(atMs)}`,
     advice:
       "Replace the files of --peer-cert and --peer-key, which needs no restart. For the CA, see docs/operations/encryption.md. To issue new ones, where ca.key is:",
     command: renewal(node),
   };
 }
 
-function refusedFiles(node: NodeView): Finding | null {
+function refusedFiles(node: NodeView, _: Examined, name: string): Finding | null {
   if (node.peerTls?.isReloadRefused !== true) return null;
   return {
     check: "certificates",
     severity: "serious",
-    problem: `The certificate files of ${nameOf(node)} are unusable, so it would not start again`,
+    problem: `The certificate files of ${name} are unusable, so it would not start again`,
     advice:
       "Its log event peer-certificate-refused says why. To issue a new key and certificate, where ca.key is:",
     command: renewal(node),
@@ -285,31 +324,32 @@ function rebuilding(node: NodeView, { commandLine }: Examined): Finding | null {
 }
 
 /** The checks of the certificates that members show to HTTPS clients. */
-export function httpsFindings({ members, nowMs }: Examined): Finding[] {
-  return members
-    .filter(({ state }) => state !== "down")
-    .flatMap((node) => [httpsExpiry(node, nowMs) ?? [], refusedHttpsFiles(node) ?? []].flat());
+export function httpsFindings(examined: Examined): Finding[] {
+  const running = examined.members.filter(({ state }) => state !== "down");
+  return groupByServer(running).flatMap((nodes) =>
+    [httpsExpiry, refusedHttpsFiles].flatMap((check) => oncePerMachine(check, nodes, examined)),
+  );
 }
 
-function httpsExpiry(node: NodeView, nowMs: number): Finding | null {
+function httpsExpiry(node: NodeView, { nowMs }: Examined, name: string): Finding | null {
   const atMs = node.https?.expiresAtMs;
   if (atMs === undefined || atMs - nowMs >= CERTIFICATE_LEFT_MS.warning) return null;
   return {
     check: "certificates",
     severity: atMs - nowMs < CERTIFICATE_LEFT_MS.serious ? "serious" : "warning",
-    problem: `The HTTPS certificate of ${nameOf(node)} ${atMs < nowMs ? "expired" : "expires"} at ${isoTime(atMs)}`,
+    problem: `The HTTPS certificate of ${name} ${atMs < nowMs ? "expired" : "expires"} at ${isoTime(atMs)}`,
     advice:
       "Replace the files of --https-cert and --https-key, which needs no restart: see docs/operations/https.md. If certbot issues them, on that machine:",
     command: "certbot renew",
   };
 }
 
-function refusedHttpsFiles(node: NodeView): Finding | null {
+function refusedHttpsFiles(node: NodeView, _: Examined, name: string): Finding | null {
   if (node.https?.isReloadRefused !== true) return null;
   return {
     check: "certificates",
     severity: "serious",
-    problem: `The HTTPS certificate files of ${nameOf(node)} are unusable, so a restart would fail or lock out its clients`,
+    problem: `The HTTPS certificate files of ${name} are unusable, so a restart would fail or lock out its clients`,
     advice: "It still serves the previous certificate. Its log says why, on that machine:",
     command: "journalctl --unit 'gyre*' --grep https-certificate-refused",
   };

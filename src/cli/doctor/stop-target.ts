@@ -1,30 +1,39 @@
 /** Finds what `gyre cluster can-stop` is asked about: one node, or all nodes of a machine. */
 
 import type { NodeId } from "../../core/base/ids.ts";
-import { nodesNamed, plainName } from "../../core/text/node-names.ts";
+import { machineNamed, type NamedNode, nodesNamed, plainName } from "../../core/text/node-names.ts";
 import { usageError } from "../../program/platform/errors.ts";
 import type { ClusterView, NodeView } from "../../program/remote/views.ts";
 import { nameOf } from "../kit/links.ts";
-import { nodesByLabel, runningMachine } from "../kit/machines.ts";
+import { groupByServer, nodesByLabel, runningMachine, supervisorOf } from "../kit/machines.ts";
 import { some } from "./finding.ts";
 
 export type StopTarget =
   | { readonly machine: null; readonly nodes: readonly [NodeView] }
   | { readonly machine: string; readonly nodes: readonly NodeView[] };
 
-/** @throws CliError (usage) if the address is that of a load balancer. */
+/**
+ * A supervisor's member stands for its machine, except at its own address.
+ * @throws CliError (usage) if the address is that of a load balancer.
+ */
 export function respondingNode(cluster: ClusterView, [url = ""]: readonly string[]): StopTarget {
   const behind = cluster.nodes.filter((node) => plainName(node.url) === plainName(url));
-  if (behind.length > 1) throw usageError(`Name the node to stop: several nodes advertise ${url}`);
+  if (groupByServer(behind).length > 1)
+    throw usageError(`Name the node to stop: several nodes advertise ${url}`);
+  const self = cluster.nodes.find(({ id }) => id === cluster.self);
+  const machine = self && supervisorOf(self);
+  if (machine !== undefined && plainName(self?.ownUrl ?? "") !== plainName(url))
+    return findMachine(machine, cluster);
   return findNode(cluster.self, cluster);
 }
 
 /**
  * A machine is often named like the host in its nodes' addresses, so a name that matches only nodes of that machine
- * means the machine. @throws CliError (usage) unless the name means exactly one node or machine.
+ * means the machine. So does an address that all its nodes have.
+ * @throws CliError (usage) unless the name means exactly one node or machine.
  */
 export function findTarget(name: string, cluster: ClusterView): StopTarget {
-  const machine = plainName(name);
+  const machine = machineNamed(name, cluster.nodes.map(named))[0]?.machine ?? plainName(name);
   const nodes = machinesOf(cluster).get(machine);
   if (nodes === undefined) return findNode(name, cluster);
   const others = nodesMeant(name, cluster).filter((node) => !nodes.includes(node));
@@ -65,8 +74,10 @@ function machinesOf({ nodes }: ClusterView): Map<string, NodeView[]> {
 }
 
 function nodesMeant(name: string, { nodes }: ClusterView): NodeView[] {
-  return nodes.filter(
-    ({ id, url, peerUrl = "" }) =>
-      nodesNamed(name, [{ id: id as NodeId, url, peerUrl }]).length > 0,
-  );
+  return nodes.filter((node) => nodesNamed(name, [named(node)]).length > 0);
+}
+
+function named(node: NodeView): NamedNode {
+  const { id, url, peerUrl = "", ownUrl } = node;
+  return { id: id as NodeId, url, peerUrl, ownUrl, machine: runningMachine(node) };
 }

@@ -16,6 +16,19 @@ export function runningMachine({ machine, pendingMachine }: NodeView): string | 
   return pendingMachine === undefined ? machine : (pendingMachine ?? undefined);
 }
 
+/** The label of the machine, if the node is a member of `gyre serve --cores`. */
+export function supervisorOf(node: NodeView): string | undefined {
+  return node.cores === undefined ? undefined : runningMachine(node);
+}
+
+/** The nodes of each `gyre serve`: one, or a supervisor's members. The groups keep the order of their first nodes. */
+export function groupByServer(nodes: readonly NodeView[]): [NodeView, ...NodeView[]][] {
+  const groups = Map.groupBy(nodes, (node) => supervisorOf(node) ?? node);
+  return [...groups.values()].flatMap(([first, ...rest]) =>
+    first === undefined ? [] : [[first, ...rest]],
+  );
+}
+
 /** The nodes of each labelled machine, sorted by label. */
 export function nodesByLabel(
   nodes: readonly NodeView[],

@@ -7,30 +7,24 @@ import { CliError, EXIT } from "../../program/platform/errors.ts";
 import { observe } from "../../program/remote/admin-key.ts";
 import { explainClientError } from "../../program/remote/client-errors.ts";
 import { getJson, jsonOf, sendGet, urlsOf } from "../../program/remote/connection.ts";
-import {
-  type ClusterView,
-  type NamespaceView,
-  type NodeView,
-  versionOf,
-} from "../../program/remote/views.ts";
+import type { ClusterView, NamespaceView, NodeView } from "../../program/remote/views.ts";
 import { formatDuration } from "../../program/text/duration.ts";
 import {
-  bootsText,
   counted,
   humanBytes,
   isoTime,
   printJson,
-  table,
   terminalName,
 } from "../../program/text/output.ts";
 import { booleanFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG, OBSERVER_ARGS } from "../kit/flags.ts";
 import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
-import { countMachines, downMachines, pendingLabels } from "../kit/machines.ts";
+import { countMachines, downMachines, groupByServer, pendingLabels } from "../kit/machines.ts";
 import { outdatedLines, outdatedNotes } from "../kit/outdated.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { policyText } from "./namespace-settings.ts";
+import { inTableOrder, nodeTable, stateText } from "./node-table.ts";
 
 type RestoreView = Api<"Cluster">["restore"];
 /** These two cover only the responding node. */
@@ -46,6 +40,7 @@ export const statusCommand = makeCommand({
     ),
     wait: booleanFlag("Wait until --check passes and every node is ready"),
     ...GIVE_UP_ARG,
+    members: booleanFlag("Show each member of a machine with --cores, even if all are alike"),
     ...OBSERVER_ARGS,
     ...JSON_ARG,
   },
@@ -62,8 +57,9 @@ export const statusCommand = makeCommand({
     ).catch((error: unknown) => {
       throw args.check === true && !waits ? withHintToWait(error) : error;
     });
+    const [url = ""] = urlsOf(platform, args);
     if (args.json === true) await printJson(platform, { ...cluster, namespaces });
-    else await platform.stdout.write(render(cluster, namespaces, urlsOf(platform, args)[0] ?? ""));
+    else await platform.stdout.write(render(cluster, namespaces, url, args.members === true));
     const [obstacle] = obstacles;
     if (obstacle !== undefined && (args.check === true || waits)) throw new CliError(obstacle);
     return EXIT.done;
@@ -122,33 +118,16 @@ async function readNamespaces(client: GyreClient): Promise<readonly NamespaceVie
 }
 
 /** Shows at a glance whether the cluster is complete and, if not, which node is missing. */
-function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url: string): string {
-  const addressOf = (node: NodeView): string => ownAddress(node, cluster.nodes);
-  const nodes = [...cluster.nodes].sort(
-    (a, b) =>
-      compare(a.region, b.region) ||
-      compare(a.zone, b.zone) ||
-      compare(a.machine ?? "", b.machine ?? "") ||
-      compare(addressOf(a), addressOf(b)),
-  );
-  const showsPeers = nodes.some((node) => addressOf(node) !== node.url);
+function render(
+  cluster: ClusterView,
+  namespaces: readonly NamespaceView[],
+  url: string,
+  listsMembers: boolean,
+): string {
+  const nodes = inTableOrder(cluster.nodes);
   const showsMachines = nodes.some(({ machine }) => machine !== undefined);
   const up = nodes.filter((node) => node.state === "up").length;
   const regions = new Set(nodes.map((node) => node.region)).size;
-  const rows = nodes.map((node) => [
-    node.region,
-    node.zone,
-    ...(showsMachines ? [node.machine ?? "-"] : []),
-    stateText(node),
-    node.role,
-    node.url,
-    ...(showsPeers ? [node.peerUrl ?? ""] : []),
-    bootsText(node.incarnation),
-    String(node.keys),
-    humanBytes(node.bytes),
-    node.id.slice(0, 8),
-    versionOf(cluster, node),
-  ]);
   const onMachines = showsMachines ? ` on ${machinesUpText(nodes)}` : "";
   const { version, state, formed } = cluster.layout;
   return [
@@ -156,23 +135,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     `${up} of ${nodes.length} nodes up${onMachines} in ${counted(regions, "region")}; layout version ${version}, ` +
       `${state}${changeNote(state, formed)}`,
     "",
-    table(
-      [
-        "REGION",
-        "ZONE",
-        ...(showsMachines ? ["MACHINE"] : []),
-        "STATE",
-        "ROLE",
-        "URL",
-        ...(showsPeers ? ["PEER"] : []),
-        "BOOTS",
-        "KEYS",
-        "BYTES",
-        "ID",
-        "VERSION",
-      ],
-      rows,
-    ),
+    nodeTable(cluster, listsMembers),
     ...machineLines(cluster),
     ...nodes.flatMap(troubleLines),
     ...linkLines(nodes),
@@ -218,22 +181,6 @@ function backupLines({ lastBackupMs: atMs, backupIntervalMs = null }: ClusterVie
   return [`Last cluster backup: ${atMs === null ? "none reported" : isoTime(atMs)}${due}`];
 }
 
-function stateText(node: NodeView): string {
-  const { state, unreachable, refused, inLayout, clockIsOff, disk, links } = node;
-  const reach = unreachable === undefined ? state : "unreachable";
-  return [
-    refused === undefined ? reach : "refused",
-    ...(inLayout === false ? ["not joined"] : []),
-    ...(node.pendingMachine === undefined ? [] : ["label waits"]),
-    ...((links?.cutCount ?? 0) > 0 ? ["cut link"] : []),
-    ...(clockIsOff === true ? ["clock off"] : []),
-    ...(disk?.fault === undefined ? [] : ["disk failing"]),
-    ...(disk?.isOutOfInodes === true ? ["no inodes"] : []),
-    ...(disk?.isFull === true ? ["disk full"] : []),
-    ...(disk?.isSlow === true ? ["slow disk"] : []),
-  ].join(", ");
-}
-
 function troubleLines({
   id,
   unreachable,
@@ -275,9 +222,10 @@ function changeNote(state: string, formed: boolean): string {
 }
 
 function openLines(nodes: readonly NodeView[]): string[] {
-  const open = nodes
+  const servers = groupByServer(nodes).map(([first]) => first);
+  const open = servers
     .filter((node) => node.openAnyway === true)
-    .map((node) => ownAddress(node, nodes));
+    .map((node) => ownAddress(node, servers));
   if (open.length === 0) return [];
   return [`Open to requests without a token (--insecure-allow-anonymous): ${open.join(", ")}`];
 }
@@ -323,11 +271,6 @@ function reapingLines(view: ReapingView): string[] {
 
 function policyNote(namespace: NamespaceView): string {
   return namespace.policy === "default" ? "" : ` (policy ${policyText(namespace)})`;
-}
-
-function compare(a: string, b: string): number {
-  if (a === b) return 0;
-  return a < b ? -1 : 1;
 }
 
 /** The gaps of a restored cluster (docs/operations/backup.md). Empty in normal operation. */

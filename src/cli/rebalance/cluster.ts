@@ -29,7 +29,7 @@ import {
 } from "./submit.ts";
 import { waitForRing } from "./wait.ts";
 
-const NODE_HINT = "a prefix of its id, or its address";
+const NODE_HINT = "a prefix of its id, its address, or the name or address of a machine";
 const NODES_ARG = {
   nodes: operand(`${NODE_HINT}; separate several with commas`),
 } as const;
@@ -132,7 +132,7 @@ export const clusterAbortCommand = makeCommand({
 
 export const clusterLeaveCommand = makeCommand({
   name: "cluster leave",
-  description: "Let running nodes hand off their data and leave",
+  description: "Let running nodes or machines hand off their data and leave",
   args: { ...NODES_ARG, ...FEWER_COPIES_ARG, ...ORDER_ARGS },
   examples: ["gyre cluster leave 129b5f54 --wait", "gyre cluster leave http://10.0.0.4:7070 --yes"],
   run: async (args, platform) =>
@@ -157,14 +157,14 @@ export const clusterRemoveCommand = makeCommand({
 
 export const clusterReplaceCommand = makeCommand({
   name: "cluster replace",
-  description: "Replace a node, which may be dead, with a new one",
+  description: "Replace a node or machine, which may be dead, with a new one",
   args: {
     node: operand(`the old node: ${NODE_HINT}`),
-    new: operand("the new node, which has joined or is waiting to"),
+    new: operand("the new node or machine, which has joined or is waiting to"),
     ...LOSS_ARG,
     ...ORDER_ARGS,
   },
-  examples: ["gyre cluster replace 129b5f54 809c6ac8 --wait"],
+  examples: ["gyre cluster replace 129b5f54 809c6ac8 --wait", "gyre cluster replace db1 db4"],
   run: async (args, platform) =>
     await submitOrder(platform, args, "Replace it?", {
       replace: [{ node: args.node, by: args.new }],

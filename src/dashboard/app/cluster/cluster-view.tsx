@@ -61,14 +61,46 @@ function Machine(props: {
     <NodeCard key={node.id} node={node} isSelf={node.id === self} />
   ));
   if (label === "") return <>{cards}</>;
+  const [first] = nodes;
   return (
     <fieldset class="machine stack">
       <legend>
         machine {label} <UpCount nodes={nodes} />
       </legend>
-      {cards}
+      {first?.cores === undefined ? (
+        cards
+      ) : (
+        <>
+          <Facts
+            rows={{
+              address: <Address url={first.url} />,
+              role: `${first.role} in zone ${first.zone}`,
+              keys: `${number(sum(nodes, "keys"))}, ${bytes(sum(nodes, "bytes"))}`,
+            }}
+          />
+          <details open={nodes.some(needsAttention)}>
+            <summary>{counted(nodes.length, "member")}</summary>
+            <div class="stack">{cards}</div>
+          </details>
+        </>
+      )}
     </fieldset>
   );
+}
+
+const sum = (nodes: readonly Member[], field: "keys" | "bytes"): number =>
+  nodes.reduce((total, node) => total + node[field], 0);
+
+/** A supervisor's members stay folded unless a card has something to warn of. */
+function needsAttention(node: Member): boolean {
+  const { inLayout, clockIsOff, links, pendingMachine, disk } = node;
+  const isCut = (links?.cutCount ?? 0) > 0;
+  const isPending = !inLayout || pendingMachine !== undefined;
+  return !isUp(node) || isPending || clockIsOff || isCut || disk?.isSlow === true;
+}
+
+function Address({ url }: { readonly url: string }) {
+  return /^https?:/.test(url) ? <a href={url}>{url}</a> : <>–</>;
 }
 
 function LastBackup({ atMs }: { readonly atMs: number | null }) {
@@ -85,7 +117,8 @@ function LastBackup({ atMs }: { readonly atMs: number | null }) {
 }
 
 function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: boolean }) {
-  const { hints, state, url, links } = node;
+  const { hints, state, links, cores } = node;
+  const url = node.ownUrl ?? node.url;
   return (
     <article class={`card stack node ${state}`}>
       <div class="row">
@@ -100,8 +133,9 @@ function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: bo
             <span class="trouble">wrong: set the time of this machine</span>
           ),
           links: links && links.cutCount > 0 && <CutLinks links={links} />,
-          address: /^https?:/.test(url) && <a href={url}>{url}</a>,
-          role: `${node.role} in zone ${node.zone}`,
+          address: url !== "" && <Address url={url} />,
+          role: cores === undefined && `${node.role} in zone ${node.zone}`,
+          stripe: cores !== undefined && String(node.stripe),
           machine: node.pendingMachine !== undefined && (
             <span class="trouble">{`${node.pendingMachine ?? "no label"}: waits for a plan`}</span>
           ),

@@ -5,12 +5,16 @@ import { colourNodes } from "../kit/node-name.tsx";
 export type Member = Cluster["nodes"][number];
 export type Cluster = Api<"Cluster">;
 
-/** Sorts the nodes by region, then by id. */
+/** Sorts the nodes by region, then by machine and stripe, then by id. */
 export async function loadCluster(signal: AbortSignal): Promise<Cluster> {
   const cluster = await getJson<Cluster>("/v1/cluster", signal);
   colourNodes(cluster.nodes.map(({ id }) => id));
   const nodes = cluster.nodes.toSorted(
-    (a, b) => a.region.localeCompare(b.region) || a.id.localeCompare(b.id),
+    (a, b) =>
+      a.region.localeCompare(b.region) ||
+      (a.machine ?? "").localeCompare(b.machine ?? "") ||
+      (a.stripe ?? 0) - (b.stripe ?? 0) ||
+      a.id.localeCompare(b.id),
   );
   return { ...cluster, nodes };
 }
