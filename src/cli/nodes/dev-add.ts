@@ -1,21 +1,15 @@
 /** `gyre dev --add`: starts one more node and joins it to the running cluster immediately. */
 
-import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/contract/errors.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
-import { sleep } from "../../env/worker.ts";
 import { CliError, type ExitCode } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { connect } from "../../program/remote/connection.ts";
-import { applyPlan, makePlan } from "../rebalance/requests.ts";
 import { waitForRing } from "../rebalance/wait.ts";
-import { type DevProcess, startProcess, stopAll, tryFetch } from "./dev-nodes.ts";
+import { joinNow } from "./dev-join.ts";
+import { startProcess, stopAll, tryFetch } from "./dev-nodes.ts";
 import { checkPorts, findRunning } from "./dev-obstacles.ts";
 import type { DevNode, DevPlan } from "./dev-plan.ts";
 import { readSettings, writeSettings } from "./dev-settings.ts";
-import { announce, listenForStop, type StopRequest, watchUntilStopped } from "./dev-watch.ts";
-
-const POLL_MS = 200;
+import { announce, listenForStop, watchUntilStopped } from "./dev-watch.ts";
 
 /** REQUIRES: the new node is the last one in `plan`. */
 export async function addNode(platform: Platform, plan: DevPlan): Promise<ExitCode> {
@@ -35,7 +29,7 @@ export async function addNode(platform: Platform, plan: DevPlan): Promise<ExitCo
   try {
     await Promise.all([
       announce(platform, plan, started, stop),
-      joinNow(platform, running, started, stop),
+      joinNow(platform, plan, running, [started], stop),
     ]);
     if (!stop.asked) await remember(platform, plan);
   } catch (error) {
@@ -55,39 +49,6 @@ async function refuseWithoutToken(platform: Platform, plan: DevPlan): Promise<vo
   for (const { url } of plan.nodes) {
     if ((await tryFetch(platform, `${url}/v1/cluster`))?.status !== 401) continue;
     throw new CliError(`${url} requires an admin access token: set GYRE_TOKEN`);
-  }
-}
-
-/** Requests the join until the node is ready. Left alone, the cluster would first wait for more new nodes. */
-async function joinNow(
-  platform: Platform,
-  running: DevNode,
-  started: DevProcess,
-  stop: StopRequest,
-): Promise<void> {
-  const client = await connect(platform, { url: running.url });
-  while (!stop.asked && started.ended === null) {
-    if (await isIn(platform, started.node)) return;
-    await orderJoin(client);
-    await sleep(platform.clock, POLL_MS);
-  }
-}
-
-async function isIn(platform: Platform, { url }: DevNode): Promise<boolean> {
-  try {
-    return (await platform.fetch(`${url}/readyz`)).ok;
-  } catch {
-    return false;
-  }
-}
-
-async function orderJoin(client: GyreClient): Promise<void> {
-  try {
-    await applyPlan(client, (await makePlan(client, { join: true })).id);
-  } catch (error) {
-    const code = error instanceof GyreError ? error.code : "";
-    // The cluster has not seen the new node yet, or has just changed.
-    if (code !== "ring_unchanged" && code !== "plan_outdated") throw error;
   }
 }
 

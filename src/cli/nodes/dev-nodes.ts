@@ -71,7 +71,7 @@ export async function untilReady(
 }
 
 /** Needs no access token, so it is also the fallback check after a 401. */
-async function isReady(platform: Platform, node: DevNode): Promise<boolean> {
+export async function isReady(platform: Platform, node: DevNode): Promise<boolean> {
   return (await tryFetch(platform, `${node.url}/readyz`))?.ok === true;
 }
 
@@ -114,9 +114,12 @@ export async function tryFetch(platform: Platform, url: string): Promise<Respons
 }
 
 /** True if the node's log shows that it was removed from the cluster, which is permanent. */
-export async function isRemoved(platform: Platform, { node }: DevProcess): Promise<boolean> {
+export async function isRemoved(platform: Platform, { node, ended }: DevProcess): Promise<boolean> {
   const log = (await platform.files.readText(node.logPath)) ?? "";
-  return log.includes('"event":"removed-from-cluster"');
+  if (node.members.length === 0) return log.includes('"event":"removed-from-cluster"');
+  // Single members are removed when --cores is lowered. A supervisor ends unasked with 0 only after the last one.
+  const lastRun = log.slice(Math.max(0, log.lastIndexOf('"event":"supervisor-started"')));
+  return ended?.code === 0 && !lastRun.includes('"event":"supervisor-stopping"');
 }
 
 export function describeEnd(started: DevProcess): string {

@@ -3,7 +3,8 @@
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { tryFetch } from "./dev-nodes.ts";
-import type { DevNode, DevPlan } from "./dev-plan.ts";
+import { type DevNode, type DevPlan, portsOf } from "./dev-plan.ts";
+import { holdsNodeWithId } from "./dev-registry.ts";
 
 const HOST = "127.0.0.1";
 /** The search for free ports tries this many steps of this size. */
@@ -26,7 +27,7 @@ async function isRunning(platform: Platform, node: DevNode): Promise<boolean> {
   const response = await tryFetch(platform, `${node.url}/v1/cluster`);
   if (response?.ok !== true) return false;
   const { self } = (await response.json()) as { readonly self?: unknown };
-  return typeof self === "string" && self !== "" && identity.includes(`"${self}"`);
+  return await holdsNodeWithId(platform, node.directory, self);
 }
 
 /** @throws CliError if a port of these nodes is in use. The message suggests a free one. */
@@ -47,7 +48,8 @@ export async function checkPorts(
 async function findFree(platform: Platform, plan: DevPlan): Promise<number | undefined> {
   for (let step = 1; step <= PORT_STEPS_MAX; step++) {
     const shift = step * PORT_STEP;
-    if (Math.max(...plan.nodes.map((node) => node.peerPort)) + shift > 65_535) return undefined;
+    if (Math.max(...plan.nodes.flatMap(portsOf).map(({ port }) => port)) + shift > 65_535)
+      return undefined;
     if ((await findTaken(platform, plan.nodes, shift)) === undefined)
       return plan.settings.port + shift;
   }
@@ -66,10 +68,7 @@ async function findTaken(
   shift: number,
 ): Promise<Taken | undefined> {
   for (const node of nodes) {
-    for (const [port, use] of [
-      [node.port, "clients"],
-      [node.peerPort, "peers"],
-    ] as const) {
+    for (const { port, use } of portsOf(node)) {
       if (!(await platform.isPortFree(HOST, port + shift))) return { node, port, use };
     }
   }

@@ -1,5 +1,6 @@
 /** Computes which nodes `gyre dev` starts, from its flags and the settings of an earlier run. */
 import { z } from "zod";
+import { CORES_MAX } from "../../config/config-cores.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import type { RuntimeName } from "../../program/platform/platform.ts";
 import { parseCount } from "../../program/remote/connection.ts";
@@ -8,6 +9,11 @@ const HOST = "127.0.0.1";
 /** Distance from a node's client port to its peer port. */
 const PEER_PORT_OFFSET = 1000;
 const NODES_MAX = 64;
+/**
+ * Distances from one member's ports to the next's. Both leave room for all nodes in between. With the first, the tenth
+ * member's client port would be a peer port. The second keeps the two kinds 200 apart for any number of members.
+ */
+const MEMBER_PORT_STEP = { near: 100, far: 400 } as const;
 const REGION = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 
 export interface DevNode {
@@ -21,6 +27,13 @@ export interface DevNode {
   readonly peerUrl: string;
   readonly directory: string;
   readonly logPath: string;
+  /** With `--cores`, each member that it may run, also one that still drains. Otherwise empty. */
+  readonly members: readonly DevMember[];
+}
+
+export interface DevMember {
+  readonly ownPort: number;
+  readonly peerPort: number;
 }
 
 export interface DevPlan {
@@ -37,6 +50,8 @@ const SETTINGS = z.strictObject({
   port: z.int(),
   wanMs: z.int(),
   runtime: z.enum(["node", "bun", "deno"]),
+  /** Absent if each node is one process. `most` is the highest `now` of all runs. */
+  cores: z.strictObject({ now: z.int().min(1), most: z.int().min(1).max(CORES_MAX) }).optional(),
   /**
    * True once the layout is formed, even if that run died before reporting it. From then on the directories belong to a
    * cluster of this shape, and node 1 joins it instead of creating a second one.
@@ -52,6 +67,7 @@ export interface DevFlags {
   readonly nodes?: string | undefined;
   readonly regions?: string | undefined;
   readonly port?: string | undefined;
+  readonly cores?: string | undefined;
   readonly wan?: string | undefined;
   readonly runtime?: string | undefined;
 }
@@ -86,12 +102,14 @@ export function makePlan(
   const gone = earlier?.gone ?? [];
   const asked =
     parseCount("--nodes", flags.nodes, 1, NODES_MAX) ?? (earlier?.nodes ?? 6) - gone.length;
+  const now = parseCount("--cores", flags.cores, 1, CORES_MAX) ?? earlier?.cores?.now;
   const settings: DevSettings = {
     nodes: asked + gone.length,
     regions: parseRegions(flags.regions) ?? earlier?.regions ?? ["eu", "us", "ap"],
     port: parseCount("--port", flags.port, 1, 65_535) ?? earlier?.port ?? 7101,
     wanMs: parseCount("--wan", flags.wan, 0, 60_000) ?? earlier?.wanMs ?? 0,
     runtime: parseRuntime(flags.runtime) ?? runtime,
+    ...(now !== undefined && { cores: { now, most: Math.max(now, earlier?.cores?.most ?? 0) } }),
     created: earlier?.created ?? false,
     ...(gone.length === 0 ? {} : { gone }),
   };
@@ -104,6 +122,9 @@ export function makePlan(
   const nodes = Array.from({ length: settings.nodes }, (_, index) =>
     makeNode(directory, settings, index),
   ).filter(({ number }) => !gone.includes(number));
+  if (nodes.some((node) => portsOf(node).some(({ port }) => port > 65_535))) {
+    throw usageError(`Cannot use --port ${settings.port}: the members' ports would exceed 65535`);
+  }
   return { directory, secretPath: `${directory}/cluster-secret`, settings, nodes };
 }
 
@@ -133,17 +154,51 @@ export function serveFlags(plan: DevPlan, node: DevNode, firstStart: boolean): s
   const creates = node.number === 1 && firstStart;
   const others = plan.nodes.filter((other) => other !== node).map((other) => other.peerUrl);
   if (!creates && others.length > 0) flags.push("--join", others.join(","));
+  const { cores } = plan.settings;
+  if (cores !== undefined) {
+    flags.push("--cores", String(cores.now), "--machine", machineName(node));
+    flags.push("--member-port-step", String(portStep(cores.most)));
+  }
   if (plan.settings.wanMs > 0) {
-    const map = plan.nodes.map((each) => `${each.peerUrl}=${each.region}`).join(",");
+    const map = plan.nodes
+      .flatMap((each) =>
+        portsOf(each)
+          .filter(({ use }) => use === "peers")
+          .map(({ port }) => `http://${HOST}:${port}=${each.region}`),
+      )
+      .join(",");
     flags.push("--wan-delay-ms", String(plan.settings.wanMs), "--wan-map", map);
   }
   return flags;
+}
+
+export function machineName({ number }: DevNode): string {
+  return `node-${number}`;
+}
+
+export function portsOf(node: DevNode): { port: number; use: "clients" | "peers" }[] {
+  const clients = [node.port, ...node.members.map(({ ownPort }) => ownPort)];
+  const peers = [node.peerPort, ...node.members.slice(1).map(({ peerPort }) => peerPort)];
+  return [
+    ...clients.map((port) => ({ port, use: "clients" as const })),
+    ...peers.map((port) => ({ port, use: "peers" as const })),
+  ];
+}
+
+function portStep(members: number): number {
+  const { near, far } = MEMBER_PORT_STEP;
+  return members * near < PEER_PORT_OFFSET ? near : far;
 }
 
 function makeNode(directory: string, settings: DevSettings, index: number): DevNode {
   const { regions, port } = settings;
   const peerPort = port + PEER_PORT_OFFSET + index;
   const nodeDirectory = `${directory}/${index + 1}`;
+  const most = settings.cores?.most ?? 0;
+  const members = Array.from({ length: most }, (_, member) => ({
+    ownPort: port + index + (member + 1) * portStep(most),
+    peerPort: peerPort + member * portStep(most),
+  }));
   return {
     number: index + 1,
     region: regions[index % regions.length] ?? "local",
@@ -155,6 +210,7 @@ function makeNode(directory: string, settings: DevSettings, index: number): DevN
     peerUrl: `http://${HOST}:${peerPort}`,
     directory: nodeDirectory,
     logPath: `${nodeDirectory}/log`,
+    members,
   };
 }
 

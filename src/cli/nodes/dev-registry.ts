@@ -60,6 +60,20 @@ async function runningClusters(platform: Platform): Promise<RunningCluster[]> {
   return nodes.filter((node) => node === nodes.find((each) => each.directory === node.directory));
 }
 
+/** With `--cores`, any member of the directory may respond at its port. */
+export async function holdsNodeWithId(
+  { files }: Platform,
+  directory: string,
+  id: unknown,
+): Promise<boolean> {
+  if (typeof id !== "string" || id === "") return false;
+  const members = await files.list(`${directory}/members`);
+  for (const path of [directory, ...members.map(({ name }) => `${directory}/members/${name}`)]) {
+    if ((await files.readText(`${path}/identity.json`))?.includes(`"${id}"`)) return true;
+  }
+  return false;
+}
+
 /** A killed `gyre dev` leaves its records behind, and another server may have the port by now. */
 async function probe(
   platform: Platform,
@@ -80,7 +94,9 @@ async function probe(
     const { self, code } = (await response.json()) as Record<string, unknown>;
     // A node that requires a token does not tell its id.
     const isSame =
-      response.status === 401 ? typeof code === "string" : identity.includes(`"${self}"`);
+      response.status === 401
+        ? typeof code === "string"
+        : await holdsNodeWithId(platform, path, self);
     return isSame ? { url, directory: path.replace(/[/\\]\d+$/, "") } : undefined;
   } catch {
     return undefined;

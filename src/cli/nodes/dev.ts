@@ -7,6 +7,7 @@ import { counted } from "../../program/text/output.ts";
 import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { addNode } from "./dev-add.ts";
+import { joinNow } from "./dev-join.ts";
 import { type DevProcess, startProcess, stopAll, untilSees } from "./dev-nodes.ts";
 import { checkPorts, findRunning } from "./dev-obstacles.ts";
 import {
@@ -18,7 +19,7 @@ import {
   withOneMore,
 } from "./dev-plan.ts";
 import { readSettings, writeSettings } from "./dev-settings.ts";
-import { announceMember, listenForStop, watchUntilStopped } from "./dev-watch.ts";
+import { announceMember, listenForStop, type StopRequest, watchUntilStopped } from "./dev-watch.ts";
 
 const SECRET_BYTES = 32;
 
@@ -28,6 +29,7 @@ export const devCommand = makeCommand({
   args: {
     nodes: valueFlag("N", "Number of nodes (default: 6)"),
     regions: valueFlag("NAME,...", "Regions, assigned round robin (default: eu,us,ap)"),
+    cores: valueFlag("N", "Make each node a machine with N members, as gyre serve --cores does"),
     port: valueFlag(
       "PORT",
       "Client port of node 1; the others follow, and peer ports are 1000 higher (default: 7101)",
@@ -47,6 +49,10 @@ export const devCommand = makeCommand({
         `Cannot start node ${args.only} alone: ${args.data} holds no gyre dev cluster (see --data)`,
       );
     }
+    if (args.only !== undefined && args.cores !== undefined)
+      throw usageError(
+        "Cannot use --cores with --only: start the whole cluster again to change it",
+      );
     const flags: DevFlags = args;
     if (args.add === true) {
       refuseShape(args);
@@ -67,7 +73,7 @@ export const devCommand = makeCommand({
 
 /** A running cluster already has its shape. */
 function refuseShape(flags: DevFlags & { readonly only?: string | undefined }): void {
-  const given = (["nodes", "regions", "port", "wan", "only"] as const).find(
+  const given = (["nodes", "regions", "cores", "port", "wan", "only"] as const).find(
     (name) => flags[name] !== undefined,
   );
   if (given !== undefined) throw usageError(`Cannot use --${given} with --add`);
@@ -101,8 +107,11 @@ async function runCluster(
     if (!stop.asked)
       await writeSettings(platform, plan.directory, { ...plan.settings, created: true });
     const members = processes.filter(({ hasLeft }) => !hasLeft);
+    if (plan.settings.cores !== undefined && plan.settings.created)
+      await joinMembers(platform, plan, members, stop);
+    const expected = members.length * (plan.settings.cores?.now ?? 1);
     const areAllUp = ({ nodes }: ClusterView) =>
-      nodes.filter(({ state }) => state === "up").length >= members.length;
+      nodes.filter(({ state }) => state === "up").length >= expected;
     await Promise.all(members.map((each) => untilSees(platform, each, () => stop.asked, areAllUp)));
   } catch (error) {
     stop.asked = true;
@@ -114,6 +123,26 @@ async function runCluster(
     await platform.stderr.write(nextSteps(platform, plan));
   }
   return await watchUntilStopped(platform, plan, processes, stop);
+}
+
+/** After a change of `--cores`. The cluster serves without this, so a failure only leaves the plan to the user. */
+async function joinMembers(
+  platform: Platform,
+  plan: DevPlan,
+  started: readonly DevProcess[],
+  stop: StopRequest,
+): Promise<void> {
+  const [first] = started;
+  if (first === undefined) return;
+  try {
+    await joinNow(platform, plan, first.node, started, stop);
+  } catch (error) {
+    if (stop.asked) return;
+    await platform.stderr.write(
+      `Cannot check for new members: ${error instanceof Error ? error.message : String(error)}\n` +
+        `If you have raised --cores, see: ${platform.command} cluster plan --url ${first.node.url}\n`,
+    );
+  }
 }
 
 /** Runs one node. The others run under another `gyre dev`, or not yet. */
@@ -152,9 +181,10 @@ async function prepareDirectory(platform: Platform, plan: DevPlan): Promise<void
 }
 
 function startupLine(plan: DevPlan): string {
-  const { created, wanMs } = plan.settings;
+  const { created, wanMs, cores } = plan.settings;
   const regions = [...new Set(plan.nodes.map(({ region }) => region))];
-  const shape = `${counted(plan.nodes.length, "node")} in ${regions.join(",")}`;
+  const each = cores === undefined ? "" : ` of ${counted(cores.now, "core")}`;
+  const shape = `${counted(plan.nodes.length, "node")}${each} in ${regions.join(",")}`;
   const delay = wanMs === 0 ? "" : `, with ${wanMs} ms between regions`;
   return `Starting ${shape}${created ? " again" : ""}${delay}; data in ${plan.directory}/\n`;
 }

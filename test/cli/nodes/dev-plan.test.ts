@@ -4,9 +4,11 @@ import {
   makePlan,
   nodeOfNumber,
   parseSettings,
+  portsOf,
   serveFlags,
 } from "../../../src/cli/nodes/dev-plan.ts";
 import { resolveServeConfig } from "../../../src/config/config.ts";
+import { machineListeners } from "../../../src/config/config-members.ts";
 import { flagName, SERVE_OPTION_KEYS } from "../../../src/config/config-options.ts";
 
 const NONE: DevFlags = {
@@ -49,6 +51,31 @@ describe("the plan of gyre dev", () => {
       "5 us z2 http://127.0.0.1:7105 http://127.0.0.1:8105 data/5",
       "6 ap z2 http://127.0.0.1:7106 http://127.0.0.1:8106 data/6",
     ]);
+  });
+
+  test.each([1, 9, 10, 64])(
+    "the ports of 64 nodes with %i cores are known, and all differ",
+    (cores) => {
+      const plan = makePlan("data", { nodes: "64", cores: `${cores}` }, undefined, "node");
+      const ports = plan.nodes.flatMap(portsOf).map(({ port }) => port);
+      expect(new Set(ports).size).toBe(64 * (1 + 2 * cores));
+      const node = nodeOfNumber(plan, "64");
+      const bound = machineListeners(configOf(serveFlags(plan, node, true)), cores);
+      expect(bound.map(({ address }) => address.port).sort()).toEqual(
+        portsOf(node)
+          .map(({ port }) => port)
+          .sort(),
+      );
+    },
+  );
+
+  test("a later run keeps --cores, and after lowering it still delays the members that drain", () => {
+    const { settings } = makePlan("data", { cores: "3", wan: "20" }, undefined, "node");
+    expect(makePlan("data", NONE, settings, "node").settings).toEqual(settings);
+    const plan = makePlan("data", { cores: "2" }, settings, "node");
+    const flags = serveFlags(plan, nodeOfNumber(plan, "1"), false);
+    expect(configOf(flags)).toMatchObject({ cores: 2, node: { machine: "node-1" } });
+    expect(flags.at(-1)).toContain("http://127.0.0.1:8302=us");
   });
 
   test("at the first start node 1 creates the cluster and the others join; later all join", () => {
