@@ -37,7 +37,7 @@ RUN ln -s /app/bin/gyre.mjs /usr/local/bin/gyre
 RUN install --directory --owner=node --group=node --mode=0700 /data /secret
 USER node
 VOLUME /data
-# 7070 for clients, 7071 for the other nodes.
+# 7070 for clients, 7071 for the other nodes. With GYRE_CORES, the members also have 7170, 7270, ... and 7171, 7271, ...
 EXPOSE 7070 7071
 # Probes GYRE_HEALTH_LISTEN if it is set, since that responds even under overload; otherwise the client listener.
 HEALTHCHECK --interval=5s --timeout=10s --start-period=15s --retries=3 \

@@ -33,6 +33,8 @@ x-options: &options
   GYRE_INSECURE_ALLOW_ANONYMOUS: "true"
   GYRE_CLUSTER_SECRET_FILE: /secret/cluster-secret
   GYRE_BOOTSTRAP_EXPECT: "6"
+  # A number or `all` in .env makes each container a machine of several members: see docs/operations/cores.md.
+  GYRE_CORES: ${GYRE_CORES:-}
 
 x-join: &join
   GYRE_JOIN: http://eu-1:7071,http://us-1:7071,http://ap-1:7071

@@ -16,7 +16,7 @@ COPY LICENSES.txt sbom.cdx.json /usr/share/doc/gyre/
 RUN install --directory --owner=1000 --group=1000 --mode=0700 /data /secret
 USER 1000:1000
 VOLUME /data
-# 7070 for clients, 7071 for the other nodes.
+# 7070 for clients, 7071 for the other nodes. With GYRE_CORES, the members also have 7170, 7270, ... and 7171, 7271, ...
 EXPOSE 7070 7071
 # Probes GYRE_HEALTH_LISTEN if it is set, since that responds even under overload; otherwise the client listener.
 # The image has no curl, so bash sends the request.

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { resolveServeConfig } from "../../src/config/config.ts";
+import { machineListeners } from "../../src/config/config-members.ts";
 import { planPods, readParts, renderChart } from "./kubernetes-pods.ts";
 
 const JOBS = [
@@ -38,11 +39,33 @@ describe.skipIf(spawnSync("helm", ["version"]).status !== 0)("the chart", () => 
       ...["commonLabels", "commonAnnotations", "platformAssignsIds", "podSecurityContext"],
       ...["securityContext", "serviceAccountName", "serviceAccount", "backup.podAnnotations"],
       "hostSpread",
+      "cores",
       ...pod.flatMap((key) => [key, `backup.${key}`]),
     ];
     const at = render(...missing.map((key) => `${key}=null`));
     expect(at("")).toEqual(render()(""));
     expect(at(`${NODE}.spec.securityContext`)).toMatchObject({ runAsUser: 1000, fsGroup: 1000 });
+  });
+
+  test("with cores, names and opens every port of the members, and gives each its resources", () => {
+    const values = ["cores=3,region=eu,https.existingSecret=tls,resources.requests.cpu=500m"];
+    const at = render(...values);
+    const [{ environment, container } = expect.unreachable()] = planPods(
+      1,
+      readParts(renderChart(...values)),
+    );
+    const config = resolveServeConfig({ flags: {}, environment, file: null });
+    expect([config.cores, config.node.machine]).toEqual([3, "gyre-0-eu"]);
+    const ports = machineListeners(config, 3).map(({ address }) => address.port);
+    expect(container.ports.map(({ containerPort }) => containerPort).sort()).toEqual(ports.sort());
+    const opened = JSON.stringify(at("NetworkPolicy gyre.spec.ingress"));
+    // The last one is the peer port of a fourth member that still drains.
+    for (const port of [...ports, 7371]) expect(opened).toContain(`{"port":${port}}`);
+    expect(at("Service gyre-nodes.spec.ports")).toContainEqual({ name: "peers-2", port: 7271 });
+    expect(at(`${NODE}.spec.containers.0.resources`)).toEqual({
+      requests: { cpu: "1500m", memory: "1536Mi" },
+      limits: { memory: "6Gi" },
+    });
   });
 
   test("keeps pods off each other's hosts, only by choice at the cost of a pending pod", () => {

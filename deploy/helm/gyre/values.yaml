@@ -20,6 +20,9 @@ image:
 # Before you lower this, the highest-numbered nodes must leave the cluster.
 replicas: 3
 region: main
+# The members in each pod, one for each core (docs/operations/cores.md). With 0, a pod is one process.
+# Once it was above 1, lower it to 1 at most, and not to 0.
+cores: 0
 
 # Lets the first three pods create a cluster if all their volumes are empty. Set it to false once the cluster exists.
 createCluster: true
@@ -68,6 +71,7 @@ storage:
   size: 20Gi
   className: ""
 
+# For each of `cores`: with 4, a pod gets four times this.
 resources:
   requests: { cpu: "1", memory: 512Mi }
   limits: { memory: 2Gi }
@@ -106,7 +110,7 @@ serviceAccount:
   annotations: {}
 
 guard:
-  # Rejects a change that would take nodes away. Needs Kubernetes 1.30, and the right to create cluster-wide objects.
+  # Rejects a change that would take nodes or their supervisor away. Needs Kubernetes 1.30, and the right to create cluster-wide objects.
   enabled: true
 
 networkPolicy:

@@ -132,3 +132,47 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- $_ := set $anti $key (append (get $anti $key | default list) $term) }}
 {{- set $affinity "podAntiAffinity" $anti | toJson }}
 {{- end }}
+
+{{/* The members' own ports, as a JSON list. Takes the first member's port and the number of members. */}}
+{{- define "gyre.memberPorts" -}}
+{{- $ports := list }}
+{{- range until (int (last .)) }}{{ $ports = append $ports (add (first $) (mul . 100)) }}{{ end }}
+{{- toJson $ports }}
+{{- end }}
+
+{{/* Named ports of the members, beyond those of a single node. Takes the root and the key for a port's number. */}}
+{{- define "gyre.namedMemberPorts" -}}
+{{- $values := (first .).Values }}
+{{- $firsts := dict "clients" 7170 "peers" 7071 }}
+{{- if ($values.https).existingSecret }}{{ $_ := set $firsts "https" 7543 }}{{ end }}
+{{- range $name, $first := $firsts }}
+  {{- range $index, $port := include "gyre.memberPorts" (list $first ($values.cores | default 0)) | fromJsonArray }}
+    {{- if ne (int $port) 7071 }}
+- { name: {{ $name }}-{{ $index }}, {{ last $ }}: {{ int $port }} }
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The `ports` of a NetworkPolicy. Takes a list of the shared ports, and the arguments of gyre.memberPorts. */}}
+{{- define "gyre.policyPorts" -}}
+{{- $ports := list }}
+{{- range concat (first .) (include "gyre.memberPorts" (rest .) | fromJsonArray) }}
+  {{- $ports = append $ports (dict "port" (int .)) }}
+{{- end }}
+{{- toJson $ports }}
+{{- end }}
+
+{{/* The value `resources` is for one core. */}}
+{{- define "gyre.resources" -}}
+{{- $cores := int (.Values.cores | default 1) }}
+{{- $resources := .Values.resources | default dict | deepCopy }}
+{{- range $amounts := ternary (pick $resources "requests" "limits") dict (gt $cores 1) }}
+  {{- range $name, $amount := pick ($amounts | default dict) "cpu" "memory" }}
+    {{- $text := kindIs "string" $amount | ternary $amount (toJson $amount) }}
+    {{- $number := regexFind "^[0-9.]+" $text }}
+    {{- $_ := set $amounts $name (printf "%s%s" (mulf $number $cores | toJson) (trimPrefix $number $text)) }}
+  {{- end }}
+{{- end }}
+{{- toJson $resources }}
+{{- end }}

@@ -1,7 +1,7 @@
 {{- if .Values.guard.enabled }}
 {{- $name := include "gyre.name" . }}
 {{- $policy := printf "%s.%s.keeps-its-nodes" $name .Release.Namespace }}
-# Rejects an upgrade, a rollback or a `kubectl scale` that would take nodes away.
+# Rejects an upgrade, a rollback or a `kubectl scale` that would take nodes or their supervisor away.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -23,6 +23,9 @@ spec:
     - { name: after, expression: "object.spec.?replicas.orValue(0)" }
     # Read from the stored object, so that neither old values nor a rollback can bring a confirmation back.
     - { name: confirmed, expression: "oldObject.metadata.?annotations[?'gyre/shrink-to'].orValue('')" }
+    # A change of the scale has no template, and counts as 0 before and after.
+    - { name: coresBefore, expression: "oldObject.spec.?template.?metadata.?annotations[?'gyre/cores'].orValue('0')" }
+    - { name: coresAfter, expression: "object.spec.?template.?metadata.?annotations[?'gyre/cores'].orValue('0')" }
   validations:
     - expression: variables.after >= variables.before || variables.confirmed == string(variables.after)
       messageExpression: >-
@@ -32,6 +35,8 @@ spec:
       message: >-
         An earlier shrink is still confirmed. Before you grow the cluster, run:
         kubectl -n {{ .Release.Namespace }} annotate statefulset/{{ $name }} gyre/shrink-to-
+    - expression: variables.coresAfter != '0' || variables.coresBefore in ['0', '1']
+      message: The pods run several members, and would not start without their supervisor. Set cores to 1 or more
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -71,3 +71,4 @@ spec:
     - { name: clients, port: 7070 }
     - { name: peers, port: 7071 }
     - { name: health, port: 7072 }
+    {{- with include "gyre.namedMemberPorts" (list . "port") }}{{ trim . | nindent 4 }}{{ end }}

@@ -34,11 +34,23 @@
   {{- $env = merge $env (dict "GYRE_HTTPS_CERT" "/https/tls.crt" "GYRE_HTTPS_KEY" "/https/tls.key" "GYRE_HTTPS_LISTEN" (printf "%s:7443" $host)) }}
   {{- $newFlags = append $newFlags "--https-cert" }}
 {{- end }}
+{{- $cores := int (.Values.cores | default 0) }}
+{{- $ofCores := dict }}
+{{- if $cores }}
+  {{- $env = merge $env (dict "GYRE_CORES" $cores "GYRE_MEMBER_PORT_STEP" 100) }}
+  {{- /* Pods of other regions have the same names. */}}
+  {{- if not (hasKey (.Values.env | default dict) "GYRE_MACHINE") }}
+    {{- if gt (len (print $name .Values.region)) 58 }}{{ fail "A pod's name and the region are too long for a machine's label: set env.GYRE_MACHINE, as to $(POD_NAME)-eu" }}{{ end }}
+    {{- $_ := set $env "GYRE_MACHINE" (printf "$(POD_NAME)-%s" .Values.region) }}
+  {{- end }}
+  {{- $newFlags = append $newFlags "--cores" }}
+  {{- $ofCores = dict "gyre/cores" (toString $cores) }}
+{{- end }}
 {{- if $founders }}
   {{- $env = merge $env (dict "FOUNDER_URLS" (join "," $founders) "SERVICE_URL" (include "gyre.plainUrl" .)) }}
 {{- end }}
 {{- range $key, $value := .Values.env }}
-  {{- if or (hasKey $env $key) (eq $key "GYRE_FOUNDERS") }}{{ fail (printf "env.%s is set by the chart: see values.yaml" $key) }}{{ end }}
+  {{- if or (hasKey $env $key) (has $key (list "GYRE_FOUNDERS" "GYRE_CORES")) }}{{ fail (printf "env.%s is set by the chart: see values.yaml" $key) }}{{ end }}
   {{- /* A large number would be printed with an exponent. */}}
   {{- $_ := set $env $key (ternary (int64 $value) $value (kindIs "float64" $value)) }}
 {{- end -}}
@@ -63,7 +75,7 @@ spec:
       labels:
         {{- include "gyre.selector" . | nindent 8 }}
         {{- include "gyre.moreLabels" (list .Values.commonLabels .Values.podLabels) | nindent 8 }}
-      {{- include "gyre.annotations" (list .Values.commonAnnotations .Values.podAnnotations) | nindent 6 }}
+      {{- include "gyre.annotations" (list .Values.commonAnnotations .Values.podAnnotations $ofCores) | nindent 6 }}
     spec:
       {{- include "gyre.pod" . | nindent 6 }}
       {{- with .Values.priorityClassName }}
@@ -96,7 +108,7 @@ spec:
               knows() { case "$help" in *"$1 "*) ;; *) false ;; esac; }
               {{- end }}
               {{- range $newFlags }}
-              knows {{ . }} || { echo "This image has no {{ . }}, which the chart's values need: use one newer than 0.3.0" >&2; exit 1; }
+              knows {{ . }} || { echo "This image has no {{ . }}, which the chart's values need: use one newer than {{ eq . "--cores" | ternary "0.5.0" "0.3.0" }}" >&2; exit 1; }
               {{- end }}
               {{- if $founders }}
               if knows --founders; then
@@ -127,6 +139,7 @@ spec:
             {{- if $httpsSecret }}
             - { name: https, containerPort: 7443 }
             {{- end }}
+            {{- with include "gyre.namedMemberPorts" (list . "containerPort") }}{{ trim . | nindent 12 }}{{ end }}
           # Keep serving until every machine has removed the pod from the Service, which happens alongside the stop.
           lifecycle:
             preStop:
@@ -144,7 +157,7 @@ spec:
             httpGet: { path: /readyz, port: health }
             periodSeconds: 5
             timeoutSeconds: 5
-          resources: {{ toJson .Values.resources }}
+          resources: {{ include "gyre.resources" . }}
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: secret, mountPath: /secret, readOnly: true }
