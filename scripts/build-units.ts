@@ -7,6 +7,7 @@ const ROOT = resolve(import.meta.dirname, "..");
 const FILES = [
   "gyre.service",
   "gyre-backup.service",
+  "gyre-cores.conf",
   "gyre-disk@.service",
   "gyre-https.conf",
   "gyre-user.conf",

@@ -8,6 +8,7 @@ import { type Change, running, withoutRestart, writing, writingIfChanged } from 
 import { readVariables } from "./options-file.ts";
 import {
   CERT_FILE,
+  CORES_DROP_IN,
   EXECUTABLE,
   HTTPS_DIRECTORY,
   HTTPS_DROP_IN,
@@ -38,6 +39,7 @@ export async function changesFor(
     ...(plan.isSecretNew ? [writing(machine, secret)] : []),
     ...(await certificateChanges(machine, plan, hasSystemd)),
     ...(plan.certificate === null ? [] : await unit("gyre-https.conf", HTTPS_DROP_IN)),
+    ...(plan.cores.after === 0 ? [] : await unit("gyre-cores.conf", CORES_DROP_IN)),
     ...(await optionChanges(files, machine, plan)),
     ...(await unit("gyre.service")),
     ...(await unit("gyre-backup.service")).map(withoutRestart),

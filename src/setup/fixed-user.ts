@@ -45,11 +45,15 @@ export interface UserChanges {
   readonly warnings: readonly string[];
 }
 
-/** REQUIRES: the units are installed before these changes apply. @throws CliError if the node might miss its data. */
+/**
+ * `adopted` are the directories of nodes that become members.
+ * REQUIRES: the units are installed before these changes apply. @throws CliError if the node might miss its data.
+ */
 export async function userChanges(
   files: CliFiles,
   machine: Machine,
   plan: Plan,
+  adopted: readonly string[],
 ): Promise<UserChanges> {
   const exists = async (path: string) => (await files.sizeBytes(path)) !== undefined;
   const mounts = await readMounts(files);
@@ -60,7 +64,7 @@ export async function userChanges(
   const move = obstacle === null ? await planMove(files, machine, mounts, progress) : NO_MOVE;
   const disk = await findDisk(files, machine, plan, mounts, move);
   const { dataDirectory, backupDirectory } = plan.config;
-  const owned = [backupDirectory ?? dataDirectory, dataDirectory, PRIVATE_DIRECTORY];
+  const owned = [backupDirectory ?? dataDirectory, dataDirectory, PRIVATE_DIRECTORY, ...adopted];
   const switchOver = [
     ...move.changes,
     ...(disk === "/" ? [] : await writingIfChanged(machine, DISK_DROP_IN, diskDropIn(disk))).map(

@@ -1,5 +1,4 @@
 /** Follows a started node until it is ready or waits for other machines, and says what to do next. */
-import { isWildcard, urlOf } from "../config/config-values.ts";
 import {
   ADMISSION_DUE,
   AWAITS_ORDER,
@@ -11,8 +10,10 @@ import { sleep } from "../env/worker.ts";
 import { CliError, EXIT } from "../program/platform/errors.ts";
 import type { Machine } from "../program/platform/machine.ts";
 import type { Platform } from "../program/platform/platform.ts";
+import { DEFAULT_URL } from "../program/remote/connection.ts";
+import { localUrl, stepsAfterChange } from "./cores.ts";
 import type { Plan } from "./plan.ts";
-import { stopped, unitState } from "./service.ts";
+import { listenersOf, stopped, unitState } from "./service.ts";
 
 /** After this time the command ends with the node's reason, and the node keeps trying. */
 const START_TIMEOUT_MS = 60_000;
@@ -41,11 +42,10 @@ type Started =
 export async function followStart(
   platform: Platform,
   machine: Machine,
-  { config: { listen, peerListen }, secretFile }: Plan,
+  { config, secretFile }: Plan,
 ): Promise<Started> {
   const { clock } = platform;
-  const { host, port } = listen ?? peerListen;
-  const url = urlOf({ host: isWildcard(host) ? "127.0.0.1" : host, port });
+  const url = localUrl(config);
   const startMs = clock.monotonicMs();
   let unblockedMs = clock.monotonicMs();
   for (;;) {
@@ -101,15 +101,27 @@ async function whyNotReady(platform: Platform, url: string): Promise<string | nu
   }
 }
 
-export function nextSteps(started: Started, { config, certificate, secretFile }: Plan): string {
-  const secret = `--cluster-secret-file ${shellWord(secretFile)}`;
+export function nextSteps(
+  started: Started,
+  { config, cores, certificate, secretFile }: Plan,
+): string {
+  const url = localUrl(config);
+  const at = url === DEFAULT_URL ? "" : ` --url ${shellWord(url)}`;
+  const secret = `--cluster-secret-file ${shellWord(secretFile)}${at}`;
+  const change = stepsAfterChange(cores, (words) => `gyre ${words}${at}`);
+  if (change !== null && started.kind === "ready") return `The node is ready. ${change}`;
+  const peerPorts = listenersOf(config, cores.after)
+    .filter(({ flag }) => flag === "peer-listen")
+    .map(({ address }) => address.port);
+  const ports =
+    peerPorts.length > 1 ? `the ports ${peerPorts.join(", ")} are` : `port ${peerPorts[0]} is`;
   switch (started.kind) {
     case "waiting":
       return [
         `The node runs, and is ${started.reason}`,
         "On each of those machines, with its certificate if you use HTTPS, run:",
-        "  ./gyre setup --join-token -",
-        `If one is set up already, check its address, and that port ${config.peerListen.port} is open between the machines.`,
+        `  ./gyre setup --join-token -${cores.after === 0 ? "" : ` --cores ${cores.after}`}`,
+        `If one is set up already, check its address, and that ${ports} open between the machines.`,
       ].join("\n");
     case "held":
       return `The node has found the cluster. ${AWAITS_ORDER}`;

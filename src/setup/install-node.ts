@@ -4,13 +4,15 @@ import { CliError } from "../program/platform/errors.ts";
 import type { Machine } from "../program/platform/machine.ts";
 import type { Platform } from "../program/platform/platform.ts";
 import { shellLine } from "../program/remote/command-line.ts";
+import { type Adoption, adoptionChanges, NO_ADOPTION, readAdoption } from "./adoption.ts";
 import { certificateChanges, changesFor, programChanges } from "./changes.ts";
+import { checkClusterSupportsCores, coresSummary } from "./cores.ts";
 import { userChanges } from "./fixed-user.ts";
 import { followStart, nextSteps } from "./follow-start.ts";
 import { formatJoinToken } from "./join-token.ts";
-import { EXECUTABLE, HTTPS_DROP_IN, OPTIONS_FILE, UNIT_DIRECTORY } from "./paths.ts";
+import { EXECUTABLE, HTTPS_DROP_IN, OPTIONS_FILE } from "./paths.ts";
 import { joinTokenOf, makePlan, type Plan, type SetupFlags } from "./plan.ts";
-import { checkPortsFree, startService, systemdFault, unitState } from "./service.ts";
+import { checkPortsFree, listenersOf, startService, systemdFault, unitState } from "./service.ts";
 
 /** Exists from the first change until the restart, so that the run after an interrupted one still restarts. */
 const RESTART_DUE = "/run/gyre-restart-due";
@@ -30,11 +32,6 @@ export async function checkMachine(
       "Only root can set up a node: run this with sudo. With --dry-run it shows what it would change",
     );
   }
-  if ((await machine.realPath(`${UNIT_DIRECTORY}/gyre@.service`)) !== undefined) {
-    throw new CliError(
-      "This machine runs several nodes from gyre@.service, which this command does not manage (deploy/README.md)",
-    );
-  }
 }
 
 export async function setUp(
@@ -47,22 +44,32 @@ export async function setUp(
   const say = (text: string) => (isDryRun ? platform.stdout : platform.stderr).write(`${text}\n`);
   const noSystemd = await systemdFault(files, machine);
   const hasSystemd = noSystemd === null;
-  const plan = await makePlan(platform, machine, flags, hasSystemd);
-  const isRenewal = hasSystemd && (await onlyRenews(platform, machine, flags));
+  const adoption = hasSystemd ? await readAdoption(files, machine, flags) : null;
+  const plan = await makePlan(platform, machine, flags, hasSystemd, adoption?.variables ?? {});
+  const isRenewal = hasSystemd && adoption === null && (await onlyRenews(platform, machine, flags));
   const mayStart = hasSystemd && !isRenewal;
+  const { first, last, directories } =
+    adoption === null
+      ? NO_ADOPTION
+      : await adoptionChanges(files, machine, adoption, plan.cores.after);
   const ofUsers = mayStart
-    ? await userChanges(files, machine, plan)
+    ? await userChanges(files, machine, plan, directories)
     : { changes: [], warnings: [] };
   const changes = isRenewal
     ? await certificateChanges(machine, plan, hasSystemd)
-    : [...(await changesFor(files, machine, plan, hasSystemd)), ...ofUsers.changes];
-  if (mayStart) await checkPortsFree(platform, machine, plan.config);
+    : [
+        ...first,
+        ...(await changesFor(files, machine, plan, hasSystemd)),
+        ...ofUsers.changes,
+        ...last,
+      ];
+  if (mayStart) await checkCanStart(platform, machine, plan, adoption);
   const needsRestart =
     mayStart &&
     (changes.some((change) => change.needsRestart) ||
       (await files.sizeBytes(RESTART_DUE)) !== undefined);
 
-  await say(summaryOf(plan));
+  await say([summaryOf(plan), ...coresSummary(plan.config, plan.cores)].join("\n"));
   for (const warning of ofUsers.warnings) await say(`Warning: ${warning}`);
   if (changes.length === 0) await say("All files are up to date.");
   else await say(isDryRun ? "Without --dry-run, this would:" : "Changes:");
@@ -85,7 +92,40 @@ export async function setUp(
     await say("The node is stopped, and a renewal does not start it. To start it, run: gyre setup");
     return;
   }
-  await say(nextSteps(await followStart(platform, machine, plan), plan));
+  const cores = adoption === null ? plan.cores : { ...plan.cores, before: 0 };
+  await say(nextSteps(await followStart(platform, machine, plan), { ...plan, cores }));
+}
+
+/** Finds what would keep the node from starting while the present one still runs. @throws CliError */
+async function checkCanStart(
+  platform: Platform,
+  machine: Machine,
+  { config, cores: { before, after, running }, secretFile }: Plan,
+  adoption: Adoption | null,
+): Promise<void> {
+  const portsOf = (members: number): number[] =>
+    listenersOf(config, members).map(({ address }) => address.port);
+  if (adoption !== null) {
+    if (adoption.isResumed) return;
+    const upgrade = `install the executable as ${EXECUTABLE}, and restart each gyre@ unit`;
+    await checkClusterSupportsCores(platform, config, secretFile, upgrade);
+    // The template's nodes have all these ports, except the last member's own client ports.
+    const count = adoption.instances.length;
+    const held = listenersOf(config, count)
+      .filter(({ flag, member }) => member !== count - 1 || flag === "peer-listen")
+      .map(({ address }) => address.port);
+    await checkPortsFree(platform, config, after, held);
+    return;
+  }
+  const state = await unitState(machine);
+  if (["inactive", "failed"].includes(state)) {
+    await checkPortsFree(platform, config, after, []);
+    return;
+  }
+  if (before === null) return;
+  if (state === "active" && running === 0 && after > 0)
+    await checkClusterSupportsCores(platform, config, secretFile, "run gyre setup without --cores");
+  await checkPortsFree(platform, config, after, portsOf(running));
 }
 
 /** A renewal comes from a hook at any time, even during a restore, so it must not start or stop the node. */
@@ -100,6 +140,7 @@ async function onlyRenews(
     flags.region,
     flags.zone,
     flags.machine,
+    flags.cores,
     flags.address,
   ];
   if (flags["https-cert"] === undefined || others.some((flag) => flag !== undefined)) return false;

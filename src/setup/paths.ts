@@ -14,6 +14,10 @@ export const BACKUP_OPTIONS_FILE = "/etc/gyre/backup.env";
 export const PRIVATE_DIRECTORY = "/var/lib/private/gyre";
 export const BIND_UNIT = `${UNIT_DIRECTORY}/var-lib-gyre.mount`;
 export const WAIT_UNIT = `${UNIT_DIRECTORY}/gyre-disk@.service`;
+/** The template with which 0.5.0 and older ran one node for each core. */
+export const TEMPLATE_UNIT = `${UNIT_DIRECTORY}/gyre@.service`;
+/** Exists while the nodes of that template are being adopted. */
+export const ADOPTION_FILE = "/etc/gyre/adoption.json";
 
 export type UnitName = "gyre" | "gyre-backup";
 
@@ -22,9 +26,13 @@ export const userDropIn = (unit: UnitName): string =>
   `${UNIT_DIRECTORY}/${unit}.service.d/10-user.conf`;
 export const DISK_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-disk.conf`;
 export const HOLD_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-setup-unfinished.conf`;
+export const CORES_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-cores.conf`;
+export const ADOPTION_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-adoption-unfinished.conf`;
 export const OWN_DROP_INS: readonly string[] = [
   userDropIn("gyre"),
   userDropIn("gyre-backup"),
   DISK_DROP_IN,
   HOLD_DROP_IN,
+  CORES_DROP_IN,
+  ADOPTION_DROP_IN,
 ];

@@ -6,6 +6,7 @@ import { CliError, usageError } from "../program/platform/errors.ts";
 import type { Certificate, Machine } from "../program/platform/machine.ts";
 import type { Platform } from "../program/platform/platform.ts";
 import { findOwnAddress, parsePeers } from "./addresses.ts";
+import { availableCores, type Cores, planCores } from "./cores.ts";
 import { environmentOf, readDropIns, type Setting, valuesOf } from "./drop-ins.ts";
 import { type JoinToken, readJoinToken } from "./join-token.ts";
 import { readVariables, type Variables, withVariables } from "./options-file.ts";
@@ -26,6 +27,7 @@ export interface SetupFlags {
   readonly region: string | undefined;
   readonly zone: string | undefined;
   readonly machine: string | undefined;
+  readonly cores: string | undefined;
   readonly address: string | undefined;
   readonly "behind-nat": boolean | undefined;
   readonly "https-cert": string | undefined;
@@ -38,6 +40,7 @@ export interface Plan {
   /** The node's variables: those of the unit, its drop-ins and that file. */
   readonly environment: Variables;
   readonly config: ServeConfig;
+  readonly cores: Cores;
   readonly dropIns: readonly Setting[];
   readonly secretFile: string;
   /** In hex. */
@@ -54,12 +57,16 @@ const HTTPS_FILES = { GYRE_HTTPS_CERT: CERT_FILE, GYRE_HTTPS_KEY: KEY_FILE };
 const OPTIONS_HEADER =
   "# The options of `gyre serve`. After a change: systemctl restart gyre. `gyre setup` keeps your lines.\n";
 
-/** @throws CliError or ConfigError if the node could not start with the result. */
+/**
+ * `adopted` has the options of the nodes that become this machine's members.
+ * @throws CliError or ConfigError if the node could not start with the result.
+ */
 export async function makePlan(
   platform: Platform,
   machine: Machine,
   flags: SetupFlags,
   hasSystemd: boolean,
+  adopted: Variables,
 ): Promise<Plan> {
   const { files } = platform;
   const source = flags["join-token"];
@@ -82,45 +89,57 @@ export async function makePlan(
     environmentOf(files, dropIns, ofUnit, { path: OPTIONS_FILE, variables });
   const current = await withOptions(present ?? {});
   checkFits(present && current, founders !== undefined);
+  const available = availableCores(platform, dropIns);
+  // A number, so that the ports that this run names stay right if the machine gets more cores.
+  const cores = flags.cores === "all" ? String(available) : flags.cores;
   const wanted: Record<string, string> = {
+    ...Object.fromEntries(Object.entries(adopted).filter(([name, is]) => current[name] !== is)),
     // Only a first run applies defaults: later they would move the node, or cut it off from its peers.
     ...(present === undefined && firstOptions(machine, flags, current, token)),
     ...(region !== undefined && { GYRE_REGION: region }),
     ...(zone !== undefined && { GYRE_ZONE: zone }),
     ...(label !== undefined && { GYRE_MACHINE: label }),
+    ...(cores !== undefined && { GYRE_CORES: cores }),
     ...(await addressOptions(machine, current, founders, flags)),
   };
-  // A listener that a drop-in chooses stays.
-  for (const name of ["GYRE_PEER_LISTEN", "GYRE_HEALTH_LISTEN"])
-    if (current[name] !== present?.[name]) delete wanted[name];
-  const chosen = { ...current, ...wanted };
-  // The default listener takes only IPv4.
-  if (hasHttps && chosen["GYRE_PEER_LISTEN"]?.startsWith("[") && !chosen["GYRE_HTTPS_LISTEN"])
-    wanted["GYRE_HTTPS_LISTEN"] = "[::]:7443";
+  adjustListeners(wanted, current, present ?? {}, hasHttps);
   const environment = await withOptions({ ...present, ...wanted });
   checkTakesEffect({ ...wanted, ...(certFile !== undefined && HTTPS_FILES) }, environment);
   const secretFile = secretFileOf(environment, dropIns);
+  const isFirst = flags.peers !== undefined;
   const path = environment["GYRE_CONFIG"];
   const file = path ? { path, text: (await files.readText(path)) ?? "" } : null;
-  const config = resolveServeConfig({ flags: { region, zone, machine: label }, environment, file });
+  const given = { region, zone, machine: label, cores };
+  const config = resolveServeConfig({ flags: given, environment, file });
   return {
     options: withVariables(before ?? OPTIONS_HEADER, wanted),
     environment,
     config,
+    cores: await planCores(files, config, available, current["GYRE_CORES"]),
     dropIns,
     secretFile,
-    ...(await chooseSecrets(
-      platform,
-      machine,
-      { config, secretFile },
-      token,
-      flags.peers !== undefined,
-    )),
+    ...(await chooseSecrets(platform, machine, { config, secretFile }, token, isFirst)),
     certificate:
       certFile === undefined || keyFile === undefined
         ? null
         : await machine.readCertificate({ certFile, keyFile }, config.node.url),
   };
+}
+
+/** `present` is the options file, and `current` the unit's whole environment. */
+function adjustListeners(
+  wanted: Record<string, string>,
+  current: Variables,
+  present: Variables,
+  hasHttps: boolean,
+): void {
+  // A listener that a drop-in chooses stays.
+  for (const name of ["GYRE_PEER_LISTEN", "GYRE_HEALTH_LISTEN"])
+    if (current[name] !== present[name]) delete wanted[name];
+  const chosen = { ...current, ...wanted };
+  // The default listener takes only IPv4.
+  if (hasHttps && chosen["GYRE_PEER_LISTEN"]?.startsWith("[") && !chosen["GYRE_HTTPS_LISTEN"])
+    wanted["GYRE_HTTPS_LISTEN"] = "[::]:7443";
 }
 
 /** Refuses flags that would have no effect with the present options, or a harmful one. */

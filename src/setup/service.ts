@@ -1,5 +1,6 @@
 /** Starts the node under systemd. */
 import type { ServeConfig } from "../config/config.ts";
+import { type MachineListener, machineListeners } from "../config/config-members.ts";
 import { CliError } from "../program/platform/errors.ts";
 import type { Machine } from "../program/platform/machine.ts";
 import type { CliFiles, Platform } from "../program/platform/platform.ts";
@@ -45,16 +46,28 @@ export async function unitState(machine: Machine): Promise<string> {
 /** Another node on these ports would otherwise pass for the new one. @throws CliError */
 export async function checkPortsFree(
   platform: Platform,
-  machine: Machine,
-  { listen, peerListen, healthListen, https }: ServeConfig,
+  config: ServeConfig,
+  members: number,
+  held: readonly number[],
 ): Promise<void> {
-  if (!["inactive", "failed"].includes(await unitState(machine))) return;
-  for (const address of [listen, peerListen, healthListen, https?.listen]) {
-    if (!address || (await platform.isPortFree(address.host, address.port))) continue;
+  for (const { address, member } of listenersOf(config, members)) {
+    if (held.includes(address.port) || (await platform.isPortFree(address.host, address.port)))
+      continue;
+    const ofMember = member !== null && members > 0;
     throw new CliError(
-      `Cannot listen on port ${address.port} of ${address.host}: another program uses it, or this machine lacks that address`,
+      `Cannot listen on port ${address.port} of ${address.host}${ofMember ? `, for member ${member}` : ""}: ` +
+        "another program uses it, or this machine lacks that address" +
+        (ofMember ? `. GYRE_MEMBER_PORT_STEP in ${OPTIONS_FILE} moves the members' ports` : ""),
     );
   }
+}
+
+/** With 0 members, those of a single node. */
+export function listenersOf(config: ServeConfig, members: number): MachineListener[] {
+  if (members > 0) return machineListeners(config, members);
+  return machineListeners(config, 1).filter(
+    ({ flag, member }) => member === null || flag === "peer-listen",
+  );
 }
 
 /** `start` leaves a running node alone. @throws CliError */

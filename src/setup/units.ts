@@ -142,6 +142,20 @@ SystemCallErrorNumber=EPERM
 [Install]
 WantedBy=multi-user.target
 `,
+  "gyre-cores.conf": `# For a machine that runs with GYRE_CORES: a drop-in for gyre.service. See docs/operations/cores.md.
+#
+#   /etc/systemd/system/gyre.service.d/10-cores.conf     this file
+#
+# The unit's process is then a supervisor, and each member has the unit's sandbox and limit of open files.
+# The members' sockets are in the data directory.
+[Service]
+# The supervisor stops its members. systemd kills those that are left.
+KillMode=mixed
+# If the kernel kills one member for lack of memory, the supervisor restarts it, and the others keep serving.
+OOMPolicy=continue
+# A member has about 50 threads, and the default limit may be as low as 4,915.
+TasksMax=8192
+`,
   "gyre-disk@.service": `# Waits until a disk is mounted, whoever mounts it: systemd, ZFS or a script. The instance is the mount point, as
 # \`systemd-escape --path\` prints it. \`gyre setup\` installs this file, and for a disk at /var/lib/gyre this drop-in:
 #

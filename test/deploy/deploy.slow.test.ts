@@ -303,7 +303,6 @@ const hasSystemd = spawnSync("systemd-analyze", ["--version"]).status === 0;
 
 describe("gyre.service", () => {
   const unit = readFileSync(join(DEPLOY, "gyre.service"), "utf8");
-  const oneACore = readFileSync(join(DEPLOY, "one-a-core.conf"), "utf8");
 
   test.each([
     ["../docs/operations/manual-setup.md", /^(GYRE_\w+)=(.*)$/gm],
@@ -332,7 +331,7 @@ describe("gyre.service", () => {
   // verify requires that the program exists. Any program will do.
   const runnable = (text: string) => text.replace(/^ExecStart=\/\S+/gm, "ExecStart=/bin/true");
 
-  test.skipIf(!hasSystemd)("is accepted by systemd-analyze verify, also as a template", () => {
+  test.skipIf(!hasSystemd)("is accepted by systemd-analyze verify, also with its drop-ins", () => {
     const directory = mkdtempSync(join(tmpdir(), "gyre-unit-"));
     try {
       writeFileSync(join(directory, "gyre.service"), runnable(unit));
@@ -342,6 +341,8 @@ describe("gyre.service", () => {
       writeFileSync(join(directory, "gyre.service.d", "https.conf"), https);
       const user = readFileSync(join(DEPLOY, "gyre-user.conf"), "utf8");
       writeFileSync(join(directory, "gyre.service.d", "10-user.conf"), user);
+      const cores = readFileSync(join(DEPLOY, "gyre-cores.conf"), "utf8");
+      writeFileSync(join(directory, "gyre.service.d", "10-cores.conf"), cores);
       verify(directory, "gyre.service");
       const wait = readFileSync(join(DEPLOY, "gyre-disk@.service"), "utf8");
       writeFileSync(join(directory, "gyre-disk@.service"), wait);
@@ -349,47 +350,8 @@ describe("gyre.service", () => {
       const backups = readFileSync(join(DEPLOY, "gyre-backup.service"), "utf8");
       writeFileSync(join(directory, "gyre-backup.service"), runnable(backups));
       verify(directory, "gyre-backup.service");
-      writeFileSync(join(directory, "gyre@.service"), runnable(unit));
-      mkdirSync(join(directory, "gyre@.service.d"));
-      writeFileSync(join(directory, "gyre@.service.d", "one-a-core.conf"), runnable(oneACore));
-      verify(directory, "gyre@01.service");
     } finally {
       rmSync(directory, { recursive: true });
     }
-  });
-
-  test("as a template makes nodes of one machine that share nothing but their zone and label", () => {
-    const settings = [...oneACore.matchAll(/^# +([A-Z_]+)=(\S*)/gm)];
-    const all = Object.fromEntries(settings.map(([, key = "", value = ""]) => [key, value]));
-    const { PRIVATE_ADDRESS: address = "", ...environment } = all;
-    const command = /^ExecStart=\/\S+ serve (.+)$/m.exec(oneACore)?.[1] ?? "";
-    const nodeOf = (instance: string) => {
-      const words = command
-        .replaceAll("%i", instance)
-        .replaceAll("%l", "host-1")
-        .replaceAll(`\${PRIVATE_ADDRESS}`, address) // the unit's variable, not ours
-        .split(" ");
-      const flag = (name: string) => words[words.indexOf(`--${name}`) + 1] ?? "";
-      const flags = {
-        zone: flag("zone"),
-        machine: flag("machine"),
-        listen: flag("listen"),
-        peerListen: flag("peer-listen"),
-        advertisePeer: flag("advertise-peer"),
-        healthListen: flag("health-listen"),
-      };
-      const secret = { GYRE_CLUSTER_SECRET_FILE: "secret" };
-      return resolveServeConfig({ flags, environment: { ...environment, ...secret }, file: null });
-    };
-    const [first, second] = [nodeOf("01"), nodeOf("02")];
-    expect([first.node.zone, second.node.zone]).toEqual(["host-1", "host-1"]);
-    expect([first.node.machine, second.node.machine]).toEqual(["host-1", "host-1"]);
-    expect([first.healthListen?.port, second.healthListen?.port]).toEqual([7201, 7202]);
-    expect([first.listen?.port, second.listen?.port]).toEqual([7101, 7102]);
-    expect([first.node.peerUrl, second.node.peerUrl]).toEqual([
-      "http://10.0.0.1:8101",
-      "http://10.0.0.1:8102",
-    ]);
-    expect(first.node.founders).toContain(first.node.peerUrl);
   });
 });

@@ -17,9 +17,10 @@ const SETUP_ARGS = {
   ),
   region: valueFlag("NAME", "Region of this machine (default: that in the join token)"),
   zone: valueFlag("NAME", "Zone of this machine (default: its host name)"),
-  machine: valueFlag(
-    "NAME",
-    "Label of this machine, if further nodes will run on it (default: none)",
+  machine: valueFlag("NAME", "Label of this machine (default: none, or with --cores a random one)"),
+  cores: valueFlag(
+    "N",
+    "Run N members, or with all one for each core (default: as before, at first one process)",
   ),
   address: valueFlag(
     "ADDRESS",
@@ -42,11 +43,12 @@ export const setupCommand = makeCommand({
   description: "Install and start this machine's node as a service",
   details:
     "Installs the program, the systemd units, the options and the cluster secret. Run it again to correct " +
-    "an option, renew the certificate or upgrade. It never overwrites a secret or data.",
+    "an option, change --cores, renew the certificate or upgrade. It never overwrites a secret or data.",
   args: SETUP_ARGS,
   examples: [
     "gyre setup --peers 10.0.0.1,10.0.0.2,10.0.0.3 --region eu",
     "gyre setup --join-token - --region us",
+    "gyre setup --cores all",
   ],
   run: async (args, platform) => {
     const isDryRun = args["dry-run"] === true;
@@ -60,7 +62,8 @@ export const setupCommand = makeCommand({
     if (args.address === undefined) refuseFlags(args, ["behind-nat"], "needs --address");
     const machine = await platform.openMachine();
     await checkMachine(platform, machine, isDryRun);
-    if (isPrintOnly) await printJoinToken(platform, await makePlan(platform, machine, args, true));
+    if (isPrintOnly)
+      await printJoinToken(platform, await makePlan(platform, machine, args, true, {}));
     else await setUp(platform, machine, args, isDryRun);
     return EXIT.done;
   },

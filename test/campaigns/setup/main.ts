@@ -1,6 +1,8 @@
 /**
- * `npm run e2e:setup [-- --program FILE]`: runs the commands of "Going to production" on three machines, with the
- * Node executable or with FILE. The machines are namespaces (machines.ts), and systemd is not run: a stand-in reads
+ * `npm run e2e:setup [-- --program FILE] [--only PART,...]`: runs the commands of "Going to production", and those for
+ * several cores, on three machines, with the Node executable or with FILE.
+ *
+ * The machines are namespaces (machines.ts), and systemd is not run: a stand-in reads
  * the installed units (systemctl-child.ts). `scp` is a local copy. It needs root on Linux, and python3 for the capture.
  */
 import assert from "node:assert/strict";
@@ -8,7 +10,9 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { copyFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
+import { parseArgs } from "node:util";
 import { commandsUntilPut, type PageBlock, pageBlocks } from "../../harness/production-page.ts";
+import { adoptTemplate, changeCores, type Shell } from "./cores.ts";
 import { ADDRESSES, Machines } from "./machines.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
@@ -17,10 +21,20 @@ const SECRET = "--cluster-secret-file /etc/gyre/cluster-secret";
 const PID = "cat /run/stand-in/gyre.pid";
 const [KEY, VALUE] = ["a-key-to-look-for", "a-value-to-look-for"];
 
-const [flag, program] = process.argv.slice(2);
-if (flag !== undefined && (flag !== "--program" || program === undefined)) {
-  console.log("Usage: npm run e2e:setup [-- --program FILE]");
-  process.exit(flag === "--help" ? 0 : 2);
+const PARTS = {
+  production: goToProduction,
+  cores: () => changeCores(emptyMachines()),
+  adoption: () => adoptTemplate(emptyMachines()),
+};
+
+const { values } = parseArgs({
+  options: { program: { type: "string" }, only: { type: "string" }, help: { type: "boolean" } },
+});
+const { program } = values;
+const chosen = values.only?.split(",") ?? Object.keys(PARTS);
+if (values.help || chosen.some((name) => !Object.hasOwn(PARTS, name))) {
+  console.log(`Usage: npm run e2e:setup [-- --program FILE] [--only ${Object.keys(PARTS).join()}]`);
+  process.exit(values.help ? 0 : 2);
 }
 if (spawnSync("unshare", ["--mount", "--net", "python3", "-c", ""]).status !== 0) {
   console.log("skipped: this needs root on Linux, to create namespaces, and python3");
@@ -151,9 +165,7 @@ async function addMachines(): Promise<void> {
     must(address, "until curl -fs 127.0.0.1:7070/readyz; do sleep 1; done");
 }
 
-try {
-  await machines.start();
-  release();
+async function goToProduction(): Promise<void> {
   followPage();
   makeMistakes();
   await checkTraffic();
@@ -163,6 +175,24 @@ try {
     (address) => machines.run(address, "cat /run/stand-in/gyre.log").stdout,
   );
   assert.ok(![messages, ...logs].join().includes(secret), "The secret was logged");
+  for (const address of ["10.0.0.4", "10.0.0.5"]) must(address, "systemctl stop gyre");
+}
+
+function emptyMachines(): Shell {
+  for (const address of ADDRESSES) {
+    must(
+      address,
+      `systemctl stop gyre; rm -rf /etc/gyre /etc/systemd/system/* /var/lib/gyre*
+      install ../${FIRST}/gyre-0-* /usr/local/bin/gyre; unset GYRE_TOKEN GYRE_CA_FILE; umask 022`,
+    );
+  }
+  return { must, mustFail };
+}
+
+try {
+  await machines.start();
+  release();
+  for (const [name, part] of Object.entries(PARTS)) if (chosen.includes(name)) await part();
   console.log("passed");
 } finally {
   machines.close();

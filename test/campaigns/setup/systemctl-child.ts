@@ -16,12 +16,14 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
+import { hostname } from "node:os";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const STATE = "/run/stand-in";
 const [verb = "", name = ""] = process.argv.slice(2);
-const unit = `${STATE}/units/${name}.service`;
+const [prefix = "", instance] = name.split("@");
+const unit = `${STATE}/units/${instance === undefined ? name : `${prefix}@`}.service`;
 const pidFile = `${STATE}/${name}.pid`;
 const credentials = `/run/credentials/${name}.service`;
 
@@ -37,7 +39,9 @@ function settings(key: string): string[] {
       line
         .slice(key.length + 1)
         .replaceAll("%S", "/var/lib")
-        .replaceAll("%p", name)
+        .replaceAll("%p", prefix)
+        .replaceAll("%i", instance ?? "")
+        .replaceAll("%l", hostname())
         .replaceAll("%n", `${name}.service`),
     );
 }
@@ -70,15 +74,22 @@ function start(): void {
   mkdirSync(state, { recursive: true });
   chmodSync(state, Number.parseInt(settings("StateDirectoryMode").at(-1) ?? "755", 8));
   execFileSync("chown", ["-R", `${user}:${user}`, state, credentials]);
+  const files = settings("EnvironmentFile")
+    .filter((file) => !file.startsWith("-") || existsSync(file.slice(1)))
+    .map((file) => file.replace(/^-/, ""));
   const variables = [
     ...settings("Environment").flatMap((line) => line.split(" ")),
-    ...settings("EnvironmentFile").flatMap(
-      (file) => readFileSync(file, "utf8").match(/^\w+=.*/gm) ?? [],
-    ),
+    ...files.flatMap((file) => readFileSync(file, "utf8").match(/^\w+=.*/gm) ?? []),
   ];
   const groups = [user, ...settings("SupplementaryGroups")].join();
   const identity = [`--reuid=${user}`, `--regid=${user}`, `--groups=${groups}`, "--no-new-privs"];
-  const command = settings("ExecStart").at(-1)?.split(" ") ?? [];
+  const expand = (_: string, key: string): string =>
+    variables.findLast((each) => each.startsWith(`${key}=`))?.slice(key.length + 1) ?? "";
+  const command =
+    settings("ExecStart")
+      .at(-1)
+      ?.replaceAll(/\$\{(\w+)\}/g, expand)
+      .split(" ") ?? [];
   const log = openSync(`${STATE}/${name}.log`, "a");
   process.umask(Number.parseInt(settings("UMask").at(-1) ?? "022", 8));
   const child = spawn("setpriv", [...identity, "env", "-i", ...variables, ...command], {
@@ -112,6 +123,10 @@ switch (verb) {
     break;
   case "stop":
     await stop();
+    break;
+  case "disable":
+    // It is followed by --now.
+    for (const each of process.argv.slice(4)) execFileSync("systemctl", ["stop", each]);
     break;
   case "restart":
     await stop();

@@ -12,6 +12,7 @@ import { parseArgs } from "node:util";
 import { lackOf } from "../../evidence/needs.ts";
 import { takeReleased } from "../../harness/released-program.ts";
 import { ADDRESSES, Machines } from "../setup/machines.ts";
+import { adoptTemplate, runCores } from "./cores.ts";
 import { buildGuest, Guest } from "./guest.ts";
 import { runImage } from "./image.ts";
 import { goToProduction } from "./production.ts";
@@ -33,6 +34,8 @@ const PARTS: Readonly<Record<string, Part>> = {
   "convert-disk": convertWithDisk,
   "convert-private-disk": convertWithPrivateDisk,
   "by-hand": upgradeByHand,
+  cores: runCores,
+  adoption: adoptTemplate,
   image: runImage,
 };
 

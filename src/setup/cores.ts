@@ -1,0 +1,139 @@
+/** What `gyre setup` decides, checks and says about a machine's members (docs/operations/cores.md). */
+import type { ServeConfig } from "../config/config.ts";
+import { CORES_MAX } from "../config/config-cores.ts";
+import { machineListeners } from "../config/config-members.ts";
+import { isWildcard, urlOf } from "../config/config-values.ts";
+import { isLoopback } from "../config/loopback.ts";
+import { idPrefix } from "../core/text/node-names.ts";
+import { decodeMachine, MACHINE_FILE } from "../offline/machine-directory.ts";
+import { CliError } from "../program/platform/errors.ts";
+import type { CliFiles, Platform } from "../program/platform/platform.ts";
+import { observe } from "../program/remote/admin-key.ts";
+import { getJson } from "../program/remote/connection.ts";
+import type { ClusterView } from "../program/remote/views.ts";
+import { counted } from "../program/text/output.ts";
+import { type Setting, valuesOf } from "./drop-ins.ts";
+
+/** Numbers of members, where 0 stands for a single node without a supervisor. */
+export interface Cores {
+  /** What `all` means for the unit. */
+  readonly available: number;
+  /** What the data directory last ran with. Null if no node has run there. */
+  readonly before: number | null;
+  readonly after: number;
+  /** How many may have ports while the unit runs, with those that wait to join or to leave. */
+  readonly running: number;
+}
+
+/** This command runs outside the unit, so the system does not apply the unit's quota to it. */
+export function availableCores(platform: Platform, dropIns: readonly Setting[]): number {
+  const cores = platform.usableCores();
+  const percent = Number.parseFloat(valuesOf(dropIns, "CPUQuota").at(-1) ?? "");
+  const quota = Number.isNaN(percent) ? cores : Math.max(1, Math.floor(percent / 100));
+  return Math.min(cores, quota, CORES_MAX);
+}
+
+/** `present` is GYRE_CORES before this run. @throws CliError if the node would refuse its directory. */
+export async function planCores(
+  files: CliFiles,
+  { cores, dataDirectory }: ServeConfig,
+  available: number,
+  present: string | undefined,
+): Promise<Cores> {
+  const path = `${dataDirectory}/${MACHINE_FILE}`;
+  const text = await files.readText(path);
+  const record = text === undefined ? null : decodeMachine(path, text);
+  const hasNode = (await files.sizeBytes(`${dataDirectory}/identity.json`)) !== undefined;
+  const before = record?.cores ?? (hasNode ? 0 : null);
+  const after = cores === "all" ? (record?.all ?? available) : (cores ?? 0);
+  const draining = (record?.leaving ?? []).map((index) => index + 1);
+  const running = Math.max(before ?? 0, Number(present) || 0, ...draining);
+  if (after > 0 || (before ?? 0) <= 1) return { available, before, after, running };
+  throw new CliError(
+    `${dataDirectory} has ${before} members, and the options lack GYRE_CORES. Give --cores ${before} to keep them, or fewer to let the rest hand off their data`,
+  );
+}
+
+/** Where this machine's node answers requests from the machine itself. */
+export function localUrl({ listen, peerListen }: ServeConfig): string {
+  const { host, port } = listen ?? peerListen;
+  return urlOf({ host: isWildcard(host) ? "127.0.0.1" : host, port });
+}
+
+/**
+ * A supervisor refuses to start in a cluster with older members. Asking the running node first keeps it running.
+ * @throws CliError unless every member supports `--cores`.
+ */
+export async function checkClusterSupportsCores(
+  platform: Platform,
+  config: ServeConfig,
+  secretFile: string,
+  howToUpgrade: string,
+): Promise<void> {
+  const url = localUrl(config);
+  // The secret is not used across the network, so this node finds out when it starts.
+  if (!isLoopback(new URL(url).hostname.replace(/^\[|\]$/g, ""))) return;
+  const { nodes } = await observe(platform, { url, "cluster-secret-file": secretFile }, (client) =>
+    getJson<ClusterView>(client, "/v1/cluster"),
+  );
+  const older = nodes.filter((node) => node.inLayout !== false && node.knowsStripes !== true);
+  if (older.length === 0) return;
+  throw new CliError(
+    `Cannot use --cores before every member runs a version after 0.5.0, which is not known of ${older.map(({ id }) => idPrefix(id)).join(", ")}. ` +
+      `Upgrade all machines first, this one included: ${howToUpgrade}. Nothing was changed`,
+  );
+}
+
+/** What the machine uses and could use, and which ports the firewall must let through. */
+export function coresSummary(config: ServeConfig, { available, after }: Cores): string[] {
+  if (after === 0) {
+    if (available === 1) return [];
+    return [`It uses one of this machine's ${available} cores. To use them all, add --cores all.`];
+  }
+  const reachable = machineListeners(config, after).filter(
+    ({ address }) => !isLoopback(address.host),
+  );
+  const line = (who: string, flags: readonly string[], isOwn: boolean): string[] => {
+    const ports = reachable
+      .filter(({ flag, member }) => flags.includes(flag) && (member !== null) === isOwn)
+      .map(({ address }) => address.port)
+      .sort((a, b) => a - b);
+    return ports.length === 0 ? [] : [`  ${who}: ${ports.join(", ")}`];
+  };
+  const ports = [
+    ...line("between the machines", ["peer-listen"], true),
+    ...line("to clients", ["listen", "https-listen"], false),
+    ...line("to clients that route, and between the machines", ["listen", "https-listen"], true),
+    ...line("to health checks and Prometheus", ["health-listen"], false),
+  ];
+  return [
+    `It runs ${counted(after, "member")} on ${counted(available, "core")}.${ports.length === 0 ? "" : " Open these ports:"}`,
+    ...ports,
+    ...(after > available ? ["Warning: more members than cores make each request slower."] : []),
+  ];
+}
+
+/** What a change of the number of members leaves to the operator, or null. `gyre` completes a command. */
+export function stepsAfterChange(
+  { before, after }: Cores,
+  gyre: (words: string) => string,
+): string | null {
+  if (before === null || before === after) return null;
+  if (after < before && after > 0) {
+    return [
+      "The surplus members now hand off their data, and then exit. Keep their ports open until this returns:",
+      `  ${gyre("cluster ring --wait")}`,
+    ].join("\n");
+  }
+  if (before > 0 && after > before) {
+    return [
+      "The new members join within two minutes, and receive their share of this machine's data. To follow that:",
+      `  ${gyre("cluster ring --wait")}`,
+    ].join("\n");
+  }
+  return [
+    "The change takes full effect with a plan. Make it on the other machines too, and then, with an admin token in GYRE_TOKEN:",
+    `  ${gyre("cluster plan")}`,
+    `  ${gyre("cluster apply PLAN --wait")}`,
+  ].join("\n");
+}
