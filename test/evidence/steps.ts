@@ -146,14 +146,22 @@ function simulatorSteps(size: Size): Step[] {
     },
     {
       name: "simulator",
-      what: `simulated clusters in the profiles ${PROFILES.join(", ")}`,
-      minutes: 19,
+      what: `simulated clusters in the profiles ${PROFILES.join(", ")}, and some of them with machines`,
+      minutes: 23,
       needs: [],
-      runs: PROFILES.map((profile) => {
-        const seeds = size(profile.endsWith("smoke") ? 1_000 : 200, 2);
-        // The gate runs the first seeds.
-        return npm(profile, `sim --profile ${profile} --first 1001 --seeds ${seeds}`);
-      }),
+      runs: [
+        ...PROFILES.map((profile) => {
+          const seeds = size(profile.endsWith("smoke") ? 1_000 : 200, 2);
+          // The gate runs the first seeds.
+          return npm(profile, `sim --profile ${profile} --first 1001 --seeds ${seeds}`);
+        }),
+        ...Object.entries({ ring: 40, backup: 30, atomic: 60 }).map(([profile, seeds]) =>
+          npm(
+            `${profile}-machines`,
+            `sim --profile ${profile} --machines --first 1001 --seeds ${size(seeds, 2)}`,
+          ),
+        ),
+      ],
       figures: [passed("seeds")],
     },
     {

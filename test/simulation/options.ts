@@ -211,6 +211,8 @@ export interface MachineOptions {
   readonly labelling: { readonly afterMs: number; readonly isNodeByNode: boolean } | null;
   /** A node that has a machine to itself gets a label too. */
   readonly labelsSingleNodes: boolean;
+  /** By default the nodes of a machine are run by hand, and the layout gives them their stripes. */
+  readonly supervisors?: SupervisorOptions;
   readonly crashMs: number;
   readonly pauseMs: number;
   readonly cutMs: number;
@@ -219,6 +221,14 @@ export interface MachineOptions {
   readonly atSteps: number;
   /** At the end, the cluster must do without one machine (machines/outage.ts). */
   readonly endsWithOutage: boolean;
+}
+
+/** The storage nodes of a machine are the members of a supervisor, once they have their label. */
+export interface SupervisorOptions {
+  /** By machine: its first `--cores`, or 0 for a single node without a supervisor. */
+  readonly cores: readonly number[];
+  /** The mean virtual ms between two changes of some machine's `--cores`; 0 for never. */
+  readonly resizeMs: number;
 }
 
 export interface SimOptions {

@@ -60,6 +60,7 @@ const SALTS = {
   "orders for machines": 0x983e5153,
   labelling: 0xa831c66d,
   "machines out of reach": 0xb00327c9,
+  supervisors: 0x650a7354,
   "outage of a machine": 0xbf597fc7,
 };
 

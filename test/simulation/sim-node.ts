@@ -39,6 +39,8 @@ export interface SimMachine {
   readonly region: number;
   /** What its nodes get as `--machine`, once they are labelled. A machine with one node may have none. */
   readonly label: MachineId | undefined;
+  /** The `--cores` of its supervisor, and each `--weight` that this has had. */
+  readonly supervisor: { cores: number; readonly weights: number[] } | null;
   /** Including spare nodes, and those that are gone. */
   readonly nodes: SimNode[];
 }
@@ -61,9 +63,12 @@ export class SimNode {
   mayBeReported = false;
   /** A spare node starts when the operator adds it. A node that is gone never returns. */
   part: "spare" | "here" | "gone" = "here";
+  /** Its `--weight`, or that of its supervisor. */
   weight = 1;
   /** The `--machine` of its next process. */
   label: MachineId | undefined;
+  /** Its number among the members of its machine's supervisor. A spare node gets one when it is needed. */
+  stripe: number | undefined;
   /** The `--join` addresses of its last process. */
   join: readonly string[] = [];
   process: SimProcess | null = null;
@@ -93,6 +98,15 @@ export class SimNode {
 
   get alive(): boolean {
     return this.process?.alive === true;
+  }
+
+  /** What its supervisor tells its next process. Null if it runs without one. */
+  get supervision(): { stripe: number; cores: number; weight: number } | null {
+    const { stripe, label } = this;
+    const { supervisor } = this.machine;
+    if (supervisor === null || stripe === undefined || label === undefined) return null;
+    const { cores } = supervisor;
+    return { stripe, cores, weight: this.weight / cores };
   }
 
   /** True from the loss of its database until it has rebuilt from enough peers. */

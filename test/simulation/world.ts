@@ -29,7 +29,7 @@ import type { ExcuseName } from "./excuses.ts";
 import { FaultAtlas } from "./fault-atlas.ts";
 import { KindBook } from "./kinds/kind-book.ts";
 import { Ledger } from "./ledger.ts";
-import { createNodes } from "./machines/sharing.ts";
+import { createNodes, expectedAtFounding } from "./machines/sharing.ts";
 import { observedDisk } from "./observed-disk.ts";
 import { fewestOwners, type SimOptions } from "./options.ts";
 import { Overload } from "./overload.ts";
@@ -83,6 +83,7 @@ export class World {
   readonly hasher: Hasher;
   /** Null in worlds without rebalancing. */
   readonly ring: RingBook | null;
+  onBooted: (node: SimNode, process: SimProcess) => void = () => undefined;
   /** By the key's hash: the nodes that have logged its row as damaged. */
   readonly #damagedRows = new Map<unknown, number[]>();
   readonly #reaps: ReapBook;
@@ -308,6 +309,7 @@ export class World {
       slowSomeSlices(process.node.scheduler, process.clock, this.#fileTimes);
       process.node.start();
       void process.node.removed.then(() => this.#removed(process));
+      this.onBooted(node, process);
     } catch (error) {
       if (process.alive && !(error instanceof DiskFullError)) throw error;
       // A node that cannot store its boot counter does not start. Its supervisor retries later.
@@ -397,11 +399,12 @@ export class World {
       zone: "a",
       ...(node.label && { machine: node.label }),
       weight: node.weight,
+      ...node.supervision,
       role: node.role,
       url: `http://node-${index}:7070`,
       peerUrl: peerUrlOf(index),
       join: node.join,
-      bootstrapExpect: options.ring?.founders ?? options.nodes,
+      bootstrapExpect: expectedAtFounding(options),
       partitions: options.partitions,
       copies: options.copies,
       secrets: [SECRET],

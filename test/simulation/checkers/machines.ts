@@ -17,6 +17,7 @@ import { fewestNeeded, type OwnerSets } from "../ring/owner-sets.ts";
 import type { SimNode } from "../sim-node.ts";
 import { majority, neededOf } from "../terms.ts";
 import type { Report } from "./report.ts";
+import { misstriping, undeclared } from "./stripes.ts";
 
 /** The part of the world that this module needs. */
 interface World {
@@ -113,6 +114,7 @@ function judgeEarlierWrites(world: World, labels: Labels): void {
 /**
  * Says how a layout at rest differs from what the machines call for, or returns null. Each shard has as many owners as
  * its policy and the machines allow, there are as many voters as the machines allow, and no two share a machine.
+ * stripes.ts checks which member of a machine owns a shard.
  */
 export function misplacement(document: LayoutDocument, nodes: readonly SimNode[]): string | null {
   const { members, policies, assignments, relabelling } = document;
@@ -121,6 +123,11 @@ export function misplacement(document: LayoutDocument, nodes: readonly SimNode[]
   const joined = nodes.filter(({ id }) => members.some((member) => member.id === id));
   const unlabelled = joined.find(({ index }) => inLayout[index] !== labels[index]);
   if (unlabelled !== undefined) return `the layout lacks the label of node ${unlabelled.index}`;
+  for (const member of members) {
+    const node = joined.find(({ id }) => id === member.id);
+    const fault = node === undefined ? null : undeclared(member, node);
+    if (fault !== null) return fault;
+  }
   const storage = joined.filter(({ role }) => role === "storage");
   for (const [name, policy] of Object.entries(policies)) {
     const copies = copiesPossible(policy, storage);
@@ -130,6 +137,8 @@ export function misplacement(document: LayoutDocument, nodes: readonly SimNode[]
       const fault = faultOfSet(labels, indexesOf(nodes, ids), copies);
       if (fault !== null) return `the owners of partition ${partition} of ${name} are ${fault}`;
     }
+    const misstriped = misstriping(members, assignments[name] ?? []);
+    if (misstriped !== null) return `in policy ${name}, ${misstriped}`;
   }
   const machines = machinesOf(storage).length;
   const voters = Math.min(VOTERS_MAX, machines - ((machines + 1) % 2));

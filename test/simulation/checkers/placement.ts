@@ -5,7 +5,7 @@
  */
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import type { KeyState } from "../key-state.ts";
-import { machinesOf } from "../machines/sharing.ts";
+import { machinesOf, presentOn } from "../machines/sharing.ts";
 import { partitionKeyOf } from "../partition-keys.ts";
 import type { World } from "../world.ts";
 import { misplacement } from "./machines.ts";
@@ -35,6 +35,12 @@ function judgeMachines(world: World): void {
   if (misplaced !== null) world.violate("placement", misplaced);
   const machines = machinesOf(world.present.filter(({ role }) => role === "storage"));
   if (machines.length < world.options.copies) world.count("fewer machines than copies");
+  const sizes = machines.map(
+    (one) => presentOn(one).filter(({ role }) => role === "storage").length,
+  );
+  if (sizes.some((size, at) => size > 1 && sizes.indexOf(size) < at))
+    world.count("machines with equally many stripes");
+  if (world.options.machines?.supervisors) world.count("supervised machines");
 }
 
 function judgePair(world: World, key: KeyState, other: KeyState): void {

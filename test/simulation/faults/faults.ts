@@ -26,7 +26,7 @@ export class Faults {
     this.#kit = new FaultKit(world, workload);
     this.operator = new Operator(this.#kit);
     this.#machines = new MachineFaults(this.#kit);
-    this.stepCuts = new StepCuts(this.#kit, this.#machines);
+    this.stepCuts = new StepCuts(this.#kit, this.#machines, this.operator.supervisors);
   }
 
   /** Faults of each kind at random moments, from now until `stop`. */

@@ -5,6 +5,7 @@
 import { drawRingSmoke } from "../draw-ring-smoke.ts";
 import type { MachineOptions, SimOptions } from "../options.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
+import { drawSupervised, type StorageNodes } from "./draw-supervisors.ts";
 
 /** Further nodes, to pick from. Each costs as much as any other node. */
 const FURTHER_NODES = [1, 2, 2, 3, 3];
@@ -14,6 +15,7 @@ const FOUNDERS_OF_SMALL_WORLD = [1, 2, 2, 3, 3, 3, 3] as const;
 const BACKUPS_OF_SMALL_WORLD = 2;
 /** The share of worlds that end with the outage of a machine (outage.ts). */
 const OUTAGE_SHARE = 0.4;
+const SUPERVISED_SHARE = 0.6;
 
 /** The profile `machines`: the worlds of `ring-smoke`, with a few backups. */
 export function drawSmallMachines(seed: number): SimOptions {
@@ -23,8 +25,10 @@ export function drawSmallMachines(seed: number): SimOptions {
 export function withMachines(drawn: SimOptions, isSmall: boolean): SimOptions {
   const random = streamOf(drawn.seed, "options of machines");
   const { ring, clocks, gateways } = drawn;
-  const further = random.pick(isSmall ? FURTHER_NODES_OF_SMALL_WORLD : FURTHER_NODES);
-  const { founders, spares } = drawStorage(drawn, random, further);
+  const labels = drawLabels(drawn, random);
+  const { founders, spares, ...supervised } = random.chance(SUPERVISED_SHARE)
+    ? drawSupervised(drawn, random, { isSmall, grows: labels.labelling !== null })
+    : drawRunByHand(drawn, random, isSmall);
   const ofGateways = Array.from({ length: gateways }, () => random.pick(founders));
   const ofNodes = [...founders, ...spares, ...ofGateways];
   const wrongNodes = [...ofNodes.keys()].filter((node) =>
@@ -35,16 +39,16 @@ export function withMachines(drawn: SimOptions, isSmall: boolean): SimOptions {
     nodes: founders.length + spares.length,
     ring: ring && { ...ring, founders: founders.length },
     ...(clocks && { clocks: { ...clocks, wrongNodes } }),
-    machines: { ofNodes, ...drawLabels(drawn, random), ...drawFaults(drawn, random) },
+    machines: { ofNodes, ...labels, ...supervised, ...drawFaults(drawn, random) },
   };
 }
 
-/** The machine of each node that founds the cluster, and of each spare one. */
-function drawStorage(
+function drawRunByHand(
   { nodes, ring }: SimOptions,
   random: SeededRandom,
-  further: number,
-): { readonly founders: readonly number[]; readonly spares: readonly number[] } {
+  isSmall: boolean,
+): StorageNodes {
+  const further = random.pick(isSmall ? FURTHER_NODES_OF_SMALL_WORLD : FURTHER_NODES);
   const machines = Array.from({ length: nodes }, (_, machine) => machine);
   const founding = ring?.founders ?? nodes;
   const founders = machines.slice(0, founding);
@@ -76,7 +80,7 @@ function drawLabels({ ring, safetyMs }: SimOptions, random: SeededRandom): Label
 function drawFaults(
   { safetyMs, outrun }: SimOptions,
   random: SeededRandom,
-): Omit<MachineOptions, "ofNodes" | keyof LabelOptions> {
+): Omit<MachineOptions, "ofNodes" | "supervisors" | keyof LabelOptions> {
   const often = (probability: number, most: number): number =>
     random.chance(probability) ? safetyMs / random.between(1.5, most) : 0;
   return {

@@ -10,19 +10,31 @@ export function createNodes(options: SimOptions): SimNode[] {
   const known = new Map<number, SimMachine>();
   const create = (index: number): SimMachine => {
     const isShared = ofNodes.indexOf(index) !== ofNodes.lastIndexOf(index);
-    const hasLabel = isShared || machines?.labelsSingleNodes === true;
+    const cores = machines?.supervisors?.cores[index] ?? 0;
+    const supervisor = cores === 0 ? null : { cores, weights: [1] };
+    const hasLabel = isShared || supervisor !== null || machines?.labelsSingleNodes === true;
     const label = hasLabel ? parseMachineId(`machine-${index}`) : undefined;
-    return { index, region: index % regions, label, nodes: [] };
+    return { index, region: index % regions, label, supervisor, nodes: [] };
   };
   return ofNodes.map((at, index) => {
     const machine = known.get(at) ?? create(at);
     known.set(at, machine);
     const role = index < nodes ? "storage" : "gateway";
     const node = new SimNode(index, machine, role, durability === "process");
-    if (machines?.labelling === null) node.label = machine.label;
+    const place = machine.nodes.length;
+    const isSupervised = role === "storage" && machine.supervisor !== null;
+    if (isSupervised && place < machine.supervisor.cores) node.stripe = place;
+    // Only the first member of a supervisor can have run without it.
+    if (machines?.labelling === null || (isSupervised && place > 0)) node.label = machine.label;
     machine.nodes.push(node);
     return node;
   });
+}
+
+/** The `--bootstrap-expect` of a world. A supervisor counts as one. */
+export function expectedAtFounding({ nodes, ring, machines }: SimOptions): number {
+  const founders = ring?.founders ?? nodes;
+  return machines?.supervisors ? new Set(machines.ofNodes.slice(0, founders)).size : founders;
 }
 
 /** The machines of these nodes, each once. */

@@ -33,4 +33,14 @@ export const MACHINE_MUTATIONS: readonly Mutation[] = [
       },
     ],
   },
+  {
+    name: "machines: each picks its members by a rule of its own",
+    checker: "placement",
+    seed: 1,
+    profile: "machines",
+    file: "src/core/layout/placement-stripes.ts",
+    find: "const member = table[partition] as number;",
+    replace:
+      "const member = table[(partition + String(members[0]).charCodeAt(0)) % table.length] as number;",
+  },
 ];

@@ -1,15 +1,18 @@
 /**
  * The operator labels a running cluster: it restarts nodes with `--machine`, and then plans and applies the change,
- * after each node or after all of them.
+ * after each node or after all of them. A supervisor that lacks a member needs such a plan too, for the cluster follows
+ * its `--cores` by itself only once all members are there.
  */
 import {
   NO_ORDER,
   type OrderOutcome,
   type RebalanceControl,
 } from "../../../src/cluster/rebalance/control.ts";
+import { undeclared } from "../checkers/stripes.ts";
 import type { FaultKit } from "../faults/fault-kit.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
+import { lacksMember } from "./supervisors.ts";
 
 /** Between two restarts, and until the operator looks at the layout again. */
 const STEP_MS = [20, 400] as const;
@@ -47,7 +50,8 @@ export class Labelling {
   /** Called after the faults. Restarts the nodes whose turn has not come, and applies labels until `stop`. */
   finish(): void {
     const { options, clock } = this.#kit.world;
-    if (options.machines?.labelling == null) return;
+    if (options.machines?.labelling == null && options.machines?.supervisors === undefined) return;
+    if (options.ring === null) return;
     for (const node of this.#unlabelled) this.#restart(node);
     const poll = (): void => {
       if (this.#hasStopped) return;
@@ -82,15 +86,20 @@ export class Labelling {
     return this.#kit.world.nodes.filter(({ label, machine }) => label !== machine.label);
   }
 
-  /** True if a member that stays runs with a label that the layout lacks, or a new node brings the first one. */
+  /**
+   * True if a member that stays runs with a label that the layout lacks, a new node brings the first one, or the layout
+   * has not followed a supervisor that lacks a member.
+   */
   get #isPending(): boolean {
     const { present, ring } = this.#kit.world;
     const { members = [], change = null } = ring?.newest?.document ?? {};
     const hasLabels = members.some(({ machine }) => machine !== undefined);
-    return present.some(({ id, label }) => {
+    return present.some((node) => {
+      const { id, label } = node;
       const member = members.find((one) => one.id === id);
-      if (member === undefined) return label !== undefined && !hasLabels;
-      return member.machine !== label && change?.leaving.some((one) => one.id === id) !== true;
+      if (member === undefined) return (label !== undefined && !hasLabels) || lacksMember(node);
+      if (change?.leaving.some((one) => one.id === id)) return false;
+      return member.machine !== label || (lacksMember(node) && undeclared(member, node) !== null);
     });
   }
 

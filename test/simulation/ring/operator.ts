@@ -1,6 +1,6 @@
 /**
- * A simulated operator. It adds, removes and replaces nodes and whole machines, changes the replication factor, and
- * aborts rebalances. Like a person, it retries an order until the cluster accepts it.
+ * A simulated operator. It adds, removes and replaces nodes and whole machines, changes the replication factor and
+ * the number of cores, and aborts rebalances. Like a person, it retries an order until the cluster accepts it.
  */
 import {
   NO_ORDER,
@@ -16,6 +16,7 @@ import type { SimNode } from "../sim-node.ts";
 import type { World } from "../world.ts";
 import { ClosedPorts } from "./closed-ports.ts";
 import { Labelling } from "./labelling.ts";
+import { isSibling, Supervisors } from "./supervisors.ts";
 
 const RESPONSE_LIMIT_MS = 8_000;
 const AGAIN_MS = 700;
@@ -45,6 +46,7 @@ interface Care {
 
 export class Operator {
   readonly labelling: Labelling;
+  readonly supervisors: Supervisors;
   readonly #kit: FaultKit;
   readonly #world: World;
   readonly #random: SeededRandom;
@@ -64,12 +66,13 @@ export class Operator {
     this.#random = streamOf(kit.world.options.seed, "wishes");
     this.#ofMachines = streamOf(kit.world.options.seed, "orders for machines");
     this.#ports = new ClosedPorts(kit);
+    this.supervisors = new Supervisors(kit, ({ index }) => this.#leaving.add(index));
     this.labelling = new Labelling(kit, (ask, onEnd) => this.#ask("labels", ask, { onEnd }));
   }
 
-  /** Orders that the cluster has not accepted yet, and ports that are still closed. */
+  /** Orders that the cluster has not accepted yet, ports that are still closed, and what supervisors still have to do. */
   get open(): number {
-    return this.#open + this.#ports.closed;
+    return this.#open + this.#ports.closed + this.supervisors.open;
   }
 
   /**
@@ -113,6 +116,7 @@ export class Operator {
     const { ring } = this.#world.options;
     if (ring === null) return;
     this.labelling.start();
+    this.supervisors.start();
     const next = (): void => {
       this.#kit.later(this.#random.between(0.1, 1.9) * ring.targetMs, () => {
         this.#act(this.#random.weighted(ring.targets));
@@ -162,7 +166,7 @@ export class Operator {
   }
 
   get #spares(): readonly SimNode[] {
-    return this.#world.nodes.filter(({ part }) => part === "spare");
+    return this.#world.nodes.filter((node) => node.part === "spare" && !isSibling(node));
   }
 
   #spare(): SimNode | null {
@@ -230,7 +234,9 @@ export class Operator {
     this.#stays(this.#world.node(index));
   }
 
-  #stays({ index, id }: SimNode): void {
+  #stays(node: SimNode): void {
+    const { index, id } = node;
+    this.supervisors.keep(node);
     this.#order(`stay ${index}`, { stay: [id] }, { isMoot: () => this.#dead.has(index) });
   }
 
@@ -246,7 +252,8 @@ export class Operator {
     const chosen = this.#perhapsWithMachine(node, world.present);
     const nodes = chosen.length > 1 && this.#mayDie(chosen) ? chosen : [node];
     this.#countChange(nodes, "dies");
-    for (const one of nodes) this.#destroy(one, one === node ? by : null);
+    const heir = by !== null && nodes.length === 1 ? this.supervisors.heirOf(node) : null;
+    for (const one of nodes) this.#destroy(one, one === node ? (heir ?? by) : null);
   }
 
   #mayDie(nodes: readonly SimNode[]): boolean {
@@ -323,15 +330,20 @@ export class Operator {
     this.#order(`copies ${text}`, { policies: { default: policy }, acceptsFewerCopies: true });
   }
 
-  /** Restarts a node with a new weight. */
+  /** Restarts a node, or its supervisor, with a new weight. */
   #weigh(): void {
     const choices = this.#storage.filter(({ alive }) => alive);
     if (choices.length === 0) return;
     const node = this.#random.pick(choices);
-    node.weight = this.#random.pick([0.5, 1, 2, 3]);
-    this.#say(`weight ${node.index} ${node.weight}`);
-    this.#kit.down(node);
-    this.#world.boot(node.index);
+    const weight = this.#random.pick([0.5, 1, 2, 3]);
+    this.#say(`weight ${node.index} ${weight}`);
+    if (node.machine.supervisor === null) {
+      node.weight = weight;
+      this.#kit.down(node);
+      this.#world.boot(node.index);
+    } else {
+      this.supervisors.weigh(node.machine, weight);
+    }
     this.#order(`weight ${node.index}`, { takeIn: true });
   }
 

@@ -20,7 +20,7 @@ export async function ringComesToRest(world: World, { operator, stepCuts }: Faul
   stepCuts.start();
   const startMs = world.nowMs;
   for (;;) {
-    const why = operator.open > 0 ? `${operator.open} orders are not accepted` : unrest(world);
+    const why = operator.open > 0 ? `${operator.open} orders are not carried out` : unrest(world);
     const mayBeTakenIn = world.nowMs < startMs + DEAD_JOINER_MS && hasDeadJoiner(world);
     if (why === null && stepCuts.open === 0 && !mayBeTakenIn) {
       stepCuts.stop();

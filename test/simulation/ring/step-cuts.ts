@@ -12,6 +12,7 @@ import type { KeyState } from "../key-state.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import { majority, STRICT_READ, type Terms } from "../terms.ts";
 import { copiesOf } from "./owner-sets.ts";
+import type { Supervisors } from "./supervisors.ts";
 
 /** Pairs of a write on one side and a read on the other, for each cut. */
 const PROBES = 10;
@@ -34,15 +35,17 @@ const READS_WITHIN_MS = 800;
 export class StepCuts {
   readonly #kit: FaultKit;
   readonly #machines: MachineFaults;
+  readonly #supervisors: Supervisors;
   readonly #random: SeededRandom;
   #left = CUTS_MAX;
   #open = 0;
   /** Keys of which an owner has missed writes. */
   readonly #missed = new Set<KeyState>();
 
-  constructor(kit: FaultKit, machines: MachineFaults) {
+  constructor(kit: FaultKit, machines: MachineFaults, supervisors: Supervisors) {
     this.#kit = kit;
     this.#machines = machines;
+    this.#supervisors = supervisors;
     this.#random = streamOf(kit.world.options.seed, "cuts at steps");
   }
 
@@ -58,6 +61,7 @@ export class StepCuts {
     ring.onStep = (layout, knows) => {
       if (chance > 0) this.#strike(layout, knows, chance);
       this.#machines.atStep(layout.document);
+      this.#supervisors.atStep(layout.document);
     };
   }
 
