@@ -203,8 +203,8 @@ export function withNewestReport(entry: MemberEntry, { report }: MemberEntry): M
 }
 
 /**
- * Adds the abilities and the place on a machine that `other` reports for the same process: an older node drops them when it
- * relays an entry, and a process never loses them. Returns `entry` itself if nothing is added.
+ * Adds the abilities and the place on a machine that `other` reports for the same process: an older node drops them
+ * when it relays an entry, and a process never loses them. Returns `entry` itself if nothing is added.
  */
 export function withAbilities(entry: MemberEntry, other: Abilities & PlaceOnMachine): MemberEntry {
   const own = toBits(ABILITIES, entry);
