@@ -17,7 +17,9 @@ import {
   PEER_BODY_BYTES_MAX,
   PEER_CONNECTIONS_MAX,
   STALE_CACHE_BYTES_DEFAULT,
+  STALE_CACHE_BYTES_MIN,
 } from "./core/base/limits.ts";
+import { memberShare } from "./core/base/member-share.ts";
 import type { CountingLogger } from "./env/counting-logger.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
 import type { HttpsStatus } from "./env/https-status.ts";
@@ -29,27 +31,22 @@ import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
 import { type RunningWorker, startWorker } from "./env/worker.ts";
 import { createApp, type HttpApp } from "./http/app.ts";
+import type { HttpDeps } from "./http/message/deps.ts";
 import { KV_PREFIX, WATCH_PREFIX } from "./http/message/paths.ts";
 import { FsyncTimes } from "./node/fsync-times.ts";
-import { healthMetrics } from "./node/health-metrics.ts";
 import { Late } from "./node/late.ts";
+import { createSupervisedApp } from "./node/machine/supervisor-link.ts";
+import { metricSources } from "./node/metric-sources.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
-import {
-  diskMetrics,
-  httpsMetrics,
-  nodeMetrics,
-  peerTlsMetrics,
-  refusedWrites,
-} from "./node/node-metrics.ts";
+import { refusedWrites } from "./node/node-metrics.ts";
 import { createPeerListener } from "./node/node-peer-listener.ts";
-import { keysWhileWaiting, readiness } from "./node/node-readiness.ts";
+import { isSpare, keysWhileWaiting, readiness } from "./node/node-readiness.ts";
 import { NodeUsage } from "./node/node-usage.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { ProcessMetrics } from "./node/process-metrics.ts";
 import { ReadMonitor } from "./node/read-monitor.ts";
 import { SpaceMonitor } from "./node/space-monitor.ts";
-import { antiEntropyMetrics } from "./replication/anti-entropy/anti-entropy-figures.ts";
 import { backupPage } from "./replication/backup/backup-page.ts";
 import { backupPositions, incrementPage } from "./replication/backup/increment-page.ts";
 import { localRead } from "./replication/get/local-read.ts";
@@ -140,6 +137,8 @@ export interface NodeOptions {
   readonly https?: HttpsStatus;
   /** The machine's other members. Absent unless it has several. */
   readonly siblings?: Siblings | undefined;
+  /** The channel to its supervisor, which speaks for the whole machine. */
+  readonly supervisor?: Siblings | undefined;
   /** Absent in the simulator. */
   readonly processStats?: () => ProcessStats;
   /** How the volume of the data directory fails; null while it works. Absent where there are no files. */
@@ -279,7 +278,7 @@ function openStore({ config, env, data, keyring, scheduler, fsyncs, cluster }: B
     failStop: env.failStop,
     isHeldElsewhere: () => isHeldElsewhere(cluster.get().layout(), data.nodeId),
     partitions: () => cluster.get().layout()?.partitions,
-    cacheBytes: config.cacheBytes,
+    cacheBytes: memberShare(config.cacheBytes, config.cores),
     onSync: (durationMs) => fsyncs.record(durationMs),
     digestKey: keyring.active("row-digest").key,
     ...(config.batchRecordsMax !== undefined && { maxBatchRecords: config.batchRecordsMax }),
@@ -405,6 +404,7 @@ function createService(
   >,
 ): Service {
   const { config } = base;
+  const { staleCacheBytes = STALE_CACHE_BYTES_DEFAULT } = config;
   const cluster = base.cluster.get();
   const isReady = (): boolean => readiness(cluster, cluster.self, plane.copyCheck, base).ready;
   const deps: ServiceDeps = {
@@ -413,7 +413,8 @@ function createService(
     watches: plane.hub,
     usedBytes: (namespace) => usage.usedBytes(namespace),
     tokenName: (id) => cluster.access.find(id)?.name,
-    staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
+    staleCacheBytes: memberShare(staleCacheBytes, config.cores, STALE_CACHE_BYTES_MIN),
+    siblings: base.siblings,
     requestTimeoutMs: config.requestTimeoutMs,
     limitUnits: config.limitUnits,
     receiptLifeMs: config.receipts?.lifeMs,
@@ -434,7 +435,7 @@ function createHttpApp(
   plane: DataPlane,
   { traffic, usage }: { readonly traffic: TrafficPoll; readonly usage: NodeUsage },
 ): HttpApp {
-  const { replication, coordinator, reaping, antiEntropy, trees, rebalance } = plane;
+  const { replication, coordinator, reaping, antiEntropy } = plane;
   const cluster = options.cluster.get();
   const { config, env, data, keyring } = options;
   const { backup } = data;
@@ -448,7 +449,7 @@ function createHttpApp(
     refreshLayout: () => cluster.refreshLayout(),
   };
   const service = createService(options, store, plane, usage, shared);
-  return createApp({
+  const deps: HttpDeps = {
     ...shared,
     service: options.service.set(service),
     traffic: () => traffic.ofMembers(),
@@ -456,30 +457,11 @@ function createHttpApp(
     rebalancer: cluster.rebalancer,
     access: cluster.access,
     config,
-    counters: [
-      () =>
-        healthMetrics({
-          runtime: options.runtime,
-          process: processReport(options),
-          isReady: ready().ready,
-          hasCrashed: data.disk.uncleanStop === true,
-          self: data.nodeId,
-          members: cluster.members(),
-        }),
-      () => options.process?.collect() ?? [],
-      () => options.logged?.collect() ?? [],
-      nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance, reaping }),
-      () => diskMetrics(options.fsyncs, cluster.disk, options.reads.report),
-      () => options.space.collect(),
-      () => antiEntropyMetrics(antiEntropy.figures, trees),
-      () => peerTlsMetrics(options.tls),
-      () => httpsMetrics(options.https),
-      () => plane.hub.collect(),
-      () => service.admission.collect(),
-      () => service.machine?.router.collect() ?? [],
-      () => usage.collect(),
-      () => cluster.lastBackup.collect(),
-    ],
+    counters: metricSources(options, { cluster, store, client, plane, service, usage }, () => ({
+      process: processReport(options),
+      isReady: ready().ready,
+      hasCrashed: data.disk.uncleanStop === true,
+    })),
     nodeInfo: () => ({
       version: VERSION,
       runtime: options.runtime,
@@ -491,7 +473,7 @@ function createHttpApp(
     }),
     acceptGaps: () => plane.gapCheck.accept(),
     ready,
-    backup: backup === undefined ? null : () => backup(VERSION, () => store.commitNow()),
+    backup: backup === undefined ? null : (into) => backup(VERSION, () => store.commitNow(), into),
     clusterBackup: {
       syncAll: () => cluster.syncAll(),
       page: (cursor) => backupPage(replication, plane.backupRuns, cursor),
@@ -501,5 +483,8 @@ function createHttpApp(
       load: (restoreId, stream) => coordinator.load(restoreId, stream),
     },
     quarantine: (cursor) => quarantinePage(store, cursor),
-  });
+  };
+  const { supervisor } = options;
+  if (supervisor === undefined) return createApp(deps);
+  return createSupervisedApp(supervisor, deps, () => isSpare(cluster, config));
 }

@@ -5,6 +5,7 @@ import { createSystemRandom } from "../runtimes/system/system-random.ts";
 import { parseNodeId } from "../src/core/base/ids.ts";
 import type { Clock } from "../src/env/clock.ts";
 import { TransportError } from "../src/env/transport.ts";
+import type { NodeConfig } from "../src/node/node-config.ts";
 import { createNode, type GyreNode } from "../src/node.ts";
 import { SimDisk } from "./simulation/sim-disk.ts";
 import type { SyncTime } from "./simulation/sim-log.ts";
@@ -19,7 +20,11 @@ function ignore(): void {
 }
 
 /** A single-node cluster in this process, on an in-memory disk. */
-function soleNode(clock: Clock = systemClock, syncTime?: SyncTime): GyreNode {
+function soleNode(
+  clock: Clock = systemClock,
+  syncTime?: SyncTime,
+  changes: Partial<NodeConfig> = {},
+): GyreNode {
   return createNode({
     runtime: "a test",
     config: {
@@ -41,6 +46,7 @@ function soleNode(clock: Clock = systemClock, syncTime?: SyncTime): GyreNode {
       gossipIntervalMs: 500,
       open: false,
       loopbackOnly: true,
+      ...changes,
     },
     env: {
       clock,
@@ -125,4 +131,24 @@ describe("a single node", () => {
   test("warns of an fsync that never ends", async () => {
     expect((await metricsWith(3_600_000)).get("gyre_disk_is_slow")).toBe(1);
   });
+});
+
+test("a member of four keeps a quarter of its machine's cache", async () => {
+  const quarter = 2 ** 16;
+  const cachedBytesWith = async (changes: Partial<NodeConfig>): Promise<number> => {
+    const clock = new VirtualClock();
+    const node = soleNode(clock, undefined, { ...changes, cacheBytes: 4 * quarter });
+    node.start();
+    await clock.run(100);
+    for (let key = 0; key < 40; key++) {
+      const url = `http://127.0.0.1:7070/v1/kv/default/${key}`;
+      void node.fetch(new Request(url, { method: "PUT", body: new Uint8Array(2_000) }));
+      await clock.run(101 + key);
+    }
+    return (await readMetrics(node)).get("gyre_cache_bytes") ?? 0;
+  };
+  expect(await cachedBytesWith({})).toBeGreaterThan(quarter);
+  const ofMember = await cachedBytesWith({ cores: 4 });
+  expect(ofMember).toBeGreaterThan(0);
+  expect(ofMember).toBeLessThanOrEqual(quarter);
 });

@@ -166,7 +166,7 @@ const RUNTIME_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   "peer-transport": ["system", "tls", "http-server"],
   startup: ["system", "tls", "sqlite", "http-server", "peer-transport", "siblings"],
   embedded: ["system", "http-server"],
-  supervisor: ["system", "startup"],
+  supervisor: ["system", "http-server", "startup"],
   cli: ["system", "tls", "supervisor", "startup"],
 };
 /** Folders of the top layer. A test in any folder may cover their files. */

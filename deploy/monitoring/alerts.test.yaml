@@ -17,25 +17,82 @@ tests:
       - { series: 'gyre_machine_info{job="gyre",instance="b1",machine="b"}', values: 1x40 }
       - { series: 'gyre_ready{job="gyre",instance="c1"}', values: 1x40 }
       - { series: 'gyre_machine_info{job="gyre",instance="c1",machine="c"}', values: 1x40 }
-      - { series: 'gyre_machine_down{job="gyre",instance="a1",machine="b",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="a1",member="b1",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="a1",member="b1",machine="b"}', values: 1x40 }
-      - { series: 'gyre_machine_down{job="gyre",instance="a2",machine="b",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="a2",member="b1",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="a2",member="b1",machine="b"}', values: 1x40 }
-      - { series: 'gyre_machine_down{job="gyre",instance="a3",machine="b",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="a3",member="b1",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="a3",member="b1",machine="b"}', values: 1x40 }
-      - { series: 'gyre_machine_down{job="gyre",instance="b1",machine="a",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="b1",member="a1",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="b1",member="a1",machine="a"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="b1",member="a2",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="b1",member="a2",machine="a"}', values: 1x40 }
-      - { series: 'gyre_machine_down{job="gyre",instance="c1",machine="a",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="c1",member="a1",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="c1",member="a1",machine="a"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="c1",member="a2",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="c1",member="a2",machine="a"}', values: 1x40 }
+      - {
+          series: 'gyre_machine_down{job="gyre",instance="a1",machine="b",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="a1",member="b1",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="a1",member="b1",machine="b"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_machine_down{job="gyre",instance="a2",machine="b",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="a2",member="b1",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="a2",member="b1",machine="b"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_machine_down{job="gyre",instance="a3",machine="b",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="a3",member="b1",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="a3",member="b1",machine="b"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_machine_down{job="gyre",instance="b1",machine="a",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="b1",member="a1",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="b1",member="a1",machine="a"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="b1",member="a2",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="b1",member="a2",machine="a"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_machine_down{job="gyre",instance="c1",machine="a",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="c1",member="a1",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="c1",member="a1",machine="a"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="c1",member="a2",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="c1",member="a2",machine="a"}',
+          values: 1x40,
+        }
     promql_expr_test:
       - expr: count by (machine) (ALERTS{alertname="GyreMachineDown",alertstate="firing"})
         eval_time: 0m
@@ -59,16 +116,46 @@ tests:
       - { series: 'up{job="gyre",instance="b1"}', values: 1x40 }
       - { series: 'gyre_ready{job="gyre",instance="c1"}', values: 1x40 }
       - { series: 'gyre_machine_info{job="gyre",instance="c1",machine="c"}', values: 1x40 }
-      - { series: 'gyre_machine_down{job="gyre",instance="b1",machine="a",reason="stopped"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="b1",member="a1",reason="stopped"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="b1",member="a1",machine="a"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="b1",member="b2",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="b1",member="b2",machine="b"}', values: 1x40 }
-      - { series: 'gyre_machine_down{job="gyre",instance="c1",machine="a",reason="stopped"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="c1",member="a1",reason="stopped"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="c1",member="a1",machine="a"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="c1",member="b2",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down_info{job="gyre",instance="c1",member="b2",machine="b"}', values: 1x40 }
+      - {
+          series: 'gyre_machine_down{job="gyre",instance="b1",machine="a",reason="stopped"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="b1",member="a1",reason="stopped"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="b1",member="a1",machine="a"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="b1",member="b2",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="b1",member="b2",machine="b"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_machine_down{job="gyre",instance="c1",machine="a",reason="stopped"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="c1",member="a1",reason="stopped"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="c1",member="a1",machine="a"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="c1",member="b2",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down_info{job="gyre",instance="c1",member="b2",machine="b"}',
+          values: 1x40,
+        }
     promql_expr_test:
       - expr: count by (machine) (ALERTS{alertname="GyreMachineStopped",alertstate="firing"})
         eval_time: 9m
@@ -338,6 +425,37 @@ tests:
         eval_time: 35m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+  # Both supervisors have run for long. A member of a crashes now, and one of b did before.
+  - name: GyreNodeCrashed with --cores
+    interval: 1m
+    input_series:
+      - { series: 'gyre_unclean_starts_total{job="gyre",instance="a"}', values: 0x32 1x8 }
+      - { series: 'gyre_unclean_starts_total{job="gyre",instance="b"}', values: 1x40 }
+      - { series: 'gyre_stripe_up{job="gyre",instance="a",stripe="0"}', values: 1x40 }
+      - { series: 'gyre_stripe_up{job="gyre",instance="b",stripe="0"}', values: 1x40 }
+      - { series: 'process_start_time_seconds{job="gyre",instance="a"}', values: 0x40 }
+      - { series: 'process_start_time_seconds{job="gyre",instance="b"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreNodeCrashed",alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreMemberRestarting
+    interval: 1m
+    input_series:
+      - {
+          series: 'gyre_stripe_restarts_total{job="gyre",instance="a",stripe="1"}',
+          values: 0x15 1 2 3x5,
+        }
+      - {
+          series: 'gyre_stripe_restarts_total{job="gyre",instance="b",stripe="1"}',
+          values: 7x15 8 9x6,
+        }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreMemberRestarting",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
   - name: GyreErrorsLogged
     interval: 1m
     input_series:
@@ -499,6 +617,38 @@ tests:
         }
       - {
           series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="+Inf"}',
+          values: 0+100x40,
+        }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreEventLoopSlow",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreEventLoopSlow with --cores
+    interval: 1m
+    input_series:
+      - {
+          series: 'gyre_stripe_event_loop_delay_seconds_bucket{job="gyre",instance="a",stripe="3",le="0.25"}',
+          values: 0+80x40,
+        }
+      - {
+          series: 'gyre_stripe_event_loop_delay_seconds_bucket{job="gyre",instance="a",stripe="3",le="0.5"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_stripe_event_loop_delay_seconds_bucket{job="gyre",instance="a",stripe="3",le="+Inf"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_stripe_event_loop_delay_seconds_bucket{job="gyre",instance="b",stripe="3",le="0.25"}',
+          values: 0+95x40,
+        }
+      - {
+          series: 'gyre_stripe_event_loop_delay_seconds_bucket{job="gyre",instance="b",stripe="3",le="0.5"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_stripe_event_loop_delay_seconds_bucket{job="gyre",instance="b",stripe="3",le="+Inf"}',
           values: 0+100x40,
         }
     promql_expr_test:

@@ -173,11 +173,20 @@ groups:
           summary: "{{ $labels.instance }} cannot be scraped"
           runbook_url: docs/operations/alerts.md#gyrenodenotscraped
       - alert: GyreNodeCrashed
-        expr: gyre_unclean_starts_total > 0 and on (job, instance) time() - process_start_time_seconds < 1800
+        # With --cores, the start time is the supervisor's, and the counter rises with each member that has crashed.
+        expr: |
+          (gyre_unclean_starts_total > 0 and on (job, instance) time() - process_start_time_seconds < 1800)
+          or (increase(gyre_unclean_starts_total[30m]) > 0 and on (job, instance) gyre_stripe_up)
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} started after a crash, a kill or a fail-stop"
           runbook_url: docs/operations/alerts.md#gyrenodecrashed
+      - alert: GyreMemberRestarting
+        expr: increase(gyre_stripe_restarts_total[15m]) >= 3
+        labels: { severity: warning }
+        annotations:
+          summary: "Member {{ $labels.stripe }} of {{ $labels.instance }} keeps restarting"
+          runbook_url: docs/operations/alerts.md#gyrememberrestarting
       - alert: GyreErrorsLogged
         expr: gyre:log_events:recent{level="error", event!~"row-damaged|database-damaged|database-broken|database-lost-commits|node-id-in-use|superseded-by-another-process"}
         labels: { severity: warning }
@@ -240,7 +249,10 @@ groups:
           summary: "{{ $labels.instance }} cannot serve all requests of the namespace {{ $labels.namespace }}"
           runbook_url: docs/operations/alerts.md#gyreoverloaded
       - alert: GyreEventLoopSlow
-        expr: histogram_quantile(0.9, rate(gyre_event_loop_delay_seconds_bucket[5m])) > 0.25
+        # With --cores, one slow member would vanish among the samples of the others.
+        expr: |
+          histogram_quantile(0.9, rate(gyre_stripe_event_loop_delay_seconds_bucket[5m])) > 0.25
+          or on (job, instance) histogram_quantile(0.9, rate(gyre_event_loop_delay_seconds_bucket[5m])) > 0.25
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -63,6 +63,8 @@ interface Exchange {
 }
 /** Leaves room for requests beside the most watchers that a node takes. */
 const CONNECTIONS_MAX = 16_384;
+/** The least part of them for a member of a machine: a client that routes connects to every member. */
+const MEMBER_CONNECTIONS_MIN = 2_048;
 /** HTTPS leaves these to the plain listener, so that remote clients cannot lock out local commands. */
 const LOCAL_CONNECTIONS = 16;
 /** Peers close idle connections after 30 s. A server that closed first could race with their next request. */
@@ -184,9 +186,13 @@ function bindWithLimit(
   const report = oncePerMinute((error: string) =>
     options.logger?.error("client-listener-failed", { error }),
   );
-  const max = Math.max(1, Math.min(CONNECTIONS_MAX, clientConnectionsMax()) - reserved);
+  const share = Math.max(
+    MEMBER_CONNECTIONS_MIN,
+    Math.floor(CONNECTIONS_MAX / (options.cores ?? 1)),
+  );
+  const max = Math.max(1, Math.min(share, clientConnectionsMax()) - reserved);
   const reason =
-    clientConnectionsMax() < CONNECTIONS_MAX
+    clientConnectionsMax() < share
       ? `the remaining file descriptors are reserved for files and peers. ${RAISE_LIMIT}`
       : "that is the most that a node accepts. Spread the clients over more nodes";
   server.maxConnections = max;

@@ -41,6 +41,8 @@ export interface ClientListenOptions {
   readonly port: number;
   /** Other processes of this user may listen there too, and the kernel spreads the connections. */
   readonly reusePort?: boolean;
+  /** The members of the machine, among which the limit on connections is divided. */
+  readonly cores?: number | undefined;
   readonly fetch: ClientFetch;
   /**
    * Target prefixes whose requests may take the HTTP fast path (Node). For them, `fetch` must read only `method` and

@@ -39,7 +39,7 @@ export async function* clientListeners(
     secure: ListenAddress | null,
     how: { readonly fetch: ClientFetch; readonly reusePort: boolean },
   ): Promise<void> => {
-    const options = { ...how, logger, fastPath: [KEYS_PATH, WATCH_PATH] };
+    const options = { ...how, logger, cores: config.node.cores, fastPath: [KEYS_PATH, WATCH_PATH] };
     if (plain !== null)
       all.push(await listening("clients", plain, { listen: parts.listenClient, options }));
     if (secure !== null && https !== null) {

@@ -1,4 +1,5 @@
 /** Starts and stops one node, standalone or embedded: data directory, secrets and listeners. */
+
 import { resolve } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -26,6 +27,7 @@ import { type HttpsCertificate, openHttpsCertificate } from "../tls/https-certif
 import { urlNamedBy } from "../tls/https-credentials.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import { clientListeners } from "./client-listeners.ts";
+import { channelToSupervisor } from "./monitor-channel.ts";
 import { channelOf, type MemberChannel } from "./open-siblings.ts";
 import { inBackground, listening, type Opened, takeDown } from "./opened.ts";
 import { readSecrets } from "./read-secrets.ts";
@@ -94,14 +96,11 @@ export async function runNode(
     const volume = monitorVolume(env, probe, data.checkPath);
     opened.push(closeData, volume);
     const secrets = readSecrets(config, files, data.ownSecret);
-    const tls =
-      config.peerTls && (await PeerTls.open(config.peerTls, env, { crypto: env.crypto, secrets }));
-    const transport = createNetTransport({ responseBytesMax: peerBytesMax, tls, logger });
-    // Closed last, because the node calls its peers until it has stopped.
-    opened.unshift({ stop: () => closeTransport(transport, tls) });
+    const { transport, tls } = await openTransport(config, env, secrets, opened);
     world.onData?.(data.abandon);
     await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
     const channel = channelOf(config, data.nodeId, env);
+    const monitor = channelToSupervisor(config, env);
     const node = createNode({
       config: { ...withUrl(config, url), secrets, ...limitsOfMachine(dataDirectory) },
       env: { ...env, transport: withWan(transport, env.clock, config) },
@@ -111,6 +110,7 @@ export async function runNode(
       diskFault: volume.fault,
       logged: logger,
       siblings: channel?.siblings,
+      supervisor: monitor?.channel,
       ...(tls !== null && { tls }),
       ...(https !== null && { https }),
     });
@@ -120,17 +120,17 @@ export async function runNode(
     const fetch = world.wrap?.(node.fetch) ?? node.fetch;
     const clientFetch = world.wrapListener?.(node.fetch) ?? node.fetch;
     const served = { node, signs: health.signs, clientFetch, logger, tls, https, channel };
+    opened.push({ stop: () => monitor?.close() });
     for await (const each of listeners(parts, config, served)) opened.push(each);
     node.start();
+    await monitor?.connect();
     health.serve(fetch);
     const warmUp = (isStopping: () => boolean): Promise<void> =>
       warmUpWhileWaiting({ parts, sqlite, env, isStopping }, config, node);
     opened.push(inBackground(warmUp));
     logger.info("node-listening", {
       node: node.nodeId,
-      ...placeOf(config),
-      url,
-      peerUrl: config.node.peerUrl,
+      ...placeOf(config, url),
       data: dataDirectory,
       starts: data.incarnation,
       pid: process.pid,
@@ -154,19 +154,35 @@ function withUrl({ node, member }: ServeConfig, url: string): ServeConfig["node"
   return { ...node, url, ...(member !== null && { ownUrl: ownUrlOf(url, member) }) };
 }
 
-function placeOf({ node: { region, zone, machine } }: ServeConfig): LogFields {
-  return { region, zone, ...(machine !== undefined && { machine }) };
+function placeOf(
+  { node: { region, zone, machine, peerUrl } }: ServeConfig,
+  url: string,
+): LogFields {
+  return { region, zone, ...(machine !== undefined && { machine }), url, peerUrl };
 }
 
-function closeTransport(transport: { close(): void }, tls: PeerTls | null): void {
-  tls?.close();
-  transport.close();
+async function openTransport(
+  { peerTls }: ServeConfig,
+  env: World["env"],
+  secrets: readonly Uint8Array[],
+  opened: Opened[],
+): Promise<{ readonly transport: Transport; readonly tls: PeerTls | null }> {
+  const tls = peerTls && (await PeerTls.open(peerTls, env, { crypto: env.crypto, secrets }));
+  const transport = createNetTransport({ responseBytesMax: peerBytesMax, tls, logger: env.logger });
+  const stop = (): void => {
+    tls?.close();
+    transport.close();
+  };
+  // Closed last, because the node calls its peers until it has stopped.
+  opened.unshift({ stop });
+  return { transport, tls };
 }
 
 function dataOptions({ node, readAhead, backupDirectory }: ServeConfig, path: string) {
   return {
     path,
     durability: node.durability,
+    cores: node.cores,
     readAhead,
     freeSpace: () => freeSpaceAt(path),
     ...(backupDirectory !== null && { backupDirectory: resolve(backupDirectory) }),
@@ -290,9 +306,12 @@ async function* listeners(
   config: ServeConfig,
   { node, signs, clientFetch, logger, tls, https, channel }: Served,
 ): AsyncGenerator<Opened, void, void> {
+  const limits = PEER_LISTENER_LIMITS;
+  const share = Math.floor(limits.arrivingBytesMax / (config.node.cores ?? 1));
+  const arrivingBytesMax = Math.max(share, limits.bodyBytesMax);
   yield await listening("peers", config.peerListen, {
     listen: parts.listenPeer,
-    options: { handler: node.peer, admit: node.admitPeer, tls, ...PEER_LISTENER_LIMITS },
+    options: { handler: node.peer, admit: node.admitPeer, tls, ...limits, arrivingBytesMax },
   });
   yield { stop: () => announceStop(node), abandon: () => undefined };
   if (channel !== undefined) yield await channel.connect();

@@ -1,4 +1,5 @@
 /** The system as a supervisor sees it. It loads neither SQLite nor the node. */
+
 import { rm } from "node:fs/promises";
 import type { Server } from "node:net";
 import { resolve } from "node:path";
@@ -12,6 +13,7 @@ import type { MachineHost } from "../../src/program/platform/supervision.ts";
 import { openProcessLog } from "../startup/process-log.ts";
 import { endAbruptly } from "../system/exit.ts";
 import { createSystemFiles } from "../system/system-files.ts";
+import { MachineWatch } from "./machine-watch.ts";
 import { type Surroundings, spawnMember } from "./member-process.ts";
 import { endOrphans } from "./orphans.ts";
 import { reservePorts } from "./reserve-ports.ts";
@@ -46,6 +48,7 @@ export async function openMachineHost(
     run.release();
     throw error;
   }
+  const watch = new MachineWatch({ config, root, channelDirectory: run.shortPath, files, logger });
   return {
     pid: process.pid,
     root,
@@ -53,7 +56,11 @@ export async function openMachineHost(
     logger,
     files,
     reserve: (listeners) => reservePorts(listeners, held),
-    spawn: (start) => spawnMember({ command, log, runDirectory: run.path }, start),
+    watch: (indexes) => watch.open(indexes),
+    spawn: (start) =>
+      watch.follow(start, (watched) =>
+        spawnMember({ command, log, runDirectory: run.path }, watched),
+      ),
     discard: async (index) => {
       const path = memberDirectory(root, index);
       await rm(path + DISCARDED, { recursive: true, force: true });
@@ -64,10 +71,10 @@ export async function openMachineHost(
       logger.flush?.();
       return endAbruptly(PATH_REPLACED);
     },
-    close: () => {
+    close: async () => {
+      await watch.close();
       for (const server of held) server.close();
       run.release();
-      return Promise.resolve();
     },
   };
 }

@@ -1,9 +1,10 @@
-/** Backs up one node: a stopped one from its data directory, and a running one by asking it to. */
+/** Backs up one node or machine: a stopped one from its data directory, and a running one by asking it to. */
 
 import { backupData, type Manifest } from "../offline/data-tools.ts";
+import { backupStoppedMachine, isMachineDirectory } from "../offline/machine-tools.ts";
 import type { Platform } from "../program/platform/platform.ts";
 import { type ConnectionFlags, connect, jsonOf } from "../program/remote/connection.ts";
-import { yieldingProgress } from "../program/text/progress.ts";
+import { withMemberProgress, yieldingProgress } from "../program/text/progress.ts";
 
 /** The response comes only when the backup is complete, which takes a while for a large database. */
 const ONLINE_TIMEOUT_DEFAULT_MS = 3_600_000;
@@ -16,8 +17,14 @@ export async function backupStoppedNode(
   isQuiet: boolean,
 ): Promise<Manifest> {
   const world = await platform.openDataWorld();
+  const request = { data, target, withSecret };
+  if (isMachineDirectory(world, data)) {
+    return await withMemberProgress(platform, "backup", isQuiet, (progressOf) =>
+      backupStoppedMachine(world, request, progressOf),
+    );
+  }
   const progress = yieldingProgress(platform, "backup", isQuiet);
-  const manifest = await backupData(world, { data, target, withSecret }, progress.onProgress);
+  const manifest = await backupData(world, request, progress.onProgress);
   await progress.end();
   return manifest;
 }

@@ -20,7 +20,7 @@ interface MachineConfig {
 
 type MemberSettings = Pick<
   MachineConfig,
-  "node" | "dataDirectory" | "backupDirectory" | "peerListen"
+  "node" | "dataDirectory" | "backupDirectory" | "peerListen" | "healthListen"
 > & { readonly member: MemberConfig };
 
 /** The place of a member on its machine. */
@@ -93,6 +93,8 @@ export function memberSettings(machine: MachineConfig, place: MemberPlace): Memb
     dataDirectory: memberDirectory(machine.dataDirectory, index),
     backupDirectory: machine.backupDirectory && memberDirectory(machine.backupDirectory, index),
     peerListen: shifted(machine.peerListen, index * portStep),
+    // The supervisor listens there.
+    healthListen: null,
   };
 }
 

@@ -29,7 +29,7 @@ export interface ServeConfig {
   /** Not null: this process is the supervisor of so many members, and this is the configuration of their machine. */
   readonly cores: number | "all" | null;
   readonly memberPortStep: number;
-  /** Not null: this process is a member of a machine, and shares `listen`, `https` and `healthListen` with the others. */
+  /** Not null: this process is a member of a machine, and shares `listen` and `https` with the others. */
   readonly member: MemberConfig | null;
   readonly dataDirectory: string;
   readonly readAhead: "auto" | "always" | "never";

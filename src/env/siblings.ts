@@ -84,3 +84,6 @@ export interface Siblings {
   /** REQUIRES: once for each kind, before the node starts. */
   handle(kind: number, handler: SiblingHandler): void;
 }
+
+/** A supervisor has a channel of two to each of its members. These are the indexes of its ends. */
+export const ENDS = { supervisor: 0, member: 1 } as const;

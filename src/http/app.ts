@@ -8,7 +8,6 @@ import { Hono } from "hono";
 import { TrieRouter } from "hono/router/trie-router";
 import { isTokenId } from "../core/access/access-token.ts";
 import { bytesToHex } from "../core/base/bytes.ts";
-import { UPLOADS_BYTES_MAX } from "../core/base/limits.ts";
 import type { Logger } from "../env/logger.ts";
 import type { Worker } from "../env/worker.ts";
 import type { Attempt } from "../service/audit.ts";
@@ -17,7 +16,7 @@ import type { Service } from "../service/service.ts";
 import { Auth } from "./auth/auth.ts";
 import { maskedLogger } from "./auth/masked-logger.ts";
 import { createOriginGuard, parseCorsOrigin } from "./auth/origin-guard.ts";
-import { releaseBody } from "./body/body.ts";
+import { createBodies, releaseBody } from "./body/body.ts";
 import {
   cloudflareRoutes,
   isCloudflare,
@@ -27,7 +26,6 @@ import {
 import type { HttpDeps } from "./message/deps.ts";
 import { WireHeaderReader } from "./message/header-reader.ts";
 import {
-  type Bodies,
   type HttpRequest,
   problemResponse,
   type RequestInfo,
@@ -37,7 +35,6 @@ import {
 import { BATCH_PREFIX, KEYS_PREFIX, KV_PREFIX, WATCH_PREFIX } from "./message/paths.ts";
 import { PauseBacklog } from "./message/pause-backlog.ts";
 import { HttpProblem } from "./message/problem.ts";
-import { UploadBudget } from "./message/upload-budget.ts";
 import { targetOf } from "./request/target.ts";
 import { Representations } from "./response/representation.ts";
 import { administer, attemptOf } from "./routes/administer.ts";
@@ -81,7 +78,7 @@ export function createApp(given: HttpDeps): HttpApp {
   const parts: HttpParts = { deps, auth, representations: new Representations(deps.env.hasher) };
   const kv = new KvRoutes(parts);
   const backlog = new PauseBacklog(deps.env);
-  const state: RequestState = { bodies: createBodies(deps), backlog };
+  const state: RequestState = { bodies: createBodies(deps.env.clock, deps.config), backlog };
   const openRequest = createRequestOpener(deps, state);
   const routes = [
     ...kv.routes(),
@@ -251,14 +248,6 @@ type RequestOpener = (
   info: RequestInfo | undefined,
 ) => HttpRequest | Response | Promise<Response>;
 
-function createBodies({ env, config }: HttpDeps): Bodies {
-  return {
-    timeoutMs: config.requestTimeoutMs,
-    heldBytes: 0,
-    uploads: new UploadBudget(env.clock, UPLOADS_BYTES_MAX),
-  };
-}
-
 /** Gives every request its id and start time before anything can fail. */
 function createRequestOpener(deps: HttpDeps, { bodies, backlog }: RequestState): RequestOpener {
   const { env, config } = deps;
@@ -284,6 +273,7 @@ function createRequestOpener(deps: HttpDeps, { bodies, backlog }: RequestState):
       startedMs: env.clock.monotonicMs(),
       isHost: info?.isHost === true,
       isHttps: info?.isHttps === true,
+      isOwnPort: info?.isOwnPort === true,
       backlog: info?.isHost === true || info?.isDirect === true ? null : backlog,
       respond: info?.respond ?? respondPlainly,
       respondLive: info?.respondLive,

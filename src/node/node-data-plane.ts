@@ -5,7 +5,12 @@ import type { Keyring } from "../cluster/peers/auth/keyring.ts";
 import type { MessageHandlers } from "../cluster/peers/wire/peer-channel.ts";
 import type { RebalanceWorker } from "../cluster/rebalance/work.ts";
 import type { NamespaceId } from "../core/base/ids.ts";
-import { EXPIRED_KEPT_MS } from "../core/base/limits.ts";
+import {
+  ANTI_ENTROPY_BYTES_PER_SECOND,
+  EXPIRED_KEPT_MS,
+  WATCH_QUEUES_BYTES_MIN,
+} from "../core/base/limits.ts";
+import { memberShare } from "../core/base/member-share.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Worker } from "../env/worker.ts";
 import { AntiEntropy } from "../replication/anti-entropy/anti-entropy.ts";
@@ -78,7 +83,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     reapHorizon: (policy, partition) => horizons.get().of(policy, partition),
   });
   const copyCheck = check.set(createCopyCheck(parts, r));
-  const { contextEntriesMax, reapRoundKeys } = config;
+  const { contextEntriesMax, reapRoundKeys, cores } = config;
   const reaping = createReaping(r, awakeClock, r.graceMs, contextEntriesMax, reapRoundKeys);
   horizons.set(reaping.reaping.horizons);
   const { syncHorizons } = reaping;
@@ -89,16 +94,10 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const watchSources = new WatchService(r, atomic, guard, awakeClock, config.changesRingKeys);
   const { key, keyId } = parts.keyring.active("row-digest");
   const trees = createTrees(r, key);
-  const antiEntropy = new AntiEntropy({
-    r,
-    trees,
-    keyId,
-    intervalMs: config.antiEntropyIntervalMs,
-    bytesPerSecond: config.antiEntropyBytesPerSecond,
-  });
+  const antiEntropy = new AntiEntropy({ r, trees, keyId, ...antiEntropyPace(config) });
   const { figures } = antiEntropy;
   const scrub = scrubWorker({ r, trees, figures, intervalMs: config.scrubIntervalMs });
-  const copying = { isStopping, bytesPerSecond: config.copyBytesPerSecond, syncHorizons };
+  const copying = { isStopping, bytesPerSecond: config.copyBytesPerSecond, cores, syncHorizons };
   const transfer = createShardTransfer({ r, trees, keyId, ...copying });
   const gapCheck = new GapCheck(r, transfer.mayHaveOrphans);
   const backupRuns = runReader(r, trees);
@@ -145,6 +144,11 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   };
 }
 
+function antiEntropyPace(config: DataPlaneParts["config"]) {
+  const { antiEntropyBytesPerSecond: rate = ANTI_ENTROPY_BYTES_PER_SECOND, cores } = config;
+  return { intervalMs: config.antiEntropyIntervalMs, bytesPerSecond: memberShare(rate, cores) };
+}
+
 function createCopyCheck(
   { config, data, cluster, awakeClock }: DataPlaneParts,
   r: Replication,
@@ -187,7 +191,9 @@ function createExpiredValues(
 
 function createHub(parts: DataPlaneParts, r: Replication, sources: WatchService): Hub {
   const { config, cluster } = parts;
-  const watchers = Math.min(WATCH_LIMITS.watchers, config.longConnectionsMax ?? Infinity);
+  const { cores, longConnectionsMax = Infinity } = config;
+  const watchers = Math.min(memberShare(WATCH_LIMITS.watchers, cores), longConnectionsMax);
+  const queuesBytes = memberShare(WATCH_LIMITS.queuesBytes, cores, WATCH_QUEUES_BYTES_MIN);
   return new Hub({
     r,
     clock: parts.awakeClock,
@@ -195,7 +201,7 @@ function createHub(parts: DataPlaneParts, r: Replication, sources: WatchService)
     sources,
     conflictOf: (namespace) => cluster.settings.get(namespace).conflict,
     graceMs: r.graceMs,
-    limits: { ...WATCH_LIMITS, watchers, ...config.watch },
+    limits: { ...WATCH_LIMITS, watchers, queuesBytes, ...config.watch },
   });
 }
 

@@ -1,4 +1,5 @@
 import type { Cluster } from "../cluster/cluster.ts";
+import type { ClusterConfig } from "../cluster/layout/cluster-options.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import { countTowardsExpect } from "../core/layout/stripes.ts";
 import { ADMISSION_DUE, NOT_ADMITTED, NOT_IN_LAYOUT } from "../core/text/admission-text.ts";
@@ -61,6 +62,22 @@ export function keysWhileWaiting(cluster: Cluster): number | null {
   if (layout === undefined) return 0;
   if (layout.member(cluster.self) !== undefined) return null;
   return Math.max(...cluster.members().map(({ keys }) => keys));
+}
+
+/**
+ * Whether the cluster expects nothing of this member of a machine. One that has lost its directory is outside the
+ * layout too, but its earlier id is still there, and the copies of its stripe are missing.
+ */
+export function isSpare(
+  cluster: Pick<Cluster, "layout" | "self">,
+  own: Pick<ClusterConfig, "machine" | "stripe">,
+): boolean {
+  const members = cluster.layout()?.document.members;
+  if (members === undefined) return false;
+  return !members.some(
+    ({ id, machine, stripe }) =>
+      id === cluster.self || (machine === own.machine && stripe === own.stripe),
+  );
 }
 
 /** Their peer addresses, as far as they are known. */

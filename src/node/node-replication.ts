@@ -3,6 +3,7 @@ import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import { RECEIPT_LIMITS } from "../core/atomic/ledger.ts";
 import { parseRegionId } from "../core/base/ids.ts";
 import { GRACE_DEFAULT_MS, HINT_AGE_MAX_MS, MESSAGE_LIFE_MS } from "../core/base/limits.ts";
+import { memberShare } from "../core/base/member-share.ts";
 import { HybridClock } from "../core/records/clock.ts";
 import type { DeadlineEnv } from "../env/env.ts";
 import type { Scheduler } from "../env/scheduler.ts";
@@ -53,7 +54,7 @@ export function createReplication(parts: ReplicationParts): Replication {
   const sweeper = new Sweeper(env.clock);
   // The store has taken an actor id for this start.
   counters.actorsTaken++;
-  const bytesMax = hintBudget(config.diskBytes ?? 0);
+  const bytesMax = memberShare(hintBudget(config.diskBytes ?? 0), config.cores);
   const ageMs = config.hintAgeMs ?? HINT_AGE_MAX_MS;
   return {
     env,

@@ -28,23 +28,27 @@ export class ProcessMetrics implements Worker {
   }
 
   collect(): Metric[] {
-    const { cpuSeconds, residentBytes, startedAtMs, openFiles, openFilesMax } = this.#stats();
-    const figures = [
-      ["process_cpu_seconds_total", "User and system processor time.", cpuSeconds],
-      ["process_resident_memory_bytes", "Resident memory.", residentBytes],
-      ["process_start_time_seconds", "When the process started.", startedAtMs / 1000],
-      ["process_open_fds", "Open files and sockets.", openFiles],
-      ["process_max_fds", "The limit on open files and sockets.", openFilesMax],
-    ] as const;
     return [
-      ...figures.flatMap(([name, help, value]): Metric[] => {
-        const type = name.endsWith("_total") ? "counter" : "gauge";
-        return value === null ? [] : [{ type, name, help, value }];
-      }),
+      ...statsMetrics(this.#stats()),
       this.#delays.histogram(
         "gyre_event_loop_delay_seconds",
         "How late a timer fires, sampled ten times a second. Requests wait about as long.",
       ),
     ];
   }
+}
+
+export function statsMetrics(stats: ProcessStats): Metric[] {
+  const { cpuSeconds, residentBytes, startedAtMs, openFiles, openFilesMax } = stats;
+  const figures = [
+    ["process_cpu_seconds_total", "User and system processor time.", cpuSeconds],
+    ["process_resident_memory_bytes", "Resident memory.", residentBytes],
+    ["process_start_time_seconds", "When the process started.", startedAtMs / 1000],
+    ["process_open_fds", "Open files and sockets.", openFiles],
+    ["process_max_fds", "The limit on open files and sockets.", openFilesMax],
+  ] as const;
+  return figures.flatMap(([name, help, value]): Metric[] => {
+    const type = name.endsWith("_total") ? "counter" : "gauge";
+    return value === null ? [] : [{ type, name, help, value }];
+  });
 }

@@ -74,41 +74,49 @@ export async function backupData(
   request: BackupRequest,
   onProgress: OnProgress,
 ): Promise<Manifest> {
+  return await whileStopped({ ...unlocked, path: request.data }, (access) =>
+    backupLocked({ ...unlocked, ...access }, request, onProgress),
+  );
+}
+
+/** The same for a caller that holds the directory's lock. */
+export async function backupLocked(
+  world: DataWorld,
+  request: BackupRequest,
+  onProgress: OnProgress,
+): Promise<Manifest> {
   const { data, target } = request;
-  return await whileStopped({ ...unlocked, path: data }, async (access) => {
-    const world = { ...unlocked, ...access };
-    const before = await verifyDirectory({ ...world, path: data, onProgress });
-    const damage = before.findings.find((finding) => finding.kind === "damage");
-    if (verdictOf(before.findings) === "unknown") {
-      const reason = before.findings.find((finding) => finding.kind === "unchecked")?.what;
-      throw new DataDirectoryError(
-        `Cannot back up ${data}: its database could not be checked, because ${reason}. Check the disk, and try again.`,
-      );
-    }
-    if (damage !== undefined || before.identity === null) {
-      throw new DataDirectoryError(
-        `Cannot back up ${data}: it is damaged (${damage?.where}: ${damage?.what}). Run \`gyre verify ${shellWord(data)}\` for details, and ` +
-          "start the node to repair it from its peers.",
-      );
-    }
-    const { nodeId, clusterId, boots } = before.identity;
-    return await readingAsync(world, `${data}/gyre.db`, (source) =>
-      makeBackup({
-        ...world,
-        version: VERSION,
-        nowMs: world.clock.wallMs(),
-        nodeId,
-        clusterId,
-        boots,
-        source,
-        target,
-        data,
-        withSecret: request.withSecret,
-        holdingsOf,
-        onProgress,
-      }),
+  const before = await verifyDirectory({ ...world, path: data, onProgress });
+  const damage = before.findings.find((finding) => finding.kind === "damage");
+  if (verdictOf(before.findings) === "unknown") {
+    const reason = before.findings.find((finding) => finding.kind === "unchecked")?.what;
+    throw new DataDirectoryError(
+      `Cannot back up ${data}: its database could not be checked, because ${reason}. Check the disk, and try again.`,
     );
-  });
+  }
+  if (damage !== undefined || before.identity === null) {
+    throw new DataDirectoryError(
+      `Cannot back up ${data}: it is damaged (${damage?.where}: ${damage?.what}). Run \`gyre verify ${shellWord(data)}\` for details, and ` +
+        "start the node to repair it from its peers.",
+    );
+  }
+  const { nodeId, clusterId, boots } = before.identity;
+  return await readingAsync(world, `${data}/gyre.db`, (source) =>
+    makeBackup({
+      ...world,
+      version: VERSION,
+      nowMs: world.clock.wallMs(),
+      nodeId,
+      clusterId,
+      boots,
+      source,
+      target,
+      data,
+      withSecret: request.withSecret,
+      holdingsOf,
+      onProgress,
+    }),
+  );
 }
 
 export interface RestoreRequest {
@@ -119,11 +127,14 @@ export interface RestoreRequest {
   readonly newCluster?: string | undefined;
 }
 
-/** @throws DataDirectoryError */
+export type Restored = Manifest & { readonly access: RestoredAccess };
+
+/** `first` is described in RestoreParts. @throws DataDirectoryError */
 export async function restoreData(
   world: DataWorld,
   request: RestoreRequest,
-): Promise<Manifest & { readonly access: RestoredAccess }> {
+  first?: RestoreParts["first"],
+): Promise<Restored> {
   const { backup, data: target, wholeCluster, newCluster: name } = request;
   const { hasher } = world;
   let access: RestoredAccess = { isOpen: false, validTokens: [] };
@@ -140,7 +151,7 @@ export async function restoreData(
     name === undefined
       ? sameCluster(manifest)
       : newCluster(found, manifest, { name, wholeCluster, hasher });
-  const parts = { backup, target, addedMeta, afresh: goesBack ? null : afresh };
+  const parts = { backup, target, first, addedMeta, afresh: goesBack ? null : afresh };
   const manifest = await restoreBackup({ ...world, ...parts });
   return { ...manifest, ...(holdings !== undefined && { holdings }), access };
 }

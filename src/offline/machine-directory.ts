@@ -17,6 +17,9 @@ import { IDENTITY_FILES } from "../storage/directory/identity-file.ts";
 
 export const MACHINE_FILE = "machine.json";
 
+/** The file's content while the members are being restored. */
+const RESTORING = '{"isRestoring":true}\n';
+
 export interface MachineRecord {
   /** Used unless `--machine` is given. */
   readonly label: string;
@@ -46,8 +49,22 @@ export function encodeMachine(record: MachineRecord): string {
   return `${JSON.stringify({ version: 1, ...record })}\n`;
 }
 
+/** Until the next `writeMachine`, the directory is refused. */
+export function markRestoring(files: Pick<Files, "write">, root: string): void {
+  files.write(`${root}/${MACHINE_FILE}`, utf8Encode(RESTORING));
+}
+
+function refuseIfRestoring(path: string, text: string): void {
+  if (text === RESTORING) {
+    throw new Error(
+      `Cannot use ${path}: \`gyre restore\` has not finished here. Unless it still runs, empty the directory, and restore again`,
+    );
+  }
+}
+
 /** `path` is for the message. @throws Error with advice for the operator. */
 export function decodeMachine(path: string, text: string): MachineRecord {
+  refuseIfRestoring(path, text);
   try {
     const { version: _, ...record } = RECORD.parse(JSON.parse(text));
     return record;
@@ -99,7 +116,12 @@ export function holdsNode(files: Pick<Files, "exists">, path: string): boolean {
 }
 
 /** A single node would run member 0 alone, and leave the others' data unserved. @throws ConfigError */
-export function refuseSeveralMembers(files: Pick<Files, "list" | "exists">, root: string): void {
+export function refuseSeveralMembers(
+  files: Pick<Files, "list" | "exists" | "read">,
+  root: string,
+): void {
+  const path = `${root}/${MACHINE_FILE}`;
+  if (files.exists(path)) refuseIfRestoring(path, new TextDecoder().decode(files.read(path)));
   const members = memberDirectories(files, root);
   if (members.length === 1) return;
   const cores = (members.at(-1)?.index ?? 0) + 1;

@@ -6,6 +6,7 @@ import type { NamespaceId } from "../core/base/ids.ts";
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { DurabilityBarrier } from "../env/meta-store.ts";
+import type { Siblings } from "../env/siblings.ts";
 import type { ReplicatedStore } from "../replication/replica/requests.ts";
 import type { Watches } from "../replication/watch/events.ts";
 import type { AdmissionSignals } from "./admission/admission.ts";
@@ -15,6 +16,8 @@ export interface ServiceDeps {
   readonly env: Env;
   readonly store: ReplicatedStore;
   readonly watches: Watches;
+  /** The other members of its machine, with which it shares rate limits. */
+  readonly siblings?: Siblings | undefined;
   readonly membership: Pick<
     Membership,
     "layout" | "lacksNamespaces" | "refusesWrites" | "knowsWindows"

@@ -5,11 +5,12 @@ import { RATE_PERIOD_MS } from "../core/base/limits.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { ServiceDeps } from "./deps.ts";
 import { HotSpotSampler } from "./metering/hot-spots.ts";
-import { RateLimit } from "./metering/rate-limit.ts";
+import { type Debt, RateLimit } from "./metering/rate-limit.ts";
+import { type Buckets, SharedRateLimits } from "./metering/shared-rate-limits.ts";
 import { type ClientOperation, callerOf, type Operation } from "./operation.ts";
 import { type Refusal, rateLimited } from "./refusal.ts";
 
-type Deps = Pick<ServiceDeps, "env" | "membership" | "settings">;
+type Deps = Pick<ServiceDeps, "env" | "membership" | "settings" | "siblings">;
 
 const ZEROS = countsOf(() => 0);
 
@@ -46,12 +47,17 @@ export class NamespaceLimiter {
   readonly #deps: Deps;
   readonly #accounts = new Map<NamespaceId, Account>();
   readonly #sampler = new HotSpotSampler();
+  /** Null on a node without siblings. */
+  readonly #shared: SharedRateLimits | null;
   /** When the two periods began, by the monotonic clock. */
   #previousMs: number;
   #currentMs: number;
 
   constructor(deps: Deps) {
     this.#deps = deps;
+    const { siblings, env } = deps;
+    const hasSiblings = siblings !== undefined && siblings.count > 1;
+    this.#shared = hasSiblings ? new SharedRateLimits(siblings, env.clock, this.#buckets()) : null;
     this.#currentMs = deps.env.clock.monotonicMs();
     this.#previousMs = this.#currentMs;
   }
@@ -92,7 +98,10 @@ export class NamespaceLimiter {
     const perSecond = account && settings.get(account.entry.id).requestsPerSecondPerNode;
     if (account === null || perSecond === null || count === 0) return count;
     const nowMs = env.clock.monotonicMs();
-    return account.rateLimit.takeUpTo(callerOf(operation), count, perSecond, nowMs);
+    const caller = callerOf(operation);
+    const taken = account.rateLimit.takeUpTo(caller, count, perSecond, nowMs);
+    this.#shared?.noteTaken(caller, taken, perSecond);
+    return taken;
   }
 
   /** Counts a refusal for overload that has no operation of its own. */
@@ -143,8 +152,12 @@ export class NamespaceLimiter {
     perSecond: number,
   ): Refusal | null {
     const nowMs = this.#deps.env.clock.monotonicMs();
-    const waitMs = account.rateLimit.take(callerOf(operation), count, needed, perSecond, nowMs);
-    if (waitMs === 0) return null;
+    const caller = callerOf(operation);
+    const waitMs = account.rateLimit.take(caller, count, needed, perSecond, nowMs);
+    if (waitMs === 0) {
+      this.#shared?.noteTaken(caller, count, perSecond);
+      return null;
+    }
     account.totals.rateLimited++;
     const seconds = Math.ceil(waitMs / 1000);
     const { limited } = account;
@@ -153,6 +166,25 @@ export class NamespaceLimiter {
     }
     account.limited = { perSecond, refusal: rateLimited(account.entry.name, perSecond, seconds) };
     return account.limited.refusal;
+  }
+
+  #buckets(): Buckets {
+    const { env, settings } = this.#deps;
+    const limitOf = ({ entry }: Account) => settings.get(entry.id).requestsPerSecondPerNode;
+    const apply = (how: "charge" | "raiseTo") => (debt: Debt) => {
+      const account = this.#accountOf(debt.namespace);
+      const perSecond = account && limitOf(account);
+      if (perSecond !== null) account?.rateLimit[how](debt, perSecond, env.clock.monotonicMs());
+    };
+    const debtsOf = (account: Account): Debt[] => {
+      const perSecond = limitOf(account);
+      return perSecond === null ? [] : account.rateLimit.debts(perSecond, env.clock.monotonicMs());
+    };
+    return {
+      charge: apply("charge"),
+      raiseTo: apply("raiseTo"),
+      debts: () => [...this.#accounts.values()].flatMap(debtsOf),
+    };
   }
 
   /** Null for a name that this node does not know. The operation itself finds out whether it exists. */

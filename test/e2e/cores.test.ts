@@ -29,11 +29,12 @@ function pidsOf(machine: ServeNode, index: number): number[] {
 }
 
 test("a machine of two members serves as one node, restarts a member, and dies with its supervisor", async () => {
-  const [port = 0, peerPort = 0] = await freePorts(2, [0, 100, 200]);
+  const [port = 0, peerPort = 0, healthPort = 0] = await freePorts(3, [0, 100, 200]);
   const serve = (name: string): ServeNode => {
     const node = new ServeNode(name, `http://127.0.0.1:${port}`, gyreCommand(E2E_RUNTIME), [
       ...["--cores", "2", "--partitions", "16", "--data", join(directory, name)],
       ...["--listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${peerPort}`],
+      ...["--health-listen", `127.0.0.1:${healthPort}`],
     ]);
     started.push(node);
     return node;
@@ -54,6 +55,10 @@ test("a machine of two members serves as one node, restarts a member, and dies w
     expect([await second.ended, second.output]).toEqual([1, expect.stringContaining(message)]);
   }
 
+  const metricsAt = async (at: number) => (await fetch(`http://127.0.0.1:${at}/metrics`)).text();
+  const puts = `\ngyre_http_requests_total{operation="put",status="2xx"} ${keys.length}\n`;
+  expect(await metricsAt(port)).toContain(puts);
+
   process.kill(await until("member 1", () => pidsOf(machine, 1)[0]), "SIGKILL");
   const pids = [await until("its restart", () => pidsOf(machine, 1)[1]), ...pidsOf(machine, 0)];
   for (const key of keys) {
@@ -64,6 +69,16 @@ test("a machine of two members serves as one node, restarts a member, and dies w
     });
     expect(value).toBe(key);
   }
+
+  await until(
+    "readiness",
+    async () => (await fetch(`http://127.0.0.1:${healthPort}/readyz`)).ok || undefined,
+  );
+  const metrics = await metricsAt(healthPort);
+  expect(metrics).toContain(puts);
+  expect(metrics).toContain('\ngyre_stripe_restarts_total{stripe="1"} 1\n');
+  const backup = await fetch(`http://127.0.0.1:${port}/v1/backups`, { method: "POST" });
+  expect(await backup.json()).toMatchObject({ members: [{ stripe: 0 }, { stripe: 1 }] });
 
   machine.signal("SIGKILL");
   await until("the members to end", () => !pids.some(isAlive) || undefined);

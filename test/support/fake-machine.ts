@@ -124,6 +124,7 @@ export class FakeMachine {
         list: () => [...files.keys()].flatMap((path) => /members\/(\d+)/.exec(path)?.[1] ?? []),
       },
       reserve: () => Promise.resolve(),
+      watch: () => Promise.resolve(),
       spawn: (start) => {
         const signals: string[] = [];
         this.members.set(start.index, { ...start, signals });

@@ -36,6 +36,7 @@ import type { Stamp } from "../../src/core/records/version.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import { createApp, type HttpApp } from "../../src/http/app.ts";
+import type { HttpDeps } from "../../src/http/message/deps.ts";
 import type { RequestInfo } from "../../src/http/message/http-request.ts";
 import type { BackupPage } from "../../src/replication/backup/merge-page.ts";
 import type { QuarantinedRow } from "../../src/replication/reaping/quarantine.ts";
@@ -60,6 +61,7 @@ interface Timed {
 
 export interface HttpWorld {
   readonly app: HttpApp;
+  readonly deps: HttpDeps;
   readonly env: Env;
   readonly service: Service;
   readonly store: FakeReplicatedStore;
@@ -167,7 +169,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
   const nowForExpiryMs = (seen: Stamp = 0): number =>
     Math.max(nowMs + world.expiryAheadMs, Math.floor(seen / 1000));
   const store = new FakeReplicatedStore(hasher, () => nowForExpiryMs());
-  const world: Omit<HttpWorld, "app" | "service" | "call" | "key"> = {
+  const world: Omit<HttpWorld, "app" | "deps" | "service" | "call" | "key"> = {
     env,
     store,
     ring: new FakeRing(),
@@ -236,7 +238,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     tokenName: (id) => world.access.find(id)?.name,
     limitUnits,
   });
-  const app = createApp({
+  const deps: HttpDeps = {
     ...shared,
     service,
     rebalancer: world.ring,
@@ -316,9 +318,11 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
       if (cursor === null) return { rows: [QUARANTINED], cursor: "1.1.aw" };
       return cursor === "1.1.aw" ? { rows: [], cursor: null } : undefined;
     },
-  });
+  };
+  const app = createApp(deps);
   return Object.assign(world, {
     app,
+    deps,
     service,
     call: (method: string, path: string, init: CallInit = {}) => send(app, method, path, init),
     key: (text: string, namespace = 1) => makeKey(hasher, parseNamespaceId(namespace), text),
@@ -383,7 +387,9 @@ export function layoutOf(namespaces: readonly NamespaceEntry[]): LayoutDocument 
 }
 
 /** Namespaces can be created and deleted; everything else stands still. */
-function membershipOf(world: Omit<HttpWorld, "app" | "service" | "call" | "key">): Membership {
+function membershipOf(
+  world: Omit<HttpWorld, "app" | "deps" | "service" | "call" | "key">,
+): Membership {
   const status = (id: NodeId, region: string, state: "up" | "down") => ({
     id,
     region: parseRegionId(region),

@@ -20,7 +20,7 @@ import { booleanFlag, type ParsedArgs, refuseFlags, valueFlag } from "../kit/arg
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { SESSION_ARGS } from "./backup-flags.ts";
-import { holdingsNote } from "./holdings-note.ts";
+import { holdingsNote, isOfMachine } from "./holdings-note.ts";
 import { listPoints } from "./list-points.ts";
 
 const POINT_ARGS = {
@@ -162,9 +162,12 @@ async function backupNode(platform: Platform, args: Flags): Promise<ExitCode> {
 function render(path: string, manifest: Manifest): string {
   const { files, values } = manifest;
   const bytes = files.reduce((sum, file) => sum + file.bytes, values?.bytes ?? 0);
+  const [kind, name] = isOfMachine(manifest)
+    ? ["machine", manifest.machine]
+    : ["node", manifest.nodeId.slice(0, 8)];
   return (
-    `${path}: ${counted(manifest.rows, "row")} of node ${manifest.nodeId.slice(0, 8)}, ${humanBytes(bytes)}, read back and verified\n` +
+    `${path}: ${counted(manifest.rows, "row")} of ${kind} ${name}, ${humanBytes(bytes)}, read back and verified\n` +
     holdingsNote(manifest) +
-    "It is one node's share of the data: back up every node, or all data at once with --cluster. Keep the cluster secret elsewhere.\n"
+    `It is one ${kind}'s share of the data: back up every ${kind}, or all data at once with --cluster. Keep the cluster secret elsewhere.\n`
   );
 }

@@ -1,8 +1,23 @@
 import type { Manifest } from "../../offline/data-tools.ts";
+import type { MachineSummary } from "../../offline/machine-tools.ts";
 import { counted } from "../../program/text/output.ts";
 
+export function isOfMachine(manifest: Manifest): manifest is MachineSummary {
+  return "members" in manifest;
+}
+
 /** Says which shards a node's backup holds. Empty for a node that had not joined, or whose version does not tell. */
-export function holdingsNote({ holdings }: Manifest): string {
+export function holdingsNote(manifest: Manifest): string {
+  if (!isOfMachine(manifest)) return noteOfNode(manifest);
+  return manifest.members
+    .map((member) => {
+      const heading = `Member ${member.stripe}: ${counted(member.rows, "row")} of node ${member.nodeId.slice(0, 8)}\n`;
+      return heading + noteOfNode(member).replaceAll(/^(?=.)/gm, "  ");
+    })
+    .join("");
+}
+
+function noteOfNode({ holdings }: Manifest): string {
   if (holdings === undefined) return "";
   const { layoutVersion, isRebalancing, members, shards, held, incomplete } = holdings;
   const lines = [

@@ -4,7 +4,8 @@ import { isRepository } from "../../backup/points/choose-point.ts";
 import { isS3 } from "../../backup/repository/s3-address.ts";
 import { restoreCluster } from "../../backup/restore/restore-cluster.ts";
 import { openPoint } from "../../backup/restore/restore-point.ts";
-import { type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
+import { type Restored, type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
+import { readMachineBackup, restoreMachine } from "../../offline/machine-tools.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkPath } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
@@ -13,7 +14,7 @@ import { booleanFlag, refuseFlags, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { CHOICE_ARGS, refuseChoice, SESSION_ARGS } from "./backup-flags.ts";
-import { holdingsNote } from "./holdings-note.ts";
+import { holdingsNote, isOfMachine } from "./holdings-note.ts";
 import { summarize } from "./restore-summary.ts";
 
 /** How the system and SQLite report a full disk, a quota, or a limit on the size of files. */
@@ -128,7 +129,10 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
   }
   const world = await platform.openDataWorld();
   const request = { backup, data, wholeCluster, newCluster };
-  const manifest = await restoreData(world, request).catch((cause: Error) => {
+  const ofMachine = readMachineBackup(world, backup);
+  const restoring: Promise<Restored> =
+    ofMachine === null ? restoreData(world, request) : restoreMachine(world, request, ofMachine);
+  const manifest = await restoring.catch((cause: Error) => {
     if (!NO_SPACE.test(cause.message)) throw cause;
     throw new CliError(
       `Cannot restore into ${data}: ${cause.message}. Free space there, or choose another disk with --data`,
@@ -140,10 +144,12 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
     return EXIT.done;
   }
   const madeAt = isoTime(manifest.createdAtMs);
+  const what = isOfMachine(manifest) ? `machine ${manifest.machine}` : `node ${manifest.nodeId}`;
   await platform.stdout.write(
-    `${data}: node ${manifest.nodeId} as of ${madeAt}, ${counted(manifest.rows, "row")}\n` +
+    `${data}: ${what} as of ${madeAt}, ${counted(manifest.rows, "row")}\n` +
       holdingsNote(manifest) +
       nextStep(wholeCluster, newCluster) +
+      (ofMachine === null ? "" : `It needs --cores ${ofMachine.machine.cores}, as before.\n`) +
       accessNote(manifest.access),
   );
   return EXIT.done;

@@ -1,8 +1,14 @@
 import { isClusterBackup } from "../../backup/cluster/backup-files.ts";
 import { isRepository } from "../../backup/points/choose-point.ts";
 import { isS3 } from "../../backup/repository/s3-address.ts";
-import { type DirectoryReport, verdictOf, verifyData } from "../../offline/data-tools.ts";
-import { EXIT } from "../../program/platform/errors.ts";
+import {
+  type DataWorld,
+  type DirectoryReport,
+  verdictOf,
+  verifyData,
+} from "../../offline/data-tools.ts";
+import { isMachineDirectory, verifyMachine } from "../../offline/machine-tools.ts";
+import { EXIT, type ExitCode } from "../../program/platform/errors.ts";
 import { checkPath, refuseClusterDirectory } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import {
@@ -12,7 +18,7 @@ import {
   printJson,
   terminalName,
 } from "../../program/text/output.ts";
-import { yieldingProgress } from "../../program/text/progress.ts";
+import { withMemberProgress, yieldingProgress } from "../../program/text/progress.ts";
 import { valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, RETRY_ARG } from "../kit/flags.ts";
@@ -45,6 +51,9 @@ export function verifyCommand(platform: Platform): Command {
       }
       await refuseClusterDirectory(platform, args.directory);
       const world = await platform.openDataWorld();
+      if (isMachineDirectory(world, args.directory)) {
+        return await verifyMembers(platform, world, args.directory, args.json === true);
+      }
       const progress = yieldingProgress(platform, "verify", args.json === true);
       const report = await verifyData(world, args.directory, progress.onProgress);
       await progress.end();
@@ -57,18 +66,63 @@ export function verifyCommand(platform: Platform): Command {
   });
 }
 
+/** The machine is as sound as its worst member. */
+async function verifyMembers(
+  platform: Platform,
+  world: DataWorld,
+  root: string,
+  isJson: boolean,
+): Promise<ExitCode> {
+  const machine = await withMemberProgress(platform, "verify", isJson, (progressOf) =>
+    verifyMachine(world, root, progressOf),
+  );
+  const ofMembers = machine.members.flatMap(({ index, report }) =>
+    report.findings.map((finding) => ({ ...finding, stripe: index })),
+  );
+  const findings = [...machine.findings, ...ofMembers];
+  const verdict = verdictOf(findings);
+  const sound = verdict === "sound";
+  if (isJson) {
+    const members = machine.members.map(({ index, path, report }) => ({
+      stripe: index,
+      path,
+      verdict: verdictOf(report.findings),
+      ...report,
+    }));
+    await printJson(platform, { sound, verdict, findings, members });
+  } else {
+    const size = counted(machine.members.length, "member");
+    const lines = [`${root}, a machine of ${size}: ${headingOf(findings)}`];
+    lines.push(...machine.findings.map(findingLine));
+    const members = machine.members.map(({ index, path, report }) =>
+      render(`Member ${index} in ${path}`, report),
+    );
+    await platform.stdout.write(`${lines.join("\n")}\n${members.join("")}`);
+  }
+  return sound ? EXIT.done : EXIT.failed;
+}
+
 const LABELS = { damage: "DAMAGE", unchecked: "NOT CHECKED", note: "note" } as const;
 
-function render(path: string, report: DirectoryReport): string {
-  const { identity, database, findings } = report;
-  const verdict = verdictOf(findings);
+function headingOf(findings: DirectoryReport["findings"]): string {
   const damage = findings.filter((finding) => finding.kind === "damage").length;
   const headings = {
     sound: "sound",
     damaged: `${damage} faults found`,
     unknown: "could not be checked",
   };
-  const lines = [`${path}: ${headings[verdict]}`];
+  return headings[verdictOf(findings)];
+}
+
+function findingLine({ kind, where, what, key }: DirectoryReport["findings"][number]): string {
+  const whose = key === undefined ? "" : ` (key "${terminalName(key)}")`;
+  return `  ${LABELS[kind]}  ${where}: ${what}${whose}`;
+}
+
+function render(path: string, report: DirectoryReport): string {
+  const { identity, database, findings } = report;
+  const verdict = verdictOf(findings);
+  const lines = [`${path}: ${headingOf(findings)}`];
   if (identity !== null) {
     const cluster = identity.clusterId === undefined ? "no cluster yet" : identity.clusterId;
     lines.push(`  node ${identity.nodeId}, ${cluster}, boots ${bootsText(identity.boots)}`);
@@ -90,10 +144,7 @@ function render(path: string, report: DirectoryReport): string {
       );
     }
   }
-  for (const { kind, where, what, key } of findings) {
-    const whose = key === undefined ? "" : ` (key "${terminalName(key)}")`;
-    lines.push(`  ${LABELS[kind]}  ${where}: ${what}${whose}`);
-  }
+  for (const finding of findings) lines.push(findingLine(finding));
   if (verdict === "unknown")
     lines.push(
       "No damage was found. Leave the files in place, remove the cause, and verify again.",

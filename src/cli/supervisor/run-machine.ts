@@ -71,6 +71,7 @@ async function prepare(
     );
   }
   await host.reserve(machineListeners(config, plan.count));
+  await host.watch([...plan.present, ...plan.missing]);
   logger.info("supervisor-started", { pid: host.pid, machine: label, cores, data: root });
   const stored = new StoredMachine(host, before, plan.record);
   return new Supervisor({ host, clock: platform.clock, plan, stored, variables });

@@ -41,7 +41,7 @@ export interface PlanInput {
   readonly current: LayoutDocument;
   readonly next: LayoutDocument;
   readonly roundShardsMax: number;
-  /** Bytes per second that a node copies. */
+  /** Bytes per second that a node copies, or all members of a supervisor together. */
   readonly copyRate: number;
   readonly entryOf: (node: NodeId) => MemberEntry | undefined;
   /** Free space on the node's disk; 0 if unknown. */
@@ -82,7 +82,8 @@ export function roundShards(
 ): number {
   const size = shardBytes(before, entryOf, countedBytes);
   if (size === 0) return roundShardsMax;
-  const receivers = new Set(moves.flatMap(({ to }) => to ?? [])).size;
+  const receivers = new Set(moves.flatMap(({ to }) => (to === null ? [] : diskOf(to, entryOf))))
+    .size;
   // Shards that only lose an owner cost no copying.
   if (receivers === 0) return roundShardsMax;
   const rate = Math.min(copyRate, REBALANCE_ROUND_BYTES_PER_SECOND_MAX);
@@ -91,24 +92,32 @@ export function roundShards(
   return Math.min(roundShardsMax, Math.max(shards, Math.ceil(copies / REBALANCE_ROUND_COPIES)));
 }
 
-/** One warning for each node with too little free space for the data that it would get. */
+/** The members of a supervisor have one disk, and one copy rate. Other nodes with a label may each have their own. */
+function diskOf(node: NodeId, entryOf: PlanInput["entryOf"]): string {
+  const entry = entryOf(node);
+  return entry?.cores === undefined ? node : `machine ${entry.machine}`;
+}
+
+/** One warning for each disk with too little free space for the data that it would get. */
 export function crowded(
   members: readonly PlannedMember[],
-  freeBytesOf: PlanInput["freeBytesOf"],
+  { freeBytesOf, entryOf }: Pick<PlanInput, "freeBytesOf" | "entryOf">,
 ): readonly string[] {
-  return members.flatMap((member) => {
-    const { id, bytesBefore, bytesAfter } = member;
-    const free = freeBytesOf(id);
-    const more = bytesAfter - bytesBefore;
+  const receivers = members.filter(({ bytesBefore, bytesAfter }) => bytesAfter > bytesBefore);
+  return [...Map.groupBy(receivers, ({ id }) => diskOf(id, entryOf))].flatMap(([disk, sharing]) => {
+    const first = sharing[0] as PlannedMember;
+    const free = Math.max(...sharing.map(({ id }) => freeBytesOf(id)));
+    // What a sibling gives up is freed only after it has been copied.
+    const more = sharing.reduce((sum, one) => sum + one.bytesAfter - one.bytesBefore, 0);
     if (free === 0 || more <= free * DISK_PART_MAX) return [];
-    return [
-      `Node ${id} (${ownAddress(member, members)}) gets about ${megabytes(more)} more, and its disk has ${megabytes(free)} left`,
-    ];
+    const who =
+      disk === first.id ? `Node ${first.id} (${ownAddress(first, members)})` : `The ${disk}`;
+    return [`${who} gets about ${megabytes(more)} more, and its disk has ${megabytes(free)} left`];
   });
 }
 
 export function planOf(input: PlanInput): RebalancePlan {
-  const { id, current, next, entryOf, freeBytesOf, labelsWait } = input;
+  const { id, current, next, entryOf, labelsWait } = input;
   const ahead = forecast(next);
   const size = shardBytes(ahead.before, entryOf);
   const moves = ahead.moves.map(({ from, to, shards }) => ({
@@ -124,7 +133,7 @@ export function planOf(input: PlanInput): RebalancePlan {
     ...endsDowngrades,
     ...(labelsWait === null ? [] : [`This plan leaves out the machine labels. ${labelsWait}`]),
     ...lossWarning(current, next),
-    ...crowded(members, freeBytesOf),
+    ...crowded(members, input),
     ...policies.flatMap(countWarning),
     ...(ahead.shards > 0 ? skewWarning(next) : []),
     ...pairWarning(next),

@@ -107,19 +107,20 @@ export class RebalanceOrders implements RebalanceControl {
     await prepareTarget(env.clock, next.document);
     const reports = await monitor.poll(next.document.members.map(({ id }) => id));
     const freeBytesOf = (node: NodeId): number => reports.get(node)?.freeBytes ?? 0;
+    const entryOf = (node: NodeId) => this.#entryOf(node);
     const plan = planOf({
       id: decided.planId(next.document),
       current: current.document,
       next: next.document,
       roundShardsMax,
       copyRate: worker.copyRate(),
-      entryOf: (node) => this.#entryOf(node),
+      entryOf,
       freeBytesOf,
       labelsWait,
     });
     // Departures and policy changes can wait for free space. A lost node's shards cannot, so those only warn.
     const mayWait = order.leave.length > 0 || plan.policies.length > 0;
-    const [full] = mayWait ? crowded(plan.members, freeBytesOf) : [];
+    const [full] = mayWait ? crowded(plan.members, { freeBytesOf, entryOf }) : [];
     if (full !== undefined) return invalid(`${full}: add a node first, or free space there`);
     return { status: "planned", plan };
   }

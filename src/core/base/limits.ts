@@ -83,6 +83,8 @@ export const READER_SILENCE_MAX_MS = 120_000;
 export const CLIENT_BODIES_BYTES_MAX = 256 * MIB;
 /** The part of it for bodies above BODY_BYTES_UNTIMED, so that slow uploads cannot starve small puts. More: 503. */
 export const CLIENT_LONG_BODIES_BYTES_MAX = 192 * MIB;
+/** The least part of that for a member of a machine: what the largest body needs beyond the upload budget. */
+export const CLIENT_LONG_BODIES_BYTES_MIN = 32 * MIB;
 /** Short bodies that a member awaits, before any token is checked, to pass them to siblings. It handles more itself. */
 export const PASSED_BODIES_ARRIVING_BYTES_MAX = 16 * MIB;
 /**
@@ -90,6 +92,8 @@ export const PASSED_BODIES_ARRIVING_BYTES_MAX = 16 * MIB;
  * queue until their request times out. Then: 503 overloaded.
  */
 export const UPLOADS_BYTES_MAX = 96 * MIB;
+/** The least part of that for a member of a machine. A batch that is larger than a member's part runs there alone. */
+export const UPLOADS_BYTES_MIN = 8 * MIB;
 /** The cost of one large upload in that budget: the pieces between socket and disk. Bun reads 1 or 2 MiB ahead. */
 export const UPLOAD_BYTES = 2 * MIB;
 /** Uploads that wait for that budget. More: 503 at once, unless the caller is within its share of them. */
@@ -501,6 +505,8 @@ export const FSYNC_STALLED_MS = 500;
 export const CACHE_BYTES_DEFAULT = 64 * MIB;
 /** Bytes of cached results for gets with `stale=`, some 15,000 small ones. The least recently used are evicted. */
 export const STALE_CACHE_BYTES_DEFAULT = 32 * MIB;
+/** The least part of that cache for a member of a machine, so that it still takes every value that is not large. */
+export const STALE_CACHE_BYTES_MIN = 4 * MIB;
 /** The highest `stale=`. More is probably a number of milliseconds: 400. */
 export const STALE_SECONDS_MAX = 86_400;
 /** Gets, puts and lists that one node coordinates concurrently. More: an immediate 503 overloaded. */
@@ -515,6 +521,8 @@ export const WATCHERS_MAX = 10_000;
 export const WATCH_QUEUE_BYTES = 256 * KIB;
 /** The same for all readers, with a shared event counted once. More: the fullest streams end. */
 export const WATCH_QUEUES_BYTES_MAX = 64 * MIB;
+/** The least part of that for a member of a machine. */
+export const WATCH_QUEUES_BYTES_MIN = 4 * MIB;
 /** Seconds between the marks of a watch. */
 export const WATCH_BEAT_SECONDS_DEFAULT = 5;
 /** The longest `beat=`, which is below the idle timeouts of common proxies. More: 400. */
@@ -621,3 +629,7 @@ export const CLOUDFLARE_LIST_SEARCH_MS = 50_000;
 export const CLOUDFLARE_TITLE_CHARACTERS_MAX = 512;
 /** Bytes of a refused body that are discarded so that workerd reads the error. More: the connection is closed. */
 export const CLOUDFLARE_DRAIN_BYTES_MAX = 256 * MIB;
+assert(
+  CLOUDFLARE_BULK_BYTES_MAX - BATCH_BYTES_MAX <= CLIENT_LONG_BODIES_BYTES_MIN,
+  "the largest body must fit on a member of any machine",
+);

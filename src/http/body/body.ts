@@ -2,11 +2,35 @@ import {
   BODY_BYTES_UNTIMED,
   CLIENT_BODIES_BYTES_MAX,
   CLIENT_LONG_BODIES_BYTES_MAX,
+  CLIENT_LONG_BODIES_BYTES_MIN,
+  UPLOADS_BYTES_MAX,
+  UPLOADS_BYTES_MIN,
 } from "../../core/base/limits.ts";
+import { memberShare } from "../../core/base/member-share.ts";
 import { keptBytes } from "../../core/base/slab.ts";
+import type { Clock } from "../../env/clock.ts";
 import { overloaded } from "../../service/refusal.ts";
-import type { HttpRequest } from "../message/http-request.ts";
+import type { HttpConfig } from "../message/deps.ts";
+import type { Bodies, HttpRequest } from "../message/http-request.ts";
+import { UploadBudget } from "../message/upload-budget.ts";
 import { announcedBytes, BodyStream, checkLength, notArrived } from "./body-stream.ts";
+
+/** A member of a machine gets its share of each budget. */
+export function createBodies(clock: Clock, { requestTimeoutMs, cores }: HttpConfig): Bodies {
+  const longBytesMax = memberShare(
+    CLIENT_LONG_BODIES_BYTES_MAX,
+    cores,
+    CLIENT_LONG_BODIES_BYTES_MIN,
+  );
+  const shortBytes = memberShare(CLIENT_BODIES_BYTES_MAX - CLIENT_LONG_BODIES_BYTES_MAX, cores);
+  return {
+    timeoutMs: requestTimeoutMs,
+    heldBytes: 0,
+    bytesMax: longBytesMax + shortBytes,
+    longBytesMax,
+    uploads: new UploadBudget(clock, memberShare(UPLOADS_BYTES_MAX, cores, UPLOADS_BYTES_MIN)),
+  };
+}
 
 /**
  * Reads the whole body into memory. An announced length over the limit is refused before a byte is read; a chunked body
@@ -93,7 +117,7 @@ export function holdBytes(req: HttpRequest, bytes: number): void {
 function assertSpace(req: HttpRequest, bytes: number): void {
   const { bodies } = req;
   const isLong = req.heldBytes + bytes > BODY_BYTES_UNTIMED;
-  const bytesMax = isLong ? CLIENT_LONG_BODIES_BYTES_MAX : CLIENT_BODIES_BYTES_MAX;
+  const bytesMax = isLong ? bodies.longBytesMax : bodies.bytesMax;
   if (bodies.heldBytes + bytes > bytesMax) {
     throw overloaded(
       "The node has no memory left for request bodies. Nothing was done; retry after the time in Retry-After",

@@ -5,7 +5,7 @@ import type { RebalanceControl } from "../../cluster/rebalance/control.ts";
 import type { NamespaceSettingsStore } from "../../cluster/settings/namespace-settings.ts";
 import type { MemberTraffic } from "../../cluster/traffic.ts";
 import type { UsagePoll } from "../../cluster/usage/usage-poll.ts";
-import type { MetricSource } from "../../core/base/metrics.ts";
+import type { Metric, MetricSource } from "../../core/base/metrics.ts";
 import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
 import type { AntiEntropyView } from "../../replication/anti-entropy/anti-entropy-figures.ts";
@@ -40,6 +40,31 @@ export interface HttpConfig {
   readonly corsOrigins: readonly string[];
   readonly requestTimeoutMs: number;
   readonly durability: "power" | "process";
+  /** The members of the machine, among which the memory for request bodies is divided. */
+  readonly cores?: number;
+  /** The address of a member's own port. */
+  readonly ownUrl?: string;
+}
+
+export interface Readiness {
+  readonly ready: boolean;
+  readonly reason?: string | undefined;
+}
+
+/** A backup on this node's disk. The manifest is returned to the client as is. */
+export interface MadeBackup {
+  readonly path: string;
+  readonly manifest: object;
+}
+
+/** All members of a machine that runs with `--cores`, as its supervisor knows them. Only `backup` rejects. */
+export interface Machine {
+  /** False if restarting the whole machine would help. */
+  isAlive(): Promise<boolean>;
+  ready(): Promise<Readiness>;
+  /** Null if the supervisor does not respond. */
+  metrics(): Promise<readonly Metric[] | null>;
+  backup(): Promise<MadeBackup | "busy">;
 }
 
 export interface ClusterBackup {
@@ -71,13 +96,15 @@ export interface HttpDeps extends KeyDeps {
   readonly access: ClientAccess;
   readonly settings: NamespaceSettingsStore;
   readonly nodeInfo: () => NodeInfo;
-  readonly ready: () => { readonly ready: boolean; readonly reason?: string };
+  readonly ready: () => Readiness;
+  /** Absent without a supervisor. */
+  readonly machine?: Machine;
   readonly counters: readonly MetricSource[];
   /** Asks every member. Never rejects. */
   readonly traffic: () => Promise<readonly MemberTraffic[]>;
   readonly usage: Pick<UsagePoll, "usage" | "hotSpots">;
-  /** Writes a backup to this node's disk; null for a node without one. The manifest is returned to the client as is. */
-  readonly backup: (() => Promise<{ readonly path: string; readonly manifest: object }>) | null;
+  /** Writes a backup to this node's disk; null for a node without one. It chooses the path unless it is given. */
+  readonly backup: ((into?: string) => Promise<MadeBackup>) | null;
   readonly clusterBackup: ClusterBackup;
   /** Returns undefined for an invalid cursor. */
   readonly quarantine: (cursor: string | null) => QuarantinePage | undefined;

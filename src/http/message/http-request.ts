@@ -76,6 +76,9 @@ export interface Bodies {
   readonly timeoutMs: number;
   /** Bytes that requests in flight hold or have announced. */
   heldBytes: number;
+  /** The limits on them, for a short body and for a long one. */
+  readonly bytesMax: number;
+  readonly longBytesMax: number;
   /** Memory budget for large values and long batches. */
   readonly uploads: UploadBudget;
 }
@@ -94,6 +97,7 @@ export interface HttpRequest {
   readonly passingMs?: number;
   readonly isHost: boolean;
   readonly isHttps: boolean;
+  readonly isOwnPort?: boolean;
   /** Null for a direct call. */
   readonly backlog: Pick<PauseBacklog, "includes"> | null;
   readonly respond: Respond;

@@ -39,7 +39,7 @@ export class UploadBudget {
   }
 
   /**
-   * Resolves when the memory is available. REQUIRES: `bytes` is at most the whole budget.
+   * Resolves when the memory is available. An upload that exceeds the whole budget waits until it is alone.
    * Without a timeout, the wait still ends, because each holder makes progress or is ended.
    * @throws Refusal 503 if too many wait, on timeout, or when the client disconnects.
    */
@@ -82,7 +82,7 @@ export class UploadBudget {
   }
 
   #fits(bytes: number): boolean {
-    return this.#takenBytes + bytes <= this.#bytesMax;
+    return this.#takenBytes === 0 || this.#takenBytes + bytes <= this.#bytesMax;
   }
 
   /** A first upload is within the share whatever its size. */

@@ -36,6 +36,13 @@ export function nodeSchemas({ text, int, flag } = primitives()) {
         })
         .optional()
         .describe("The shards in the backup. Absent if the node has not joined a cluster."),
+      machine: text.optional().describe("The label of a machine that runs with `--cores`."),
+      members: z
+        .array(z.looseObject({ stripe: int, nodeId: text, rows: int }))
+        .optional()
+        .describe(
+          "The backups of its members, each with the fields of a node's. `rows`, `files` and `values` then cover all of them.",
+        ),
     }),
     AcceptedGaps: z.object({
       accepted: shardList().describe("The gaps of a restore."),

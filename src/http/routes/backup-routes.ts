@@ -1,33 +1,42 @@
-/** `POST /v1/backups`: a consistent copy of this node's database, on this node's disk. */
+/** `POST /v1/backups`: a consistent copy of this node's database, or of each member's, on this machine's disk. */
 
 import type { Env } from "../../env/env.ts";
+import type { MadeBackup } from "../message/deps.ts";
 import { jsonResponse } from "../message/http-request.ts";
 import { HttpProblem } from "../message/problem.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
-import type { AdminRoute, HttpParts, Route } from "./route.ts";
+import { type AdminRoute, type HttpParts, machineFor, type Route } from "./route.ts";
 
 const RETRY_AFTER_S = "10";
 
 /** The node chooses the path: a client must not control which files are written. */
-export function backupRoute({ deps: { backup, env } }: HttpParts): Route {
+export function backupRoute({ deps }: HttpParts): Route {
+  const { backup, env } = deps;
   let isRunning = false;
-  const handler: AdminRoute["handler"] = async (req, _permit, { note }) => {
-    parseQuery(req.query, []);
+  const backupNode = async (): Promise<MadeBackup | "busy"> => {
     if (backup === null) throw new HttpProblem("not_found", "This node keeps no files");
-    if (isRunning) {
-      const headers = { "retry-after": RETRY_AFTER_S };
-      throw new HttpProblem("overloaded", "A backup is already running", { headers });
-    }
+    if (isRunning) return "busy";
     isRunning = true;
     try {
-      const { path, manifest } = await backup().catch((error: unknown) => failed(env, error));
-      note.target = path;
-      env.logger.info("backup-made", { path });
-      return jsonResponse(req, 201, { path, ...manifest } satisfies Api<"Backup">);
+      return await backup().catch((error: unknown) => failed(env, error));
     } finally {
       isRunning = false;
     }
+  };
+  const handler: AdminRoute["handler"] = async (req, _permit, { note }) => {
+    parseQuery(req.query, []);
+    const machine = machineFor(deps, req);
+    const made = await (machine?.backup().catch((error: unknown) => failed(env, error)) ??
+      backupNode());
+    if (made === "busy") {
+      const headers = { "retry-after": RETRY_AFTER_S };
+      throw new HttpProblem("overloaded", "A backup is already running", { headers });
+    }
+    const { path, manifest } = made;
+    note.target = path;
+    env.logger.info("backup-made", { path });
+    return jsonResponse(req, 201, { path, ...manifest } satisfies Api<"Backup">);
   };
   return { method: "POST", path: "/v1/backups", access: "admin", audit: "node.backup", handler };
 }

@@ -1,5 +1,6 @@
 /** Health checks, metrics, the API description and the dashboard. */
 import { base64Encode, utf8Encode } from "../../core/base/bytes.ts";
+import type { Metric } from "../../core/base/metrics.ts";
 import { dashboardPage } from "../../dashboard/page.ts";
 import type { HttpDeps } from "../message/deps.ts";
 import { type HttpRequest, plainHeaders, respond } from "../message/http-request.ts";
@@ -8,9 +9,10 @@ import { docsPage } from "../openapi/docs-page.ts";
 import { openApiDocument } from "../openapi/openapi.ts";
 import { parseQuery } from "../request/target.ts";
 import { METRICS_CONTENT_TYPE, renderMetrics } from "../response/metrics-text.ts";
-import type { HttpParts, OpenRoute, Route } from "./route.ts";
+import { type HttpParts, machineFor, type OpenRoute, type Route } from "./route.ts";
 
 const TEXT = "text/plain; charset=utf-8";
+const NO_SUPERVISOR = "The supervisor of this machine does not respond";
 
 /** A page whose script and style are inline. */
 export interface Page {
@@ -23,35 +25,51 @@ export function opsRoutes({ deps }: HttpParts): readonly Route[] {
   // Built lazily: most nodes are never asked, and the simulator starts thousands of nodes.
   const document = once(() => openApiDocument(deps.nodeInfo().version));
   const openApi = once(() => `${JSON.stringify(document(), null, 2)}\n`);
-  const { service } = deps;
-  const sources = [
-    ...deps.counters,
-    () => service.metrics.collect(),
-    () => service.staleCache.collect(),
-  ];
   const get = (path: string, access: "none" | "metrics", handler: OpenRoute["handler"]) =>
     ({ method: "GET", path, access, handler }) as const;
-  const alive = text(TEXT, () => "ok\n");
-  const metrics = text(METRICS_CONTENT_TYPE, () => renderMetrics(sources));
   const docs = pageHandler(deps, () => docsPage(document()));
   return [
-    get("/livez", "none", alive),
+    get("/livez", "none", (req) => readAlive(deps, req)),
     get("/readyz", "none", (req) => readReady(deps, req)),
-    get("/metrics", "metrics", metrics),
+    get("/metrics", "metrics", (req) => readMetrics(deps, req)),
     get("/openapi.json", "none", text("application/json", openApi)),
     get("/docs", "none", docs),
     get("/", "none", pageHandler(deps, dashboardPage)),
   ];
 }
 
-/** Ready means that this node can serve requests; live only means that it responds. */
-function readReady(deps: HttpDeps, req: HttpRequest): Response {
+/** Of this node alone. */
+export function ownMetrics({ counters, service }: HttpDeps): Metric[] {
+  const ofService = [...service.metrics.collect(), ...service.staleCache.collect()];
+  return [...counters.flatMap((source) => source()), ...ofService];
+}
+
+async function readAlive(deps: HttpDeps, req: HttpRequest): Promise<Response> {
   parseQuery(req.query, []);
-  const { ready, reason } = deps.ready();
-  if (ready) return respond(req, 200, plainHeaders(req, TEXT), "ok\n");
-  throw new HttpProblem("not_ready", reason ?? "The node has not finished starting", {
-    headers: { "retry-after": "1" },
-  });
+  if ((await machineFor(deps, req)?.isAlive()) === false) throw notReady(NO_SUPERVISOR);
+  return respond(req, 200, plainHeaders(req, TEXT), "ok\n");
+}
+
+/** Ready means that this node can serve requests; live only means that it responds. */
+async function readReady(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+  parseQuery(req.query, []);
+  const machine = machineFor(deps, req);
+  const { ready, reason } = machine === undefined ? deps.ready() : await machine.ready();
+  if (!ready) throw notReady(reason ?? "The node has not finished starting");
+  return respond(req, 200, plainHeaders(req, TEXT), "ok\n");
+}
+
+async function readMetrics(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+  parseQuery(req.query, []);
+  const machine = machineFor(deps, req);
+  const metrics = machine === undefined ? ownMetrics(deps) : await machine.metrics();
+  // This member's own counters would look like a reset of the machine's.
+  if (metrics === null) throw notReady(NO_SUPERVISOR);
+  return respond(req, 200, plainHeaders(req, METRICS_CONTENT_TYPE), renderMetrics([() => metrics]));
+}
+
+function notReady(reason: string): HttpProblem {
+  return new HttpProblem("not_ready", reason, { headers: { "retry-after": "1" } });
 }
 
 /** The CSP allows the page's own script and style by hash, so a stored value can never run as a script here. */

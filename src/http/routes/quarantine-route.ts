@@ -4,7 +4,7 @@ import { plainHeaders, segmentsResponse } from "../message/http-request.ts";
 import { badRequest } from "../message/problem.ts";
 import { parseQuery } from "../request/target.ts";
 import { base64Field, jsonSegments } from "../response/value-source.ts";
-import type { HttpParts, Route } from "./route.ts";
+import { type HttpParts, machineFor, type Route } from "./route.ts";
 
 export function quarantineRoute({ deps }: HttpParts): Route {
   return {
@@ -14,6 +14,13 @@ export function quarantineRoute({ deps }: HttpParts): Route {
     audit: "quarantine.read",
     handler: (req, _permit, { note }) => {
       const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
+      const { cores = 1, ownUrl } = deps.config;
+      // The empty page of a random member would look like an empty quarantine.
+      if (cores > 1 && machineFor(deps, req) !== undefined) {
+        throw badRequest(
+          `Each member of this machine has its own quarantine: ask each at its own port, such as ${ownUrl}/v1/quarantine. /v1/cluster lists them as ownUrl`,
+        );
+      }
       note.series = { name: "", isFirst: cursor === null };
       const page = deps.quarantine(cursor);
       if (page === undefined) throw badRequest("Invalid cursor: want that of the previous page");

@@ -1,6 +1,6 @@
 import type { Permit } from "../../core/access/permit.ts";
 import type { Access, Auth } from "../auth/auth.ts";
-import type { HttpDeps, KeyDeps } from "../message/deps.ts";
+import type { HttpDeps, KeyDeps, Machine } from "../message/deps.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 import { parseQuery } from "../request/target.ts";
 import type { Representations } from "../response/representation.ts";
@@ -58,4 +58,9 @@ export function routesWith(deps: HttpDeps, options: readonly string[] = []) {
     };
     return { method, path, access, audit, handler };
   };
+}
+
+/** The machine that the request is for. Undefined if it is for this node alone, as on a member's own port. */
+export function machineFor({ machine }: HttpDeps, req: HttpRequest): Machine | undefined {
+  return req.isOwnPort === true ? undefined : machine;
 }

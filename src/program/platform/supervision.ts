@@ -61,6 +61,11 @@ export interface MachineHost {
    * @throws Error as a node that cannot listen does.
    */
   reserve(listeners: readonly MachineListener[]): Promise<void>;
+  /**
+   * Begins to speak for these members as one machine: health, metrics and node backups. It kills one that hangs.
+   * REQUIRES: called once, before `spawn`. @throws Error as a node that cannot listen does.
+   */
+  watch(indexes: readonly number[]): Promise<void>;
   /** The member stops by itself when this process ends. */
   spawn(start: MemberStart): MemberProcess;
   /** Deletes a member's directory. After a crash it is either whole or gone. */

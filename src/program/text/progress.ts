@@ -81,3 +81,22 @@ export function yieldingProgress(
     },
   };
 }
+
+/** Runs work on the members of a machine, one after another, each with a progress of its own. */
+export async function withMemberProgress<T>(
+  platform: Platform,
+  label: string,
+  isQuiet: boolean,
+  work: (
+    progressOf: (member: number) => (done: number, total: number) => Promise<void>,
+  ) => Promise<T>,
+): Promise<T> {
+  let current = null as ReturnType<typeof yieldingProgress> | null;
+  const result = await work((member) => {
+    void current?.end();
+    current = yieldingProgress(platform, `${label} member ${member}`, isQuiet);
+    return current.onProgress;
+  });
+  await current?.end();
+  return result;
+}

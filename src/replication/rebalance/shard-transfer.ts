@@ -12,6 +12,7 @@ import {
   COPY_ROW_BYTES,
   SHARD_RESPONSES_MAX,
 } from "../../core/base/limits.ts";
+import { memberShare } from "../../core/base/member-share.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Worker } from "../../env/worker.ts";
 import { QUARANTINE_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
@@ -37,6 +38,8 @@ export interface ShardTransferOptions {
   readonly keyId: string;
   readonly isStopping: () => boolean;
   readonly syncHorizons: SyncHorizons;
+  /** The members of the machine, among which the rate is divided. */
+  readonly cores?: number | undefined;
   /** Default: COPY_BYTES_PER_SECOND. */
   readonly bytesPerSecond?: number | undefined;
 }
@@ -88,8 +91,9 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
   };
   const setCopyRate = (bytesPerSecond: number): void => {
     rate = bytesPerSecond;
-    parts.bytesThrottle.setRate(bytesPerSecond);
-    parts.rowsThrottle.setRate(bytesPerSecond / COPY_ROW_BYTES);
+    const share = memberShare(bytesPerSecond, options.cores);
+    parts.bytesThrottle.setRate(share);
+    parts.rowsThrottle.setRate(share / COPY_ROW_BYTES);
     // An operator who asks for more than the default accepts slower requests.
     r.scheduler.urgency = Math.max(1, bytesPerSecond / COPY_BYTES_PER_SECOND);
   };

@@ -8,6 +8,11 @@ import { type Caller, FairShares, TenantLoad } from "../../core/access/fair-shar
 
 class Debtor extends TenantLoad<Debtor> {}
 
+/** Operations that a token has to pay for. */
+export interface Debt extends Caller {
+  readonly operations: number;
+}
+
 export class RateLimit {
   readonly #shares = new FairShares(Debtor);
   #paidMs = 0;
@@ -32,6 +37,26 @@ export class RateLimit {
     const taken = Math.min(count, Math.floor(Math.max(1, inBucket, inShare)));
     debtor.hold(taken);
     return taken;
+  }
+
+  /** Adds operations that were let in elsewhere, whether or not they fit. */
+  charge(debt: Debt, perSecond: number, nowMs: number): void {
+    this.#spaceFor(debt, perSecond, nowMs).debtor.hold(debt.operations);
+  }
+
+  /** The token owes at least this much from now on. */
+  raiseTo(debt: Debt, perSecond: number, nowMs: number): void {
+    const { debtor } = this.#spaceFor(debt, perSecond, nowMs);
+    debtor.hold(Math.max(0, debt.operations - debtor.held));
+  }
+
+  debts(perSecond: number, nowMs: number): Debt[] {
+    this.#pay(perSecond, nowMs);
+    return this.#shares.all().map(({ namespace, tokenId, held }) => ({
+      namespace: namespace.name,
+      tokenId,
+      operations: held,
+    }));
   }
 
   /** How many operations fit into the bucket, and how many into the caller's share of it. Both may be negative. */

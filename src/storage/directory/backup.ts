@@ -56,14 +56,7 @@ class UnsoundBackupError extends DataDirectoryError {}
  */
 export async function makeBackup(parts: BackupParts): Promise<Manifest> {
   const { files, target } = parts;
-  const fault = files.destinationFault(target);
-  if (fault !== null) throw new DataDirectoryError(`Cannot back up to ${target}: ${fault}.`);
-  attempt(`create ${target}`, "Choose another directory.", () => files.makeDirectory(target));
-  if (files.list(target).length > 0) {
-    throw new DataDirectoryError(
-      `Cannot back up to ${target}: it is not empty. Choose another one.`,
-    );
-  }
+  prepareTarget(files, target);
   try {
     return await fill(parts);
   } catch (error) {
@@ -71,6 +64,26 @@ export async function makeBackup(parts: BackupParts): Promise<Manifest> {
       for (const name of files.list(target)) await files.removeDirectory(`${target}/${name}`);
     }
     throw error;
+  }
+}
+
+/** Where the backup goes that a running node or machine begins at `nowMs`. */
+export function newBackupPath(
+  { path, backupDirectory }: Pick<DataDirectoryOptions, "path" | "backupDirectory">,
+  nowMs: number,
+): string {
+  return `${backupDirectory ?? `${path}/backups`}/backup-${Math.floor(nowMs)}`;
+}
+
+/** Creates the directory of a backup. @throws DataDirectoryError unless it is empty and will last. */
+export function prepareTarget(files: Files, target: string): void {
+  const fault = files.destinationFault(target);
+  if (fault !== null) throw new DataDirectoryError(`Cannot back up to ${target}: ${fault}.`);
+  attempt(`create ${target}`, "Choose another directory.", () => files.makeDirectory(target));
+  if (files.list(target).length > 0) {
+    throw new DataDirectoryError(
+      `Cannot back up to ${target}: it is not empty. Choose another one.`,
+    );
   }
 }
 

@@ -18,6 +18,8 @@ export interface DataDirectoryOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly durability: Durability;
+  /** The members of this node's machine, which share its memory and its disk. Defaults to 1. */
+  readonly cores?: number | undefined;
   /** Defaults to `auto`. */
   readonly readAhead?: ReadAheadMode;
   readonly hasher: Hasher;

@@ -8,7 +8,7 @@ import { nextTurn, sleep } from "../../env/worker.ts";
 import { ACTOR_META, NODE_META, REBUILDING_META } from "../contract/meta-names.ts";
 import { Reserve, reserveBytesOf } from "../space/reserve.ts";
 import type { SqliteDisk } from "../sqlite/sqlite-disk.ts";
-import { makeBackup } from "./backup.ts";
+import { makeBackup, newBackupPath } from "./backup.ts";
 import { attempt, DataDirectoryError, DirectoryLostError } from "./data-directory-error.ts";
 import type { DatabaseFileOptions, DataDirectoryOptions } from "./data-directory-options.ts";
 import { BIRTH_META, birthOf } from "./database-birth.ts";
@@ -49,11 +49,11 @@ export interface DataDirectory {
   /** The secret of a node that has none configured: 32 random bytes, created on first use and stored (mode 0600). */
   ownSecret(): Uint8Array;
   /**
-   * Backs up the open database to a new directory under `backups`, one backup at a time. `commitNow` is called
-   * periodically, because SQLite cannot copy while a transaction is open. It returns false if one stays open.
+   * Backs up the open database to `into`, or to a new directory under `backups`, one backup at a time. `commitNow` is
+   * called periodically, because SQLite cannot copy while a transaction is open. It returns false if one stays open.
    * @throws DataDirectoryError
    */
-  backup(version: string, commitNow: () => boolean): Promise<BackedUp>;
+  backup(version: string, commitNow: () => boolean, into?: string): Promise<BackedUp>;
   /** Calls `failStop` if the path no longer leads to this directory. Every file operation by path does so too. */
   checkPath(): void;
   /** Closes the disk, if the store has not, and releases the lock. Idempotent. */
@@ -105,19 +105,20 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
 }
 
 function spaceOf(options: DataDirectoryOptions): Space {
-  const { clock, files, random, logger, path, freeSpace, recentSpace } = options;
+  const { clock, files, random, logger, path, freeSpace, recentSpace, cores = 1 } = options;
   if (freeSpace === undefined) return {};
+  const reserveBytes = reserveBytesOf(freeSpace().bytes, cores);
   return {
-    reserve: new Reserve(files, random, `${path}/reserve`, reserveBytesOf(freeSpace().bytes)),
-    renewal: { clock, files, logger, freeSpace: recentSpace ?? freeSpace },
+    reserve: new Reserve(files, random, `${path}/reserve`, reserveBytes),
+    renewal: { clock, files, logger, cores, freeSpace: recentSpace ?? freeSpace },
   };
 }
 
 /** Large values must leave the database space to grow, or an upload that fills the disk would block small writes. */
-function isNearlyFull({ freeSpace }: DataDirectoryOptions, { reserve }: Space): boolean {
+function isNearlyFull({ freeSpace, cores = 1 }: DataDirectoryOptions, { reserve }: Space): boolean {
   if (freeSpace === undefined || reserve === undefined) return false;
   const { bytes, freeBytes } = freeSpace();
-  return bytes > 0 && freeBytes < reserve.bytes;
+  return bytes > 0 && freeBytes < cores * reserve.bytes;
 }
 
 /** Older releases left the database and its damaged copies world-readable. */
@@ -167,7 +168,7 @@ function openLocked(
     forgotten: state === "behind" ? "rows" : mayHaveForgotten(state),
     ...(options.freeSpace !== undefined && { freeSpace: options.recentSpace ?? options.freeSpace }),
     ownSecret: () => ownSecret(files, random, `${path}/secret`),
-    backup: async (version, commitNow) => {
+    backup: async (version, commitNow, into) => {
       if (backingUp) throw new DataDirectoryError("Cannot back up now: another backup is running");
       backingUp = true;
       const endKeeping = values.keep();
@@ -179,7 +180,7 @@ function openLocked(
           while (!commitNow()) await sleep(clock, COMMIT_RETRY_MS);
           await disk.backupTo(copy, commitNow);
         };
-        const target = `${options.backupDirectory ?? `${path}/backups`}/backup-${Math.floor(nowMs)}`;
+        const target = into ?? newBackupPath(options, nowMs);
         const manifest = await makeBackup({
           ...options,
           ...file.identity,

@@ -344,6 +344,7 @@ export class DatabaseFile {
         hasher,
         expectData,
         vitalMeta,
+        cores: this.#options.cores,
         onLongStep: this.#options.onLongStep,
         ...(mayDrop ? { onDroppedMeta: onDropped } : {}),
         ...(onOrdered === undefined ? {} : { onOrdered }),

@@ -22,12 +22,16 @@ import { VALUES_DIRECTORY } from "./values-directory.ts";
  * below the largest jump that peers accept (INCARNATION_JUMP_MAX, 2^20).
  */
 const BOOTS_SKIPPED = 2 ** 16;
-/** An empty directory may contain our own lock, and the directory that ext4 creates on every new file system. */
-const NOT_DATA: readonly string[] = ["lock", "lost+found"];
+/** An empty directory may contain our own locks, and the directory that ext4 creates on every new file system. */
+const NOT_DATA: readonly string[] = ["lock", "supervisor", "lost+found"];
+/** The directory of a machine's member 0 also holds these, which belong to the machine. */
+export const BESIDE_MEMBER_0: readonly string[] = ["machine.json", "members"];
 
 export interface RestoreParts extends Pick<DataDirectoryOptions, "files" | "driver" | "hasher"> {
   readonly backup: string;
   readonly target: string;
+  /** Runs once the backup is checked and the target is locked, before any file is copied. */
+  readonly first?: (() => Promise<void>) | undefined;
   /** Meta rows to write in every kind of restore; null deletes a row. */
   readonly addedMeta?: (
     found: RestoredMeta,
@@ -66,6 +70,7 @@ export async function restoreBackup(parts: RestoreParts): Promise<Manifest> {
   const lock = new DirectoryLock({ ...parts, path: target });
   try {
     refuseUnlessEmpty(files, target);
+    await parts.first?.();
     await fill({ ...parts, ...lock.access }, manifest);
   } finally {
     lock.release();
@@ -74,8 +79,12 @@ export async function restoreBackup(parts: RestoreParts): Promise<Manifest> {
 }
 
 function refuseUnlessEmpty(files: Files, target: string): void {
-  if (files.list(target).every((name) => NOT_DATA.includes(name))) return;
-  throw new DataDirectoryError(
+  const allowed = [...NOT_DATA, ...BESIDE_MEMBER_0];
+  if (!files.list(target).every((name) => allowed.includes(name))) throw notEmpty(target);
+}
+
+export function notEmpty(target: string): DataDirectoryError {
+  return new DataDirectoryError(
     `Cannot restore into ${target}: it is not empty. Choose another directory, or move its files away.`,
   );
 }

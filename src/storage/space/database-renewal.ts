@@ -24,6 +24,8 @@ export interface RenewalParts {
   readonly files: Files;
   readonly logger: Logger;
   readonly clock: Pick<Clock, "monotonicMs">;
+  /** The members of the machine, which may all begin a copy at the same moment. Defaults to 1. */
+  readonly cores?: number;
   /** Of the database's disk; 0 if unknown. */
   readonly freeSpace: () => { readonly bytes: number; readonly freeBytes: number };
 }
@@ -102,7 +104,8 @@ export class DatabaseRenewal {
     const free = this.parts.freeSpace().freeBytes;
     if (this.#copy === null) {
       // The copy needs the used pages, plus a margin for its log and some growth.
-      if (free < 1.25 * usedPages * PAGE_BYTES + SPACE_BYTES) return false;
+      const copiesBytes = (this.parts.cores ?? 1) * usedPages * PAGE_BYTES;
+      if (free < 1.25 * copiesBytes + SPACE_BYTES) return false;
       if (this.#otherTables.get() !== undefined) return false;
       this.#begin();
       return true;

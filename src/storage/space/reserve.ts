@@ -1,9 +1,12 @@
 /** A file that reserves disk space for deletes. It is removed when the disk fills up, and regrown when possible. */
+import { memberShare } from "../../core/base/member-share.ts";
 import type { Files } from "../../env/files.ts";
 import type { Random } from "../../env/random.ts";
 
 /** Enough for the log, and for the database's growth in one checkpoint. */
 const RESERVE_BYTES = 16 * 1024 * 1024;
+/** Each member of a machine has a log of its own. */
+const MEMBER_BYTES_MIN = 4 * 1024 * 1024;
 /** On a small disk the reserve is at most 1/DISK_PARTS of it. */
 const DISK_PARTS = 16;
 /** Bytes per write and fsync, which block the event loop. */
@@ -11,10 +14,11 @@ const SLICE_BYTES = 1024 * 1024;
 /** A start writes some small files before the database can be opened. */
 const START_BYTES = 256 * 1024;
 
-/** The reserve for a disk of this size. Pass 0 if the size is unknown. */
-export function reserveBytesOf(diskBytes: number): number {
-  if (diskBytes <= 0) return RESERVE_BYTES;
-  return Math.min(RESERVE_BYTES, Math.floor(diskBytes / DISK_PARTS));
+/** The reserve of each of the `cores` members that share a disk of this size. Pass 0 if the size is unknown. */
+export function reserveBytesOf(diskBytes: number, cores = 1): number {
+  const bytes = memberShare(RESERVE_BYTES, cores, MEMBER_BYTES_MIN);
+  if (diskBytes <= 0) return bytes;
+  return Math.min(bytes, Math.floor(diskBytes / DISK_PARTS / cores));
 }
 
 export class Reserve {

@@ -23,7 +23,7 @@ export function openSqliteDisk(
   const open = (): SqliteDatabase => {
     const opened = driver.open(path);
     try {
-      configureConnection(opened, options.durability);
+      configureConnection(opened, options.durability, options.cores);
       return opened;
     } catch (error) {
       opened.abandon();

@@ -8,6 +8,8 @@ import type { Durability } from "../tables/schema.ts";
 
 export interface SqliteDiskOptions extends MetaCheck {
   readonly durability: Durability;
+  /** The members of the machine, among which SQLite's cache is divided. */
+  readonly cores?: number | undefined;
   /** The file must already hold a database. An empty file then counts as damage. */
   readonly expectData?: boolean;
   /** The size of the log once the database is open. */

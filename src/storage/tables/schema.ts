@@ -1,4 +1,5 @@
 /** The database schema and its migrations. See docs/internals/storage-format.md. */
+import { memberShare } from "../../core/base/member-share.ts";
 import {
   HAS_KINDS_META,
   HAS_MACHINES_META,
@@ -18,6 +19,8 @@ export const PAGE_BYTES = 4096;
 
 /** SQLite's page cache: the inner pages for a million small rows, and a working set of leaves. */
 const PAGE_CACHE_KIB = 32 * 1024;
+/** For each member of a machine: the pages that one commit changes must fit. */
+const PAGE_CACHE_KIB_MIN = 4 * 1024;
 
 /** The value that `PRAGMA auto_vacuum` reports. */
 const AUTO_VACUUM_INCREMENTAL = 2;
@@ -152,14 +155,18 @@ function compareVersions(a: string, b: string): number {
  * reasons. The locking mode must precede the first access, or SQLite creates a shared-memory file, which fails on a
  * full disk.
  */
-export function configureConnection(database: SqliteDatabase, durability: Durability): void {
+export function configureConnection(
+  database: SqliteDatabase,
+  durability: Durability,
+  cores?: number,
+): void {
   database.exec(`PRAGMA busy_timeout=0;
     PRAGMA locking_mode=EXCLUSIVE;
     PRAGMA page_size=${PAGE_BYTES};
     PRAGMA trusted_schema=OFF;
     PRAGMA cell_size_check=ON;
     PRAGMA mmap_size=0;
-    PRAGMA cache_size=-${PAGE_CACHE_KIB};
+    PRAGMA cache_size=-${memberShare(PAGE_CACHE_KIB, cores, PAGE_CACHE_KIB_MIN)};
     PRAGMA temp_store=MEMORY`);
   // Setting it again would write to the file, even to one that must stay untouched.
   if (pragmaNumber(database, "auto_vacuum") !== AUTO_VACUUM_INCREMENTAL) {

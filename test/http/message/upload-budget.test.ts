@@ -1,5 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { Caller } from "../../../src/core/access/fair-shares.ts";
+import { BATCH_BYTES_MAX, UPLOAD_BYTES } from "../../../src/core/base/limits.ts";
+import { createBodies } from "../../../src/http/body/body.ts";
 import { UploadBudget, type UploadLease } from "../../../src/http/message/upload-budget.ts";
 import { createHttpWorld, type HttpWorld } from "../../support/http-world.ts";
 
@@ -55,6 +57,20 @@ test("the budget admits uploads that fit, and the others in order of arrival", a
   expect(log).toContain("d");
 });
 
+test("an upload beyond the whole budget runs alone", async () => {
+  const a = enter("a", 1);
+  const huge = enter("huge", 25);
+  enter("b", 1);
+  await turn();
+  expect(log).toEqual(["a"]);
+  (await a.entered).release();
+  await turn();
+  expect(log).toEqual(["a", "huge"]);
+  (await huge.entered).release();
+  await turn();
+  expect(log).toEqual(["a", "huge", "b"]);
+});
+
 test("the budget drops a waiter that aborts or times out, and admits the next", async () => {
   enter("a", 6);
   const b = enter("b", 10);
@@ -106,4 +122,16 @@ test("a first upload may be larger than its share, but all together take at most
   (await first.entered).release();
   await turn();
   expect(log).toEqual(["a", "b", "c"]);
+});
+
+test("the members of a machine share the memory for bodies, and each still takes the largest batch", async () => {
+  const bodiesOf = (cores: number) =>
+    createBodies(world.env.clock, { ...world.deps.config, cores });
+  expect(4 * bodiesOf(4).bytesMax).toBe(bodiesOf(1).bytesMax);
+  admission = bodiesOf(4).uploads;
+  const batch = enter("batch", BATCH_BYTES_MAX);
+  enter("next", UPLOAD_BYTES);
+  await turn();
+  expect(log).toEqual(["batch"]);
+  (await batch.entered).release();
 });

@@ -70,3 +70,8 @@ test("a start gives it up only where the disk has no space for its own small fil
   reserveOver(smallDisk(1_000), MIB).releaseForStart();
   expect(files.list(directory.path)).toEqual([]);
 });
+
+test("the members of a machine share one reserve, and together take no more of a small disk", () => {
+  expect(4 * reserveBytesOf(2 ** 40, 4)).toBe(reserveBytesOf(2 ** 40));
+  expect(16 * reserveBytesOf(2 ** 26, 16)).toBe(reserveBytesOf(2 ** 26));
+});
