@@ -159,6 +159,8 @@ export class SiblingChannel implements Siblings {
     link.index = index;
     this.#connected.set(index, { link, nodeId });
     this.#indexes.set(nodeId, index);
+    // The hello may have waited long, and would then make later requests look younger than they are.
+    link.ping();
   }
 
   #onClosed(link: Link): void {

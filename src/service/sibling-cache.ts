@@ -29,6 +29,8 @@ export class SiblingCache {
   readonly #unsent = new Map<number, string[]>();
   /** By sibling, the last eviction while it is unconfirmed. A sibling confirms them in order. */
   readonly #unconfirmed = new Map<number, Promise<void>>();
+  /** The siblings that have missed an eviction, as after a hang that filled their queue. They must clear their cache. */
+  readonly #missed = new Set<number>();
 
   constructor(deps: Deps, router: SiblingRouter, own: StaleCache) {
     this.#deps = deps;
@@ -97,12 +99,16 @@ export class SiblingCache {
     this.#unsent.clear();
   }
 
-  /** A failure needs no retry: a sibling that is down or stopping loses its whole cache. */
   #send(index: number, kind: number, bytes: Uint8Array): void {
-    const end = (): void => {
+    const end = (isApplied: boolean): void => {
       if (this.#unconfirmed.get(index) === confirmed) this.#unconfirmed.delete(index);
+      if (!isApplied) this.#missed.add(index);
+      else if (this.#missed.delete(index)) this.#send(index, SIBLING_CALL.clear, DONE);
     };
-    const confirmed = this.#router.siblings.call(index, kind, bytes, 0, UNTIL_READ).then(end, end);
+    const confirmed = this.#router.siblings.call(index, kind, bytes, 0, UNTIL_READ).then(
+      () => end(true),
+      () => end(false),
+    );
     this.#unconfirmed.set(index, confirmed);
   }
 }

@@ -47,8 +47,6 @@ export class SiblingRouter {
     const member =
       layout.member(siblings.nodeId) ?? layout.member(siblings.nodeIdOf(0) ?? siblings.nodeId);
     if (member === undefined) return siblings.index;
-    // Gateways have no stripes, and no data that a change of their number would move.
-    if (member.role !== "storage") return partition % siblings.count;
     return siblings.indexOf(layout.memberFor(member.id, entry.policy, partition)) ?? ABSENT;
   }
 

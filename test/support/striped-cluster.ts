@@ -36,6 +36,8 @@ export class StripedCluster {
   readonly audits: LogFields[] = [];
   /** How the disk of a member of the first machine fails. */
   readonly diskFaults = new Map<number, string>();
+  /** Moves the wall clock of member 0, which takes that for a pause. */
+  firstSleptMs = 0;
 
   static async start(): Promise<StripedCluster> {
     const striped = new StripedCluster();
@@ -58,7 +60,7 @@ export class StripedCluster {
       this.members.push(siblings);
       const audit = (_: string, fields: LogFields): void => void this.audits.push(fields);
       const diskFault = (): string | null => this.diskFaults.get(index) ?? null;
-      const own = { ...env, clock: impatient(env.clock), logger: { ...env.logger, audit } };
+      const own = { ...env, clock: memberClock(env.clock, () => (index === 0 ? this.firstSleptMs : 0)), logger: { ...env.logger, audit } };
       return { ...member, siblings, diskFault, env: own };
     };
     const config = { bootstrapExpect: 3, corsOrigins: ["https://app.example"] };
@@ -105,9 +107,9 @@ export class StripedCluster {
   }
 }
 
-function impatient(clock: Clock): Clock {
+function memberClock(clock: Clock, sleptMs: () => number): Clock {
   return {
-    wallMs: () => clock.wallMs(),
+    wallMs: () => clock.wallMs() + sleptMs(),
     monotonicMs: () => clock.monotonicMs(),
     endOfTurn: (act) => clock.endOfTurn(act),
     after: (ms, act) => clock.after(ms === READER_SILENCE_MAX_MS ? READER_SILENCE_MS : ms, act),

@@ -1,5 +1,5 @@
 import { afterAll, afterEach, describe, expect, test } from "bun:test";
-import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
+import { LARGE_VALUE_BYTES, LONG_PAUSE_MS } from "../../../src/core/base/limits.ts";
 import { SIBLING_CHECK_MS, SIBLING_HUNG_MS } from "../../../src/env/siblings.ts";
 import {
   type Call,
@@ -228,6 +228,20 @@ describe("the stale= entry of a key", () => {
     expect(headers.get("age")).toBeNull();
   });
 
+  test("is gone after a hang in which the sibling's queue had no room for its eviction", async () => {
+    const [key, other] = [await pathOfSecond("missed"), await pathOfSecond("queued")];
+    await machine.send(1, `${key}?stale=3600`);
+    channel.freeze(1);
+    await machine.send(0, other, { body: chunked("v") });
+    await cluster.pass(SIBLING_HUNG_MS);
+    const filler = new Uint8Array(17 * 1024 * 1024);
+    machine.members[0]?.call(1, 15, filler, 0, { silenceMs: 60_000 }).catch(() => undefined);
+    await machine.send(0, key, { body: "new" });
+    channel.thaw(1);
+    await cluster.pass(10);
+    expect((await machine.send(1, `${key}?stale=3600`)).text).toBe("new");
+  });
+
   test("serves Cloudflare's bulk get through another member", async () => {
     const key = await machine.keyOfSecond("default", "bulk");
     await machine.send(0, kv(key), { body: "v" });
@@ -356,6 +370,19 @@ describe("when the sibling", () => {
     cluster.silent.clear();
     expect(JSON.parse(text).acks).toMatchObject({ primary: 1, of: 3 });
     expect(tookMs).toBeLessThanOrEqual(TIMEOUT_MS + SIBLING_CHECK_MS);
+    await cluster.pass(3_000);
+  });
+
+  test("gets an atomic write that may predate a pause of this member, it refuses it", async () => {
+    const path = await pathOfSecond("paused", "atomic");
+    machine.firstSleptMs = 2 * LONG_PAUSE_MS;
+    const put = machine.begin(0, path, { method: "DELETE" });
+    machine.firstSleptMs = 0;
+    const response = await cluster.settle(put);
+    expect([response.status, await response.text()]).toEqual([
+      503,
+      expect.stringContaining("long pause"),
+    ]);
     await cluster.pass(3_000);
   });
 
