@@ -1,4 +1,5 @@
 /** Finds the key that a request is for, without serving it. */
+import { decodeKeyPath } from "../../core/base/key-rules.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import type { OperationLabel } from "../../service/metrics.ts";
 import { bindingResource } from "../cloudflare/binding.ts";
@@ -19,12 +20,16 @@ export interface RequestedKey {
 const METHODS = new Set(["GET", "HEAD", "PUT", "DELETE", "POST"]);
 const ALL_OPTIONS = [...new Set([...GET_OPTIONS, ...POST_OPTIONS])];
 
-/** Null unless it names one key. A malformed request needs no sibling: every member refuses it alike. */
+/** Null unless it names one key. A malformed key needs no sibling: every member refuses it alike. */
 export function requestedKey(req: HttpRequest): RequestedKey | null {
   if (!METHODS.has(req.method)) return null;
   if (isCloudflare(req)) return orNull(() => cloudflareKey(req));
   if (!req.path.startsWith(KV_PREFIX)) return null;
-  return orNull(() => parseKeyPath(req, KV_PREFIX, ALL_OPTIONS));
+  const slash = req.path.indexOf("/", KV_PREFIX.length);
+  if (slash === -1) return orNull(() => parseKeyPath(req, KV_PREFIX, ALL_OPTIONS));
+  // The query is left to the member that serves the request.
+  const key = decodeKeyPath(req.path.slice(slash + 1));
+  return key.ok ? { namespace: req.path.slice(KV_PREFIX.length, slash), key: key.text } : null;
 }
 
 function cloudflareKey(req: HttpRequest): RequestedKey | null {
@@ -37,5 +42,6 @@ function cloudflareKey(req: HttpRequest): RequestedKey | null {
 /** REQUIRES: the request writes a `requestedKey`. */
 export function writeLabelOf(req: HttpRequest): OperationLabel {
   if (req.method !== "POST") return req.method === "PUT" ? "put" : "delete";
-  return new HttpChangeInput(req, parseKeyPath(req, KV_PREFIX, ALL_OPTIONS)).named ?? "other";
+  const path = orNull(() => parseKeyPath(req, KV_PREFIX, POST_OPTIONS));
+  return (path && new HttpChangeInput(req, path).named) ?? "other";
 }
