@@ -8,7 +8,7 @@ import { connectSiblings } from "../siblings/sibling-sockets.ts";
 
 export interface MemberChannel {
   readonly siblings: SiblingChannel;
-  /** REQUIRES: the node has set its handlers. The result must stop after the client listeners, and before the peers'. */
+  /** REQUIRES: the node has set its handlers. Stop the result after the client listeners, before the peers'. */
   connect(): Promise<{ stop(): Promise<void>; abandon(): void }>;
 }
 

@@ -24,8 +24,8 @@ export class SiblingError extends Error {
 export interface SiblingCallOptions {
   /**
    * After its timeout, the call goes on until the sibling has also been silent for this long. A sibling that runs is
-   * never silent, however long its handler takes. The call is sent even to a hung sibling that has been silent for less.
-   * It may be changed while the call waits.
+   * never silent, however long its handler takes. The call is sent even to a hung sibling that has been silent for
+   * less. It may be changed while the call waits.
    */
   readonly silenceMs?: number;
   /** Polled while the call waits. Once it is true, so is `isGone` in the handler, whose response is still awaited. */
@@ -42,7 +42,7 @@ export interface SiblingCall {
   readonly ageMs: number;
   /** Nobody waits for the response any more. */
   readonly isGone: boolean;
-  /** Sends a part ahead of the response, and waits until the caller has taken it. False if it has gone. One at a time. */
+  /** Sends a part ahead of the response, one at a time. Resolves when the caller has taken it; false if it has gone. */
   sendPart(bytes: Uint8Array): Promise<boolean>;
 }
 

@@ -29,7 +29,7 @@ export class SiblingCache {
   readonly #unsent = new Map<number, string[]>();
   /** By sibling, the last eviction while it is unconfirmed. A sibling confirms them in order. */
   readonly #unconfirmed = new Map<number, Promise<void>>();
-  /** The siblings that have missed an eviction, as after a hang that filled their queue. They must clear their cache. */
+  /** The siblings that have missed an eviction, as in a hang that filled their queue. They must clear their cache. */
   readonly #missed = new Set<number>();
 
   constructor(deps: Deps, router: SiblingRouter, own: StaleCache) {
@@ -77,7 +77,7 @@ export class SiblingCache {
     }
   }
 
-  /** Resolves when the siblings have applied the evictions so far, except those that hang. Null if they already have. */
+  /** Resolves when all siblings that do not hang have applied the evictions so far. Null if they already have. */
   whenEvicted(): Promise<unknown> | null {
     this.#sendEvictions();
     const awaited: Promise<void>[] = [];

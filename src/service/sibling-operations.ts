@@ -142,7 +142,7 @@ export class SiblingOperations {
     });
   }
 
-  /** `here` gets the request with the time that is left, or null if none is. A write must give its `unknown` outcome. */
+  /** `here` gets the request with the time that is left, or null if none is. Only a write has `unknown`. */
   async #pass<Request extends GetRequest, Outcome>(
     request: Request,
     order: Order,
@@ -222,7 +222,7 @@ export class SiblingOperations {
   }
 }
 
-/** The chosen values follow each other in the body. A large one must be opened by the member that has read its record. */
+/** The chosen values follow each other in the body. A large one must be opened where its record was read. */
 function encodeFound({ found, ageMs }: AgedOutcome): Uint8Array {
   if (found.status !== "ok") return encodeMessage<AgedOutcome>({ found, ageMs });
   const { record, chosen } = found;

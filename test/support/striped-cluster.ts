@@ -60,7 +60,11 @@ export class StripedCluster {
       this.members.push(siblings);
       const audit = (_: string, fields: LogFields): void => void this.audits.push(fields);
       const diskFault = (): string | null => this.diskFaults.get(index) ?? null;
-      const own = { ...env, clock: memberClock(env.clock, () => (index === 0 ? this.firstSleptMs : 0)), logger: { ...env.logger, audit } };
+      const own = {
+        ...env,
+        clock: memberClock(env.clock, () => (index === 0 ? this.firstSleptMs : 0)),
+        logger: { ...env.logger, audit },
+      };
       return { ...member, siblings, diskFault, env: own };
     };
     const config = { bootstrapExpect: 3, corsOrigins: ["https://app.example"] };

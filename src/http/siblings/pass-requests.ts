@@ -80,7 +80,7 @@ export class RequestPasser {
     return response;
   }
 
-  /** A listener reads so short a body even for a request that is refused, unless the client waits to be asked for it. */
+  /** A listener reads so short a body even for a refused request, unless the client waits to be asked for it. */
   #mayAwaitBody(req: HttpRequest): boolean {
     const bytes = lengthOf(req);
     if (bytes === undefined || bytes > BODY_BYTES_UNTIMED) return false;
