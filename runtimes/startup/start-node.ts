@@ -33,7 +33,7 @@ async function runSupervised(
   place: MemberPlace,
   logger: Logger,
 ): Promise<RunningNode> {
-  watchSupervisor(logger);
+  await watchSupervisor(logger);
   const node = await run().catch((error: unknown) => {
     report({ kind: "failed", message: error instanceof Error ? error.message : String(error) });
     return exitWithoutWrites(error instanceof ConfigError ? EXIT.usage : EXIT.failed);

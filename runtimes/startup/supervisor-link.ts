@@ -13,7 +13,8 @@ const STDOUT = 1;
  */
 const WATCHDOG_THREAD = `
 "use strict";
-const { parent, graceMs } = require("node:worker_threads").workerData;
+const { parentPort, workerData } = require("node:worker_threads");
+const { parent, graceMs } = workerData;
 const { readFileSync } = require("node:fs");
 function currentParent() {
   if (process.platform !== "linux") return process.ppid;
@@ -29,19 +30,28 @@ const poll = setInterval(() => {
   clearInterval(poll);
   setTimeout(() => process.kill(process.pid, "SIGKILL"), graceMs);
 }, 1000);
+parentPort.postMessage("watching");
 `;
 const WATCHDOG_MEMORY = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 32 } as const;
 
-/** From now on, the process does not outlive its parent by more than a shutdown may take. */
-export function watchSupervisor(logger: Logger): void {
-  new Worker(WATCHDOG_THREAD, {
+/** Once it has resolved, the process outlives its parent by little more than `graceMs`. Never rejects. */
+export function watchSupervisor(logger: Logger, graceMs = STOP_TIMEOUT_MS): Promise<void> {
+  const thread = new Worker(WATCHDOG_THREAD, {
     eval: true,
-    workerData: { parent: process.ppid, graceMs: STOP_TIMEOUT_MS },
+    workerData: { parent: process.ppid, graceMs },
     resourceLimits: WATCHDOG_MEMORY,
     execArgv: [],
-  })
-    .on("error", (error) => logger.error("watchdog-failed", { error: String(error) }))
-    .unref();
+  });
+  return new Promise((resolve) => {
+    thread.on("error", (error) => {
+      logger.error("watchdog-failed", { error: String(error) });
+      resolve();
+    });
+    thread.once("message", () => {
+      thread.unref();
+      resolve();
+    });
+  });
 }
 
 /** Synchronous, because the member may exit next. A member's few reports never fill the pipe. */

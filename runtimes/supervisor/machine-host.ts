@@ -1,7 +1,6 @@
 /** The system as a supervisor sees it. It loads neither SQLite nor the node. */
 
 import { rm } from "node:fs/promises";
-import type { Server } from "node:net";
 import { resolve } from "node:path";
 import process from "node:process";
 import type { ServeConfig } from "../../src/config/config.ts";
@@ -13,6 +12,7 @@ import type { MachineHost } from "../../src/program/platform/supervision.ts";
 import { openProcessLog } from "../startup/process-log.ts";
 import { endAbruptly } from "../system/exit.ts";
 import { createSystemFiles } from "../system/system-files.ts";
+import type { HeldSocket } from "./held-socket.ts";
 import { MachineWatch } from "./machine-watch.ts";
 import { type Surroundings, spawnMember } from "./member-process.ts";
 import { endOrphans } from "./orphans.ts";
@@ -40,7 +40,7 @@ export async function openMachineHost(
   const root = resolve(config.dataDirectory);
   const files = createSystemFiles(NO_SQLITE);
   const run = await lockRunDirectory(root);
-  const held: Server[] = [];
+  const held: HeldSocket[] = [];
   try {
     await endOrphans(run.path, root, logger);
     finishDiscards(files, root, logger);
@@ -73,7 +73,7 @@ export async function openMachineHost(
     },
     close: async () => {
       await watch.close();
-      for (const server of held) server.close();
+      for (const socket of held) socket.close();
       run.release();
     },
   };

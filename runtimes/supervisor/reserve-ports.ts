@@ -1,9 +1,12 @@
 /** Makes an address that members share as exclusive as that of a single node. */
-import { createServer, type ListenOptions, type Server } from "node:net";
+import { createServer } from "node:net";
 import process from "node:process";
 import type { MachineListener } from "../../src/config/config-members.ts";
 import { cannotListen } from "../startup/opened.ts";
+import { type HeldSocket, holdSocket } from "./held-socket.ts";
 
+/** Below the limit of a socket's path. */
+const NAME_CHARACTERS_MAX = 100;
 const WHOM = {
   listen: "clients",
   "https-listen": "HTTPS clients",
@@ -20,15 +23,13 @@ const WHOM = {
  */
 export async function reservePorts(
   listeners: readonly MachineListener[],
-  held: Server[],
+  held: HeldSocket[],
 ): Promise<void> {
   for (const { flag, member, address } of listeners) {
     // The supervisor listens there itself.
     if (flag === "health-listen") continue;
     try {
-      const probe = createServer((socket) => socket.destroy());
-      await listenOn(probe, { ...address, exclusive: true });
-      await new Promise((resolve) => probe.close(resolve));
+      await probe(address);
       if (member === null && process.platform === "linux") held.push(await holdName(address));
     } catch (error) {
       throw cannotListen(WHOM[flag], address, error);
@@ -36,20 +37,19 @@ export async function reservePorts(
   }
 }
 
-async function holdName({ host, port }: MachineListener["address"]): Promise<Server> {
-  const server = createServer((socket) => socket.destroy()).unref();
+function probe(address: MachineListener["address"]): Promise<void> {
+  const server = createServer((socket) => socket.destroy());
+  return new Promise((resolve, reject) => {
+    server.on("error", reject);
+    server.listen({ ...address, exclusive: true }, () => server.close(() => resolve()));
+  });
+}
+
+async function holdName({ host, port }: MachineListener["address"]): Promise<HeldSocket> {
   try {
-    await listenOn(server, { path: `\0gyre-listen-${port}-${host}`.slice(0, 100) });
-    return server;
+    return await holdSocket(`\0gyre-listen-${port}-${host}`.slice(0, NAME_CHARACTERS_MAX));
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== "EADDRINUSE") throw cause;
     throw new Error(`listen EADDRINUSE: address already in use ${host}:${port}`, { cause });
   }
-}
-
-/** Later errors, of accepting, are ignored: such a server only has to exist. */
-export function listenOn(server: Server, options: ListenOptions): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.on("error", reject).listen(options, resolve);
-  });
 }

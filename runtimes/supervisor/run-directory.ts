@@ -2,11 +2,11 @@
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import { chmodSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
-import { connect, createServer } from "node:net";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { makeDirectory } from "../system/make-directory.ts";
-import { listenOn } from "./reserve-ports.ts";
+import { type HeldSocket, holdSocket } from "./held-socket.ts";
 
 const LOCK_PREFIX = "supervisor-";
 /** A socket's whole path must fit into 104 bytes on macOS, and 108 on Linux. */
@@ -35,10 +35,10 @@ export async function lockRunDirectory(root: string): Promise<RunDirectory> {
   const advice = "Choose another directory, or make it writable.";
   await attempt(`create data directory ${root}`, advice, () => makeDirectory(root));
   const own = LOCK_PREFIX + randomBytes(6).toString("hex");
-  const server = createServer((socket) => socket.destroy()).unref();
+  let socket: HeldSocket | null = null;
   let link: string | null = null;
   const release = (): void => {
-    server.close();
+    socket?.close();
     removeIfPossible(join(path, own));
     if (link !== null) removeIfPossible(link);
   };
@@ -48,7 +48,7 @@ export async function lockRunDirectory(root: string): Promise<RunDirectory> {
     if (Buffer.byteLength(path) > SHORT_PATH_BYTES) link = mkdtempSync(join(tmpdir(), "gyre-"));
     const shortPath = link === null ? path : join(link, "run");
     if (link !== null) symlinkSync(path, shortPath);
-    await listenOn(server, { path: join(shortPath, own) });
+    socket = await holdSocket(join(shortPath, own));
     for (const name of readdirSync(path)) {
       if (!name.startsWith(LOCK_PREFIX) || name === own) continue;
       if (await isListening(join(shortPath, name))) return null;

@@ -61,7 +61,10 @@ test("a leave that was ordered outlasts a later refusal, and tells whether it ha
 });
 
 test.each([true, false])("a member that is wanted again stays: %p", async (isStaying) => {
-  const { clock, reports, logged } = start({ ...SURPLUS, cores: 2 }, { isStaying: () => isStaying });
+  const { clock, reports, logged } = start(
+    { ...SURPLUS, cores: 2 },
+    { isStaying: () => isStaying },
+  );
   await clock.run(60_000);
   expect([reports.some(({ kind }) => kind === "stays"), logged]).toEqual([isStaying, []]);
 });

@@ -48,16 +48,21 @@ describe("a start", () => {
     expect([machine.running, machine.record]).toEqual([[0, 1], { label: "db1", cores: 2, all: 2 }]);
   });
 
-  test.each([1, 2])("that fails in every member prints one message, and exits with %d", async (code) => {
-    const machine = await stopped(3);
-    await machine.start(3);
-    for (const index of [1, 0, 2]) {
-      machine.member(index).onReport({ kind: "failed", message: "Cannot use the secret" });
-      await machine.end(index, code);
-    }
-    expect(machine.exit).toBe(code);
-    expect(machine.stderr.match(/gyre serve: .*/g)).toEqual(["gyre serve: Cannot use the secret"]);
-  });
+  test.each([1, 2])(
+    "that fails in every member prints one message, and exits with %d",
+    async (code) => {
+      const machine = await stopped(3);
+      await machine.start(3);
+      for (const index of [1, 0, 2]) {
+        machine.member(index).onReport({ kind: "failed", message: "Cannot use the secret" });
+        await machine.end(index, code);
+      }
+      expect(machine.exit).toBe(code);
+      expect(machine.stderr.match(/gyre serve: .*/g)).toEqual([
+        "gyre serve: Cannot use the secret",
+      ]);
+    },
+  );
 
   test("does not let an empty member 0 create a second cluster beside its siblings", async () => {
     const machine = await stopped(2);
@@ -168,7 +173,11 @@ describe("with fewer cores", () => {
     await machine.run(2);
     expect(leavers(machine)).toEqual([1]);
     await remove(machine, 1, true);
-    expect([machine.running, leavers(machine), machine.hasDirectory(1)]).toEqual([[0, 1], [], false]);
+    expect([machine.running, leavers(machine), machine.hasDirectory(1)]).toEqual([
+      [0, 1],
+      [],
+      false,
+    ]);
     expect(machine.record?.leaving).toBeUndefined();
   });
 

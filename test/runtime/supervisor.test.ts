@@ -1,0 +1,97 @@
+/** The supervisor's locks and pipes, on the runtime that runs the tests. */
+import { afterAll, expect, test } from "bun:test";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import type { HeldSocket } from "../../runtimes/supervisor/held-socket.ts";
+import { spawnMember } from "../../runtimes/supervisor/member-process.ts";
+import { endOrphans } from "../../runtimes/supervisor/orphans.ts";
+import { reservePorts } from "../../runtimes/supervisor/reserve-ports.ts";
+import { lockRunDirectory } from "../../runtimes/supervisor/run-directory.ts";
+import type { LogFields } from "../../src/env/logger.ts";
+import type { MemberReport } from "../../src/program/platform/supervision.ts";
+import { freePorts } from "../harness/ports.ts";
+import { startChild } from "../support/child.ts";
+
+const CHILD = join(import.meta.dirname, "supervisor-child.ts");
+const directory = mkdtempSync(join(tmpdir(), "gyre-supervisor-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+function recordingLogger(lines: object[]) {
+  const log = (event: string, fields?: LogFields): void => void lines.push({ event, ...fields });
+  return { debug: log, info: log, warn: log, error: log };
+}
+
+async function reserve(port: number): Promise<void> {
+  const held: HeldSocket[] = [];
+  const address = { host: "127.0.0.1", port };
+  await reservePorts([{ flag: "listen", member: null, address }], held);
+  for (const socket of held) socket.close();
+}
+
+test.each(["short", "long".repeat(40)])("the directory %s has one supervisor", async (name) => {
+  const root = join(directory, name);
+  const first = await lockRunDirectory(root);
+  await expect(lockRunDirectory(root)).rejects.toThrow("another process is using it");
+  first.release();
+  (await lockRunDirectory(root)).release();
+  expect(readdirSync(first.path)).toEqual([]);
+});
+
+test("a member that hangs does not outlive its supervisor", async () => {
+  const [port = 0] = await freePorts(1);
+  const supervisor = startChild(CHILD, ["supervise", join(directory, "hung"), String(port)]);
+  await supervisor.line();
+  supervisor.process.kill("SIGKILL");
+  // The member shares the output, so it ends only when both have.
+  expect(await supervisor.ended).toBe("SIGKILL");
+});
+
+test("the next supervisor ends a paused member, and no other process", async () => {
+  const [port = 0] = await freePorts(1);
+  const root = join(directory, "paused");
+  const supervisor = startChild(CHILD, ["supervise", root, String(port)]);
+  const pid = Number(await supervisor.line());
+  if (process.platform === "linux") await expect(reserve(port)).rejects.toThrow("already in use");
+  process.kill(pid, "SIGSTOP");
+  supervisor.process.kill("SIGKILL");
+  await once(supervisor.process, "exit");
+  const run = await lockRunDirectory(root);
+  await reserve(port);
+  const reused = join(run.path, `pid-${process.pid}`);
+  writeFileSync(reused, "");
+  const lines: object[] = [];
+  await endOrphans(run.path, root, recordingLogger(lines));
+  await supervisor.ended;
+  expect([lines, existsSync(reused)]).toEqual([[{ event: "orphan-stopping", pid }], false]);
+  run.release();
+});
+
+test("a member's lines arrive whole and named, also through a log that is behind", async () => {
+  const script = `
+    echo '{"kind":"started"}'
+    printf '{"event":"long","text":"%0200000d"}\\n' 0 >&2
+    printf '{"event":"cut' >&2
+    exit 3`;
+  const lines: object[] = [];
+  const reports: MemberReport[] = [];
+  let checks = 0;
+  const log = {
+    logger: recordingLogger(lines),
+    relay: (entry: object) => void lines.push(entry),
+    isBehind: () => checks++ % 3 !== 2,
+  };
+  const exit = await new Promise((onExit) =>
+    spawnMember(
+      { command: ["sh", "-c", script], log, runDirectory: directory },
+      { index: 2, count: 3, args: [], variables: {}, onReport: (r) => reports.push(r), onExit },
+    ),
+  );
+  expect([exit, reports]).toEqual([{ code: 3, signal: null }, [{ kind: "started" }]]);
+  expect(lines).toEqual([
+    { event: "long", text: "0".repeat(200_000), memberIndex: 2 },
+    { event: "member-output", text: '{"event":"cut', memberIndex: 2 },
+  ]);
+});
