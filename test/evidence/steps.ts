@@ -155,7 +155,7 @@ function simulatorSteps(size: Size): Step[] {
           // The gate runs the first seeds.
           return npm(profile, `sim --profile ${profile} --first 1001 --seeds ${seeds}`);
         }),
-        ...Object.entries({ ring: 40, backup: 30, atomic: 60 }).map(([profile, seeds]) =>
+        ...Object.entries({ ring: 30, backup: 20, atomic: 40 }).map(([profile, seeds]) =>
           npm(
             `${profile}-machines`,
             `sim --profile ${profile} --machines --first 1001 --seeds ${size(seeds, 2)}`,

@@ -17,7 +17,7 @@ import { fewestNeeded, type OwnerSets } from "../ring/owner-sets.ts";
 import type { SimNode } from "../sim-node.ts";
 import { majority, neededOf } from "../terms.ts";
 import type { Report } from "./report.ts";
-import { misstriping, undeclared } from "./stripes.ts";
+import { undeclared } from "./stripes.ts";
 
 /** The part of the world that this module needs. */
 interface World {
@@ -114,7 +114,7 @@ function judgeEarlierWrites(world: World, labels: Labels): void {
 /**
  * Says how a layout at rest differs from what the machines call for, or returns null. Each shard has as many owners as
  * its policy and the machines allow, there are as many voters as the machines allow, and no two share a machine.
- * stripes.ts checks which member of a machine owns a shard.
+ * The layout has followed each supervisor.
  */
 export function misplacement(document: LayoutDocument, nodes: readonly SimNode[]): string | null {
   const { members, policies, assignments, relabelling } = document;
@@ -137,8 +137,6 @@ export function misplacement(document: LayoutDocument, nodes: readonly SimNode[]
       const fault = faultOfSet(labels, indexesOf(nodes, ids), copies);
       if (fault !== null) return `the owners of partition ${partition} of ${name} are ${fault}`;
     }
-    const misstriped = misstriping(members, assignments[name] ?? []);
-    if (misstriped !== null) return `in policy ${name}, ${misstriped}`;
   }
   const machines = machinesOf(storage).length;
   const voters = Math.min(VOTERS_MAX, machines - ((machines + 1) % 2));

@@ -1,14 +1,17 @@
 /**
  * All keys of a partition key have the same owners, and their rows lie in the ring partition of the partition key's own
  * hash. Their positions still differ, because sessions and Merkle trees tell keys apart by them. No two owners or
- * voters share a machine (machines.ts).
+ * voters share a machine (machines.ts), whose members divide its partitions by stripe (stripes.ts).
  */
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
+import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
 import type { KeyState } from "../key-state.ts";
 import { machinesOf, presentOn } from "../machines/sharing.ts";
 import { partitionKeyOf } from "../partition-keys.ts";
+import type { SimNode } from "../sim-node.ts";
 import type { World } from "../world.ts";
-import { misplacement } from "./machines.ts";
+import { copiesPossible, misplacement } from "./machines.ts";
+import { misstriping } from "./stripes.ts";
 
 export function judgePlacement(world: World): void {
   judgeMachines(world);
@@ -33,9 +36,19 @@ function judgeMachines(world: World): void {
   if (layout === undefined) return;
   const misplaced = misplacement(layout, world.nodes);
   if (misplaced !== null) world.violate("placement", misplaced);
-  const machines = machinesOf(world.present.filter(({ role }) => role === "storage"));
-  if (machines.length < world.options.copies) world.count("fewer machines than copies");
-  const sizes = machines.map(
+  const storage = world.present.filter(({ role }) => role === "storage");
+  if (machinesOf(storage).length < world.options.copies) world.count("fewer machines than copies");
+  judgeStripes(world, layout, storage);
+}
+
+function judgeStripes(world: World, layout: LayoutDocument, storage: readonly SimNode[]): void {
+  for (const [name, policy] of Object.entries(layout.policies)) {
+    // All nodes of the policy's regions are gone, so nothing is placed any more.
+    if (copiesPossible(policy, storage) === 0) continue;
+    const fault = misstriping(layout.members, layout.assignments[name] ?? []);
+    if (fault !== null) world.violate("placement", `in policy ${name}, ${fault}`);
+  }
+  const sizes = machinesOf(storage).map(
     (one) => presentOn(one).filter(({ role }) => role === "storage").length,
   );
   if (sizes.some((size, at) => size > 1 && sizes.indexOf(size) < at))

@@ -27,7 +27,8 @@ export function drawSupervised(
 ): StorageNodes {
   const founding = ring?.founders ?? nodes;
   const further = random.pick(isSmall ? FURTHER_MEMBERS_OF_SMALL_WORLD : FURTHER_MEMBERS);
-  const cores = drawCores(random, nodes, founding, further);
+  // A small world must stay small when its spare machines have joined.
+  const cores = drawCores(random, nodes, isSmall ? nodes : founding, further);
   const machines = [...cores.keys()];
   const founders = machines.slice(0, founding);
   const spares = machines.slice(founding);
@@ -43,16 +44,16 @@ export function drawSupervised(
   return { founders, spares, supervisors: { cores, resizeMs } };
 }
 
-/** By machine. The first always has a supervisor. */
+/** By machine. The first always has a supervisor. Equal machines are so large that `sharing` of them use up `further`. */
 function drawCores(
   random: SeededRandom,
   machines: number,
-  founding: number,
+  sharing: number,
   further: number,
 ): number[] {
   const cores = Array.from({ length: machines }, () => 1);
   if (random.chance(EQUAL_SHARE)) {
-    const most = Math.min(CORES_MAX, 1 + Math.floor(further / founding));
+    const most = Math.min(CORES_MAX, 1 + Math.floor(further / sharing));
     return cores.fill(random.chance(0.85) ? Math.max(2, most) : random.integer(1, most));
   }
   for (let left = further; left > 0; left--) {

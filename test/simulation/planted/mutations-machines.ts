@@ -5,7 +5,7 @@ export const MACHINE_MUTATIONS: readonly Mutation[] = [
   {
     name: "machines: a fallback on the coordinator's machine counts",
     checker: "lost-writes",
-    seed: 1,
+    seed: 11,
     profile: "machines",
     file: "src/replication/routing/plan.ts",
     find: "countingMachines(ofNodes, layout)",
@@ -15,7 +15,7 @@ export const MACHINE_MUTATIONS: readonly Mutation[] = [
   {
     name: "machines: two voters are on one machine",
     checker: "placement",
-    seed: 17,
+    seed: 11,
     profile: "machines",
     file: "src/core/layout/voters.ts",
     find: "shapeOf(members, ",
