@@ -123,6 +123,7 @@ export const STEPS = {
   },
   walls: { command: ["node", "scripts/walls.ts"], count: countLastLine },
   work: { command: ["node", "test/work/main.ts"], count: countLastLine },
+  "work-routing": { command: ["node", "test/work/routing.ts"], count: countLastLine },
   "sim-quick": {
     command: [...SIMULATE, "--profile", "smoke", "--seeds", "40", "--jobs", "1"],
     count: countLastLine,
@@ -156,6 +157,7 @@ export const GROUPS = {
   full: [
     "bun-slow",
     "sim-seeds",
+    "work-routing",
     "node-rest",
     "deno-adapters",
     "e2e-client+sim",

@@ -242,7 +242,13 @@ function chaosSteps(size: Size, folder: string): Step[] {
 }
 
 function suiteSteps(size: Size): Step[] {
-  const units = [suite("bun", "coverage"), suite("node"), suite("deno-rest"), suite("walls")];
+  const units = [
+    suite("bun", "coverage"),
+    suite("node"),
+    suite("deno-rest"),
+    suite("walls"),
+    npm("work", "work --supervised"),
+  ];
   const e2e = [
     suite("e2e-client"),
     suite("e2e-alone"),
@@ -252,8 +258,8 @@ function suiteSteps(size: Size): Step[] {
   return [
     {
       name: "unit-tests",
-      what: "all unit tests on Bun, with their coverage, and on Node; those of platform APIs on Deno; the walls",
-      minutes: 8,
+      what: "all unit tests on Bun, with their coverage, and on Node; those of platform APIs on Deno; the walls; the work of --cores 1",
+      minutes: 8.7,
       needs: UNIT_NEEDS,
       runs: size(units, [suite("node-quick")]),
       figures: [passed("tests"), SKIPPED],

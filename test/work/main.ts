@@ -2,7 +2,9 @@
  * The work budget: counts what a put and a get cost on three nodes (work-cluster.ts), and compares that with
  * budget.json. The counts repeat exactly, however busy the machine is. They miss native code and the socket adapters.
  *
- *     npm run work [-- --update]
+ *     npm run work [-- --update | --supervised]
+ *
+ * With `--supervised`, the nodes are measured again as machines of `--cores 1`, which may cost at most 1 % more.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -13,25 +15,31 @@ import process from "node:process";
 import { promiseHooks } from "node:v8";
 import { readCommandLine } from "../support/command-line.ts";
 import { budgetOf, judge, type Work } from "./budget.ts";
+import type { Shape } from "./work-cluster.ts";
 
 /** Without the optimizing compilers nothing is inlined, so no count depends on when they finish. */
 const V8_FLAGS = ["--max-optimized-bytecode-size=0", "--no-maglev", "--no-flush-bytecode"];
 const BUDGET = new URL("budget.json", import.meta.url);
 /** Where Linux counts the bytes that a process writes. */
 const IO = "/proc/self/io";
+const KEYS = 2_000;
 const REQUESTS = 3_000;
 
 type Budgets = Record<"put" | "get", Work>;
 
-async function measure(directory: string): Promise<Budgets> {
+async function startCounting(): Promise<Session> {
   const inspector = new Session();
   inspector.connect();
   await inspector.post("Profiler.enable");
   await inspector.post("Profiler.startPreciseCoverage", { callCount: true, detailed: false });
-  // V8 counts only in functions that are compiled after this point.
-  const { KEYS, WorkCluster } = await import("./work-cluster.ts");
-  const cluster = new WorkCluster();
-  await cluster.start(directory);
+  return inspector;
+}
+
+async function measure(inspector: Session, directory: string, shape: Shape): Promise<Budgets> {
+  // V8 counts only in functions that are compiled after the counting has started.
+  const { WorkCluster } = await import("./work-cluster.ts");
+  const cluster = new WorkCluster(KEYS);
+  await cluster.start(mkdtempSync(join(directory, "cluster-")), shape);
   await cluster.run("PUT", KEYS, (sent) => sent);
   let promises = 0;
   promiseHooks.onInit(() => void promises++);
@@ -79,11 +87,14 @@ async function takeCalls(inspector: Session): Promise<Record<string, number>> {
   return calls;
 }
 
-function report(measured: Budgets): number {
+function report(measured: Budgets, supervised: Budgets | undefined): number {
   const budgets = JSON.parse(readFileSync(BUDGET, "utf8")) as Budgets;
-  const verdicts = (["put", "get"] as const).map((name) =>
+  const verdicts = (["put", "get"] as const).flatMap((name) => [
     judge(name, budgets[name], measured[name]),
-  );
+    ...(supervised
+      ? [judge(`${name} with --cores 1`, budgetOf(measured[name]), supervised[name])]
+      : []),
+  ]);
   const sum = (what: "passed" | "failed"): number =>
     verdicts.reduce((total, verdict) => total + verdict[what], 0);
   for (const line of verdicts.flatMap(({ lines }) => lines)) console.log(line);
@@ -97,10 +108,16 @@ function report(measured: Budgets): number {
 }
 
 async function main(): Promise<number> {
-  const { update } = await readCommandLine({
+  const { update, supervised } = await readCommandLine({
     name: "npm run work --",
     description: "Counts the work of a put and a get, and compares it with the budget",
-    options: { update: { type: "flag", description: "Write the counts to test/work/budget.json" } },
+    options: {
+      update: { type: "flag", description: "Write the counts to test/work/budget.json" },
+      supervised: {
+        type: "flag",
+        description: "Also compare machines of --cores 1 with these nodes",
+      },
+    },
   });
   if (!V8_FLAGS.every((flag) => process.execArgv.includes(flag))) {
     return (
@@ -116,13 +133,17 @@ async function main(): Promise<number> {
   }
   const directory = mkdtempSync(join(tmpdir(), "gyre-work-"));
   try {
-    const { put, get } = await measure(directory);
+    const inspector = await startCounting();
+    const { put, get } = await measure(inspector, directory, {});
     if (update)
       writeFileSync(
         BUDGET,
         `${JSON.stringify({ put: budgetOf(put), get: budgetOf(get) }, null, 2)}\n`,
       );
-    return report({ put, get });
+    return report(
+      { put, get },
+      supervised ? await measure(inspector, directory, { cores: 1 }) : undefined,
+    );
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
