@@ -1,7 +1,8 @@
 /**
- * What requests cost as a cluster grows, and which still work with two nodes down. Prints two Markdown tables.
+ * What requests cost as a cluster grows, which still work with two nodes down, and what more cores bring. Prints
+ * Markdown tables. cores.ts explains the part `cores`, and the rest of this comment the part `sizes`.
  *
- *     npm run bench:scale [-- --sizes 3,6] [--runtime bun]
+ *     npm run bench:scale [-- --only cores] [--sizes 3,6] [--runtime bun]
  *
  * The nodes are spread over three regions without delay. Two namespaces hold the same 5,000 keys, ten for each of 500
  * users, and in one the user is the partition key. One node of each region coordinates, one request at a time. Each
@@ -23,6 +24,7 @@ import { Processors } from "../../test/support/processors.ts";
 import { releasedRoot } from "../peers-stores.ts";
 import { PEER_PORT, Workspace } from "../servers.ts";
 import { ScaleCluster } from "./cluster.ts";
+import { measureCores } from "./cores.ts";
 import { compareLongLists, measureCosts, type Ratios } from "./costs.ts";
 import { withTwoDown } from "./outage.ts";
 import { KINDS } from "./requests.ts";
@@ -32,6 +34,7 @@ const { runtime, port, commit, ...values } = await readCommandLine({
   name: "npm run bench:scale --",
   description: "The cost of gets, puts and lists on clusters of several sizes in three regions",
   options: {
+    only: { type: "choices", of: ["sizes", "cores"], default: "sizes,cores", description: "Parts" },
     sizes: {
       type: "choices",
       of: ["3", "6", "9", "12", "18", "24", "36", "48"],
@@ -40,13 +43,25 @@ const { runtime, port, commit, ...values } = await readCommandLine({
     },
     runtime: { type: "choice", of: ["node", "bun"], default: "node", description: "Of the nodes" },
     warmup: { type: "count", default: 3, description: "Seconds for each kind of request" },
-    rounds: { type: "count", default: 5, description: "Turns of each kind of request" },
+    rounds: {
+      type: "count",
+      description: "Turns of each kind of request (default: 5, and 3 for cores)",
+    },
+    cores: {
+      type: "choice",
+      of: ["1", "2", "3", "4", "8"],
+      default: "4",
+      description: "Cores: of each machine",
+    },
+    connections: { type: "count", default: 64, description: "Cores: for each member" },
+    "warmup-puts": { type: "count", default: 6_000, description: "Cores: for each member" },
+    puts: { type: "count", default: 1_200, description: "Cores: for each member, in each turn" },
     commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
     port: { type: "count", default: 7500, description: "First of the 200 ports used" },
     goals: GOALS_OPTION,
   },
 });
-const schedule = { warmupMs: values.warmup * 1_000, rounds: values.rounds };
+const schedule = { warmupMs: values.warmup * 1_000, rounds: values.rounds ?? 5 };
 
 function say(line: string): void {
   console.error(`${(performance.now() / 1_000).toFixed(0).padStart(4)} s  ${line}`);
@@ -75,6 +90,17 @@ async function measure(nodes: number): Promise<Result> {
   return { nodes, costs, outage };
 }
 
+async function measureSizes(): Promise<void> {
+  const ratios = await againstRelease();
+  const results: Result[] = [];
+  const sizes = [...new Set([3, ...values.sizes.map(Number)])].sort((a, b) => a - b);
+  for (const nodes of sizes) results.push(await measure(nodes));
+  console.log("");
+  printCosts(results);
+  console.log("");
+  printGoals(results, commit, ratios);
+}
+
 // Other programs on the same cores make every figure meaningless.
 const processors = new Processors();
 await pause(500);
@@ -82,12 +108,15 @@ console.log(`Before the run: ${processors}`);
 // The nodes inherit this, so that each need not compile the bundle again.
 process.env["NODE_COMPILE_CACHE"] ??= new Workspace().path;
 
-const ratios = await againstRelease();
-const results: Result[] = [];
-const sizes = [...new Set([3, ...values.sizes.map(Number)])].sort((a, b) => a - b);
-for (const nodes of sizes) results.push(await measure(nodes));
-console.log("");
-printCosts(results);
-console.log("");
-printGoals(results, commit, ratios);
-process.exitCode = exitCodeOf({ failed: 0, missed: missedGoals.length }, values.goals);
+if (values.only.includes("sizes")) await measureSizes();
+const coresOptions = {
+  runtime,
+  port,
+  cores: Number(values.cores),
+  rounds: values.rounds ?? 3,
+  connections: values.connections,
+  warmupPuts: values["warmup-puts"],
+  puts: values.puts,
+};
+const failed = values.only.includes("cores") ? await measureCores(coresOptions, say) : 0;
+process.exitCode = exitCodeOf({ failed, missed: missedGoals.length }, values.goals);

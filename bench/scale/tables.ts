@@ -32,10 +32,11 @@ export function printCosts(results: readonly Result[]): void {
   }
 }
 
-/** The titles of the goals that `printGoals` has found missed. */
+/** The titles of the goals that `judge` has found missed. */
 export const missedGoals: string[] = [];
 
-function judge(title: string, goal: string, measured: string, isMet: boolean): void {
+/** Prints a row of a table of goals. */
+export function judge(title: string, goal: string, measured: string, isMet: boolean): void {
   if (!isMet) missedGoals.push(title);
   row(title, goal, measured, isMet ? "met" : "**missed**");
 }

@@ -1,0 +1,139 @@
+/**
+ * The load of the measurement of cores, on bare sockets. Through `fetch`, one process could not keep the queues of
+ * twelve members filled. So the real client only decides where each key goes, and its choices are then replayed.
+ */
+import { connect } from "node:net";
+import { createClient } from "../../src/client/client.ts";
+import { LAYOUT } from "../../src/client/contract/wire.ts";
+import { routing } from "../../src/client/routing/routing.ts";
+import { until } from "../../test/harness/requests.ts";
+import { openWire } from "../../test/support/wires.ts";
+import { VALUE } from "../bulk/batches.ts";
+import type { Machines } from "./machines.ts";
+
+export type Method = "PUT" | "GET";
+
+/** A port, and the keys that it is asked for. */
+export interface Target {
+  readonly port: number;
+  readonly keys: readonly string[];
+  /** How many members serve the port. It gets as many times the connections. */
+  readonly members: number;
+  /** The header of a routed request. */
+  readonly layout?: string;
+}
+
+const LEARN_MAX_MS = 60_000;
+const POLL_MS = 200;
+
+/** Each machine's one address gets all keys. */
+export function sharedTargets({ servers, members }: Machines, keys: readonly string[]): Target[] {
+  return servers.map(({ port }) => ({ port, keys, members }));
+}
+
+/** Where a routing client beside each machine sends the keys. @throws Error if some key is not routed */
+export async function routedTargets(
+  machines: Machines,
+  keys: readonly string[],
+): Promise<Target[]> {
+  const all: Target[] = [];
+  for (const machine of machines.servers) {
+    const targets = new Map<number, Target & { readonly keys: string[] }>();
+    const record = (url: string, init: RequestInit): Promise<Response> => {
+      const { port, pathname } = new URL(url);
+      if (!pathname.startsWith("/v1/kv/")) return fetch(url, init);
+      const layout = new Headers(init.headers).get(LAYOUT) ?? "";
+      const target = targets.get(Number(port)) ?? {
+        port: Number(port),
+        keys: [],
+        members: 1,
+        layout,
+      };
+      targets.set(target.port, target);
+      target.keys.push(pathname.slice(pathname.lastIndexOf("/") + 1));
+      return Promise.resolve(new Response(null, { status: 204 }));
+    };
+    const endpoints = `http://127.0.0.1:${machine.port}`;
+    const client = createClient({ endpoints, routing, world: { fetch: record } });
+    const isRouted = async (): Promise<true | undefined> => {
+      targets.clear();
+      await Promise.all(keys.map((key) => client.put(key, "")));
+      return targets.has(machine.port) ? undefined : true;
+    };
+    await until("the client to route all keys", isRouted, LEARN_MAX_MS, POLL_MS);
+    all.push(...targets.values());
+  }
+  return all;
+}
+
+export interface Load {
+  readonly method: Method;
+  /** Over all targets. Each gets the share that its keys have, so an uneven placement shows. */
+  readonly requests: number;
+  /** For each member. Each has one request open. */
+  readonly connections: number;
+  /** Goes through the keys in order, instead of at random. */
+  readonly isInOrder?: boolean;
+}
+
+export interface Sent {
+  sent: number;
+  failed: number;
+}
+
+export async function sendLoad(targets: readonly Target[], load: Load): Promise<Sent> {
+  const allKeys = targets.reduce((sum, { keys }) => sum + keys.length, 0);
+  const totals = { sent: 0, failed: 0 };
+  const loops = targets.flatMap((target) => {
+    const { keys, members } = target;
+    let left = Math.ceil((load.requests * keys.length) / allKeys);
+    totals.sent += left;
+    const nextKey = (): string | undefined => {
+      if (left === 0) return undefined;
+      left--;
+      return keys[load.isInOrder ? left % keys.length : Math.floor(Math.random() * keys.length)];
+    };
+    return Array.from({ length: load.connections * members }, () =>
+      loop(target, load.method, nextKey, () => totals.failed++),
+    );
+  });
+  await Promise.all(loops);
+  return totals;
+}
+
+/** One connection, until there is no next key. */
+function loop(
+  { port, layout }: Target,
+  method: Method,
+  nextKey: () => string | undefined,
+  onFailure: () => void,
+): Promise<void> {
+  const wire = openWire("http", `127.0.0.1:${port}${layout ? `\r\n${LAYOUT}: ${layout}` : ""}`, 0);
+  const socket = connect({ host: "127.0.0.1", port, noDelay: true });
+  return new Promise((resolve, reject) => {
+    let pending: Buffer = Buffer.alloc(0);
+    const next = (): void => {
+      const key = nextKey();
+      if (key !== undefined) {
+        const path = `/v1/kv/default/${key}?sloppy=false`;
+        socket.write(wire.request({ method, path, body: VALUE }));
+        return;
+      }
+      resolve();
+      socket.destroy();
+    };
+    socket.on("error", reject);
+    socket.on("close", () => reject(new Error(`Port ${port} has closed a connection`)));
+    socket.on("data", (chunk: Buffer) => {
+      pending = pending.length === 0 ? chunk : Buffer.concat([pending, chunk]);
+      while (pending.length > 0) {
+        const read = wire.read(pending);
+        if (read === null) return;
+        pending = pending.subarray(read.bytes);
+        if (read.answered === false) onFailure();
+        if (read.answered !== undefined) next();
+      }
+    });
+    next();
+  });
+}

@@ -1,0 +1,168 @@
+/**
+ * What more cores bring: the processor time of the busiest thread for one request, which bounds a cluster that has a
+ * core for each member. With fewer cores than members, the gains are therefore projections.
+ *
+ * Three nodes take turns with three machines of `--cores`, which are asked through their one address and as the routing
+ * client asks them. Each member gets the same number of connections and requests, so all have equally deep queues and
+ * are equally warm. Requests are strict. Each machine has a region of its own, without delay.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { PEER_PORT, REGIONS, type Runtime } from "../servers.ts";
+import { row } from "../usual.ts";
+import { type Method, routedTargets, sendLoad, sharedTargets, type Target } from "./cores-load.ts";
+import { Machines } from "./machines.ts";
+import { judge } from "./tables.ts";
+
+export interface CoresOptions {
+  readonly runtime: Runtime;
+  readonly port: number;
+  readonly cores: number;
+  readonly rounds: number;
+  /** These three are for each member. Gets are cheaper, so there are twice as many. */
+  readonly connections: number;
+  readonly warmupPuts: number;
+  readonly puts: number;
+}
+
+const METHODS = ["PUT", "GET"] as const;
+const KEYS_PER_MEMBER = 300;
+/** For the third copy of the last puts. */
+const SETTLE_MS = 100;
+/** The goals are for machines of this size. */
+const GOAL_CORES = 4;
+
+interface Tally {
+  sent: number;
+  /** In microseconds, by thread. */
+  readonly times: Map<string, number>;
+}
+
+interface Setup {
+  readonly title: string;
+  readonly machines: Machines;
+  readonly targets: readonly Target[];
+  /** The least gain over three nodes. */
+  readonly goals?: Readonly<Record<Method, number>>;
+  readonly tallies: Readonly<Record<Method, Tally>>;
+}
+
+function keysOf({ members }: Machines): string[] {
+  return Array.from({ length: KEYS_PER_MEMBER * REGIONS.length * members }, (_, n) => `key-${n}`);
+}
+
+function setupOf(fields: Omit<Setup, "tallies">): Setup {
+  const tally = (): Tally => ({ sent: 0, times: new Map() });
+  return { ...fields, tallies: { PUT: tally(), GET: tally() } };
+}
+
+/** Prints two tables. Returns how many requests failed. */
+export async function measureCores(
+  options: CoresOptions,
+  say: (line: string) => void,
+): Promise<number> {
+  const { runtime, port, cores, connections } = options;
+  const nodes = new Machines(runtime, port);
+  const machines = new Machines(runtime, port + 2 * PEER_PORT, cores);
+  let failed = 0;
+  for (const each of [nodes, machines]) {
+    await each.start();
+    const keys = keysOf(each);
+    const fill = { method: "PUT", requests: keys.length, connections: 4, isInOrder: true } as const;
+    failed += (await sendLoad(sharedTargets(each, keys).slice(0, 1), fill)).failed;
+  }
+  say(`3 nodes and 3 machines of ${cores} have started and hold their keys`);
+  const base = setupOf({
+    title: "3 nodes",
+    machines: nodes,
+    targets: sharedTargets(nodes, keysOf(nodes)),
+  });
+  const others = [
+    setupOf({
+      title: `3 machines of ${cores}, through the one address`,
+      machines,
+      targets: sharedTargets(machines, keysOf(machines)),
+      goals: { PUT: 2.2, GET: 1.8 },
+    }),
+    setupOf({
+      title: `3 machines of ${cores}, with the routing client`,
+      machines,
+      targets: await routedTargets(machines, keysOf(machines)),
+      goals: { PUT: 2.7, GET: 2.7 },
+    }),
+  ];
+  const run = async (setup: Setup, method: Method, puts: number): Promise<number> => {
+    const requests = puts * (method === "GET" ? 2 : 1) * REGIONS.length * setup.machines.members;
+    const done = await sendLoad(setup.targets, { method, requests, connections });
+    failed += done.failed;
+    await pause(SETTLE_MS);
+    return done.sent;
+  };
+  for (const method of METHODS) {
+    await run(base, method, options.warmupPuts);
+    for (const setup of others) await run(setup, method, options.warmupPuts / others.length);
+  }
+  say("they are warm");
+  const turns = METHODS.flatMap((method) => [base, ...others].map((setup) => ({ setup, method })));
+  for (let round = 0; round < options.rounds; round++) {
+    for (const { setup, method } of round % 2 === 0 ? turns : turns.toReversed())
+      await count(setup, method, () => run(setup, method, options.puts));
+    say(`round ${round + 1} of ${options.rounds}`);
+  }
+  await Promise.all([nodes.remove(), machines.remove()]);
+  printTimes(base, others);
+  if (cores === GOAL_CORES) printGoals(base, others);
+  console.log(`\n${failed} requests failed`);
+  return failed;
+}
+
+async function count(setup: Setup, method: Method, run: () => Promise<number>): Promise<void> {
+  const tally = setup.tallies[method];
+  const before = setup.machines.threadTimes();
+  tally.sent += await run();
+  for (const [thread, us] of setup.machines.threadTimes())
+    tally.times.set(thread, (tally.times.get(thread) ?? 0) + us - (before.get(thread) ?? 0));
+}
+
+function busiestUs({ tallies }: Setup, method: Method): number {
+  return Math.max(...tallies[method].times.values()) / tallies[method].sent;
+}
+
+function allUs({ tallies }: Setup, method: Method): number {
+  const { times, sent } = tallies[method];
+  return [...times.values()].reduce((sum, us) => sum + us, 0) / sent;
+}
+
+function gainOf(base: Setup, setup: Setup, method: Method): number {
+  return busiestUs(base, method) / busiestUs(setup, method);
+}
+
+function printTimes(base: Setup, others: readonly Setup[]): void {
+  console.log("");
+  row("", "put: busiest thread (gain)", "get", "put: all threads", "get");
+  row("---", "---", "---", "---", "---");
+  for (const setup of [base, ...others]) {
+    const busiest = METHODS.map((method) => {
+      const gain = setup === base ? "" : ` (${gainOf(base, setup, method).toFixed(1)})`;
+      return `${busiestUs(setup, method).toFixed(0)} us${gain}`;
+    });
+    row(
+      setup.title,
+      ...busiest,
+      ...METHODS.map((method) => `${allUs(setup, method).toFixed(0)} us`),
+    );
+  }
+}
+
+function printGoals(base: Setup, others: readonly Setup[]): void {
+  console.log("");
+  row("", "goal", "measured", "verdict");
+  row("---", "---", "---", "---");
+  for (const setup of others) {
+    for (const method of METHODS) {
+      const gain = gainOf(base, setup, method);
+      const goal = setup.goals?.[method] ?? 0;
+      const title = `${method.toLowerCase()}, ${setup.title}`;
+      judge(title, `${goal} times 3 nodes`, `${gain.toFixed(2)} times`, gain >= goal);
+    }
+  }
+}
