@@ -78,12 +78,13 @@ export interface Load {
 
 export interface Sent {
   sent: number;
-  failed: number;
+  /** The last line of each response that was no success. */
+  readonly failures: string[];
 }
 
 export async function sendLoad(targets: readonly Target[], load: Load): Promise<Sent> {
   const allKeys = targets.reduce((sum, { keys }) => sum + keys.length, 0);
-  const totals = { sent: 0, failed: 0 };
+  const totals: Sent = { sent: 0, failures: [] };
   const loops = targets.flatMap((target) => {
     const { keys, members } = target;
     let left = Math.ceil((load.requests * keys.length) / allKeys);
@@ -94,7 +95,7 @@ export async function sendLoad(targets: readonly Target[], load: Load): Promise<
       return keys[load.isInOrder ? left % keys.length : Math.floor(Math.random() * keys.length)];
     };
     return Array.from({ length: load.connections * members }, () =>
-      loop(target, load.method, nextKey, () => totals.failed++),
+      loop(target, load.method, nextKey, (text) => totals.failures.push(text)),
     );
   });
   await Promise.all(loops);
@@ -106,7 +107,7 @@ function loop(
   { port, layout }: Target,
   method: Method,
   nextKey: () => string | undefined,
-  onFailure: () => void,
+  onFailure: (text: string) => void,
 ): Promise<void> {
   const wire = openWire("http", `127.0.0.1:${port}${layout ? `\r\n${LAYOUT}: ${layout}` : ""}`, 0);
   const socket = connect({ host: "127.0.0.1", port, noDelay: true });
@@ -129,8 +130,9 @@ function loop(
       while (pending.length > 0) {
         const read = wire.read(pending);
         if (read === null) return;
+        if (read.answered === false)
+          onFailure(pending.toString("utf8", 0, read.bytes).trim().split("\n").at(-1) ?? "");
         pending = pending.subarray(read.bytes);
-        if (read.answered === false) onFailure();
         if (read.answered !== undefined) next();
       }
     });

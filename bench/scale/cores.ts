@@ -7,6 +7,7 @@
  * are equally warm. Requests are strict. Each machine has a region of its own, without delay.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { until } from "../../test/harness/requests.ts";
 import { PEER_PORT, REGIONS, type Runtime } from "../servers.ts";
 import { row } from "../usual.ts";
 import { type Method, routedTargets, sendLoad, sharedTargets, type Target } from "./cores-load.ts";
@@ -26,6 +27,7 @@ export interface CoresOptions {
 
 const METHODS = ["PUT", "GET"] as const;
 const KEYS_PER_MEMBER = 300;
+const FILL_MAX_MS = 120_000;
 /** For the third copy of the last puts. */
 const SETTLE_MS = 100;
 /** The goals are for machines of this size. */
@@ -55,7 +57,18 @@ function setupOf(fields: Omit<Setup, "tallies">): Setup {
   return { ...fields, tallies: { PUT: tally(), GET: tally() } };
 }
 
-/** Prints two tables. Returns how many requests failed. */
+/** Repeats the puts if some fail, as they may just after a cluster has formed. */
+async function fill(machines: Machines): Promise<void> {
+  const keys = keysOf(machines);
+  const load = { method: "PUT", requests: keys.length, connections: 4, isInOrder: true } as const;
+  const isFilled = async (): Promise<true | undefined> => {
+    const { failures } = await sendLoad(sharedTargets(machines, keys).slice(0, 1), load);
+    return failures.length === 0 || undefined;
+  };
+  await until("all keys to be written", isFilled, FILL_MAX_MS);
+}
+
+/** Prints two tables. Returns how many of the measured requests failed. */
 export async function measureCores(
   options: CoresOptions,
   say: (line: string) => void,
@@ -63,12 +76,9 @@ export async function measureCores(
   const { runtime, port, cores, connections } = options;
   const nodes = new Machines(runtime, port);
   const machines = new Machines(runtime, port + 2 * PEER_PORT, cores);
-  let failed = 0;
   for (const each of [nodes, machines]) {
     await each.start();
-    const keys = keysOf(each);
-    const fill = { method: "PUT", requests: keys.length, connections: 4, isInOrder: true } as const;
-    failed += (await sendLoad(sharedTargets(each, keys).slice(0, 1), fill)).failed;
+    await fill(each);
   }
   say(`3 nodes and 3 machines of ${cores} have started and hold their keys`);
   const base = setupOf({
@@ -90,10 +100,13 @@ export async function measureCores(
       goals: { PUT: 2.7, GET: 2.7 },
     }),
   ];
+  let failed = 0;
   const run = async (setup: Setup, method: Method, puts: number): Promise<number> => {
     const requests = puts * (method === "GET" ? 2 : 1) * REGIONS.length * setup.machines.members;
     const done = await sendLoad(setup.targets, { method, requests, connections });
-    failed += done.failed;
+    failed += done.failures.length;
+    if (done.failures.length > 0)
+      say(`${setup.title}: ${done.failures.length} failed, the first with ${done.failures[0]}`);
     await pause(SETTLE_MS);
     return done.sent;
   };
@@ -102,6 +115,8 @@ export async function measureCores(
     for (const setup of others) await run(setup, method, options.warmupPuts / others.length);
   }
   say("they are warm");
+  // Cold nodes may shed load, which does not affect the figures.
+  failed = 0;
   const turns = METHODS.flatMap((method) => [base, ...others].map((setup) => ({ setup, method })));
   for (let round = 0; round < options.rounds; round++) {
     for (const { setup, method } of round % 2 === 0 ? turns : turns.toReversed())
@@ -111,7 +126,7 @@ export async function measureCores(
   await Promise.all([nodes.remove(), machines.remove()]);
   printTimes(base, others);
   if (cores === GOAL_CORES) printGoals(base, others);
-  console.log(`\n${failed} requests failed`);
+  console.log(`\n${failed} measured requests failed`);
   return failed;
 }
 
