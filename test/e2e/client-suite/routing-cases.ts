@@ -9,6 +9,7 @@ export const ROUTING_CASE = "routes keys to their owners, with a new client for 
 const NODES = 3;
 const KEYS = 40;
 const ROUNDS_MAX = 200;
+const LOOKUP_PAUSE_MS = 50;
 
 const sent: URL[] = [];
 let hasLearned = false;
@@ -40,7 +41,10 @@ export const ROUTING_CASES: Cases = {
     const putAll = () => originsOf("/v1/batch/", () => client().batch(puts));
     for (let round = 0; !hasLearned; round++) {
       check(round < ROUNDS_MAX, "the client learns the owners", sent);
-      hasLearned = new Set(await putAll()).size === NODES;
+      const gets = keys.map((each) => ({ op: "get", key: each }) as const);
+      const origins = await originsOf("/v1/batch/", () => client().batch(gets));
+      hasLearned = origins.length === NODES;
+      if (!hasLearned) await new Promise((resolve) => setTimeout(resolve, LOOKUP_PAUSE_MS));
     }
     same([(await putAll()).length, sent.length], [NODES, NODES]);
 
