@@ -1,5 +1,6 @@
 /** A supervisor's monitor and the apps of its members, joined by the local channel in memory. */
 import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
 import type { Cluster } from "../../../src/cluster/cluster.ts";
 import { counter, gauge } from "../../../src/core/base/metrics.ts";
 import { ENDS } from "../../../src/env/siblings.ts";
@@ -8,6 +9,7 @@ import type { HttpApp } from "../../../src/http/app.ts";
 import { MachineMonitor } from "../../../src/node/machine/machine-monitor.ts";
 import { createSupervisedApp } from "../../../src/node/machine/supervisor-link.ts";
 import { isSpare } from "../../../src/node/node-readiness.ts";
+import { ProcessMetrics } from "../../../src/node/process-metrics.ts";
 import {
   createHttpWorld,
   type HttpWorld,
@@ -231,4 +233,16 @@ test("no member shows its quarantine as that of the machine", async () => {
   const m = await createMachine();
   expect(await m.shared(1, "/v1/quarantine")).toMatch(/^400 .* own port/);
   expect(await m.own(1, "/v1/quarantine")).toMatch(/^200/);
+});
+
+test("a machine shows each metric of members that the alerts and the dashboard use", async () => {
+  const m = await createMachine(1);
+  m.member(0).world.metrics = new ProcessMetrics(new VirtualClock(), () => STATS).collect();
+  const shown = (await m.health("/metrics")).match(/^gyre_stripe_\w+/gm);
+  const used = ["alerts.yaml", "grafana.json"].flatMap((name) => {
+    const file = new URL(`../../../deploy/monitoring/${name}`, import.meta.url);
+    return readFileSync(file, "utf8").match(/gyre_stripe_\w+/g) ?? [];
+  });
+  expect(used.length).toBeGreaterThan(3);
+  expect(used.filter((name) => !shown?.includes(name))).toEqual([]);
 });
