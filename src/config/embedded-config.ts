@@ -10,7 +10,10 @@ import {
   type ServeOptionKey,
 } from "./config-options.ts";
 
-/** Options of the command line only. An application has its own logger and processes, and says `open` for anonymous access. */
+/**
+ * Options of the command line only. An application has its own logger and processes, and says `open` for anonymous
+ * access.
+ */
 const CLI_ONLY_KEYS: readonly ServeOptionKey[] = [
   "logFormat",
   "insecureAllowAnonymous",
