@@ -29,8 +29,14 @@ export interface Duties {
   stop(): void;
 }
 
-/** One poll. It returns the final report, the reason why it must be repeated, or null if that is no news. */
-type Poll = () => Promise<MemberReport | { readonly waitsFor: string } | null>;
+/** Why a poll must be repeated. That includes a refusal, because the supervisor ignores one that comes late. */
+interface Wait {
+  readonly waitsFor: string;
+  readonly refusal?: "stripes-refused" | "leave-refused";
+}
+
+/** One poll. It returns the final report, a wait, or null if it must be repeated and that is no news. */
+type Poll = () => Promise<MemberReport | Wait | null>;
 
 export function startDuties(parts: DutyParts): Duties {
   const { node, place, report } = parts;
@@ -56,7 +62,9 @@ function verdict({ node }: DutyParts): Poll {
     const outcome = await node.supervised.stripeVerdict();
     if (outcome.status === "allowed") return { kind: "stripes-allowed" };
     const { status, reason } = outcome;
-    return status === "pending" ? { waitsFor: reason } : { kind: "stripes-refused", reason };
+    return status === "pending"
+      ? { waitsFor: reason }
+      : { waitsFor: reason, refusal: "stripes-refused" };
   };
 }
 
@@ -72,7 +80,7 @@ function leaving({ node }: DutyParts): Poll {
     const { status, reason } = outcome;
     // An obstacle that comes up later must not stop a machine that is serving.
     const mayWait = status === "pending" || wasOrdered;
-    return mayWait ? { waitsFor: reason } : { kind: "leave-refused", reason };
+    return mayWait ? { waitsFor: reason } : { waitsFor: reason, refusal: "leave-refused" };
   };
 }
 
@@ -89,6 +97,7 @@ function staying({ node, clock }: DutyParts): Poll {
 function repeat({ clock, logger, report }: DutyParts, event: string, poll: Poll): RunningWorker {
   const sinceMs = clock.monotonicMs();
   let lastReason = "";
+  let hasRefused = false;
   const step = async (): Promise<number> => {
     const result = await poll();
     const waitedMs = clock.monotonicMs() - sinceMs;
@@ -96,6 +105,9 @@ function repeat({ clock, logger, report }: DutyParts, event: string, poll: Poll)
     if ("kind" in result) {
       report(result);
       void worker.stop();
+    } else if (result.refusal !== undefined && !hasRefused) {
+      hasRefused = true;
+      report({ kind: result.refusal, reason: result.waitsFor });
     } else if (waitedMs >= QUIET_MS && result.waitsFor !== lastReason) {
       lastReason = result.waitsFor;
       logger.warn(event, { reason: lastReason });

@@ -1,26 +1,20 @@
 /** The system as a supervisor sees it. It loads neither SQLite nor the node. */
 
-import { rm } from "node:fs/promises";
 import { resolve } from "node:path";
 import process from "node:process";
 import type { ServeConfig } from "../../src/config/config.ts";
-import { memberDirectory } from "../../src/config/config-members.ts";
 import { PATH_REPLACED } from "../../src/env/env.ts";
-import type { Files } from "../../src/env/files.ts";
-import type { Logger } from "../../src/env/logger.ts";
 import type { MachineHost } from "../../src/program/platform/supervision.ts";
 import { openProcessLog } from "../startup/process-log.ts";
 import { endAbruptly } from "../system/exit.ts";
 import { createSystemFiles } from "../system/system-files.ts";
+import { discardMember, finishDiscards } from "./discards.ts";
 import type { HeldSocket } from "./held-socket.ts";
 import { MachineWatch } from "./machine-watch.ts";
 import { type Surroundings, spawnMember } from "./member-process.ts";
 import { endOrphans } from "./orphans.ts";
 import { reservePorts } from "./reserve-ports.ts";
 import { lockRunDirectory } from "./run-directory.ts";
-
-/** A directory with this suffix is being deleted. */
-const DISCARDED = ".drained";
 
 /** Only locks and the checks of open databases use the driver. */
 const NO_SQLITE = {
@@ -61,12 +55,7 @@ export async function openMachineHost(
       watch.follow(start, (watched) =>
         spawnMember({ command, log, runDirectory: run.path }, watched),
       ),
-    discard: async (index) => {
-      const path = memberDirectory(root, index);
-      await rm(path + DISCARDED, { recursive: true, force: true });
-      files.rename(path, path + DISCARDED);
-      await rm(path + DISCARDED, { recursive: true, force: true });
-    },
+    discard: (index) => discardMember(files, root, index, logger),
     endAsReplaced: () => {
       logger.flush?.();
       return endAbruptly(PATH_REPLACED);
@@ -77,15 +66,4 @@ export async function openMachineHost(
       run.release();
     },
   };
-}
-
-/** In the background, because a large directory takes long. */
-function finishDiscards(files: Files, root: string, logger: Logger): void {
-  for (const name of files.list(`${root}/members`)) {
-    if (name !== `${Number.parseInt(name, 10)}${DISCARDED}`) continue;
-    const data = `${root}/members/${name}`;
-    files
-      .removeDirectory(data)
-      .catch((error) => logger.error("member-not-deleted", { data, error: String(error) }));
-  }
 }

@@ -33,7 +33,13 @@ export async function endOrphans(directory: string, root: string, logger: Logger
   const end = async (name: string): Promise<void> => {
     const pid = Number(name.slice("pid-".length));
     // The pid may be another program's by now, or the directory may be a copy of one that is in use.
-    const isMember = (): boolean => commandOf(pid).includes(` serve --data=${root} --cores=`);
+    // Only its index tells a member from a supervisor, such as this process.
+    const isMember = (): boolean => {
+      const command = commandOf(pid);
+      return (
+        command.includes(` serve --data=${root} --cores=`) && command.includes(" --member-index=")
+      );
+    };
     if (isMember()) {
       logger.warn("orphan-stopping", { pid });
       signal(pid, "SIGTERM");

@@ -235,6 +235,17 @@ describe("--cores", () => {
     expect([shapeOf(first, "c"), third.cluster.supervised.isDrained()]).toEqual(["0/1:1", true]);
   });
 
+  test("lowered waits while the disk has no space for a second copy", async () => {
+    const { world, c } = await threeMachines(2);
+    restartWith(world, c, "c", 1);
+    for (const node of world.nodes) node.bytes = 1_000_000;
+    for (const node of c) node.freeBytes = 1;
+    await world.runFor(3_000);
+    const outcome = await world.settle((c[1] as TestNode).cluster.supervised.orderLeave());
+    expect(outcome.status).toBe("pending");
+    expect("reason" in outcome && outcome.reason).toContain("free space there");
+  });
+
   test("lowered again before a member was admitted removes its id", async () => {
     const { world, first } = await threeMachines(1);
     const [surplus] = start(world, "c", 1, {}, [1]) as [TestNode];

@@ -29,16 +29,23 @@ function start(place: DutyParts["place"], given: Partial<DutyParts["node"]["supe
   return { clock, reports, logged, remove: removal.resolve };
 }
 
-test("a verdict is reported once, and a long wait for it is logged once", async () => {
+test("a refusal is reported once, the polls go on, and a long wait is logged once", async () => {
   const { clock, reports, logged } = start(
     { index: 0, cores: 2, isLeaving: false },
     {
-      stripeVerdict: () =>
-        Promise.resolve(clock.monotonicMs() < 20_000 ? { ...REFUSED, status: "pending" } : REFUSED),
+      stripeVerdict: () => {
+        if (clock.monotonicMs() >= 40_000) return Promise.resolve({ status: "allowed" });
+        return Promise.resolve(
+          clock.monotonicMs() < 20_000 ? { ...REFUSED, status: "pending" } : REFUSED,
+        );
+      },
     },
   );
   await clock.run(60_000);
-  expect(reports).toEqual([{ kind: "stripes-refused", reason: "no room" }]);
+  expect(reports).toEqual([
+    { kind: "stripes-refused", reason: "no room" },
+    { kind: "stripes-allowed" },
+  ]);
   expect(logged).toEqual(["cores-waiting"]);
 });
 

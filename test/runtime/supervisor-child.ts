@@ -19,9 +19,13 @@ if (role === "supervise") {
   const address = { host: "127.0.0.1", port: Number(port) };
   await reservePorts([{ flag: "listen", member: null, address }], []);
   const script = [...("Deno" in globalThis ? ["run", "-A"] : []), import.meta.filename];
-  const member = spawn(process.execPath, [...script, "serve", `--data=${root}`, "--cores=1"], {
-    stdio: ["ignore", "inherit", "inherit"],
-  });
+  const member = spawn(
+    process.execPath,
+    [...script, "serve", `--data=${root}`, "--cores=1", "--member-index=0"],
+    {
+      stdio: ["ignore", "inherit", "inherit"],
+    },
+  );
   notePid(run.path, member.pid ?? 0, logger);
 } else {
   await watchSupervisor(logger, 0);

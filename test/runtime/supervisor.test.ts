@@ -1,15 +1,18 @@
 /** The supervisor's locks and pipes, on the runtime that runs the tests. */
 import { afterAll, expect, test } from "bun:test";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { discardMember } from "../../runtimes/supervisor/discards.ts";
 import type { HeldSocket } from "../../runtimes/supervisor/held-socket.ts";
 import { spawnMember } from "../../runtimes/supervisor/member-process.ts";
 import { endOrphans } from "../../runtimes/supervisor/orphans.ts";
 import { reservePorts } from "../../runtimes/supervisor/reserve-ports.ts";
 import { lockRunDirectory } from "../../runtimes/supervisor/run-directory.ts";
+import { createSystemFiles } from "../../runtimes/system/system-files.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import type { MemberReport } from "../../src/program/platform/supervision.ts";
 import { freePorts } from "../harness/ports.ts";
@@ -60,13 +63,35 @@ test("the next supervisor ends a paused member, and no other process", async () 
   await once(supervisor.process, "exit");
   const run = await lockRunDirectory(root);
   await reserve(port);
-  const reused = join(run.path, `pid-${process.pid}`);
+  // It waits for its input to end, and its command line is that of a supervisor of this directory.
+  const other = spawn("sh", ["-c", "read line", "gyre", "serve", `--data=${root}`, "--cores=2"]);
+  await once(other, "spawn");
+  const reused = join(run.path, `pid-${other.pid}`);
   writeFileSync(reused, "");
   const lines: object[] = [];
   await endOrphans(run.path, root, recordingLogger(lines));
+  other.stdin.end();
   await supervisor.ended;
   expect([lines, existsSync(reused)]).toEqual([[{ event: "orphan-stopping", pid }], false]);
   run.release();
+});
+
+test("a drained member's directory goes, but its backups and damaged databases stay", async () => {
+  const root = join(directory, "drained");
+  for (const name of ["backups/backup-1", "values"])
+    mkdirSync(join(root, "members/1", name), { recursive: true });
+  for (const name of ["gyre.db", "gyre.db.damaged-1"])
+    writeFileSync(join(root, "members/1", name), "");
+  const files = createSystemFiles({
+    name: "none",
+    open: () => {
+      throw new Error("No database is opened");
+    },
+  });
+  await discardMember(files, root, 1, recordingLogger([]));
+  const [kept = ""] = readdirSync(join(root, "backups"));
+  expect(readdirSync(join(root, "members"))).toEqual([]);
+  expect(readdirSync(join(root, "backups", kept)).sort()).toEqual(["backups", "gyre.db.damaged-1"]);
 });
 
 test("a member's lines arrive whole and named, also through a log that is behind", async () => {

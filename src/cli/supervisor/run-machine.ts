@@ -63,18 +63,31 @@ async function prepare(
   });
   const { label, cores } = plan.record;
   checkMembers(config, { cores, count: plan.count });
-  const createsCluster = config.node.join.length === 0 && config.node.founders === undefined;
-  if (createsCluster && plan.present.length > 1 && !holdsNode(files, root)) {
-    throw usageError(
-      `Cannot start member 0: ${root} has the other members' data but not its own, so it would create a second ` +
-        "cluster. Restore its files, or give --join with the peer address of another member",
-    );
-  }
+  const firstMemberObstacle = (): string | null => secondClusterRisk(host, config);
+  const obstacle = firstMemberObstacle();
+  if (obstacle !== null) throw usageError(obstacle);
   await host.reserve(machineListeners(config, plan.count));
   await host.watch([...plan.present, ...plan.missing]);
   logger.info("supervisor-started", { pid: host.pid, machine: label, cores, data: root });
   const stored = new StoredMachine(host, before, plan.record);
-  return new Supervisor({ host, clock: platform.clock, plan, stored, variables });
+  return new Supervisor({
+    host,
+    clock: platform.clock,
+    plan,
+    stored,
+    variables,
+    firstMemberObstacle,
+  });
+}
+
+function secondClusterRisk({ files, root }: MachineHost, { node }: ServeConfig): string | null {
+  const createsCluster = node.join.length === 0 && node.founders === undefined;
+  if (!createsCluster || holdsNode(files, root)) return null;
+  if (memberDirectories(files, root).length <= 1) return null;
+  return (
+    `Cannot start member 0: ${root} has the other members' data but not its own, so it would create a second ` +
+    "cluster. Restore its files, or give --join with the peer address of another member"
+  );
 }
 
 /** The failure of the start is the one to report. */

@@ -17,6 +17,11 @@ const RESTART_MIN_MS = 250;
 const RESTART_MAX_MS = 30_000;
 /** After a run of this length, the pause is the shortest again. */
 const STEADY_MS = 60_000;
+/**
+ * A refusal ends the machine only for this long after the member has first listened. Later nobody may be watching, and
+ * all machines may get it at once, as when an old node returns. The member then keeps asking, and logs the reason.
+ */
+const REFUSAL_MS = 15_000;
 /** A killed process still waits for a disk that hangs. The supervisor does not. */
 const KILL_TIMEOUT_MS = 2_000;
 
@@ -34,6 +39,8 @@ export interface SupervisorParts {
   readonly stored: StoredMachine;
   /** The machine's options. */
   readonly variables: Readonly<Record<string, string>>;
+  /** Why member 0 must not start now, or null. */
+  firstMemberObstacle(): string | null;
 }
 
 /** One process of a member. */
@@ -53,8 +60,8 @@ export class Supervisor {
   /** The members that wait for a restart. */
   readonly #restarts = new Map<number, Timer>();
   readonly #lastPausesMs = new Map<number, number>();
-  /** The members that have listened at least once. */
-  readonly #started = new Set<number>();
+  /** The members that have listened at least once, and when they first did. */
+  readonly #started = new Map<number, number>();
   /** Those of them that may have changed the layout. */
   readonly #acted = new Set<number>();
   /** Directories that are being deleted. */
@@ -134,7 +141,7 @@ export class Supervisor {
   #onReport(index: number, run: Run, report: MemberReport): void {
     switch (report.kind) {
       case "started":
-        this.#started.add(index);
+        if (!this.#started.has(index)) this.#started.set(index, this.#parts.clock.monotonicMs());
         this.#acted.add(index);
         return;
       case "failed":
@@ -144,10 +151,10 @@ export class Supervisor {
         this.#accept();
         return;
       case "stripes-refused":
-        this.#refuseStripes(index, report.reason);
+        if (this.#isStarting(index)) this.#refuseStripes(index, report.reason);
         return;
       case "leave-refused":
-        this.#refuseLowering(index, report.reason);
+        if (this.#isStarting(index)) this.#refuseLowering(index, report.reason);
         return;
       case "stays":
         this.#parts.stored.endLeave(index);
@@ -156,6 +163,11 @@ export class Supervisor {
         run.removal = report;
         return;
     }
+  }
+
+  #isStarting(index: number): boolean {
+    const sinceMs = this.#started.get(index);
+    return sinceMs === undefined || this.#parts.clock.monotonicMs() - sinceMs <= REFUSAL_MS;
   }
 
   #accept(): void {
@@ -203,7 +215,7 @@ export class Supervisor {
       logger.error("member-exited", { ...fields, restart: "never: its options are wrong" });
       this.#wrongOptions = failureOf(index, run, code);
     } else {
-      const restartInMs = this.#restartLater(index, run);
+      const restartInMs = this.#restartLater(index, this.#parts.clock.monotonicMs() - run.sinceMs);
       logger[code === EXIT.done ? "warn" : "error"]("member-exited", { ...fields, restartInMs });
     }
   }
@@ -213,14 +225,24 @@ export class Supervisor {
     this.#worsen(new CliError(`member ${index} did not shut down cleanly`));
   }
 
-  #restartLater(index: number, run: Run): number {
+  #restartLater(index: number, ranMs: number): number {
     const { clock } = this.#parts;
-    const wasSteady = clock.monotonicMs() - run.sinceMs >= STEADY_MS;
+    const wasSteady = ranMs >= STEADY_MS;
     const lastMs = wasSteady ? 0 : (this.#lastPausesMs.get(index) ?? 0);
     const pauseMs = Math.min(RESTART_MAX_MS, Math.max(RESTART_MIN_MS, 2 * lastMs));
     const restart = (): void => {
       this.#restarts.delete(index);
-      this.#spawn(index);
+      const reason = index === 0 ? this.#parts.firstMemberObstacle() : null;
+      if (reason === null) {
+        this.#spawn(index);
+        return;
+      }
+      const retryInMs = this.#restartLater(index, 0);
+      this.#parts.host.logger.error("member-not-restarted", {
+        memberIndex: index,
+        reason,
+        retryInMs,
+      });
     };
     this.#lastPausesMs.set(index, pauseMs);
     this.#restarts.set(

@@ -25,6 +25,7 @@ import type {
   PlanOutcome,
   RebalanceControl,
   RebalanceOrder,
+  RebalancePlan,
   RebalanceView,
 } from "./control.ts";
 import { ALL_DONE, invalid, type RebalanceDecisions } from "./decisions.ts";
@@ -89,8 +90,7 @@ export class RebalanceOrders implements RebalanceControl {
   }
 
   async plan(order: RebalanceOrder): Promise<PlanOutcome> {
-    const { env, layouts, decided, monitor, worker } = this.#parts;
-    const { roundShardsMax = REBALANCE_ROUND_SHARDS_MAX } = this.#parts;
+    const { env, layouts, decided } = this.#parts;
     const current = layouts.current();
     if (current === undefined) return unavailable(NO_LAYOUT);
     const target = await this.#targetOf(order, current.document);
@@ -104,25 +104,37 @@ export class RebalanceOrders implements RebalanceControl {
       return (await decided.confirmed(current, refusal, deadlineMs)) ?? this.plan(order);
     }
     if (next.status !== "next") return next;
-    await prepareTarget(env.clock, next.document);
-    const reports = await monitor.poll(next.document.members.map(({ id }) => id));
+    const { plan, full } = await this.#planFor(current, next.document, labelsWait);
+    // Departures and policy changes can wait for free space. A lost node's shards cannot, so those only warn.
+    const mayWait = order.leave.length > 0 || plan.policies.length > 0;
+    if (mayWait && full !== undefined)
+      return invalid(`${full}: add a node first, or free space there`);
+    return { status: "planned", plan };
+  }
+
+  /** `full` describes a disk that has too little free space for the plan. */
+  async #planFor(
+    current: AdoptedLayout,
+    next: LayoutDocument,
+    labelsWait: string | null,
+  ): Promise<{ plan: RebalancePlan; full: string | undefined }> {
+    const { env, decided, monitor, worker } = this.#parts;
+    const { roundShardsMax = REBALANCE_ROUND_SHARDS_MAX } = this.#parts;
+    await prepareTarget(env.clock, next);
+    const reports = await monitor.poll(next.members.map(({ id }) => id));
     const freeBytesOf = (node: NodeId): number => reports.get(node)?.freeBytes ?? 0;
     const entryOf = (node: NodeId) => this.#entryOf(node);
     const plan = planOf({
-      id: decided.planId(next.document),
+      id: decided.planId(next),
       current: current.document,
-      next: next.document,
+      next,
       roundShardsMax,
       copyRate: worker.copyRate(),
       entryOf,
       freeBytesOf,
       labelsWait,
     });
-    // Departures and policy changes can wait for free space. A lost node's shards cannot, so those only warn.
-    const mayWait = order.leave.length > 0 || plan.policies.length > 0;
-    const [full] = mayWait ? crowded(plan.members, { freeBytesOf, entryOf }) : [];
-    if (full !== undefined) return invalid(`${full}: add a node first, or free space there`);
-    return { status: "planned", plan };
+    return { plan, full: crowded(plan.members, { freeBytesOf, entryOf })[0] };
   }
 
   async order(order: RebalanceOrder, planId: string | null): Promise<OrderOutcome> {
@@ -142,12 +154,12 @@ export class RebalanceOrders implements RebalanceControl {
   /** For a target that a node has derived from `current`. It is refused if the members have changed since. */
   async propose(current: AdoptedLayout, targetLayout: TargetLayout): Promise<OrderOutcome> {
     const { env, decided } = this.#parts;
-    const startMs = env.clock.monotonicMs();
     const next = await decided.planned(current, targetLayout);
     if (next.status === "unchanged") return { status: "unchanged", reason: ALL_DONE };
     if (next.status !== "next") return next;
-    const planId = decided.planId(next.document);
-    return decided.propose({ act: "wish", targetLayout, planId }, startMs);
+    const { plan, full } = await this.#planFor(current, next.document, null);
+    if (full !== undefined) return unavailable(`${full}: free space there`);
+    return decided.propose({ act: "wish", targetLayout, planId: plan.id }, env.clock.monotonicMs());
   }
 
   abort(): Promise<OrderOutcome> {

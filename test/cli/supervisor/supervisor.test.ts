@@ -39,6 +39,17 @@ describe("a start", () => {
     expect(machine.stderr).toContain("n2 runs 0.5.0");
   });
 
+  test("goes on serving if the refusal comes late, and adds its members once it may", async () => {
+    const machine = new FakeMachine();
+    await machine.start(2);
+    machine.listen(0);
+    await machine.pass(60_000);
+    machine.member(0).onReport({ kind: "stripes-refused", reason: "n2 runs 0.5.0" });
+    expect(machine.member(0).signals).toEqual([]);
+    machine.member(0).onReport({ kind: "stripes-allowed" });
+    expect(machine.running).toEqual([0, 1]);
+  });
+
   test("keeps the label, and the number that all was resolved to", async () => {
     const machine = new FakeMachine();
     await machine.run("all", "--machine", "db1");
@@ -86,6 +97,18 @@ describe("a member that exits", () => {
       await machine.pass(1);
     }
     expect(pausesMs).toEqual([250, 500, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000, 250]);
+  });
+
+  test("is not restarted as an empty member 0, which would create a second cluster", async () => {
+    const machine = await running(2);
+    const identity = machine.files.get("/d/identity.json");
+    machine.files.delete("/d/identity.json");
+    await machine.end(0, 1);
+    await machine.pass(60_000);
+    expect(machine.running).toEqual([1]);
+    machine.files.set("/d/identity.json", identity as never);
+    await machine.pass(30_000);
+    expect(machine.running.toSorted()).toEqual([0, 1]);
   });
 
   test("stays down if it was removed, and the last one ends the machine like a removed node", async () => {
