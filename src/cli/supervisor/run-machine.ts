@@ -13,6 +13,8 @@ import { Supervisor } from "./supervisor.ts";
 
 /** Two machines with one label would count as one failure, and claim the same stripes. */
 const LABEL_BYTES = 6;
+/** As a single node generates it. */
+const SECRET_BYTES = 32;
 
 export interface MachineRequest {
   readonly config: ServeConfig;
@@ -68,6 +70,11 @@ async function prepare(
   if (obstacle !== null) throw usageError(obstacle);
   await host.reserve(machineListeners(config, plan.count));
   await host.watch([...plan.present, ...plan.missing]);
+  // A backup has no secret. Member 0 would generate one, but its siblings start beside it, and could be faster.
+  const needsSecret = config.clusterSecretFile === null && plan.present.length > 1;
+  if (needsSecret && !files.exists(`${root}/secret`)) {
+    files.write(`${root}/secret`, platform.random.bytes(SECRET_BYTES));
+  }
   logger.info("supervisor-started", { pid: host.pid, machine: label, cores, data: root });
   const stored = new StoredMachine(host, before, plan.record);
   return new Supervisor({

@@ -75,6 +75,17 @@ describe("a start", () => {
     },
   );
 
+  test("of restored members, whose backup had no secret, generates one before any of them reads it", async () => {
+    const machine = await stopped(2);
+    machine.files.delete("/d/secret");
+    await machine.start(2);
+    const secret = machine.files.get("/d/secret");
+    expect(secret?.length).toBe(32);
+    await machine.stop();
+    await machine.start(2);
+    expect(machine.files.get("/d/secret")).toBe(secret);
+  });
+
   test("does not let an empty member 0 create a second cluster beside its siblings", async () => {
     const machine = await stopped(2);
     machine.files.delete("/d/identity.json");
