@@ -58,11 +58,12 @@ function setupOf(fields: Omit<Setup, "tallies">): Setup {
 }
 
 /** Repeats the puts if some fail, as they may just after a cluster has formed. */
-async function fill(machines: Machines): Promise<void> {
+async function fill(machines: Machines, say: (line: string) => void): Promise<void> {
   const keys = keysOf(machines);
-  const load = { method: "PUT", requests: keys.length, connections: 4, isInOrder: true } as const;
+  const load = { method: "PUT", requests: keys.length, connections: 16, isInOrder: true } as const;
   const isFilled = async (): Promise<true | undefined> => {
     const { failures } = await sendLoad(sharedTargets(machines, keys).slice(0, 1), load);
+    if (failures.length > 0) say(`${failures.length} puts failed, the first with ${failures[0]}`);
     return failures.length === 0 || undefined;
   };
   await until("all keys to be written", isFilled, FILL_MAX_MS);
@@ -78,9 +79,10 @@ export async function measureCores(
   const machines = new Machines(runtime, port + 2 * PEER_PORT, cores);
   for (const each of [nodes, machines]) {
     await each.start();
-    await fill(each);
+    say(`${REGIONS.length * each.members} nodes have formed a cluster`);
+    await fill(each, say);
   }
-  say(`3 nodes and 3 machines of ${cores} have started and hold their keys`);
+  say("both clusters hold their keys");
   const base = setupOf({
     title: "3 nodes",
     machines: nodes,
