@@ -118,8 +118,8 @@ export function stepsAfterChange(
   { before, after }: Cores,
   gyre: (words: string) => string,
 ): string | null {
-  if (before === null || before === after) return null;
-  if (after < before && after > 0) {
+  if (before === null || before === after || after === 0) return null;
+  if (after < before) {
     return [
       "The surplus members now hand off their data, and then exit. Keep their ports open until this returns:",
       `  ${gyre("cluster ring --wait")}`,

@@ -14,7 +14,8 @@ const MOVES_SHOWN_MAX = 12;
 export function planText(plan: PlanView): string {
   const { policies, members, moves, warnings } = plan;
   const showsMachines = members.some((member) => machineText(member) !== "-");
-  const rows = members.map((member) => [
+  const byMachine = members.toSorted((a, b) => (a.machine ?? "").localeCompare(b.machine ?? ""));
+  const rows = byMachine.map((member) => [
     idPrefix(member.id),
     ownAddress(member, members) || "(unknown)",
     member.region,

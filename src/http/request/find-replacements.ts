@@ -8,6 +8,7 @@ import { findDeparted, findNode, findNodeOrMachine } from "./find-node.ts";
 export interface PlacedNode extends NamedNode {
   readonly stripe?: number | undefined;
   readonly inLayout: boolean;
+  readonly state: string;
 }
 
 interface Replacement<Name> {
@@ -22,9 +23,16 @@ export function findReplacements(
   departed: readonly NamedNode[],
 ): Replacement<NodeId>[] {
   const successors = findSuccessors(names.by, nodes);
-  const rest = nodes.filter((node) => !successors.includes(node));
+  // The members of a new machine may join one after another, and those that run are not what it replaces.
+  const label = successors[0]?.machine;
+  const joined = nodes.filter(
+    ({ machine, inLayout, state }) =>
+      label !== undefined && machine === label && inLayout && state !== "down",
+  );
+  const rest = nodes.filter((node) => !successors.includes(node) && !joined.includes(node));
   const gone = findDeparted(names.node, rest, departed);
-  if (gone !== undefined) return successors.slice(0, 1).map(({ id }) => ({ node: gone, by: id }));
+  if (gone !== undefined)
+    return [...joined, ...successors].slice(0, 1).map(({ id }) => ({ node: gone, by: id }));
   const machine = machineNamed(names.node, rest);
   const old = machine.length > 0 ? machine : withIds([findNode(names.node, nodes)], nodes);
   const pairs = pairUp(old, successors);

@@ -51,7 +51,8 @@ export function changeCores(shell: Shell): void {
     must(address, `gyre setup --join-token ../${FIRST}/join-token`);
   putKeys(shell, 7070);
   for (const address of ADDRESSES) {
-    const said = must(address, "gyre cluster can-stop --wait; gyre setup --cores 2 2>&1");
+    const canStop = `gyre cluster can-stop ${address} --wait >&2`;
+    const said = must(address, `${canStop}; gyre setup --cores 2 2>&1`);
     assert.match(said, /between the machines: 7071, 7171\n.*cluster apply/s);
   }
   applyPlan(shell, 7070, 6);

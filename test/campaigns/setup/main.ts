@@ -194,6 +194,10 @@ try {
   release();
   for (const [name, part] of Object.entries(PARTS)) if (chosen.includes(name)) await part();
   console.log("passed");
+} catch (error) {
+  for (const address of ADDRESSES)
+    console.error(machines.run(address, "tail -n 40 /run/stand-in/*.log").stdout);
+  throw error;
 } finally {
   machines.close();
 }

@@ -13,6 +13,7 @@ function machine(label: string, host: number, digit: string, cores: number, inLa
     machine: label,
     stripe,
     inLayout,
+    state: "up",
   }));
 }
 
@@ -57,8 +58,12 @@ test("a replacement pairs the members by stripe, and can be repeated at any time
 });
 
 test("a machine that returns with an empty disk replaces itself", () => {
-  const nodes = [...A, ...machine("db1", 1, "c", 2, false)];
-  expect(pairs("db1", "db1", nodes)).toEqual(["a0>c0", "a1>c1"]);
+  const lost = A.map((member) => ({ ...member, state: "down" }));
+  const waiting = machine("db1", 1, "c", 2, false);
+  expect(pairs("db1", "db1", [...lost, ...waiting])).toEqual(["a0>c0", "a1>c1"]);
+  // A repetition must not replace the member that has joined with its sibling.
+  const half = [...machine("db1", 1, "c", 1), ...waiting.slice(1)];
+  expect(pairs("db1", "db1", half, lost)).toEqual(["a0>c0"]);
 });
 
 test("a supervisor that waits may have any number of members, and a machine that has joined needs as many", () => {
