@@ -345,7 +345,7 @@ describe("when the sibling", () => {
     const lost = await timed(path, { body: "old" });
     expect([lost.status, JSON.parse(lost.text).indeterminate]).toEqual([503, true]);
     expect(lost.tookMs).toBeLessThanOrEqual(TIMEOUT_MS + SIBLING_CHECK_MS);
-    await machine.send(0, path, { body: "new" });
+    expect((await machine.send(0, path, { body: "new" })).status).toBe(204);
     channel.thaw(1);
     await cluster.pass(1_000);
     expect((await machine.send(0, `${path}?conflict=siblings`)).text).toBe("new");
