@@ -32,7 +32,11 @@ export class BunDrain {
   }
 
   /** Calls `stop` once no request has arrived for a while, and returns its result. */
-  async run(graceMs: number, stop: () => Promise<void>): Promise<void> {
+  async run(
+    graceMs: number,
+    stop: () => Promise<void>,
+    whenPortIsClosed?: () => Promise<void>,
+  ): Promise<void> {
     this.isDraining = true;
     const maxMs = Math.min(DRAIN_MAX_MS, graceMs / 2);
     while (this.#silentMs < DRAIN_IDLE_MS && this.#drainedMs < maxMs) {
@@ -41,6 +45,7 @@ export class BunDrain {
       this.#drainedMs += DRAIN_POLL_MS;
     }
     const stopped = stop();
+    if (graceMs > 0 && whenPortIsClosed !== undefined) await whenPortIsClosed();
     this.#stopped.resolve();
     await stopped;
   }

@@ -43,10 +43,11 @@ export class NodeDrain {
   }
 
   /** As Listener.close. */
-  async close(graceMs: number): Promise<void> {
+  async close(graceMs: number, whenPortIsClosed?: () => Promise<void>): Promise<void> {
     if (graceMs > 0) await this.#acceptQueued();
     // Stop listening first: a client that is told to close reconnects at once, and must be refused rather than reset.
     const closed = new Promise((resolve) => this.#acceptor.close(resolve));
+    if (graceMs > 0 && whenPortIsClosed !== undefined) await whenPortIsClosed();
     this.isDraining = true;
     for (const { _httpMessage: outgoing } of this.#idleMs.keys()) {
       if (outgoing?.headersSent === false) closeAfterResponse(outgoing);

@@ -59,7 +59,7 @@ export function listenClient(options: ClientListenOptions): Promise<Listener> {
     return respondToLong(request, handle).finally(() => server.timeout(request, IDLE_SECONDS));
   });
   return listenerOf(options.host, server, (graceMs) =>
-    drain.run(graceMs, () => server.stop(false)),
+    drain.run(graceMs, () => server.stop(false), options.whenPortIsClosed),
   );
 }
 

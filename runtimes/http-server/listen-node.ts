@@ -174,7 +174,10 @@ async function listen(
     options,
     front === null ? 0 : LOCAL_CONNECTIONS,
   );
-  return { url, close: (graceMs = CLOSE_GRACE_MS) => drain.close(graceMs) };
+  return {
+    url,
+    close: (graceMs = CLOSE_GRACE_MS) => drain.close(graceMs, options.whenPortIsClosed),
+  };
 }
 
 /** Closes new connections beyond the limit, so that clients cannot take the file descriptors of files and peers. */

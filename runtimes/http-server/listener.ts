@@ -41,6 +41,11 @@ export interface ClientListenOptions {
   readonly port: number;
   /** Other processes of this user may listen there too, and the kernel spreads the connections. */
   readonly reusePort?: boolean;
+  /**
+   * Called when a stopping listener no longer accepts. It tells no client to reconnect before this has resolved,
+   * because the new connection would reach a process that shares the port and is about to close it.
+   */
+  readonly whenPortIsClosed?: (() => Promise<void>) | undefined;
   /** The members of the machine, among which the limit on connections is divided. */
   readonly cores?: number | undefined;
   readonly fetch: ClientFetch;

@@ -16,6 +16,7 @@ export const FRAME = {
   ping: 9,
   pong: 10,
   phase: 11,
+  portLeft: 12,
 } as const;
 
 export interface Frame {

@@ -113,6 +113,8 @@ export class Link {
   /** The sibling's, once it has said hello. */
   index = -1;
   phase: number = PHASE.serving;
+  /** The shared ports on which it has stopped to listen, as bits. */
+  portsLeft = 0;
 
   constructor(owner: LinkOwner, pipe: Pipe) {
     this.#owner = owner;
@@ -236,6 +238,7 @@ export class Link {
     else if (type === FRAME.ping) this.send(FRAME.pong, 0, 0);
     else if (type === FRAME.pong) this.#unansweredPings--;
     else if (type === FRAME.phase) this.phase = frame.kind;
+    else if (type === FRAME.portLeft) this.portsLeft |= frame.kind;
     else throw new Error(`Cannot read a frame of type ${type}`);
   }
 

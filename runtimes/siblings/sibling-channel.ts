@@ -21,10 +21,14 @@ export interface ChannelOptions {
   readonly logger: Logger;
 }
 
+export const SHARED_PORT = { http: 1, https: 2 } as const;
+
 /** Members run one program, unless it was replaced on disk before one of them restarted. */
 const VERSION = 1;
 /** The members of a stopping machine get their signals one after another, within this time. */
 const SIGNALS_SPREAD_MS = 100;
+/** A listener on Bun may go on for 2 s while it drains. */
+const LEAVE_PORT_MS_MAX = 2_500;
 const STOP_POLL_MS = 10;
 const NO_OPTIONS: SiblingCallOptions = {};
 
@@ -110,6 +114,18 @@ export class SiblingChannel implements Siblings {
     this.#enter(PHASE.stopping);
   }
 
+  /** Says that this member no longer listens on a SHARED_PORT, and waits until no stopping sibling does. */
+  async leavePort(port: number): Promise<void> {
+    const untilMs = this.#clock.monotonicMs() + LEAVE_PORT_MS_MAX;
+    for (const link of this.#links) link.send(FRAME.portLeft, port, 0);
+    await this.#untilSignalled();
+    for (const link of this.#links) link.ping();
+    await this.#until(untilMs, (link) => {
+      if (link.phase === PHASE.serving) return link.isCurrent;
+      return link.phase !== PHASE.stopping || (link.portsLeft & port) !== 0;
+    });
+  }
+
   /**
    * To be called when this member's own clients have their responses. The clients of a stopping sibling may still need
    * this member, for passed requests or as a replica, so it first waits for those. Then it takes no more calls, and
@@ -117,8 +133,7 @@ export class SiblingChannel implements Siblings {
    */
   async drain(graceMs: number): Promise<void> {
     const untilMs = this.#clock.monotonicMs() + graceMs;
-    const spreadMs = this.#stoppingSinceMs + SIGNALS_SPREAD_MS - this.#clock.monotonicMs();
-    if (spreadMs > 0 && this.#connected.size > 0) await sleep(this.#clock, spreadMs);
+    await this.#untilSignalled();
     this.#enter(PHASE.quiet);
     // A busy sibling may not have seen its signal yet. It has by the time that it answers a ping.
     await this.#until(untilMs, (link) => link.isCurrent && link.phase !== PHASE.stopping);
@@ -128,6 +143,11 @@ export class SiblingChannel implements Siblings {
 
   close(): void {
     for (const link of this.#links) link.close();
+  }
+
+  async #untilSignalled(): Promise<void> {
+    const spreadMs = this.#stoppingSinceMs + SIGNALS_SPREAD_MS - this.#clock.monotonicMs();
+    if (spreadMs > 0 && this.#connected.size > 0) await sleep(this.#clock, spreadMs);
   }
 
   #enter(phase: number): void {

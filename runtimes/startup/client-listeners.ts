@@ -7,6 +7,7 @@ import type { Logger } from "../../src/env/logger.ts";
 import { type GyreNode, KEYS_PATH, WATCH_PATH } from "../../src/node.ts";
 import { listenHttps } from "../http-server/listen-node.ts";
 import type { ClientFetch } from "../http-server/listener.ts";
+import { SHARED_PORT, type SiblingChannel } from "../siblings/sibling-channel.ts";
 import type { HttpsCertificate } from "../tls/https-certificate.ts";
 import { inBackground, listening, type Opened, together } from "./opened.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
@@ -24,6 +25,7 @@ export interface ClientSide {
   readonly fetch: ClientFetch;
   readonly logger: Logger;
   readonly https: HttpsCertificate | null;
+  readonly siblings?: Pick<SiblingChannel, "leavePort"> | undefined;
 }
 
 /** Yields each resource as it opens, so that the caller can close it if a later one fails. */
@@ -39,12 +41,21 @@ export async function* clientListeners(
     secure: ListenAddress | null,
     how: { readonly fetch: ClientFetch; readonly reusePort: boolean },
   ): Promise<void> => {
-    const options = { ...how, logger, cores: config.node.cores, fastPath: [KEYS_PATH, WATCH_PATH] };
-    if (plain !== null)
+    const siblings = how.reusePort ? side.siblings : undefined;
+    const optionsOf = (port: number) => ({
+      ...how,
+      logger,
+      cores: config.node.cores,
+      fastPath: [KEYS_PATH, WATCH_PATH],
+      whenPortIsClosed: siblings && (() => siblings.leavePort(port)),
+    });
+    if (plain !== null) {
+      const options = optionsOf(SHARED_PORT.http);
       all.push(await listening("clients", plain, { listen: parts.listenClient, options }));
+    }
     if (secure !== null && https !== null) {
-      const withTls = { listen: listenHttps, options: { ...options, certificate: https } };
-      all.push(await listening("HTTPS clients", secure, withTls));
+      const options = { ...optionsOf(SHARED_PORT.https), certificate: https };
+      all.push(await listening("HTTPS clients", secure, { listen: listenHttps, options }));
     }
   };
   const reusePort = member !== null && CAN_SHARE_PORTS;

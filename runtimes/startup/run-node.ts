@@ -316,7 +316,14 @@ async function* listeners(
   yield { stop: () => announceStop(node), abandon: () => undefined };
   if (channel !== undefined) yield await channel.connect();
   const fetch = config.healthListen === null ? clientFetch : signs.of(clientFetch);
-  yield* clientListeners(config, { parts, node, fetch, logger, https });
+  yield* clientListeners(config, {
+    parts,
+    node,
+    fetch,
+    logger,
+    https,
+    siblings: channel?.siblings,
+  });
   // A stream never ends by itself, so the listener would wait for its whole grace period.
   yield { stop: () => node.endWatches() };
   if (channel !== undefined) yield { stop: () => channel.siblings.beginStop() };

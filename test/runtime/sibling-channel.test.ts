@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Frame, FrameReader, FrameWriter } from "../../runtimes/siblings/frames.ts";
-import { SiblingChannel } from "../../runtimes/siblings/sibling-channel.ts";
+import { SHARED_PORT, SiblingChannel } from "../../runtimes/siblings/sibling-channel.ts";
 import { connectSiblings } from "../../runtimes/siblings/sibling-sockets.ts";
 import { systemClock } from "../../runtimes/system/system-clock.ts";
 import { bytesToHex, utf8Decode, utf8Encode } from "../../src/core/base/bytes.ts";
@@ -140,6 +140,28 @@ describe("the local channel", () => {
     await pass(200);
     expect(results).toEqual([true, false]);
   });
+
+  test.each([true, false])(
+    "leaving a shared port waits for a sibling if it stops: %s",
+    async (stops) => {
+      const { a, b, pass } = await pair();
+      let hasLeft = false;
+      a.beginStop();
+      void a.leavePort(SHARED_PORT.http).then(() => {
+        hasLeft = true;
+      });
+      await pass(50);
+      if (stops) {
+        b.beginStop();
+        void b.leavePort(SHARED_PORT.https);
+      }
+      await pass(1_000);
+      expect(hasLeft).toBe(!stops);
+      void b.leavePort(SHARED_PORT.http);
+      await pass(50);
+      expect(hasLeft).toBe(true);
+    },
+  );
 
   test("a member drains after its stopping siblings, and finishes the calls that it has", async () => {
     const { a, b, held, pass } = await pair();
