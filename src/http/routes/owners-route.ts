@@ -62,7 +62,7 @@ export function ownersRoute({ deps }: HttpParts): Route {
 }
 
 /** For each partition, the owner on this node's machine, and then the others of its region in ring order. */
-export function ownerTable(
+function ownerTable(
   layout: ActiveLayout,
   policy: string,
   self: { readonly id: NodeId; readonly region: RegionId },

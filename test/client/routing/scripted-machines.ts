@@ -10,7 +10,7 @@ export const A0 = "http://a:7170";
 export const A1 = "http://a:7270";
 export const B = "http://b:7070";
 export const B0 = "http://b:7170";
-export const B1 = "http://b:7270";
+const B1 = "http://b:7270";
 const PARTITIONS = 16;
 const KEYSPACE = { namespaceId: 1, partitionKey: null, partitions: PARTITIONS };
 
