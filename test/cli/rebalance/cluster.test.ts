@@ -197,7 +197,7 @@ describe("gyre cluster plan", () => {
     const plan = { ...PLAN, members, endsDowngrades, warnings: endsDowngrades };
     world.ring.planned = { status: "planned", plan };
     expect(await platform.run("cluster", "plan")).toBe(0);
-    expect(platform.outText()).toMatch(/REGION +MACHINE +PLAN.*\n.* \(none\) -> db1 .*\n.* us +- /);
+    expect(platform.outText()).toMatch(/REGION +MACHINE +PLAN.*\n.* us +- .*\n.* \(none\) -> db1 /);
     expect(platform.outText()).toContain("\nWarning: No way back\n");
     expect(await platform.run("cluster", "leave", "us.test", "--json")).toBe(2);
     expect(platform.errText()).toMatch(/^Warning: No way back\n/);
