@@ -24,7 +24,7 @@ import {
   problemResponse,
   thrownResponse,
 } from "../message/http-request.ts";
-import { FLAG, type RequestHead } from "./passed-messages.ts";
+import { FLAG, type RequestHead, STREAM_END } from "./passed-messages.ts";
 import { RelayedResponse } from "./relayed-response.ts";
 import { requestedKey, writeLabelOf } from "./requested-key.ts";
 
@@ -110,22 +110,25 @@ export class RequestPasser {
         counts.fallbacks++;
         resolve(this.#serveHere({ ...req, passingMs: env.clock.monotonicMs() - passedMs }));
       };
-      siblings.call(home, SIBLING_CALL.request, message, relayed.timeoutMs, relayed).then(
-        (response) => {
+      const fail = ({ sent }: Pick<SiblingError, "sent">): void => {
+        if (relayed.hasBegun) relayed.breakOff();
+        else if (sent && !isRead(req)) resolve(this.#unknownOutcome(req));
+        else fallBack();
+      };
+      siblings
+        .call(home, SIBLING_CALL.request, message, relayed.timeoutMs, relayed)
+        .then((response) => {
           if (response.length === 0) return fallBack();
+          // The sibling has given up a streamed response before its head, as it does if the client has hung up.
+          const isStreamEnd = response.length === STREAM_END.broken.length;
+          if (isStreamEnd && !relayed.hasBegun) return fail({ sent: true });
           counts.passed++;
           try {
             relayed.end(response);
           } catch (error) {
             resolve(thrownResponse(req, error));
           }
-        },
-        ({ sent }: SiblingError) => {
-          if (relayed.hasBegun) relayed.breakOff();
-          else if (sent && !isRead(req)) resolve(this.#unknownOutcome(req));
-          else fallBack();
-        },
-      );
+        }, fail);
     });
   }
 

@@ -387,6 +387,18 @@ describe("when the sibling", () => {
   });
 
   // The last test: the sibling stays down.
+  test("learns that the client has hung up before it begins a download, nothing fails", async () => {
+    const large = await pathOfSecond("abandoned");
+    await machine.send(0, large, { body: LARGE });
+    channel.freeze(1);
+    const underWay = machine.begin(0, large, { info: { isGone: () => true } });
+    await cluster.pass(2 * SIBLING_CHECK_MS);
+    channel.thaw(1);
+    const response = await cluster.settle(underWay);
+    expect(response.status).toBe(200);
+    await response.body?.cancel();
+  });
+
   test("dies, only a write that was passed fails, and a download is broken off", async () => {
     const path = await pathOfSecond("dead");
     const large = await pathOfSecond("broken");
