@@ -66,7 +66,8 @@ export async function* clientListeners(
   const fetch: ClientFetch = (request, info) => side.fetch(request, { ...info, isOwnPort: true });
   await open(member.ownListen, member.ownHttpsListen, { fetch, reusePort: false });
   if (member.index === 0) return await openShared();
-  if (!CAN_SHARE_PORTS) return;
+  // Once it is removed, a surplus member could only refuse the clients that it has. Its siblings pass requests to it.
+  if (!CAN_SHARE_PORTS || member.isLeaving) return;
   if (node.keysWhileWaiting() === null) return await openShared();
   // A new member would take clients from siblings that serve them better, for as long as it waits for the operator.
   yield inBackground(async (isStopping) => {
