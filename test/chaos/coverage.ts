@@ -3,7 +3,10 @@ import type { History, Operation } from "./history.ts";
 
 export type Coverage = Readonly<Record<string, number>>;
 
-export function coverageOf({ operations, listings }: History): Coverage {
+export function coverageOf({
+  operations,
+  listings,
+}: Pick<History, "operations" | "listings">): Coverage {
   const succeeded = operations.filter(({ outcome }) => outcome === "ok");
   const count = (wanted: (operation: Operation) => boolean) => succeeded.filter(wanted).length;
   return {

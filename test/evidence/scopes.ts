@@ -32,6 +32,12 @@ const FORMATS = [
 const BACKUPS = ["src/replication/backup/", "src/backup/", "src/cli/backup/"];
 const COMMANDS = ["src/cli/", "src/backup/", "src/import/", "src/setup/", "src/program/"];
 const API = ["src/http/", "src/service/", "src/client/", "src/adapters/", "runtimes/http-server/"];
+const MACHINES = [
+  "src/cli/supervisor/",
+  "runtimes/supervisor/",
+  "runtimes/siblings/",
+  "runtimes/startup/",
+];
 const SIMULATED = [...REPLICATION, ...STORAGE, "src/service/"];
 
 /** By the name of the step. */
@@ -45,11 +51,12 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   "planted-bugs": { covers: SIMULATED },
   "unit-tests": { covers: [...EVERYTHING, "deploy/"] },
   "e2e-on-disk": { covers: [...STORAGE, "runtimes/", ...COMMANDS, "deploy/"] },
-  conformance: { covers: API },
+  conformance: { covers: [...API, ...MACHINES] },
   https: { covers: ["runtimes/tls/", "runtimes/http-server/"] },
   s3: { covers: BACKUPS },
   upgrade: { covers: FORMATS },
   resize: { covers: REPLICATION },
+  cores: { covers: [...REPLICATION, ...API, ...MACHINES], sample: "node" },
   backup: { covers: BACKUPS },
   "chaos-node": { covers: REPLICATION, sample: "mixed" },
   "chaos-bun": { covers: REPLICATION, sample: "mixed" },

@@ -277,10 +277,13 @@ function suiteSteps(size: Size): Step[] {
     },
     {
       name: "conformance",
-      what: "third-party clients and hosts",
-      minutes: 3.3,
+      what: "third-party clients and hosts, also against machines of two cores",
+      minutes: 6.6,
       needs: [],
-      runs: [bundled(npm("http", `conformance --short ${size("", "--only sdk")}`))],
+      runs: [
+        npm("http", `conformance --short ${size("", "--only sdk")}`),
+        npm("cores", `conformance --cores 2 --short ${size("", "--only sdk")}`),
+      ].map(bundled),
       figures: [passed("checks")],
     },
     {
@@ -328,6 +331,16 @@ function operationSteps(size: Size): Step[] {
       3.5,
       `${keys(200_000)} ${size("", "--calm 1")}`,
     ),
+    {
+      name: "cores",
+      what: "machines of 0.5.0 are upgraded, grow to two cores, are killed, and shrink again, under load",
+      minutes: 6,
+      needs: ["history"],
+      runs: size(["node", "bun"], ["node"]).map((runtime) =>
+        bundled(npm(runtime, `e2e:cores --runtime ${runtime}`)),
+      ),
+      figures: [WRITES],
+    },
     step("backup", "a backup during a rebalance, restored and compared", 4.5, keys(200_000)),
   ];
 }

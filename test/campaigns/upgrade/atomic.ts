@@ -1,11 +1,13 @@
 /** Atomic keys, locks, limits and counters during an upgrade. The workloads and checks are those of `chaos:atomic`. */
+
 import { Availability } from "../../chaos/atomic/availability.ts";
-import { type Library, TODAYS_LIBRARY } from "../../chaos/atomic/library.ts";
+import { TODAYS_LIBRARY } from "../../chaos/atomic/library.ts";
 import { Locks } from "../../chaos/atomic/locks.ts";
 import { Counters, ManagedNumbers } from "../../chaos/atomic/numbers.ts";
 import { OwnKeyNumbers } from "../../chaos/atomic/own-keys.ts";
 import { Registers } from "../../chaos/atomic/registers.ts";
 import { Scene, type Workload } from "../../chaos/atomic/scene.ts";
+import type { Violation } from "../../chaos/checkers/violation.ts";
 
 /** The plain load runs beside this one, and each step of the upgrade waits for it. */
 const SLOWDOWN = 8;
@@ -15,13 +17,20 @@ export class UpgradeAtomic {
   readonly #workloads: readonly Workload[];
   readonly #running: Promise<unknown>;
 
-  /** With the library of a release, the nodes run that release, and half of the workers use it. */
-  static async start(urls: readonly string[], released: Library | null): Promise<UpgradeAtomic> {
-    const scene = new Scene(urls, Math.random, {
-      libraries: [TODAYS_LIBRARY, released ?? TODAYS_LIBRARY],
-    });
-    scene.slowdown = SLOWDOWN;
-    scene.hasReleasedNodes = released !== null;
+  /** Half of the workers use `library`. The other options are those of `Scene`. */
+  static async start(
+    urls: readonly string[],
+    {
+      library = TODAYS_LIBRARY,
+      hasReleasedNodes = false,
+      losesDisks = false,
+      slowdown = SLOWDOWN,
+    } = {},
+  ): Promise<UpgradeAtomic> {
+    const scene = new Scene(urls, Math.random, { libraries: [TODAYS_LIBRARY, library] });
+    scene.slowdown = slowdown;
+    scene.hasReleasedNodes = hasReleasedNodes;
+    scene.losesDisks = losesDisks;
     await scene.createNamespaces();
     await scene.health.declare([...urls.keys()]);
     return new UpgradeAtomic(scene);
@@ -52,13 +61,17 @@ export class UpgradeAtomic {
     this.#scene.hasReleasedNodes = false;
   }
 
-  /** Stops the workers, and returns all faults. */
-  async finish(say?: (line: string) => void): Promise<string[]> {
+  renewClients(): void {
+    this.#scene.renewClients();
+  }
+
+  /** Stops the workers, and returns all violations. */
+  async finish(say?: (line: string) => void): Promise<Violation[]> {
     await this.stop();
     const lines: string[] = [];
     for (const workload of this.#workloads) lines.push(await workload.check());
     for (const line of [...lines, this.#scene.errorLine, this.#scene.excuseLine]) say?.(line);
-    return this.#scene.violations.map(({ checker, key, text }) => `${checker}, ${key}: ${text}`);
+    return this.#scene.violations;
   }
 
   async stop(): Promise<void> {

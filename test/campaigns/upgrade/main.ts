@@ -121,7 +121,10 @@ class Upgrade {
     for (const url of urls) load.add(url);
     this.#watch = await UpgradeWatch.start(urls);
     if (this.#hasKinds)
-      this.#atomic = await UpgradeAtomic.start(urls, releasedLibrary(released.root));
+      this.#atomic = await UpgradeAtomic.start(urls, {
+        library: releasedLibrary(released.root),
+        hasReleasedNodes: true,
+      });
     if (this.#hasTokens)
       this.#tokens = await UpgradeTokens.create(released.command(runtime), cluster);
     if (await hasPartitionKeys(released.command(runtime)))
@@ -129,7 +132,7 @@ class Upgrade {
     await load.start(await this.#tokens?.issue(0));
     for (const step of steps) await this.#step(step);
     this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
-    this.#atomic ??= await UpgradeAtomic.start(urls, null);
+    this.#atomic ??= await UpgradeAtomic.start(urls);
     this.#atomic.noteAllUpgraded();
     if (grows === true) await this.#grow();
     await load.untilAnswered(RESPONSES_BETWEEN);
@@ -184,7 +187,8 @@ class Upgrade {
     const { released, runtime, grows, say } = this.#options;
     const [cluster, load, faults] = [this.#cluster, this.#load, this.#faults];
     await load.stop();
-    faults.push(...((await this.#atomic?.finish(say)) ?? []));
+    for (const { checker, key, text } of (await this.#atomic?.finish(say)) ?? [])
+      faults.push(`${checker}, ${key}: ${text}`);
     faults.push(...((await this.#watch?.finish()) ?? []));
     await until("all hints to be handed over", async () =>
       (await hintsAt(cluster.nodes)) === 0 ? true : undefined,

@@ -143,7 +143,7 @@ export class Counters implements Workload {
         const beganMs = Date.now();
         try {
           const { expires } = await client().add(key, 1, {
-            consistency: worker < WORKERS / 2 ? "one" : "quorum",
+            consistency: worker < WORKERS / 2 && !this.#scene.losesDisks ? "one" : "quorum",
           });
           if (expires !== windowEndAt(beganMs) && expires !== windowEndAt(Date.now()))
             this.#scene.report("counters", key, `an add at ${beganMs} counted until ${expires}`);

@@ -35,7 +35,10 @@ export class Scene {
   slowdown = 1;
   /** A released node starts a TTL when the write arrives, and not when it is applied. */
   hasReleasedNodes = false;
+  /** An add that only one replica has acknowledged may be lost with its disk, so the counters then use quorums. */
+  losesDisks = false;
   readonly #excused = new Map<ExcuseName, number>();
+  readonly #kept = new Map<symbol, GyreClient>();
   readonly #libraries: readonly Library[];
 
   constructor(
@@ -105,10 +108,19 @@ export class Scene {
   /** Odd workers make a new client for each request, as a Worker does. */
   clientsOf(worker: number, namespace = ATOMIC): () => GyreClient {
     const library = this.library(worker >> 1);
-    const kept = this.client(worker >> 1, namespace, library);
-    return worker % 2 === 0
-      ? () => kept
-      : () => this.client(this.below(this.urls.length), namespace, library);
+    if (worker % 2 === 1)
+      return () => this.client(this.below(this.urls.length), namespace, library);
+    const id = Symbol();
+    return () => {
+      const kept = this.#kept.get(id) ?? this.client(worker >> 1, namespace, library);
+      this.#kept.set(id, kept);
+      return kept;
+    };
+  }
+
+  /** The workers that keep their client get a new one, as after a restart of the application. */
+  renewClients(): void {
+    this.#kept.clear();
   }
 
   below(limit: number): number {
