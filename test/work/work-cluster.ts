@@ -30,7 +30,7 @@ const THINK_MAX_MS = 4;
  * must not fall among the counted gets.
  */
 const SETTLED_MS = 20_000;
-const VALUE = new Uint8Array(100).fill(120);
+export const VALUE = new Uint8Array(100).fill(120);
 const HOST = "127.0.0.1:1";
 const PORT_STEP = 100;
 
