@@ -6,7 +6,8 @@
  * - it needs every owner, or
  * - the routing client chose its machine, and does not repeat it. That client repeats every single get.
  *
- * It must then fail with no response, or with a 503 that the API documents.
+ * It must then fail with no response, or with a 503 that the API documents. The impaired machine may also
+ * respond with the 408 by which a stopping node closes an idle connection (docs/operations/running.md).
  */
 import type { Violation } from "../../chaos/checkers/violation.ts";
 import type { Operation } from "../../chaos/history.ts";
@@ -23,6 +24,7 @@ export interface Outage {
 
 /** A healthy cluster refuses these, because the clients write the same keys at once. */
 const CONFLICTS = ["412 precondition_failed", "409 too_many_siblings"];
+const STOPPING = "408 request_timeout";
 const UNAVAILABLE = [
   "503 quorum_not_reached",
   "503 session_not_reached",
@@ -53,13 +55,15 @@ export function hasFailed({ outcome, response, via }: Operation): boolean {
 function mayFail(operation: Operation, outages: readonly Outage[]): boolean {
   const { node, kind, via, group, response, invokedMs, completedMs } = operation;
   const hasResponse = /^\d{3}\b/.test(response);
-  if (hasResponse && !UNAVAILABLE.includes(response)) return false;
   const during = outages.filter(
     ({ fromMs, untilMs }) => fromMs <= completedMs && invokedMs <= untilMs,
   );
   if (during.length === 0) return false;
+  const isAtImpaired = during.some(({ machine }) => machine === node);
+  if (response === STOPPING) return isAtImpaired;
+  if (hasResponse && !UNAVAILABLE.includes(response)) return false;
   if (node === ROUTED) return kind !== "get" || via === "batch";
-  if (during.some(({ machine }) => machine === node)) return true;
+  if (isAtImpaired) return true;
   // A long session may need every owner, too.
   return (group === "listed" && hasResponse) || response === "503 session_not_reached";
 }
