@@ -7,7 +7,6 @@ import type { ServeConfig } from "../../src/config/config.ts";
 import { ownUrlOf } from "../../src/config/config-members.ts";
 import { CountingLogger } from "../../src/env/counting-logger.ts";
 import type { Env } from "../../src/env/env.ts";
-import type { LogFields } from "../../src/env/logger.ts";
 import type { Transport } from "../../src/env/transport.ts";
 import { startWorker } from "../../src/env/worker.ts";
 import { BODY_LIMITS, createNode, type GyreNode, PEER_LISTENER_LIMITS } from "../../src/node.ts";
@@ -157,7 +156,7 @@ function withUrl({ node, member }: ServeConfig, url: string): ServeConfig["node"
 function placeOf(
   { node: { region, zone, machine, peerUrl } }: ServeConfig,
   url: string,
-): LogFields {
+): Pick<ServeConfig["node"], "region" | "zone" | "machine" | "url" | "peerUrl"> {
   return { region, zone, ...(machine !== undefined && { machine }), url, peerUrl };
 }
 

@@ -100,7 +100,13 @@ function blocked(obstacle: string): Verdict {
   return { target: null, obstacles: [obstacle], warnings: [], unchecked: [] };
 }
 
-function targetJson(target: StopTarget | null): object {
+interface TargetJson {
+  readonly node: string | null;
+  readonly machine?: string;
+  readonly nodes?: readonly string[];
+}
+
+function targetJson(target: StopTarget | null): TargetJson {
   if (target === null) return { node: null };
   if (target.machine === null) return { node: target.nodes[0].id };
   return { node: null, machine: target.machine, nodes: target.nodes.map(({ id }) => id) };
