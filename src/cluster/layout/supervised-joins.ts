@@ -93,7 +93,9 @@ export function resizedMembers(
     if (entry.machine !== member.machine) {
       return isJoined && !document.formed ? layoutMember(entry) : [];
     }
-    if (entry.cores === member.cores || !matching.has(member.id)) return [];
+    // A member gets another stripe than it declares while its predecessor stays after all.
+    const isCurrent = entry.cores === member.cores && entry.stripe === member.stripe;
+    if (isCurrent || !matching.has(member.id)) return [];
     if (member.cores === undefined && !isJoined) return [];
     return { ...member, weight: entry.weight, stripe: entry.stripe, cores: entry.cores };
   });
