@@ -298,7 +298,7 @@ export class ClusterParts {
 
   /** Whether any member is known to hold a row. Only a hint that avoids a futile freeze; the freeze decides. */
   holdsData(): boolean {
-    if (this.options.hasRows()) return true;
+    if (this.options.hasRows() || this.freezer.hasFoundRows) return true;
     for (const { id } of this.layouts.known()?.document.members ?? []) {
       if ((this.members.get(id)?.entry.keys ?? 0) > 0) return true;
     }

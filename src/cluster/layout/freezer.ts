@@ -41,6 +41,8 @@ export interface FreezerParts
 export class Freezer {
   readonly #parts: FreezerParts;
   #failure: string | null = null;
+  /** The layout version under which a member last refused because it holds rows. */
+  #rowsFoundUnder = 0;
 
   constructor(parts: FreezerParts) {
     this.#parts = parts;
@@ -49,6 +51,11 @@ export class Freezer {
   /** Why the last `freezeAll` failed, for the operator. Null if it did not, or needs none. */
   get failure(): string | null {
     return this.#failure;
+  }
+
+  /** Gossip counts only live keys, so only a refusal tells of a member that holds nothing but tombstones. */
+  get hasFoundRows(): boolean {
+    return this.#rowsFoundUnder > 0 && this.#rowsFoundUnder === this.#parts.layouts.version;
   }
 
   /** Handles `freeze`. @throws PeerError, `not_empty` among others. */
@@ -94,6 +101,7 @@ export class Freezer {
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       env.logger.warn("freeze-refused", { node, code: error.code, reason: error.message });
+      if (error.code === "not_empty") this.#rowsFoundUnder = request.version;
       if (!PASSING.has(error.code)) {
         this.#failure = `A cluster without data needs all storage nodes to add one. Check the log, disk and network of ${node}: ${error.message}`;
       }
