@@ -36,7 +36,10 @@ export class SiblingRouter {
     this.#membership = membership;
   }
 
-  /** The index of the key's home member, which handles its requests and alone caches it. This member's if in doubt. */
+  /**
+   * The index of the key's home member, which handles its requests and alone caches it. This member's own index if the
+   * home member is unknown.
+   */
   homeOf({ namespace, hash }: { readonly namespace: NamespaceId } & Pick<Key, "hash">): number {
     const { siblings } = this;
     const layout = this.#membership.layout();

@@ -7,7 +7,7 @@ import { withSupervisorOf } from "../layout/supervised-joins.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { RebalanceOrder } from "./control.ts";
 
-/** What is known of the nodes when the order arrives. */
+/** This node's view of the other nodes when an operator asks for a replacement. */
 export interface KnownNodes {
   readonly document: LayoutDocument;
   /** Nodes that ask to join and are eligible. */
