@@ -119,6 +119,31 @@ export interface BackgroundSync {
   sync(done: (error: unknown) => void): void;
   /** The same, but it blocks and throws. It reports a failure even if a `sync` that overlaps it does too. */
   syncNow(): void;
+  /** Absent if only `Disk.maintain` can checkpoint. */
+  readonly checkpoint?: BackgroundCheckpoint | undefined;
+}
+
+/**
+ * A checkpoint whose fsyncs do not block. While it is under way, reads go on, and a transaction may be begun with
+ * `BackgroundSync.begin`, written to and rolled back. Nothing may be committed, and `Disk.begin`, `maintain`,
+ * `makeSpace`, `tidy` and `close` must wait too. An error means that durability is unknown. A full disk is no error.
+ */
+export interface BackgroundCheckpoint {
+  /** Whether `begin` may be called now. If not, `Disk.maintain` does the work. */
+  readonly isPossible: boolean;
+  readonly isUnderWay: boolean;
+  /** Writes nothing yet, so earlier commits may still wait for their fsync. REQUIRES no open transaction. */
+  begin(): void;
+  /**
+   * Runs the next step: the first copies the log into the database, and the second erases the log's header. `done` is
+   * called later, with null or the error. REQUIRES: `isUnderWay`, all commits are durable, and no step is running.
+   */
+  step(done: (error: unknown) => void): void;
+  /**
+   * Ends it early, so that a commit can be made. Blocks for the step that is running, and throws if that fails. The
+   * step's `done` is still called, and nothing else follows from it. The checkpoint may be due again.
+   */
+  endNow(): void;
 }
 
 /** `auto`: while reads are slow. */
@@ -152,6 +177,8 @@ export interface Disk {
   readonly isLazy?: boolean;
   /** Absent if commits need no fsync, or if it can only be done by `commit`. */
   readonly background?: BackgroundSync | undefined;
+  /** Why checkpoints always block the event loop, as a clause for an operator. Null if they run on another thread. */
+  readonly checkpointObstacle?: string | null;
   /**
    * Opens the single write transaction. `full` forces an fsync on commit in any durability mode, because votes and
    * promises must survive a power cut.

@@ -5,6 +5,10 @@ export interface SyncedFile {
   /** Fsyncs on another thread. `done` gets null or the error. */
   sync(done: (error: unknown) => void): void;
   syncNow(): void;
+  /** The file's first bytes, or fewer if it is shorter. Without this and `writeStart`, checkpoints block. */
+  readStart?(length: number): Uint8Array;
+  /** Overwrites the file's first bytes, without an fsync. @throws Error, also after a partial write. */
+  writeStart?(bytes: Uint8Array): void;
   /** An fsync that is under way still ends. Idempotent. */
   close(): void;
 }

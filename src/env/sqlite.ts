@@ -9,8 +9,45 @@ export interface SqliteStatement {
   all(...values: SqlValue[]): SqlRow[];
 }
 
+/**
+ * A second connection to the same file, on another thread, which only checkpoints. It uses the same copy of SQLite as
+ * the first, and the two share their locks and the log's index in memory. Other processes stay locked out.
+ *
+ * It touches the database only during `run`: even reading the schema takes locks that could fail a write of the first
+ * connection. It belongs to that connection, whose `close` and `abandon` end it first. It never checkpoints because it
+ * closes, dies or the process exits, and never drops the process's lock. Once `abandon` has returned, it writes nothing.
+ */
+export interface Checkpointer {
+  /**
+   * Why it cannot be used, as a clause for an operator, or null. If this is null when `open` returns, the file is
+   * shared, and the first connection must use `locking_mode=NORMAL`. It is set later only if `start` fails.
+   */
+  readonly obstacle: string | null;
+  /** Starts the thread, which opens the first connection's file, and no other that has its path by now. Idempotent. */
+  start(): void;
+  /** `start` has succeeded. It stays true if the thread dies: `run` then reports that. */
+  readonly isReady: boolean;
+  /**
+   * Runs `wal_checkpoint(PASSIVE)` with SQLite's fsyncs. `done` is called once, in a later turn, with null or a
+   * SqliteError: "full" if the database cannot grow, and "io" if the thread has died. It may be omitted once the
+   * connection is closed. REQUIRES `isReady`, and no other run. The first connection may read and have a write
+   * transaction open meanwhile, but does not commit or checkpoint.
+   */
+  run(done: (error: SqliteError | null) => void): void;
+  /** Blocks until the latest run has ended, and returns what its `done` gets. That is still called. */
+  wait(): SqliteError | null;
+}
+
+export interface SqliteOpenOptions {
+  readonly readOnly: boolean;
+  /** Asks for `SqliteDatabase.checkpointer`. */
+  readonly withCheckpointer?: boolean;
+}
+
 /** One connection, synchronous. The drivers are runtimes/sqlite/sqlite-*.ts; one contract suite runs against all. */
 export interface SqliteDatabase {
+  /** Absent unless `open` was asked for it, and the driver has such a thing. */
+  readonly checkpointer?: Checkpointer | undefined;
   exec(sql: string): void;
   prepare(sql: string): SqliteStatement;
   /**
@@ -52,7 +89,7 @@ export interface SqliteDriver {
    * Creates the file if it is missing. `readOnly` requires an existing file, and modifies neither it nor its log.
    * @throws SqliteError. All statements of the database throw SqliteError too.
    */
-  open(path: string, options?: { readonly readOnly: boolean }): SqliteDatabase;
+  open(path: string, options?: SqliteOpenOptions): SqliteDatabase;
 }
 
 /** The path of an in-memory database, which lasts as long as its connection. */
