@@ -32,6 +32,15 @@ export function openSyncedFile(path: string): SyncedFile {
       });
     },
     syncNow: () => fdatasyncSync(file),
+    readStart: (length) => {
+      const bytes = new Uint8Array(length);
+      return bytes.subarray(0, readSync(file, bytes, 0, length, 0));
+    },
+    writeStart: (bytes) => {
+      const written = writeSync(file, bytes, 0, bytes.length, 0);
+      if (written < bytes.length)
+        throw new Error(`Cannot write ${path}: it took ${written} of ${bytes.length} bytes`);
+    },
     close: () => {
       // The number of a closed descriptor is reused, and a queued fsync would then reach another file.
       if (running === 0 && !isClosed) closeSync(file);
