@@ -135,8 +135,9 @@ export interface BackgroundCheckpoint {
   /** Writes nothing yet, so earlier commits may still wait for their fsync. REQUIRES no open transaction. */
   begin(): void;
   /**
-   * Runs the next step: the first copies the log into the database, and the second erases the log's header. `done` is
-   * called later, with null or the error. REQUIRES: `isUnderWay`, all commits are durable, and no step is running.
+   * Runs the next step: the first copies the log into the database, and the second syncs the log's erased header.
+   * `done` is called later, with null or the error.
+   * REQUIRES: `isUnderWay`, all commits are durable, and no step is running.
    */
   step(done: (error: unknown) => void): void;
   /**
@@ -179,6 +180,8 @@ export interface Disk {
   readonly background?: BackgroundSync | undefined;
   /** Why checkpoints always block the event loop, as a clause for an operator. Null if they run on another thread. */
   readonly checkpointObstacle?: string | null;
+  /** How many checkpoints have run on another thread. */
+  readonly backgroundCheckpoints?: number;
   /**
    * Opens the single write transaction. `full` forces an fsync on commit in any durability mode, because votes and
    * promises must survive a power cut.

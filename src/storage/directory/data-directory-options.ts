@@ -22,6 +22,8 @@ export interface DataDirectoryOptions {
   readonly cores?: number | undefined;
   /** Defaults to `auto`. */
   readonly readAhead?: ReadAheadMode;
+  /** As SqliteDiskOptions.checkpointPages. */
+  readonly checkpointPages?: number | undefined;
   readonly hasher: Hasher;
   /** Called once if `path` no longer leads to the locked directory. File operations throw from then on. */
   readonly failStop?: Env["failStop"];

@@ -345,6 +345,7 @@ export class DatabaseFile {
         expectData,
         vitalMeta,
         cores: this.#options.cores,
+        checkpointPages: this.#options.checkpointPages,
         onLongStep: this.#options.onLongStep,
         ...(mayDrop ? { onDroppedMeta: onDropped } : {}),
         ...(onOrdered === undefined ? {} : { onOrdered }),

@@ -48,14 +48,15 @@ export class MalformedRows {
     this.#large = large;
   }
 
-  /** Call before each transaction. One that may rebuild the index must spill from its beginning. */
-  beforeTransaction(): void {
+  /** Call before each transaction. Returns whether it may rebuild the index, and so must spill from its beginning. */
+  beforeTransaction(): boolean {
     if (this.#rows.size > 0) this.#forgetReadable();
     this.hasReadDamage = false;
     const mayRebuild = this.#rows.size > 0 && [...this.#rows.values()].some((row) => row.isStuck);
     const wanted = mayRebuild ? this.#database.number : null;
     if (wanted !== this.#spillingConnection) setSpilling(this.#database, mayRebuild);
     this.#spillingConnection = wanted;
+    return mayRebuild;
   }
 
   #forgetReadable(): void {

@@ -1,11 +1,11 @@
 /**
  * Decides whether a checkpoint that is due may be put off (docs/decisions/0080-fsync-in-the-background.md).
  *
- * A checkpoint blocks the event loop for three fsyncs, whatever its size, and for the time that its pages take. On a
- * disk with slow fsyncs, fewer and larger checkpoints therefore block less in total. But fsyncs are also slow on a disk
- * that is busy with a bulk load, whose scattered pages are the slowest to write. A large checkpoint would there stall
- * all requests for up to a second. So checkpoints are spaced out by the duration of an fsync, but only while their
- * size does not make them much longer.
+ * A checkpoint blocks commits for three fsyncs, whatever its size, and for the time that its pages take. One that does
+ * not run in the background blocks reads too. On a disk with slow fsyncs, fewer and larger checkpoints therefore block
+ * less in total. But fsyncs are also slow on a disk that is busy with a bulk load, whose scattered pages are the slowest
+ * to write. A large checkpoint would there stall requests for up to a second. So checkpoints are spaced out by the
+ * duration of an fsync, but only while their size does not make them much longer.
  *
  * Sizes are in the unit of `Disk.logSize`: 1 is the size at which a checkpoint is always due.
  */
@@ -54,12 +54,13 @@ export class CheckpointPace {
     return this.#disk.mayDeferMaintenance === true;
   }
 
-  /** Runs a checkpoint, and measures it. */
-  checkpoint(): void {
+  /** Call when a checkpoint begins, and the result when it has ended. */
+  measure(): () => void {
     const size = this.#disk.logSize ?? 0;
     const beganMs = this.#clock.monotonicMs();
-    this.#disk.maintain();
-    this.#lastEndedMs = this.#clock.monotonicMs();
-    this.#lastSizePerMs = size / Math.max(1, this.#lastEndedMs - beganMs);
+    return () => {
+      this.#lastEndedMs = this.#clock.monotonicMs();
+      this.#lastSizePerMs = size / Math.max(1, this.#lastEndedMs - beganMs);
+    };
   }
 }

@@ -40,7 +40,8 @@ const DURABLE = Promise.resolve();
  * one, and a power cut can also undo a committed one. Nothing that depends on a write may leave the node before it is
  * durable, except after `beforeCommit`.
  *
- * Only UNSYNCED_COMMITS_MAX commits may wait for an fsync. The next transaction stays open until one is durable.
+ * Only UNSYNCED_COMMITS_MAX commits may wait for an fsync. The next transaction stays open until one is durable. It
+ * also stays open during a checkpoint in the background.
  */
 export class CommitBatch {
   commits = 0;
@@ -89,8 +90,9 @@ export class CommitBatch {
       this.commitMs += durationMs;
       options.onSync?.(durationMs);
     };
+    const onCheckpoint = (): (() => void) => this.#pace.measure();
     this.#syncs = new CommitSyncs(
-      { background, clock, failStop, onSync, onIdle: this.#synced },
+      { background, clock, failStop, onSync, onCheckpoint, onIdle: this.#synced },
       this.#last,
     );
     // Opening the database may have left pages in the log. Checkpoint them without waiting for a write.
@@ -360,6 +362,7 @@ export class CommitBatch {
 
   /** `syncNow`, after which no writes may follow. */
   close(): void {
+    this.#syncs.endCheckpointNow();
     this.syncNow();
     this.#closed = true;
   }
@@ -410,7 +413,8 @@ export class CommitBatch {
 
   /** A checkpoint is due, and would not block behind an fsync that is under way. */
   get #mayCheckpoint(): boolean {
-    if (this.#syncs.isBusy || !this.#disk.maintenanceDue) return false;
+    if (this.#syncs.isBusy || this.#syncs.isCheckpointing) return false;
+    if (!this.#disk.maintenanceDue) return false;
     return !this.#pace.mayPutOff(this.#syncs.fsyncMs);
   }
 
@@ -419,18 +423,32 @@ export class CommitBatch {
     if (this.#closed) return;
     if (this.#mayCheckpoint) {
       this.commitOpen();
-      try {
-        this.#pace.checkpoint();
-      } catch (error) {
-        this.#options.failStop("cannot checkpoint the log", error);
-      }
-      // The checkpoint has synced the log, so this fsync says nothing about the disk's speed.
-      this.#syncs.start(false);
+      this.#checkpoint();
     } else if (!this.#syncs.isBusy) this.end();
   };
 
+  /** REQUIRES no open transaction. */
+  #checkpoint(): void {
+    const inBackground = this.#disk.background?.checkpoint;
+    if (inBackground?.isPossible === true) {
+      inBackground.begin();
+      this.#syncs.start();
+      return;
+    }
+    const ended = this.#pace.measure();
+    try {
+      this.#disk.maintain();
+    } catch (error) {
+      this.#options.failStop("cannot checkpoint the log", error);
+    }
+    ended();
+    // The checkpoint has synced the log, so this fsync says nothing about the disk's speed.
+    this.#syncs.start(false);
+  }
+
   /** The scan of the log at startup relies on this limit to tell a power cut from damage (log-scan.ts). */
   #requirePlaceInLog(): void {
+    this.#syncs.endCheckpointNow();
     if (this.#syncs.commitsLeft === 0) this.#syncs.syncNow();
   }
 

@@ -1,6 +1,6 @@
 import { FSYNC_STALLED_MS, UNSYNCED_COMMITS_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
-import type { BackgroundSync } from "../../env/disk.ts";
+import type { BackgroundCheckpoint, BackgroundSync } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 
 /** How fast the estimate of an fsync's duration may rise, for each fsync. It falls at once. */
@@ -23,6 +23,8 @@ export interface CommitSyncsOptions {
   readonly failStop: Env["failStop"];
   /** Called after each fsync. */
   readonly onSync: (durationMs: number) => void;
+  /** Called before the first step of a checkpoint. Its result is called after the last. */
+  readonly onCheckpoint?: () => () => void;
   /** The fsync in the background has ended. The next one begins only when `start` is called. */
   readonly onIdle: () => void;
 }
@@ -30,6 +32,9 @@ export interface CommitSyncsOptions {
 /**
  * Makes commits durable without blocking the event loop (docs/decisions/0080-fsync-in-the-background.md). One fsync is
  * under way at a time, and it covers the commits that were written before it began.
+ *
+ * A checkpoint in the background allows no commits. Once the earlier ones are durable, its steps take the place of
+ * fsyncs. So whatever waits for a slow fsync, or is refused during a stalled one, does the same for a step.
  */
 export class CommitSyncs {
   /** Sequences up to this one are durable, unless they were rolled back. */
@@ -47,7 +52,8 @@ export class CommitSyncs {
   readonly #unsynced: UnsyncedCommit[] = [];
   /** When the fsync that is under way began, or null. */
   #startedMs: number | null = null;
-  #failure: { readonly cause: unknown } | null = null;
+  #failure: { readonly reason: string; readonly cause: unknown } | null = null;
+  #onCheckpointEnded: (() => void) | undefined;
   #progress: PromiseWithResolvers<void> | null = null;
 
   constructor(options: CommitSyncsOptions, durable: number) {
@@ -70,7 +76,11 @@ export class CommitSyncs {
 
   /** How many more commits may be made before an fsync ends. */
   get commitsLeft(): number {
-    return UNSYNCED_COMMITS_MAX - this.#unsynced.length;
+    return this.isCheckpointing ? 0 : UNSYNCED_COMMITS_MAX - this.#unsynced.length;
+  }
+
+  get isCheckpointing(): boolean {
+    return this.#options.background?.checkpoint?.isUnderWay === true;
   }
 
   /** Resolves when an fsync has ended. */
@@ -96,18 +106,21 @@ export class CommitSyncs {
     return null;
   }
 
-  /** Begins an fsync, unless one is under way or none is needed. */
+  /** Begins an fsync or the next step of a checkpoint, unless one is under way or none is needed. */
   start(isMeasured = true): void {
     const { background, clock, onIdle } = this.#options;
     const newest = this.#unsynced.at(-1);
-    if (this.isBusy || newest === undefined || background === undefined) return;
+    if (this.isBusy || background === undefined) return;
+    if (newest === undefined) {
+      if (background.checkpoint?.isUnderWay === true) this.#startStep(background.checkpoint);
+      return;
+    }
     const startedMs = clock.monotonicMs();
     this.#startedMs = startedMs;
     background.sync((error) => {
       if (error !== null) {
         // The kernel may have dropped the pages, so a retry could succeed although they are lost.
-        this.#failure = { cause: error };
-        clock.endOfTurn(() => this.#stopIfFailed());
+        this.#failed("cannot sync the log", error);
         return;
       }
       this.#startedMs = null;
@@ -115,6 +128,40 @@ export class CommitSyncs {
       this.#release(this.#unsynced.indexOf(newest) + 1);
       onIdle();
     });
+  }
+
+  #startStep(checkpoint: BackgroundCheckpoint): void {
+    const { clock, onCheckpoint, onIdle } = this.#options;
+    this.#startedMs = clock.monotonicMs();
+    this.#onCheckpointEnded ??= onCheckpoint?.();
+    checkpoint.step((error) => {
+      if (error !== null) {
+        this.#failed("cannot checkpoint the log", error);
+        return;
+      }
+      this.#startedMs = null;
+      if (!checkpoint.isUnderWay) this.#checkpointEnded();
+      this.#release(0);
+      onIdle();
+    });
+  }
+
+  /** Ends a checkpoint in the background early. Blocks for the step that is running. */
+  endCheckpointNow(): void {
+    if (!this.isCheckpointing) return;
+    this.#stopIfFailed();
+    try {
+      this.#options.background?.checkpoint?.endNow();
+    } catch (error) {
+      this.#options.failStop("cannot checkpoint the log", error);
+    }
+    this.#checkpointEnded();
+    this.#release(0);
+  }
+
+  #checkpointEnded(): void {
+    this.#onCheckpointEnded?.();
+    this.#onCheckpointEnded = undefined;
   }
 
   /** Makes all commits durable, and blocks meanwhile. */
@@ -156,7 +203,12 @@ export class CommitSyncs {
     this.#options.onSync(durationMs);
   }
 
+  #failed(reason: string, cause: unknown): void {
+    this.#failure = { reason, cause };
+    this.#options.clock.endOfTurn(() => this.#stopIfFailed());
+  }
+
   #stopIfFailed(): void {
-    if (this.#failure !== null) this.#options.failStop("cannot sync the log", this.#failure.cause);
+    if (this.#failure !== null) this.#options.failStop(this.#failure.reason, this.#failure.cause);
   }
 }

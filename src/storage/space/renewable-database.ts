@@ -1,9 +1,18 @@
-import type { SqliteDatabase, SqliteStatement } from "../../env/sqlite.ts";
+import type { Checkpointer, SqliteDatabase, SqliteStatement, SqlRow } from "../../env/sqlite.ts";
+import { TransactionNotes, type Write } from "./transaction-notes.ts";
 
-/** A connection that can switch to another file with the same content. Its statements stay valid. */
+/** Any other statement that returns rows may write, as one with RETURNING does. */
+const READS = /^\s*(SELECT|PRAGMA)\b/i;
+const NO_ROWS: readonly SqlRow[] = [];
+
+/**
+ * A connection that can switch to another file with the same content, or replay its open transaction. Its statements
+ * stay valid.
+ */
 export class RenewableDatabase implements SqliteDatabase {
   #database: SqliteDatabase;
   #copies = 0;
+  #notes: TransactionNotes | null = null;
   /** How many times the connection was replaced. */
   number = 0;
   /** Called whenever a connection has been closed, before the next one opens. */
@@ -11,6 +20,10 @@ export class RenewableDatabase implements SqliteDatabase {
 
   constructor(database: SqliteDatabase) {
     this.#database = database;
+  }
+
+  get checkpointer(): Checkpointer | undefined {
+    return this.#database.checkpointer;
   }
 
   /** A backup is in progress, so the connection must stay open. */
@@ -25,8 +38,36 @@ export class RenewableDatabase implements SqliteDatabase {
     this.number++;
   }
 
+  /** Notes all writes from now on. REQUIRES: a transaction has just begun. */
+  beginNotes(): void {
+    this.#notes = new TransactionNotes(this.#database);
+  }
+
+  /** Call before the transaction ends. */
+  endNotes(): void {
+    this.#notes = null;
+  }
+
+  /** As TransactionNotes.replay. Returns false, doing nothing, unless all writes were noted. */
+  replay(between: () => void): boolean {
+    const notes = this.#notes;
+    if (notes?.isComplete !== true) return false;
+    this.#notes = null;
+    try {
+      notes.replay(between);
+    } finally {
+      this.#notes = notes;
+    }
+    return true;
+  }
+
   exec(sql: string): void {
-    this.#database.exec(sql);
+    const exec: Write = () => {
+      this.#database.exec(sql);
+      return NO_ROWS;
+    };
+    if (this.#notes === null) exec([]);
+    else this.#notes.write(exec, []);
   }
 
   prepare(sql: string): SqliteStatement {
@@ -39,10 +80,27 @@ export class RenewableDatabase implements SqliteDatabase {
       }
       return statement;
     };
+    const isRead = READS.test(sql);
+    const run: Write = (values) => {
+      fresh().run(...values);
+      return NO_ROWS;
+    };
+    const all: Write = (values) => fresh().all(...values);
     return {
-      run: (...values) => fresh().run(...values),
-      get: (...values) => fresh().get(...values),
-      all: (...values) => fresh().all(...values),
+      run: (...values) => {
+        if (this.#notes === null) fresh().run(...values);
+        else this.#notes.write(run, values);
+      },
+      get: (...values) => {
+        if (this.#notes === null) return fresh().get(...values);
+        if (isRead) return this.#notes.read(() => fresh().get(...values));
+        return this.#notes.write(all, values)[0];
+      },
+      all: (...values) => {
+        if (this.#notes === null) return fresh().all(...values);
+        if (isRead) return this.#notes.read(() => fresh().all(...values));
+        return [...this.#notes.write(all, values)];
+      },
     };
   }
 

@@ -3,6 +3,7 @@
  * descriptor. It keeps the pages readable, marks them clean, and never writes them again.
  */
 import type { Files, SyncedFile } from "../../env/files.ts";
+import { SqliteError } from "../../env/sqlite.ts";
 
 /**
  * Gives the blocking and the background fsync a descriptor each. They may overlap, and on a shared one the error would
@@ -20,6 +21,8 @@ export function openLogFile(open: () => SyncedFile): SyncedFile {
   return {
     sync: (done) => background.sync(done),
     syncNow: () => blocking.syncNow(),
+    ...(blocking.readStart && { readStart: blocking.readStart.bind(blocking) }),
+    ...(blocking.writeStart && { writeStart: blocking.writeStart.bind(blocking) }),
     close: () => {
       background.close();
       blocking.close();
@@ -33,4 +36,9 @@ export function openLogFile(open: () => SyncedFile): SyncedFile {
  */
 export function persistLog(files: Pick<Files, "exists" | "rewrite">, log: string): void {
   if (files.exists(log)) files.rewrite(log);
+}
+
+/** The same kind as when SQLite's own fsync fails. For any other, the node would write markers before it stops. */
+export function syncError(cause: unknown): SqliteError {
+  return new SqliteError("io", cause instanceof Error ? cause.message : String(cause), { cause });
 }

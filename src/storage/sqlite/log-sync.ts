@@ -1,17 +1,21 @@
 import type { SyncedFile } from "../../env/files.ts";
-import { SqliteError } from "../../env/sqlite.ts";
 import type { RenewableDatabase } from "../space/renewable-database.ts";
+import type { ErasableLog } from "./checkpoint-steps.ts";
+import { syncError } from "./log-file.ts";
 import type { SqliteDiskOptions } from "./sqlite-disk-options.ts";
 
 /**
  * Decides who fsyncs the write-ahead log after a commit: SQLite, or the node through a descriptor of its own. SQLite
- * always syncs its checkpoints and the resets of the log, so the database stays consistent either way.
+ * always syncs its checkpoints, and each reset of the log whose header was not erased (checkpoint-steps.ts). So the
+ * database stays consistent either way.
  */
 export class LogSync {
   readonly #database: RenewableDatabase;
   readonly #options: SqliteDiskOptions;
   readonly #isPower: boolean;
   readonly canSyncInBackground: boolean;
+  /** Why this rules out checkpoints in the background, or null. */
+  readonly obstacle: string | null;
   /** While this is null, SQLite syncs all commits that need it. */
   #file: SyncedFile | null;
   /** The connection whose log `#file` is. Each one creates its own. */
@@ -19,6 +23,8 @@ export class LogSync {
   #isClosed = false;
   /** The connection has `synchronous=FULL`. */
   #isSyncing: boolean;
+  /** The connection has `synchronous=OFF`. */
+  #isUnsynced = false;
   /** The open transaction is synced although commits normally are not. */
   #isExceptional = false;
   /** The numbers of the newest commit, and of the newest one that `onCommit` was told. */
@@ -33,6 +39,16 @@ export class LogSync {
     this.#connection = database.number;
     this.#file = this.#isPower ? (options.openLog?.() ?? null) : null;
     this.canSyncInBackground = this.#file !== null;
+    if (!this.#isPower) this.obstacle = "durability is set to process";
+    else if (this.erasableLog === null)
+      this.obstacle = "only SQLite can sync the log on this runtime";
+    else this.obstacle = null;
+  }
+
+  /** The log of the current connection, if it is open and can be written to. */
+  get erasableLog(): ErasableLog | null {
+    const file = this.#connection === this.#database.number ? this.#file : null;
+    return file !== null && isErasable(file) ? file : null;
   }
 
   /** Sets how the following commits are synced. REQUIRES no open transaction. */
@@ -44,6 +60,18 @@ export class LogSync {
     if (isSyncing === this.#isSyncing) return;
     this.#database.exec(`PRAGMA synchronous=${isSyncing ? "FULL" : "NORMAL"}`);
     this.#isSyncing = isSyncing;
+  }
+
+  /** The next commit makes no fsync, even if it resets the log. REQUIRES `use("background")`, and `erasableLog`. */
+  beginUnsynced(): void {
+    this.#database.exec("PRAGMA synchronous=OFF");
+    this.#isUnsynced = true;
+  }
+
+  /** REQUIRES no open transaction. */
+  endUnsynced(): void {
+    if (this.#isUnsynced) this.#database.exec("PRAGMA synchronous=NORMAL");
+    this.#isUnsynced = false;
   }
 
   committed(commit: number): void {
@@ -104,7 +132,6 @@ export class LogSync {
   }
 }
 
-/** The same kind as when SQLite's own fsync fails. For any other, the node would write markers before it stops. */
-function syncError(cause: unknown): SqliteError {
-  return new SqliteError("io", cause instanceof Error ? cause.message : String(cause), { cause });
+function isErasable(file: SyncedFile): file is SyncedFile & ErasableLog {
+  return file.readStart !== undefined && file.writeStart !== undefined;
 }

@@ -20,8 +20,9 @@ export function openSqliteDisk(
   path: string,
   options: SqliteDiskOptions,
 ): SqliteDisk {
+  const withCheckpointer = options.durability === "power" && options.openLog !== undefined;
   const open = (): SqliteDatabase => {
-    const opened = driver.open(path);
+    const opened = driver.open(path, { readOnly: false, withCheckpointer });
     try {
       configureConnection(opened, options.durability, options.cores);
       return opened;

@@ -16,6 +16,8 @@ export interface SqliteDiskOptions extends MetaCheck {
   readonly logBytes?: () => number;
   /** Opens the log of the current connection. Without this, SQLite syncs each commit itself. */
   readonly openLog?: () => SyncedFile | undefined;
+  /** For tests: a checkpoint is due at this many pages of the log, and is never put off. */
+  readonly checkpointPages?: number | undefined;
   readonly readAhead?: PagesOptions;
   /** Space reserved for deletes on a full disk. */
   readonly reserve?: Reserve;

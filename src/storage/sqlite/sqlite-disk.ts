@@ -24,11 +24,12 @@ import { formatNeededBy, raiseFormat } from "../tables/schema.ts";
 import { SqliteMeta, storedSumOfMeta } from "../tables/sqlite-meta.ts";
 import { namespaceAfter, scanKeys, scanMasked, scanPositions } from "../tables/sqlite-scan.ts";
 import { SqliteSideTables } from "../tables/sqlite-side-tables.ts";
-import { prepareStatements, rollBack, type Statements } from "../tables/statements.ts";
+import { prepareStatements, type Statements } from "../tables/statements.ts";
 import { LogSync } from "./log-sync.ts";
 import type { SqliteDiskOptions } from "./sqlite-disk-options.ts";
+import { WriteTransaction } from "./write-transaction.ts";
 
-/** The Disk port over one SQLite connection, which is the only one to write and checkpoint its file. */
+/** The Disk port over one SQLite connection, which is the only one to commit to its file. */
 export class SqliteDisk implements Disk {
   readonly sqliteVersion: string;
   /** False if meta rows were missing or stale at open. */
@@ -50,10 +51,10 @@ export class SqliteDisk implements Disk {
   readonly #space: DatabaseSpace;
   readonly #log: LogPages;
   readonly #sync: LogSync;
+  readonly #transaction: WriteTransaction;
 
   /** The open transaction ran out of space. */
   #isFull = false;
-  #inTransaction = false;
   #closed = false;
 
   /** Takes over the connection. Use open-sqlite-disk.ts. */
@@ -67,7 +68,8 @@ export class SqliteDisk implements Disk {
     this.#database = database;
     this.#options = options;
     this.#space = space;
-    this.#log = new LogPages(database, options.logBytes?.() ?? 0, options.reserve?.bytes);
+    const { logBytes, reserve, checkpointPages } = options;
+    this.#log = new LogPages(database, logBytes?.() ?? 0, reserve?.bytes, checkpointPages);
     this.#statements = prepareStatements(database);
     this.#large = new LargeBodies(database);
     this.#side = new SqliteSideTables(this.#statements, this.#large);
@@ -80,14 +82,26 @@ export class SqliteDisk implements Disk {
     this.uncleanStop = !this.#counter.committed.clean;
     const sync = new LogSync(database, options);
     this.#sync = sync;
+    this.#transaction = new WriteTransaction({
+      database,
+      statements: this.#statements,
+      sync,
+      log: this.#log,
+      sqliteVersion,
+      // A rollback restarts a backup, and a renewal replaces the connection. On a full disk, deletes force commits.
+      mayUseThread: () =>
+        !space.isTight && !database.isBeingCopied && space.renewal?.isUnderWay !== true,
+    });
     const background: BackgroundSync = {
       begin: (isAlone = false) => this.#begin("background", isAlone),
       sync: (done) => sync.sync(done),
       syncNow: () => sync.syncNow(),
+      checkpoint: this.#transaction.checkpoint,
     };
     this.background = sync.canSyncInBackground ? background : undefined;
     this.pages =
-      options.readAhead && new SqlitePages(database, options.readAhead, () => this.#inTransaction);
+      options.readAhead &&
+      new SqlitePages(database, options.readAhead, () => this.#transaction.isOpen);
     database.onClosed = () => this.pages?.connectionClosed();
   }
 
@@ -102,41 +116,37 @@ export class SqliteDisk implements Disk {
 
   #begin(mode: Parameters<LogSync["use"]>[0], mayUseReserve: boolean): void {
     if (this.#space.isTight) this.#space.limit(mayUseReserve);
-    this.#sync.use(mode);
-    this.#malformed.beforeTransaction();
-    this.#statements.begin.run();
-    this.#inTransaction = true;
+    this.#transaction.begin(mode, this.#malformed.beforeTransaction());
     this.#log.begin();
   }
 
   commit(): void {
+    this.#transaction.checkpoint.endNow();
     const counters = this.#write(() => {
       const written = this.#counter.write(this.#meta.sum);
-      this.#statements.commit.run();
+      this.#transaction.commit();
       return written;
     });
     this.#counter.hasCommitted(counters);
     this.#side.committed();
     this.#meta.committed();
     this.#log.committed();
-    this.#inTransaction = false;
     this.#sync.committed(counters.commits);
   }
 
   rollback(): void {
-    rollBack(this.#statements.rollback);
+    this.#transaction.rollback();
     this.#counter.rolledBack();
     this.#side.rolledBack();
     this.#meta.rolledBack();
     this.#log.rolledBack();
-    this.#inTransaction = false;
     if (this.#isFull) this.#space.foundFull();
     this.#isFull = false;
   }
 
   get(namespace: number, key: Uint8Array): DiskRow | undefined {
     const beganMs = this.#options.readAhead?.clock.monotonicMs() ?? 0;
-    const row = this.#malformed.get(namespace, key, this.#inTransaction);
+    const row = this.#malformed.get(namespace, key, this.#transaction.isOpen);
     this.pages?.times.noteStatement(
       beganMs,
       1,
@@ -305,7 +315,15 @@ export class SqliteDisk implements Disk {
   }
 
   get maintenanceDue(): boolean {
-    return this.#log.isDue(this.#space.isTight);
+    return this.#log.isDue(this.#space.isTight, this.#transaction.checkpoint.isPossible);
+  }
+
+  get checkpointObstacle(): string | null {
+    return this.#transaction.checkpointObstacle;
+  }
+
+  get backgroundCheckpoints(): number {
+    return this.#transaction.checkpoint.completed;
   }
 
   get mayDeferMaintenance(): boolean {
@@ -334,6 +352,7 @@ export class SqliteDisk implements Disk {
     this.#space.renewal?.isUnderWay === true && !this.#space.renewal.isHalted;
 
   tidy(pages: number): boolean {
+    this.#transaction.checkpoint.endNow();
     // Releasing pages commits, and nothing else would sync that.
     this.#sync.use("usual");
     const isMore = this.#space.tidy(pages);
@@ -343,7 +362,10 @@ export class SqliteDisk implements Disk {
   }
 
   maintain(): void {
+    const { checkpoint } = this.#transaction;
+    checkpoint.endNow();
     this.#log.checkpoint();
+    checkpoint.checkpointedInline();
   }
 
   condemn: Disk["condemn"] = (reason) => this.#options.onCorruption?.(reason);
@@ -358,7 +380,8 @@ export class SqliteDisk implements Disk {
   close(): void {
     if (this.#closed) return;
     try {
-      if (!this.#inTransaction) this.#markClean();
+      this.#transaction.checkpoint.endNow();
+      if (!this.#transaction.isOpen) this.#markClean();
     } catch (error) {
       if (!(error instanceof SqliteError && error.kind === "full")) {
         this.abandon();
@@ -382,6 +405,7 @@ export class SqliteDisk implements Disk {
   abandon(): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.#transaction.checkpoint.abandon();
     this.#database.abandon();
     this.#sync.close();
   }

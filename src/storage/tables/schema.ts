@@ -129,7 +129,7 @@ export function assertSqliteVersion(version: string): void {
 
 /**
  * True for 3.7.0 to 3.51.2 (and not their back-ported fixes 3.44.6 and 3.50.7). The defect needs two connections that
- * write and checkpoint one file; we open one, under an exclusive lock, so it is worth a warning and not a refusal.
+ * write and checkpoint one file; with such a version only one does, so it is worth a warning and not a refusal.
  */
 export function hasWalResetDefect(version: string): boolean {
   if (compareVersions(version, SQLITE_VERSION_WAL_RESET_FIXED) >= 0) return false;
@@ -153,15 +153,16 @@ function compareVersions(a: string, b: string): number {
 /**
  * Configures the connection on every open; only the page size persists. See docs/internals/storage-format.md for the
  * reasons. The locking mode must precede the first access, or SQLite creates a shared-memory file, which fails on a
- * full disk.
+ * full disk. A driver that shares the file with a checkpointer keeps that file away, and other processes out, itself.
  */
 export function configureConnection(
   database: SqliteDatabase,
   durability: Durability,
   cores?: number,
 ): void {
+  const isShared = database.checkpointer?.obstacle === null;
   database.exec(`PRAGMA busy_timeout=0;
-    PRAGMA locking_mode=EXCLUSIVE;
+    PRAGMA locking_mode=${isShared ? "NORMAL" : "EXCLUSIVE"};
     PRAGMA page_size=${PAGE_BYTES};
     PRAGMA trusted_schema=OFF;
     PRAGMA cell_size_check=ON;
