@@ -23,9 +23,9 @@ test("a checkpoint is due before it would outgrow the reserve, and sooner on a f
 test("a small checkpoint is due once enough commits share its cost, and resets the count", () => {
   const database = driver.open(IN_MEMORY);
   const log = new LogPages(database, 0, undefined);
-  const commitsUntilDue = (rowsEach: number): number => {
+  const commitsUntilDue = (rowsEach: number, isInBackground = false): number => {
     let commits = 0;
-    for (; !log.isDue(false); commits++) {
+    for (; !log.isDue(false, isInBackground); commits++) {
       log.begin();
       log.wrote(rowsEach);
       log.committed();
@@ -33,7 +33,8 @@ test("a small checkpoint is due once enough commits share its cost, and resets t
     log.checkpoint();
     return commits;
   };
-  expect([1, 25, 256].map(commitsUntilDue)).toEqual([64, 16, 8]);
+  expect([1, 25, 256].map((rows) => commitsUntilDue(rows))).toEqual([64, 16, 8]);
+  expect([1, 99, 256].map((rows) => commitsUntilDue(rows, true))).toEqual([500, 16, 8]);
   database.close();
 });
 
