@@ -15,7 +15,7 @@ export interface SqliteStatement {
  *
  * It touches the database only during `run`: even reading the schema takes locks that could fail a write of the first
  * connection. It belongs to that connection, whose `close` and `abandon` end it first. It never checkpoints because it
- * closes, dies or the process exits, and never drops the process's lock. Once `abandon` has returned, it writes nothing.
+ * closes, dies or the process exits, and never drops the process's lock. After `abandon`, it writes nothing.
  */
 export interface Checkpointer {
   /**

@@ -3,9 +3,9 @@
  *
  * A checkpoint blocks commits for three fsyncs, whatever its size, and for the time that its pages take. One that does
  * not run in the background blocks reads too. On a disk with slow fsyncs, fewer and larger checkpoints therefore block
- * less in total. But fsyncs are also slow on a disk that is busy with a bulk load, whose scattered pages are the slowest
- * to write. A large checkpoint would there stall requests for up to a second. So checkpoints are spaced out by the
- * duration of an fsync, but only while their size does not make them much longer.
+ * less in total. But fsyncs are also slow on a disk that is busy with a bulk load, whose scattered pages are the
+ * slowest to write. A large checkpoint would there stall requests for up to a second. So checkpoints are spaced out by
+ * the duration of an fsync, but only while their size does not make them much longer.
  *
  * Sizes are in the unit of `Disk.logSize`: 1 is the size at which a checkpoint is always due.
  */

@@ -211,6 +211,7 @@ test("the log is reused although a transaction is always open", () => {
     return statSync(`${bench.path}-wal`).size;
   });
   expect(Math.max(...sizes)).toBeLessThan(2 * (sizes[0] as number));
+  expect(bench.disk.backgroundCheckpoints).toBe(4);
 });
 
 test("SQLite's fsyncs are off only for the transaction that follows the erased header", () => {
@@ -377,16 +378,6 @@ describe.each([
     expect([disk.lastSequence(), disk.uncleanStop]).toEqual([held, false]);
   });
 
-  test("a step that ends after the disk was abandoned writes nothing", () => {
-    const bench = new Bench();
-    reach(bench);
-    bench.copy = () => null;
-    bench.beforeErase = () => void bench.blocked.push("erase");
-    bench.disk.abandon();
-    bench.end(step);
-    expect(bench.blocked).toEqual([]);
-  });
-
   test("meta changes, removals and maintenance wait without blocking", async () => {
     const bench = new Bench();
     const { store } = bench.node;
@@ -398,6 +389,26 @@ describe.each([
     expect([await removal, bench.blocked]).toEqual([false, []]);
     expect(bench.disk.getMeta("promise")).toEqual(Uint8Array.of(1));
   });
+});
+
+test("a copy that fails while an idle store closes is a fail-stop", () => {
+  const bench = new Bench();
+  while (bench.running.length === 0) {
+    bench.write();
+    bench.next("fsync");
+  }
+  bench.copy = () => FAILURE;
+  expect(() => bench.node.store.close()).toThrow(FailStop);
+});
+
+test("a copy that ends after the disk was abandoned leads to nothing", () => {
+  const bench = new Bench();
+  bench.untilCopying();
+  bench.copy = () => null;
+  bench.disk.abandon();
+  expect(bench.disk.background?.checkpoint?.isUnderWay).toBe(false);
+  bench.end("copy");
+  expect(bench.isErased).toBe(false);
 });
 
 test("a transaction that was rolled back during the copy is not replayed", () => {
