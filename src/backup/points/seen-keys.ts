@@ -6,8 +6,18 @@ import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { SECRET } from "../cluster/backup-files.ts";
 
-/** Each run builds the file anew, so it need not survive a crash. */
-const SCHEMA = `PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF; PRAGMA cache_size = -2048;
+/**
+ * The journal keeps each changed page in memory until the commit. In a large file, nearly every key of a small increment
+ * changes a page of its own, so this bounds the journal to about 8 MiB.
+ */
+const TRANSACTION_KEYS_MAX = 2_000;
+
+/**
+ * Each run builds the file anew, so it need not survive a crash. Nobody else reads it, and without the exclusive mode
+ * each lookup would spend most of its time on locking it.
+ */
+const SCHEMA = `PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;
+  PRAGMA cache_size = -2048;
   CREATE TABLE seen (namespace INTEGER, key BLOB, age INTEGER, PRIMARY KEY (namespace, key)) WITHOUT ROWID`;
 
 /** Every method throws a CliError that names the file. */
@@ -50,10 +60,13 @@ export class SeenKeys {
   /** A key keeps the age with which it was first added. */
   add(entries: readonly { readonly entry: BackupEntry }[], age: number): void {
     try {
-      this.#database.exec("BEGIN");
-      for (const { entry } of entries)
-        this.#insert.run(entry.namespace, utf8Encode(entry.key), age);
-      this.#database.exec("COMMIT");
+      for (let at = 0; at < entries.length; at += TRANSACTION_KEYS_MAX) {
+        this.#database.exec("BEGIN");
+        for (const { entry } of entries.slice(at, at + TRANSACTION_KEYS_MAX)) {
+          this.#insert.run(entry.namespace, utf8Encode(entry.key), age);
+        }
+        this.#database.exec("COMMIT");
+      }
     } catch (cause) {
       throw unusable(this.#path, cause);
     }
