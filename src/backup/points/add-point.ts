@@ -46,7 +46,7 @@ export async function addPoint(
   if (owner === undefined) await repository.mark(catalog.clusterId);
   const source = new ClusterSource(session, reads, repository, past, options);
   try {
-    const { start, whyFull, positions } = await takePoint(source, past.parent);
+    const { start, whyFull, positions, chainEntries } = await takePoint(source, past.parent);
     const last = await reads.catalog();
     const tokens = await reads.tokens(last.value);
     const { writer, namespaces, startedAtMs, ...begun } = source.begun;
@@ -60,6 +60,7 @@ export async function addPoint(
         forced: start?.forced ?? 0,
         starts: start?.starts ?? [],
         positions,
+        chainEntries,
       },
       () => source.nowMs(),
     );

@@ -24,7 +24,10 @@ export const POINT_CATALOG = z.object({
 export type PointCatalog = z.infer<typeof POINT_CATALOG>;
 
 type Head = Pick<Point, "cluster" | "id" | "generation" | "parent" | "recipients" | "inventory">;
-type Tail = Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "starts" | "positions">;
+type Tail = Pick<
+  Point,
+  "startedAtMs" | "fullAtMs" | "forced" | "starts" | "positions" | "chainEntries"
+>;
 
 export class PointWriter {
   entries = 0;

@@ -5,13 +5,21 @@ import { shellWord } from "../../core/text/shell-word.ts";
 import { usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import type { ObjectFacts } from "./object-store.ts";
-import { PARTS_FOLDER, POINTS_FOLDER, type Point, sumOf, timeOfId } from "./point.ts";
+import {
+  type ChainEntries,
+  PARTS_FOLDER,
+  POINTS_FOLDER,
+  type Point,
+  sumOf,
+  timeOfId,
+} from "./point.ts";
 import { chainOf, faultyPartIn, type Repository } from "./repository.ts";
+import type { Parent } from "./take-point.ts";
 
 /** What the repository holds before a new point. */
 export interface Past {
   /** The newest complete point, or why there is none to build on. */
-  readonly parent: Point | string;
+  readonly parent: (Point & Parent) | string;
   /** For the manifest of an increment. */
   readonly inventory?: string | undefined;
   /** Ids stay in order even if a clock has gone back. 0 if there is no point. */
@@ -90,18 +98,30 @@ async function buildOn(
   const manifests = await repository.store.inspect(`${POINTS_FOLDER}/${generation}`);
   const objects = [...parts, ...manifests];
   let chain = [point];
-  const isUnchanged =
+  const isKnown =
     point.parent === null ||
-    (point.inventory !== undefined &&
+    (point.chainEntries !== undefined &&
+      point.inventory !== undefined &&
       point.inventory === inventoryOf(platform, objects, point.parent));
-  if (!isUnchanged) {
+  if (!isKnown) {
     const listed = (await repository.pointsOf(generation)).find((one) => one.id === id);
     if (listed?.fault !== null) return { parent: listed?.fault ?? `${id} has been deleted` };
     chain = chainOf(listed);
   }
   const damage = faultyPartIn(parts, chain);
   if (damage !== undefined) return { parent: damage };
-  return { parent: point, inventory: inventoryOf(platform, objects, id) };
+  const chainEntries = point.chainEntries ?? entriesOf(chain);
+  return { parent: { ...point, chainEntries }, inventory: inventoryOf(platform, objects, id) };
+}
+
+/** REQUIRES: a whole chain. */
+function entriesOf(chain: readonly Point[]): ChainEntries {
+  const sum = (points: readonly Point[]): number =>
+    points.reduce((all, { entries }) => all + entries, 0);
+  return {
+    full: sum(chain.filter(({ parent }) => parent === null)),
+    increments: sum(chain.filter(({ parent }) => parent !== null)),
+  };
 }
 
 /**

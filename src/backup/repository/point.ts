@@ -25,6 +25,10 @@ export type Part = z.infer<typeof PART>;
 const POSITION = z.object({ database: z.string(), sequence: count, atMs: count });
 export type Position = z.infer<typeof POSITION>;
 
+const CHAIN_ENTRIES = z.object({ full: count, increments: count });
+/** The entries of a chain: those of its full point, and those of all its increments. */
+export type ChainEntries = z.infer<typeof CHAIN_ENTRIES>;
+
 /** It is never encrypted, so it holds no names of keys or namespaces. */
 const POINT = z.object({
   gyre: z.literal("restore point"),
@@ -51,10 +55,18 @@ const POINT = z.object({
   gaps: count,
   /** Of an increment in a bucket: a checksum of the listing up to its parent, when that was found to be whole. */
   inventory: z.string().optional(),
+  /** Of the chain up to and including this point. Versions up to 0.5.0 neither write nor read it. */
+  chainEntries: CHAIN_ENTRIES.optional(),
   catalog: PART,
   parts: z.array(PART),
 });
 export type Point = z.infer<typeof POINT>;
+
+/** A chain after one more point with `entries`. `before` is null for a full point. */
+export function extendChain(before: ChainEntries | null, entries: number): ChainEntries {
+  if (before === null) return { full: entries, increments: 0 };
+  return { full: before.full, increments: before.increments + entries };
+}
 
 export function newPointId({ random }: Pick<Platform, "random">, atMs: number): string {
   return `${new Date(atMs).toISOString().replace(/[-:]/g, "")}-${bytesToHex(random.bytes(4))}`;

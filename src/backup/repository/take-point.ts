@@ -8,12 +8,19 @@ import {
   type MemberPositions,
   STARTING_OVER,
 } from "../../core/records/backup-entry.ts";
-import type { Point, Position } from "./point.ts";
+import { type ChainEntries, extendChain, type Point, type Position } from "./point.ts";
 
 const GENERATION_MS = 24 * 3_600_000;
-const CHANGED_KEYS_MAX = 1_000_000;
+/**
+ * Increments with fewer entries than this never cause a full point. They cost a restore next to nothing, and without
+ * this floor an empty or tiny cluster would begin a generation with nearly every point.
+ */
+const INCREMENT_ENTRIES_MIN = 1_000;
 
-export type Parent = Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "starts" | "positions">;
+export interface Parent
+  extends Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "starts" | "positions"> {
+  readonly chainEntries: ChainEntries;
+}
 
 export interface PointSource {
   /** Null if the node is too old to tell. */
@@ -32,14 +39,17 @@ export interface TakenPoint {
   readonly start: BackupPositions | null;
   readonly whyFull: string | null;
   readonly positions: Point["positions"];
+  readonly chainEntries: ChainEntries;
 }
 
 /** `parent` is the newest complete point, or why there is none to build on. */
 export async function takePoint(source: PointSource, parent: Parent | string): Promise<TakenPoint> {
   // Whatever is written from here on is above these positions, and so in the next point.
   const start = await source.positions();
-  const whyFull = whyNoIncrement(parent, start);
-  const before = whyFull === null && typeof parent !== "string" ? parent.positions : null;
+  const whyFull = whyNoIncrement(parent, start) ?? whyGenerationEnds(parent, start);
+  const base = whyFull === null && typeof parent !== "string" ? parent : null;
+  const before = base?.positions ?? null;
+  const entriesMax = base === null || start === null ? Infinity : incrementEntriesMax(base, start);
   await source.begin(whyFull);
   const since = before && withoutTimes(before);
   const incomplete = new Set<string>();
@@ -49,19 +59,54 @@ export async function takePoint(source: PointSource, parent: Parent | string): P
     const page: Awaited<ReturnType<PointSource["page"]>> = await source.page(since, cursor);
     for (const node of page.incomplete ?? Object.keys(start?.members ?? {})) incomplete.add(node);
     entries += page.entries;
-    if (since !== null && entries > CHANGED_KEYS_MAX) {
-      return await takePoint(source, "more than a million keys have changed");
-    }
     cursor = page.cursor;
-    if (cursor === STARTING_OVER.cursor) await source.begin(whyFull);
+    if (cursor !== null && entries > entriesMax) {
+      return await takePoint(source, "new keys arrived faster than the increment could read them");
+    }
+    if (cursor === STARTING_OVER.cursor) {
+      await source.begin(whyFull);
+      entries = 0;
+    }
   } while (cursor !== null);
   // Tombstones may also have been reaped while the pages were read.
   const whyNot = since === null ? null : whyNoIncrement(parent, await source.positions());
   if (whyNot !== null) return await takePoint(source, whyNot);
   const isKnown = start !== null && start.tooOld.length === 0;
-  return { start, whyFull, positions: isKnown ? advance(before, start, incomplete) : null };
+  return {
+    start,
+    whyFull,
+    positions: isKnown ? advance(before, start, incomplete) : null,
+    chainEntries: extendChain(base?.chainEntries ?? null, entries),
+  };
 }
 
+/**
+ * Why an increment would be correct, but a full point is due. This is asked only before reading: an increment that has
+ * been read is kept, however large or late it is, and the next point is the full one.
+ */
+function whyGenerationEnds(parent: Parent | string, now: BackupPositions | null): string | null {
+  if (typeof parent === "string" || now === null) return null;
+  if (now.toMs - parent.fullAtMs >= GENERATION_MS) return "the last full point is a day old";
+  const { full, increments } = parent.chainEntries;
+  if (increments < Math.max(full / 2, INCREMENT_ENTRIES_MIN)) return null;
+  return "the increments hold at least half as many keys as the last full point";
+}
+
+/**
+ * What ends an increment that chases appends. It reads in key order, and cannot leave out every kind of new key
+ * (new-rows.ts), whereas a full point can fall back to ring order. A key that exists at the start is in the chain, or
+ * has taken a sequence number since. So an increment with twice as many entries consists mostly of later keys, and
+ * no number of changes before its start can reach this limit.
+ */
+function incrementEntriesMax({ chainEntries, positions }: Parent, start: BackupPositions): number {
+  let keysMax = chainEntries.full + chainEntries.increments;
+  for (const [node, now] of Object.entries(start.members)) {
+    if (now !== null) keysMax += now.sequence - (positions?.[node]?.sequence ?? 0);
+  }
+  return 2 * Math.max(keysMax, INCREMENT_ENTRIES_MIN);
+}
+
+/** Why an increment could miss a change. */
 function whyNoIncrement(parent: Parent | string, now: BackupPositions | null): string | null {
   if (typeof parent === "string") return parent;
   if (now === null || now.tooOld.length > 0) return "a member runs a version without increments";
@@ -72,7 +117,6 @@ function whyNoIncrement(parent: Parent | string, now: BackupPositions | null): s
   if (now.toMs - parent.startedAtMs > now.graceMs / 3) {
     return "the last point is older than a third of --grace-ms";
   }
-  if (now.toMs - parent.fullAtMs >= GENERATION_MS) return "the last full point is a day old";
   // A database that is put back to an older state keeps its id, unless a peer notices.
   if (!now.starts.some((start) => parent.starts.includes(start))) return "every node has restarted";
   // Rows that vanish with a database leave no tombstone, so no increment could name them.

@@ -1,6 +1,7 @@
 /** A backup that reports success can be restored, and a restore needs only the objects of its own point. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { generateIdentity, identityToRecipient } from "age-encryption";
+import { decodePoint, encodePoint, type Point } from "../../../src/backup/repository/point.ts";
 import type { FakePlatform } from "../../support/cli-platform.ts";
 import { FakeS3, s3Error } from "../../support/fake-s3.ts";
 import { LiveCluster } from "../../support/live-cluster.ts";
@@ -59,6 +60,31 @@ test("a run reads as many manifests after many points as after few", async () =>
   };
   expect(await reads(9)).toBe(await reads(2));
 });
+
+test.each([
+  ["this version", false],
+  ["0.5.0, which have no totals", true],
+])(
+  "a full point follows increments that have outgrown theirs, in manifests of %s",
+  async (_name, isOld) => {
+    const { s3 } = await chain(4);
+    const platform = machine(source, s3);
+    const [full, first, second, third] = names(s3, "/points/") as [string, string, string, string];
+    const rewrite = (name: string, entries: number, increments: number): void => {
+      const point = decodePoint(platform, s3.objects.get(name) as Uint8Array) as Point;
+      const chainEntries = isOld ? undefined : { full: 3_000, increments };
+      s3.objects.set(name, encodePoint(platform, { ...point, entries, chainEntries }));
+    };
+    rewrite(full, 3_000, 0);
+    rewrite(first, 700, 700);
+    rewrite(second, 700, 1_400);
+    rewrite(third, 99, 1_499);
+    await ok(source, "PUT", "/v1/kv/default/k", { body: "v" });
+    expect(await json(source, s3, ...BACKUP)).toMatchObject({ whyFull: null, keys: 1 });
+    expect((await json(source, s3, ...BACKUP)).whyFull).toContain("half as many");
+    expect(await json(source, s3, ...BACKUP)).toMatchObject({ whyFull: null });
+  },
+);
 
 test("--full begins a generation, on which the next point builds", async () => {
   const { s3 } = await chain(1);

@@ -1,7 +1,11 @@
 /** When a point is full. The simulator checks what the points hold. */
 import { expect, test } from "bun:test";
 import { type Parent, takePoint } from "../../../src/backup/repository/take-point.ts";
-import type { BackupPageHead, BackupPositions } from "../../../src/core/records/backup-entry.ts";
+import {
+  type BackupPageHead,
+  type BackupPositions,
+  STARTING_OVER,
+} from "../../../src/core/records/backup-entry.ts";
 
 const HOUR_MS = 3_600_000;
 const NOW_MS = 100 * HOUR_MS;
@@ -12,6 +16,7 @@ const PARENT: Parent = {
   fullAtMs: OLD.atMs,
   forced: 0,
   positions: { a: OLD },
+  chainEntries: { full: 100_000_000, increments: 0 },
 };
 const NOW: BackupPositions = {
   starts: ["t", "u"],
@@ -45,7 +50,6 @@ test.each<[string, Parameters<typeof read>]>([
   ["clock has gone back", [{ startedAtMs: NOW_MS + 1 }, {}]],
   ["was forced", [{}, { forced: 1 }]],
   ["every node has restarted", [{}, { starts: ["u", "v"] }]],
-  ["a million keys", [{}, {}, { entries: 1_000_001 }]],
   ["a member runs a version without", [{}, null]],
   ["a member runs a version without", [{}, { tooOld: ["a"] }]],
   ["was taken from a version without", [{ positions: null }, {}]],
@@ -55,6 +59,75 @@ test.each<[string, Parameters<typeof read>]>([
   ["was missing", [{ positions: { a: null } }, {}]],
 ])("a full point is taken: %s", async (why, given) => {
   expect((await read(...given)).whyFull).toContain(why);
+});
+
+/** Serves pages with these numbers of entries. `begun` has the reason of each point that was begun. */
+async function readPages(
+  parent: Partial<Parent>,
+  pages: readonly (number | typeof STARTING_OVER)[],
+  now: readonly Partial<BackupPositions>[] = [],
+) {
+  const begun: (string | null)[] = [];
+  const positions = [...now];
+  const left = [...pages];
+  const source = {
+    positions: () => Promise.resolve({ ...NOW, ...positions.shift() }),
+    begin: (whyFull: string | null) => Promise.resolve(void begun.push(whyFull)),
+    page: () => {
+      const page = left.shift() ?? 0;
+      if (typeof page !== "number") return Promise.resolve({ ...page, entries: 0 });
+      return Promise.resolve({ cursor: left.length > 0 ? "more" : null, entries: page });
+    },
+  };
+  const { chainEntries } = await takePoint(source, { ...PARENT, ...parent });
+  return { begun, chainEntries };
+}
+
+test.each([
+  [100_000_000, 50_000_000],
+  [2_001, 1_001],
+  [10, 1_000],
+  [0, 1_000],
+])(
+  "after a full point of %d entries, the next is due at %d, before any page is read",
+  async (full, due) => {
+    expect(await readPages({ chainEntries: { full, increments: due - 1 } }, [3, 4])).toEqual({
+      begun: [null],
+      chainEntries: { full, increments: due + 6 },
+    });
+    expect(await readPages({ chainEntries: { full, increments: due } }, [3, 4])).toEqual({
+      begun: [expect.stringContaining("half as many")],
+      chainEntries: { full: 7, increments: 0 },
+    });
+  },
+);
+
+test("an increment is kept, however many keys were loaded before it", async () => {
+  const members = { a: { database: "d", sequence: OLD.sequence + 9_000_000 } };
+  const empty = { chainEntries: { full: 0, increments: 0 } };
+  expect(await readPages(empty, [8_999_999, 1], [{ members }, { members }])).toEqual({
+    begun: [null],
+    chainEntries: { full: 0, increments: 9_000_000 },
+  });
+});
+
+test("an increment is kept if its generation turns a day old while it is read", async () => {
+  const parent = { fullAtMs: NOW_MS - 24 * HOUR_MS + 1 };
+  expect((await readPages(parent, [1], [{}, { toMs: NOW_MS + 1 }])).begun).toEqual([null]);
+});
+
+test("an increment that chases appends gives way to a full point, at twice the keys that can have existed", async () => {
+  const parent = { chainEntries: { full: 5_000, increments: 996 } };
+  expect((await readPages(parent, [12_000, 1])).begun).toEqual([null]);
+  expect(await readPages(parent, [12_000, 1, 7])).toEqual({
+    begun: [null, expect.stringContaining("arrived faster")],
+    chainEntries: { full: 7, increments: 0 },
+  });
+});
+
+test("a full point that starts over counts its entries once", async () => {
+  const { chainEntries } = await readPages({ positions: null }, [5, STARTING_OVER, 7]);
+  expect(chainEntries).toEqual({ full: 7, increments: 0 });
 });
 
 test.each<[string, Parameters<typeof read>, number]>([

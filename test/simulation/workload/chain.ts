@@ -130,7 +130,10 @@ export class Chain {
         return { ...page, entries: page.entries.length };
       },
     };
-    const { start, whyFull, positions } = await takePoint(source, last ?? "the first");
+    const { start, whyFull, positions, chainEntries } = await takePoint(
+      source,
+      last ?? "the first",
+    );
     const { fromMs: startedAtMs, forced, starts } = start as BackupPositions;
     const parent = whyFull === null ? last : null;
     this.#last = {
@@ -140,6 +143,7 @@ export class Chain {
         forced,
         starts,
         positions,
+        chainEntries,
         fullAtMs: parent?.fullAtMs ?? startedAtMs,
       },
       chainStartMs: parent?.chainStartMs ?? promise.startMs,
