@@ -5,6 +5,8 @@ import { DOCUMENT } from "../cluster/layout/layout-store.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import { orNull } from "../core/base/or-null.ts";
 import { compileLayout } from "../core/layout/active-layout.ts";
+import type { LayoutDocument } from "../core/layout/layout.ts";
+import { unionOfShards } from "../core/layout/shard-list.ts";
 import { isAtRest } from "../core/rebalance/plan.ts";
 import { copiedRound } from "../replication/replica/new-shards.ts";
 import { OUTDATED_META, outdatedGapsIn } from "../replication/replica/outdated-mark.ts";
@@ -58,6 +60,8 @@ function examine(
   const held = new ShardSet();
   const incomplete = new ShardSet();
   const lacking = new ShardSet();
+  const siblings = siblingsIn(document, node);
+  const ownedByMachine = new ShardSet();
   for (const [policy, partition] of shardsOf(layout)) {
     const { writes, all } = layout.owners(policy, partition);
     const isOwner = all.includes(node);
@@ -66,6 +70,8 @@ function examine(
     const isHeld = hasArrived && !isGap;
     (isHeld ? held : lacking).add(policy, partition, layout.partitions);
     if (isOwner && !isHeld) incomplete.add(policy, partition, layout.partitions);
+    if (all.some((owner) => siblings.has(owner)))
+      ownedByMachine.add(policy, partition, layout.partitions);
   }
   const holdings: Holdings = {
     layoutVersion: layout.version,
@@ -74,6 +80,35 @@ function examine(
     shards: held.size + lacking.size,
     held: held.list(),
     incomplete: incomplete.list(),
+    ...(siblings.size > 0 && { ownedByMachine: ownedByMachine.list() }),
   };
   return { holdings, lacking };
+}
+
+/** The members of the node's machine, itself included. Empty unless it is in the layout, and runs with `--cores`. */
+function siblingsIn({ members }: LayoutDocument, node: NodeId): ReadonlySet<NodeId> {
+  const supervised = members.filter(({ cores }) => cores !== undefined);
+  const self = supervised.find(({ id }) => id === node);
+  if (self === undefined) return new Set();
+  return new Set(supervised.filter(({ machine }) => machine === self.machine).map(({ id }) => id));
+}
+
+/**
+ * What the backups of a machine's members hold together. A member that has lost its directory has a new id and owns
+ * nothing, so its own backup misses nothing. Only its siblings know the shards of its earlier id, which are incomplete
+ * here like those of a member that is rebuilding. Undefined if no member has a layout.
+ */
+export function machineHoldings(members: readonly Holdings[]): Holdings | undefined {
+  const [newest] = members.toSorted((a, b) => b.layoutVersion - a.layoutVersion);
+  if (newest === undefined) return undefined;
+  const held = members.map((member) => member.held);
+  const owned = members.map((member) => member.ownedByMachine ?? member.incomplete);
+  return {
+    layoutVersion: newest.layoutVersion,
+    isRebalancing: members.some(({ isRebalancing }) => isRebalancing),
+    members: newest.members,
+    shards: newest.shards,
+    held: unionOfShards(held),
+    incomplete: unionOfShards(owned, held),
+  };
 }

@@ -3,6 +3,7 @@ import type { Files } from "../env/files.ts";
 import { prepareTarget } from "../storage/directory/backup.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import { MANIFEST_FILE, type Manifest } from "../storage/directory/manifest.ts";
+import { machineHoldings } from "./holdings.ts";
 import type { MachineRecord } from "./machine-directory.ts";
 import { encodeMachineManifest, memberBackupPath } from "./machine-manifest.ts";
 
@@ -81,6 +82,7 @@ export function summaryOf(machine: string, members: readonly MemberManifest[]): 
   const files = members.flatMap(({ stripe, files }) =>
     files.map((file) => ({ ...file, name: `members/${stripe}/${file.name}` })),
   );
+  const holdings = machineHoldings(members.flatMap((member) => member.holdings ?? []));
   return {
     gyre,
     createdAtMs,
@@ -91,6 +93,7 @@ export function summaryOf(machine: string, members: readonly MemberManifest[]): 
     rows: sum(({ rows }) => rows),
     files,
     ...(values.count > 0 && { values }),
+    ...(holdings !== undefined && { holdings }),
     machine,
     members,
   };

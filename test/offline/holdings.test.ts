@@ -1,7 +1,10 @@
 import { describe, expect, test } from "bun:test";
+import { holdingsNote } from "../../src/cli/backup/holdings-note.ts";
 import { encodeLayout } from "../../src/cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../../src/cluster/layout/layout-store.ts";
+import type { MachineId } from "../../src/core/base/ids.ts";
 import { holdingsMeta, holdingsOf } from "../../src/offline/holdings.ts";
+import { type MemberManifest, summaryOf } from "../../src/offline/machine-backup.ts";
 import { CHECKING_META, GAPS_META } from "../../src/replication/replica/restore-gaps.ts";
 import { REBUILDING_META } from "../../src/storage/contract/meta-names.ts";
 import { RebalancingRing } from "../support/rebalancing-ring.ts";
@@ -58,5 +61,59 @@ describe("a backup", () => {
     expect(rows("restored")).toEqual([new Uint8Array([1]), null]);
     expect(rows("none")).toEqual([null, null]);
     expect(rows("running")).toEqual([undefined, undefined]);
+  });
+});
+
+describe("the backup of a machine", () => {
+  /** Nodes 0 and 1 are its members. Node 1 owns all shards, unless `owner` is node 2, of another machine. */
+  function machine(owner = 1) {
+    const c = new ReplicationCluster(["eu", "eu", "eu"], 1);
+    const ring = new RebalancingRing(c);
+    ring.give([owner]);
+    const members = ring.document.members.map((member) => ({
+      ...member,
+      machine: (member.id === c.node(2).id ? "other" : "m") as MachineId,
+      cores: 2,
+      stripe: member.id === c.node(1).id ? 1 : 0,
+    }));
+    const member = (stripe: number, nodeId = c.node(stripe).id, hasLayout = true) => {
+      const { meta } = c.node(stripe).store;
+      if (hasLayout) meta.set(DOCUMENT, encodeLayout({ ...ring.document, members }));
+      const holdings = holdingsOf(meta, nodeId);
+      return { stripe, nodeId, rows: 0, files: [], holdings } as unknown as MemberManifest;
+    };
+    return { c, member };
+  }
+  const NEW_ID = "f".repeat(32) as MemberManifest["nodeId"];
+
+  test.each([
+    [1, ALL],
+    [2, NONE],
+  ])(
+    "holds what its members hold, and misses nothing of another machine (owner %d)",
+    (owner, held) => {
+      const { member } = machine(owner);
+      const summary = summaryOf("m", [member(0), member(1)]);
+      expect(summary.holdings).toMatchObject({ held, incomplete: NONE, shards: 16 });
+      expect(holdingsNote(summary)).not.toContain("lacks");
+    },
+  );
+
+  test.each<[string, (m: ReturnType<typeof machine>) => MemberManifest[]]>([
+    [
+      "is rebuilding",
+      ({ c, member }) => {
+        c.node(1).store.meta.set(REBUILDING_META, new Uint8Array([1]));
+        return [member(1)];
+      },
+    ],
+    ["has restarted empty, with a new id", ({ member }) => [member(1, NEW_ID)]],
+    ["has restarted empty, and has no layout yet", ({ member }) => [member(1, NEW_ID, false)]],
+    ["was not started", () => []],
+  ])("tells that it lacks the shards of a member that %s", (_name, others) => {
+    const m = machine();
+    const summary = summaryOf("m", [m.member(0), ...others(m)]);
+    expect(summary.holdings).toMatchObject({ held: NONE, incomplete: ALL });
+    expect(holdingsNote(summary)).toContain("Warning: the backup lacks 16 shards of this machine");
   });
 });

@@ -9,12 +9,22 @@ export function isOfMachine(manifest: Manifest): manifest is MachineSummary {
 /** Says which shards a node's backup holds. Empty for a node that had not joined, or whose version does not tell. */
 export function holdingsNote(manifest: Manifest): string {
   if (!isOfMachine(manifest)) return noteOfNode(manifest);
-  return manifest.members
+  const members = manifest.members
     .map((member) => {
       const heading = `Member ${member.stripe}: ${counted(member.rows, "row")} of node ${member.nodeId.slice(0, 8)}\n`;
       return heading + noteOfNode(member).replaceAll(/^(?=.)/gm, "  ");
     })
     .join("");
+  return members + warningOfMachine(manifest);
+}
+
+/** No member's own note tells of a member that has lost its directory. */
+function warningOfMachine({ holdings }: Manifest): string {
+  if (holdings === undefined || holdings.incomplete.count === 0) return "";
+  return (
+    `Warning: the backup lacks ${counted(holdings.incomplete.count, "shard")} of this machine, because a member has lost ` +
+    "its data, or was still copying or rebuilding. Keep the earlier backup, and take another when all members have their data.\n"
+  );
 }
 
 function noteOfNode({ holdings }: Manifest): string {

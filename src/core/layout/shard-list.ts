@@ -30,3 +30,30 @@ export function rangesText(numbers: readonly number[]): string {
   }
   return ranges.join();
 }
+
+/** The shards that are in any of `lists`, and in none of `except`. */
+export function unionOfShards(
+  lists: readonly ShardList[],
+  except: readonly ShardList[] = [],
+): ShardList {
+  const partitions: [string, string][] = [];
+  let count = 0;
+  for (const policy of new Set(lists.flatMap((list) => Object.keys(list.partitions)))) {
+    const excluded = partitionsOf(except, policy);
+    const numbers = [...partitionsOf(lists, policy)].filter((number) => !excluded.has(number));
+    if (numbers.length > 0) partitions.push([policy, rangesText(numbers.sort((a, b) => a - b))]);
+    count += numbers.length;
+  }
+  return { count, partitions: Object.fromEntries(partitions) };
+}
+
+function partitionsOf(lists: readonly ShardList[], policy: string): ReadonlySet<number> {
+  const numbers = new Set<number>();
+  for (const { partitions } of lists) {
+    const text = Object.hasOwn(partitions, policy) ? partitions[policy] : undefined;
+    for (const [, first, last = first] of text?.matchAll(/(\d+)(?:-(\d+))?/g) ?? []) {
+      for (let number = Number(first); number <= Number(last); number++) numbers.add(number);
+    }
+  }
+  return numbers;
+}

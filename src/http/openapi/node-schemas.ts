@@ -33,6 +33,9 @@ export function nodeSchemas({ text, int, flag } = primitives()) {
           shards: int,
           held: shardList(),
           incomplete: shardList(),
+          ownedByMachine: shardList()
+            .optional()
+            .describe("Of one member of a machine: the shards of all its members."),
         })
         .optional()
         .describe("The shards in the backup. Absent if the node has not joined a cluster."),
@@ -41,7 +44,7 @@ export function nodeSchemas({ text, int, flag } = primitives()) {
         .array(z.looseObject({ stripe: int, nodeId: text, rows: int }))
         .optional()
         .describe(
-          "The backups of its members, each with the fields of a node's. `rows`, `files` and `values` then cover all of them.",
+          "The backups of its members, each with the fields of a node's. `rows`, `files`, `values` and `holdings` then cover all of them.",
         ),
     }),
     AcceptedGaps: z.object({

@@ -27,6 +27,8 @@ export interface Holdings {
   readonly held: ShardList;
   /** The node's other shards, which it was still copying or rebuilding. */
   readonly incomplete: ShardList;
+  /** Of a member of a machine with `--cores`: the shards of all its members, as the layout lists them. */
+  readonly ownedByMachine?: ShardList;
 }
 
 /** The meta rows of a backup's database. */
