@@ -7,8 +7,8 @@ import type { Platform } from "../../program/platform/platform.ts";
 import { SECRET } from "../cluster/backup-files.ts";
 
 /**
- * The journal keeps each changed page in memory until the commit. In a large file, nearly every key of a small increment
- * changes a page of its own, so this bounds the journal to about 8 MiB.
+ * The journal keeps each changed page in memory until the commit. In a large file, nearly every key of a small
+ * increment changes a page of its own, so this bounds the journal to about 8 MiB.
  */
 const TRANSACTION_KEYS_MAX = 2_000;
 

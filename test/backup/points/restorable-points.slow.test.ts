@@ -67,9 +67,9 @@ test.each([
 ])(
   "a full point follows increments that have outgrown theirs, in manifests of %s",
   async (_name, isOld) => {
-    const { s3 } = await chain(4);
+    const { s3 } = await chain(3);
     const platform = machine(source, s3);
-    const [full, first, second, third] = names(s3, "/points/") as [string, string, string, string];
+    const [full = "", first = "", second = ""] = names(s3, "/points/");
     const rewrite = (name: string, entries: number, increments: number): void => {
       const point = decodePoint(platform, s3.objects.get(name) as Uint8Array) as Point;
       const chainEntries = isOld ? undefined : { full: 3_000, increments };
@@ -78,7 +78,9 @@ test.each([
     rewrite(full, 3_000, 0);
     rewrite(first, 700, 700);
     rewrite(second, 700, 1_400);
-    rewrite(third, 99, 1_499);
+    // The newest point has a valid inventory, so only missing totals make a backup read the older manifests.
+    await json(source, s3, ...BACKUP);
+    rewrite(names(s3, "/points/").at(-1) ?? "", 99, 1_499);
     await ok(source, "PUT", "/v1/kv/default/k", { body: "v" });
     expect(await json(source, s3, ...BACKUP)).toMatchObject({ whyFull: null, keys: 1 });
     expect((await json(source, s3, ...BACKUP)).whyFull).toContain("half as many");
