@@ -7,7 +7,7 @@ import { chmodSync, copyFileSync, mkdirSync, rmSync, statSync, writeFileSync } f
 import { createRequire } from "node:module";
 import { basename, dirname, join, resolve } from "node:path";
 import { NODE_FLAGS } from "../runtimes/cli/node-flags.ts";
-import { writeEmbeddedScript } from "./bundle.mjs";
+import { writeEmbeddedScript, writeSqliteScript } from "./bundle.mjs";
 
 /** The sentinel that postject sets in the Node binary after an injection. The value is from Node's documentation. */
 const FUSE = "NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2";
@@ -20,6 +20,7 @@ const WORK = join(ROOT, ".cache", "build-node", basename(OUTPUT));
 mkdirSync(WORK, { recursive: true });
 mkdirSync(dirname(OUTPUT), { recursive: true });
 writeEmbeddedScript(ROOT, join(WORK, "gyre.cjs"));
+writeSqliteScript(ROOT, join(WORK, "better_sqlite3.cjs"));
 embed();
 console.log(`${OUTPUT}: ${Math.round(statSync(OUTPUT).size / 1e6)} MB`);
 
@@ -33,7 +34,7 @@ function embed(): void {
     disableExperimentalSEAWarning: true,
     useCodeCache: false,
     execArgv: NODE_FLAGS,
-    assets: { "better_sqlite3.node": addonFile() },
+    assets: { "better_sqlite3.node": addonFile(), "better_sqlite3.cjs": "better_sqlite3.cjs" },
   };
   writeFileSync(config, JSON.stringify(settings));
   run("node", ["--experimental-sea-config", config]);

@@ -52,6 +52,26 @@ export function writeEmbeddedScript(root, file) {
 }
 
 /**
+ * Bundles better-sqlite3's JavaScript for the checkpoint thread of the Node executable, which cannot reach the copy in
+ * the main script.
+ * @param {string} root
+ * @param {string} file
+ */
+export function writeSqliteScript(root, file) {
+  buildSync({
+    absWorkingDir: realpathSync(root),
+    entryPoints: ["better-sqlite3"],
+    outfile: file,
+    bundle: true,
+    format: "cjs",
+    platform: "node",
+    target: "node22.13",
+    minifyWhitespace: true,
+    logLevel: "warning",
+  });
+}
+
+/**
  * Returns a bundle for each runtime. A module that is imported on demand still runs only on demand.
  * @param {string} root
  * @param {readonly string[]} runtimes

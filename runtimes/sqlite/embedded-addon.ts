@@ -1,10 +1,19 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import type { ThreadLibrary } from "./checkpoint-script.ts";
 
-/** The name under which scripts/build-node.ts embeds better-sqlite3's binary. */
+/** The names under which scripts/build-node.ts embeds better-sqlite3's binary, and its JavaScript for a thread. */
 const ASSET = "better_sqlite3.node";
+const SCRIPT_ASSET = "better_sqlite3.cjs";
+
+/** The loader recognizes a file that it has loaded by its inode, so the thread gets the same copy of SQLite. */
+const LOAD_IN_THREAD = `const addon = { exports: {} };
+process.dlopen(addon, "/dev/fd/" + data.descriptor);
+const library = { exports: {} };
+new Function("module", "require", data.script)(library, require);
+return (uri) => new library.exports(uri, { timeout: 0, nativeBinding: addon.exports });`;
 
 /** Whether this program is a single executable. */
 export function hasEmbeddedAddon(): boolean {
@@ -12,18 +21,21 @@ export function hasEmbeddedAddon(): boolean {
 }
 
 /**
- * The system loader reads only files, so the addon goes through a temporary one. REQUIRES hasEmbeddedAddon().
+ * The system loader reads only files, so the addon goes through a temporary one. That is removed at once, but stays
+ * open, so that a thread can load it later. REQUIRES hasEmbeddedAddon().
  * @throws Error if the temporary directory is full, is not writable or forbids execution, or if glibc is too old.
  */
-export function loadEmbeddedAddon(): object {
-  const addon = new Uint8Array(process.getBuiltinModule("node:sea").getAsset(ASSET));
+export function loadEmbeddedAddon(): { readonly addon: object; readonly library: ThreadLibrary } {
+  const sea = process.getBuiltinModule("node:sea");
+  const addon = new Uint8Array(sea.getAsset(ASSET));
   const directory = mkdtempSync(join(tmpdir(), "gyre-"));
   const file = join(directory, ASSET);
   try {
     writeFileSync(file, addon, { mode: 0o700 });
     const module = { exports: {} };
     process.dlopen(module, file);
-    return module.exports;
+    const data = { descriptor: openSync(file, "r"), script: sea.getAsset(SCRIPT_ASSET, "utf8") };
+    return { addon: module.exports, library: { load: LOAD_IN_THREAD, data } };
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

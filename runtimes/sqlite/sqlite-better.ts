@@ -1,8 +1,12 @@
+import { createRequire } from "node:module";
 import process from "node:process";
 import type BetterSqlite3 from "better-sqlite3";
 import type { SqliteDriver, SqlValue } from "../../src/env/sqlite.ts";
+import type { ThreadLibrary } from "./checkpoint-script.ts";
+import { hasEmbeddedAddon, loadEmbeddedAddon } from "./embedded-addon.ts";
 import { Flush } from "./flush.ts";
-import { createDriver, type LibraryStatement } from "./sqlite-connection.ts";
+import type { LibraryDatabase, LibraryStatement } from "./library.ts";
+import { createDriver, type DriverOptions } from "./sqlite-connection.ts";
 
 /** The addon segfaults on an older Node-API, so check before loading it. */
 const NODE_API_MIN = 10;
@@ -12,20 +16,25 @@ export function canLoadBetterSqlite(nodeApi = process.versions["napi"]): boolean
   return Number(nodeApi ?? 0) >= NODE_API_MIN;
 }
 
+const LOAD_IN_THREAD = `const Database = require(data);
+return (uri) => new Database(uri, { timeout: 0 });`;
+
 /**
- * The driver on Node. A single-file binary cannot resolve the addon by path and passes it loaded, as `nativeBinding`.
- * REQUIRES canLoadBetterSqlite().
+ * The driver on Node. REQUIRES canLoadBetterSqlite().
  * @throws Error when the addon does not load.
  */
-export async function loadBetterSqlite(nativeBinding?: object): Promise<SqliteDriver> {
+export async function loadBetterSqlite({ ownsProcess }: DriverOptions = {}): Promise<SqliteDriver> {
+  // The addon reads this once, when the process first loads it.
+  if (ownsProcess) process.env["SQLITE_USE_URI"] = "1";
+  const embedded = hasEmbeddedAddon() ? loadEmbeddedAddon() : undefined;
   const { default: Database } = await import("better-sqlite3");
   // Like the other drivers, report a busy database at once. `nativeBinding` also accepts a loaded addon, although its
   // type allows only a path.
   const options = {
     timeout: 0,
-    ...(nativeBinding !== undefined && { nativeBinding }),
+    ...(embedded !== undefined && { nativeBinding: embedded.addon }),
   } as object as BetterSqlite3.Options;
-  return createDriver("better-sqlite3", (path, readOnly) => {
+  const open = (path: string, readOnly = false): LibraryDatabase => {
     const database = new Database(path, { ...options, readonly: readOnly });
     return {
       exec: (sql) => database.exec(sql),
@@ -34,7 +43,17 @@ export async function loadBetterSqlite(nativeBinding?: object): Promise<SqliteDr
       backup: (to, beforeSlice) => copyInSlices(database, to, beforeSlice),
       tidyRow: makeBlobsPlain,
     };
+  };
+  if (!ownsProcess) return createDriver("better-sqlite3", open);
+  return createDriver("better-sqlite3", open, {
+    openUri: open,
+    library: embedded?.library ?? installedLibrary(),
   });
+}
+
+/** A thread without a file would resolve the name from the working directory. */
+function installedLibrary(): ThreadLibrary {
+  return { load: LOAD_IN_THREAD, data: createRequire(import.meta.url).resolve("better-sqlite3") };
 }
 
 /**

@@ -2,22 +2,32 @@ import type { Database, Statement } from "bun:sqlite";
 import process from "node:process";
 import { IN_MEMORY, type SqliteDriver } from "../../src/env/sqlite.ts";
 import { detachBeforeExit } from "../system/exit.ts";
-import { createDriver, type LibraryDatabase } from "./sqlite-connection.ts";
+import type { LibraryDatabase } from "./library.ts";
+import { isUriOfFile } from "./shared-file.ts";
+import { createDriver, type DriverOptions } from "./sqlite-connection.ts";
 
 /** Closes the descriptor of a connection's database file. SQLite has had it since 3.48; that of macOS may be older. */
 const SQLITE_FCNTL_NULL_IO = 43;
 const SQLITE_FCNTL_PERSIST_WAL = 10;
 const SQLITE_OK = 0;
+/** SQLITE_OPEN_READWRITE, SQLITE_OPEN_CREATE and SQLITE_OPEN_URI. */
+const OPEN_URI = 0x02 | 0x04 | 0x40;
+
+const LOAD_IN_THREAD = `const { Database } = process.getBuiltinModule("bun:sqlite");
+return (uri) => new Database(uri, ${OPEN_URI});`;
 
 /** The driver on Bun. It has no incremental backup. */
-export function loadBunSqlite(): Promise<SqliteDriver> {
+export function loadBunSqlite({ ownsProcess }: DriverOptions = {}): Promise<SqliteDriver> {
   // Not an import, which would fail when an application is bundled for Node.
   const { Database } = process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite");
-  const driver = createDriver("bun:sqlite", (path, readOnly) => {
+  const open = (path: string, readOnly: boolean): LibraryDatabase => {
     const how = readOnly ? { readonly: true } : { create: true, readwrite: true };
     return wrap(new Database(path, how), !readOnly && path !== IN_MEMORY);
-  });
-  return Promise.resolve(driver);
+  };
+  const openUri = (uri: string): LibraryDatabase =>
+    wrap(new Database(uri, OPEN_URI), isUriOfFile(uri));
+  const sharing = { openUri, library: { load: LOAD_IN_THREAD } };
+  return Promise.resolve(createDriver("bun:sqlite", open, ownsProcess ? sharing : undefined));
 }
 
 function wrap(database: Database, canWrite: boolean): LibraryDatabase {

@@ -1,5 +1,7 @@
 import { closeSync, openSync } from "node:fs";
+import { resolve } from "node:path";
 import {
+  type Checkpointer,
   IN_MEMORY,
   type SqliteDatabase,
   type SqliteDriver,
@@ -9,49 +11,54 @@ import {
   type SqlValue,
 } from "../../src/env/sqlite.ts";
 import { hasSpaceBeside, lacksInodesFor } from "../system/free-space.ts";
+import type { ThreadLibrary } from "./checkpoint-script.ts";
+import { CheckpointThread, obstructed } from "./checkpoint-thread.ts";
 import { closeUnwritten, type FileId, fileIdOf, isLogEmpty } from "./close-unwritten.ts";
+import type { LibraryDatabase, LibraryStatement } from "./library.ts";
+import { findSharingObstacle, type OpenUri, sharedUri } from "./shared-file.ts";
 import { toSqliteError } from "./sqlite-errors.ts";
 
-/** Common to all three libraries. For a missing row one returns null, the others undefined. */
-export interface LibraryStatement {
-  run(...values: SqlValue[]): unknown;
-  get(...values: SqlValue[]): unknown;
-  all(...values: SqlValue[]): unknown[];
+export interface DriverOptions {
+  /**
+   * The process is Gyre's own, and may have checkpoint threads. They need an exit that knows of them, and
+   * better-sqlite3 in a mode that would change the meaning of an application's file names.
+   */
+  readonly ownsProcess?: boolean;
 }
 
-/** An open database of one of the libraries. */
-export interface LibraryDatabase {
-  exec(sql: string): unknown;
-  prepare(sql: string): LibraryStatement;
-  close(): void;
-  /** Takes the file away from SQLite, so that `close` cannot write to it. False if this SQLite cannot do that. */
-  readonly detach?: () => boolean;
-  /** An incremental backup, if the library has one. The fallback is VACUUM INTO, which blocks the process. */
-  readonly backup?: (path: string, beforeSlice?: () => void) => Promise<unknown>;
-  /** Converts the library's row to a SqlRow in place. */
-  readonly tidyRow?: (row: Record<string, SqlValue>) => void;
+/** What a checkpoint thread needs of a library. */
+interface Sharing {
+  readonly openUri: OpenUri;
+  readonly library: ThreadLibrary;
 }
 
 /** Keeps open databases reachable: the libraries close a garbage-collected one, which would release its file lock. */
-const openConnections = new Set<SqliteDatabase>();
+const openConnections = new Set<SqliteConnection>();
 /** Abandoned connections that could not be closed without a checkpoint. */
 const stuckConnections = new Set<SqliteDatabase>();
 
-/** Opens a database at once, and so throws the library's own error if that does not work. */
+/**
+ * Opens a database at once, and so throws the library's own error if that does not work. `sharing` is absent in a
+ * process that is not Gyre's own.
+ */
 export function createDriver(
   library: string,
   open: (path: string, readOnly: boolean) => LibraryDatabase,
+  sharing?: Sharing,
 ): SqliteDriver {
   const probe = open(IN_MEMORY, false);
   const { version } = probe.prepare("SELECT sqlite_version() AS version").get() as SqlRow;
   probe.close();
+  const obstacle = sharing && findSharingObstacle(sharing.openUri);
+  const threads = obstacle ?? sharing ?? "it is embedded in another program";
   return {
     name: `${library}, SQLite ${version}`,
-    open: (path, { readOnly } = { readOnly: false }) => {
+    open: (path, { readOnly, withCheckpointer = false } = { readOnly: false }) => {
       for (const stuck of stuckConnections) stuck.abandon();
       const canWrite = !readOnly && path !== IN_MEMORY;
       if (canWrite) makeOwnersFile(path);
-      return new SqliteConnection(path, canWrite, () => open(path, readOnly));
+      const asked = canWrite && withCheckpointer ? threads : undefined;
+      return new SqliteConnection(path, canWrite, () => open(path, readOnly), asked);
     },
   };
 }
@@ -64,13 +71,21 @@ interface Shared {
 }
 
 class SqliteConnection implements SqliteDatabase {
+  readonly checkpointer: Checkpointer | undefined;
+  readonly #thread: CheckpointThread | undefined;
   readonly #path: string;
   readonly #database: LibraryDatabase;
   /** Undefined if the connection cannot write to a file. */
   readonly #file: FileId | undefined;
   readonly #shared: Shared;
 
-  constructor(path: string, canWrite: boolean, open: () => LibraryDatabase) {
+  /** `threads` is given if a checkpointer was asked for: what that needs, or why there can be none. */
+  constructor(
+    path: string,
+    canWrite: boolean,
+    open: () => LibraryDatabase,
+    threads?: Sharing | string,
+  ) {
     const translate = (error: unknown): SqliteError =>
       toSqliteError(
         error,
@@ -80,12 +95,27 @@ class SqliteConnection implements SqliteDatabase {
     this.#path = path;
     try {
       this.#file = canWrite ? fileIdOf(path) : undefined;
-      this.#database = open();
+      SqliteConnection.#refuseIfShared(path);
+      if (typeof threads === "object" && this.#file !== undefined) {
+        const parts = { ...threads, path: resolve(path), file: this.#file, translate };
+        this.#database = threads.openUri(sharedUri(parts.path));
+        this.#thread = new CheckpointThread(parts);
+      } else this.#database = open();
     } catch (error) {
       throw translate(error);
     }
     this.#shared = { tidyRow: this.#database.tidyRow ?? null, isAbandoned: false, translate };
+    this.checkpointer = typeof threads === "string" ? obstructed(threads) : this.#thread;
     openConnections.add(this);
+  }
+
+  /** A shared file admits any connection of this process, where an exclusive lock would refuse it. */
+  static #refuseIfShared(path: string): void {
+    const shared = [...openConnections].filter((each) => each.#thread !== undefined);
+    const found = shared.length === 0 || path === IN_MEMORY ? undefined : fileIdOf(path);
+    if (found === undefined) return;
+    if (shared.some((each) => each.#file?.ino === found.ino && each.#file.dev === found.dev))
+      throw new SqliteError("busy", "database is locked");
   }
 
   #translated<Result>(act: () => Result): Result {
@@ -120,14 +150,18 @@ class SqliteConnection implements SqliteDatabase {
   }
 
   close(): void {
-    if (!this.#shared.isAbandoned) this.#close();
+    if (this.#shared.isAbandoned) return;
+    if (this.#thread?.end() === false)
+      throw new SqliteError("io", "the checkpoint thread has not closed its connection");
+    this.#close();
   }
 
   abandon(): boolean {
     if (!openConnections.has(this)) return true;
     this.#shared.isAbandoned = true;
     stuckConnections.delete(this);
-    if (this.#file === undefined || this.#detach()) this.#close();
+    if (this.#thread?.end() === false) stuckConnections.add(this);
+    else if (this.#file === undefined || this.#detach()) this.#close();
     else if (!closeUnwritten(this.#path, this.#file, () => this.#close()))
       stuckConnections.add(this);
     return !openConnections.has(this);

@@ -1,12 +1,15 @@
 import process from "node:process";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
-import { createDriver } from "./sqlite-connection.ts";
+import { createDriver, type DriverOptions } from "./sqlite-connection.ts";
+
+const LOAD_IN_THREAD = `const { DatabaseSync } = require("node:sqlite");
+return (uri) => new DatabaseSync(uri);`;
 
 /**
  * The driver on Deno, and the fallback on Node where better-sqlite3 does not load.
  * @throws Error where the runtime has no node:sqlite (Node before 22.5).
  */
-export async function loadNodeSqlite(): Promise<SqliteDriver> {
+export async function loadNodeSqlite({ ownsProcess }: DriverOptions = {}): Promise<SqliteDriver> {
   const { DatabaseSync } = await import("node:sqlite").catch((cause: unknown) => {
     throw new Error(
       `Cannot load node:sqlite on Node ${process.versions.node}: Gyre needs Node 22.13 or newer.`,
@@ -22,5 +25,7 @@ export async function loadNodeSqlite(): Promise<SqliteDriver> {
   }
   // Its own backup is not used: it runs on another thread with the same connection, and a concurrent write sometimes
   // makes it fail with "not an error" (Node 24.21).
-  return createDriver("node:sqlite", (path, readOnly) => new Database(path, { readOnly }));
+  const open = (path: string, readOnly = false): Database => new Database(path, { readOnly });
+  const sharing = { openUri: open, library: { load: LOAD_IN_THREAD } };
+  return createDriver("node:sqlite", open, ownsProcess ? sharing : undefined);
 }

@@ -5,8 +5,9 @@ import type { Logger } from "../../src/env/logger.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { listenClient } from "../http-server/listen-node.ts";
 import { listenPeer } from "../peer-transport/listen-peer.ts";
-import { hasEmbeddedAddon, loadEmbeddedAddon } from "../sqlite/embedded-addon.ts";
+import { hasEmbeddedAddon } from "../sqlite/embedded-addon.ts";
 import { canLoadBetterSqlite, loadBetterSqlite } from "../sqlite/sqlite-better.ts";
+import type { DriverOptions } from "../sqlite/sqlite-connection.ts";
 import { loadNodeSqlite } from "../sqlite/sqlite-node.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 
@@ -18,14 +19,16 @@ export const nodeParts: RuntimeParts = {
 };
 
 /** Both drivers use the same files, so the choice may differ from one start to the next. */
-async function loadSqlite(logger?: Logger): Promise<SqliteDriver> {
-  if (!canLoadBetterSqlite()) return await loadNodeSqlite();
-  const isExecutable = hasEmbeddedAddon();
+async function loadSqlite({
+  logger,
+  ...options
+}: DriverOptions & { readonly logger?: Logger } = {}): Promise<SqliteDriver> {
+  if (!canLoadBetterSqlite()) return await loadNodeSqlite(options);
   try {
-    return await loadBetterSqlite(isExecutable ? loadEmbeddedAddon() : undefined);
+    return await loadBetterSqlite(options);
   } catch (error) {
     // A bundler copies better-sqlite3's JavaScript, but leaves its addon behind.
-    const remedy = isExecutable
+    const remedy = hasEmbeddedAddon()
       ? `It is unpacked into ${tmpdir()} (TMPDIR), which must have free space and allow execution`
       : "In a bundled application, mark better-sqlite3 as external and install it beside the bundle";
     logger?.warn("sqlite-fallback", {
@@ -34,6 +37,6 @@ async function loadSqlite(logger?: Logger): Promise<SqliteDriver> {
         "better-sqlite3 did not load, so the node uses node:sqlite, whose backups block the process. " +
         `${remedy}. On Linux, its prebuilt binary needs glibc 2.34 or newer`,
     });
-    return await loadNodeSqlite();
+    return await loadNodeSqlite(options);
   }
 }

@@ -38,6 +38,8 @@ const PEERS_SETTLE_MS = 100;
 
 export interface World {
   readonly env: Omit<Env, "transport">;
+  /** False or absent for an embedded node. */
+  readonly ownsProcess?: boolean;
   /** Wraps the node's request handler, for the caller and for health checks. */
   readonly wrap?: (fetch: GyreNode["fetch"]) => ClientFetch;
   /** The same for the client listener, which keeps serving while it drains. */
@@ -73,7 +75,7 @@ export async function runNode(
   const logger = new CountingLogger(world.env.logger);
   const env = { ...world.env, logger };
   expectFilesForStart();
-  const sqlite = await parts.loadSqlite(logger);
+  const sqlite = await parts.loadSqlite({ logger, ownsProcess: world.ownsProcess === true });
   const files = createSystemFiles(sqlite);
   // Absolute, because messages and backup responses show it to people in other working directories.
   const dataDirectory = resolve(config.dataDirectory);

@@ -22,7 +22,11 @@ export async function startNode(
 ): Promise<RunningNode> {
   const { logger } = openProcessLog(config);
   const run = async (): Promise<StartedNode> =>
-    await runNode(parts, config, { env: await createSystemEnv(logger), isStopping });
+    await runNode(parts, config, {
+      env: await createSystemEnv(logger),
+      ownsProcess: true,
+      isStopping,
+    });
   if (config.member === null || !config.untilStdinCloses) return await run();
   return await runSupervised(run, config.member, logger);
 }

@@ -11,9 +11,15 @@ const FAIL_STOP_EXIT_CODE = 70;
  */
 export const detachBeforeExit = new Set<() => boolean>();
 
+/**
+ * One function for each checkpoint thread. It closes the thread's connection, which would otherwise outlive the
+ * database's first one and checkpoint in its place. It returns false if it cannot.
+ */
+export const endBeforeExit = new Set<() => boolean>();
+
 /** `process.exit`, except that a database which is still open stays as a crash would leave it. */
 export function exitWithoutWrites(code: number): never {
-  if ([...detachBeforeExit].every((detach) => detach())) process.exit(code);
+  if ([...endBeforeExit, ...detachBeforeExit].every((prepare) => prepare())) process.exit(code);
   signalSelf("SIGKILL");
   // The last resort, because it may write a core dump.
   process.abort();

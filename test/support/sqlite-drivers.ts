@@ -2,7 +2,11 @@ import { copyFileSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import type { DriverOptions } from "../../runtimes/sqlite/sqlite-connection.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
+
+// better-sqlite3 reads this once, and a later test of this process may ask for checkpoint threads.
+process.env["SQLITE_USE_URI"] = "1";
 
 export const RUNTIME = runtime();
 
@@ -12,17 +16,21 @@ function runtime(): "node" | "bun" | "deno" {
 }
 
 /** Every driver that this runtime has, the one it would use first. */
-export async function sqliteDrivers(): Promise<SqliteDriver[]> {
+export async function sqliteDrivers(options: DriverOptions = {}): Promise<SqliteDriver[]> {
   const drivers: SqliteDriver[] = [];
   if (RUNTIME === "bun") {
-    drivers.push(await (await import("../../runtimes/sqlite/sqlite-bun.ts")).loadBunSqlite());
+    drivers.push(
+      await (await import("../../runtimes/sqlite/sqlite-bun.ts")).loadBunSqlite(options),
+    );
   } else {
     if (RUNTIME === "node") {
       drivers.push(
-        await (await import("../../runtimes/sqlite/sqlite-better.ts")).loadBetterSqlite(),
+        await (await import("../../runtimes/sqlite/sqlite-better.ts")).loadBetterSqlite(options),
       );
     }
-    drivers.push(await (await import("../../runtimes/sqlite/sqlite-node.ts")).loadNodeSqlite());
+    drivers.push(
+      await (await import("../../runtimes/sqlite/sqlite-node.ts")).loadNodeSqlite(options),
+    );
   }
   return drivers;
 }

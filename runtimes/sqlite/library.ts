@@ -1,0 +1,22 @@
+/** What the drivers need of better-sqlite3, bun:sqlite and node:sqlite. */
+import type { SqlValue } from "../../src/env/sqlite.ts";
+
+/** Common to all three libraries. For a missing row one returns null, the others undefined. */
+export interface LibraryStatement {
+  run(...values: SqlValue[]): unknown;
+  get(...values: SqlValue[]): unknown;
+  all(...values: SqlValue[]): unknown[];
+}
+
+/** An open database of one of the libraries. */
+export interface LibraryDatabase {
+  exec(sql: string): unknown;
+  prepare(sql: string): LibraryStatement;
+  close(): void;
+  /** Takes the file away from SQLite, so that `close` cannot write to it. False if this SQLite cannot do that. */
+  readonly detach?: () => boolean;
+  /** An incremental backup, if the library has one. The fallback is VACUUM INTO, which blocks the process. */
+  readonly backup?: (path: string, beforeSlice?: () => void) => Promise<unknown>;
+  /** Converts the library's row to a SqlRow in place. */
+  readonly tidyRow?: (row: Record<string, SqlValue>) => void;
+}
