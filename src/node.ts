@@ -48,6 +48,7 @@ import { ProcessMetrics } from "./node/process-metrics.ts";
 import { ReadMonitor } from "./node/read-monitor.ts";
 import { SpaceMonitor } from "./node/space-monitor.ts";
 import { backupPage } from "./replication/backup/backup-page.ts";
+import { EntryChecker } from "./replication/backup/check-entries.ts";
 import { backupPositions, incrementPage } from "./replication/backup/increment-page.ts";
 import { localRead } from "./replication/get/local-read.ts";
 import type { ReadResponse } from "./replication/messages/data-messages.ts";
@@ -481,6 +482,7 @@ function createHttpApp(
       changes: (since, cursor) => incrementPage(replication, since, cursor),
       noteSuccess: (intervalMs) => cluster.lastBackup.record(intervalMs),
       load: (restoreId, stream) => coordinator.load(restoreId, stream),
+      checker: new EntryChecker(replication),
     },
     quarantine: (cursor) => quarantinePage(store, cursor),
   };

@@ -213,6 +213,7 @@ const ROWS: Readonly<Record<string, Row>> = {
     status: 200,
     open: [],
   },
+  "POST /v1/cluster/backup/check": { target: "/v1/cluster/backup/check", status: 200, open: [] },
   "GET /v1/cluster/backup/positions": {
     target: "/v1/cluster/backup/positions",
     status: 200,

@@ -118,6 +118,7 @@ const ADMINISTRATION: readonly Row[] = [
   admin("GET /v1/cluster/backup"),
   admin("GET /v1/cluster/backup/records"),
   admin("POST /v1/cluster/backup/records", { query: `restore=${"0".repeat(32)}` }),
+  admin("POST /v1/cluster/backup/check"),
   admin("GET /v1/cluster/backup/positions"),
   admin("POST /v1/cluster/backup/changes", { body: '{"since":{},"cursor":null}' }),
   admin("POST /v1/cluster/backup/success"),
@@ -171,9 +172,10 @@ const BINDING = [
   row("POST /bulk/get", batchOf("get", ["k"]), { body: '{"keys":["k"]}' }),
 ].map((one) => ({ ...one, headers: { "gyre-binding": "shop" } }));
 
-/** Reads of all data are audited too. A plan changes nothing. */
+/** Reads of all data are audited too. A plan or a check changes nothing, and returns no data. */
 function isAudited({ route, passages }: Row): boolean {
-  if (!passages[0]?.startsWith(route) || route === "POST /v1/cluster/plan") return false;
+  if (route === "POST /v1/cluster/plan" || route === "POST /v1/cluster/backup/check") return false;
+  if (!passages[0]?.startsWith(route)) return false;
   return !route.startsWith("GET") || /backup\/(?!positions)|quarantine/.test(route);
 }
 

@@ -313,6 +313,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
         return world.lastBackupMs;
       },
       load: () => Promise.resolve({ status: "ok", entries: 0 }),
+      checker: { check: () => Promise.resolve({ entries: 0, unproven: [] }) },
     },
     quarantine: (cursor) => {
       if (cursor === null) return { rows: [QUARANTINED], cursor: "1.1.aw" };

@@ -33,6 +33,7 @@ import {
   KEY_ROWS,
   POSITION,
 } from "../../src/replication/backup/increment-messages.ts";
+import { KEY_STATES } from "../../src/replication/backup/key-states.ts";
 import { SINGLES } from "../../src/replication/bulk/single-requests.ts";
 import { READ_SLICE } from "../../src/replication/get/read-slice-message.ts";
 import { HELD } from "../../src/replication/handoff/held.ts";
@@ -116,6 +117,7 @@ export const MESSAGES = kindsOnly({
   position: POSITION,
   changedKeys: CHANGED_KEYS,
   keyRows: KEY_ROWS,
+  keyStates: KEY_STATES,
   noWait: NO_WAIT,
 });
 

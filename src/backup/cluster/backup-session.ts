@@ -21,6 +21,7 @@ import {
   givenToken,
   jsonOf,
   timeOf,
+  timeoutMsOf,
   urlsOf,
 } from "../../program/remote/connection.ts";
 import { withRetries } from "../../program/remote/resume.ts";
@@ -34,7 +35,7 @@ export const TIMEOUT_DEFAULT_MS = 120_000;
 /** How often the state is saved. An interruption repeats this much work. */
 export const CHECKPOINT_INTERVAL_MS = 1_000;
 
-/** Fewer while the cluster is overloaded. */
+/** For all addresses together, since they write to the same owners. Fewer while the cluster is overloaded. */
 export const REQUESTS_AT_ONCE = 4;
 
 export interface SessionFlags extends BulkFlags {
@@ -58,6 +59,11 @@ export interface Catalog
 export interface Session {
   readonly platform: Platform;
   readonly client: GyreClient;
+  /** The addresses of `--url`, the preferred one first. */
+  readonly urls: readonly string[];
+  readonly timeoutMs: number;
+  /** A client that uses only this address, and does not retry. */
+  connectTo(url: string, timeoutMs: number): Promise<GyreClient>;
   /** Prefers the next address of `--url` from now on. A node that is cut off from its peers still responds. */
   useNextServer(): Promise<void>;
   /** A new client for the routes that need an admin token even on an open node. A sealed token soon expires. */
@@ -69,6 +75,8 @@ export interface Session {
   pace(namespace: string): Pace;
   /** REQUIRES: a catalog was read. @throws TargetChangedError if the server now belongs to another cluster. */
   retry<T>(request: () => Promise<T>): Promise<T>;
+  /** One attempt of `retry`, for a request that goes to such a client. */
+  attemptAt<T>(client: GyreClient, request: () => Promise<T>): Promise<T>;
   /** Like `retry`, for a GET or a repeatable POST of `json`. A token needs no right to ask for the cluster's id. */
   read<T>(
     client: () => Promise<GyreClient>,
@@ -103,15 +111,19 @@ export async function inSession<T>(
   const stop = watchForStop(platform);
   const throttle = new OverloadThrottle(platform.clock, REQUESTS_AT_ONCE);
   let latest: Catalog | undefined;
-  const guard = (named?: string | null): TargetGuard => {
+  const guard = (named?: string | null, at = client): TargetGuard => {
     assert(latest !== undefined, "a session must read the catalog first");
-    return guardCluster(client, latest.clusterId, ifReplaced, named);
+    return guardCluster(at, latest.clusterId, ifReplaced, named);
   };
   const session: Session = {
     platform,
     get client() {
       return client;
     },
+    urls,
+    timeoutMs: timeoutMsOf(given) ?? TIMEOUT_DEFAULT_MS,
+    connectTo: (url, timeoutMs) =>
+      connect(platform, { ...flags(), url, "timeout-ms": `${timeoutMs}` }, { retries: 0 }),
     useNextServer: async () => {
       urls.push(...urls.splice(0, 1));
       client = await connect(platform, flags());
@@ -134,7 +146,8 @@ export async function inSession<T>(
     pace: pacesOf(platform, () => latest),
     backoff: () => createBackoff(platform, budgetMs, throttle),
     retry: (request) =>
-      withRetries(session.backoff(), session, () => throttle.run(() => guard().run(request))),
+      withRetries(session.backoff(), session, () => session.attemptAt(client, request)),
+    attemptAt: (at, request) => throttle.run(() => guard(null, at).run(request)),
     read: (clientOf, target, parse, json) =>
       withRetries(session.backoff(), session, () =>
         throttle.run(async () => await parse(await guarded(await clientOf(), target, json, guard))),

@@ -1,13 +1,18 @@
-/** Cuts the records of a backup into batches, and loads one into the cluster. */
+/** Cuts the records of a backup into batches, and sends one to the cluster, to be loaded or checked. */
+import type { HttpRequest } from "../../client/client.ts";
+import { jsonOf } from "../../client/transport/failures.ts";
 import { joinBytes } from "../../core/base/bytes.ts";
 import {
   type BackupEntry,
   encodeBackupEntry,
+  onlySmallValueOf,
   valueBytesOfEntry,
 } from "../../core/records/backup-entry.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
+import type { Api } from "../../http/openapi/api.ts";
 import { type Namespace, nextEntry } from "../cluster/backup-files.ts";
 import { BACKUP_PATH, REQUESTS_AT_ONCE, type Session } from "../cluster/backup-session.ts";
+import type { RestoreServers } from "./restore-servers.ts";
 
 /** The limit of a batch of gets. */
 const BATCH_KEYS = 1000;
@@ -25,6 +30,8 @@ export type Destinations = ReadonlyMap<number, Destination>;
 export interface Item {
   readonly into: Destination;
   readonly entry: BackupEntry;
+  /** The entry as the backup has it. */
+  readonly line: Uint8Array;
   /** One for each sibling. */
   readonly values: readonly Uint8Array[];
 }
@@ -50,7 +57,7 @@ export async function readBatch(stream: ByteStream, destinations: Destinations):
     }
     const values: Uint8Array[] = [];
     for (const { valueBytes } of entry.siblings) values.push(await stream.copy(valueBytes));
-    items.push({ into, entry, values });
+    items.push({ into, entry, line, values });
   }
   return { items, readBytes };
 }
@@ -61,23 +68,56 @@ export function isFull(inFlight: readonly { readonly batch: Batch }[]): boolean 
   return inFlight.length >= REQUESTS_AT_ONCE || bytes > REQUESTS_AT_ONCE * BATCH_BYTES;
 }
 
-/** Loading an item again under the same `restoreId` changes nothing. */
+/** Loading an item again under the same `restoreId` changes nothing, through whichever node. */
 export async function loadItems(
   session: Session,
+  servers: RestoreServers,
   restoreId: string,
   items: readonly Item[],
 ): Promise<void> {
   if (items.length === 0) return;
-  const parts = items.flatMap(({ into, entry, values }) => [
-    encodeBackupEntry({ ...entry, namespace: into.id }),
-    ...values,
-  ]);
-  const body = joinBytes(parts) as Uint8Array<ArrayBuffer>;
-  const target = `${BACKUP_PATH}/records?restore=${restoreId}`;
-  const headers = { "content-type": "application/octet-stream" };
-  await session.retry(() =>
-    session.client.send({ method: "POST", target, headers, body, repeatable: true, accept: [200] }),
-  );
+  const parts = items.flatMap((item) => [lineOf(item), ...item.values]);
+  const request = postOf(`records?restore=${restoreId}`, parts);
+  // Sequences are read and raised through the session's address just before, so their keys go the same way.
+  const takesTurns = session.urls.length > 1 && items.every(isPlain);
+  if (takesTurns && (await servers.attempt(request)) !== null) return;
+  await session.retry(() => session.client.send(request));
+}
+
+/** The items whose owners have not proven by stamp and hash that they hold them. With nodes up to 0.5.0, all. */
+export async function unprovenOf(
+  servers: RestoreServers,
+  items: readonly Item[],
+): Promise<readonly Item[]> {
+  const asked = items.filter((item) => isPlain(item) && onlySmallValueOf(item.entry) !== null);
+  if (asked.length === 0) return items;
+  const response = await servers.attempt(postOf("check", asked.map(lineOf)));
+  if (response === null) return items;
+  const { entries, unproven }: Partial<Api<"CheckedEntries">> = jsonOf(response);
+  if (entries !== asked.length || !Array.isArray(unproven)) return items;
+  const doubted = new Set(unproven);
+  const proven = new Set(asked.filter((_, at) => !doubted.has(at)));
+  return items.filter((item) => !proven.has(item));
+}
+
+function isPlain({ into }: Item): boolean {
+  return into.kind === undefined;
+}
+
+/** The entry's line, with the id that its namespace has in the cluster. */
+function lineOf({ into, entry, line }: Item): Uint8Array {
+  return into.id === entry.namespace ? line : encodeBackupEntry({ ...entry, namespace: into.id });
+}
+
+function postOf(path: string, parts: readonly Uint8Array[]): HttpRequest {
+  return {
+    method: "POST",
+    target: `${BACKUP_PATH}/${path}`,
+    headers: { "content-type": "application/octet-stream" },
+    body: joinBytes(parts) as Uint8Array<ArrayBuffer>,
+    repeatable: true,
+    accept: [200],
+  };
 }
 
 /** Names a key in the journal. */

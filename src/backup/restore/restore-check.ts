@@ -1,4 +1,7 @@
-/** Reads every key back after a restore, so that the summary reports what the cluster holds, not what was sent. */
+/**
+ * Checks every key after a restore, so that the summary reports what the cluster holds, not what was sent. A key that
+ * its owners do not prove by stamp and hash is read back.
+ */
 import { bytesToHex, equalBytes } from "../../core/base/bytes.ts";
 import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
 import { CliError } from "../../program/platform/errors.ts";
@@ -15,9 +18,11 @@ import {
   isFull,
   loadItems,
   readBatch,
+  unprovenOf,
 } from "./restore-batches.ts";
 import { readValues } from "./restore-reads.ts";
 import { numberIn } from "./restore-sequences.ts";
+import type { RestoreServers } from "./restore-servers.ts";
 
 /** A value this close to its expiry is not looked for: by the cluster's clock it may have expired. */
 const EXPIRY_MARGIN_MS = 60_000;
@@ -38,6 +43,7 @@ export interface Checked {
 }
 
 export interface CheckOptions {
+  readonly servers: RestoreServers;
   readonly destinations: Destinations;
   /** Within one run, a key is missing only if a client has deleted or taken it since. That is not undone. */
   readonly reloadsMissing: boolean;
@@ -107,11 +113,12 @@ async function checkBatch(
   options: CheckOptions,
   checked: Checked,
 ): Promise<Finding[]> {
-  const findings = await compareItems(session, items, options);
+  const { servers } = options;
+  const findings = await compareItems(session, await unprovenOf(servers, items), options);
   const missing = findings.filter(({ status }) => status === "missing").map(({ item }) => item);
   if (!options.reloadsMissing || missing.length === 0) return findings;
   // Under the journal's id the values would get their old dots, which the deletes have covered.
-  await loadItems(session, bytesToHex(session.platform.random.bytes(16)), missing);
+  await loadItems(session, servers, bytesToHex(session.platform.random.bytes(16)), missing);
   checked.reloaded += missing.length;
   const others = findings.filter(({ status }) => status !== "missing");
   return [...others, ...(await compareItems(session, missing, options))];

@@ -24,6 +24,7 @@ import {
   type ScopeFlags,
   scopeOf,
 } from "./restore-scope.ts";
+import { RestoreServers } from "./restore-servers.ts";
 import { type ListedToken, listTokens, loadTokens } from "./restore-tokens.ts";
 
 export interface RestoreFlags extends SessionFlags, ScopeFlags {
@@ -86,7 +87,8 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
       `resuming after ${counted(journal.state.keys, "key")}; those that the cluster no longer holds are restored again\n`,
     );
   } else await createNamespaces(session, target, planned, journal);
-  const checked = await restoreKeys(session, backup, planned, journal, isBegun);
+  const servers = await RestoreServers.open(session, target.clusterId);
+  const checked = await restoreKeys(session, servers, backup, planned, journal, isBegun);
   for (const one of planned) {
     const last = lastSettingsOf(one);
     if (Object.keys(last).length > 0) await putNamespace(session, one.name, last);
@@ -99,6 +101,7 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
 
 async function restoreKeys(
   session: Session,
+  servers: RestoreServers,
   backup: Backup,
   planned: readonly Planned[],
   journal: RestoreJournal,
@@ -113,10 +116,11 @@ async function restoreKeys(
   );
   const confirmNamespaces = async () => refuseRenewed(journal, await session.catalog());
   try {
-    await loadRecords(session, backup, destinations, journal);
+    await loadRecords(session, servers, backup, destinations, journal);
     // The check reads by name, and would list every key of a namespace that was created again.
     await confirmNamespaces();
     const options = {
+      servers,
       destinations,
       reloadsMissing: isResumed,
       restarted: new Set(state.restarted),

@@ -8,9 +8,11 @@ import type { Backup } from "../cluster/verify-backup.ts";
 import { type Batch, type Destinations, isFull, loadItems, readBatch } from "./restore-batches.ts";
 import type { RestoreJournal } from "./restore-journal.ts";
 import { raiseSequences } from "./restore-sequences.ts";
+import type { RestoreServers } from "./restore-servers.ts";
 
 export async function loadRecords(
   session: Session,
+  servers: RestoreServers,
   backup: Backup,
   destinations: Destinations,
   journal: RestoreJournal,
@@ -21,6 +23,7 @@ export async function loadRecords(
   const progress = startProgress(platform, "restore", reader.sizeBytes, session.isQuiet);
   const sending: { readonly batch: Batch; readonly done: Promise<void> }[] = [];
   let checkpointMs = 0;
+  // Batches end in any order, but the journal has one offset, before which all must be loaded.
   const finishOldest = async (): Promise<void> => {
     const { batch, done } = sending.shift() as (typeof sending)[number];
     await done;
@@ -38,7 +41,7 @@ export async function loadRecords(
       if (batch.readBytes === 0) break;
       await raiseSequences(session, journal, batch, at);
       at += batch.readBytes;
-      const done = loadItems(session, state.id, batch.items);
+      const done = loadItems(session, servers, state.id, batch.items);
       // After a failure the later batches are abandoned.
       done.catch(() => undefined);
       sending.push({ batch, done });

@@ -478,9 +478,9 @@ export const BACKUP_WINDOW_TIMEOUT_MS = 10_000;
 export const BACKUP_LINE_BYTES_MAX = 16 * MIB;
 /** Bytes of one request that loads keys. It is streamed, and must fit a key with all its siblings. Larger: 413. */
 export const BACKUP_LOAD_BODY_BYTES_MAX = 4096 * MIB;
-/** Keys of such a request that are read ahead, and then written in slices. */
+/** Keys of such a request that are read ahead, and then written in slices. More in a request that checks keys: 400. */
 export const BACKUP_LOAD_KEYS_AT_ONCE = 2048;
-/** Bytes of those keys, plus at most one key. */
+/** Bytes of those keys, plus at most one key. More in a request that checks keys: 413. */
 export const BACKUP_LOAD_BYTES_AT_ONCE = 4 * MIB;
 /** Time to write one of them, which may have large values. Then: 503, and the request can be repeated. */
 export const BACKUP_LOAD_TIMEOUT_MS = 40_000;

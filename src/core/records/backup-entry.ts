@@ -5,7 +5,12 @@
 import { hex32, utf8Decode, utf8Length, utf8Write } from "../base/bytes.ts";
 import { FormatError } from "../base/errors.ts";
 import { checkContentType, checkKeyText, checkMetadataText } from "../base/key-rules.ts";
-import { EXPIRES_AT_MAX_MS, STAMP_MAX, VALUE_BYTES_MAX } from "../base/limits.ts";
+import {
+  EXPIRES_AT_MAX_MS,
+  LARGE_VALUE_BYTES,
+  STAMP_MAX,
+  VALUE_BYTES_MAX,
+} from "../base/limits.ts";
 import { bodyBytes } from "../base/slab.ts";
 import type { Sibling } from "./version.ts";
 
@@ -125,6 +130,12 @@ export function backupTombstone(stamp: number): BackupSibling {
 /** In an increment, an entry without a live sibling says that the key is gone. */
 export function isDeletion({ siblings }: BackupEntry): boolean {
   return siblings.every(({ deleted }) => deleted);
+}
+
+/** Null if the entry has several siblings, a tombstone or a large value. */
+export function onlySmallValueOf({ siblings: [first, second] }: BackupEntry): BackupSibling | null {
+  if (first === undefined || second !== undefined) return null;
+  return first.deleted || first.valueBytes > LARGE_VALUE_BYTES ? null : first;
 }
 
 /** The bytes that follow the entry's line. */

@@ -9,6 +9,7 @@ import type { Metric, MetricSource } from "../../core/base/metrics.ts";
 import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
 import type { AntiEntropyView } from "../../replication/anti-entropy/anti-entropy-figures.ts";
+import type { EntryChecker } from "../../replication/backup/check-entries.ts";
 import type { LoadOutcome } from "../../replication/backup/load-entries.ts";
 import type { BackupPageOutcome } from "../../replication/backup/merge-page.ts";
 import type { QuarantinePage } from "../../replication/reaping/quarantine.ts";
@@ -78,6 +79,7 @@ export interface ClusterBackup {
   noteSuccess(intervalMs: number | undefined): number;
   /** @throws FormatError, DiskFullError, and whatever the stream throws. */
   load(restoreId: string, stream: ByteStream): Promise<LoadOutcome>;
+  readonly checker: Pick<EntryChecker, "check">;
 }
 
 /** What the routes for keys may use. They can change nothing except through the service. */

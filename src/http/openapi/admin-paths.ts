@@ -149,6 +149,17 @@ export const CLUSTER_BACKUP_OPERATIONS: Operations = {
     responses: { 200: response("A majority of the owners has each.", json("LoadedEntries")) },
     problems: [400, 403, 404, 408, 413, 415, 503, 507],
   },
+  "POST /v1/cluster/backup/check": {
+    id: "checkBackupRecords",
+    summary: "Compare entries of a cluster backup with their owners' rows",
+    description:
+      "Used by gyre restore. Changes nothing. The body has the lines of up to 2048 entries, without their values, in at most 4 MiB.",
+    body: ENTRIES,
+    responses: {
+      200: response("A majority of the owners holds each of the others.", json("CheckedEntries")),
+    },
+    problems: [400, 403, 408, 413, 415, 503],
+  },
   "GET /v1/cluster/backup/positions": {
     id: "readBackupPositions",
     summary: "How far each member's database has come",

@@ -110,6 +110,10 @@ function adminSchemas({ text, int } = primitives()) {
       unreached: z.array(text).describe("Members that may know newer revocations."),
     }),
     LoadedEntries: z.object({ entries: int }),
+    CheckedEntries: z.object({
+      entries: int,
+      unproven: z.array(int).describe("The positions, from 0, of those that must be read back."),
+    }),
     LoadedTokens: z.object({ tokens: int }),
   };
 }

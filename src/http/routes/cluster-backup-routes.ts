@@ -58,6 +58,7 @@ export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
     route("POST", `${PATH}/changes`, "backup", readChanges, "cluster.backup"),
     route("POST", `${PATH}/success`, "backup", noteSuccess, "cluster.backup-success"),
     routesWith(deps, ["restore"])("POST", records, "admin", loadRecords, "cluster.restore"),
+    route("POST", `${PATH}/check`, "admin", checkRecords, null),
     route("GET", tokens, "backup-always", readTokens, "token.backup"),
     route("POST", tokens, "admin-always", loadTokens, "token.restore"),
   ];
@@ -200,6 +201,22 @@ async function loadRecords(
     throw error instanceof FormatError ? badRequest(error.message) : error;
   } finally {
     deps.service.staleCache.clear();
+    body.end();
+  }
+}
+
+async function checkRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+  const announced = announcedBytes(req, BACKUP_LOAD_BYTES_AT_ONCE);
+  await reserveUpload(req, ADMINISTRATION, announced ?? BACKUP_LOAD_BYTES_AT_ONCE);
+  const body = new BodyStream(req, announced, BACKUP_LOAD_BYTES_AT_ONCE);
+  try {
+    const stream = new ByteStream(() => body.next());
+    const { entries, unproven } = await deps.clusterBackup.checker.check(stream);
+    const checked: Api<"CheckedEntries"> = { entries, unproven: [...unproven] };
+    return jsonResponse(req, 200, checked);
+  } catch (error) {
+    throw error instanceof FormatError ? badRequest(error.message) : error;
+  } finally {
     body.end();
   }
 }

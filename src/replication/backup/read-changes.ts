@@ -37,6 +37,7 @@ import {
   POSITION,
   type PositionResponse,
 } from "./increment-messages.ts";
+import { KEY_STATES, serveStates } from "./key-states.ts";
 import { isNewRecord, isNewRow } from "./new-rows.ts";
 import type { RunReader } from "./read-run.ts";
 import {
@@ -65,6 +66,7 @@ export function backupHandlers(r: WindowDeps, runs: RunReader, guard: Guard): Me
     guard.serve(POSITION, () => readPosition(r)),
     guard.serve(CHANGED_KEYS, (request) => readChangedKeys(r, checkedLayout(r), request)),
     guard.serve(KEY_ROWS, (request) => readKeyRows(r, checkedLayout(r), request)),
+    guard.serve(KEY_STATES, (request) => serveStates(r, request)),
   ];
 }
 

@@ -15,6 +15,9 @@ type Request = Parameters<FakeServer>[0];
 const RECORDS = "/v1/cluster/backup/records";
 const isLoad = ({ method, target }: Request) => method === "POST" && target.startsWith(RECORDS);
 const isRead = ({ target }: Request) => target.startsWith("/v1/batch/");
+const isCheck = ({ target }: Request) => target === "/v1/cluster/backup/check";
+/** As a node of 0.5.0 responds. */
+const noCheck = () => Promise.resolve(Response.json({ code: "route_not_found" }, { status: 404 }));
 
 async function call(method: string, path: string, body?: string): Promise<string | number> {
   const init = body === undefined ? { method } : { method, body: new TextEncoder().encode(body) };
@@ -82,6 +85,7 @@ describe("a restore", () => {
     await call("PUT", "namespaces/limited", '{"requestsPerSecondPerNode":5}');
     const sizes: number[] = [];
     const run = cli(backup, (request) => {
+      if (isCheck(request)) return noCheck();
       if (isRead(request))
         sizes.push(JSON.parse(new TextDecoder().decode(request.body)).ops.length);
       return cluster.server(request);
@@ -99,7 +103,7 @@ describe("a restore", () => {
 
   test.each([
     ["loads", isLoad],
-    ["checks", isRead],
+    ["checks", isCheck],
   ])("fails if its namespace is created again while it %s", async (name, isIt) => {
     const path = `namespaces/${name}`;
     const renew = () => call("DELETE", path).then(() => call("PUT", path, "{}"));
@@ -109,7 +113,10 @@ describe("a restore", () => {
   });
 
   test("that is resumed restores the keys that are gone, also with a journal of a released version", async () => {
-    const first = cli(backup, losing(isRead));
+    const first = cli(
+      backup,
+      losing((request) => isCheck(request) || isRead(request)),
+    );
     expect(await restore(first, "default", "emptied")).toEqual({ code: 3 });
     for (const [path, bytes] of first.stored) {
       if (!path.endsWith(".journal")) continue;
@@ -124,7 +131,7 @@ describe("a restore", () => {
 
   test("names the keys that a client deleted or replaced, and brings back only the deleted ones", async () => {
     const write = () => call("DELETE", "kv/busy/a").then(() => call("PUT", "kv/busy/b", "new"));
-    const run = cli(backup, interject(isRead, write));
+    const run = cli(backup, interject(isCheck, write));
     const summary = await restore(run, "default", "busy");
     expect(summary).toMatchObject({ code: 1, keys: 1, bytes: 1, missing: 1, changed: 1 });
     expect(
@@ -150,6 +157,7 @@ describe("a restore", () => {
 
   test("reads keys singly that a batch does not return", async () => {
     const run = cli(backup, async (request) => {
+      if (isCheck(request)) return await noCheck();
       if (!isRead(request)) return await cluster.server(request);
       const { ops } = JSON.parse(new TextDecoder().decode(request.body));
       await call("DELETE", "kv/single/a");
@@ -184,7 +192,7 @@ describe("a restore", () => {
     expect(await made.run("backup", "--cluster", "b")).toBe(0);
     const run = cli(
       made,
-      interject(isRead, () => call("DELETE", "kv/late/gone")),
+      interject(isCheck, () => call("DELETE", "kv/late/gone")),
     );
     Object.assign(run.clock, { wallMs: () => Date.now() + 7_200_000 });
     const summary = await restore(run, "brief", "late");
