@@ -3,13 +3,14 @@ import { closeSync, openSync, read, readSync } from "node:fs";
 import process from "node:process";
 import type { PageFile } from "../../src/env/files.ts";
 import { readAheadThreads } from "../../src/env/spare-threads.ts";
+import { coreWaitMs } from "./core-wait.ts";
 import { poolSize } from "./thread-pool.ts";
 
 /** Deno reads through a duplicate of the descriptor, and closing that drops SQLite's lock on the file. */
 export const CAN_READ_AHEAD = process.versions["deno"] === undefined;
 
 /** Implements Files.openPages. */
-export function openPageFile(path: string): PageFile {
+export function openPageFile(path: string, waitedMs: () => number | null = coreWaitMs): PageFile {
   const onThread = readAheadThreads(poolSize());
   const probed = new Uint8Array(1);
   let file: number | null = openSync(path, "r");
@@ -29,11 +30,17 @@ export function openPageFile(path: string): PageFile {
   return {
     read: (at, length, isBackground) => onThread(() => readNow(at, length), isBackground),
     timeRead: (at) => {
+      const waitedBeforeMs = waitedMs();
       // The first read warms the code and the processor's caches, whose cost would pass for that of a fast disk.
       readSync(descriptor(), probed, 0, 1, 0);
       const beganMs = performance.now();
       readSync(descriptor(), probed, 0, 1, at);
-      return performance.now() - beganMs;
+      const tookMs = performance.now() - beganMs;
+      const waitedAfterMs = waitedMs();
+      if (waitedBeforeMs === null || waitedAfterMs === null) return tookMs;
+      // A thread that has slept for the disk then waits for a core, often behind the threads of read-ahead itself. That
+      // can take many times as long as a read from an SSD, and so read-ahead would keep itself on.
+      return Math.max(0, tookMs - (waitedAfterMs - waitedBeforeMs));
     },
     // It cannot wait for reads: a new connection may hold the lock by then. A late read of a reused descriptor names
     // its position, so it changes nothing.

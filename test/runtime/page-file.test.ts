@@ -1,6 +1,6 @@
 /** Read-ahead on real files. Only another process can see whether SQLite still has its POSIX lock. */
 import { afterAll, afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { mkdirSync, rmdirSync, statSync } from "node:fs";
+import { mkdirSync, rmdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { createDriver } from "../../runtimes/sqlite/sqlite-connection.ts";
@@ -54,6 +54,20 @@ function lock(): Promise<string> {
   probe.process.stdin?.write(`${path}\n`);
   return probe.line();
 }
+
+test("a probe leaves out the wait for a core, where the system reports it", () => {
+  writeFileSync(path, "page");
+  const timeWith = (...waitedMs: (number | null)[]): number => {
+    const file = openPageFile(path, () => waitedMs.shift() ?? null);
+    try {
+      return file.timeRead(0);
+    } finally {
+      file.close();
+    }
+  };
+  expect(timeWith(5, 3_600_000)).toBe(0);
+  expect(timeWith(3_600_000, null)).toBeLessThan(3_600_000);
+});
 
 /** Returns how many pages were read. */
 async function readAhead(disk: Disk): Promise<number> {

@@ -22,7 +22,12 @@ function timesIn(mode: ReadAheadMode) {
     }
     return times.isOn;
   };
-  return { times, statements, probeFor };
+  /** Whether it stays on while `misses` of every ten probes take `missMs`, and the page cache serves the others. */
+  const staysOn = (misses: number, missMs: number): boolean => {
+    for (let i = 0; i < 2_000 && times.isOn; i++) times.noteProbe(i % 10 < misses ? missMs : 0.005);
+    return times.isOn;
+  };
+  return { times, statements, probeFor, staysOn };
 }
 
 test("fast statements, a single long pause and rare slow statements leave read-ahead off", () => {
@@ -41,6 +46,20 @@ test("slow statements turn it on, and it stays on for as long as probes are slow
   expect(times.waitMs - beforeMs).toBeLessThan(300);
   expect(probeFor(10_000, 0.002)).toBe(false);
   expect(statements(200, 2)).toBe(true);
+});
+
+// It stayed on for one miss in twelve, however short, and gets then made 0.6 of their rate.
+test.each([
+  { misses: 1, missMs: 0.1, isOn: false },
+  { misses: 4, missMs: 0.1, isOn: false },
+  { misses: 8, missMs: 0.1, isOn: true },
+  { misses: 1, missMs: 0.3, isOn: false },
+  { misses: 1, missMs: 0.7, isOn: true },
+  { misses: 1, missMs: 8, isOn: true },
+])("it stays on only while misses take longer than the fetches: %j", ({ misses, missMs, isOn }) => {
+  const { statements, probeFor, staysOn } = timesIn("auto");
+  expect([statements(200, 2), probeFor(10_000, 0.7)]).toEqual([true, true]);
+  expect(staysOn(misses, missMs)).toBe(isOn);
 });
 
 test.each(["always", "never"] as const)("the mode %s measures the wait, but ignores it", (mode) => {
