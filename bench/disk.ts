@@ -8,6 +8,9 @@
  * 20 ms on all nodes, and `one-slow` 300 ms on one. The fast disk is measured under strace too. The delay adds to the
  * time of the real fsync, which is nothing with TMPDIR=/dev/shm. Reads and writes are not slowed, and concurrent fsyncs
  * do not queue as on a throttled disk.
+ *
+ * Beside one slow node, a put needs the fsyncs of both other nodes. Their p99 is only the fourth slowest of 360 puts,
+ * so a single stall of the machine's real disk decides it. The table therefore has their slowest fsync too.
  */
 import { RELEASE_KINDS } from "../test/harness/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
@@ -15,6 +18,7 @@ import { GOALS_OPTION } from "../test/support/goals.ts";
 import { Clients, type Sample } from "./overload/clients.ts";
 import { Cluster, findStore, STORES, type Store, USUAL_CLIENTS } from "./overload/cluster.ts";
 import { failures, quantileMs } from "./overload/figures.ts";
+import { FsyncTrace } from "./overload/fsync-trace.ts";
 import { type Column, type Finding, latency, type Note, runAndReport } from "./overload/report.ts";
 import { isGetOfMixed } from "./overload/workload.ts";
 import { findProgram } from "./peers-stores.ts";
@@ -63,19 +67,8 @@ interface Measured {
   readonly warmup: readonly Sample[];
   /** Whether the last node led etcd before the load. */
   readonly isLastLeader: boolean;
-}
-
-/** The command to put in front of a server. */
-function withFsyncDelay(strace: string, delayMs: number): string[] {
-  const inject = delayMs === 0 ? [] : [`--inject=fsync,fdatasync:delay_exit=${delayMs * 1000}`];
-  return [
-    // With -D the server remains our child, and strace ends with it.
-    ...[strace, "-D", "-f", "-qq", "--seccomp-bpf", "-o", "/dev/null"],
-    // strace stops a new thread at every system call until it has made a traced one. Threads of glibc and Go begin with
-    // the last two.
-    "--trace=fsync,fdatasync,set_robust_list,sigaltstack",
-    ...inject,
-  ];
+  /** Of each node after the warm-up, without the added delay. */
+  readonly slowestFsyncsMs: readonly number[];
 }
 
 /** Measures a new cluster, with one delay for each node. */
@@ -83,9 +76,8 @@ async function measure(store: Store, delaysMs: readonly number[]): Promise<Measu
   const strace = findProgram("strace", values.strace);
   const cluster = await Cluster.of(store, values.port);
   const { servers, column } = cluster;
-  for (const [i, server] of servers.entries()) {
-    server.wrapper = withFsyncDelay(strace, delaysMs[i] ?? 0);
-  }
+  const trace = new FsyncTrace(strace);
+  for (const [i, server] of servers.entries()) server.wrapper = trace.wrapper(i, delaysMs[i] ?? 0);
   await cluster.start();
   const filled = await cluster.fill("disk", KEYS, servers.slice(0, -1));
   const ports = servers.map(({ port }) => port);
@@ -97,12 +89,14 @@ async function measure(store: Store, delaysMs: readonly number[]): Promise<Measu
   const isLastLeader = !column.isGyre && (await isLeader(ports.at(-1) ?? 0));
   const clients = new Clients({ ...filled, ports, kind: "mixed" }, PATIENCE_MS);
   const seconds = WARMUP_SECONDS + values.seconds;
+  const fromMs = Date.now() + WARMUP_SECONDS * 1000;
   const run = await clients.openLoop({ perSecond: PER_SECOND, seconds });
   clients.close();
+  const slowestFsyncsMs = servers.map((_, i) => trace.slowestMs(i, fromMs));
   await cluster.remove();
   const isWarmup = ({ dueMs }: Sample): boolean => dueMs < WARMUP_SECONDS * 1000;
   const samples = run.samples.filter((sample) => !isWarmup(sample));
-  return { column, samples, warmup: run.samples.filter(isWarmup), isLastLeader };
+  return { column, samples, warmup: run.samples.filter(isWarmup), isLastLeader, slowestFsyncsMs };
 }
 
 const gets = (samples: readonly Sample[]) => samples.filter(({ n }) => isGetOfMixed(n));
@@ -141,7 +135,8 @@ async function allSlow(store: Store, note: Note): Promise<void> {
 }
 
 async function oneSlow(store: Store, note: Note): Promise<void> {
-  const { column, samples, warmup, isLastLeader } = await measure(store, [0, 0, VERY_SLOW_MS]);
+  const measured = await measure(store, [0, 0, VERY_SLOW_MS]);
+  const { column, samples, warmup, isLastLeader, slowestFsyncsMs } = measured;
   const all = [...warmup, ...samples];
   const failed = Array.from({ length: NODES }, (_, node) =>
     failures(all.filter(({ n }) => n % NODES === node)),
@@ -162,6 +157,8 @@ async function oneSlow(store: Store, note: Note): Promise<void> {
     note(column, { title: `at ${where}: median get, put`, measured: getAndPut(some, 0.5) });
     note(column, { title: `at ${where}: p99 of gets, puts`, measured: getAndPut(some, 0.99) });
   }
+  const slowestMs = Math.max(...slowestFsyncsMs.slice(0, -1));
+  note(column, { title: "at the others: slowest fsync", measured: latency(slowestMs) });
 }
 
 await runAndReport(values.goals, async (note) => {

@@ -194,6 +194,30 @@ export const GRAY_SCHEDULES = [
     },
   },
   {
+    // C takes every write, and acknowledges none. A and B are a quorum, so their clients must not notice.
+    name: "slow-disk-of-third-owner",
+    owners: [A, B, C],
+    world: REGIONS,
+    async play(stage) {
+      const slow = stage.world.node(C);
+      const trial = await beginTrial(stage, {
+        key: stage.key,
+        node: A,
+        peer: C,
+        requests: [
+          ["put", A],
+          ["put", B],
+        ],
+      });
+      const fsyncs: (() => void)[] = [];
+      slow.heldSyncs = fsyncs;
+      await trial.goOn("slow disk of the third owner", 1_000);
+      if (fsyncs.length === 0) throw new Error("C has begun no fsync");
+      slow.heldSyncs = null;
+      for (const end of fsyncs) end();
+    },
+  },
+  {
     // Two owners are overdue, but have been as slow before. So the third waits for them, and asks no fallback.
     name: "slow-owners",
     owners: null,
