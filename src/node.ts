@@ -1,7 +1,7 @@
 /** The composition root: builds one node from its configuration, its environment and its opened data directory. */
 
 import { Cluster } from "./cluster/cluster.ts";
-import type { ProcessReport } from "./cluster/members/member-report.ts";
+import { OBSTACLE_CHARACTERS_MAX, type ProcessReport } from "./cluster/members/member-report.ts";
 import { Keyring } from "./cluster/peers/auth/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
 import type { RebalanceControl } from "./cluster/rebalance/control.ts";
@@ -360,6 +360,9 @@ function createMembership(
 
 function processReport({ data, tls, https, scheduler, cluster, dataPlane }: Base): ProcessReport {
   const { bytes = 0, freeBytes = 0 } = data.freeSpace?.() ?? {};
+  const checkpointObstacle = data.disk.checkpointObstacle
+    ?.slice(0, OBSTACLE_CHARACTERS_MAX)
+    .toWellFormed();
   return {
     version: VERSION,
     diskBytes: bytes,
@@ -375,6 +378,7 @@ function processReport({ data, tls, https, scheduler, cluster, dataPlane }: Base
     isReapingBehind: dataPlane.get().reaping.reaper.isBehind,
     isRebuilding: dataPlane.get().replication.rebuild.any,
     outdated: dataPlane.get().replication.rebuild.outdated.report(cluster.get().layout()),
+    ...(checkpointObstacle !== undefined && { checkpointObstacle }),
     hasClients: scheduler.hasClients,
     https: https
       ? { expiresAtMs: https.expiresAtMs, isReloadRefused: https.isReloadRefused }

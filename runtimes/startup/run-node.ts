@@ -179,12 +179,16 @@ async function openTransport(
   return { transport, tls };
 }
 
-function dataOptions({ node, readAhead, backupDirectory }: ServeConfig, path: string) {
+function dataOptions(
+  { node, readAhead, checkpointPages, backupDirectory }: ServeConfig,
+  path: string,
+) {
   return {
     path,
     durability: node.durability,
     cores: node.cores,
     readAhead,
+    checkpointPages: checkpointPages ?? undefined,
     freeSpace: () => freeSpaceAt(path),
     ...(backupDirectory !== null && { backupDirectory: resolve(backupDirectory) }),
   };

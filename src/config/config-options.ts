@@ -259,6 +259,14 @@ export const SERVE_OPTIONS = {
   insecureAllowAnonymous: switchOption(
     "Let anyone who can reach --listen read and write without an access token",
   ),
+  checkpointPages: option({
+    schema: wholeNumber(1, 2000),
+    want: "a whole number from 1 to 2000",
+    hint: "N",
+    help: "Checkpoint whenever the write-ahead log has this many pages, for crash tests",
+    fallback: null,
+    internal: true,
+  }),
   wanDelayMs: option({
     ...milliseconds(0, 60_000),
     help: "Artificial one-way delay to other regions, for experiments",

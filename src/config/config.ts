@@ -33,6 +33,8 @@ export interface ServeConfig {
   readonly member: MemberConfig | null;
   readonly dataDirectory: string;
   readonly readAhead: "auto" | "always" | "never";
+  /** Null: the node chooses. */
+  readonly checkpointPages: number | null;
   /** Null: in the data directory. */
   readonly backupDirectory: string | null;
   /** Null: the embedding application passes client requests to the node. */
@@ -153,6 +155,7 @@ function configOf(
     member: null,
     dataDirectory: values.data,
     readAhead: values.readAhead,
+    checkpointPages: values.checkpointPages ?? null,
     backupDirectory: values.backups ?? null,
     listen,
     https,

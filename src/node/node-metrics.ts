@@ -183,6 +183,11 @@ function storeMetrics(store: Store): Metric[] {
       Number(figures.isReadingAhead),
     ),
     counter("commits", "Transactions made durable.", figures.commits),
+    counter(
+      "background_checkpoints",
+      "Checkpoints on another thread.",
+      figures.backgroundCheckpoints,
+    ),
     counter("commit_milliseconds", "Time spent in commits.", figures.commitMs),
     counter("rolled_back_turns", "Commits rolled back on a full disk.", figures.rollbacks),
     counter("rows_written", "Rows written.", figures.rowsWritten),

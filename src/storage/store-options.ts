@@ -27,6 +27,7 @@ export interface StoreCounters {
   readonly cacheHits: number;
   readonly cacheMisses: number;
   readonly commits: number;
+  readonly backgroundCheckpoints: number;
   readonly rollbacks: number;
   /** Large values whose files found no space. */
   readonly valuesRefused: number;

@@ -167,6 +167,7 @@ export class Store implements RecordStore {
       cacheHits: this.#cacheHits,
       cacheMisses: this.#cacheMisses,
       commits: this.#batch.commits,
+      backgroundCheckpoints: this.#disk.backgroundCheckpoints ?? 0,
       rollbacks: this.#batch.rollbacks,
       valuesRefused: this.#keeper.values.refused,
       commitMs: this.#batch.commitMs,

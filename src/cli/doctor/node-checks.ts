@@ -231,13 +231,17 @@ function inodes(node: NodeView, _: Examined, name: string): Finding | null {
 
 function diskSpeed(node: NodeView, _: Examined, name: string): Finding | null {
   if (node.disk?.isSlow !== true) return null;
-  const { fsyncMs, peersFsyncMs } = node.disk;
+  const { fsyncMs, peersFsyncMs, checkpointObstacle } = node.disk;
   const duration = (ms: number | null): string => `${Number((ms ?? 0).toPrecision(3))} ms`;
   const peers = peersFsyncMs === null ? "" : `, and ${duration(peersFsyncMs)} on its peers`;
+  const blocks =
+    checkpointObstacle === undefined
+      ? ""
+      : `. Each checkpoint also blocks all its requests, because ${checkpointObstacle}`;
   return {
     check: "disk-speed",
     severity: "warning",
-    problem: `The disk of ${name} is slow: an fsync takes ${duration(fsyncMs)}${peers}`,
+    problem: `The disk of ${name} is slow: an fsync takes ${duration(fsyncMs)}${peers}${blocks}`,
     advice: "Check the disk's health, its I/O quota and what else uses it. On that machine:",
     command: "iostat -x 1",
   };

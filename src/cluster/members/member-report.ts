@@ -54,6 +54,8 @@ export interface ProcessReport {
   readonly isReapingBehind?: boolean | undefined;
   /** Version 0.5.0 neither reports nor relays it. */
   readonly outdated?: OutdatedReport | null | undefined;
+  /** Why its checkpoints always block it. Null or absent if they do not. Version 0.5.0 neither reports nor relays it. */
+  readonly checkpointObstacle?: string | null | undefined;
 }
 
 /** The links from a member to the others. */
@@ -127,8 +129,9 @@ export function newestReport(report: MemberReport, other: MemberReport): MemberR
 const durationMs = nullable(number(0));
 const VERSION_CHARACTERS_MAX = 64;
 const POLICY_CHARACTERS_MAX = 256;
-/** The sender cuts a longer text. */
+/** The sender cuts longer texts. */
 export const DISK_FAULT_CHARACTERS_MAX = 200;
+export const OBSTACLE_CHARACTERS_MAX = 200;
 
 export const outdatedFields = {
   otherPeerUrl: nullable(text(ADDRESS_CHARACTERS_MAX)),
@@ -153,6 +156,7 @@ const processReport = struct<ProcessReport>({
   https: optional(nullable(struct<HttpsStatus>({ expiresAtMs: count, isReloadRefused: boolean }))),
   isReapingBehind: optional(boolean),
   outdated: optional(nullable(outdatedReport)),
+  checkpointObstacle: optional(nullable(text(OBSTACLE_CHARACTERS_MAX))),
 });
 
 /** A later version may name more nodes than this one. */

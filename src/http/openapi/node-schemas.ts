@@ -99,6 +99,9 @@ export function disk({ number, flag, text } = primitives()) {
       isFull: flag.optional().describe("It has refused a write within the last five minutes."),
       isOutOfInodes: flag.optional().describe("No inode is free, so no file can be created."),
       fault: text.optional().describe("Why the node cannot use it. Absent while it works."),
+      checkpointObstacle: text
+        .optional()
+        .describe("Why its checkpoints block it. Absent if they run on another thread."),
     })
     .describe("Absent for a node that is down, or too old to report it.");
 }

@@ -32,6 +32,7 @@ function reportJson({
       ...space,
       ...serving?.space,
       ...(reads && { isReadBound: reads.isReadBound }),
+      ...(process.checkpointObstacle && { checkpointObstacle: process.checkpointObstacle }),
     },
     peerTls,
     isRebuilding,

@@ -425,11 +425,12 @@ test("a reaping backlog", async () => {
   }
 });
 
-test("a slow disk", async () => {
+test("a slow disk, on which checkpoints block", async () => {
   const { cluster, succeed, examine, idOf } = await start(
     onSecond((options) => {
       const after = (done: () => void) => void options.env.clock.after(400, done);
       const disk = new SimDisk().open({ after, block: () => undefined });
+      Object.defineProperty(disk, "checkpointObstacle", { value: "it is embedded" });
       return { ...options, data: { ...options.data, disk } };
     }),
   );
@@ -438,7 +439,11 @@ test("a slow disk", async () => {
     await cluster.pass(1_000);
   }
   expect(await examine()).toEqual(
-    like(new RegExp(`^warning disk-speed: .*${idOf(1)}.* an fsync takes 400 ms`)),
+    like(
+      new RegExp(
+        `^warning disk-speed: .*${idOf(1)}.* an fsync takes 400 ms.* checkpoint .* because it is embedded`,
+      ),
+    ),
   );
 });
 
