@@ -1,25 +1,39 @@
 /**
  * Repeated kill -9 under many writers. After each restart every acknowledged write must be intact. Runs one node, or
  * three of which one is killed at a time. Every third kill is followed by kills during startup, and every fourth comes
- * late enough to hit a WAL checkpoint.
+ * late enough to hit a WAL checkpoint. With `--checkpoint-pages`, every second kill waits until the log's header is
+ * erased. The run fails unless the nodes made checkpoints on another thread.
  *
  *     npm run e2e:kill -- [--rounds 50] [--runtime node|bun|deno] [--nodes 1|3] [--seed N] [--totals FILE]
+ *         [--checkpoint-pages N] [--executable FILE | --build] [--released VERSION]
  */
+import { closeSync, openSync, readSync } from "node:fs";
+import { join } from "node:path";
 import process from "node:process";
 import { RUNTIMES, type Runtime } from "../harness/dev-cluster.ts";
+import { ask, until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { NO_WARM_UP, Totals } from "./campaign.ts";
+import {
+  CrashPrograms,
+  checkUndamaged,
+  PROGRAM_FLAGS,
+  type ProgramOptions,
+} from "./crash-programs.ts";
 import { RegisterLoad } from "./register-load.ts";
 
 /** A kill comes after a random number of acknowledged writes up to this, to hit every phase of a commit. */
 const ACKS_BEFORE_KILL_MAX = 600;
 /** Enough writes to grow the WAL past the checkpoint threshold of 8 MiB. */
 const ACKS_BEFORE_LATE_KILL_MAX = 5_000;
+/** With small checkpoints, these writes span several. */
+const ACKS_BEFORE_EARLY_KILL_MAX = 300;
+const LOG_HEADER_BYTES = 32;
 /** Startup takes about 600 ms, including WAL recovery. */
 const START_MS = 800;
 
-export interface KillLoopOptions {
+export interface KillLoopOptions extends ProgramOptions {
   readonly rounds: number;
   readonly nodes: 1 | 3;
   readonly runtime: Runtime;
@@ -35,6 +49,11 @@ export interface KillFigures {
   /** Writes that were in flight when their node died, or that got a 503. Each may or may not be stored. */
   readonly indeterminate: number;
   readonly missing: readonly string[];
+  /** Those on another thread that the victims had reported before their kills. */
+  readonly checkpoints: number;
+  /** Kills that left an erased header. Those in the earlier steps of a checkpoint leave no sign. */
+  readonly killsInCheckpoint: number;
+  readonly releasedStarts: number;
 }
 
 const FIGURES = ["kills", "kills during a start", "acknowledged", "missing"];
@@ -44,14 +63,24 @@ class KillLoop {
   readonly #cluster: ServeCluster;
   readonly #load: RegisterLoad;
   readonly #totals: Totals;
+  readonly #programs: CrashPrograms;
+  #checkpoints = 0;
+  #killsInCheckpoint = 0;
   #kills = 0;
   #killsDuringStart = 0;
 
   constructor(options: KillLoopOptions) {
     this.#options = options;
     const regions = options.nodes === 1 ? ["eu"] : ["eu", "us", "ap"];
-    const { nodes, runtime } = options;
-    const cluster = new ServeCluster({ nodes, regions, runtime, flags: NO_WARM_UP });
+    this.#programs = new CrashPrograms(options);
+    const { command: program, environment } = this.#programs;
+    const cluster = new ServeCluster({
+      nodes: options.nodes,
+      regions,
+      program,
+      environment,
+      flags: NO_WARM_UP,
+    });
     this.#cluster = cluster;
     this.#totals = new Totals(options.totals, FIGURES);
     // Vary the seed, so that accumulated runs do not repeat the same timing.
@@ -84,6 +113,7 @@ class KillLoop {
       this.#totals.save();
     } finally {
       await this.#cluster.close();
+      this.#programs.remove();
     }
     if (this.#options.totals !== undefined) say?.(`added up: ${this.#totals.describe()}`);
     return {
@@ -92,15 +122,22 @@ class KillLoop {
       acknowledged: load.acknowledged.length,
       indeterminate: load.indeterminate,
       missing: load.missing,
+      checkpoints: this.#checkpoints,
+      killsInCheckpoint: this.#killsInCheckpoint,
+      releasedStarts: this.#programs.releasedStarts,
     };
   }
 
   async #round(round: number): Promise<void> {
     const load = this.#load;
     const victim = load.below(this.#options.nodes);
-    const acksMax = round % 4 === 0 ? ACKS_BEFORE_LATE_KILL_MAX : ACKS_BEFORE_KILL_MAX;
+    const isSmall = this.#options.checkpointPages !== undefined;
+    const usualMax = round % 4 === 0 ? ACKS_BEFORE_LATE_KILL_MAX : ACKS_BEFORE_KILL_MAX;
+    const acksMax = isSmall ? ACKS_BEFORE_EARLY_KILL_MAX : usualMax;
+    const isReleasedDue = this.#programs.isReleasedDue(round);
     await load.writeUntil(round, 1 + load.below(acksMax), async () => {
-      this.#kill(victim);
+      await this.#killUnderLoad(victim, isSmall && round % 2 === 1);
+      if (isReleasedDue) return;
       for (let again = round % 3 === 0 ? 1 + load.below(2) : 0; again > 0; again--) {
         await this.#cluster.restartFor(victim, load.below(START_MS));
         this.#kill(victim);
@@ -109,13 +146,54 @@ class KillLoop {
       }
       await this.#cluster.restart(victim);
     });
+    if (isReleasedDue) await this.#openWithReleased(victim);
     await this.#cluster.untilAllUp();
+    checkUndamaged(this.#cluster);
+  }
+
+  async #killUnderLoad(victim: number, aimsAtCheckpoint: boolean): Promise<void> {
+    const node = this.#cluster.node(victim);
+    const data = this.#cluster.dataOf(victim);
+    if (aimsAtCheckpoint)
+      await until(
+        "a background checkpoint",
+        async () => (await checkpointsOf(node.url)) || undefined,
+      );
+    this.#checkpoints += await checkpointsOf(node.url);
+    if (aimsAtCheckpoint)
+      await until("an erased header", () => isHeaderErased(data) || undefined, undefined, 0);
+    this.#kill(victim);
+    await node.ended;
+    if (isHeaderErased(data)) this.#killsInCheckpoint++;
+  }
+
+  async #openWithReleased(victim: number): Promise<void> {
+    await this.#programs.startReleased(() => this.#cluster.restart(victim));
+    await this.#cluster.untilAllUp();
+    await this.#load.verify(this.#load.acknowledged);
+    this.#kill(victim);
+    await this.#cluster.restart(victim);
   }
 
   #kill(victim: number): void {
     this.#cluster.node(victim).signal("SIGKILL");
     this.#kills++;
     this.#totals.add("kills");
+  }
+}
+
+async function checkpointsOf(url: string): Promise<number> {
+  const { body } = await ask(`${url}/metrics`);
+  return Number(/^gyre_background_checkpoints_total (\d+)$/m.exec(body.toString())?.[1] ?? 0);
+}
+
+function isHeaderErased(data: string): boolean {
+  const header = new Uint8Array(LOG_HEADER_BYTES);
+  const log = openSync(join(data, "gyre.db-wal"), "r");
+  try {
+    return readSync(log, header) === header.length && header.every((byte) => byte === 0);
+  } finally {
+    closeSync(log);
   }
 }
 
@@ -142,6 +220,7 @@ async function main(): Promise<number> {
         default: "1",
         description: "A single node, or one of three",
       },
+      ...PROGRAM_FLAGS,
       seed: { type: "count", default: 1, description: "Random seed" },
       totals: { type: "text", hint: "FILE", description: "Add the results to the totals in FILE" },
     },
@@ -152,16 +231,28 @@ async function main(): Promise<number> {
     runtime: values.runtime,
     nodes: values.nodes === "3" ? 3 : 1,
     seed: values.seed,
+    executable: values.executable,
+    build: values.build,
+    released: values.released,
+    checkpointPages: values["checkpoint-pages"],
     say,
     ...(values.totals !== undefined && { totals: values.totals }),
   });
   for (const line of figures.missing.slice(0, 20)) say(`MISSING ${line}`);
   say(
-    `${values.runtime}, ${values.nodes} node(s): ${figures.kills} kills, ${figures.killsDuringStart} of them during a start, ` +
+    `${values.executable ?? values.runtime}, ${values.nodes} node(s): ${figures.kills} kills, ${figures.killsDuringStart} of them during a start, ` +
       `${figures.acknowledged} acknowledged writes, ${figures.indeterminate} in flight at a kill, ${figures.missing.length} missing`,
   );
-  say(`${figures.kills} passed, ${figures.missing.length} failed`);
-  return figures.missing.length === 0 ? 0 : 1;
+  const { checkpoints, killsInCheckpoint, releasedStarts } = figures;
+  say(
+    `${checkpoints} background checkpoints, at least ${killsInCheckpoint} kills inside one; a release opened ${releasedStarts} crashes`,
+  );
+  const isIdle =
+    checkpoints === 0 || (values["checkpoint-pages"] !== undefined && killsInCheckpoint === 0);
+  if (isIdle) say("FAILED: no kill has put a background checkpoint to the test");
+  const failed = figures.missing.length + Number(isIdle);
+  say(`${figures.kills} passed, ${failed} failed`);
+  return failed === 0 ? 0 : 1;
 }
 
 if (import.meta.main) process.exitCode = await main();

@@ -4,40 +4,59 @@
  * process` the campaign shows what is lost. With `--failures`, an fsync of the first node hangs and fails before each
  * cut, under a light load. Before every second cut the node is then restarted on the same page cache, and takes another write.
  *
+ * `--failing-checkpoints` and `--full-disk` strike a single node under full load, in turn with plain cuts. The run fails
+ * unless the shim saw checkpoints on another thread, and a cut inside one.
+ *
  *     npm run campaign:power -- [--cuts 200] [--nodes 1|3] [--durability power|process] [--runtime node|bun]
  *         [--fsync-ms N] [--failures] [--renewal] [--large] [--seed N] [--totals FILE]
+ *         [--checkpoint-pages N] [--failing-checkpoints] [--full-disk] [--executable FILE | --build] [--released VERSION]
  */
 
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import {
   buildShim,
+  CHECKPOINT_STEPS,
+  type CheckpointStep,
   CUTS,
   type Cut,
   cutPower,
+  failStep,
+  fillDisk,
   hangFsync,
+  seenCheckpoints,
   shimEnvironment,
 } from "../harness/power-files.ts";
 import { until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
-import { readCommandLine } from "../support/command-line.ts";
 import { NO_WARM_UP, Totals } from "./campaign.ts";
+import { CrashPrograms, checkUndamaged, type ProgramOptions } from "./crash-programs.ts";
 import { duringRenewal, type Moment, makeOld, renewalBegun } from "./old-database.ts";
 import { RegisterLoad } from "./register-load.ts";
 
 const ACKS_BEFORE_CUT_MAX = 500;
 /** Enough writes to grow the WAL past the checkpoint threshold of 8 MiB. */
 const ACKS_BEFORE_LATE_CUT_MAX = 5_000;
+/** With small checkpoints, a cut waits for one of them, and for up to this many writes. */
+const ACKS_BEFORE_EARLY_CUT_MAX = 100;
+const STEP_POLL_MS = 5;
+/** Longer than the time from one small checkpoint to the next. */
+const CYCLE_MS = 100;
+/** A disk fills up with less than this left, so that a commit meets the end in some rounds and a copy in others. */
+const FREE_BYTES_MAX = 200_000;
+/** The node goes on under load for up to this long after it has refused a write. */
+const FULL_MS_MAX = 200;
+/** A single node's earlier writes are read again after this many cuts, and after the last. */
+const CUTS_PER_FULL_CHECK = 25;
 /** Enough rows that their copy lasts until the writers have found the restarted node. */
 const ACKS_OF_FILL = 3_000;
 /** Long enough for every periodic commit of a node to meet the fsync that hangs. */
 const HANG_MS = 4_500;
 const PUT_EVERY_MS = 100;
 
-export interface PowerCutOptions {
+export interface PowerCutOptions extends ProgramOptions {
   readonly cuts: number;
   readonly nodes: 1 | 3;
   readonly durability: "power" | "process";
@@ -49,6 +68,10 @@ export interface PowerCutOptions {
   readonly renewal?: boolean;
   /** An fsync hangs and fails before each cut. */
   readonly failures?: boolean;
+  /** In some rounds an fsync of a checkpoint fails, at each of its steps in turn. */
+  readonly failingCheckpoints?: boolean;
+  /** In some rounds the disk fills up. */
+  readonly fullDisk?: boolean;
   /** Some values are large. */
   readonly large?: boolean;
   /** Ends after the first cut that loses an acknowledged write, so that `cuts` is only an upper limit. */
@@ -66,37 +89,61 @@ export interface PowerCutFigures {
   /** Unsynced file writes, and how many of them were undone. */
   readonly unsyncedWrites: number;
   readonly lostWrites: number;
+  readonly checkpoints: Readonly<CheckpointFigures>;
+  readonly releasedStarts: number;
 }
+
+/** Of the checkpoints on another thread, as the shim saw them. */
+interface CheckpointFigures {
+  count: number;
+  withoutSpace: number;
+  failedFsyncs: number;
+  /** For each node that a cut met inside one, its step. */
+  readonly cutAt: CheckpointStep[];
+}
+
+/** What happens before a cut, besides the load. */
+type Fault = "none" | "failing-checkpoint" | "full-disk";
 
 const FIGURES = ["cuts", "cuts with loss", "acknowledged", "missing", "un-synced writes lost"];
 
 /** @throws Error on an unexpected response, or without a C compiler. Missing writes are returned in the result. */
 export async function powerCuts(options: PowerCutOptions): Promise<PowerCutFigures> {
+  const programs = new CrashPrograms(options);
   const shims = mkdtempSync(join(tmpdir(), "gyre-power-"));
   const library = buildShim(shims);
   const cluster = new ServeCluster({
     nodes: options.nodes,
     regions: options.nodes === 1 ? ["eu"] : ["eu", "us", "ap"],
-    runtime: options.runtime ?? "node",
+    program: programs.command,
     flags: ["--durability", options.durability, ...NO_WARM_UP],
-    environment: shimEnvironment(library, options.fsyncMs),
+    environment: { ...shimEnvironment(library, options.fsyncMs), ...programs.environment },
   });
   const totals = new Totals(options.totals, FIGURES);
   const load = new RegisterLoad({
     nodes: options.nodes,
     hasLarge: options.large === true,
+    mayBeFull: options.fullDisk === true,
     // Vary the seed, so that accumulated runs do not repeat the same timing.
     seed: options.seed + totals.of("cuts"),
     urlOf: (node) => cluster.node(node).url,
   });
-  const campaign = new PowerCuts(options, cluster, load, totals);
+  const campaign = new PowerCuts(options, { cluster, load, totals, programs });
   try {
     await cluster.start();
     return await campaign.run();
   } finally {
     await cluster.close();
+    programs.remove();
     rmSync(shims, { recursive: true, force: true });
   }
+}
+
+interface Parts {
+  readonly cluster: ServeCluster;
+  readonly load: RegisterLoad;
+  readonly totals: Totals;
+  readonly programs: CrashPrograms;
 }
 
 class PowerCuts {
@@ -104,6 +151,15 @@ class PowerCuts {
   readonly #cluster: ServeCluster;
   readonly #load: RegisterLoad;
   readonly #totals: Totals;
+  readonly #programs: CrashPrograms;
+  /** The rounds take these in turn. */
+  readonly #faults: readonly Fault[];
+  readonly #checkpoints: CheckpointFigures = {
+    count: 0,
+    withoutSpace: 0,
+    failedFsyncs: 0,
+    cutAt: [],
+  };
   /** Of the cuts that followed writes during a renewal. */
   readonly #moments = new Set<Moment>();
   #unsynced = 0;
@@ -111,11 +167,17 @@ class PowerCuts {
   #withLoss = 0;
   #acknowledged = 0;
 
-  constructor(options: PowerCutOptions, cluster: ServeCluster, load: RegisterLoad, totals: Totals) {
+  constructor(options: PowerCutOptions, { cluster, load, totals, programs }: Parts) {
     this.#options = options;
     this.#cluster = cluster;
     this.#load = load;
     this.#totals = totals;
+    this.#programs = programs;
+    this.#faults = [
+      "none",
+      ...(options.failingCheckpoints ? (["failing-checkpoint"] as const) : []),
+      ...(options.fullDisk ? (["full-disk"] as const) : []),
+    ];
   }
 
   async run(): Promise<PowerCutFigures> {
@@ -135,6 +197,8 @@ class PowerCuts {
       missing: this.#load.missing,
       unsyncedWrites: this.#unsynced,
       lostWrites: this.#lost,
+      checkpoints: this.#checkpoints,
+      releasedStarts: this.#programs.releasedStarts,
     };
   }
 
@@ -144,21 +208,25 @@ class PowerCuts {
     const cut = CUTS[load.below(CUTS.length)] as Cut;
     const missingBefore = load.missing.length;
     const acknowledgedBefore = load.acknowledged.length;
-    const acksMax = round % 5 === 0 ? ACKS_BEFORE_LATE_CUT_MAX : ACKS_BEFORE_CUT_MAX;
-    if (this.#options.failures === true) await this.#failFsync(round % 2 === 0);
-    else {
-      await load.writeUntil(round, 1 + load.below(acksMax), async () => {
-        if (this.#options.renewal === true) await this.#reachRenewal(round % 2 === 0);
-        await this.#killAll();
-      });
-    }
+    const fault = this.#faults[(round - 1) % this.#faults.length] ?? "none";
+    const turn = Math.floor((round - 1) / this.#faults.length);
+    await this.#writeUntilCut(round, fault, turn);
     const { unsynced, lost } = this.#dropUnsynced(cut);
-    await Promise.all(this.#cluster.nodes.map((_, index) => this.#cluster.restart(index)));
-    await this.#cluster.untilAllUp();
-    if (durability === "power") this.#checkUndamaged();
     const acknowledged = load.acknowledged.length - acknowledgedBefore;
-    // Verify all rounds: a cut may undo a write that survived an earlier one.
-    await load.verify(load.acknowledged);
+    // A cut may undo a write that survived an earlier one. Only a cluster could repair that before it is read.
+    const { nodes, cuts } = this.#options;
+    const isFullCheck = nodes > 1 || round % CUTS_PER_FULL_CHECK === 0 || round === cuts;
+    const keys = load.acknowledged.slice(isFullCheck ? 0 : acknowledgedBefore);
+    if (this.#programs.isReleasedDue(round)) {
+      await this.#programs.startReleased(() => this.#restartAll());
+      await load.verify(keys);
+      await this.#killAll();
+    }
+    const staysFull = fault === "full-disk" && turn % 2 === 1;
+    const fullDisk = staysFull ? fillDisk(this.#cluster.dataOf(0), 0) : undefined;
+    await this.#restartAll();
+    await load.verify(keys);
+    fullDisk?.end();
     const missing = load.missing.length - missingBefore;
     this.#acknowledged += acknowledged;
     if (missing > 0) this.#withLoss++;
@@ -170,8 +238,84 @@ class PowerCuts {
     this.#totals.add("un-synced writes lost", lost);
     this.#totals.save();
     say?.(
-      `cut ${round} (${cut}): ${acknowledged} writes acknowledged, ${lost} of ${unsynced} un-synced file writes lost, ${missing} missing`,
+      `cut ${round} (${cut}${fault === "none" ? "" : `, ${fault}`}): ${acknowledged} writes acknowledged, ${lost} of ${unsynced} un-synced file writes lost, ${missing} missing`,
     );
+  }
+
+  /** `turn` counts the earlier rounds with this fault. */
+  async #writeUntilCut(round: number, fault: Fault, turn: number): Promise<void> {
+    const { failures, renewal, checkpointPages, durability } = this.#options;
+    if (failures === true) return await this.#failFsync(round % 2 === 0);
+    const usualMax = round % 5 === 0 ? ACKS_BEFORE_LATE_CUT_MAX : ACKS_BEFORE_CUT_MAX;
+    const acksMax = checkpointPages === undefined ? usualMax : ACKS_BEFORE_EARLY_CUT_MAX;
+    await this.#load.writeUntil(round, 1 + this.#load.below(acksMax), async () => {
+      if (renewal === true) await this.#reachRenewal(round % 2 === 0);
+      if (checkpointPages !== undefined && durability === "power" && renewal !== true)
+        await this.#reachCheckpoints();
+      if (fault === "failing-checkpoint") await this.#failCheckpoint(turn);
+      if (fault === "full-disk") await this.#fillDisk();
+      await this.#killAll();
+    });
+    // A node that has stopped by itself was not cut, and one with a full disk checkpoints on its event loop.
+    for (const index of this.#cluster.nodes.keys()) {
+      const { step } = seenCheckpoints(this.#cluster.dataOf(index));
+      if (step !== undefined && fault === "none") this.#checkpoints.cutAt.push(step);
+    }
+  }
+
+  /** A node starts its thread at its first write. The pause keeps the cut from always meeting the same step. */
+  async #reachCheckpoints(): Promise<void> {
+    const data = this.#cluster.dataOf(0);
+    await until(
+      "a background checkpoint",
+      () => seenCheckpoints(data).count || undefined,
+      undefined,
+      STEP_POLL_MS,
+    );
+    await pause(this.#load.below(CYCLE_MS));
+  }
+
+  /** After every second series of steps, the node restarts on the same page cache and takes more writes. */
+  async #failCheckpoint(turn: number): Promise<void> {
+    const step = CHECKPOINT_STEPS[turn % CHECKPOINT_STEPS.length] as CheckpointStep;
+    const node = this.#cluster.node(0);
+    const failure = failStep(this.#cluster.dataOf(0), step);
+    await until(
+      `the node to exit after the fsync of ${step} has failed`,
+      () => node.hasEnded || undefined,
+    );
+    await node.ended;
+    if (!failure.hasFailed() || !node.output.includes("fail-stop"))
+      throw new Error(`The node did not end with a fail-stop at ${step}:\n${node.output}`);
+    this.#checkpoints.failedFsyncs++;
+    // The shim cannot see Bun write the log's lost frames again at its start, and would drop them.
+    const isModelled = this.#options.runtime !== "bun" || step !== "the first commit";
+    if (!isModelled || Math.floor(turn / CHECKPOINT_STEPS.length) % 2 === 0) return;
+    await this.#cluster.restart(0);
+    const before = this.#load.acknowledged.length;
+    await until(
+      "a write after the restart",
+      () => this.#load.acknowledged.length > before || undefined,
+    );
+  }
+
+  async #fillDisk(): Promise<void> {
+    const load = this.#load;
+    const node = this.#cluster.node(0);
+    const before = load.refusedAsFull;
+    fillDisk(this.#cluster.dataOf(0), load.below(FREE_BYTES_MAX));
+    await until(
+      "a write to be refused",
+      () => load.refusedAsFull > before || node.hasEnded || undefined,
+    );
+    await pause(load.below(FULL_MS_MAX));
+    if (node.hasEnded) throw new Error(`The node ended on a full disk:\n${node.output}`);
+  }
+
+  async #restartAll(): Promise<void> {
+    await Promise.all(this.#cluster.nodes.map((_, index) => this.#cluster.restart(index)));
+    await this.#cluster.untilAllUp();
+    if (this.#options.durability === "power") checkUndamaged(this.#cluster);
   }
 
   async #killAll(): Promise<void> {
@@ -207,16 +351,6 @@ class PowerCuts {
     await this.#killAll();
   }
 
-  /** A node that mistakes a torn log for damage loses nothing, but rebuilds for no reason. It keeps the evidence. */
-  #checkUndamaged(): void {
-    for (const index of this.#cluster.nodes.keys()) {
-      const names = readdirSync(this.#cluster.dataOf(index));
-      const evidence = names.find((name) => name.includes(".damaged-"));
-      if (evidence !== undefined)
-        throw new Error(`Node ${index} took a cut for damage: ${evidence}`);
-    }
-  }
-
   /** An idle node copies its database as soon as it starts. So the writers go on through the restart. */
   async #reachRenewal(isLate: boolean): Promise<void> {
     const load = this.#load;
@@ -242,6 +376,9 @@ class PowerCuts {
     let lost = 0;
     for (const index of this.#cluster.nodes.keys()) {
       const data = this.#cluster.dataOf(index);
+      const { count, withoutSpace } = seenCheckpoints(data);
+      this.#checkpoints.count += count;
+      this.#checkpoints.withoutSpace += withoutSpace;
       const taken = cutPower(data, `${data}.unsynced`, cut, (limit) => this.#load.below(limit));
       unsynced += taken.unsynced;
       lost += taken.lost;
@@ -251,70 +388,3 @@ class PowerCuts {
     return { unsynced, lost };
   }
 }
-
-async function main(): Promise<number> {
-  const values = await readCommandLine({
-    name: "npm run campaign:power --",
-    description: "Power cuts drop unsynced file writes: every acknowledged write must survive",
-    options: {
-      cuts: { type: "count", default: 200, description: "Power cuts" },
-      nodes: {
-        type: "choice",
-        of: ["1", "3"],
-        default: "1",
-        description: "A single node, or one of three",
-      },
-      durability: {
-        type: "choice",
-        of: ["power", "process"],
-        default: "power",
-        description: "Durability of the nodes; process loses writes",
-      },
-      runtime: {
-        type: "choice",
-        of: ["node", "bun"],
-        default: "node",
-        description: "Runtime of the nodes",
-      },
-      "fsync-ms": { type: "count", default: 5, description: "Time added to each fsync" },
-      renewal: {
-        type: "flag",
-        description: "Cut while nodes copy databases of the first releases into smaller ones",
-      },
-      failures: { type: "flag", description: "An fsync hangs and fails before each cut" },
-      large: { type: "flag", description: "Include large values" },
-      seed: { type: "count", default: 1, description: "Random seed" },
-      totals: { type: "text", hint: "FILE", description: "Add the results to the totals in FILE" },
-    },
-  });
-  const { durability } = values;
-  const say = (line: string): void => console.log(line);
-  const figures = await powerCuts({
-    cuts: values.cuts,
-    nodes: values.nodes === "3" ? 3 : 1,
-    durability,
-    seed: values.seed,
-    runtime: values.runtime,
-    fsyncMs: values["fsync-ms"],
-    renewal: values.renewal,
-    large: values.large,
-    failures: values.failures,
-    say,
-    ...(values.totals !== undefined && { totals: values.totals }),
-  });
-  const { cuts, cutsWithLoss, missing } = figures;
-  for (const line of missing.slice(0, durability === "power" ? 20 : 3)) say(`MISSING ${line}`);
-  say(
-    `durability=${durability}, ${values.nodes} node(s): ${cuts} power cuts, ${figures.acknowledged} acknowledged writes, ` +
-      `${figures.lostWrites} of ${figures.unsyncedWrites} un-synced file writes lost, ${missing.length} missing after ${cutsWithLoss} cuts`,
-  );
-  if (durability === "process") {
-    say("durability=process survives kill -9 but not a power cut, as the node's responses state");
-    say(`${cuts} passed, 0 failed`);
-    return cutsWithLoss > 0 ? 0 : 1;
-  }
-  say(`${cuts - cutsWithLoss} passed, ${cutsWithLoss} failed`);
-  return cutsWithLoss === 0 ? 0 : 1;
-}
-
-if (import.meta.main) process.exitCode = await main();

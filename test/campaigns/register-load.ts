@@ -32,6 +32,7 @@ export class RegisterLoad {
   readonly #nodes: number;
   readonly #seed: number;
   readonly #hasLarge: boolean;
+  readonly #mayBeFull: boolean;
   readonly #registers = new Map<string, Register>();
   readonly acknowledged: string[] = [];
   /** Acknowledged writes that are missing or wrong. */
@@ -40,6 +41,8 @@ export class RegisterLoad {
   indeterminate = 0;
   /** Writes whose connection was refused. They are certainly not stored. */
   refused = 0;
+  /** Writes that got a 507. They count as indeterminate too, since another replica may have stored them. */
+  refusedAsFull = 0;
   #writing = false;
   #singles = 0;
   #random: number;
@@ -50,12 +53,15 @@ export class RegisterLoad {
     readonly urlOf: (node: number) => string;
     /** Include large values. */
     readonly hasLarge?: boolean;
+    /** A 507 is no unexpected response. */
+    readonly mayBeFull?: boolean;
     /** Restarts nodes that have exited: any write may hit disk corruption. */
     readonly restartExited?: () => Promise<void>;
   }) {
     this.#nodes = options.nodes;
     this.#seed = options.seed;
     this.#hasLarge = options.hasLarge === true;
+    this.#mayBeFull = options.mayBeFull === true;
     this.#urlOf = options.urlOf;
     this.#restartExited = options.restartExited;
     this.#random = options.seed >>> 0;
@@ -112,7 +118,10 @@ export class RegisterLoad {
     try {
       const response = await askLightly(addressOf(url, key), body);
       if (response.status === 204) return true;
-      if (response.status !== 503)
+      if (response.status === 507 && this.#mayBeFull) {
+        this.refusedAsFull++;
+        await new Promise((wake) => setTimeout(wake, REFUSED_PAUSE_MS));
+      } else if (response.status !== 503)
         throw new Error(`PUT ${key}: ${response.status} ${response.body}`);
     } catch (error) {
       if (!(error instanceof TypeError)) throw error;

@@ -4,6 +4,7 @@ import {
   closeSync,
   existsSync,
   ftruncateSync,
+  mkdirSync,
   openSync,
   readdirSync,
   readFileSync,
@@ -72,6 +73,56 @@ export function hangFsync(data: string, fails: boolean): { hasBegun(): boolean; 
     hasBegun: () => existsSync(control("hanging")),
     end: () => rmSync(control("hang"), { force: true }),
   };
+}
+
+/** The steps of a checkpoint on another thread, with the shim's letters. Each ends with an fsync. */
+const STEP_LETTERS = {
+  "the log's fsync": "l",
+  "the copy": "d",
+  "the erasure of the header": "h",
+  "the first commit": "r",
+} as const;
+export type CheckpointStep = keyof typeof STEP_LETTERS;
+export const CHECKPOINT_STEPS = Object.keys(STEP_LETTERS) as readonly CheckpointStep[];
+
+/** What the shim has seen of a node's checkpoints on another thread, since the last cut. */
+export interface SeenCheckpoints {
+  /** Those that copied the log and synced the database. */
+  readonly count: number;
+  /** Those that met a full disk. */
+  readonly withoutSpace: number;
+  /** The step that was under way last, if it has not ended. */
+  readonly step: CheckpointStep | undefined;
+}
+
+export function seenCheckpoints(data: string): SeenCheckpoints {
+  const file = join(`${data}.unsynced`, "steps");
+  const letters = existsSync(file) ? [...readFileSync(file, "latin1")] : [];
+  return {
+    count: letters.filter((letter) => letter === STEP_LETTERS["the erasure of the header"]).length,
+    withoutSpace: letters.filter((letter) => letter === "f").length,
+    step: CHECKPOINT_STEPS.find((step) => STEP_LETTERS[step] === letters.at(-1)),
+  };
+}
+
+/** Makes the fsync of this step fail in the node's next checkpoint on another thread. */
+export function failStep(data: string, step: CheckpointStep): { hasFailed(): boolean } {
+  const control = join(`${data}.unsynced`, `fail-${STEP_LETTERS[step]}`);
+  writeFileSync(control, "");
+  return { hasFailed: () => !existsSync(control) };
+}
+
+/** Leaves the node's files only `freeBytes` to grow by, until `end` or the next cut. Large values do not count. */
+export function fillDisk(data: string, freeBytes: number): { end(): void } {
+  const sizeOf = (name: string): number => {
+    const found = statSync(join(data, name), { throwIfNoEntry: false });
+    return found?.isFile() === true ? found.size : 0;
+  };
+  const usedBytes = readdirSync(data).reduce((sum, name) => sum + sizeOf(name), 0);
+  const control = join(`${data}.unsynced`, "quota");
+  mkdirSync(`${data}.unsynced`, { recursive: true });
+  writeFileSync(control, String(usedBytes + freeBytes));
+  return { end: () => rmSync(control, { force: true }) };
 }
 
 /** Undoes unsynced writes. Returns how many there were and how many were lost. */

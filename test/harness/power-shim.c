@@ -8,10 +8,19 @@
  * exists when the wait ends, the fsync fails as on Linux: each open descriptor reports EIO once, and what was written
  * stays readable but never reaches the disk. With `fail`, a second fsync of the log ends the wait too.
  *
+ * The shim follows the checkpoints that run on another thread, which it knows by the descriptors that such a thread has
+ * opened. It appends a letter to $GYRE_POWER_LOG/steps as each step begins. If the file `fail-LETTER` exists, the fsync
+ * of that step fails as above.
+ *
+ * While the file $GYRE_POWER_LOG/quota exists, a write fails with ENOSPC if it would make the files directly in
+ * $GYRE_POWER_DATA larger, in sum, than the number of bytes in it.
+ *
  * Directory operations (create, rename, unlink) count as durable at once. Only the functions that Node, libuv and
- * SQLite call are interposed.
+ * SQLite call are interposed. Bun opens and writes its own files without them, so the shim finds the log's erased
+ * header by reading it.
  */
 #define _GNU_SOURCE
+#include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -30,7 +39,18 @@
 #define FDS_MAX 65536
 enum { WRITE = 0, TRUNCATE = 1, SYNCED = 2, FAILED = 3 };
 
-static char tracked[FDS_MAX], is_wal[FDS_MAX], owes_error[FDS_MAX];
+/* The steps of a checkpoint, as in power-files.ts. NO_SPACE is only recorded, and followed by IDLE. */
+enum { IDLE = '-', SYNC_LOG = 'l', COPY = 'd', ERASE_HEADER = 'h', REUSE_LOG = 'r', NO_SPACE = 'f' };
+#define WAL_HEADER_BYTES 32
+/* Descriptors whose opening was not seen are looked for below this number. */
+#define UNSEEN_FDS_MAX 1024
+
+static char tracked[FDS_MAX], is_wal[FDS_MAX], owes_error[FDS_MAX], is_checkpointer[FDS_MAX];
+static _Atomic ino_t wal_inode;
+/* The log's header when it was last seen. Like `step` and `was_erased`, it is guarded by `lock`. */
+static char wal_header[WAL_HEADER_BYTES];
+static const char ERASED[WAL_HEADER_BYTES];
+static char step = IDLE, was_erased;
 static const char *data_dir, *log_dir;
 static useconds_t sync_us;
 /* Held from recording an operation until it is done, because fsyncs run on other threads. */
@@ -81,8 +101,8 @@ static uint64_t now_ns(void) {
   return now.tv_sec * 1000000000ull + now.tv_nsec;
 }
 
-/* Records an operation before it happens, with the bytes that it replaces. */
-static void record(int fd, uint64_t type, off_t offset, const void *bytes, size_t length) {
+/* Records an operation with the bytes that it replaces: `old`, or if that is null, those in the file now. */
+static void record_over(int fd, uint64_t type, off_t offset, const void *old, const void *bytes, size_t length) {
   struct stat st;
   if (fstat(fd, &st) != 0) return;
   char path[4096];
@@ -101,10 +121,75 @@ static void record(int fd, uint64_t type, off_t offset, const void *bytes, size_
     if (pread(reader, buffer + sizeof head, length, offset) < 0) { /* nothing was there */ }
     real_close(reader);
   }
+  if (old != NULL) memcpy(buffer + sizeof head, old, length);
   if (type == WRITE) memcpy(buffer + sizeof head + length, bytes, length);
   if (real_write(log, buffer, total) < 0) abort();
   free(buffer);
   real_close(log);
+}
+
+/* Call before the operation. */
+static void record(int fd, uint64_t type, off_t offset, const void *bytes, size_t length) {
+  record_over(fd, type, offset, NULL, bytes, length);
+}
+
+/* The path of a control file, or of the mark that an fsync of the recorded file has failed. */
+static const char *named(char *out, const char *base, const char *name) {
+  snprintf(out, 4200, "%s%s", base, name);
+  return out;
+}
+
+static void enter(char next) {
+  char path[4200];
+  step = next;
+  int log = real_open(named(path, log_dir, "/steps"), O_CREAT | O_WRONLY | O_APPEND, 0600);
+  if (log >= 0 && real_write(log, &next, 1) < 0) abort();
+  if (log >= 0) real_close(log);
+}
+
+/* Reads the log's header again. With `is_unseen`, an erasure since the last look is recorded as a write. */
+static void look_at_header(int fd, int is_unseen) {
+  char now[WAL_HEADER_BYTES] = {0};
+  int is_whole = pread(fd, now, sizeof now, 0) == sizeof now;
+  int is_erased = memcmp(now, ERASED, sizeof now) == 0;
+  if (is_whole && is_erased && memcmp(wal_header, ERASED, sizeof now) != 0) {
+    if (is_unseen) record_over(fd, WRITE, 0, wal_header, ERASED, sizeof now);
+    was_erased = 1;
+  } else if (was_erased && !is_erased) {
+    was_erased = 0;
+    enter(REUSE_LOG);
+  }
+  memcpy(wal_header, now, sizeof now);
+}
+
+/* Whether the quota, if there is one, lets the file grow to `size`. */
+static int has_space(int fd, off_t size) {
+  char path[4200], text[32] = {0};
+  struct stat st;
+  if (fstat(fd, &st) != 0 || size <= st.st_size) return 1;
+  int quota = real_open(named(path, log_dir, "/quota"), O_RDONLY);
+  if (quota < 0) return 1;
+  ssize_t length = read(quota, text, sizeof text - 1);
+  real_close(quota);
+  DIR *directory = length > 0 ? opendir(data_dir) : NULL;
+  if (directory == NULL) return 1;
+  long long used = size - st.st_size;
+  for (struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+    if (fstatat(dirfd(directory), entry->d_name, &st, 0) == 0 && S_ISREG(st.st_mode)) used += st.st_size;
+  }
+  closedir(directory);
+  return used <= atoll(text);
+}
+
+/* Call with `lock`, which it releases. */
+static int refuse_write(int fd) {
+  if (is_checkpointer[fd] && step == COPY) {
+    enter(NO_SPACE);
+    enter(IDLE);
+  }
+  pthread_mutex_unlock(&lock);
+  errno = ENOSPC;
+  return -1;
 }
 
 /* How often a record was cleared. */
@@ -120,7 +205,9 @@ static void forget(ino_t inode) {
 
 static void forget_path(const char *path) {
   struct stat st;
-  if (is_data(path) && stat(path, &st) == 0) forget(st.st_ino);
+  if (!is_data(path) || stat(path, &st) != 0) return;
+  forget(st.st_ino);
+  if (st.st_ino == wal_inode) wal_inode = 0;
 }
 
 static int opened(int fd, const char *path, int flags) {
@@ -128,6 +215,17 @@ static int opened(int fd, const char *path, int flags) {
   tracked[fd] = (flags & O_ACCMODE) != O_RDONLY && is_data(path);
   is_wal[fd] = tracked[fd] && strstr(path, "/gyre.db-wal") != NULL;
   owes_error[fd] = 0;
+  const char *name = tracked[fd] ? strrchr(path, '/') : NULL;
+  is_checkpointer[fd] = name != NULL && (is_wal[fd] || strcmp(name, "/gyre.db") == 0) && gettid() != getpid();
+  struct stat st;
+  if (is_wal[fd] && fstat(fd, &st) == 0 && st.st_ino != wal_inode) {
+    pthread_mutex_lock(&lock);
+    wal_inode = st.st_ino;
+    memset(wal_header, 0, sizeof wal_header);
+    was_erased = 0;
+    look_at_header(fd, 0);
+    pthread_mutex_unlock(&lock);
+  }
   return fd;
 }
 
@@ -178,8 +276,12 @@ ssize_t pwrite64(int fd, const void *bytes, size_t length, off_t offset) {
   init();
   if (!is_tracked(fd)) return real_pwrite(fd, bytes, length, offset);
   pthread_mutex_lock(&lock);
+  if (!has_space(fd, offset + length)) return refuse_write(fd);
+  int is_header = is_wal[fd] && offset == 0;
+  if (is_header) look_at_header(fd, 1);
   record(fd, WRITE, offset, bytes, length);
   ssize_t written = real_pwrite(fd, bytes, length, offset);
+  if (is_header) look_at_header(fd, 0);
   pthread_mutex_unlock(&lock);
   return written;
 }
@@ -192,7 +294,9 @@ ssize_t write(int fd, const void *bytes, size_t length) {
   init();
   if (!is_tracked(fd)) return real_write(fd, bytes, length);
   pthread_mutex_lock(&lock);
-  record(fd, WRITE, lseek(fd, 0, SEEK_CUR), bytes, length);
+  off_t offset = lseek(fd, 0, fcntl(fd, F_GETFL) & O_APPEND ? SEEK_END : SEEK_CUR);
+  if (!has_space(fd, offset + length)) return refuse_write(fd);
+  record(fd, WRITE, offset, bytes, length);
   ssize_t written = real_write(fd, bytes, length);
   pthread_mutex_unlock(&lock);
   return written;
@@ -232,15 +336,24 @@ static void mark(const char *path, uint64_t type, uint64_t at_ns, int flags) {
   if (log >= 0) real_close(log);
 }
 
-/* The path of a control file, or of the mark that an fsync of the recorded file has failed. */
-static const char *named(char *out, const char *base, const char *name) {
-  snprintf(out, 4200, "%s%s", base, name);
-  return out;
-}
-
 static int has(const char *base, const char *name) {
   char path[4200];
   return access(named(path, base, name), F_OK) == 0;
+}
+
+/* The unsynced writes of the file that `fd` has open never reach the disk. `path` is its record. */
+static void lose_writes(int fd, const char *path) {
+  char name[4200];
+  struct stat file, other;
+  pthread_mutex_lock(&lock);
+  mark(path, FAILED, now_ns(), O_CREAT);
+  mark(named(name, path, ".failed"), FAILED, 0, O_CREAT);
+  pthread_mutex_unlock(&lock);
+  if (fstat(fd, &file) != 0) abort();
+  for (int each = 0; each < FDS_MAX; each++) {
+    if ((each >= UNSEEN_FDS_MAX && !tracked[each]) || fstat(each, &other) != 0) continue;
+    if (other.st_ino == file.st_ino && other.st_dev == file.st_dev) owes_error[each] = 1;
+  }
 }
 
 /* Waits while the disk hangs. Returns whether this descriptor reports an error. `path` is the file's record. */
@@ -254,11 +367,7 @@ static int is_failing(int fd, const char *path) {
   while (has(log_dir, "/hang") && !(callers > 1 && has(log_dir, "/fail"))) usleep(2000);
   if (real_unlink(named(name, log_dir, "/fail")) == 0) {
     real_unlink(named(name, log_dir, "/hang"));
-    pthread_mutex_lock(&lock);
-    mark(path, FAILED, now_ns(), O_CREAT);
-    mark(named(name, path, ".failed"), FAILED, 0, O_CREAT);
-    pthread_mutex_unlock(&lock);
-    memcpy(owes_error, is_wal, sizeof owes_error);
+    lose_writes(fd, path);
   }
   int is_owed = owes_error[fd];
   owes_error[fd] = 0;
@@ -267,29 +376,58 @@ static int is_failing(int fd, const char *path) {
   return is_owed;
 }
 
+/* Returns the step to which an fsync that begins now belongs. Call with `lock`. */
+static char begin_sync(int fd, int is_log) {
+  if (is_log) look_at_header(fd, 1);
+  if (is_checkpointer[fd] && is_log) enter(SYNC_LOG);
+  if (is_checkpointer[fd]) return step;
+  return is_log && (step == ERASE_HEADER || step == REUSE_LOG) ? step : IDLE;
+}
+
+/* The fsync that ends a step has succeeded. */
+static void end_step(char ended) {
+  pthread_mutex_lock(&lock);
+  if (ended != IDLE && ended == step) enter(step == SYNC_LOG ? COPY : step == COPY ? ERASE_HEADER : IDLE);
+  pthread_mutex_unlock(&lock);
+}
+
+/* Whether this descriptor reports an error, because the fsync of this step or an earlier one was to fail. */
+static int is_step_failing(int fd, const char *path, char of_step) {
+  char name[4200], control[] = {'/', 'f', 'a', 'i', 'l', '-', of_step, 0};
+  if (of_step != IDLE && real_unlink(named(name, log_dir, control)) == 0) lose_writes(fd, path);
+  int is_owed = owes_error[fd];
+  owes_error[fd] = 0;
+  return is_owed;
+}
+
 /* Any descriptor of the file will do, also one whose opening was not seen. */
 static int sync_by(int fd, int (*real_sync)(int)) {
   struct stat st, before, after;
-  if (log_dir == NULL || fstat(fd, &st) != 0) return real_sync(fd);
+  if (log_dir == NULL || fd >= FDS_MAX || fstat(fd, &st) != 0) return real_sync(fd);
   char path[4096];
   log_path(path, sizeof path, st.st_ino);
+  int is_log = is_wal[fd] || st.st_ino == wal_inode;
   pthread_mutex_lock(&lock);
+  char of_step = begin_sync(fd, is_log);
   uint64_t began = now_ns();
   int is_recorded = stat(path, &before) == 0;
   uint64_t cleared = clearings;
   pthread_mutex_unlock(&lock);
   if (sync_us > 0) usleep(sync_us);
-  if (fd < FDS_MAX && is_wal[fd] && is_failing(fd, path)) {
+  if (is_step_failing(fd, path, of_step) || (is_log && is_failing(fd, path))) {
     errno = EIO;
     return -1;
   }
   int result = real_sync(fd);
-  if (result != 0 || !is_recorded) return result;
-  pthread_mutex_lock(&lock);
-  int is_unchanged = cleared == clearings && stat(path, &after) == 0 && after.st_size == before.st_size;
-  if (is_unchanged && !has(path, ".failed")) forget(st.st_ino);
-  else mark(path, SYNCED, began, 0);
-  pthread_mutex_unlock(&lock);
+  if (result != 0) return result;
+  if (is_recorded) {
+    pthread_mutex_lock(&lock);
+    int is_unchanged = cleared == clearings && stat(path, &after) == 0 && after.st_size == before.st_size;
+    if (is_unchanged && !has(path, ".failed")) forget(st.st_ino);
+    else mark(path, SYNCED, began, 0);
+    pthread_mutex_unlock(&lock);
+  }
+  end_step(of_step);
   return result;
 }
 
@@ -305,7 +443,7 @@ int fdatasync(int fd) {
 
 int close(int fd) {
   init();
-  if (fd >= 0 && fd < FDS_MAX) tracked[fd] = is_wal[fd] = 0;
+  if (fd >= 0 && fd < FDS_MAX) tracked[fd] = is_wal[fd] = is_checkpointer[fd] = 0;
   return real_close(fd);
 }
 
