@@ -26,6 +26,7 @@ import {
   failStep,
   fillDisk,
   hangFsync,
+  killAtStep,
   seenCheckpoints,
   shimEnvironment,
 } from "../harness/power-files.ts";
@@ -248,10 +249,12 @@ class PowerCuts {
     if (failures === true) return await this.#failFsync(round % 2 === 0);
     const usualMax = round % 5 === 0 ? ACKS_BEFORE_LATE_CUT_MAX : ACKS_BEFORE_CUT_MAX;
     const acksMax = checkpointPages === undefined ? usualMax : ACKS_BEFORE_EARLY_CUT_MAX;
+    const hasSmallCheckpoints =
+      checkpointPages !== undefined && durability === "power" && renewal !== true;
     await this.#load.writeUntil(round, 1 + this.#load.below(acksMax), async () => {
       if (renewal === true) await this.#reachRenewal(round % 2 === 0);
-      if (checkpointPages !== undefined && durability === "power" && renewal !== true)
-        await this.#reachCheckpoints();
+      if (hasSmallCheckpoints)
+        await this.#reachCheckpoints(fault === "none" && turn % 2 === 0, turn / 2);
       if (fault === "failing-checkpoint") await this.#failCheckpoint(turn);
       if (fault === "full-disk") await this.#fillDisk();
       await this.#killAll();
@@ -263,16 +266,20 @@ class PowerCuts {
     }
   }
 
-  /** A node starts its thread at its first write. The pause keeps the cut from always meeting the same step. */
-  async #reachCheckpoints(): Promise<void> {
+  /**
+   * A node starts its thread at its first write. An aimed cut then comes in one step after the other, and the pause keeps
+   * the others from always meeting the same one.
+   */
+  async #reachCheckpoints(isAimed: boolean, aims: number): Promise<void> {
     const data = this.#cluster.dataOf(0);
-    await until(
-      "a background checkpoint",
-      () => seenCheckpoints(data).count || undefined,
-      undefined,
-      STEP_POLL_MS,
-    );
-    await pause(this.#load.below(CYCLE_MS));
+    const node = this.#cluster.node(0);
+    const wait = (what: string, isOver: () => boolean): Promise<boolean> =>
+      until(what, () => isOver() || undefined, undefined, STEP_POLL_MS);
+    await wait("a background checkpoint", () => seenCheckpoints(data).count > 0);
+    if (!isAimed) return await pause(this.#load.below(CYCLE_MS));
+    const step = CHECKPOINT_STEPS[aims % CHECKPOINT_STEPS.length] as CheckpointStep;
+    killAtStep(data, step);
+    await wait(`the cut in ${step}`, () => node.hasEnded);
   }
 
   /** After every second series of steps, the node restarts on the same page cache and takes more writes. */
@@ -358,6 +365,7 @@ class PowerCuts {
       node.signal("SIGTERM");
       await node.ended;
       const data = this.#cluster.dataOf(index);
+      this.#countCheckpoints(data);
       rmSync(`${data}.unsynced`, { recursive: true, force: true });
       makeOld(data);
     }
@@ -371,14 +379,19 @@ class PowerCuts {
     this.#options.say?.(`cutting ${moment}, after ${writes} writes beside the copy`);
   }
 
+  /** Call once, before the shim's records are removed. */
+  #countCheckpoints(data: string): void {
+    const { count, withoutSpace } = seenCheckpoints(data);
+    this.#checkpoints.count += count;
+    this.#checkpoints.withoutSpace += withoutSpace;
+  }
+
   #dropUnsynced(cut: Cut): { readonly unsynced: number; readonly lost: number } {
     let unsynced = 0;
     let lost = 0;
     for (const index of this.#cluster.nodes.keys()) {
       const data = this.#cluster.dataOf(index);
-      const { count, withoutSpace } = seenCheckpoints(data);
-      this.#checkpoints.count += count;
-      this.#checkpoints.withoutSpace += withoutSpace;
+      this.#countCheckpoints(data);
       const taken = cutPower(data, `${data}.unsynced`, cut, (limit) => this.#load.below(limit));
       unsynced += taken.unsynced;
       lost += taken.lost;

@@ -189,7 +189,9 @@ describe("the steps of a release", () => {
             ? "test/conformance/main.ts"
             : scripts[script]?.split(" ").at(-1);
         const shared = script.startsWith("chaos:") ? text("test/chaos/trial-command.ts") : "";
-        const source = text(entry ?? script) + shared;
+        const crashes = ["e2e:kill", "campaign:power"].includes(script);
+        const programs = crashes ? text("test/campaigns/crash-programs.ts") : "";
+        const source = (text(entry ?? script) + shared + programs).replaceAll('"', "");
         return args
           .filter((arg) => arg.startsWith("--") && !source.includes(` ${arg.slice(2)}: {`))
           .map((arg) => `${script} ${arg}`);

@@ -51,6 +51,10 @@ const MINUTES_PER_PLANTED_BUG = 0.2;
 const passed = (unit: string): Figure => ({ unit, pattern: /^(\d+) passed, \d+ failed$/gm });
 const SKIPPED: Figure = { unit: "skipped", pattern: /^(\d+) skipped$/gm };
 const WRITES: Figure = { unit: "acknowledged writes", pattern: /(\d+) acknowledged writes,/g };
+const CHECKPOINTS: Figure = {
+  unit: "background checkpoints",
+  pattern: /^(\d+) background checkpoints,/gm,
+};
 const CHAOS_FIGURES: readonly Figure[] = [
   { unit: "faults injected", pattern: /refused, (\d+) strikes,/g },
   { unit: "acknowledged writes", pattern: /reads, (\d+) writes,/g },
@@ -80,8 +84,13 @@ function seeded(line: string, variants: readonly string[]): Run[] {
 }
 
 function storageSteps(size: Size): Step[] {
+  const checkpoints = `--checkpoint-pages 30 --released ${RELEASES.at(-1)}`;
   // A round kills one and a half times on average.
-  const kills = ["--runtime node --nodes 3 --rounds 25", "--runtime bun --nodes 1 --rounds 35"];
+  const kills = [
+    "--runtime node --nodes 3 --rounds 25",
+    "--runtime bun --nodes 1 --rounds 35",
+    ...["node", "bun"].map((runtime) => `--runtime ${runtime} --build --rounds 10 ${checkpoints}`),
+  ];
   const cuts = [
     "--nodes 1",
     "--large",
@@ -90,24 +99,38 @@ function storageSteps(size: Size): Step[] {
     "--nodes 3",
     "--runtime bun",
   ].map((variant) => `--cuts 10 ${variant}`);
+  const checkpointCuts = ["node", "bun"].map(
+    (runtime) => `--cuts 36 --runtime ${runtime} ${checkpoints} --failing-checkpoints --full-disk`,
+  );
   return [
     {
       name: "kills",
-      what: "kill -9 under 64 writers: three nodes on Node, and one on Bun",
-      minutes: 8.8,
-      needs: [],
+      what: "kill -9 under 64 writers: three nodes on Node, one on Bun, and both executables",
+      minutes: 10.8,
+      needs: ["history"],
       sharesMachine: true,
-      runs: seeded("e2e:kill", size(kills, ["--nodes 1 --rounds 4"])),
-      figures: [{ unit: "kills", pattern: /: (\d+) kills,/g, goal: size(60, 4) }, WRITES],
+      runs: seeded("e2e:kill", size(kills, [`--nodes 1 --rounds 4 ${checkpoints}`])),
+      figures: [
+        { unit: "kills", pattern: /: (\d+) kills,/g, goal: size(80, 4) },
+        WRITES,
+        CHECKPOINTS,
+      ],
     },
     {
       name: "power-cuts",
-      what: "power cuts under 64 writers, also with large values, failing fsyncs and old databases",
-      minutes: 11.7,
-      needs: ["cc"],
+      what: "power cuts under 64 writers, also with large values, failing fsyncs, old databases, small checkpoints and a full disk",
+      minutes: 15.2,
+      needs: ["cc", "history"],
       sharesMachine: true,
-      runs: seeded("campaign:power", size(cuts, ["--cuts 2"])),
-      figures: [{ unit: "power cuts", pattern: /: (\d+) power cuts,/g, goal: size(60, 2) }, WRITES],
+      runs: seeded(
+        "campaign:power",
+        size([...cuts, ...checkpointCuts], [`--cuts 2 ${checkpoints}`]),
+      ),
+      figures: [
+        { unit: "power cuts", pattern: /: (\d+) power cuts,/g, goal: size(130, 2) },
+        WRITES,
+        CHECKPOINTS,
+      ],
     },
     {
       name: "corruptions",

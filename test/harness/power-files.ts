@@ -112,6 +112,11 @@ export function failStep(data: string, step: CheckpointStep): { hasFailed(): boo
   return { hasFailed: () => !existsSync(control) };
 }
 
+/** Kills the node in the fsync of this step, in its next checkpoint on another thread. */
+export function killAtStep(data: string, step: CheckpointStep): void {
+  writeFileSync(join(`${data}.unsynced`, `cut-${STEP_LETTERS[step]}`), "");
+}
+
 /** Leaves the node's files only `freeBytes` to grow by, until `end` or the next cut. Large values do not count. */
 export function fillDisk(data: string, freeBytes: number): { end(): void } {
   const sizeOf = (name: string): number => {

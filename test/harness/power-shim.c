@@ -10,7 +10,7 @@
  *
  * The shim follows the checkpoints that run on another thread, which it knows by the descriptors that such a thread has
  * opened. It appends a letter to $GYRE_POWER_LOG/steps as each step begins. If the file `fail-LETTER` exists, the fsync
- * of that step fails as above.
+ * of that step fails as above. If `cut-LETTER` exists, the process is killed in that fsync.
  *
  * While the file $GYRE_POWER_LOG/quota exists, a write fails with ENOSPC if it would make the files directly in
  * $GYRE_POWER_DATA larger, in sum, than the number of bytes in it.
@@ -25,6 +25,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -414,6 +415,8 @@ static int sync_by(int fd, int (*real_sync)(int)) {
   uint64_t cleared = clearings;
   pthread_mutex_unlock(&lock);
   if (sync_us > 0) usleep(sync_us);
+  char cut[] = {'/', 'c', 'u', 't', '-', of_step, 0};
+  if (of_step != IDLE && has(log_dir, cut)) kill(getpid(), SIGKILL);
   if (is_step_failing(fd, path, of_step) || (is_log && is_failing(fd, path))) {
     errno = EIO;
     return -1;
