@@ -78,14 +78,20 @@ function start() {
   checkPath();
 }
 
-function copyLog() {
-  if (checkpoint === undefined) {
-    // The first statement opens the log, by its path.
-    checkPath();
+/** The first statement opens the log, by its path. Without a free file descriptor, the next run tries again. */
+function openLog() {
+  checkPath();
+  try {
     database.exec("PRAGMA synchronous=NORMAL; PRAGMA checkpoint_fullfsync=ON; PRAGMA trusted_schema=OFF; PRAGMA mmap_size=0");
     checkpoint = database.prepare("PRAGMA wal_checkpoint(PASSIVE)");
+  } catch (error) {
+    if (!String(error.message).includes("unable to open database")) throw error;
   }
-  checkpoint.all();
+}
+
+function copyLog() {
+  if (checkpoint === undefined) openLog();
+  checkpoint?.all();
 }
 
 function endRun(error) {

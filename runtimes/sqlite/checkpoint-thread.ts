@@ -74,6 +74,10 @@ export class CheckpointThread implements Checkpointer {
     this.#parts = parts;
   }
 
+  get death(): SqliteError | null {
+    return this.isReady && !this.#isEnding ? this.#death : null;
+  }
+
   start(): void {
     if (this.#worker !== null || this.obstacle !== null || this.#isEnding) return;
     try {

@@ -25,13 +25,16 @@ export interface Checkpointer {
   readonly obstacle: string | null;
   /** Starts the thread, which opens the first connection's file, and no other that has its path by now. Idempotent. */
   start(): void;
-  /** `start` has succeeded. It stays true if the thread dies: `run` then reports that. */
+  /** `start` has succeeded. It stays true if the thread dies. */
   readonly isReady: boolean;
+  /** Set once a thread that was ready has died. Nothing may be written after that. */
+  readonly death?: SqliteError | null;
   /**
    * Runs `wal_checkpoint(PASSIVE)` with SQLite's fsyncs. `done` is called once, in a later turn, with null or a
    * SqliteError: "full" if the database cannot grow, and "io" if the thread has died. It may be omitted once the
    * connection is closed. REQUIRES `isReady`, and no other run. The first connection may read and have a write
-   * transaction open meanwhile, but does not commit or checkpoint.
+   * transaction open meanwhile, but does not commit or checkpoint. A run that lacks a file descriptor copies nothing,
+   * and has no error.
    */
   run(done: (error: SqliteError | null) => void): void;
   /** Blocks until the latest run has ended, and returns what its `done` gets. That is still called. */

@@ -105,7 +105,8 @@ for (const [index, driver] of (await sqliteDrivers({ ownsProcess: true })).entri
     function end(way: string): unknown {
       const script = join(import.meta.dirname, "checkpointer-child.ts");
       const args = [...SCRIPT_RUNNER, script, file, way, String(index)];
-      const { status, signal, stdout } = spawnSync(process.execPath, args, { encoding: "utf8" });
+      const limited = ["-c", 'ulimit -n 256 && exec "$@"', "sh", process.execPath, ...args];
+      const { status, signal, stdout } = spawnSync("sh", limited, { encoding: "utf8" });
       expect([stdout, isIn(file, "copied")]).toEqual(["before\n", true]);
       return status ?? signal;
     }
@@ -119,6 +120,10 @@ for (const [index, driver] of (await sqliteDrivers({ ownsProcess: true })).entri
         false,
         true,
       ]);
+    });
+
+    test("outlasts a lack of file descriptors at its first checkpoint", () => {
+      expect(end("out of descriptors")).toBe(0);
     });
 
     test("does not keep the process alive", () => {

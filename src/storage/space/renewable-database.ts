@@ -1,5 +1,5 @@
 import type { Checkpointer, SqliteDatabase, SqliteStatement, SqlRow } from "../../env/sqlite.ts";
-import { TransactionNotes, type Write } from "./transaction-notes.ts";
+import { NotedConnection, TransactionNotes, type Write } from "./transaction-notes.ts";
 
 /** Any other statement that returns rows may write, as one with RETURNING does. */
 const READS = /^\s*(SELECT|PRAGMA)\b/i;
@@ -13,6 +13,7 @@ export class RenewableDatabase implements SqliteDatabase {
   #database: SqliteDatabase;
   #copies = 0;
   #notes: TransactionNotes | null = null;
+  #noted: NotedConnection | null = null;
   /** How many times the connection was replaced. */
   number = 0;
   /** Called whenever a connection has been closed, before the next one opens. */
@@ -40,7 +41,8 @@ export class RenewableDatabase implements SqliteDatabase {
 
   /** Notes all writes from now on. REQUIRES: a transaction has just begun. */
   beginNotes(): void {
-    this.#notes = new TransactionNotes(this.#database);
+    if (this.#noted?.database !== this.#database) this.#noted = new NotedConnection(this.#database);
+    this.#notes = new TransactionNotes(this.#noted);
   }
 
   /** Call before the transaction ends. */

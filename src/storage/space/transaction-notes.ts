@@ -6,7 +6,13 @@
  * because the store's counters and cache already reflect the original.
  */
 import { equalBytes } from "../../core/base/bytes.ts";
-import { type SqliteDatabase, SqliteError, type SqlRow, type SqlValue } from "../../env/sqlite.ts";
+import {
+  type SqliteDatabase,
+  SqliteError,
+  type SqliteStatement,
+  type SqlRow,
+  type SqlValue,
+} from "../../env/sqlite.ts";
 
 /** Above what the open transaction reaches before writes are refused (BACKLOG_BATCHES_MAX). */
 const NOTED_BYTES_MAX = 64 * 1024 * 1024;
@@ -24,8 +30,29 @@ interface Note {
   readonly rows: readonly SqlRow[];
 }
 
+/** The connection, with the statements that describe a transaction. Keep it: Bun frees statements only at a close. */
+export class NotedConnection {
+  readonly database: SqliteDatabase;
+  readonly #totalChanges: SqliteStatement;
+  readonly #shape: readonly (readonly [string, SqliteStatement])[];
+
+  constructor(database: SqliteDatabase) {
+    this.database = database;
+    this.#totalChanges = database.prepare("SELECT total_changes() AS changes");
+    this.#shape = SHAPE_PRAGMAS.map((name) => [name, database.prepare(`PRAGMA ${name}`)]);
+  }
+
+  totalChanges(): number {
+    return Number(this.#totalChanges.get()?.["changes"]);
+  }
+
+  shape(): string {
+    return this.#shape.map(([name, pragma]) => `${name} ${pragma.get()?.[name]}`).join(" ");
+  }
+}
+
 export class TransactionNotes {
-  readonly #database: SqliteDatabase;
+  readonly #connection: NotedConnection;
   /** Null once there were too many. */
   #notes: Note[] | null = [];
   #bytes = 0;
@@ -37,10 +64,10 @@ export class TransactionNotes {
    */
   #failure: { readonly cause: unknown } | null = null;
 
-  /** REQUIRES: a transaction has just begun, and `database` does not note its statements here. */
-  constructor(database: SqliteDatabase) {
-    this.#database = database;
-    this.#changesBefore = this.#totalChanges();
+  /** REQUIRES: a transaction has just begun, and the connection does not note its statements here. */
+  constructor(connection: NotedConnection) {
+    this.#connection = connection;
+    this.#changesBefore = connection.totalChanges();
   }
 
   get isComplete(): boolean {
@@ -89,10 +116,10 @@ export class TransactionNotes {
 
   #replay(between: () => void): void {
     const original = this.#outcome();
-    this.#database.exec("ROLLBACK");
+    this.#connection.database.exec("ROLLBACK");
     between();
-    this.#database.exec("BEGIN IMMEDIATE");
-    this.#changesBefore = this.#totalChanges();
+    this.#connection.database.exec("BEGIN IMMEDIATE");
+    this.#changesBefore = this.#connection.totalChanges();
     for (const { write, values, rows } of this.#notes as Note[]) {
       if (!areSameRows(write(values), rows)) throw differs("a statement returned other rows");
     }
@@ -101,14 +128,8 @@ export class TransactionNotes {
   }
 
   #outcome(): string {
-    const shape = SHAPE_PRAGMAS.map(
-      (name) => `${name} ${this.#database.prepare(`PRAGMA ${name}`).get()?.[name]}`,
-    );
-    return [`changes ${this.#totalChanges() - this.#changesBefore}`, ...shape].join(" ");
-  }
-
-  #totalChanges(): number {
-    return Number(this.#database.prepare("SELECT total_changes() AS changes").get()?.["changes"]);
+    const changes = this.#connection.totalChanges() - this.#changesBefore;
+    return `changes ${changes} ${this.#connection.shape()}`;
   }
 }
 

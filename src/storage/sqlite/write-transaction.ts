@@ -53,6 +53,7 @@ export class WriteTransaction {
   /** `mayBeHuge`: it may rebuild an index, which fits in no cache and takes too long to be replayed. */
   begin(mode: "usual" | "full" | "background", mayBeHuge: boolean): void {
     const { database, statements, sync } = this.#parts;
+    this.#throwIfThreadDied();
     if (mode === "background") this.#startThread();
     else this.checkpoint.endNow();
     sync.use(mode);
@@ -65,6 +66,12 @@ export class WriteTransaction {
     if (isNoted) database.beginNotes();
   }
 
+  /** Its connection may still be open, in a state that nobody knows. */
+  #throwIfThreadDied(): void {
+    const death = this.#parts.database.checkpointer?.death;
+    if (death) throw death;
+  }
+
   #startThread(): void {
     const { checkpointer } = this.#parts.database;
     if (checkpointer?.isReady === false && this.checkpointObstacle === null) checkpointer.start();
@@ -72,6 +79,7 @@ export class WriteTransaction {
 
   /** REQUIRES: `checkpoint.endNow` was called. If this throws, the caller rolls back or stops. */
   commit(): void {
+    this.#throwIfThreadDied();
     this.#parts.database.endNotes();
     this.#parts.statements.commit.run();
     this.#ended();

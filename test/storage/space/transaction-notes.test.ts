@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { IN_MEMORY, type SqliteDatabase, SqliteError } from "../../../src/env/sqlite.ts";
 import { RenewableDatabase } from "../../../src/storage/space/renewable-database.ts";
-import { TransactionNotes } from "../../../src/storage/space/transaction-notes.ts";
+import { NotedConnection, TransactionNotes } from "../../../src/storage/space/transaction-notes.ts";
 import { systemDriver } from "../../support/sqlite-drivers.ts";
 
 const driver = await systemDriver();
@@ -51,6 +51,19 @@ test("a replay writes what a buffer held when its statement ran", () => {
   ]);
 });
 
+test("later transactions and replays prepare no statement, which Bun would keep until the close", () => {
+  const prepared: string[] = [];
+  const prepare = connection.prepare.bind(connection);
+  connection.prepare = (sql) => {
+    prepared.push(sql);
+    return prepare(sql);
+  };
+  database.endNotes();
+  database.beginNotes();
+  database.exec("INSERT INTO t VALUES (2, 'new')");
+  expect([replay(), prepared]).toEqual([true, []]);
+});
+
 describe("a replay fails, and no statement runs after it", () => {
   test.each<[string, () => void]>([
     ["if a row was changed without a note", () => connection.exec("UPDATE t SET value = 'new'")],
@@ -71,7 +84,7 @@ describe("a replay fails, and no statement runs after it", () => {
 });
 
 test("no write follows a read that had an I/O error, since it could commit itself", () => {
-  const notes = new TransactionNotes(connection);
+  const notes = new TransactionNotes(new NotedConnection(connection));
   const failure = new SqliteError("io", "disk I/O error");
   const fail = (): never => {
     throw failure;

@@ -287,6 +287,15 @@ test("a commit that SQLite appends behind the erased header stops the node, unac
   reader.close();
 });
 
+test("a thread that dies between two checkpoints stops the node before its next commit", () => {
+  const bench = new Bench();
+  const before = bench.log;
+  bench.node.write("open", VALUE);
+  Object.assign(bench.connection.checkpointer as Checkpointer, { death: FAILURE });
+  expect(() => bench.node.store.syncNow()).toThrow(FailStop);
+  expect(bench.log.equals(before)).toBe(true);
+});
+
 describe("the node goes on, with SQLite's own fsyncs", () => {
   test("if the thread finds the disk full", () => {
     const bench = new Bench();
