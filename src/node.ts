@@ -20,6 +20,7 @@ import {
   STALE_CACHE_BYTES_MIN,
 } from "./core/base/limits.ts";
 import { memberShare } from "./core/base/member-share.ts";
+import type { ReadCoreWaitMs } from "./env/core-wait.ts";
 import type { CountingLogger } from "./env/counting-logger.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
 import type { HttpsStatus } from "./env/https-status.ts";
@@ -142,6 +143,8 @@ export interface NodeOptions {
   readonly supervisor?: Siblings | undefined;
   /** Absent in the simulator. */
   readonly processStats?: () => ProcessStats;
+  /** Absent in the simulator. */
+  readonly coreWaitMs?: ReadCoreWaitMs;
   /** How the volume of the data directory fails; null while it works. Absent where there are no files. */
   readonly diskFault?: () => string | null;
   /** Counted from before the data was opened, which may log errors too. */
@@ -256,7 +259,11 @@ function createBase(options: NodeOptions): Base {
     lifeMs,
     wakeful: { ...env, clock: new WakefulClock(env.clock) },
     keyring: new Keyring(env.crypto, config.secrets),
-    scheduler: new Scheduler(env.clock, () => requestsOf(dataPlane.get().replication.counters)),
+    scheduler: new Scheduler(
+      env.clock,
+      () => requestsOf(dataPlane.get().replication.counters),
+      options.coreWaitMs,
+    ),
     fsyncs: new FsyncTimes(env.clock),
     reads: new ReadMonitor(env.clock),
     space: new SpaceMonitor(env.clock, options.data.freeSpace, options.diskFault),

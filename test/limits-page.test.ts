@@ -157,6 +157,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "age of a hint": time(core.HINT_AGE_MAX_MS),
   "data copied per second in a rebalance": `${bytes(core.COPY_BYTES_PER_SECOND)}, with each row counted as at least ${bytes(core.COPY_ROW_BYTES)}`,
   "share of a saturated node's time for urgent background work": `${core.URGENT_THREAD_PERCENT} %`,
+  "time that a node with clients waits for a core": `${core.CORE_WAIT_PERCENT} %`,
   "share of a node's time for housekeeping, while it has clients": `${core.HOUSEKEEPING_THREAD_PERCENT} %; ${core.BEHIND_THREAD_PERCENT} % while overdue; ${core.OUTPACED_THREAD_PERCENT} % while writes outpace reaping`,
   "anti-entropy traffic per second": bytes(core.ANTI_ENTROPY_BYTES_PER_SECOND),
   "typical time of an fsync": `${SLOW_DISK_FACTOR} times the peers', but at least ${SLOW_DISK_MIN_MS} ms and at most ${SLOW_DISK_ALWAYS_MS} ms`,

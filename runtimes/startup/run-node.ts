@@ -16,6 +16,7 @@ import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import type { ClientFetch } from "../http-server/listener.ts";
 import { createNetTransport } from "../peer-transport/transport-net.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
+import { coreWaitMs } from "../system/core-wait.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
 import { processStats } from "../system/process-stats.ts";
@@ -108,6 +109,7 @@ export async function runNode(
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
       processStats,
+      coreWaitMs,
       diskFault: volume.fault,
       logged: logger,
       siblings: channel?.siblings,

@@ -136,6 +136,10 @@ export class Cluster implements Membership {
     return node === this.self || this.#parts.members.get(node)?.entry.knowsWindows === true;
   }
 
+  hasClients(node: NodeId): boolean {
+    return this.#parts.members.get(node)?.entry.report?.process?.hasClients === true;
+  }
+
   skipsNewRows(node: NodeId): boolean {
     return this.#parts.members.get(node)?.entry.skipsNewRows === true;
   }

@@ -6,6 +6,7 @@ import {
   URGENT_THREAD_PERCENT,
 } from "../core/base/limits.ts";
 import type { Clock } from "./clock.ts";
+import { CoreWait, type ReadCoreWaitMs } from "./core-wait.ts";
 
 /** Work that restores redundancy, or that an operator waits for. */
 const URGENT = [
@@ -53,6 +54,8 @@ interface WorkClass {
   openUntilMs?: number;
   /** A stall of the machine during a slice must not stop the class for long. */
   readonly debtMaxMs: number;
+  /** A timer will end its wait for credit. */
+  hasTimer?: boolean;
 }
 
 /**
@@ -65,11 +68,11 @@ export class Scheduler {
   urgency = 1;
   readonly #clock: Clock;
   readonly #countRequests: () => number;
+  readonly #coreWait: CoreWait;
   readonly #urgent: WorkClass = { waiting: [], creditMs: 0, debtMaxMs: 10 };
   readonly #housekeeping: WorkClass = { waiting: [], creditMs: 0, debtMaxMs: 200 };
   readonly #rowMs = new Map<string, number>();
   #isScheduled = false;
-  #hasTimer = false;
   #creditedMs = Number.NEGATIVE_INFINITY;
   #behindUntilMs = Number.NEGATIVE_INFINITY;
   #outpacedUntilMs = Number.NEGATIVE_INFINITY;
@@ -80,9 +83,10 @@ export class Scheduler {
   #idleFromMs = Number.NEGATIVE_INFINITY;
 
   /** @param countRequests the clients' requests so far, as a coordinator or as a replica. */
-  constructor(clock: Clock, countRequests: () => number) {
+  constructor(clock: Clock, countRequests: () => number, coreWaitMs: ReadCoreWaitMs = () => null) {
     this.#clock = clock;
     this.#countRequests = countRequests;
+    this.#coreWait = new CoreWait(clock, coreWaitMs);
   }
 
   get hasClients(): boolean {
@@ -100,6 +104,11 @@ export class Scheduler {
   /** The share of the thread that urgent work keeps however many requests wait, from 0 to 1. */
   get urgentShare(): number {
     return this.#shareOf(URGENT_THREAD_PERCENT);
+  }
+
+  /** Urgent work gets only its share, even on an idle thread: what it leaves goes to those that wait for a core. */
+  get isYielding(): boolean {
+    return this.hasClients && this.#coreWait.isKeptWaiting;
   }
 
   /** Raises the share of housekeeping for a while. A worker calls this at each step while it is overdue. */
@@ -217,16 +226,23 @@ export class Scheduler {
     const usual = this.#shareOf(isBehind ? BEHIND_THREAD_PERCENT : HOUSEKEEPING_THREAD_PERCENT);
     const share = this.isOutpaced ? OUTPACED_THREAD_PERCENT / 100 : usual;
     const areClientsWaiting = turnMs > EMPTY_MS && this.hasClients;
+    const isYielding = this.isYielding;
     this.#serve(this.#housekeeping, passedMs * share, turnMs, !this.#isContended());
-    this.#serve(this.#urgent, passedMs * this.urgentShare, turnMs, !areClientsWaiting);
+    const { urgentShare } = this;
+    this.#serve(this.#urgent, passedMs * urgentShare, turnMs, !areClientsWaiting && !isYielding);
     this.#isScheduled = false;
-    const { waiting, creditMs } = this.#housekeeping;
-    const mayGoOn = waiting.length > 0 && (creditMs >= 0 || !this.#isContended());
-    if (this.#urgent.waiting.length > 0 || mayGoOn) this.#schedule();
-    else if (waiting.length > 0 && !this.#hasTimer) {
-      this.#hasTimer = true;
-      this.#clock.after(Math.min(PROBE_MS, Math.ceil(-creditMs / share)), () => {
-        this.#hasTimer = false;
+    this.#resume(this.#urgent, urgentShare, isYielding);
+    this.#resume(this.#housekeeping, share, this.#isContended());
+  }
+
+  /** Arranges the next dispatch for a class. One that `isCapped` sleeps off its debt, so that the core is free. */
+  #resume(own: WorkClass, share: number, isCapped: boolean): void {
+    if (own.waiting.length === 0) return;
+    if (own.creditMs >= 0 || !isCapped) this.#schedule();
+    else if (!this.#isScheduled && !own.hasTimer) {
+      own.hasTimer = true;
+      this.#clock.after(Math.min(PROBE_MS, Math.ceil(-own.creditMs / share)), () => {
+        own.hasTimer = false;
         this.#schedule();
       });
     }

@@ -54,6 +54,11 @@ export function nodeMetrics(parts: {
       "Share of the event loop that urgent background work keeps however many requests wait.",
       parts.replication.scheduler.urgentShare,
     ),
+    gauge(
+      "transfer_yielding",
+      "1 while urgent background work gets only that share, because the node has clients and waits for a core.",
+      parts.replication.scheduler.isYielding ? 1 : 0,
+    ),
     ...Array.from(parts.replication.scheduler.spentMs, ([worker, ms]) => ({
       ...counter("background_seconds", "Time of background work on the event loop.", ms / 1000),
       labels: { worker },

@@ -4,7 +4,8 @@ import type { Phase } from "../harness/resize-phase.ts";
 
 const REFUSED_MAX = 0.001;
 const SHARE_OFF_MAX = 0.1;
-const SLOWER_MAX = 3;
+/** Multiples of the baseline's p99: the goal for six nodes that share two cores, and the project's goal. */
+export const SLOWDOWN_GOALS = [10, 3] as const;
 const SERVING_MAX_S = 120;
 /** With more CPU steal than this, the baseline is so slow that any rebalance would pass. */
 const CALM_STOLEN_PERCENT_MAX = 2;
@@ -79,13 +80,14 @@ export function servingOf(seconds: number): Demand {
 export function slowdownOf(
   calm: Pick<Phase, "p99" | "stolenPercent">,
   { name, p99 }: Pick<Phase, "name" | "p99">,
+  timesMax: number,
 ): Demand {
   const times = p99 / calm.p99;
   const isFair = calm.stolenPercent <= CALM_STOLEN_PERCENT_MAX;
   return {
-    what: `p99 of gets while ${name}, at most ${SLOWER_MAX} times the baseline`,
-    found: `${times.toFixed(1)} times`,
-    isMet: isFair && times <= SLOWER_MAX,
+    what: `p99 of gets while ${name}, at most ${timesMax} times the baseline`,
+    found: `${times.toFixed(1)} times (${p99.toFixed(1)} ms against ${calm.p99.toFixed(1)} ms)`,
+    isMet: isFair && times <= timesMax,
     faults: isFair
       ? []
       : ["the host was busy during the baseline, so the result is invalid: run it again"],

@@ -22,6 +22,7 @@ import {
   demandsOf,
   type Found,
   refusalsOf,
+  SLOWDOWN_GOALS,
   servingOf,
   slowdownOf,
 } from "./resize-demands.ts";
@@ -178,8 +179,8 @@ class Resize {
       if (performance.now() - reportedMs < PROGRESS_EVERY_MS) return undefined;
       reportedMs = performance.now();
       const copied = members.reduce((sum, { keysCopied }) => sum + keysCopied, 0);
-      const shares = await Promise.all(this.#cluster.nodes.map((node) => threadShareAt(node.url)));
-      this.#say(`  ${copied} keys copied in this round; thread shares: ${shares.join(" ")}`);
+      const yielding = await Promise.all(this.#cluster.nodes.map((node) => yieldingAt(node.url)));
+      this.#say(`  ${copied} keys copied in this round; yielding: ${yielding.join(" ")}`);
       return undefined;
     };
     await until("the new nodes to serve", check, SERVING_TIMEOUT_MS, POLL_MS);
@@ -270,10 +271,9 @@ function isWarmingUp(log: string): boolean {
 }
 
 /** A dash for a node that does not respond, such as the one that is restarting. */
-async function threadShareAt(url: string): Promise<string> {
+async function yieldingAt(url: string): Promise<string> {
   const metrics = await ask(`${url}/metrics`).catch(() => null);
-  const share = /^gyre_transfer_thread_share (\S+)$/m.exec(String(metrics?.body))?.[1];
-  return share === undefined ? "-" : Number(share).toFixed(2);
+  return /^gyre_transfer_yielding (\S+)$/m.exec(String(metrics?.body))?.[1] ?? "-";
 }
 
 /** Returns how many are not met. */
@@ -322,7 +322,9 @@ async function main(): Promise<number> {
   say(`${acknowledged} writes acknowledged meanwhile`);
   say(`the cleanup after growing took ${times.cleanupSeconds.toFixed(1)} s`);
   const [baseline, ...changes] = phases as readonly [Phase, ...Phase[]];
-  const slowdowns = changes.map((phase) => slowdownOf(baseline, phase));
+  const slowdowns = SLOWDOWN_GOALS.flatMap((timesMax) =>
+    changes.map((phase) => slowdownOf(baseline, phase, timesMax)),
+  );
   const speed = [refusals, servingOf(times.servingSeconds), ...slowdowns];
   const failed = printDemands(demands, "FAILED");
   const missed = printDemands(speed, "MISSED");

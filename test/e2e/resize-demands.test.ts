@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { servingOf, slowdownOf } from "../campaigns/resize-demands.ts";
+import { SLOWDOWN_GOALS, servingOf, slowdownOf } from "../campaigns/resize-demands.ts";
 
-function isMet(stolenPercent: number, calmP99: number, p99: number): boolean {
-  return slowdownOf({ p99: calmP99, stolenPercent }, { name: "growing", p99 }).isMet;
+function isMet(stolenPercent: number, calmP99: number, p99: number, timesMax = 3): boolean {
+  return slowdownOf({ p99: calmP99, stolenPercent }, { name: "growing", p99 }, timesMax).isMet;
 }
 
 test("the new nodes must serve within two minutes", () => {
@@ -10,9 +10,9 @@ test("the new nodes must serve within two minutes", () => {
   expect(servingOf(120.1).isMet).toBe(false);
 });
 
-test("the p99 during a rebalance may be three times the baseline", () => {
-  expect(isMet(0, 5, 15)).toBe(true);
-  expect(isMet(0, 5, 15.1)).toBe(false);
+test("the p99 during a rebalance is held against ten times the baseline, and against three times", () => {
+  const goalsMet = (p99: number) => SLOWDOWN_GOALS.filter((times) => isMet(0, 5, p99, times));
+  expect([15, 15.1, 50, 50.1].map(goalsMet)).toEqual([[10, 3], [10], [10], []]);
 });
 
 test("CPU steal during the baseline fails the check", () => {

@@ -85,6 +85,54 @@ test("urgent work gets all the time that requests leave", async () => {
   expectShare(["trees"], 90);
 });
 
+/** The thread waits for a core half of the time, until `untilMs`. */
+function fillCores(untilMs = Infinity): void {
+  const coreWaitMs = (): number => Math.min(loop.nowMs, untilMs) / 2;
+  scheduler = new Scheduler(loop, () => loop.requests, coreWaitMs);
+}
+
+test("beside few requests and full cores, urgent work gets a fifth and leaves the core meanwhile", async () => {
+  fillCores();
+  endless("receive-rows");
+  await loop.run(2 * RUN_MS, 50);
+  expectShare(["receive-rows"], 20);
+  expect(loop.turns).toBeLessThan(RUN_MS);
+});
+
+test.each([
+  ["few requests", 50, 1],
+  ["saturation", 0, 1],
+  ["long turns", 0, 20],
+])("both classes keep their shares of full cores beside %s", async (_, everyMs, requestMs) => {
+  fillCores();
+  endless("reaper");
+  endless("recovery");
+  await loop.run(2 * RUN_MS, everyMs, requestMs);
+  expectShare(["reaper"], 10);
+  expectShare(["recovery"], 20);
+});
+
+test("without clients, urgent work does not yield to full cores", async () => {
+  fillCores();
+  endless("recovery");
+  await loop.run(RUN_MS);
+  expectShare(["recovery"], 100);
+});
+
+test.each([
+  ["the clients have left", Infinity, Infinity, 100],
+  ["the cores are free", 1_000, 10, 90],
+])("urgent work stops yielding once %s", async (_, fullUntilMs, everyMs, percent) => {
+  fillCores(fullUntilMs);
+  endless("recovery");
+  await loop.run(1_000, 10);
+  expect(scheduler.isYielding).toBe(true);
+  await loop.run(1_200, everyMs);
+  scheduler.spentMs.clear();
+  await loop.run(1_000, everyMs);
+  expect((scheduler.spentMs.get("recovery") ?? 0) / 10).toBeGreaterThan(percent - 2);
+});
+
 test.each([0.5, 5, 20])("urgent work keeps a fifth beside endless turns of %d ms", async (ms) => {
   endless("receive-rows", 0.05, 2);
   await loop.run(RUN_MS, 0, ms);

@@ -10,6 +10,7 @@ export class Phase {
   asked = 0;
   refused = 0;
   readonly #processors = new Processors();
+  readonly #beganMs = performance.now();
   readonly #getsMs: number[] = [];
   /** Informational only: distinguishes a slow rebalance from a busy host. */
   readonly #undisturbedMs: number[] = [];
@@ -48,8 +49,9 @@ export class Phase {
     const all = this.#getsMs;
     const undisturbed = this.#undisturbedMs;
     const percent = ((100 * undisturbed.length) / Math.max(1, all.length)).toFixed(0);
+    const seconds = ((performance.now() - this.#beganMs) / 1_000).toFixed(1);
     return [
-      `${this.name}: ${this.asked} requests, ${this.refused} refused`,
+      `${this.name}: ${seconds} s, ${this.asked} requests, ${this.refused} refused`,
       `gets: p50 ${ms(all, 0.5)}, p99 ${ms(all, 0.99)}`,
       String(this.#processors),
       `p99 ${ms(undisturbed, 0.99)} for the ${percent} % of gets in undisturbed seconds`,

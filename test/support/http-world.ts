@@ -428,6 +428,7 @@ function membershipOf(
     takesPieces: () => true,
     takesSlices: () => true,
     knowsWindows: () => true,
+    hasClients: () => false,
     skipsNewRows: () => true,
     members: () => [
       status(NODE_A, "eu", "up"),

@@ -399,6 +399,7 @@ export class ReplicationCluster {
       takesSlices: (node) => !this.released.has(node),
       knowsWindows: (node) => !this.released.has(node),
       skipsNewRows: (node) => !this.released.has(node),
+      hasClients: () => false,
       members: () => [],
       refusesWrites: () => false,
       whyNoLimits: () => Promise.resolve(null),

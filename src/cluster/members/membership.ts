@@ -79,6 +79,8 @@ export interface Membership {
   skipsNewRows(node: NodeId): boolean;
   /** The member has announced that it supports adds to sliding windows. Always true for self. */
   knowsWindows(node: NodeId): boolean;
+  /** The peer's latest report says that it serves clients. */
+  hasClients(node: NodeId): boolean;
   members(): readonly MemberStatus[];
   /**
    * True while formation may replace the layout, or the node waits for its co-owners after a restart. Puts then get 503

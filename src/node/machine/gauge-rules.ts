@@ -68,6 +68,7 @@ export const GAUGE_RULES: Readonly<Record<string, GaugeRule>> = {
   gyre_reaping_behind: "max",
   gyre_reap_backlog_seconds: "max",
   gyre_transfer_thread_share: "max",
+  gyre_transfer_yielding: "max",
   gyre_peer_certificate_refused: "max",
   gyre_https_certificate_refused: "max",
   gyre_anti_entropy_trees_built: "min",

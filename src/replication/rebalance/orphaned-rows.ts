@@ -27,6 +27,7 @@ import { type Route, routeOf } from "../routing/route.ts";
 import { allEnded } from "../transfer/all-ended.ts";
 import { giveRows } from "../transfer/give-rows.ts";
 import { HELD_ROWS_MAX, type RowHead } from "../transfer/held-rows.ts";
+import { messageSize } from "../transfer/message-size.ts";
 import { FIRST_ROW } from "../transfer/row-run.ts";
 import { readRun } from "../transfer/run-source.ts";
 import type { TransferParts } from "../transfer/transfer-parts.ts";
@@ -175,7 +176,7 @@ export class OrphanedRows implements Worker {
     let cursor = Promise.resolve<RowName | null>(FIRST_ROW);
     const read = async (start: RowName | null) => {
       if (start === null || this.#isOver(layout)) return null;
-      const rowsMax = r.runRows ?? this.#batchRows;
+      const rowsMax = r.runRows ?? this.#batchRows(layout);
       return await readRun(this.#parts, layout, { ...wanted, start, rowsMax }, this.#work).catch(
         (error) => (error instanceof PeerError ? null : Promise.reject(error)),
       );
@@ -203,8 +204,13 @@ export class OrphanedRows implements Worker {
     await allEnded(Array.from({ length: HANDOVERS_AT_ONCE }, task));
   }
 
-  get #batchRows(): number {
-    return Math.max(HELD_ROWS_MAX, this.#parts.rowsThrottle.burst(ORPHANED_ROWS_AT_ONCE));
+  /** A batch goes to the owners of all its rows, which may be any members. */
+  #batchRows({ document }: ActiveLayout): number {
+    const members = document.members.map(({ id }) => id);
+    return Math.max(
+      HELD_ROWS_MAX,
+      messageSize(this.#parts, members, ORPHANED_ROWS_AT_ONCE).rowsMax,
+    );
   }
 
   /** Takes shards from `left` until it is empty. */
@@ -229,7 +235,7 @@ export class OrphanedRows implements Worker {
         committed(r, () => r.store.scanPositions({ ...range, after, limit: ahead.take(limit) })),
       );
       if (this.#isOver(layout)) return;
-      const rowsMax = this.#batchRows;
+      const rowsMax = this.#batchRows(layout);
       for (const row of slice.rows) {
         const key = keyOf(r, row.namespace, row.keyBytes);
         if (key === null || layout.namespaceById(key.namespace)?.policy !== shard.policy) continue;

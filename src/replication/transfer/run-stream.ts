@@ -1,11 +1,7 @@
 /** Reads one source's pages in order, with several requests in flight. */
 import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import {
-  ANTI_ENTROPY_MESSAGE_BYTES,
-  RUN_PAGES_AT_ONCE,
-  RUN_ROWS_MAX,
-} from "../../core/base/limits.ts";
+import { RUN_PAGES_AT_ONCE, RUN_ROWS_MAX } from "../../core/base/limits.ts";
 import { readU32 } from "../../core/encoding/big-endian.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { sleep } from "../../env/worker.ts";
@@ -13,6 +9,7 @@ import type { RowName } from "../../storage/contract/record-store.ts";
 import { askOrError } from "../messages/ask.ts";
 import { timeoutForBytes } from "../messages/travel-time.ts";
 import type { ShardSet } from "../replica/shard-set.ts";
+import { type MessageSize, messageSize } from "./message-size.ts";
 import { compareNames, FIRST_ROW, ROW_RUN, type RunPage, type RunRequest } from "./row-run.ts";
 import type { TransferParts } from "./transfer-parts.ts";
 
@@ -46,7 +43,7 @@ export class RunStream {
 
   /** A page without rows. Null if the source does not serve the shards. */
   counts(): Promise<RunPage | null> {
-    return this.#ask(FIRST_ROW, 0, 0);
+    return this.#ask(FIRST_ROW, 0, { rowsMax: 0, bytesMax: 1 });
   }
 
   /** Null at the end, if shards have moved, or if the source keeps failing. A later call resumes. */
@@ -71,11 +68,11 @@ export class RunStream {
   }
 
   async #pageAt(at: RowName): Promise<TimedPage | null> {
-    const { r, rowsThrottle } = this.#parts;
+    const { r } = this.#parts;
     if (this.#inFlight.length === 0) this.#stream = 1 + readU32(r.env.random.bytes(4), 0);
-    const rowsMax = rowsThrottle.burst(r.runRows ?? RUN_ROWS_MAX);
+    const size = messageSize(this.#parts, [this.#source], r.runRows ?? RUN_ROWS_MAX);
     while (this.#inFlight.length < (at === FIRST_ROW ? 1 : RUN_PAGES_AT_ONCE))
-      this.#inFlight.push(this.#ask(at, this.#stream, rowsMax));
+      this.#inFlight.push(this.#ask(at, this.#stream, size));
     // Requests may overtake each other.
     for (const [index, request] of this.#inFlight.entries()) {
       const page = await request;
@@ -87,9 +84,12 @@ export class RunStream {
     return null;
   }
 
-  async #ask(start: RowName, stream: number, rowsMax: number): Promise<TimedPage | null> {
-    const { r, bytesThrottle } = this.#parts;
-    const bytesMax = bytesThrottle.burst(ANTI_ENTROPY_MESSAGE_BYTES);
+  async #ask(
+    start: RowName,
+    stream: number,
+    { rowsMax, bytesMax }: MessageSize,
+  ): Promise<TimedPage | null> {
+    const { r } = this.#parts;
     const { content, untilSequence } = this;
     const asked = {
       stream,

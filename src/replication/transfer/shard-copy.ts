@@ -23,6 +23,7 @@ import { committed, keyOf } from "../replica/rows.ts";
 import { scrubValues } from "../values/scrub-values.ts";
 import { allEnded } from "./all-ended.ts";
 import type { Peer } from "./exchange-records.ts";
+import { messageSize } from "./message-size.ts";
 import { peerObstacle } from "./peer-obstacle.ts";
 import {
   decodeShardPages,
@@ -205,11 +206,12 @@ export function peerOf(parts: TransferParts, layout: ActiveLayout, node: NodeId)
 
 /** The bodies in the pages may be merged until `diesMs`. */
 async function askPages(
-  { r, trees, keyId, bytesThrottle, rowsThrottle }: TransferParts,
+  parts: TransferParts,
   layout: ActiveLayout,
-  { ask, head }: Peer,
+  { node, ask, head }: Peer,
   asked: readonly Asked<Shard>[],
 ): Promise<{ readonly pages: readonly ShardPage[]; readonly diesMs: number }> {
+  const { r, trees, keyId, bytesThrottle, rowsThrottle } = parts;
   await bytesThrottle.wait();
   await rowsThrottle.wait();
   const shards = await committed(r, () =>
@@ -220,12 +222,13 @@ async function askPages(
       return { policy, partition, after, sums, wantsBodies: trustsTree };
     }),
   );
+  const { rowsMax, bytesMax } = messageSize(parts, [node], SHARD_ROWS_PER_MESSAGE);
   const request = encodeShardsRequest({
     layoutVersion: head.layoutVersion,
     keyId,
     shards,
-    bodiesMax: rowsThrottle.burst(SHARD_ROWS_PER_MESSAGE),
-    bytesMax: bytesThrottle.burst(ANTI_ENTROPY_MESSAGE_BYTES),
+    bodiesMax: rowsMax,
+    bytesMax,
   });
   const diesMs = r.env.clock.monotonicMs() + r.lifeMs;
   const pages = decodeShardPages(await ask(SHARD_ROWS, request), asked.length);

@@ -14,7 +14,8 @@ export interface TransferFigures {
 /** What a transfer of rows needs. Anti-entropy and rebalancing each have their own, with their own rate limits. */
 export interface TransferParts {
   readonly r: RecordMerge &
-    Needs<"adoptRefusal" | "may" | "newShards" | "rebuild" | "region" | "runRows" | "scheduler">;
+    Needs<"adoptRefusal" | "may" | "newShards" | "rebuild" | "region" | "runRows" | "scheduler"> &
+    Needs<"peerTimes">;
   readonly trees: Trees;
   /** Identifies the secret that keys the row digests. Nodes with different secrets cannot compare trees. */
   readonly keyId: string;

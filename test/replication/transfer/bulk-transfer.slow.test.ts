@@ -3,12 +3,18 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { PeerError, type WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import type { PartitionId } from "../../../src/core/base/ids.ts";
-import { COPY_ROW_BYTES, LIST_LIMIT_MAX, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
+import {
+  COPY_ROW_BYTES,
+  LIST_LIMIT_MAX,
+  MESSAGE_LIFE_MS,
+  SMALL_MESSAGE_ROWS,
+} from "../../../src/core/base/limits.ts";
 import { begunRound } from "../../../src/core/rebalance/round-steps.ts";
 import { encodeHead } from "../../../src/core/records/record-codec.ts";
 import { sleep } from "../../../src/env/worker.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
 import { ROW_RUN } from "../../../src/replication/transfer/row-run.ts";
+import { SHARD_ROWS } from "../../../src/replication/transfer/shard-rows.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { HeldPages } from "../../support/held-pages.ts";
 import type { MessageName } from "../../support/peer-messages.ts";
@@ -164,6 +170,24 @@ describe.each(["rowRun", "unitRows"] as const)(
   (carrier) => {
     beforeEach(() => {
       if (carrier === "unitRows") withoutRuns();
+    });
+
+    test("asks for small pages while its sources have clients", async () => {
+      fill([0, 1, 2]);
+      c.node(3).replication.membership.hasClients = () => true;
+      const asked = new Set<number>();
+      for (const node of c.nodes) {
+        intercept(node, carrier, (fields, handle) => {
+          if (carrier === "unitRows")
+            asked.add(SHARD_ROWS.request.decode(fields, hasher, node.id).bodiesMax);
+          else if (!isCount(fields))
+            asked.add(ROW_RUN.request.decode(fields, hasher, node.id).rowsMax);
+          return handle(fields);
+        });
+      }
+      expect(await copy()).toBe(true);
+      expect(c.node(3).store.rows.size).toBe(ROWS);
+      expect([...asked]).toEqual([SMALL_MESSAGE_ROWS]);
     });
 
     test("does not merge bodies that have outlived a message: their keys may have been reaped", async () => {
@@ -406,6 +430,13 @@ describe("orphaned rows", () => {
   beforeEach(async () => {
     fill([0, 1, 2]);
     await move();
+  });
+
+  test("are checked in small messages while their owners have clients", async () => {
+    c.node(0).replication.membership.hasClients = () => true;
+    await handOver();
+    expect(c.node(0).store.rows.size).toBe(0);
+    expect(sent(0, "manyHeldRows")).toBe(3 * Math.ceil(ROWS / SMALL_MESSAGE_ROWS));
   });
 
   test("are checked in a few messages and dropped in large commits on an idle node", async () => {
