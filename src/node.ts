@@ -55,7 +55,7 @@ import { localRead } from "./replication/get/local-read.ts";
 import type { ReadResponse } from "./replication/messages/data-messages.ts";
 import { quarantinePage } from "./replication/reaping/quarantine.ts";
 import { giveWayTo } from "./replication/recovery/set-apart.ts";
-import { type Counters, requestsOf } from "./replication/replica/counters.ts";
+import { type Counters, coordinatedOf, requestsOf } from "./replication/replica/counters.ts";
 import { hintUsage } from "./replication/replica/hint-rows.ts";
 import { isHeldElsewhere } from "./replication/routing/held-elsewhere.ts";
 import type { AdmissionSignals } from "./service/admission/admission.ts";
@@ -254,16 +254,16 @@ function createBase(options: NodeOptions): Base {
   const lifeMs = config.messageLifeMs ?? MESSAGE_LIFE_MS;
   assert(config.requestTimeoutMs < lifeMs, "no request may outlive a message");
   const dataPlane = new Late<DataPlane>();
+  const counters = (): Counters => dataPlane.get().replication.counters;
   return {
     ...options,
     lifeMs,
     wakeful: { ...env, clock: new WakefulClock(env.clock) },
     keyring: new Keyring(env.crypto, config.secrets),
-    scheduler: new Scheduler(
-      env.clock,
-      () => requestsOf(dataPlane.get().replication.counters),
-      options.coreWaitMs,
-    ),
+    scheduler: new Scheduler(env.clock, () => requestsOf(counters()), {
+      coreWaitMs: options.coreWaitMs ?? (() => null),
+      countCoordinated: () => coordinatedOf(counters()),
+    }),
     fsyncs: new FsyncTimes(env.clock),
     reads: new ReadMonitor(env.clock),
     space: new SpaceMonitor(env.clock, options.data.freeSpace, options.diskFault),

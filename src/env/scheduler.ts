@@ -40,6 +40,8 @@ const EMPTY_MS = 0.1;
 const IDLE_AFTER_MS = 1_000;
 /** This long shows whether requests, or urgent slices, are still arriving. */
 const PROBE_MS = 100;
+/** Outlasts the pauses of a restore whose requests go to the nodes in turn. */
+const RESTORING_FOR_MS = 10_000;
 const BEHIND_FOR_MS = 10_000;
 /** While housekeeping is outpaced, its slices may be this many times longer beside long turns. */
 const OUTPACED_STRETCH = 8;
@@ -58,6 +60,40 @@ interface WorkClass {
   hasTimer?: boolean;
 }
 
+interface YieldSignals {
+  readonly coreWaitMs: ReadCoreWaitMs;
+  /** The clients' requests so far, as a coordinator only. */
+  readonly countCoordinated: () => number;
+}
+
+const NO_SIGNALS: YieldSignals = { coreWaitMs: () => null, countCoordinated: () => 0 };
+
+/** Tells from a count of requests whether they are still arriving. */
+class Arrivals {
+  readonly #clock: Clock;
+  readonly #count: () => number;
+  #requests = 0;
+  #countedMs = Number.NEGATIVE_INFINITY;
+  #idleFromMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock, count: () => number) {
+    this.#clock = clock;
+    this.#count = count;
+  }
+
+  get areRecent(): boolean {
+    const requests = this.#count();
+    const nowMs = this.#clock.monotonicMs();
+    if (requests !== this.#requests) {
+      const areRecent = nowMs - this.#countedMs < IDLE_AFTER_MS;
+      this.#idleFromMs = nowMs + (areRecent ? IDLE_AFTER_MS : PROBE_MS);
+    }
+    this.#requests = requests;
+    this.#countedMs = nowMs;
+    return nowMs < this.#idleFromMs;
+  }
+}
+
 /**
  * Decides when background work runs on the thread that serves clients (docs/internals/scheduler.md). Only the
  * synchronous part of a slice counts, so other slices run while one waits for an fsync or a peer.
@@ -67,7 +103,8 @@ export class Scheduler {
   /** Multiplies the shares, for an operator who accepts slower requests. At least 1. */
   urgency = 1;
   readonly #clock: Clock;
-  readonly #countRequests: () => number;
+  readonly #requests: Arrivals;
+  readonly #coordinated: Arrivals;
   readonly #coreWait: CoreWait;
   readonly #urgent: WorkClass = { waiting: [], creditMs: 0, debtMaxMs: 10 };
   readonly #housekeeping: WorkClass = { waiting: [], creditMs: 0, debtMaxMs: 200 };
@@ -78,27 +115,21 @@ export class Scheduler {
   #outpacedUntilMs = Number.NEGATIVE_INFINITY;
   /** Urgent work is under way, although it may now wait for an fsync or a peer. */
   #urgentUntilMs = Number.NEGATIVE_INFINITY;
-  #requests = 0;
-  #countedMs = Number.NEGATIVE_INFINITY;
-  #idleFromMs = Number.NEGATIVE_INFINITY;
+  #restoringUntilMs = Number.NEGATIVE_INFINITY;
 
-  /** @param countRequests the clients' requests so far, as a coordinator or as a replica. */
-  constructor(clock: Clock, countRequests: () => number, coreWaitMs: ReadCoreWaitMs = () => null) {
+  /**
+   * @param countRequests the clients' requests so far, as a coordinator or as a replica.
+   * @param signals without them, urgent work never yields.
+   */
+  constructor(clock: Clock, countRequests: () => number, signals: YieldSignals = NO_SIGNALS) {
     this.#clock = clock;
-    this.#countRequests = countRequests;
-    this.#coreWait = new CoreWait(clock, coreWaitMs);
+    this.#requests = new Arrivals(clock, countRequests);
+    this.#coordinated = new Arrivals(clock, signals.countCoordinated);
+    this.#coreWait = new CoreWait(clock, signals.coreWaitMs);
   }
 
   get hasClients(): boolean {
-    const requests = this.#countRequests();
-    const nowMs = this.#clock.monotonicMs();
-    if (requests !== this.#requests) {
-      const areRecent = nowMs - this.#countedMs < IDLE_AFTER_MS;
-      this.#idleFromMs = nowMs + (areRecent ? IDLE_AFTER_MS : PROBE_MS);
-    }
-    this.#requests = requests;
-    this.#countedMs = nowMs;
-    return nowMs < this.#idleFromMs;
+    return this.#requests.areRecent;
   }
 
   /** The share of the thread that urgent work keeps however many requests wait, from 0 to 1. */
@@ -108,7 +139,10 @@ export class Scheduler {
 
   /** Urgent work gets only its share, even on an idle thread: what it leaves goes to those that wait for a core. */
   get isYielding(): boolean {
-    return this.hasClients && this.#coreWait.isKeptWaiting;
+    // A replica cannot tell the writes of a restore from those of clients, and a restore must not yield to itself.
+    const isRestoring = this.#clock.monotonicMs() < this.#restoringUntilMs;
+    const clients = isRestoring ? this.#coordinated : this.#requests;
+    return clients.areRecent && this.#coreWait.isKeptWaiting;
   }
 
   /** Raises the share of housekeeping for a while. A worker calls this at each step while it is overdue. */
@@ -173,6 +207,7 @@ export class Scheduler {
   charge(work: Work, ms: number): void {
     this.spentMs.set(work, (this.spentMs.get(work) ?? 0) + ms);
     const own = this.#classOf(work);
+    if (work === "restore") this.#restoringUntilMs = this.#clock.monotonicMs() + RESTORING_FOR_MS;
     if (own === this.#urgent && ms > EMPTY_MS)
       this.#urgentUntilMs = this.#clock.monotonicMs() + PROBE_MS;
     if (this.#isContended()) own.creditMs = Math.max(-own.debtMaxMs, own.creditMs - ms);

@@ -86,9 +86,9 @@ test("urgent work gets all the time that requests leave", async () => {
 });
 
 /** The thread waits for a core half of the time, until `untilMs`. */
-function fillCores(untilMs = Infinity): void {
+function fillCores(untilMs = Infinity, countCoordinated = () => 0): void {
   const coreWaitMs = (): number => Math.min(loop.nowMs, untilMs) / 2;
-  scheduler = new Scheduler(loop, () => loop.requests, coreWaitMs);
+  scheduler = new Scheduler(loop, () => loop.requests, { coreWaitMs, countCoordinated });
 }
 
 test("beside few requests and full cores, urgent work gets a fifth and leaves the core meanwhile", async () => {
@@ -110,6 +110,16 @@ test.each([
   await loop.run(2 * RUN_MS, everyMs, requestMs);
   expectShare(["reaper"], 10);
   expectShare(["recovery"], 20);
+});
+
+test.each([
+  ["does not yield to writes that may be its own", () => 0, 90],
+  ["yields to the requests that the node coordinates", () => loop.requests, 20],
+])("on full cores, a restore %s", async (_, countCoordinated, percent) => {
+  fillCores(Infinity, countCoordinated);
+  endless("restore");
+  await loop.run(2 * RUN_MS, 10);
+  expectShare(["restore"], percent);
 });
 
 test("without clients, urgent work does not yield to full cores", async () => {

@@ -83,3 +83,8 @@ export function newCounters(): Counters {
 export function requestsOf({ gets, puts, lists, replicaReads, replicaWrites }: Counters): number {
   return gets + puts + lists + replicaReads + replicaWrites;
 }
+
+/** Of those requests, the ones that this node coordinated. */
+export function coordinatedOf({ gets, puts, lists }: Counters): number {
+  return gets + puts + lists;
+}
