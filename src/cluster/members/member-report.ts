@@ -46,7 +46,7 @@ export interface ProcessReport {
   /** Null without TLS between nodes. */
   readonly peerTls: PeerTlsReport | null;
   readonly isRebuilding: boolean;
-  /** It has lately served clients, as a coordinator or as a replica. Its peers then keep their transfers' messages small. */
+  /** It has lately served clients, as a coordinator or as a replica. Transfers with it then use small messages. */
   readonly hasClients?: boolean | undefined;
   /** Null without an HTTPS listener. Older nodes neither report nor relay it. */
   readonly https?: HttpsStatus | null | undefined;

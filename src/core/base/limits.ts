@@ -360,8 +360,9 @@ export const COPY_BYTES_PER_SECOND = 256 * MIB;
 export const COPY_ROW_BYTES = 4096;
 /** One message carries what a rate limit allows in this time, so that a low limit is not exceeded in bursts. */
 export const TRANSFER_BURST_MS = 100;
-/** Rows and bytes in one message of a transfer beside clients: about a slice of work to encode or decode. */
+/** Rows in one message of a transfer beside clients: about a slice of work to encode or decode. */
 export const SMALL_MESSAGE_ROWS = 256;
+/** Bytes in such a message. A single record always fits. */
 export const SMALL_MESSAGE_BYTES = MIB / 4;
 /** Beyond this round trip, such a message grows in proportion to it. */
 export const SMALL_MESSAGE_DISTANCE_MS = 25;
@@ -369,7 +370,7 @@ export const SMALL_MESSAGE_DISTANCE_MS = 25;
 export const PUSH_ROWS_MIN = 32;
 /** Share of the event loop that urgent background work keeps however many requests wait, so that it ends. */
 export const URGENT_THREAD_PERCENT = 20;
-/** A thread that waits for a core this much of the time is short of cores. Beside clients, urgent work then gets only its share. */
+/** While a node with clients waits for a core this much of the time, urgent work gets only its share. */
 export const CORE_WAIT_PERCENT = 20;
 /** The most that all housekeeping together takes beside clients. */
 export const HOUSEKEEPING_THREAD_PERCENT = 10;
