@@ -17,7 +17,7 @@ export interface SyncedFile {
 export interface PageFile {
   /** Reads on another thread, background work last. Returns fewer bytes at the end of the file. */
   read(at: number, length: number, isBackground: boolean): Promise<Uint8Array>;
-  /** Reads one byte on this thread, and returns how many ms that took, without waits for a core where they are known. */
+  /** Reads one byte on this thread, and returns how many ms that took, less any known wait for a core. */
   timeRead(at: number): number;
   /** REQUIRES: no connection has the file open, because closing any descriptor drops its lock. */
   close(): void;
