@@ -18,7 +18,7 @@ import {
   writeFileSync,
   writeSync,
 } from "node:fs";
-import { chmod, copyFile, link, rm } from "node:fs/promises";
+import { chmod, copyFile, link, rm, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { type Files, NO_INODES } from "../../src/env/files.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
@@ -27,6 +27,7 @@ import { idOf, isDatabaseOpen, takeLock } from "./file-lock.ts";
 import { lacksInodesFor } from "./free-space.ts";
 import {
   makeDirectory,
+  makeDirectoryAsync,
   syncAsync,
   syncDirectory,
   syncDirectoryAsync,
@@ -35,7 +36,7 @@ import {
 import { nameOpenFiles } from "./open-files.ts";
 import { CAN_READ_AHEAD, openPageFile } from "./page-file.ts";
 import { userSuffix } from "./process-user.ts";
-import { replaceDurably } from "./replace-file.ts";
+import { createDurably, replaceDurably } from "./replace-file.ts";
 import { isFdatasyncDurable, openSyncedFile, rewriteFile } from "./synced-file.ts";
 import { freeGradually, openValueFiles } from "./value-files.ts";
 
@@ -52,20 +53,20 @@ const NO_SUCH_FILE: readonly unknown[] = ["ENOENT", "ENOTDIR", "EACCES", "ELOOP"
 export function createSystemFiles(driver: SqliteDriver): Files {
   return withNamedErrors({
     makeDirectory: (path) => makeDirectory(path),
+    makeDirectoryAsync,
     exists: (path) => exists(path),
     isSymbolicLink: (path) => lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true,
     sizeBytes: (path) => statSync(path, { throwIfNoEntry: false })?.size,
     read: readIfThere,
     readPart,
-    append: (path, bytes) => {
-      appendFileSync(path, bytes, { mode: OWNER_FILE });
-      syncFile(path);
-    },
+    append: (path, bytes) => appendFileSync(path, bytes, { mode: OWNER_FILE }),
     write: (path, bytes, beforeRename) =>
       replaceDurably(path, (file) => {
         writeFileSync(file, bytes, { mode: OWNER_FILE });
         beforeRename?.();
       }),
+    writeAsync: (path, bytes) =>
+      createDurably(path, (file) => writeFile(file, bytes, { mode: OWNER_FILE })),
     openMark,
     list: (path) => (exists(path) ? readdirSync(path).sort() : []),
     entries,

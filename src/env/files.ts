@@ -30,6 +30,8 @@ export interface Files {
    * @throws Error with the path and the reason.
    */
   makeDirectory(path: string): void;
+  /** Like `makeDirectory`, without blocking the event loop. */
+  makeDirectoryAsync(path: string): Promise<void>;
   /**
    * Why a backup at this path cannot be written or would not outlast the process, and the remedy. Null if there is no
    * such fault, or only one that may pass by itself. The path need not exist.
@@ -44,10 +46,12 @@ export interface Files {
   read(path: string): Uint8Array | undefined;
   /** Like `read`, for a byte range. Returns fewer bytes at the end of the file. */
   readPart(path: string, from: number, bytesMax: number): Uint8Array | undefined;
-  /** Durably appends to a file, creating it (0600) if needed. @throws Error, possibly after a partial write. */
+  /** Appends without an fsync, creating the file (0600) if needed. @throws Error, possibly after a partial write. */
   append(path: string, bytes: Uint8Array): void;
   /** Atomic and durable: temporary file (0600), fsync, rename, fsync of the directory. `beforeRename` may throw. */
   write(path: string, bytes: Uint8Array, beforeRename?: () => void): void;
+  /** Like `write`, without blocking the event loop. REQUIRES: no file exists at `path`. None does if this fails. */
+  writeAsync(path: string, bytes: Uint8Array): Promise<void>;
   /**
    * Opens or creates (0600) a small file that each write overwrites from offset 0, without fsync. It survives a process
    * crash, but a power cut may leave stale or torn contents.

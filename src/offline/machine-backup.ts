@@ -31,7 +31,7 @@ export async function backupMachine(
   machine: MachineRecord,
   sources: readonly MemberSource[],
 ): Promise<MachineSummary> {
-  prepareTarget(files, target);
+  await prepareTarget(files, target);
   const members: MemberManifest[] = [];
   try {
     for (const source of sources) members.push(await backupMember(files, target, source));
@@ -40,7 +40,7 @@ export async function backupMachine(
       const sha256 = await files.sha256(`${memberBackupPath(target, stripe)}/${MANIFEST_FILE}`);
       listed.push({ stripe, sha256 });
     }
-    files.write(`${target}/${MANIFEST_FILE}`, encodeMachineManifest({ machine, members: listed }));
+    await files.writeAsync(`${target}/${MANIFEST_FILE}`, encodeMachineManifest({ machine, members: listed }));
     return summaryOf(machine.label, members);
   } catch (error) {
     await files.removeDirectory(`${target}/${MANIFEST_FILE}`);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { cliFiles } from "../../runtimes/cli/platform-files.ts";
 import { Flush } from "../../runtimes/sqlite/flush.ts";
 import { makeDirectory, syncDirectory, syncFile } from "../../runtimes/system/make-directory.ts";
-import { replaceDurably } from "../../runtimes/system/replace-file.ts";
+import { createDurably, replaceDurably } from "../../runtimes/system/replace-file.ts";
 import { openValueFiles } from "../../runtimes/system/value-files.ts";
 import { DiskFullError } from "../../src/env/disk.ts";
 import { diskError, type FailingFsync, failingFsync } from "../support/failing-fsync.ts";
@@ -43,6 +43,15 @@ describe("a node's small file", () => {
     const sync = { file: syncFile, directory: fail };
     for (const name of ["secret", "old"])
       expect(() => replaceDurably(at(name), write, sync)).toThrow("injected");
+    expect(names()).toEqual(["old"]);
+  });
+});
+
+describe("a file that is created in the background", () => {
+  test.each(["file", "directory"] as const)("is removed if the %s's fsync fails", async (kind) => {
+    fsync.failNext(kind);
+    const created = createDurably(at("new"), async (path) => writeFileSync(path, "new"));
+    await expect(created).rejects.toThrow("injected");
     expect(names()).toEqual(["old"]);
   });
 });

@@ -7,7 +7,7 @@ import { RESTORED_META } from "../contract/meta-names.ts";
 import { RESTORED_SIDE_TABLE } from "../contract/side-tables.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import type { Durability } from "../tables/schema.ts";
-import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts";
+import { DataDirectoryError, failure } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import {
   type BackedUpFile,
@@ -56,7 +56,7 @@ class UnsoundBackupError extends DataDirectoryError {}
  */
 export async function makeBackup(parts: BackupParts): Promise<Manifest> {
   const { files, target } = parts;
-  prepareTarget(files, target);
+  await prepareTarget(files, target);
   try {
     return await fill(parts);
   } catch (error) {
@@ -76,10 +76,14 @@ export function newBackupPath(
 }
 
 /** Creates the directory of a backup. @throws DataDirectoryError unless it is empty and will last. */
-export function prepareTarget(files: Files, target: string): void {
+export async function prepareTarget(files: Files, target: string): Promise<void> {
   const fault = files.destinationFault(target);
   if (fault !== null) throw new DataDirectoryError(`Cannot back up to ${target}: ${fault}.`);
-  attempt(`create ${target}`, "Choose another directory.", () => files.makeDirectory(target));
+  try {
+    await files.makeDirectoryAsync(target);
+  } catch (error) {
+    throw failure(`create ${target}`, "Choose another directory.", error);
+  }
   if (files.list(target).length > 0) {
     throw new DataDirectoryError(
       `Cannot back up to ${target}: it is not empty. Choose another one.`,
@@ -131,7 +135,7 @@ async function fill(parts: BackupParts): Promise<Manifest> {
     ...(values !== undefined && { values }),
     ...(holdings !== undefined && { holdings }),
   };
-  files.write(`${target}/${MANIFEST_FILE}`, encodeManifest(manifest));
+  await files.writeAsync(`${target}/${MANIFEST_FILE}`, encodeManifest(manifest));
   return manifest;
 }
 
@@ -232,7 +236,7 @@ class BackedUpValues {
     // Several rows may reference one file, such as a fallback's hint and the node's own row.
     if (this.#files.exists(file)) return null;
     try {
-      if (this.#count === 0) this.#files.makeDirectory(this.#to);
+      if (this.#count === 0) await this.#files.makeDirectoryAsync(this.#to);
       if (this.#files.exists(`${this.#from}/${name}`)) {
         await this.#files.share(`${this.#from}/${name}`, file);
         // A hard link is only as durable as the node's own file.
@@ -252,7 +256,7 @@ class BackedUpValues {
   /** Resolves once the files are durable. Undefined if there are none. */
   async end(): Promise<Manifest["values"]> {
     if (this.#count === 0) return undefined;
-    this.#list.end();
+    await this.#list.end();
     await this.#files.syncDirectory(this.#to);
     return { count: this.#count, bytes: this.#bytes };
   }

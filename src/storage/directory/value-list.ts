@@ -34,11 +34,16 @@ export class ValueListWriter {
 
   add({ name, sha256 }: ListedValue): void {
     this.#lines.push(`${sha256}  ${VALUES_DIRECTORY}/${name}\n`);
-    if (this.#lines.length >= LINES_AT_ONCE) this.end();
+    if (this.#lines.length >= LINES_AT_ONCE) this.#write();
   }
 
-  /** Durable when it returns. */
-  end(): void {
+  /** Resolves once the list is durable. An empty list has no file. */
+  async end(): Promise<void> {
+    this.#write();
+    if (this.#files.exists(this.#path)) await this.#files.syncAsync(this.#path);
+  }
+
+  #write(): void {
     if (this.#lines.length === 0) return;
     this.#files.append(this.#path, utf8Encode(this.#lines.join("")));
     this.#lines = [];

@@ -9,7 +9,7 @@ const RESERVE_BYTES = 16 * 1024 * 1024;
 const MEMBER_BYTES_MIN = 4 * 1024 * 1024;
 /** On a small disk the reserve is at most 1/DISK_PARTS of it. */
 const DISK_PARTS = 16;
-/** Bytes per write and fsync, which block the event loop. */
+/** Bytes per write, which blocks the event loop. */
 const SLICE_BYTES = 1024 * 1024;
 /** A start writes some small files before the database can be opened. */
 const START_BYTES = 256 * 1024;
@@ -48,7 +48,10 @@ export class Reserve {
     return true;
   }
 
-  /** Adds one slice. Returns false on a full disk or any other failure, and can be retried. */
+  /**
+   * Adds one slice. Returns false on a full disk or any other failure, and can be retried. It makes no fsync: the file
+   * system sets the space aside at the write, and a reserve that a power cut has shortened simply grows again.
+   */
   grow(): boolean {
     if (this.isWhole) return true;
     // Random bytes, because some file systems allocate nothing for repetitive data.
@@ -73,6 +76,8 @@ export class Reserve {
     const probe = `${this.#path}.probe`;
     try {
       this.#files.append(probe, this.#random.bytes(bytes));
+      // Some file systems report a lack of space only now, and a wrong "yes" would let puts take the space for deletes.
+      this.#files.sync(probe);
       return true;
     } catch {
       return false;

@@ -10,7 +10,7 @@ import {
   truncateSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import type { Files } from "../../../src/env/files.ts";
 import { decodeManifest, type Manifest } from "../../../src/storage/directory/manifest.ts";
@@ -78,6 +78,31 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       const node = await used({ ...files, syncAsync }, "process");
       await expect(backedUp(node)).rejects.toThrow("injected");
       expect(readdirSync(join(path, "backups"), { recursive: true })).toHaveLength(1);
+      close(node);
+    });
+
+    test("are listed durably, and the backup's own files need no fsync on the event loop", async () => {
+      const calls: string[] = [];
+      const blocking =
+        <Rest extends unknown[]>(act: (file: string, ...rest: Rest) => void) =>
+        (file: string, ...rest: Rest): void => {
+          calls.push(`blocked by ${basename(file)}`);
+          act(file, ...rest);
+        };
+      const node = await used({
+        ...files,
+        makeDirectory: blocking(files.makeDirectory),
+        write: blocking(files.write),
+        sync: blocking(files.sync),
+        rename: blocking(files.rename),
+        syncAsync: (file) => {
+          calls.push(basename(file));
+          return files.syncAsync(file);
+        },
+      });
+      calls.length = 0;
+      await backedUp(node);
+      expect(calls).toEqual(["gyre.db", "values.sha256"]);
       close(node);
     });
 

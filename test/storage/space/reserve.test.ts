@@ -63,6 +63,14 @@ test("on a full disk it keeps the part that it has got, and can give that", () =
   expect(reserve.giveUp()).toBe(true);
 });
 
+test("it grows without an fsync, but free space counts only once it is synced", () => {
+  const sync = (): never => {
+    throw new Error("ENOSPC");
+  };
+  const reserve = reserveOver({ ...files, sync }, MIB);
+  expect([reserve.grow(), reserve.hasSpaceBeside()]).toEqual([true, false]);
+});
+
 test("a start gives it up only where the disk has no space for its own small files", () => {
   reserveOver(files, MIB).grow();
   reserveOver(files, MIB).releaseForStart();
