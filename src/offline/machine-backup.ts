@@ -40,7 +40,10 @@ export async function backupMachine(
       const sha256 = await files.sha256(`${memberBackupPath(target, stripe)}/${MANIFEST_FILE}`);
       listed.push({ stripe, sha256 });
     }
-    await files.writeAsync(`${target}/${MANIFEST_FILE}`, encodeMachineManifest({ machine, members: listed }));
+    await files.writeAsync(
+      `${target}/${MANIFEST_FILE}`,
+      encodeMachineManifest({ machine, members: listed }),
+    );
     return summaryOf(machine.label, members);
   } catch (error) {
     await files.removeDirectory(`${target}/${MANIFEST_FILE}`);

@@ -289,6 +289,21 @@ export const STATE_GROUPS: readonly StateGroup[] = [
     },
   },
   {
+    title: "checkpoints in the background",
+    states: {
+      "log reused after a checkpoint": "completed, and the log reused",
+      "transaction replayed": "an open transaction was replayed",
+      "checkpoint on a full disk": "given up on a full disk",
+      "crash while draining": "crash while earlier commits wait for their fsync",
+      "crash while copying": "crash while the worker copies",
+      "crash while erasing": "crash while the log's header is erased",
+      "crash while reusing": "crash before the next commit is durable",
+      "checkpoint: dead worker": "the worker died",
+      "checkpoint: failed fsync of database": "the database's fsync failed",
+      "checkpoint: failed fsync of header": "the header's fsync failed",
+    },
+  },
+  {
     title: "partition keys",
     states: {
       "partition keys": "namespaces with a rule",

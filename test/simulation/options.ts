@@ -86,6 +86,8 @@ export interface SyncOptions {
   readonly failureMs?: number;
   /** Commits between two checkpoints; by default there are none. */
   readonly checkpointCommits?: number;
+  /** Those checkpoints run in the background. By default they block. */
+  readonly hasWorkers?: boolean;
 }
 
 export interface WorkloadOptions {

@@ -8,6 +8,7 @@ import { judgePlacement } from "./checkers/placement.ts";
 import type { Violation } from "./checkers/report.ts";
 import { judgeStartCounts } from "./checkers/start-counts.ts";
 import { judgeValueFiles } from "./checkers/value-files.ts";
+import { withCheckpointWorkers } from "./faults/checkpoint-faults.ts";
 import { Faults } from "./faults/faults.ts";
 import { withSyncs } from "./faults/slow-disks.ts";
 import { formCluster } from "./forming.ts";
@@ -50,7 +51,8 @@ export async function runSeed(
   keepTrace = false,
 ): Promise<SeedResult> {
   const drawn = drawWorld(seed, variant);
-  const world = new World(withGrayFaults(withSyncs(withLateness(drawn))), hasher, keepTrace);
+  const options = withGrayFaults(withCheckpointWorkers(withSyncs(withLateness(drawn))));
+  const world = new World(options, hasher, keepTrace);
   try {
     await run(world);
   } catch (error) {

@@ -62,6 +62,11 @@ const SALTS = {
   "machines out of reach": 0xb00327c9,
   supervisors: 0x650a7354,
   "outage of a machine": 0xbf597fc7,
+  "options of checkpoints": 0xc6e00bf3,
+  "faults of checkpoints": 0xd5a79147,
+  "moves of a checkpoint trial": 0x06ca6351,
+  "writes of a checkpoint trial": 0x14292967,
+  "blocks that survive": 0x27b70a85,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

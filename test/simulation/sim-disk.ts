@@ -8,6 +8,7 @@ import {
 } from "../../src/env/disk.ts";
 import { RESTORED_MARK, RESTORED_META } from "../../src/storage/contract/meta-names.ts";
 import { openLogFile } from "../../src/storage/sqlite/log-file.ts";
+import { SimCheckpoint } from "./sim-checkpoint.ts";
 import { SimLog, type SyncTime } from "./sim-log.ts";
 import { SimRestored } from "./sim-restored.ts";
 import { rowId, SimRows } from "./sim-rows.ts";
@@ -63,7 +64,11 @@ export class SimDisk {
   readonly #lazy: boolean;
   /** The states since the last sync, oldest first. */
   #unsynced: DiskImage[] = [];
-  readonly log = new SimLog<DiskImage>((commits) => this.onSynced(commits));
+  readonly log = new SimLog<DiskImage>((commits) => {
+    this.checkpoint.commitsSynced();
+    this.onSynced(commits);
+  });
+  readonly checkpoint: SimCheckpoint = new SimCheckpoint(this);
   /** Called when the oldest commits that waited have become durable. */
   onSynced: (commits: number) => void = () => undefined;
 
@@ -79,6 +84,20 @@ export class SimDisk {
   /** How many commits wait for their fsync. */
   get syncing(): number {
     return this.log.syncing.length;
+  }
+
+  get hasOpenTransaction(): boolean {
+    return this.#undo !== null;
+  }
+
+  /** An fsync or a checkpoint of the running process has failed, so that it has to exit. */
+  get hasFailed(): boolean {
+    return this.log.hasFailed || this.checkpoint.hasFailed;
+  }
+
+  /** The commits so far no longer make a checkpoint due. */
+  checkpointed(): void {
+    this.#checkpointedAt = this.commits;
   }
 
   constructor(lazy = false) {
@@ -106,6 +125,7 @@ export class SimDisk {
   crash(lost = 0): void {
     if (this.#undo !== null) this.#rollback();
     this.#handle = null;
+    this.checkpoint.processEnded();
     const image = this.log.crash(lost);
     if (image !== undefined) this.#goBackTo(image);
   }
@@ -271,6 +291,7 @@ export class SimDisk {
       },
       begin: (full) => {
         mine();
+        this.checkpoint.forbid("a transaction that syncs itself begins");
         this.#begin(full === true, null);
       },
       commit: () => {
@@ -366,7 +387,9 @@ export class SimDisk {
         return [...this.#meta.keys()].filter((name) => name.startsWith(prefix)).sort();
       },
       maintain: () => {
-        this.#checkpointedAt = this.commits;
+        this.checkpoint.forbid("the event loop checkpoints");
+        this.checkpoint.checkpointedInline();
+        this.checkpointed();
         time?.block(this.log.isBusy);
       },
       condemn: () => {
@@ -377,6 +400,8 @@ export class SimDisk {
       close: () => {
         if (this.#handle !== handle) return;
         if (this.#undo !== null) throw new Error("Cannot close: a transaction is open");
+        this.checkpoint.forbid("the database is closed");
+        this.checkpoint.processEnded();
         this.log.synced(this.syncing);
         this.#clean = true;
         this.#handle = null;
@@ -400,16 +425,19 @@ export class SimDisk {
         mine();
         file.syncNow();
       },
+      checkpoint: this.checkpoint.open(time, file),
     };
   }
 
   #begin(full: boolean, before: DiskImage | null): void {
     if (this.#undo !== null) throw new Error("Cannot begin: a transaction is open");
     this.#undo = { meta: new Map(), sequence: this.#sequence, full, before };
+    this.checkpoint.began();
   }
 
   #commit(): void {
     if (this.#undo === null) throw new Error("Cannot commit: no transaction is open");
+    this.checkpoint.forbid("a commit is made");
     if (this.full || this.fullCommits > 0) {
       this.fullCommits = Math.max(0, this.fullCommits - 1);
       throw new DiskFullError("the simulated disk is full");
@@ -417,6 +445,7 @@ export class SimDisk {
     // After a power cut the next start would take so many torn commits for damage.
     if (this.syncing >= UNSYNCED_COMMITS_MAX && !this.log.hasFailed)
       throw new Error("Cannot commit: too many are unsynced");
+    this.checkpoint.committed();
     this.commits++;
     const { full, before } = this.#undo;
     if (before === null) this.log.synced(this.syncing);

@@ -121,6 +121,10 @@ export class World {
     for (const node of this.nodes) {
       node.disk.onSynced = (commits) => this.ledger.synced(node.index, commits);
       node.disk.checkpointCommits = options.syncs?.checkpointCommits ?? Number.POSITIVE_INFINITY;
+      node.disk.checkpoint.hasWorker = options.syncs?.hasWorkers === true;
+      node.disk.checkpoint.onEvent = count;
+      node.disk.checkpoint.onViolation = (text) =>
+        report("checkpoints", `node ${node.index}: ${text}`);
     }
     this.clocks = new ClockBook(this);
     this.#reaps = new ReapBook({
@@ -364,7 +368,9 @@ export class World {
     this.countStates(index);
     node.process?.kill();
     this.clocks.crashed(node);
-    const { syncing } = node.disk;
+    const { syncing, checkpoint } = node.disk;
+    if (checkpoint.stage !== null && !node.disk.hasFailed)
+      this.count(`crash while ${checkpoint.stage}`);
     const isAll = syncing === 0 || this.#syncs.chance(0.5);
     const lost = undone ?? (isAll ? syncing : this.#syncs.below(syncing));
     if (lost > 0) this.count("unsynced commits lost");
@@ -461,7 +467,7 @@ export class World {
           this.#startAgainAsCopy(process.index);
           throw new Error(`fail-stop: ${reason}`);
         }
-        if (process.alive && this.node(process.index).disk.log.hasFailed) {
+        if (process.alive && this.node(process.index).disk.hasFailed) {
           this.#startAgainOnSameCache(process.index);
           throw new ProcessExit(`fail-stop: ${reason}`, { cause });
         }

@@ -9,6 +9,7 @@ import { Workload } from "../workload/workload.ts";
 import { World } from "../world.ts";
 import { ATOMIC_SCHEDULES } from "./atomic.ts";
 import { BACKUP_SCHEDULES } from "./backups.ts";
+import { CHECKPOINT_SCHEDULES } from "./checkpoints.ts";
 import { CLOCK_SCHEDULES } from "./clocks.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
@@ -48,6 +49,7 @@ export const SCHEDULES = [
   ...ROLLBACK_SCHEDULES,
   ...RESTART_WAIT_SCHEDULES,
   ...SYNC_SCHEDULES,
+  ...CHECKPOINT_SCHEDULES,
   ...SLICE_SCHEDULES,
   ...LIST_SCHEDULES,
   ...OVERLOAD_SCHEDULES,

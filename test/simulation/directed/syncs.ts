@@ -27,14 +27,14 @@ function cutPower({ world }: Stage, index: number): void {
   world.boot(index);
 }
 
-function release({ world }: Stage, index: number): void {
+export function release({ world }: Stage, index: number): void {
   const node = world.node(index);
   const held = node.heldSyncs ?? [];
   node.heldSyncs = null;
   for (const end of held) end();
 }
 
-async function untilRestarted(stage: Stage, index: number): Promise<void> {
+export async function untilRestarted(stage: Stage, index: number): Promise<void> {
   const node = stage.world.node(index);
   const { incarnation } = node;
   await stage.until("the node restarts", () => node.incarnation > incarnation);

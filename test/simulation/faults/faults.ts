@@ -4,6 +4,7 @@ import { StepCuts } from "../ring/step-cuts.ts";
 import type { Workload } from "../workload/workload.ts";
 import type { World } from "../world.ts";
 import { absences } from "./absence.ts";
+import { checkpointFaults } from "./checkpoint-faults.ts";
 import { jumpClock, wrongClocks } from "./clock-faults.ts";
 import { cutPower, fillDisk, forgetRow, loseDatabase } from "./disk-faults.ts";
 import { FaultKit } from "./fault-kit.ts";
@@ -50,6 +51,7 @@ export class Faults {
     kit.repeat(faults.clockJumpMs, () => jumpClock(kit));
     wrongClocks(kit);
     slowDisks(kit);
+    checkpointFaults(kit);
     this.#machines.start();
     natResets(kit);
     absences(kit);
@@ -72,6 +74,7 @@ export class Faults {
     for (const one of nodes) {
       one.disk.fullCommits = 0;
       one.disk.full = false;
+      one.disk.checkpoint.fault = null;
       one.slowSyncMs = 0;
       one.valueFiles.full = false;
       one.process?.disarm();

@@ -22,6 +22,9 @@ const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const SEEDS_MAIN = "test/simulation/main.ts";
 const SCHEDULES_MAIN = "test/simulation/directed/main.ts";
 const FOUNDING_MAIN = "test/simulation/founding/main.ts";
+const CHECKPOINTS_MAIN = "test/simulation/checkpoints/main.ts";
+/** Every seed of a scenario reaches its bug, and nearly every one a state that shows it. */
+const CHECKPOINT_SEEDS_MAX = 5;
 
 export interface MutantVerdict {
   readonly mutation: Mutation;
@@ -109,7 +112,7 @@ async function play(
 
 async function search(
   root: string,
-  { schedule, founding, profile = "full", partitionKeys, hangs }: Mutation,
+  { schedule, founding, checkpoint, profile = "full", partitionKeys, hangs }: Mutation,
   from: number,
   to: number,
 ): Promise<Finding | null> {
@@ -118,6 +121,11 @@ async function search(
     const seeds = founding === "random" ? to - from + 1 : 1;
     const flags = ["--only", founding, "--first", String(from), "--seeds", String(seeds)];
     return play(join(root, FOUNDING_MAIN), flags);
+  }
+  if (checkpoint !== undefined) {
+    const seeds = Math.min(to - from + 1, CHECKPOINT_SEEDS_MAX);
+    const flags = ["--only", checkpoint, "--first", String(from), "--seeds", String(seeds)];
+    return play(join(root, CHECKPOINTS_MAIN), flags);
   }
   const child = startChild(join(root, SEEDS_MAIN));
   const variant = { profile, partitionKeys: partitionKeys === true };
@@ -150,7 +158,7 @@ async function judge(tree: TreeCopy, mutation: Mutation, seedsMax: number): Prom
   const { seed, checker, text } = found;
   if (NO_CHECKERS.has(checker) || STALE_NAME.test(text)) return missed(text);
   const rule = mutation.partitionKeys ? " with partition keys" : "";
-  const world = `${mutation.schedule ?? mutation.founding ?? mutation.profile ?? "full"} ${seed}${rule}`;
+  const world = `${mutation.schedule ?? mutation.founding ?? mutation.checkpoint ?? mutation.profile ?? "full"} ${seed}${rule}`;
   const control = controls.get(world) ?? search(ROOT, mutation, seed, seed);
   controls.set(world, control);
   const without = await control;

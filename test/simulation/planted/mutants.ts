@@ -22,8 +22,18 @@ const chosen = MUTATIONS.filter((mutation) => mutation.name.includes(values.only
 
 function list(): void {
   console.log("| rule | planted bug | schedule or profile | checker |\n|---|---|---|---|");
-  for (const { rule = "", name, schedule, founding, profile = "full", checker = "" } of chosen)
-    console.log(`| ${rule} | ${name} | ${schedule ?? founding ?? profile} | ${checker} |`);
+  for (const {
+    rule = "",
+    name,
+    schedule,
+    founding,
+    checkpoint,
+    profile = "full",
+    checker = "",
+  } of chosen)
+    console.log(
+      `| ${rule} | ${name} | ${schedule ?? founding ?? checkpoint ?? profile} | ${checker} |`,
+    );
 }
 
 async function plant(): Promise<void> {
@@ -31,7 +41,7 @@ async function plant(): Promise<void> {
   await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
     verdicts.push(verdict);
     const { mutation, seeds, checker, text } = verdict;
-    const where = mutation.schedule ?? mutation.founding ?? `seed ${seeds}`;
+    const where = mutation.schedule ?? mutation.founding ?? mutation.checkpoint ?? `seed ${seeds}`;
     const found = seeds === null ? "NOT CAUGHT" : `${where.padEnd(23)} ${checker}`;
     process.stdout.write(`${mutation.name.padEnd(74)} ${found}\n    ${text}\n`);
   });

@@ -25,6 +25,8 @@ export interface Mutation extends Edit {
   readonly schedule?: ScheduleName;
   /** The world of founders that catches it, instead of either. */
   readonly founding?: FoundingName;
+  /** The scenario of crash points in a checkpoint (checkpoints/scenarios.ts) that catches it, instead of those. */
+  readonly checkpoint?: string;
   /** The profile of those worlds. Defaults to `full`. */
   readonly profile?: Profile;
   /** Those worlds all have partition keys. By default none has. */

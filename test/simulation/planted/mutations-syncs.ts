@@ -49,8 +49,8 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     name: "fsync: any number of commits may be unsynced",
     file: SYNCS,
     schedule: "vote-behind-full-log",
-    find: "return UNSYNCED_COMMITS_MAX - this.#unsynced.length;",
-    replace: "return UNSYNCED_COMMITS_MAX;",
+    find: "UNSYNCED_COMMITS_MAX - this.#unsynced.length;",
+    replace: "UNSYNCED_COMMITS_MAX;",
   },
   {
     name: "fsync: a database reports a sequence to its peers before it is durable",
@@ -145,8 +145,8 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
   {
     name: "fsync: a checkpoint does not wait for the one that is under way",
     file: BATCH,
-    find: "if (this.#syncs.isBusy || !this.#disk.maintenanceDue) return false;",
-    replace: "if (!this.#disk.maintenanceDue) return false;",
+    find: "if (this.#syncs.isBusy || this.#syncs.isCheckpointing) return false;",
+    replace: "if (this.#syncs.isCheckpointing) return false;",
     seed: 4,
   },
   {

@@ -1,6 +1,7 @@
 import type { Mutation } from "./mutation.ts";
 import { ATOMIC_MUTATIONS } from "./mutations-atomic.ts";
 import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
+import { CHECKPOINT_MUTATIONS } from "./mutations-checkpoints.ts";
 import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
 import { DEAD_KEY_MUTATIONS } from "./mutations-dead-keys.ts";
 import { FOUNDING_MUTATIONS } from "./mutations-founding.ts";
@@ -211,6 +212,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESTART_MUTATIONS,
   ...FOUNDING_MUTATIONS,
   ...SYNC_MUTATIONS,
+  ...CHECKPOINT_MUTATIONS,
   ...RESPONSE_MUTATIONS,
   ...LIST_MUTATIONS,
   ...VALUE_MUTATIONS,

@@ -35,10 +35,13 @@ async function write(count: number): Promise<ListedValue[]> {
 }
 
 // Written and read 10,000 at a time.
-test.each([0, 1, 10_000, 25_001])("a list of %d values is read as it was written", async (count) => {
-  const values = await write(count);
-  expect(JSON.stringify([...readValueList(files, path)]) === JSON.stringify(values)).toBe(true);
-});
+test.each([0, 1, 10_000, 25_001])(
+  "a list of %d values is read as it was written",
+  async (count) => {
+    const values = await write(count);
+    expect(JSON.stringify([...readValueList(files, path)]) === JSON.stringify(values)).toBe(true);
+  },
+);
 
 test("a list that was truncated or has other names is refused", async () => {
   await write(3);
