@@ -107,7 +107,8 @@ export async function inSession<T>(
   });
   const flags = () => ({ ...server(), "token-file": tokenFile });
   const budgetMs = retryBudgetMsOf(given);
-  let client = await connect(platform, flags());
+  const connecting = readingOnce(platform);
+  let client = await connect(connecting, flags());
   const stop = watchForStop(platform);
   const throttle = new OverloadThrottle(platform.clock, REQUESTS_AT_ONCE);
   let latest: Catalog | undefined;
@@ -123,16 +124,16 @@ export async function inSession<T>(
     urls,
     timeoutMs: timeoutMsOf(given) ?? TIMEOUT_DEFAULT_MS,
     connectTo: (url, timeoutMs) =>
-      connect(platform, { ...flags(), url, "timeout-ms": `${timeoutMs}` }, { retries: 0 }),
+      connect(connecting, { ...flags(), url, "timeout-ms": `${timeoutMs}` }, { retries: 0 }),
     useNextServer: async () => {
       urls.push(...urls.splice(0, 1));
-      client = await connect(platform, flags());
+      client = await connect(connecting, flags());
     },
     admin: async () => {
       if (secretFile !== undefined) {
-        return await connectAsAdmin(platform, { ...server(), "cluster-secret-file": secretFile });
+        return await connectAsAdmin(connecting, { ...server(), "cluster-secret-file": secretFile });
       }
-      if ((await givenToken(platform, flags())) !== undefined) return client;
+      if ((await givenToken(connecting, flags())) !== undefined) return client;
       throw new CliError(
         "Access tokens are read and loaded only with a token (--token-file, GYRE_TOKEN) or the cluster secret (--cluster-secret-file), even on an open node",
       );
@@ -164,6 +165,17 @@ export async function inSession<T>(
   } finally {
     stop.forget();
   }
+}
+
+/** A session connects many times, and its token, secret or CA file may be a pipe, which can be read only once. */
+function readingOnce(platform: Platform): Platform {
+  const texts = new Map<string, Promise<string | undefined>>();
+  const readText = (path: string): Promise<string | undefined> => {
+    const text = texts.get(path) ?? platform.files.readText(path);
+    texts.set(path, text);
+    return text;
+  };
+  return { ...platform, files: { ...platform.files, readText } };
 }
 
 function pacesOf({ clock }: Platform, latest: () => Catalog | undefined): Session["pace"] {

@@ -187,3 +187,19 @@ test.each([
 ])("the route refuses a body with %s", async (_, body, status) => {
   expect((await cluster.fetch(CHECK, { method: "POST", body })).status).toBe(status);
 });
+
+test("a token file is read once, because it may be a pipe", async () => {
+  const { run } = through(node(0), node(1));
+  const { readText } = run.files;
+  let reads = 0;
+  run.files.readText = async (path) => {
+    if (path !== "pipe") return await readText(path);
+    return reads++ === 0 ? "anything\n" : "";
+  };
+  await inSession(run, { "token-file": "pipe" }, "", async (session) => {
+    await session.connectTo("http://127.0.0.1:7301", 1_000);
+    await session.useNextServer();
+    await session.admin();
+  });
+  expect(reads).toBe(1);
+});
