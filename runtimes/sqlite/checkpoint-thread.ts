@@ -2,8 +2,8 @@
  * Implements Checkpointer with a worker thread.
  *
  * SQLite checkpoints, and deletes the log, when the last connection to a file closes. After a failed fsync that would
- * destroy data (close-unwritten.ts), and nothing here could prevent it: a runtime closes a thread's connections when the
- * thread ends, and Bun closes all of them when the process exits. So the thread's connection must never be the last.
+ * destroy data (close-unwritten.ts), and nothing here could prevent it: a runtime may close a thread's connections
+ * when the thread ends, or when the process exits. So the thread's connection must never be the last.
  * The first connection closes, or gives up its file, only after `end` has returned true.
  */
 import { Worker } from "node:worker_threads";

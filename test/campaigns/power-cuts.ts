@@ -24,11 +24,12 @@ import {
   type Cut,
   cutPower,
   failStep,
-  fillDisk,
   hangFsync,
   killAtStep,
+  limitDisk,
   seenCheckpoints,
   shimEnvironment,
+  usedBytes,
 } from "../harness/power-files.ts";
 import { until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
@@ -163,6 +164,8 @@ class PowerCuts {
   };
   /** Of the cuts that followed writes during a renewal. */
   readonly #moments = new Set<Moment>();
+  /** The size of the disk when it was last full. */
+  #diskBytes = 0;
   #unsynced = 0;
   #lost = 0;
   #withLoss = 0;
@@ -224,7 +227,7 @@ class PowerCuts {
       await this.#killAll();
     }
     const staysFull = fault === "full-disk" && turn % 2 === 1;
-    const fullDisk = staysFull ? fillDisk(this.#cluster.dataOf(0), 0) : undefined;
+    const fullDisk = staysFull ? limitDisk(this.#cluster.dataOf(0), this.#diskBytes) : undefined;
     await this.#restartAll();
     await load.verify(keys);
     fullDisk?.end();
@@ -310,7 +313,9 @@ class PowerCuts {
     const load = this.#load;
     const node = this.#cluster.node(0);
     const before = load.refusedAsFull;
-    fillDisk(this.#cluster.dataOf(0), load.below(FREE_BYTES_MAX));
+    const data = this.#cluster.dataOf(0);
+    this.#diskBytes = usedBytes(data) + load.below(FREE_BYTES_MAX);
+    limitDisk(data, this.#diskBytes);
     await until(
       "a write to be refused",
       () => load.refusedAsFull > before || node.hasEnded || undefined,

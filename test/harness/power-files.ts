@@ -117,16 +117,20 @@ export function killAtStep(data: string, step: CheckpointStep): void {
   writeFileSync(join(`${data}.unsynced`, `cut-${STEP_LETTERS[step]}`), "");
 }
 
-/** Leaves the node's files only `freeBytes` to grow by, until `end` or the next cut. Large values do not count. */
-export function fillDisk(data: string, freeBytes: number): { end(): void } {
+/** The size of the node's files, without its large values. */
+export function usedBytes(data: string): number {
   const sizeOf = (name: string): number => {
     const found = statSync(join(data, name), { throwIfNoEntry: false });
     return found?.isFile() === true ? found.size : 0;
   };
-  const usedBytes = readdirSync(data).reduce((sum, name) => sum + sizeOf(name), 0);
+  return readdirSync(data).reduce((sum, name) => sum + sizeOf(name), 0);
+}
+
+/** Keeps `usedBytes` from growing beyond `bytes`, until `end` or the next cut. */
+export function limitDisk(data: string, bytes: number): { end(): void } {
   const control = join(`${data}.unsynced`, "quota");
   mkdirSync(`${data}.unsynced`, { recursive: true });
-  writeFileSync(control, String(usedBytes + freeBytes));
+  writeFileSync(control, String(bytes));
   return { end: () => rmSync(control, { force: true }) };
 }
 

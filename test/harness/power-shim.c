@@ -163,23 +163,35 @@ static void look_at_header(int fd, int is_unseen) {
   memcpy(wal_header, now, sizeof now);
 }
 
-/* Whether the quota, if there is one, lets the file grow to `size`. */
-static int has_space(int fd, off_t size) {
+/* Whether the quota, if there is one, lets the files grow by `more` bytes. */
+static int fits_quota(off_t more) {
   char path[4200], text[32] = {0};
   struct stat st;
-  if (fstat(fd, &st) != 0 || size <= st.st_size) return 1;
   int quota = real_open(named(path, log_dir, "/quota"), O_RDONLY);
   if (quota < 0) return 1;
   ssize_t length = read(quota, text, sizeof text - 1);
   real_close(quota);
   DIR *directory = length > 0 ? opendir(data_dir) : NULL;
   if (directory == NULL) return 1;
-  long long used = size - st.st_size;
+  long long used = more;
   for (struct dirent *entry; (entry = readdir(directory)) != NULL;) {
     if (fstatat(dirfd(directory), entry->d_name, &st, 0) == 0 && S_ISREG(st.st_mode)) used += st.st_size;
   }
   closedir(directory);
   return used <= atoll(text);
+}
+
+static int has_space(int fd, off_t size) {
+  struct stat st;
+  return fstat(fd, &st) != 0 || size <= st.st_size || fits_quota(size - st.st_size);
+}
+
+/* Bun's probe for free space is written unseen. It fails at its fsync instead, as it would on NFS. */
+static int is_probe_over_quota(int fd) {
+  char name[64], path[4096] = {0};
+  if (tracked[fd] || fits_quota(0)) return 0;
+  snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+  return readlink(name, path, sizeof path - 1) > 0 && is_data(path) && strstr(path, ".probe") != NULL;
 }
 
 /* Call with `lock`, which it releases. */
@@ -407,6 +419,10 @@ static int sync_by(int fd, int (*real_sync)(int)) {
   if (log_dir == NULL || fd >= FDS_MAX || fstat(fd, &st) != 0) return real_sync(fd);
   char path[4096];
   log_path(path, sizeof path, st.st_ino);
+  if (is_probe_over_quota(fd)) {
+    errno = ENOSPC;
+    return -1;
+  }
   int is_log = is_wal[fd] || st.st_ino == wal_inode;
   pthread_mutex_lock(&lock);
   char of_step = begin_sync(fd, is_log);

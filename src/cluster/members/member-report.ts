@@ -54,7 +54,7 @@ export interface ProcessReport {
   readonly isReapingBehind?: boolean | undefined;
   /** Version 0.5.0 neither reports nor relays it. */
   readonly outdated?: OutdatedReport | null | undefined;
-  /** Why its checkpoints always block it. Null or absent if they do not. Version 0.5.0 neither reports nor relays it. */
+  /** Why its checkpoints always block it, if they do. Version 0.5.0 neither reports nor relays it. */
   readonly checkpointObstacle?: string | null | undefined;
 }
 
