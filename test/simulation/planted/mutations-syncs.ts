@@ -147,7 +147,7 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     file: BATCH,
     find: "if (this.#syncs.isBusy || this.#syncs.isCheckpointing) return false;",
     replace: "if (this.#syncs.isCheckpointing) return false;",
-    seed: 4,
+    seed: 8,
   },
   {
     name: "fsync: a removal blocks when the log has no place for it",
