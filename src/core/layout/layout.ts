@@ -46,6 +46,8 @@ export interface NamespaceEntry {
   readonly kind?: "atomic" | "counters";
   /** The length of a counter's window. Present only for counters. */
   readonly windowSeconds?: number;
+  /** Only in an atomic namespace. It can be set after creation, and is never removed (namespace-transactions.ts). */
+  readonly transactions?: true;
 }
 
 /** The owners of each partition, in clockwise ring order. Fewer than the policy requires while nodes are missing. */
