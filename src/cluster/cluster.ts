@@ -3,7 +3,7 @@
 import type { ClusterId, NodeId } from "../core/base/ids.ts";
 import type { PartitionKeyRule } from "../core/base/partition-key.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
-import type { PlacementPolicy } from "../core/layout/layout.ts";
+import type { NamespaceEntry, PlacementPolicy } from "../core/layout/layout.ts";
 import type { NamespaceKind } from "../core/layout/namespace-kind.ts";
 import { type RunningWorker, startWorker } from "../env/worker.ts";
 import type { ClientAccess } from "./access/client-access.ts";
@@ -23,6 +23,7 @@ import type { DiskReport } from "./members/member-report.ts";
 import type {
   CreateNamespaceOutcome,
   DeleteNamespaceOutcome,
+  EnableTransactionsOutcome,
   Liveness,
   MemberStatus,
   Membership,
@@ -246,6 +247,10 @@ export class Cluster implements Membership {
     rule: PartitionKeyRule | null = null,
   ): Promise<CreateNamespaceOutcome> {
     return this.#parts.namespaces.create(name, policy, kind, rule);
+  }
+
+  enableTransactions(namespace: NamespaceEntry): Promise<EnableTransactionsOutcome> {
+    return this.#parts.namespaces.enableTransactions(namespace);
   }
 
   async deleteNamespace(name: string): Promise<DeleteNamespaceOutcome> {

@@ -68,6 +68,7 @@ export function ownEntry(state: OwnState): MemberEntry {
     knowsWindows: true,
     knowsMachines: true,
     knowsStripes: true,
+    knowsTransactions: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: config.open,

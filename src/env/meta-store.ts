@@ -35,3 +35,6 @@ export const HAS_PARTITION_KEYS_META = "has-partition-keys";
 
 /** Likewise for the first layout that labels a machine, which an older program cannot read. */
 export const HAS_MACHINES_META = "has-machines";
+
+/** Likewise for the first namespace with transactions, whose intents an older program cannot read. */
+export const HAS_TRANSACTIONS_META = "has-transactions";

@@ -490,6 +490,7 @@ function withoutLabels(fields: WireFields): WireFields {
     machine: undefined,
     knowsMachines: false,
     knowsStripes: false,
+    knowsTransactions: false,
   });
 }
 

@@ -451,6 +451,16 @@ function membershipOf(
       ]);
       return Promise.resolve({ status: "created" });
     },
+    enableTransactions: ({ id }: NamespaceEntry) => {
+      if (world.tooOld !== null) {
+        return Promise.resolve({ status: "members-too-old", reason: world.tooOld });
+      }
+      const { namespaces } = world.layout as LayoutDocument;
+      withNamespaces(
+        namespaces.map((entry) => (entry.id === id ? { ...entry, transactions: true } : entry)),
+      );
+      return Promise.resolve({ status: "enabled" });
+    },
     deleteNamespace: (name: string) => {
       if (name === "default") return Promise.resolve("is-default");
       const layout = world.layout as LayoutDocument;

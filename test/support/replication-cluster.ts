@@ -404,6 +404,7 @@ export class ReplicationCluster {
       refusesWrites: () => false,
       whyNoLimits: () => Promise.resolve(null),
       createNamespace: () => Promise.resolve({ status: "unavailable", reason: "fixed layout" }),
+      enableTransactions: () => Promise.resolve({ status: "unavailable", reason: "fixed layout" }),
       deleteNamespace: () => Promise.resolve({ unavailable: "nobody votes here" }),
     };
   }

@@ -34,6 +34,7 @@ import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
 import { usesMachines } from "../../core/layout/machines.ts";
 import { hasKinds, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.ts";
+import { hasTransactions } from "../../core/layout/namespace-transactions.ts";
 import type { Crypto } from "../../env/crypto.ts";
 import { KNOWN_MEMBERS_MAX, LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
 import { memberEntry } from "../members/member-entry.ts";
@@ -91,10 +92,12 @@ const FORMAT_WITH_CHANGE = 2;
 const FORMAT_WITH_KINDS = 3;
 /** Format 3, in which namespace ids hold partition key rules. An older node would accept them and misplace rows. */
 const FORMAT_WITH_PARTITION_KEYS = 4;
-/** Format 4, in which some member has the label of a machine, or a change of labels is under way. */
-const FORMAT_WITH_MACHINES = 5;
+/** Format 4, with the label of a machine, a change of labels under way, or a namespace with transactions. */
+const FORMAT_WITH_MACHINES_OR_TRANSACTIONS = 5;
 const ATOMIC = 1;
 const COUNTERS = 2;
+/** A number of its own: version 0.5.0 refuses it in a proposal, where it would ignore a further field. */
+const ATOMIC_WITH_TRANSACTIONS = 3;
 /** A legacy field that held the ring's state before rebalancing existed. */
 const STABLE = "stable";
 const FIELDS = 16;
@@ -105,7 +108,7 @@ const NAME_CHARACTERS_MAX = 63;
 const U32_MAX = 0xffff_ffff;
 const ROLES = ["storage", "gateway"] as const;
 
-const layoutFormat = int(FORMAT, FORMAT_WITH_MACHINES);
+const layoutFormat = int(FORMAT, FORMAT_WITH_MACHINES_OR_TRANSACTIONS);
 const MEMBER = {
   id: nodeId,
   region: parsed(NAME_CHARACTERS_MAX, parseRegionId),
@@ -182,22 +185,26 @@ function tailStruct(node: WireField<NodeId>) {
 
 /** The oldest format that can hold the document, so that as many versions as possible can read it. */
 function formatOf(document: LayoutDocument): number {
-  if (usesMachines(document)) return FORMAT_WITH_MACHINES;
+  if (usesMachines(document) || hasTransactions(document))
+    return FORMAT_WITH_MACHINES_OR_TRANSACTIONS;
   if (hasUsedPartitionKeys(document)) return FORMAT_WITH_PARTITION_KEYS;
   if (hasKinds(document)) return FORMAT_WITH_KINDS;
   return document.change === null ? FORMAT : FORMAT_WITH_CHANGE;
 }
 
-/** Nothing for a plain namespace, [1] for an atomic one, and [2, window in seconds] for counters. */
-export function encodeKind({ kind, windowSeconds = 0 }: NamespaceKind): WireFields {
+/** Nothing for a plain namespace, [1] for an atomic one, [3] with transactions, and [2, window in seconds] for counters. */
+export function encodeKind({ kind, windowSeconds = 0, transactions }: NamespaceKind): WireFields {
   if (kind === undefined) return [];
-  return kind === "atomic" ? [ATOMIC] : [COUNTERS, windowSeconds];
+  if (kind === "counters") return [COUNTERS, windowSeconds];
+  return [transactions === true ? ATOMIC_WITH_TRANSACTIONS : ATOMIC];
 }
 
 /** Reads what `encodeKind` wrote, starting at `at`. @throws BadMessageError */
 export function readKind(fields: WireFields, at: number): NamespaceKind {
   if (fields.length <= at) return {};
-  if (readInt(fields, at, "namespace.kind", ATOMIC, COUNTERS) === ATOMIC) return { kind: "atomic" };
+  const kind = readInt(fields, at, "namespace.kind", ATOMIC, ATOMIC_WITH_TRANSACTIONS);
+  if (kind === ATOMIC) return { kind: "atomic" };
+  if (kind === ATOMIC_WITH_TRANSACTIONS) return { kind: "atomic", transactions: true };
   return {
     kind: "counters",
     windowSeconds: readInt(fields, at + 1, "namespace.window", 1, U32_MAX),

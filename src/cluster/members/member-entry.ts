@@ -60,6 +60,8 @@ export interface Abilities {
   readonly knowsMachines: boolean;
   /** Places partitions by stripe, and supports the members of a supervisor. */
   readonly knowsStripes: boolean;
+  /** Supports namespaces with transactions. */
+  readonly knowsTransactions: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
    * add it.
@@ -120,6 +122,7 @@ const ABILITIES = [
   "knowsWindows",
   "knowsMachines",
   "knowsStripes",
+  "knowsTransactions",
 ] as const;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;

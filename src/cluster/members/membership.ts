@@ -3,7 +3,7 @@
 import type { MachineId, NodeId } from "../../core/base/ids.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import type { PlacementPolicy } from "../../core/layout/layout.ts";
+import type { NamespaceEntry, PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import type { NamedNode } from "../../core/text/node-names.ts";
 import type { MemberEntry } from "./member-entry.ts";
@@ -94,6 +94,8 @@ export interface Membership {
     kind?: NamespaceKind,
     rule?: PartitionKeyRule | null,
   ): Promise<CreateNamespaceOutcome>;
+  /** Decides a layout in which this atomic namespace has transactions. Resolves when this node has adopted it. */
+  enableTransactions(namespace: NamespaceEntry): Promise<EnableTransactionsOutcome>;
   deleteNamespace(name: string): Promise<DeleteNamespaceOutcome>;
   /**
    * Asks the members whether they know the limits of namespaces and the right `backup`. Returns advice about those
@@ -101,6 +103,10 @@ export interface Membership {
    */
   whyNoLimits(feature: string): Promise<string | null>;
 }
+
+export type EnableTransactionsOutcome =
+  | { readonly status: "enabled" | "not-found" }
+  | { readonly status: "members-too-old" | "invalid" | "unavailable"; readonly reason: string };
 
 export type CreateNamespaceOutcome =
   | { readonly status: "created" | "exists" }

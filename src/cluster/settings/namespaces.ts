@@ -1,11 +1,15 @@
-/** Creates and deletes namespaces by deciding a new layout. That moves no data, so it is allowed at any time. */
+/**
+ * Creates and deletes namespaces, and enables their transactions, by deciding a new layout. That moves no data, so it is
+ * allowed at any time.
+ */
 
 import type { NodeId } from "../../core/base/ids.ts";
 import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { Steps } from "../../core/base/steps.ts";
-import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.ts";
+import type { LayoutDocument, NamespaceEntry, PlacementPolicy } from "../../core/layout/layout.ts";
 import { withNamespaceInSteps, withoutNamespace } from "../../core/layout/layout-rules.ts";
-import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
+import { checkKind, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
+import { withTransactions } from "../../core/layout/namespace-transactions.ts";
 import { inTurns } from "../../env/worker.ts";
 import { askVoters, unavailable } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
@@ -17,10 +21,19 @@ import {
   layoutBytes,
   readKind,
 } from "../layout/layout-codec.ts";
-import { KINDS, type LayoutFeature, PARTITION_KEYS } from "../layout/layout-features.ts";
+import {
+  KINDS,
+  type LayoutFeature,
+  PARTITION_KEYS,
+  TRANSACTIONS,
+} from "../layout/layout-features.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
-import type { CreateNamespaceOutcome, DeleteNamespaceOutcome } from "../members/membership.ts";
+import type {
+  CreateNamespaceOutcome,
+  DeleteNamespaceOutcome,
+  EnableTransactionsOutcome,
+} from "../members/membership.ts";
 import { call, controlMessage } from "../peers/wire/control-message.ts";
 import type { MessageContext, WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import { asFields, badField, readInt, readString } from "../peers/wire/wire-read.ts";
@@ -36,9 +49,9 @@ type Proposal =
       readonly kind: NamespaceKind;
       readonly rule: PartitionKeyRule | null;
     }
-  | { readonly act: "delete"; readonly name: string; readonly id: number };
+  | { readonly act: "delete" | "enable-transactions"; readonly name: string; readonly id: number };
 
-/** `done`: the namespace was created or deleted. */
+/** `done`: the namespace was created, changed or deleted. */
 interface Outcome {
   readonly status: (typeof STATUSES)[number];
   readonly reason: string;
@@ -64,6 +77,7 @@ const DELETE = 1;
 const CREATE_WITH_KIND = 2;
 /** Likewise for a partition key. */
 const CREATE_WITH_RULE = 3;
+const ENABLE_TRANSACTIONS = 4;
 const BY_NAME = 0;
 const BY_CONTENT = 1;
 
@@ -116,6 +130,24 @@ export class Namespaces {
       case "conflict":
       case "other-kind":
       case "other-rule":
+      case "members-too-old":
+      case "invalid":
+        return { status, reason };
+      default:
+        return { status: "unavailable", reason };
+    }
+  }
+
+  async enableTransactions({ name, id }: NamespaceEntry): Promise<EnableTransactionsOutcome> {
+    const proposal = { act: "enable-transactions", name, id } as const;
+    const { status, reason } =
+      (await this.#askMembers(proposal)) ?? (await this.#propose(proposal));
+    switch (status) {
+      case "done":
+      case "exists":
+        return { status: "enabled" };
+      case "not-found":
+        return { status };
       case "members-too-old":
       case "invalid":
         return { status, reason };
@@ -218,7 +250,8 @@ export class Namespaces {
 
 /** The newest feature that the proposal needs. */
 function featureOf(proposal: Proposal): LayoutFeature | null {
-  if (proposal.act === "delete") return null;
+  if (proposal.act !== "create") return proposal.act === "delete" ? null : TRANSACTIONS;
+  if (proposal.kind.transactions === true) return TRANSACTIONS;
   if (proposal.rule !== null) return PARTITION_KEYS;
   return proposal.kind.kind === undefined ? null : KINDS;
 }
@@ -228,8 +261,10 @@ function* apply(
   current: AdoptedLayout,
 ): Steps<Outcome | { readonly document: LayoutDocument }> {
   const { document, hash } = current;
-  if (proposal.act === "delete" && !document.namespaces.some((entry) => entry.id === proposal.id)) {
-    return { status: "not-found", reason: "" };
+  if (proposal.act !== "create") {
+    const entry = document.namespaces.find(({ id }) => id === proposal.id);
+    if (entry === undefined) return { status: "not-found", reason: "" };
+    if (proposal.act === "enable-transactions") return applyTransactions(entry, current);
   }
   const step =
     proposal.act === "create"
@@ -246,8 +281,20 @@ function* apply(
   return { status: step.status, reason: "reason" in step ? step.reason : "" };
 }
 
+function applyTransactions(
+  entry: NamespaceEntry,
+  { document, hash }: AdoptedLayout,
+): Outcome | { readonly document: LayoutDocument } {
+  if (entry.transactions === true) return { status: "exists", reason: "" };
+  const reason = checkKind({ ...entry, transactions: true });
+  if (reason !== null) return { status: "invalid", reason };
+  return { document: withTransactions(document, entry.id, hash) };
+}
+
 function encodeProposal(proposal: Proposal): WireFields {
-  if (proposal.act === "delete") return [DELETE, proposal.name, proposal.id];
+  if (proposal.act !== "create") {
+    return [proposal.act === "delete" ? DELETE : ENABLE_TRANSACTIONS, proposal.name, proposal.id];
+  }
   const { name, policy, kind, rule } = proposal;
   const choice: WireValue =
     "name" in policy ? [BY_NAME, policy.name] : [BY_CONTENT, encodePolicy(policy)];
@@ -259,10 +306,11 @@ function encodeProposal(proposal: Proposal): WireFields {
 
 /** @throws BadMessageError */
 function decodeProposal(fields: WireFields): Proposal {
-  const act = readInt(fields, 0, "propose.act", CREATE, CREATE_WITH_RULE);
+  const act = readInt(fields, 0, "propose.act", CREATE, ENABLE_TRANSACTIONS);
   const name = readString(fields, 1, "propose.name", NAME_CHARACTERS_MAX);
-  if (act === DELETE) {
-    return { act: "delete", name, id: readInt(fields, 2, "propose.id", 1, 0xffff_ffff) };
+  if (act === DELETE || act === ENABLE_TRANSACTIONS) {
+    const id = readInt(fields, 2, "propose.id", 1, 0xffff_ffff);
+    return { act: act === DELETE ? "delete" : "enable-transactions", name, id };
   }
   const choice = asFields(fields[2], "propose.policy", 2);
   if (choice.length !== 2) throw badField("propose.policy", "two fields");

@@ -7,6 +7,7 @@ import { checkOwnersLeft, validateLayout } from "./layout-checks.ts";
 import { areSameMembers } from "./layout-rules.ts";
 import { checkMachinePhases } from "./machine-changes.ts";
 import { isSameKind } from "./namespace-kind.ts";
+import { transactionsAreFixed } from "./namespace-transactions.ts";
 import { isSamePolicy } from "./placement-policy.ts";
 
 /**
@@ -69,6 +70,10 @@ function hasSameMembers(current: LayoutDocument, next: LayoutDocument): boolean 
 }
 
 function isSameNamespace(a: NamespaceEntry, b: NamespaceEntry): boolean {
+  return hasSameFixedFields(a, b) && a.transactions === b.transactions;
+}
+
+function hasSameFixedFields(a: NamespaceEntry, b: NamespaceEntry): boolean {
   return a.id === b.id && a.name === b.name && a.policy === b.policy && isSameKind(a, b);
 }
 
@@ -130,7 +135,8 @@ function checkNamespaceChange(current: LayoutDocument, next: LayoutDocument): st
     if (old !== undefined && !isSameKind(old, entry)) {
       return `The kind of namespace ${old.name} is fixed`;
     }
-    if (old !== undefined && !isSameNamespace(old, entry)) {
+    if (old?.transactions === true && entry.transactions !== true) return transactionsAreFixed(old);
+    if (old !== undefined && !hasSameFixedFields(old, entry)) {
       return `The name and the placement policy of namespace ${old.name} are fixed`;
     }
   }

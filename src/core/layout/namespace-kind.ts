@@ -5,11 +5,12 @@ import type { LayoutDocument, NamespaceEntry } from "./layout.ts";
 export const KIND_NAMES = ["plain", "atomic", "counters"] as const;
 export type KindName = (typeof KIND_NAMES)[number];
 
-/** Empty for a plain namespace. */
-export type NamespaceKind = Pick<NamespaceEntry, "kind" | "windowSeconds">;
+/** Empty for a plain namespace. Only `transactions` can be added later. */
+export type NamespaceKind = Pick<NamespaceEntry, "kind" | "windowSeconds" | "transactions">;
 
 /** Returns an error message, or null for a valid kind. */
-export function checkKind({ kind, windowSeconds }: NamespaceKind): string | null {
+export function checkKind({ kind, windowSeconds, transactions }: NamespaceKind): string | null {
+  if (transactions === true && kind !== "atomic") return 'Only the kind "atomic" has transactions';
   if (kind !== "counters") {
     return windowSeconds === undefined ? null : 'Only the kind "counters" has windowSeconds';
   }
@@ -24,6 +25,7 @@ export function checkKind({ kind, windowSeconds }: NamespaceKind): string | null
   return isValid ? null : `A window must be 1 to ${WINDOW_SECONDS_MAX} s, not ${windowSeconds}`;
 }
 
+/** Ignores `transactions`. */
 export function isSameKind(a: NamespaceKind, b: NamespaceKind): boolean {
   return a.kind === b.kind && a.windowSeconds === b.windowSeconds;
 }

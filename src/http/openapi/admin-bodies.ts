@@ -82,6 +82,9 @@ export function namespaceBody() {
       "Required for counters, and only there.",
     ),
     partitionKey: partitionKey().nullable(),
+    transactions: flag().describe(
+      "Only in an atomic namespace. It cannot be switched off, and no node can return to 0.5.0 afterwards.",
+    ),
     conflict: oneOf(CONFLICT_POLICIES),
     consistency: oneOf(CONSISTENCY_LEVELS),
     defaultTtlSeconds: seconds.min(0).max(TTL_SECONDS_MAX),

@@ -59,7 +59,7 @@ function adminSchemas({ text, int } = primitives()) {
       placement: admin.placement().nullable(),
       partitionKey: admin.partitionKey(),
     })
-    .partial({ windowSeconds: true, partitionKey: true });
+    .partial({ windowSeconds: true, partitionKey: true, transactions: true });
   return {
     NamespaceSettings: admin.namespaceBody(),
     Namespace,

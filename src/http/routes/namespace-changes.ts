@@ -2,7 +2,7 @@
 import { limitsSetIn, type NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
 import { changeSettings } from "../../cluster/settings/settings-change.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
-import type { PlacementPolicy } from "../../core/layout/layout.ts";
+import type { NamespaceEntry, PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { namespaceNotFound } from "../../service/refusal.ts";
 import type { NamespaceView } from "../../service/targets.ts";
@@ -43,6 +43,22 @@ export async function createNamespace(
         `The namespace may or may not have been created: ${outcome.reason}`,
         UNDECIDED,
       );
+  }
+}
+
+export async function enableTransactions(deps: HttpDeps, entry: NamespaceEntry): Promise<void> {
+  const outcome = await deps.membership.enableTransactions(entry);
+  switch (outcome.status) {
+    case "enabled":
+      return;
+    case "not-found":
+      throw namespaceNotFound(entry.name);
+    case "members-too-old":
+      throw new HttpProblem("members_too_old", outcome.reason);
+    case "invalid":
+      throw badRequest(outcome.reason);
+    case "unavailable":
+      throw unavailable(`Transactions may or may not be enabled: ${outcome.reason}`, UNDECIDED);
   }
 }
 

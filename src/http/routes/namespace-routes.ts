@@ -1,4 +1,7 @@
-/** `/v1/namespaces`. Kind, partition key and placement policy are fixed at creation; other settings can change. */
+/**
+ * `/v1/namespaces`. Kind, partition key and placement policy are fixed at creation, and transactions once they are
+ * enabled. Other settings can change.
+ */
 
 import { contradiction, settingsInEffect } from "../../cluster/settings/kind-settings.ts";
 import { hasRight, KEY_RIGHTS, mayEnter, type Permit } from "../../core/access/permit.ts";
@@ -13,6 +16,7 @@ import {
   type NamespaceKind,
 } from "../../core/layout/namespace-kind.ts";
 import { isSameRule, ruleIsFixed } from "../../core/layout/namespace-partition-key.ts";
+import { transactionsAreFixed } from "../../core/layout/namespace-transactions.ts";
 import { canonicalPolicyText, isSamePolicy } from "../../core/layout/placement-policy.ts";
 import { demandNamespace } from "../../service/permissions.ts";
 import { notFormed } from "../../service/refusal.ts";
@@ -36,6 +40,7 @@ import {
   createNamespace,
   deleteNamespace,
   demandSupport,
+  enableTransactions,
   type PolicyChoice,
   storeSettings,
 } from "./namespace-changes.ts";
@@ -99,7 +104,14 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
   if (!parsed.ok) throw badRequest(parsed.reason);
   const body = await readAdminBody(req, namespaceBody());
   steps.note.changes = body;
-  const { policy: given, kind: kindName, windowSeconds, partitionKey: rule, ...patch } = body;
+  const {
+    policy: given,
+    kind: kindName,
+    windowSeconds,
+    partitionKey: rule,
+    transactions,
+    ...patch
+  } = body;
   const policy = typeof given === "string" ? { name: given } : given;
   // Another node may have just deleted it, and a 200 must mean that it exists.
   await deps.refreshLayout();
@@ -113,12 +125,15 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
     );
   const mustBeNew = req.headers.get("if-none-match") === "*";
   if (mustBeNew && existing !== undefined) throw exists(name);
-  const kind = kindAsked(kindName, windowSeconds, existing);
+  const kind = kindAsked(kindName, windowSeconds, transactions, existing);
   if (existing !== undefined && !isSameKind(existing, kind)) {
     throw new HttpProblem("kind_fixed", kindIsFixed(existing));
   }
   if (existing && rule !== undefined && !isSameRule(partitionKeyRuleOf(existing.id), rule)) {
     throw new HttpProblem("partition_key_fixed", ruleIsFixed(existing));
+  }
+  if (existing?.transactions === true && transactions === false) {
+    throw new HttpProblem("kind_fixed", transactionsAreFixed(existing));
   }
   const fault = checkKind(kind) ?? contradiction(kind, patch);
   if (fault !== null) throw badRequest(fault);
@@ -127,7 +142,12 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
   if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy, rule);
   else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
   if (mustBeNew && !isNew) throw exists(name);
-  const view = await steps.findNamespace(name);
+  let view = await steps.findNamespace(name);
+  const isEnabling = transactions === true && view.entry.transactions !== true;
+  if (isEnabling) {
+    await enableTransactions(deps, view.entry);
+    view = await steps.findNamespace(name);
+  }
   // This also announces a new namespace. A node that missed it would keep using a deleted one of that name.
   if (existing === undefined || Object.keys(patch).length > 0) {
     await storeSettings(deps, view, patch);
@@ -169,6 +189,7 @@ function exists(name: string): HttpProblem {
 function kindAsked(
   name: KindName | undefined,
   window: number | undefined,
+  transactions: boolean | undefined,
   existing: NamespaceKind = {},
 ): NamespaceKind {
   const kind = name ?? existing.kind ?? "plain";
@@ -176,6 +197,7 @@ function kindAsked(
   return {
     ...(kind !== "plain" && { kind }),
     ...(windowSeconds !== undefined && { windowSeconds }),
+    ...((transactions ?? existing.transactions) === true && { transactions: true }),
   };
 }
 
@@ -216,6 +238,7 @@ export function namespaceJson(document: LayoutDocument, view: NamespaceView): Ap
     kind: entry.kind ?? "plain",
     ...(entry.windowSeconds !== undefined && { windowSeconds: entry.windowSeconds }),
     ...(partitionKey !== null && { partitionKey }),
+    ...(entry.transactions === true && { transactions: true }),
     policy: entry.policy,
     placement: document.policies[entry.policy] ?? null,
     conflict: settings.conflict,

@@ -4,6 +4,7 @@ import {
   HAS_KINDS_META,
   HAS_MACHINES_META,
   HAS_PARTITION_KEYS_META,
+  HAS_TRANSACTIONS_META,
 } from "../../env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { formatByTables } from "./format-by-tables.ts";
@@ -85,14 +86,14 @@ const MIGRATIONS: readonly string[] = [
 ];
 
 /**
- * The formats after the migrations. A database gets one when it stores its meta row, and with it the columns of those
- * before. A column stays empty: without it, older programs would take the new number for a flipped bit.
+ * The formats after the migrations. A database gets one when it stores one of its meta rows, and with it the columns of
+ * those before. A column stays empty: without it, older programs would take the new number for a flipped bit.
  */
-const RAISED_FORMATS = [
-  { meta: HAS_KINDS_META, column: "kinds" },
-  { meta: HAS_PARTITION_KEYS_META, column: "partition_keys" },
-  { meta: HAS_MACHINES_META, column: "machines" },
-] as const;
+const RAISED_FORMATS: readonly { readonly metas: readonly string[]; readonly column: string }[] = [
+  { metas: [HAS_KINDS_META], column: "kinds" },
+  { metas: [HAS_PARTITION_KEYS_META], column: "partition_keys" },
+  { metas: [HAS_MACHINES_META, HAS_TRANSACTIONS_META], column: "machines" },
+];
 
 /** The format of a database that has only had plain namespaces without a partition key. */
 const PLAIN_VERSION = MIGRATIONS.length;
@@ -226,7 +227,7 @@ export function migrate(database: SqliteDatabase, expectData: boolean): boolean 
 
 /** The format that a database with this meta row must have at least. Null if any will do. */
 export function formatNeededBy(metaName: string): number | null {
-  const index = RAISED_FORMATS.findIndex(({ meta }) => meta === metaName);
+  const index = RAISED_FORMATS.findIndex(({ metas }) => metas.includes(metaName));
   return index < 0 ? null : PLAIN_VERSION + index + 1;
 }
 

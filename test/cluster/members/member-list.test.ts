@@ -50,6 +50,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     knowsWindows: true,
     knowsMachines: true,
     knowsStripes: true,
+    knowsTransactions: true,
     evictsTokens: true,
     ...changes,
   };
@@ -84,6 +85,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       knowsWindows: false,
       knowsMachines: false,
       knowsStripes: false,
+      knowsTransactions: false,
       evictsTokens: false,
     }),
   );

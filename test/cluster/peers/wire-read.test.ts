@@ -93,6 +93,7 @@ describe("member entries", () => {
     knowsWindows: true,
     knowsMachines: true,
     knowsStripes: true,
+    knowsTransactions: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: false,
