@@ -76,3 +76,9 @@ export type AtomicRefusal =
   | { readonly status: "receipt-dropped"; readonly horizonMs: number }
   /** The key holds as many receipts as it can. */
   | { readonly status: "too-many-lanes" };
+
+/** Why one operation of a transaction cannot be applied. */
+export type OperationFailure =
+  /** `revision` is 0 if the key has no value. */
+  | { readonly status: "precondition-failed"; readonly revision: number }
+  | Extract<AtomicRefusal, { readonly status: "out-of-range" | "not-a-number" }>;

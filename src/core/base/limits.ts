@@ -168,6 +168,18 @@ export const BACKLOG_MAX_MS = 20_000;
 export const RESENT_ADDS_MAX = 4096;
 /** Bytes of taken values that a key keeps for retries: one of the largest. More: retries of the oldest get 409. */
 export const TAKEN_BYTES_MAX = ATOMIC_VALUE_BYTES_MAX + METADATA_BYTES_MAX + CONTENT_TYPE_BYTES_MAX;
+/** Keys of a transaction, or of a read of several. More: 400. */
+export const TRANSACTION_KEYS_MAX = 32;
+/** Bytes of all values that a transaction puts. More: 413. */
+export const TRANSACTION_BYTES_MAX = 256 * KIB;
+/** Committed transactions that a key keeps until their other keys are finished. More: 503 overloaded. */
+export const DECISIONS_MAX = 64;
+/** Their bytes: one with the longest keys fits, and the fullest ledger is no large value. More: 503 overloaded. */
+export const DECISIONS_BYTES_MAX = 16 * KIB;
+/** Aborted attempts that a key remembers by id. More: it refuses every attempt that is as old as the oldest. */
+export const MARKS_MAX = 64;
+/** The least time that an intent may stay without progress. Then whoever waits for it aborts its attempt. */
+export const INTENT_STALL_MIN_MS = 1_000;
 /** Bytes of an expired ledger that stay in the row until its next write. Larger: the reaper removes the ledger. */
 export const LEDGER_KEPT_BYTES_MAX = 512;
 /** How far an issue time may lead the agreed time. Further: its receipt shares half of a pool, and is never evicted. */
