@@ -58,6 +58,7 @@ const CATALOG: Table<CommandEntry | GroupEntry> = {
   add: async () => (await import("./keys/change.ts")).addCommand,
   touch: async () => (await import("./keys/change.ts")).touchCommand,
   take: async () => (await import("./keys/change.ts")).takeCommand,
+  transaction: async () => (await import("./keys/transaction.ts")).transactionCommand,
   "list|ls|keys": async () => (await import("./keys/list.ts")).listCommand,
   watch: async () => (await import("./keys/watch.ts")).watchCommand,
   status: async () => (await import("./operate/status.ts")).statusCommand,
@@ -112,6 +113,8 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   decr: "add",
   expire: "touch",
   getdel: "take",
+  txn: "transaction",
+  multi: "transaction",
 };
 
 const HELP_FLAGS: ReadonlySet<string> = new Set(["--help", "-h"]);

@@ -27,9 +27,9 @@ function shippedBytes(contents: string): number {
 
 const CLIENT = 'export * from "./client.ts";';
 
-test("a bundler ships about 21 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(21_300);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(53_200);
+test("a bundler ships about 22 KiB of the client, and nothing of a runtime", () => {
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(22_800);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(58_000);
 });
 
 test("coalescing adds less than 4 KiB", () => {

@@ -209,6 +209,7 @@ const MANY_PROGRAMS = [
   "docs/guides/adapters.md",
   "docs/guides/atomic.md",
   "docs/guides/client.md",
+  "docs/guides/transactions.md",
   "docs/guides/use-it-from.md",
   "docs/guides/watch.md",
 ];

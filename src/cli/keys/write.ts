@@ -71,7 +71,7 @@ export async function write(
 }
 
 /** True if the write may have taken effect, or still may. */
-function isIndeterminate(error: unknown): boolean {
+export function isIndeterminate(error: unknown): boolean {
   if (error instanceof GyreConnectionError) return error.maybeSent;
   return error instanceof GyreError && error.indeterminate;
 }

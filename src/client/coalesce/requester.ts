@@ -72,7 +72,7 @@ export class CoalescingRequester implements Requester, Pacer {
     const tick = this.#currentTick();
     const keys = subject.keys.map((key) => `${subject.namespace}/${key}`);
     // The read of an update counts as a write, so that its put cannot overtake the reads before it.
-    const isRead = method === "GET" ? !subject.forUpdate : request.isGet === true;
+    const isRead = !subject.forUpdate && (method === "GET" || request.isGet === true);
     const operation = this.#canBatch ? operationOf(request) : null;
     const call: Call = { ...request, operation };
     const start = (ahead: Promise<unknown> | undefined): Promise<HttpResponse> => {

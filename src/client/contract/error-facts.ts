@@ -53,6 +53,7 @@ type CodeWithoutFacts =
   | "route_not_found"
   | "session_not_reached"
   | "too_many_tokens"
+  | "transactions_disabled"
   | "unauthorized"
   | "unavailable"
   | "unsupported_media_type"

@@ -1,5 +1,10 @@
 /** The names of each call's options, for the warnings about all others. */
 import type {
+  CommitOptions,
+  TransactionAddOptions,
+  TransactionPutOptions,
+} from "./transaction-types.ts";
+import type {
   AddOptions,
   BatchOptions,
   CallOptions,
@@ -104,6 +109,27 @@ export const UPDATE_OPTIONS: Known<UpdateOptions> = {
   ...PUT_OPTIONS,
   resolve: true,
   ifUnchanged: true,
+};
+
+export const TRANSACTION_PUT_OPTIONS: Known<TransactionPutOptions> = {
+  ttl: true,
+  expires: true,
+  contentType: true,
+  metadata: true,
+};
+
+export const TRANSACTION_ADD_OPTIONS: Known<TransactionAddOptions> = {
+  ttl: true,
+  expires: true,
+  min: true,
+  max: true,
+};
+
+export const COMMIT_OPTIONS: Known<CommitOptions> = {
+  ...CALL_OPTIONS,
+  idempotencyKey: true,
+  sequence: true,
+  issuedMs: true,
 };
 
 export const RANGE_OPTIONS: Known<Omit<CountOptions, "onProgress">> = {

@@ -1,12 +1,14 @@
 /** The client's public types. Options have the same names as in the HTTP API. */
 import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
+import type { CallOptions } from "./call-options.ts";
 import type { NamespaceKind } from "./errors.ts";
 import type { ClientWorld, HttpRequest, HttpResponse } from "./http.ts";
-import type { GyreValue, Readable } from "./value.ts";
+import type { TransactionMethods } from "./transaction-types.ts";
+import type { GyreValue, PutValue, Readable } from "./value.ts";
 import type { MirrorOptions, OpenMirror, WatchEvent, WatchOptions } from "./watch-types.ts";
 import type { ByteStream } from "./wire.ts";
 
-export type { GyreValue, NamespaceKind };
+export type { CallOptions, GyreValue, NamespaceKind, PutValue };
 
 export interface ClientOptions {
   /**
@@ -64,7 +66,7 @@ export type Coalescer = (options: never) => unknown;
 /** Opaque: only `createClient` calls it. */
 export type Routing = (options: never) => unknown;
 
-export interface GyreClient {
+export interface GyreClient extends TransactionMethods {
   /** The namespace of calls that name none. */
   readonly namespace: string;
   /** The timeout of calls that name none, in ms. */
@@ -164,16 +166,6 @@ export interface GyreSession extends GyreClient {
 
 export type ConsistencyName = "one" | "local-quorum" | "quorum" | "each-quorum" | "all";
 export type ConflictName = "majority" | "latest" | "siblings";
-
-/** Strings are stored as UTF-8. */
-export type PutValue = string | Uint8Array | ArrayBuffer;
-
-export interface CallOptions {
-  readonly namespace?: string | undefined;
-  /** Timeout in ms, retries and failover included. */
-  readonly timeoutMs?: number | undefined;
-  readonly signal?: AbortSignal | undefined;
-}
 
 /** A replication factor, or one for each region. */
 export type Placement =

@@ -1,5 +1,8 @@
 import type { Bytes } from "./wire.ts";
 
+/** Strings are stored as UTF-8. */
+export type PutValue = string | Uint8Array | ArrayBuffer;
+
 export interface Readable {
   /** Decodes the value as UTF-8. */
   text(): string;

@@ -173,7 +173,7 @@ export function readSiblings(siblings: WireSibling[]): GyreValue[] {
   return siblings.sort((a, b) => b.stamp - a.stamp).map(readSibling);
 }
 
-function readSibling(sibling: WireSibling): GyreValue {
+export function readSibling(sibling: Omit<WireSibling, "stamp">): GyreValue {
   return new Value({
     bytes: fromBase64(sibling.value),
     contentType: sibling.contentType,

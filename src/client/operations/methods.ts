@@ -10,6 +10,7 @@ import {
 import type { HttpResponse } from "../contract/http.ts";
 import {
   ADD_OPTIONS,
+  CALL_OPTIONS,
   DELETE_OPTIONS,
   GET_OPTIONS,
   PAGE_OPTIONS,
@@ -17,6 +18,12 @@ import {
   READ_OPTIONS,
   TOUCH_OPTIONS,
 } from "../contract/option-names.ts";
+import type {
+  Entries,
+  Transaction,
+  TransactionOperations,
+  TransactionResult,
+} from "../contract/transaction-types.ts";
 import type {
   AddOptions,
   AddResult,
@@ -96,6 +103,9 @@ import { inNamespace, makeNamespace } from "./namespaces.ts";
 import type { Time } from "./pace.ts";
 import { listKeys, listRequest, withPageSize } from "./pages.ts";
 import { countKeys, deleteRange } from "./prefix.ts";
+import { transact } from "./transact.ts";
+import { TransactionBuilder } from "./transaction-builder.ts";
+import { commit, readTogether } from "./transaction-requests.ts";
 import { BYTES, JSON_FORMAT, type Updater, updateKey } from "./update.ts";
 
 interface GetMode {
@@ -384,6 +394,28 @@ export class Client implements GyreClient {
     options: BatchOptions = {},
   ): Promise<readonly BatchResult[]> {
     return runBatch(this.#defaults, this, operations, options);
+  }
+
+  transaction(): Transaction {
+    return new TransactionBuilder((operations, options) =>
+      commit(this.#defaults, this, operations, options),
+    );
+  }
+
+  async getTogether<const Keys extends readonly string[]>(
+    keys: Keys,
+    options: CallOptions = {},
+  ): Promise<Entries<Keys>> {
+    warnOfUnknown("getTogether", options, CALL_OPTIONS);
+    return (await readTogether(this.#defaults, this, keys, options)) as Entries<Keys>;
+  }
+
+  transact<const Keys extends readonly string[]>(
+    keys: Keys,
+    change: (entries: Entries<Keys>, transaction: TransactionOperations) => unknown,
+    options: CallOptions = {},
+  ): Promise<TransactionResult | undefined> {
+    return transact(this.#defaults, this, keys, change, options);
   }
 
   update(

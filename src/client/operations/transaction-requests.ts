@@ -1,0 +1,149 @@
+/** The two requests of /v1/transaction: a commit, and a read of several keys. */
+import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
+import { checkCall, checkString, fieldsOf, wrongType } from "../contract/checks.ts";
+import { adviseKind, GyreError, ownError } from "../contract/errors.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import { COMMIT_OPTIONS } from "../contract/option-names.ts";
+import type { CommitOptions, Entry, TransactionResult } from "../contract/transaction-types.ts";
+import type { BatchResult, CallOptions } from "../contract/types.ts";
+import { warnOfUnknown } from "../contract/warnings.ts";
+import { CONTENT_TYPE, JSON_TYPE, namespacePath } from "../contract/wire.ts";
+import { limitsOf, pickKnown } from "../encoding/inherited.ts";
+import { readJson, readSibling } from "../encoding/responses.ts";
+import { writeHeaders } from "../encoding/writes.ts";
+import { hidesRefusal } from "../transport/attempt.ts";
+import { errorOf, jsonOf } from "../transport/failures.ts";
+import type { Requester } from "../transport/request.ts";
+import { IS_BROWSER, type Outgoing } from "../transport/upload.ts";
+import type { Defaults } from "./defaults.ts";
+import { fetchNamespace } from "./namespaces.ts";
+import type { WireOperation } from "./transaction-builder.ts";
+
+type Keyed = readonly Pick<WireOperation, "key">[];
+
+/**
+ * A commit is retried, hedged and dated like any write to an atomic key, and the node keeps one receipt for all of it.
+ * So if an earlier attempt may have been executed, the error says so, whatever the last node has responded.
+ */
+export async function commit(
+  { ids, written, pacer, namespace: usual }: Defaults,
+  sender: Requester,
+  operations: readonly WireOperation[],
+  options: CommitOptions,
+): Promise<TransactionResult> {
+  fieldsOf(options, "{ timeoutMs: 5000 }");
+  warnOfUnknown("commit", options, COMMIT_OPTIONS);
+  const { namespace = usual, idempotencyKey, issuedMs, timeoutMs, signal } = options;
+  for (const { op, key } of operations) if (op !== "check") written.add(namespace, key);
+  const retryHeaders = writeHeaders(pickKnown(options, COMMIT_OPTIONS));
+  const request = {
+    ...transactionRequest(namespace, operations, retryHeaders),
+    isChange: true,
+    ...limitsOf(options),
+  };
+  const leftMs = pacer.countdown(timeoutMs);
+  try {
+    const isDated = issuedMs || idempotencyKey === undefined;
+    const response = await (isDated ? ids.send(sender, namespace, request) : sender.send(request));
+    const committed = readCommitted(response);
+    ids.atomic.add(namespace);
+    return { ok: true, ...committed };
+  } catch (error) {
+    const refused = error instanceof GyreError && operations[Number(error.problem["index"])];
+    // `ok: false` promises that nothing was written.
+    if (!refused || error.status !== 412 || !error.reason || error.indeterminate)
+      throw await explained(error, pacer, namespace, { timeoutMs: leftMs(), signal });
+    const { reason, value } = error;
+    return { ok: false, key: refused.key, reason, ...(value !== undefined && { value }) };
+  }
+}
+
+/** `forUpdate` keeps a coalescing client's commit behind the reads that came before this one. */
+export async function readTogether(
+  { ids, numbers, pacer, namespace: usual }: Defaults,
+  sender: Requester,
+  keys: readonly string[],
+  options: CallOptions,
+  forUpdate?: true,
+): Promise<Entry[]> {
+  if (!Array.isArray(keys as unknown)) throw wrongType("keys", keys, "an array");
+  checkCall(options);
+  const { namespace = usual, timeoutMs, signal } = options;
+  const gets = keys.map((key): WireOperation => {
+    checkString("a key", key);
+    return { op: "get", key };
+  });
+  const leftMs = pacer.countdown(timeoutMs);
+  const request = transactionRequest(namespace, gets, {}, forUpdate);
+  const response = await sender
+    .send({ ...request, isGet: true, ...limitsOf(options) })
+    .catch(async (error) => {
+      throw await explained(error, pacer, namespace, { timeoutMs: leftMs(), signal });
+    });
+  const entries = readEntries(response, numbers, gets);
+  ids.atomic.add(namespace);
+  return entries;
+}
+
+export function readEntries(response: HttpResponse, numbers: KeptNumbers, gets: Keyed): Entry[] {
+  const { results } = readJson(response, numbers, "results") as { readonly results: BatchResult[] };
+  return gets.map(({ key }, i) => {
+    const result = results[i];
+    if (result?.status === 404) return { key, value: undefined, etag: null, revision: null };
+    if (!result?.etag) throw errorOf(response);
+    const value = readSibling(result as Required<BatchResult>);
+    return { key, value, etag: result.etag, revision: Number(result.revision) };
+  });
+}
+
+/** REQUIRES: if there is a write, it has an idempotency key or will get a write id. */
+export function transactionRequest(
+  namespace: string,
+  operations: Keyed,
+  headers: Readonly<Record<string, string>>,
+  forUpdate?: true,
+): Outgoing & { readonly body: string } {
+  return {
+    method: "POST",
+    target: namespacePath("transaction", namespace),
+    headers: { [CONTENT_TYPE]: JSON_TYPE, accept: JSON_TYPE, ...headers },
+    body: JSON.stringify({ ops: operations }),
+    repeatable: true,
+    accept: [200],
+    subject: { namespace, keys: operations.map(({ key }) => key), forUpdate },
+  };
+}
+
+export function readCommitted(response: HttpResponse): { revision: number; etag: string } {
+  const { revision, etag } = jsonOf(response);
+  if (typeof etag !== "string") throw errorOf(response);
+  return { revision: Number(revision), etag };
+}
+
+/**
+ * The error to throw for a failed request. A node of 0.5.0 or older lacks the route, which looks like a wrong address.
+ * Up to 0.2.0 its CORS policy also refuses a commit's headers, which a browser reports like a lost response. A look at
+ * the namespace tells these cases apart: a wrong address has none, and a node of 0.2.0 has no atomic one.
+ */
+export async function explained(
+  error: unknown,
+  sender: Requester,
+  namespace: string,
+  options: CallOptions,
+): Promise<unknown> {
+  const { wrongAddress, status, endpoint, indeterminate } = Object(error) as GyreError;
+  const lacksRoute = wrongAddress && status === 404;
+  if (lacksRoute || (IS_BROWSER && hidesRefusal(error as GyreError))) {
+    const isOld = await fetchNamespace(sender, namespace, options).then(
+      ({ kind }) => lacksRoute || kind !== "atomic",
+      (failure) => failure?.code === "namespace_not_found",
+    );
+    if (isOld)
+      return ownError(400, endpoint, {
+        code: "transactions_disabled",
+        detail: `${endpoint} has no transactions in "${namespace}": they need nodes newer than 0.5.0, and an atomic namespace with --transactions true`,
+        indeterminate,
+      });
+  }
+  return adviseKind(error, "atomic", undefined, " --transactions true");
+}
