@@ -3,7 +3,7 @@
  * working there. Size is judged last: a retry gets the result of its first attempt, and a failed condition gets 412.
  * Each check costs a read, so it runs only above the quota.
  */
-import { conditionsHold } from "../core/atomic/apply.ts";
+import { conditionsHold } from "../core/atomic/register.ts";
 import { etagOfRevision } from "../core/atomic/revision.ts";
 import { utf8Length } from "../core/base/bytes.ts";
 import { LARGE_VALUE_BYTES, RECEIPT_LIFE_MS } from "../core/base/limits.ts";

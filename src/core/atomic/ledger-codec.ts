@@ -1,4 +1,4 @@
-/** The bytes of a ledger (docs/internals/atomic-format.md). */
+/** The bytes of a ledger's receipts (docs/internals/atomic-format.md). */
 
 import { byteString } from "../base/bytes.ts";
 import { FormatError } from "../base/errors.ts";
@@ -7,10 +7,11 @@ import {
   CONTENT_TYPE_BYTES_MAX,
   METADATA_BYTES_MAX,
   RECEIPTS_MAX,
+  TRANSACTION_KEYS_MAX,
 } from "../base/limits.ts";
 import { ByteReader } from "../encoding/byte-reader.ts";
 import { ByteWriter } from "../encoding/byte-writer.ts";
-import type { ChangeResult } from "./operations.ts";
+import type { ChangeResult, OperationFailure } from "./operations.ts";
 
 const FORMAT_VERSION = 1;
 /** A receipt keeps this much of a lane and of a request digest. Both are compared only within one key. */
@@ -32,10 +33,9 @@ export type Effect =
   /** A take whose value had to make space for those of later takes. */
   | { readonly status: "taken-and-dropped" }
   | { readonly status: "absent" }
-  /** `revision` is 0 if the key had no value. */
-  | { readonly status: "precondition-failed"; readonly revision: number }
-  | { readonly status: "out-of-range"; readonly value: number; readonly expiresAtMs: number }
-  | { readonly status: "not-a-number" };
+  | OperationFailure
+  /** Of a transaction, whose operation at `index` has failed. One that has committed is `written`. */
+  | { readonly status: "rejected"; readonly index: number; readonly failure: OperationFailure };
 
 /** The index is the code in the format. */
 const STATUSES: readonly Effect["status"][] = [
@@ -48,6 +48,7 @@ const STATUSES: readonly Effect["status"][] = [
   "precondition-failed",
   "out-of-range",
   "not-a-number",
+  "rejected",
 ];
 const FLAG_NEGATIVE = 0x10;
 
@@ -132,6 +133,10 @@ function writeEffect(writer: ByteWriter, effect: Effect): void {
   if ("revision" in effect) writer.varint(effect.revision);
   if (hasNumber) writer.varint(Math.abs(effect.value));
   if ("expiresAtMs" in effect) writer.varint(effect.expiresAtMs);
+  if (effect.status === "rejected") {
+    writer.varint(effect.index);
+    writeEffect(writer, effect.failure);
+  }
   if (effect.status !== "taken") return;
   writer.text(effect.contentType);
   writer.text(effect.metadata);
@@ -172,14 +177,17 @@ function readPool(reader: ByteReader, name: PoolName, lastMs: number): Pool {
 function readEffect(reader: ByteReader): Effect {
   const code = reader.u8();
   const status = STATUSES[code & ~FLAG_NEGATIVE];
-  const sign = (code & FLAG_NEGATIVE) === 0 ? 1 : -1;
   switch (status) {
     case "written":
-    case "precondition-failed":
       return { status, revision: reader.varint() };
     case "added": {
       const revision = reader.varint();
-      return { status, revision, value: sign * reader.varint(), expiresAtMs: reader.varint() };
+      return {
+        status,
+        revision,
+        value: signOf(code) * reader.varint(),
+        expiresAtMs: reader.varint(),
+      };
     }
     case "touched":
       return { status, revision: reader.varint(), expiresAtMs: reader.varint() };
@@ -190,10 +198,29 @@ function readEffect(reader: ByteReader): Effect {
       const value = reader.bytes(reader.varint(ATOMIC_VALUE_BYTES_MAX));
       return { status, revision, value, contentType, metadata };
     }
-    case "out-of-range":
-      return { status, value: sign * reader.varint(), expiresAtMs: reader.varint() };
     case "taken-and-dropped":
     case "absent":
+      return { status };
+    case "rejected": {
+      const index = reader.varint(TRANSACTION_KEYS_MAX - 1);
+      return { status, index, failure: readFailure(reader, reader.u8()) };
+    }
+    default:
+      return readFailure(reader, code);
+  }
+}
+
+function signOf(code: number): number {
+  return (code & FLAG_NEGATIVE) === 0 ? 1 : -1;
+}
+
+function readFailure(reader: ByteReader, code: number): OperationFailure {
+  const status = STATUSES[code & ~FLAG_NEGATIVE];
+  switch (status) {
+    case "precondition-failed":
+      return { status, revision: reader.varint() };
+    case "out-of-range":
+      return { status, value: signOf(code) * reader.varint(), expiresAtMs: reader.varint() };
     case "not-a-number":
       return { status };
     default:

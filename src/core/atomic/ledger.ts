@@ -13,6 +13,8 @@ import {
   RECEIPTS_MAX,
   TAKEN_BYTES_MAX,
 } from "../base/limits.ts";
+import { NO_TRACES, pendingIn, type Traces, withoutMarksUntil } from "../intents/traces.ts";
+import { joinLedger, splitLedger } from "../intents/traces-codec.ts";
 import type { AgreedTime } from "../records/clock.ts";
 import { LENT_DIGEST } from "./lanes.ts";
 import {
@@ -39,27 +41,37 @@ export interface ReceiptLimits {
   readonly lifeMs: number;
   /** For each pool. */
   readonly max: number;
+  /** For tests, which may lower MARKS_MAX and DECISIONS_MAX. */
+  readonly marksMax?: number;
+  readonly decisionsMax?: number;
 }
 
 export const RECEIPT_LIMITS: ReceiptLimits = { lifeMs: RECEIPT_LIFE_MS, max: RECEIPTS_MAX };
 
+type Taken = Extract<Effect, { readonly status: "taken" }>;
+type Kept = Pick<Taken, "value" | "contentType" | "metadata">;
+
 /** A working copy, for one batch at one time. */
 export class Ledger {
+  readonly limits: ReceiptLimits;
   readonly #pools: Pools;
   readonly #nowMs: number;
-  readonly #limits: ReceiptLimits;
+  #traces: Traces;
   #isChanged = false;
 
   /** Leaves out what has expired. @throws FormatError */
   constructor(bytes: Uint8Array | null, time: AgreedTime, limits = RECEIPT_LIMITS) {
-    this.#limits = limits;
-    this.#pools = bytes === null ? emptyPools() : decodeLedger(bytes);
+    this.limits = limits;
+    const parts = bytes === null ? null : splitLedger(bytes);
+    this.#pools = parts === null ? emptyPools() : decodeLedger(parts.receipts);
     this.#nowMs = time.startMs;
     const { lent, dated, pinned } = this.#pools;
     // An older node has dropped receipts without a trace, and last did so when it wrote.
     const writtenMs = dated.evictedAtMs === 0 ? lastWrittenMs(this.#pools) : 0;
     if (writtenMs > 0) this.assumeHorizon(writtenMs);
     const untilMs = time.passedMs - limits.lifeMs;
+    // Old marks would travel with every write of the key.
+    this.#traces = parts === null ? NO_TRACES : withoutMarksUntil(parts.traces, untilMs);
     dropUntil(lent, untilMs);
     dropUntil(pinned, untilMs);
     dated.receipts.forEach(({ atMs, issuedMs }, lane) => {
@@ -76,10 +88,23 @@ export class Ledger {
   assumeHorizon(droppedMs: number): void {
     const { dated } = this.#pools;
     if (dated.evictedAtMs !== 0) return;
-    raiseHorizon(dated, Math.floor(droppedMs - this.#limits.lifeMs / 2));
+    raiseHorizon(dated, Math.floor(droppedMs - this.limits.lifeMs / 2));
   }
 
-  /** True once a receipt was added. */
+  get traces(): Traces {
+    return this.#traces;
+  }
+
+  /** Counts as a change even if the traces stay the same. */
+  update(changed: Partial<Traces>): void {
+    this.#traces = { ...this.#traces, ...changed };
+    this.#isChanged = true;
+    const staged = changed.intent?.staged;
+    // There is space for only one largest value.
+    if (staged?.op === "put") this.#boundTakenValues(staged);
+  }
+
+  /** True once a receipt was added, or the traces were updated. */
   get isChanged(): boolean {
     return this.#isChanged;
   }
@@ -97,8 +122,16 @@ export class Ledger {
     return false;
   }
 
-  /** Calls `apply` and keeps its effect, unless the write has a receipt already or cannot get one. */
-  once(retry: RetryId, apply: () => Effect): Effect | LedgerRefusal {
+  /**
+   * Calls `apply` and keeps its effect, unless the write has a receipt already or cannot get one.
+   *
+   * @param obstacle is returned instead of calling `apply`, and leaves no receipt.
+   */
+  once<Obstacle = never>(
+    retry: RetryId,
+    apply: () => Effect,
+    obstacle: Obstacle | null = null,
+  ): Effect | LedgerRefusal | Obstacle {
     const { lent, dated, pinned } = this.#pools;
     const isLent = retry.digest === LENT_DIGEST;
     const lane = fitted(retry.lane, LANE_BYTES);
@@ -112,6 +145,7 @@ export class Ledger {
     }
     const pool = isLent ? this.#poolForNode(retry) : this.#poolForClient(retry, home, last);
     if ("status" in pool) return pool;
+    if (obstacle !== null) return obstacle;
     const effect = apply();
     const { sequence, issuedMs } = retry;
     const receipt = { sequence, digest, atMs: this.#nowMs, issuedMs: issuedMs ?? 0, effect };
@@ -136,12 +170,17 @@ export class Ledger {
     return newestMs;
   }
 
-  /** The bytes, and when their last receipt expires. By then the horizon is a receipt's life in the past too. */
+  /**
+   * The bytes, and when their last receipt expires. By then the horizon is a receipt's life in the past too. With an
+   * intent or a decision, the ledger never expires. Marks need no time of their own: only a quiet ledger is removed.
+   */
   encode(): { readonly bytes: Uint8Array; readonly expiresAtMs: number } {
+    const bytes = joinLedger(this.#traces, encodeLedger(this.#pools));
+    if (pendingIn(this.#traces) !== null) return { bytes, expiresAtMs: 0 };
     const { receipts, horizonMs } = this.#pools.dated;
     let lastMs = Math.max(lastWrittenMs(this.#pools), horizonMs);
     for (const { issuedMs } of receipts.values()) if (issuedMs > lastMs) lastMs = issuedMs;
-    return { bytes: encodeLedger(this.#pools), expiresAtMs: lastMs + this.#limits.lifeMs };
+    return { bytes, expiresAtMs: lastMs + this.limits.lifeMs };
   }
 
   /** A writer whose time was ahead may have left the horizon in the future. Refused clients then send such times. */
@@ -153,7 +192,7 @@ export class Ledger {
     // Eviction must shut out the lane's earlier writes too, even if the client's clock went back.
     const issuedMs = Math.max(receipt.issuedMs, pool.receipts.get(lane)?.issuedMs ?? 0);
     pool.receipts.delete(lane);
-    if (pool.receipts.size >= this.#limits.max) this.#evictOldest(pool);
+    if (pool.receipts.size >= this.limits.max) this.#evictOldest(pool);
     pool.receipts.set(lane, { ...receipt, issuedMs });
   }
 
@@ -172,10 +211,10 @@ export class Ledger {
     // A pinned lane stays pinned: no horizon could shut out its earlier writes.
     if (home === pinned) return pinned;
     if (issuedMs === null) {
-      return pinned.receipts.size < this.#limits.max ? pinned : { status: "too-many-lanes" };
+      return pinned.receipts.size < this.limits.max ? pinned : { status: "too-many-lanes" };
     }
     if (this.#canDate(issuedMs, last)) return dated;
-    return pinned.receipts.size < this.#limits.max / 2 ? pinned : this.#dropped();
+    return pinned.receipts.size < this.limits.max / 2 ? pinned : this.#dropped();
   }
 
   /**
@@ -190,7 +229,7 @@ export class Ledger {
     for (const receipt of this.#pools.dated.receipts.values()) {
       if (receipt !== last && receipt.issuedMs > aheadMs) others++;
     }
-    return others < this.#limits.max / 2;
+    return others < this.limits.max / 2;
   }
 
   /** Names more than the horizon, which on a busy key has moved on by the time that the client sends again. */
@@ -211,20 +250,24 @@ export class Ledger {
     pool.evictedAtMs = Math.max(pool.evictedAtMs, this.#nowMs);
   }
 
-  /** Keeps the values of the newest takes. The others keep their receipts, so they are not applied again. */
-  #boundTakenValues(newest: Effect): void {
-    const takes: { pool: Pool; lane: string; receipt: Receipt; revision: number }[] = [];
+  /**
+   * Keeps the values of the newest takes that fit beside `newest`, the value of a take or an intent. The others keep
+   * their receipts, so they are not applied again.
+   */
+  #boundTakenValues(newest: Kept): void {
+    const takes: { pool: Pool; lane: string; receipt: Receipt; effect: Taken }[] = [];
     for (const name of POOL_NAMES) {
       const pool = this.#pools[name];
       pool.receipts.forEach((receipt, lane) => {
         const { effect } = receipt;
         if (effect.status !== "taken" || effect === newest) return;
-        takes.push({ pool, lane, receipt, revision: effect.revision });
+        takes.push({ pool, lane, receipt, effect });
       });
     }
-    let bytes = takenBytes(newest);
-    for (const { pool, lane, receipt } of takes.sort((a, b) => b.revision - a.revision)) {
-      bytes += takenBytes(receipt.effect);
+    let bytes = keptBytes(newest);
+    takes.sort((a, b) => b.effect.revision - a.effect.revision);
+    for (const { pool, lane, receipt, effect } of takes) {
+      bytes += keptBytes(effect);
       if (bytes <= TAKEN_BYTES_MAX) continue;
       pool.receipts.set(lane, { ...receipt, effect: { status: "taken-and-dropped" } });
     }
@@ -252,9 +295,8 @@ function isBehindHorizon(pool: Pool, issuedMs: number): boolean {
   return pool.evictedAtMs !== 0 && issuedMs <= pool.horizonMs;
 }
 
-function takenBytes(effect: Effect): number {
-  if (effect.status !== "taken") return 0;
-  return effect.value.length + utf8Length(effect.contentType) + utf8Length(effect.metadata);
+function keptBytes({ value, contentType, metadata }: Kept): number {
+  return value.length + utf8Length(contentType) + utf8Length(metadata);
 }
 
 function fitted(digest: string, length: number): string {

@@ -3,9 +3,9 @@
  * without a result may have taken effect, or still do so, and it is always safe to send it again.
  */
 import type { Attempt, Decision, Holder, Verdict } from "../intents/attempt.ts";
-import type { AtomicPut, AtomicWrite } from "./apply.ts";
 import type { LedgerRefusal } from "./ledger.ts";
 import type { Change, OperationFailure, RetryId } from "./operations.ts";
+import type { AtomicPut, AtomicWrite } from "./writes.ts";
 
 /** What a transaction does with one of its keys. */
 export interface KeyOperation extends Omit<AtomicWrite, "change" | "retry"> {

@@ -1,8 +1,9 @@
 /** The entry point for atomic keys: turns requests into jobs, and the outcomes of jobs into those of requests. */
 
-import type { AtomicRestore, AtomicResult, AtomicWrite } from "../../core/atomic/apply.ts";
+import type { AtomicRestore, AtomicWrite, WriteResult } from "../../core/atomic/apply.ts";
 import { LaneLender } from "../../core/atomic/lanes.ts";
 import type { ChangeResult } from "../../core/atomic/operations.ts";
+import type { Step, StepResult } from "../../core/atomic/steps.ts";
 import { assert } from "../../core/base/assert.ts";
 import { byteString } from "../../core/base/bytes.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -24,6 +25,13 @@ import { Job, type JobDeps, type JobOutcome, type JobRequest } from "./job.ts";
 import { GET } from "./pass-message.ts";
 import { readInOneRound } from "./read.ts";
 import { type AtomicDeps, Router } from "./router.ts";
+
+export interface StepRequest<S extends Step> {
+  readonly key: Key;
+  readonly step: S;
+  readonly timeoutMs: number;
+  readonly isBulk?: boolean;
+}
 
 export class AtomicKeys {
   readonly #r: AtomicDeps;
@@ -82,7 +90,8 @@ export class AtomicKeys {
     if (outcome.status !== "decided") return outcome;
     const { result, acks } = outcome;
     if (result.status === "written") return putDone(request.content, result, acks);
-    return isChangeResult(result) || result.status === "read" ? MISMATCH : result;
+    if (result.status === "locked") return { status: "overloaded" };
+    return isChangeResult(result) ? MISMATCH : result;
   }
 
   async change(request: ChangeRequest): Promise<ChangeOutcome> {
@@ -90,7 +99,8 @@ export class AtomicKeys {
     if (outcome.status !== "decided") return outcome;
     const { result, acks } = outcome;
     if (isChangeResult(result)) return { ...result, acks };
-    return result.status === "written" || result.status === "read" ? MISMATCH : result;
+    if (result.status === "locked") return { status: "overloaded" };
+    return result.status === "written" ? MISMATCH : result;
   }
 
   /** Null once the key has the restored value or a later one. */
@@ -99,6 +109,13 @@ export class AtomicKeys {
     const outcome = await this.#write({ key, timeoutMs, isBulk: true, ...unconditional }, change);
     if (outcome.status !== "decided") return outcome;
     return outcome.result.status === "written" ? null : { status: "overloaded" };
+  }
+
+  /** Runs one step of a transaction. REQUIRES: the key's namespace has transactions. */
+  step<S extends Step>(request: StepRequest<S>): Promise<JobOutcome<StepResult<S>>> {
+    const { key, step, timeoutMs, isBulk = false } = request;
+    const outcome = this.run({ key, operation: step, timeoutMs, isBulk, hops: 0 });
+    return outcome as Promise<JobOutcome<StepResult<S>>>;
   }
 
   /** Has an operation written, here or at another owner. */
@@ -119,7 +136,7 @@ export class AtomicKeys {
       "key" | "ifMatch" | "ifNoneMatch" | "context" | "retry" | "ttlMs" | "timeoutMs" | "isBulk"
     >,
     change: AtomicWrite["change"],
-  ): Promise<JobOutcome> {
+  ): Promise<JobOutcome<WriteResult>> {
     const { key, ifMatch, ifNoneMatch, timeoutMs, isBulk = false, ttlMs = 0 } = request;
     const retry = request.retry ?? this.#lanes.lend(key.id, this.#r.clock.nowForExpiryMs());
     const seenRevision = request.context?.newestStamp ?? null;
@@ -129,7 +146,7 @@ export class AtomicKeys {
       if (outcome.status === "quorum-not-reached" && outcome.indeterminate) {
         this.#r.counters.putsIndeterminate++;
       }
-      return outcome;
+      return outcome as JobOutcome<WriteResult>;
     } finally {
       if (request.retry === undefined) this.#lanes.giveBack(key.id, retry);
     }
@@ -147,7 +164,7 @@ function changeOf(content: PutContent): AtomicWrite["change"] {
   return { op: "put", value, contentType, metadata, expiresAtMs };
 }
 
-function isChangeResult(result: AtomicResult): result is ChangeResult {
+function isChangeResult(result: WriteResult): result is ChangeResult {
   const { status } = result;
   return status === "added" || status === "touched" || status === "taken" || status === "absent";
 }

@@ -28,10 +28,15 @@ export interface JobRequest {
 }
 
 /** The result of a won round. */
-export interface Decided {
+export interface Decided<Result = AtomicResult> {
   readonly status: "decided";
-  readonly result: AtomicResult;
+  readonly result: Result;
   readonly acks: AckCounts;
+  /**
+   * The result is not a receipt, and another attempt of this job may have taken effect or still do so. The write may be
+   * repeated only in the same lane, and is indeterminate until it gets a receipt.
+   */
+  readonly isOpen?: true | undefined;
 }
 
 export type JobFailure =
@@ -39,13 +44,22 @@ export type JobFailure =
   | { readonly status: "disk-full"; readonly disk: string }
   | { readonly status: "not-formed" | "overloaded" | "namespace-not-found" };
 
-export type JobOutcome = Decided | JobFailure;
+export type JobOutcome<Result = AtomicResult> = Decided<Result> | JobFailure;
 
 /** These results leave no receipt, so they say nothing about other attempts of the same write. */
-export function lacksReceipt({ status }: AtomicResult): boolean {
+export function lacksReceipt(result: AtomicResult): boolean {
+  const { status } = result;
   return (
-    status === "receipt-dropped" || status === "too-many-lanes" || status === "sequence-outdated"
+    status === "receipt-dropped" ||
+    status === "too-many-lanes" ||
+    status === "sequence-outdated" ||
+    isInterim(result)
   );
+}
+
+/** The caller has more to do after these: it waits for an intent, or drops its own. */
+function isInterim({ status }: AtomicResult): boolean {
+  return status === "locked" || status === "aborted" || status === "refused";
 }
 
 export class Job implements Waiting {
@@ -78,6 +92,7 @@ export class Job implements Waiting {
     r.sweeper.add(this);
   }
 
+  /** It is in a lane. The other steps of a transaction tell no client anything, and may simply be repeated. */
   get isWrite(): boolean {
     return "retry" in this.request.operation;
   }
@@ -104,6 +119,10 @@ export class Job implements Waiting {
 
   /** REQUIRES: the attempt that has this result is no longer counted as open. */
   decide(result: AtomicResult, acks: AckCounts): void {
+    if (this.#mayHaveEffect && isInterim(result)) {
+      this.#end({ status: "decided", result, acks, isOpen: true });
+      return;
+    }
     if (this.#mayHaveEffect && lacksReceipt(result)) this.giveUp();
     else this.#end({ status: "decided", result, acks });
   }

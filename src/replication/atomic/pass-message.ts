@@ -3,34 +3,38 @@ import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import {
   appended,
   boolean,
-  bytes,
+  checked,
   count,
   int,
   nested,
   nullable,
+  optional,
   single,
   struct,
   text,
   union,
-  type WireField,
   wireStruct,
 } from "../../cluster/peers/wire/wire-struct.ts";
 import type { AtomicOperation, AtomicResult, AtomicWrite } from "../../core/atomic/apply.ts";
 import { TOMBSTONE, valueSibling } from "../../core/atomic/columns.ts";
-import type { RetryId } from "../../core/atomic/operations.ts";
 import { WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
-import { byteString, bytesFromByteString } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
-import {
-  ATOMIC_VALUE_BYTES_MAX,
-  CONTENT_TYPE_BYTES_MAX,
-  KEY_BYTES_MAX,
-  METADATA_BYTES_MAX,
-} from "../../core/base/limits.ts";
+import { KEY_BYTES_MAX } from "../../core/base/limits.ts";
 import { decodeAddress } from "../messages/data-messages.ts";
 import { dataMessage } from "../messages/declaration.ts";
-import { ACKS, entityTags } from "../messages/forward-message.ts";
+import { ACKS } from "../messages/forward-message.ts";
 import type { JobOutcome, JobRequest } from "./job.ts";
+import {
+  ADD_REFUSALS,
+  CHANGES,
+  CONDITIONS,
+  content,
+  FIELDS_MAX,
+  LEDGER_REFUSALS,
+  retry,
+  signed,
+} from "./pass-fields.ts";
+import { pending, STEP_RESULTS, step } from "./pass-steps.ts";
 
 export interface PassMessage extends Omit<JobRequest, "timeoutMs"> {
   readonly layoutVersion: number;
@@ -40,28 +44,16 @@ export interface PassMessage extends Omit<JobRequest, "timeoutMs"> {
   readonly insists: boolean;
 }
 
-/** Version 0.2.0+watch refuses a longer list inside this message. */
-const FIELDS_MAX = 16;
-const signed = int(Number.MIN_SAFE_INTEGER);
 const etag = text(128);
-const content = {
-  value: bytes(ATOMIC_VALUE_BYTES_MAX),
-  contentType: text(CONTENT_TYPE_BYTES_MAX),
-  metadata: text(METADATA_BYTES_MAX),
-};
-const digest: WireField<string> = {
-  write: bytesFromByteString,
-  read: (fields, at, name) => byteString(bytes(64).read(fields, at, name)),
-};
+/** A last field that is left out unless it is true. */
+const onlyTrue = optional(checked(boolean, (value) => value, "true"));
 
 const write = struct<AtomicWrite>(
   {
     change: union<"op", AtomicWrite["change"]>(
       "op",
       {
-        put: { ...content, expiresAtMs: count },
-        delete: {},
-        add: { by: signed, min: nullable(signed), max: nullable(signed), expiresAtMs: count },
+        ...CHANGES,
         slide: {
           by: signed,
           max: nullable(count),
@@ -75,13 +67,8 @@ const write = struct<AtomicWrite>(
       },
       FIELDS_MAX,
     ),
-    ifMatch: entityTags,
-    ifNoneMatch: entityTags,
-    seenRevision: nullable(count),
-    retry: struct<RetryId>(
-      { lane: digest, sequence: count, digest, issuedMs: nullable(count) },
-      FIELDS_MAX,
-    ),
+    ...CONDITIONS,
+    retry,
     ttlMs: appended(count, 0),
   },
   FIELDS_MAX,
@@ -98,6 +85,8 @@ const MESSAGE = wireStruct({
   insists: boolean,
   isBulk: boolean,
   write: nullable(write),
+  // 0.5.0 would run a get instead, but it is in no cluster with transactions.
+  step: optional(step),
 });
 
 function encodePass(message: PassMessage): WireFields {
@@ -110,15 +99,16 @@ function encodePass(message: PassMessage): WireFields {
     hops,
     insists,
     isBulk,
-    write: "retry" in operation ? operation : null,
+    write: "retry" in operation && !("step" in operation) ? operation : null,
+    step: "step" in operation ? operation : undefined,
   });
 }
 
 /** @throws PeerError refused `bad_message` */
 function decodePass(hasher: Hasher, fields: WireFields): PassMessage {
   const { layoutVersion, key } = decodeAddress(hasher, fields);
-  const { id, hops, insists, isBulk, write } = MESSAGE.decode(fields);
-  return { layoutVersion, key, id, hops, insists, isBulk, operation: write ?? GET };
+  const { id, hops, insists, isBulk, write, step } = MESSAGE.decode(fields);
+  return { layoutVersion, key, id, hops, insists, isBulk, operation: step ?? write ?? GET };
 }
 
 const SIBLING = wireStruct({
@@ -159,23 +149,21 @@ const outcome = union<"status", JobOutcome>(
       result: union<"status", AtomicResult>(
         "status",
         {
-          read: { value: sibling },
+          read: { value: sibling, pending: optional(pending), isOverdue: onlyTrue },
           written: { revision: count, etag },
           added: { value: signed, expiresAtMs: count, revision: count, etag },
           touched: { expiresAtMs: count, revision: count, etag },
           taken: { ...content, revision: count },
           absent: {},
-          "out-of-range": { value: signed, expiresAtMs: count },
-          "not-a-number": {},
-          "sequence-outdated": {},
-          "receipt-dropped": { horizonMs: count },
-          "too-many-lanes": {},
           "precondition-failed": { etag: nullable(etag) },
-          "idempotency-mismatch": {},
+          ...ADD_REFUSALS,
+          ...LEDGER_REFUSALS,
+          ...STEP_RESULTS,
         },
         FIELDS_MAX,
       ),
       acks,
+      isOpen: onlyTrue,
     },
     "quorum-not-reached": { acks, needed: count, indeterminate: boolean },
     "disk-full": { disk: text(1024) },

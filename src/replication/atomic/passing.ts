@@ -95,9 +95,14 @@ function outcomeOf(response: WireFields): JobOutcome | null {
   }
 }
 
+function isOpen(outcome: JobOutcome): boolean {
+  if (outcome.status === "decided") return outcome.isOpen === true;
+  return outcome.status === "quorum-not-reached" && outcome.indeterminate;
+}
+
 function responded(job: Job, outcome: JobOutcome | null): void {
   if (outcome === null) return;
-  if (outcome.status !== "quorum-not-reached" || !outcome.indeterminate) job.openAttempts--;
+  if (!isOpen(outcome)) job.openAttempts--;
   if (outcome.status === "decided") job.decide(outcome.result, outcome.acks);
   else if (outcome.status === "disk-full" || outcome.status === "overloaded") job.fail(outcome);
   else if (outcome.status === "quorum-not-reached") {

@@ -8,6 +8,7 @@ import {
   valueSiblingOf,
 } from "../../core/atomic/columns.ts";
 import { assert } from "../../core/base/assert.ts";
+import { pendingOf } from "../../core/intents/pending-rows.ts";
 import { isSplit } from "../../core/records/clock.ts";
 import { isLive } from "../../core/records/record.ts";
 import type { Sibling } from "../../core/records/version.ts";
@@ -52,10 +53,13 @@ export async function readInOneRound(r: RoundDeps, job: Job): Promise<void> {
     if (round.status === "won") {
       const [{ ballot, record }] = round.votes as [Vote];
       if (ballot === 0) return job.decide(NEVER_WRITTEN, round.acks);
-      const value = valueSiblingOf(ballot === knownBallot ? own : record);
+      const row = ballot === knownBallot ? own : record;
+      const value = valueSiblingOf(row);
       assert(value !== undefined, "a vote must show a value that the reader lacks");
       // Rule 8: expiry is a write.
       if (mayHaveExpired(r, route, value)) return;
+      const pending = pendingOf(row);
+      if (pending !== null) return job.decide({ status: "read", value, pending }, round.acks);
       return job.decide({ status: "read", value }, round.acks);
     }
     r.counters.atomicRoundsLost++;

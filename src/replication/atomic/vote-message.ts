@@ -5,6 +5,7 @@ import { readBoolean, readBytes, readInt } from "../../cluster/peers/wire/wire-r
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import { isPending } from "../../core/intents/pending-rows.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
 import { encodeBody, encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -75,8 +76,9 @@ export function encodeVote(vote: Vote, { proposal, knownBallot }: VoteMessage): 
   const fields = [generations, before, ballot, promise, counts];
   const isWanted = knownBallot !== null && ballot !== knownBallot && ballot > 0;
   if (record === null || !isWanted) return fields;
-  // A get has no use for the receipts, which can be much larger than the value.
-  const shown = proposal === null ? dataOf(record) : record;
+  // A get has no use for the receipts, which can be much larger than the value. It must see an intent or
+  // a decision, which share their column.
+  const shown = proposal === null && !isPending(record) ? dataOf(record) : record;
   return [...fields, encodeHead(shown), encodeBody(shown)];
 }
 

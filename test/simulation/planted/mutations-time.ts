@@ -2,6 +2,7 @@
 import type { Mutation } from "./mutation.ts";
 
 const APPLY = "src/core/atomic/apply.ts";
+const REGISTER = "src/core/atomic/register.ts";
 const CLOCK = "src/core/records/clock.ts";
 const HEARD = "src/cluster/time/heard-clocks.ts";
 const LEDGER = "src/core/atomic/ledger.ts";
@@ -51,7 +52,7 @@ const BUGS: readonly Mutation[] = [
     name: "a TTL starts when its write arrives",
     rule: "A TTL starts when its write is applied",
     schedule: "ttl-waits",
-    file: APPLY,
+    file: REGISTER,
     find: "withTtlStarted(write, this.#time.startMs);",
     replace: "write.change;",
   },
@@ -67,7 +68,7 @@ const BUGS: readonly Mutation[] = [
     name: "atomic values end by the upper median",
     rule: "Values end by the lower median, and start at the upper",
     schedule: "atomic-beside-dead-peer",
-    file: APPLY,
+    file: REGISTER,
     find: "isLive(this.value, this.#time.passedMs)",
     replace: "isLive(this.value, this.#time.startMs)",
   },
@@ -75,7 +76,7 @@ const BUGS: readonly Mutation[] = [
     name: "atomic TTLs start at the lower median",
     rule: "Values end by the lower median, and start at the upper",
     schedule: "atomic-beside-dead-peer",
-    file: APPLY,
+    file: REGISTER,
     find: "withTtlStarted(write, this.#time.startMs);",
     replace: "withTtlStarted(write, this.#time.passedMs);",
   },
