@@ -53,7 +53,11 @@ const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts", "test/e2e/worker-example
 /** A step of its own, because it takes a cluster of each release through an upgrade, one after another. */
 const ROLLING_UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
 /** Only `test:release` and `test:e2e` run all of them. */
-const UPGRADE_E2E = [...ROLLING_UPGRADE_E2E, "test/e2e/machines-released.test.ts"];
+const UPGRADE_E2E = [
+  ...ROLLING_UPGRADE_E2E,
+  "test/e2e/machines-released.test.ts",
+  "test/e2e/transactions-released.test.ts",
+];
 /** These have failed by chance beside other clusters, so they run one at a time with the machine to themselves. */
 const ALONE_E2E = ["test/e2e/copied-directory.test.ts", "test/e2e/region-down.test.ts"];
 const OWN_E2E_STEPS = [...ALONE_E2E, ...QUICK_E2E, ...CLIENT_E2E, ...UPGRADE_E2E];

@@ -2,13 +2,14 @@
 
 import { decodeLayout } from "../cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
+import { orNull } from "../core/base/or-null.ts";
 import { shellWord } from "../core/text/shell-word.ts";
 import { SqliteError } from "../env/sqlite.ts";
 import { VERSION } from "../node/node-config.ts";
 import { type BackupParts, makeBackup } from "../storage/directory/backup.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
-import type { Manifest } from "../storage/directory/manifest.ts";
+import type { BackupMeta, Manifest } from "../storage/directory/manifest.ts";
 import { reading, readingAsync } from "../storage/directory/reading.ts";
 import { type RestoreParts, restoreBackup } from "../storage/directory/restore.ts";
 import {
@@ -127,7 +128,11 @@ export interface RestoreRequest {
   readonly newCluster?: string | undefined;
 }
 
-export type Restored = Manifest & { readonly access: RestoredAccess };
+export type Restored = Manifest & {
+  readonly access: RestoredAccess;
+  /** Absent if there are none. */
+  readonly namespacesWithTransactions?: readonly string[];
+};
 
 /** `first` is described in RestoreParts. @throws DataDirectoryError */
 export async function restoreData(
@@ -139,11 +144,13 @@ export async function restoreData(
   const { hasher } = world;
   let access: RestoredAccess = { isOpen: false, validTokens: [] };
   let holdings: Manifest["holdings"];
+  let names: readonly string[] = [];
   const goesBack = !wholeCluster && name === undefined;
   const alone = goesBack ? "running" : "none";
   const addedMeta: RestoreParts["addedMeta"] = (found, { nodeId }) => {
     access = accessIn(found, world.clock.wallMs());
     holdings = holdingsOf(found, nodeId);
+    names = namespacesWithTransactions(found);
     const lacking = holdingsMeta(found, nodeId, wholeCluster ? "restored" : alone);
     return new Map([...openIfReleased(found), ...lacking]);
   };
@@ -153,5 +160,16 @@ export async function restoreData(
       : newCluster(found, manifest, { name, wholeCluster, hasher });
   const parts = { backup, target, first, addedMeta, afresh: goesBack ? null : afresh };
   const manifest = await restoreBackup({ ...world, ...parts });
-  return { ...manifest, ...(holdings !== undefined && { holdings }), access };
+  return {
+    ...manifest,
+    ...(holdings !== undefined && { holdings }),
+    access,
+    ...(names.length > 0 && { namespacesWithTransactions: names }),
+  };
+}
+
+function namespacesWithTransactions(meta: BackupMeta): readonly string[] {
+  const stored = meta.get(DOCUMENT);
+  const namespaces = stored && orNull(() => decodeLayout(stored).namespaces);
+  return (namespaces ?? []).filter(({ transactions }) => transactions).map(({ name }) => name);
 }

@@ -130,7 +130,7 @@ export async function restoreMachine(
   world: DataWorld,
   request: RestoreRequest,
   manifest: MachineManifest,
-): Promise<MachineSummary & { readonly access: RestoredAccess }> {
+): Promise<MachineSummary & Restored> {
   const { files } = world;
   const { backup, data: root } = request;
   await checkMachineBackup(world, request, manifest);
@@ -151,7 +151,12 @@ export async function restoreMachine(
     const all = [await restore(0, restoreOthers), ...others];
     writeMachine(files, root, manifest.machine);
     const members = all.map(({ access: _, ...member }) => member);
-    return { ...summaryOf(manifest.machine.label, members), access: accessOf(all) };
+    const names = new Set(all.flatMap((member) => member.namespacesWithTransactions ?? []));
+    return {
+      ...summaryOf(manifest.machine.label, members),
+      access: accessOf(all),
+      ...(names.size > 0 && { namespacesWithTransactions: [...names] }),
+    };
   } catch (error) {
     if (before === null) throw error;
     const made = files.list(root).filter((name) => !before?.includes(name));

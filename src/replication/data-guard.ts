@@ -235,6 +235,9 @@ function namespaceOf(fields: WireFields): NamespaceId {
  * Whether a request of that older version means the current owners. Equal sets are not enough: after a shard moved from
  * A to B and back, A lacks what B acknowledged. So the test is whether any shard has moved since. A layout that was
  * never rebalanced does not record that, and the namespace may have been deleted.
+ *
+ * A namespace with transactions always needs the current version. The sender of an older one may be a member that was
+ * downgraded just before they were enabled. It cannot read the newer layout, and must not get rows with intents.
  */
 function isSameRing(
   held: ActiveLayout,
@@ -242,7 +245,8 @@ function isSameRing(
   namespace: NamespaceId | undefined,
 ): boolean {
   if (held.moved === 0 || version < held.moved || namespace === undefined) return false;
-  return held.namespaceById(namespace) !== undefined;
+  const entry = held.namespaceById(namespace);
+  return entry !== undefined && entry.transactions !== true;
 }
 
 export function notOwner(route: Route): PeerError {

@@ -57,6 +57,17 @@ claim("ensureNamespace refuses another rule for partition keys, if it is given o
   }
 });
 
+claim("ensureNamespace creates transactions, and refuses a namespace without them", async () => {
+  const client = cluster.client();
+  const options = { kind: "atomic", transactions: true } as const;
+  for (const each of [options, options, { kind: "atomic" } as const])
+    expect(await client.ensureNamespace("ledger", each)).toMatchObject(options);
+  await client.createNamespace("single", { kind: "atomic", transactions: false });
+  const { code, message } = await errorOf(client.ensureNamespace("single", options));
+  expect(code).toBe("transactions_disabled");
+  expect(message).toContain("gyre namespace set single --transactions true");
+});
+
 claim("explain names a key's partition key, if it has one", async () => {
   const client = cluster.client();
   const rule = { delimiter: "/", depth: 2 };

@@ -258,6 +258,17 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.see("#owners", "1200 @");
   });
 
+  test("creates a namespace with transactions, after a warning", async () => {
+    await site.open();
+    await user.button("New namespace");
+    await user.fill({ name: "ledger", kind: "atomic" });
+    await user.see("dialog .caution", "without atomic keys");
+    await user.fill({ transactions: "true" });
+    await user.see("dialog .caution", "without transactions");
+    await user.submit("dialog");
+    await user.see("#namespace :checked", "ledger (atomic; transactions)");
+  });
+
   test("creates a namespace with partition keys, and shows a key's as text", async () => {
     await site.open();
     await user.button("New namespace");

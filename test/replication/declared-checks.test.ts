@@ -13,12 +13,17 @@ interface Situation {
   readonly diesMs?: number;
   readonly movesMeanwhile?: boolean;
   readonly isFlooded?: boolean;
+  readonly transactions?: true;
 }
 
 /** "executed", or the code of the refusal. */
 async function outcomeOf(checks: Checks, situation: Situation): Promise<string> {
   const { version = 5, isCopy = false, diesMs = 100, movesMeanwhile = false } = situation;
-  let layout = { version: 5, moved: 4, namespaceById: () => ({}) };
+  let layout = {
+    version: 5,
+    moved: 4,
+    namespaceById: () => ({ transactions: situation.transactions }),
+  };
   let nowMs = 0;
   const r = {
     env: { clock: { monotonicMs: () => nowMs } },
@@ -71,6 +76,15 @@ for (const [layout, outcomes] of LAYOUT_CHECKS) {
     expect(await outcomeOf({ layout, showsRows: true }, { isCopy: true })).toBe("not_ready");
   });
 }
+
+test("a namespace with transactions refuses every older layout, even if no shard has moved", async () => {
+  for (const layout of ["key-owners", "range-owners"] as const) {
+    const outcomes = [4, 5, 6].map((version) =>
+      outcomeOf({ layout, showsRows: true }, { version, transactions: true }),
+    );
+    expect(await Promise.all(outcomes)).toEqual(["stale_layout", "executed", "executed"]);
+  }
+});
 
 test("a message that expires is refused if it dies while a layout is fetched", async () => {
   for (const layout of ["key-owners", "same-version"] as const) {

@@ -27,7 +27,9 @@ export const BACKUP_VERSION = 1;
 /** For a backup with an atomic or counters namespace. An older `gyre restore` must refuse it before it writes. */
 const BACKUP_VERSION_WITH_KINDS = 2;
 /** Likewise for a namespace with a partition key. */
-export const BACKUP_VERSION_WITH_PARTITION_KEYS = 3;
+const BACKUP_VERSION_WITH_PARTITION_KEYS = 3;
+/** Likewise for transactions: an older `gyre restore` would not say that it may restore part of one. */
+export const BACKUP_VERSION_WITH_TRANSACTIONS = 4;
 
 const count = z.int().min(0);
 const PLACEMENT = z.union([
@@ -45,6 +47,7 @@ export const NAMESPACE = z.looseObject({
   kind: z.enum(["atomic", "counters"]).exactOptional(),
   windowSeconds: z.int().exactOptional(),
   partitionKey: z.object({ delimiter: z.string(), depth: z.int() }).exactOptional(),
+  transactions: z.literal(true).exactOptional(),
 });
 export type Namespace = z.infer<typeof NAMESPACE>;
 
@@ -57,6 +60,7 @@ export const MANIFEST = z.object({
     BACKUP_VERSION,
     BACKUP_VERSION_WITH_KINDS,
     BACKUP_VERSION_WITH_PARTITION_KEYS,
+    BACKUP_VERSION_WITH_TRANSACTIONS,
   ]),
   cluster: z.string(),
   startedAtMs: count,
@@ -70,6 +74,9 @@ export type Manifest = z.infer<typeof MANIFEST>;
 
 /** The oldest version that can describe the namespaces. */
 export function versionFor(namespaces: readonly Namespace[]): Manifest["version"] {
+  if (namespaces.some(({ transactions }) => transactions === true)) {
+    return BACKUP_VERSION_WITH_TRANSACTIONS;
+  }
   if (namespaces.some(({ partitionKey }) => partitionKey !== undefined)) {
     return BACKUP_VERSION_WITH_PARTITION_KEYS;
   }

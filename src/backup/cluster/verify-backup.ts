@@ -9,7 +9,7 @@ import { placementText } from "../../program/text/placement.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import {
   BACKUP_VERSION,
-  BACKUP_VERSION_WITH_PARTITION_KEYS,
+  BACKUP_VERSION_WITH_TRANSACTIONS,
   hasFile,
   MANIFEST,
   MANIFEST_FILE,
@@ -71,7 +71,7 @@ export async function openBackup(platform: Platform, directory: string): Promise
   const tokens = TOKENS.safeParse(await read(TOKENS_FILE));
   if (!manifest.success || !tokens.success) {
     throw new CliError(
-      `${directory} is not a cluster backup of format ${BACKUP_VERSION} to ${BACKUP_VERSION_WITH_PARTITION_KEYS}: use the version of Gyre that made it`,
+      `${directory} is not a cluster backup of format ${BACKUP_VERSION} to ${BACKUP_VERSION_WITH_TRANSACTIONS}: use the version of Gyre that made it`,
     );
   }
   const recordsSum = sumOf(RECORDS_FILE);
@@ -149,6 +149,7 @@ export function summaryOf(path: string, manifest: Manifest): object {
   const namespaces = manifest.namespaces.map(({ namespace, ...totals }) => ({
     name: namespace.name,
     ...(namespace.partitionKey && { partitionKey: namespace.partitionKey }),
+    ...(namespace.transactions && { transactions: true }),
     ...totals,
   }));
   return {

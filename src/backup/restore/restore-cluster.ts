@@ -5,6 +5,7 @@ import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { jsonOf } from "../../program/remote/connection.ts";
 import { counted } from "../../program/text/output.ts";
+import { TRANSACTIONS_WARNING } from "../../program/text/transactions-warning.ts";
 import type { Namespace } from "../cluster/backup-files.ts";
 import {
   type Catalog,
@@ -153,8 +154,13 @@ async function createNamespaces(
   // A journal that cannot be written must stop the restore before it changes the cluster.
   await journal.save();
   const ids: Record<string, number> = {};
-  for (const one of planned) {
-    const { name, source, policy, partitionKey } = one;
+  // These come first, so that a cluster that is too old for them refuses before anything has changed.
+  const enabling = planned.filter(
+    ({ name, transactions }) => transactions && !target.namespaces.some((one) => one.name === name),
+  );
+  if (enabling.length > 0) await session.platform.stderr.write(TRANSACTIONS_WARNING);
+  for (const one of new Set([...enabling, ...planned])) {
+    const { name, source, policy, partitionKey, transactions } = one;
     const existing = target.namespaces.find((namespace) => namespace.name === name);
     if (one.keepsSettings && existing !== undefined) {
       ids[name] = existing.id;
@@ -163,11 +169,30 @@ async function createNamespaces(
     const { name: _name, id: _id, placement: _placement, ...settings } = source.namespace;
     const postponed = Object.keys(lastSettingsOf(one)).map((each) => [each, LAST_SETTINGS[each]]);
     // With all settings at first, so that a cluster that is too old for one refuses now.
-    ids[name] = (await putNamespace(session, name, { ...settings, policy, partitionKey })).id;
+    const body = { ...settings, policy, partitionKey, transactions };
+    const created = await putNamespace(session, name, body).catch((error: unknown) => {
+      throw one === enabling[0] ? explainTooOld(error, name) : error;
+    });
+    ids[name] = created.id;
     if (postponed.length > 0) await putNamespace(session, name, Object.fromEntries(postponed));
   }
   journal.state.namespaces = ids;
   await journal.save();
+}
+
+/** Adds the ways out to a cluster's refusal of transactions. Returns any other error as it is. */
+function explainTooOld(error: unknown, name: string): unknown {
+  if (!(error instanceof GyreError)) return error;
+  const isUnknown = /^Unknown \w+ "transactions":/.test(error.message);
+  if (!isUnknown && error.code !== "members_too_old") return error;
+  const reason = isUnknown
+    ? `The node at ${error.endpoint} runs a version without them`
+    : error.message;
+  return new CliError(
+    `Cannot restore ${name} with its transactions. ${reason}. Nothing was restored. Upgrade every node, or restore ` +
+      `its keys without transactions: first run \`gyre namespace create ${name} --kind atomic\``,
+    { cause: error },
+  );
 }
 
 /** None with `--prefix`: a run that resumes cannot tell a namespace that it has created from one that is in use. */

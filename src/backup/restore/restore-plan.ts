@@ -24,6 +24,8 @@ export interface Planned {
   readonly placement: Placement;
   /** An existing namespace keeps its own. Loading hashes each key anew, which converts the data. */
   readonly partitionKey: PartitionKeyRule | undefined;
+  /** Here too an existing namespace keeps its own, which is a way back to a version without transactions. */
+  readonly transactions: true | undefined;
   /** Only the keys that begin with it are restored. "" for all. */
   readonly prefix: string;
   /** Some keys come back into a namespace that is in use, so it is left as it is. */
@@ -59,8 +61,8 @@ export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlag
     const keepsSettings = prefix !== "" && existing !== undefined;
     if (fault !== null && !(keepsSettings && given === undefined))
       faults.set(source.namespace.policy, `  ${source.namespace.name}: ${fault}\n`);
-    const { partitionKey } = existing ?? source.namespace;
-    return { name, source, policy, placement, partitionKey, prefix, keepsSettings };
+    const { partitionKey, transactions } = existing ?? source.namespace;
+    return { name, source, policy, placement, partitionKey, transactions, prefix, keepsSettings };
   });
   if (faults.size === 0) return planned;
   const example = [...faults.keys()].map((policy) => `${policy}:default`).join(" ");

@@ -10,6 +10,7 @@ import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.
 import type { Platform } from "../../program/platform/platform.ts";
 import { counted, humanBytes, printJson, table, terminalName } from "../../program/text/output.ts";
 import { placementText } from "../../program/text/placement.ts";
+import { clusterTransactionsNote } from "./transactions-note.ts";
 
 export async function summarize(
   platform: Platform,
@@ -18,12 +19,22 @@ export async function summarize(
   { planned, checked, tokens, target }: Restored,
 ): Promise<void> {
   const { notRestored, ...counts } = checked;
-  const namespaces = planned.map(({ name, placement, partitionKey, source }) => {
+  const namespaces = planned.map(({ name, placement, partitionKey, transactions, source }) => {
     const { keys = 0, bytes = 0 } = notRestored.get(name) ?? {};
-    return { name, placement, partitionKey, keys: source.keys - keys, bytes: source.bytes - bytes };
+    return {
+      name,
+      placement,
+      partitionKey,
+      transactions,
+      mayHoldPartialTransactions: source.namespace.transactions,
+      keys: source.keys - keys,
+      bytes: source.bytes - bytes,
+    };
   });
   const totals = totalsOf(namespaces);
+  const ofTransactions = clusterTransactionsNote(backup.manifest, planned, notRestored);
   if (flags.json === true) {
+    await platform.stderr.write(ofTransactions);
     const { gaps } = backup.manifest;
     return await printJson(platform, { ...totals, ...counts, namespaces, tokens, gaps });
   }
@@ -38,7 +49,7 @@ export async function summarize(
   let text = `Restored ${counted(totals.keys, "key")}${withPrefix}, ${humanBytes(totals.bytes)} of values\n`;
   text += table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows);
   text += planned.map(describeConversion).join("") + planned.map(describeProtection).join("");
-  text += describeChecked(checked) + describeGaps(backup.manifest);
+  text += describeChecked(checked) + describeGaps(backup.manifest) + ofTransactions;
   const machines = machineRegions(target).length;
   if (planned.some(({ placement }) => "n" in placement && placement.n > machines)) {
     text += `This cluster has ${machinesText(machines, target)}, so it keeps no more copies than that until others join.\n`;

@@ -16,6 +16,7 @@ import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { CHOICE_ARGS, refuseChoice, SESSION_ARGS } from "./backup-flags.ts";
 import { holdingsNote, isOfMachine } from "./holdings-note.ts";
 import { summarize } from "./restore-summary.ts";
+import { nodeTransactionsNote } from "./transactions-note.ts";
 
 /** How the system and SQLite report a full disk, a quota, or a limit on the size of files. */
 const NO_SPACE = /\b(?:ENOSPC|EDQUOT|EFBIG)\b|disk is full/;
@@ -139,7 +140,9 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
       { cause },
     );
   });
+  const ofTransactions = nodeTransactionsNote(manifest.namespacesWithTransactions, request);
   if (args.json === true) {
+    await platform.stderr.write(ofTransactions);
     await printJson(platform, { path: data, ...manifest });
     return EXIT.done;
   }
@@ -148,6 +151,7 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
   await platform.stdout.write(
     `${data}: ${what} as of ${madeAt}, ${counted(manifest.rows, "row")}\n` +
       holdingsNote(manifest) +
+      ofTransactions +
       nextStep(wholeCluster, newCluster) +
       (ofMachine === null ? "" : `It needs --cores ${ofMachine.machine.cores}, as before.\n`) +
       accessNote(manifest.access),

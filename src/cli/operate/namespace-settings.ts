@@ -74,6 +74,11 @@ export const SETTING_ARGS = {
     ...TRUE_OR_FALSE,
     description: "Whether quorums count only a key's own replicas, never fallbacks",
   },
+  transactions: {
+    ...TRUE_OR_FALSE,
+    description:
+      "For an atomic namespace: allow transactions over several keys. Cannot be switched off; ends downgrades",
+  },
   "bytes-max": valueFlag(
     "SIZE",
     "Quota for all keys and values together, such as 10GiB: above it, writes that add data are refused; none for no quota",
@@ -105,6 +110,7 @@ export function bodyOf(flags: SettingFlags): Readonly<Record<string, unknown>> {
     valueBytesMax: parseSize("value-bytes-max", flags["value-bytes-max"]),
     maxAgeSeconds: orNone("max-age-seconds"),
     strict: isTrue(flags.strict),
+    transactions: isTrue(flags.transactions),
     bytesMax: orNone("bytes-max", parseSize),
     requestsPerSecondPerNode: orNone("requests-per-second-per-node"),
     protected: isTrue(flags.protected),

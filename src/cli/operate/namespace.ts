@@ -27,10 +27,14 @@ import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { bodyOf, FIXED_ARGS, kindColumn, parseRule, SETTING_ARGS } from "./namespace-settings.ts";
 import { namespaceFacts, namespaceTable } from "./namespace-table.ts";
+import { confirmTransactions } from "./namespace-transactions.ts";
 import { missingNote, readUsage } from "./usage.ts";
 
 const NAME_ARG = {
   name: operand("the namespace"),
+} as const;
+const YES_ARG = {
+  yes: booleanFlag("With --transactions true: do not ask for confirmation on a terminal"),
 } as const;
 const COUNTED_KEYS_MAX = 1000;
 /** Millions of dead keys would delay the question for minutes. After this many pages it names no number. */
@@ -106,6 +110,7 @@ export const namespaceCreateCommand = makeCommand({
     ...FIXED_ARGS,
     ...SETTING_ARGS,
     "if-missing": booleanFlag("Succeed without changes if the namespace exists"),
+    ...YES_ARG,
     ...SERVER_ARGS,
     ...JSON_ARG,
   },
@@ -113,6 +118,7 @@ export const namespaceCreateCommand = makeCommand({
     "gyre namespace create shop --conflict siblings",
     "gyre namespace create sessions --policy n=2 --default-ttl-seconds 86400",
     "gyre namespace create locks --kind atomic",
+    "gyre namespace create accounts --kind atomic --transactions true",
     "gyre namespace create hits --kind counters --window-seconds 60",
     "gyre namespace create users --partition-key-delimiter : --partition-key-depth 2",
   ],
@@ -129,7 +135,13 @@ export const namespaceCreateCommand = makeCommand({
     if (present !== undefined) {
       refuseOtherKind(present, body);
       refuseOtherRule(present, parseRule(args));
+      if (body["transactions"] === true && present.transactions !== true) {
+        throw new CliError(
+          `The namespace ${name} already exists without transactions. To enable them: ${commandLineFor(platform, args)(`namespace set ${name} --transactions true`)}`,
+        );
+      }
     }
+    await confirmTransactions(platform, name, present, body, args.yes);
     const view = present ?? (await put(client, name, body));
     if (args.json === true) await printJson(platform, view);
     else
@@ -143,7 +155,7 @@ export const namespaceCreateCommand = makeCommand({
 export const namespaceSetCommand = makeCommand({
   name: "namespace set",
   description: "Change the given settings of a namespace",
-  args: { ...NAME_ARG, ...FIXED_ARGS, ...SETTING_ARGS, ...SERVER_ARGS, ...JSON_ARG },
+  args: { ...NAME_ARG, ...FIXED_ARGS, ...SETTING_ARGS, ...YES_ARG, ...SERVER_ARGS, ...JSON_ARG },
   // These are fixed at creation. Accepting the flags gets the user the server's reason, not "unknown flag".
   hiddenFlags: Object.keys(FIXED_ARGS),
   examples: [
@@ -159,7 +171,9 @@ export const namespaceSetCommand = makeCommand({
     }
     const client = await connect(platform, args);
     // A PUT would create a namespace from a mistyped name.
-    if ((await find(client, name)) === undefined) throw missing(name);
+    const present = await find(client, name);
+    if (present === undefined) throw missing(name);
+    await confirmTransactions(platform, name, present, body, args.yes);
     const view = await put(client, name, body);
     if (args.json === true) await printJson(platform, view);
     else await platform.stdout.write(namespaceFacts(view));
@@ -258,17 +272,21 @@ async function find(client: GyreClient, name: string): Promise<NamespaceView | u
   }
 }
 
-async function put(client: GyreClient, name: string, body: object): Promise<NamespaceView> {
+async function put(
+  client: GyreClient,
+  name: string,
+  body: Readonly<Record<string, unknown>>,
+): Promise<NamespaceView> {
   try {
     return await putJson(client, targetOf(name), body);
   } catch (error) {
     if (!(error instanceof GyreError)) throw error;
     // An older node names a field, which the user has not typed.
     const [, field = ""] = /^Unknown \w+ "(\w+)":/.exec(error.message) ?? [];
-    const isLimit = (LIMIT_NAMES as readonly string[]).includes(field);
-    if (!(field === "partitionKey" || (isLimit && field in body))) throw error;
-    // Without limits, it has their defaults already.
-    if (isLimit && !(field in limitsSetIn(body))) {
+    const isSetting = ["transactions", ...LIMIT_NAMES].includes(field);
+    if (!(field === "partitionKey" || (isSetting && field in body))) throw error;
+    // Without the setting, it has its default already.
+    if (isSetting && body[field] !== true && !(field in limitsSetIn(body))) {
       return await put(
         client,
         name,
@@ -276,7 +294,7 @@ async function put(client: GyreClient, name: string, body: object): Promise<Name
       );
     }
     throw new CliError(
-      `The node at ${error.endpoint} runs a version without ${isLimit ? `the setting ${field}` : "partition keys"}: upgrade every node first. Nothing was changed`,
+      `The node at ${error.endpoint} runs a version without ${isSetting ? `the setting ${field}` : "partition keys"}: upgrade every node first. Nothing was changed`,
       { cause: error },
     );
   }

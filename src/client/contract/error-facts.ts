@@ -54,6 +54,7 @@ type CodeWithoutFacts =
   | "session_not_reached"
   | "too_many_tokens"
   | "transactions_disabled"
+  | "transactions_fixed"
   | "unauthorized"
   | "unavailable"
   | "unsupported_media_type"

@@ -45,6 +45,7 @@ export const NAMESPACE_OPTIONS: Known<NamespaceOptions> = {
   kind: true,
   windowSeconds: true,
   partitionKey: true,
+  transactions: true,
   policy: true,
   conflict: true,
   consistency: true,

@@ -75,8 +75,9 @@ export interface GyreClient extends TransactionMethods {
   createNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
   /**
    * Creates the namespace if it is missing, which needs the right `admin`. An existing one keeps its settings, and any
-   * token for it will do. Rejects with the code `kind_fixed` if it has another kind or window, and with
-   * `partition_key_fixed` if `partitionKey` is given and is not its rule.
+   * token for it will do. Rejects with the code `kind_fixed` if it has another kind or window, with
+   * `partition_key_fixed` if `partitionKey` is given and is not its rule, and with `transactions_disabled` if
+   * `transactions` is true and it has none.
    */
   ensureNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
   /** A conditional get: `unchanged`, without the value, if the key still has this ETag. */
@@ -186,6 +187,8 @@ export interface NamespaceOptions extends Omit<CallOptions, "namespace"> {
   readonly windowSeconds?: number | undefined;
   /** Keeps keys with the same partition key on the same replicas. It cannot change later, and ends downgrades. */
   readonly partitionKey?: PartitionKeyRule | undefined;
+  /** Allows transactions in an atomic namespace. They cannot be switched off, and end downgrades. */
+  readonly transactions?: boolean | undefined;
   /** A placement policy, by name or spelled out. */
   readonly policy?: string | Placement | undefined;
   readonly conflict?: ConflictName | undefined;
@@ -207,6 +210,8 @@ export interface Namespace {
   readonly windowSeconds?: number;
   /** Only if it was created with one. */
   readonly partitionKey?: PartitionKeyRule;
+  /** Only if they are enabled. */
+  readonly transactions?: true;
   /** The name of its placement policy. */
   readonly policy: string;
   readonly conflict: ConflictName;

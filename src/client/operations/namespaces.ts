@@ -21,6 +21,8 @@ import { limitsOf, withInherited } from "../encoding/inherited.ts";
 import { errorOf, jsonOf } from "../transport/failures.ts";
 import type { Pacer, Requester } from "../transport/request.ts";
 
+const TRANSACTIONS_FLAG = " --transactions true";
+
 /** Rejects if the namespace is missing, also where a 404 is a result, with the command that creates it. */
 export async function inNamespace(
   sent: Promise<HttpResponse>,
@@ -75,7 +77,14 @@ export async function makeNamespace(
 ): Promise<Namespace> {
   checkString("a namespace", name);
   fieldsOf(options, '{ kind: "atomic" }');
-  const { timeoutMs, signal, kind = "plain", partitionKey, ...settings } = withInherited(options);
+  const {
+    timeoutMs,
+    signal,
+    kind = "plain",
+    partitionKey,
+    transactions,
+    ...settings
+  } = withInherited(options);
   const { windowSeconds } = settings;
   const leftMs = sender.countdown(timeoutMs);
   const call = () => ({ timeoutMs: leftMs(), signal });
@@ -94,6 +103,8 @@ export async function makeNamespace(
       body: JSON.stringify({
         ...settings,
         partitionKey,
+        // Version 0.5.0 refuses this one.
+        transactions: transactions === false ? undefined : transactions,
         kind: kind === "plain" ? undefined : kind,
       }),
       repeatable: true,
@@ -103,7 +114,8 @@ export async function makeNamespace(
     if (response.status === 201) return readNamespace(response);
     if (response.status === 403) {
       const { problem, message } = errorOf(response);
-      adviseKind(found, kind, windowSeconds, ruleFlags(partitionKey));
+      const flags = ruleFlags(partitionKey) + (transactions ? TRANSACTIONS_FLAG : "");
+      adviseKind(found, kind, windowSeconds, flags);
       throw new GyreError(response, { ...problem, detail: `${message}. ${found.message}` });
     }
     isRepeat = response.isRepeat;
@@ -128,6 +140,10 @@ export async function makeNamespace(
   if (partitionKey && rule !== ruleFlags(partitionKey)) {
     const detail = `was created with${rule || " no partition key"}: want${ruleFlags(partitionKey)}`;
     throw refusal("partition_key_fixed", detail);
+  }
+  if (transactions && !namespace.transactions) {
+    const detail = `has no transactions. To enable them: gyre namespace set ${name}${TRANSACTIONS_FLAG}`;
+    throw refusal("transactions_disabled", detail);
   }
   // An attempt that failed halfway may have created the namespace without its settings.
   const lacks = ([setting, value]: [string, unknown]): boolean =>

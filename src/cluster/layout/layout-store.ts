@@ -7,7 +7,7 @@ import { decode, encode } from "@msgpack/msgpack";
 import { equalBytes } from "../../core/base/bytes.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import { type ActiveLayout, compileLayout, hasOwnersOf } from "../../core/layout/active-layout.ts";
-import type { LayoutDocument } from "../../core/layout/layout.ts";
+import type { LayoutDocument, NamespaceEntry } from "../../core/layout/layout.ts";
 import { validateLayout } from "../../core/layout/layout-checks.ts";
 import { legalSuccessor } from "../../core/layout/layout-successor.ts";
 import { DiskFullError } from "../../env/disk.ts";
@@ -109,7 +109,8 @@ export class LayoutStore {
   /**
    * The layout used to route keys. It differs from the known one only on a full disk: if a newer document cannot be
    * stored and moves no shard, the node uses it anyway, because responses count only under the same version. New
-   * namespaces are left out, since their settings are missing.
+   * namespaces are left out, since their settings are missing. A document that enables transactions in an existing
+   * namespace is used only once it is stored.
    */
   get acting(): ActiveLayout | undefined {
     return this.#acting;
@@ -199,6 +200,10 @@ export class LayoutStore {
     if (!hasOwnersOf(active, held.active)) return;
     const { nextNamespaceId } = held.document;
     const namespaces = document.namespaces.filter(({ id }) => id < nextNamespaceId);
+    // It could then store an intent in a database whose format still lets an older program open it.
+    const gainsTransactions = ({ id, transactions }: NamespaceEntry): boolean =>
+      transactions !== held.active.namespaceById(id)?.transactions;
+    if (namespaces.some(gainsTransactions)) return;
     this.#acting = compileLayout({ ...document, namespaces, nextNamespaceId });
     this.#lacksNamespaces = namespaces.length < document.namespaces.length;
   }

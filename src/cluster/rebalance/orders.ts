@@ -180,6 +180,11 @@ export class RebalanceOrders implements RebalanceControl {
     const reports = await monitor.poll(document.members.map(({ id }) => id));
     const obstacle = layouts.reuniting ? reunionObstacle(current.active, reports, lost) : null;
     if (obstacle !== null) return obstacle;
+    // Overriding it could undo what is permanent, such as the transactions of a namespace whose rows hold intents.
+    if (isBehindAny(document, reports)) {
+      const holder = layouts.reuniting ? "Another member's backup" : "Another member";
+      return unavailable(`${holder} has a newer layout: try again`);
+    }
     const old = decided.tooOldFor(document, lost);
     if (old !== null) return old;
     const mayVote = (node: NodeId): boolean => reports.get(node)?.mayVote === true;
@@ -282,7 +287,7 @@ function reunionObstacle(
   reports: RebalanceReports,
   lost: readonly NodeId[],
 ): OrderRefusal | null {
-  const { members, generation, version } = layout.document;
+  const { members } = layout.document;
   const remaining = members
     .filter(({ id, role }) => role === "storage" && !lost.includes(id) && !layout.lost.has(id))
     .map(({ id }) => id);
@@ -292,12 +297,15 @@ function reunionObstacle(
       `These members of the restored cluster do not respond: ${silent.join(", ")}. Start them, or name them too if they have no backup`,
     );
   }
-  const isBehind = [...reports.values()].some(
+  return null;
+}
+
+function isBehindAny({ generation, version }: LayoutDocument, reports: RebalanceReports): boolean {
+  return [...reports.values()].some(
     (report) =>
       report !== null &&
       (report.generation === generation
         ? report.version > version
         : report.generation > generation),
   );
-  return isBehind ? unavailable("Another member's backup has a newer layout: try again") : null;
 }

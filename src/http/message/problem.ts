@@ -19,6 +19,7 @@ export const PROBLEM_CODES = {
   too_many_tokens: { status: 409, title: "The cluster has reached its limit of tokens" },
   kind_fixed: { status: 409, title: "The kind of a namespace cannot change" },
   partition_key_fixed: { status: 409, title: "The partition key of a namespace cannot change" },
+  transactions_fixed: { status: 409, title: "Transactions cannot be switched off" },
   members_too_old: { status: 409, title: "A member's version does not support this" },
   policy_fixed: { status: 409, title: "The placement policy of a namespace cannot change" },
   namespace_fixed: { status: 409, title: "The namespace `default` cannot be deleted" },

@@ -58,6 +58,7 @@ function adminSchemas({ text, int } = primitives()) {
       policy: text,
       placement: admin.placement().nullable(),
       partitionKey: admin.partitionKey(),
+      transactions: z.literal(true).describe("Absent unless they are enabled."),
     })
     .partial({ windowSeconds: true, partitionKey: true, transactions: true });
   return {

@@ -133,7 +133,7 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
     throw new HttpProblem("partition_key_fixed", ruleIsFixed(existing));
   }
   if (existing?.transactions === true && transactions === false) {
-    throw new HttpProblem("kind_fixed", transactionsAreFixed(existing));
+    throw new HttpProblem("transactions_fixed", transactionsAreFixed(existing));
   }
   const fault = checkKind(kind) ?? contradiction(kind, patch);
   if (fault !== null) throw badRequest(fault);
@@ -143,8 +143,7 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
   else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
   if (mustBeNew && !isNew) throw exists(name);
   let view = await steps.findNamespace(name);
-  const isEnabling = transactions === true && view.entry.transactions !== true;
-  if (isEnabling) {
+  if (transactions === true && view.entry.transactions !== true) {
     await enableTransactions(deps, view.entry);
     view = await steps.findNamespace(name);
   }

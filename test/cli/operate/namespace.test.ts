@@ -184,6 +184,59 @@ describe("gyre namespace", () => {
     },
   );
 
+  describe("--transactions", () => {
+    const ENABLE = ["--transactions", "true"];
+
+    test("warns before it enables them, at creation or later, and only then", async () => {
+      expect(await platform.run("namespace", "create", "a", "--kind", "atomic", ...ENABLE)).toBe(0);
+      expect(platform.errText()).toMatch(/^warning: .* end downgrades.*\ncreated/);
+      await platform.run("namespace", "create", "b", "--kind", "atomic");
+      expect(await settingsOf("b")).not.toHaveProperty("transactions");
+      expect(await platform.run("namespace", "set", "b", ...ENABLE)).toBe(0);
+      expect(platform.outText()).toMatch(/^TRANSACTIONS +true$/m);
+      expect(await platform.run("namespace", "set", "b", ...ENABLE)).toBe(0);
+      expect(platform.errText().match(/warning/g)).toHaveLength(2);
+      for (const name of ["a", "b"])
+        expect(await settingsOf(name)).toMatchObject({ transactions: true });
+    });
+
+    test("asks on a terminal, unless --yes", async () => {
+      await platform.run("namespace", "create", "a", "--kind", "atomic");
+      platform.stdinIsTerminal = true;
+      expect(await platform.run("namespace", "set", "a", ...ENABLE)).toBe(1);
+      expect(await settingsOf("a")).not.toHaveProperty("transactions");
+      expect(await platform.run("namespace", "set", "a", ...ENABLE, "--yes")).toBe(0);
+    });
+
+    test("cannot be switched off, and needs an atomic namespace and upgraded members", async () => {
+      const codeOf = async (name: string, body: object) => {
+        const response = await world.call("PUT", `/v1/namespaces/${name}`, {
+          body: JSON.stringify(body),
+        });
+        return ((await response.json()) as { code?: string }).code;
+      };
+      expect(await codeOf("a", { kind: "atomic", transactions: true })).toBeUndefined();
+      expect(await codeOf("a", { transactions: false })).toBe("transactions_fixed");
+      expect(await codeOf("a", { kind: "atomic", protected: true })).toBeUndefined();
+      expect(await settingsOf("a")).toMatchObject({ transactions: true });
+      for (const name of ["default", "new"])
+        expect(await codeOf(name, { transactions: true })).toBe("bad_request");
+      expect(await codeOf("b", { kind: "atomic", transactions: false })).toBeUndefined();
+      world.tooOld = "Upgrade these";
+      expect(await codeOf("b", { transactions: true, defaultTtlSeconds: 5 })).toBe(
+        "members_too_old",
+      );
+      expect(await settingsOf("b")).toMatchObject({ defaultTtlSeconds: 0 });
+    });
+
+    test("--if-missing fails if the namespace exists without them", async () => {
+      const create = ["namespace", "create", "a", "--kind", "atomic", "--if-missing"];
+      await platform.run(...create);
+      expect(await platform.run(...create, ...ENABLE)).toBe(1);
+      expect(platform.errText()).toContain("gyre namespace set a --transactions true");
+    });
+  });
+
   test("list prints a table, or the API's response and the usage with --json", async () => {
     await platform.run("namespace", "create", "shop", "--default-ttl-seconds", "60");
     expect(await platform.run("ns", "ls", "--wide")).toBe(0);

@@ -29,7 +29,12 @@ true satisfies Fits<RestoreView, Api<"Cluster">["restore"]>;
 true satisfies Fits<Manifest, Omit<Api<"Backup">, "path">>;
 true satisfies Fits<
   NamespaceSettings,
-  Required<Omit<Api<"NamespaceSettings">, "policy" | "kind" | "windowSeconds" | "partitionKey">>
+  Required<
+    Omit<
+      Api<"NamespaceSettings">,
+      "policy" | "kind" | "windowSeconds" | "partitionKey" | "transactions"
+    >
+  >
 >;
 false satisfies Fits<RebalancePlan & { added: 1 }, Api<"Plan">>;
 false satisfies Fits<Omit<RebalancePlan, "bytes">, Api<"Plan">>;

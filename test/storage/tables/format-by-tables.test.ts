@@ -5,6 +5,7 @@ import {
   HAS_KINDS_META,
   HAS_MACHINES_META,
   HAS_PARTITION_KEYS_META,
+  HAS_TRANSACTIONS_META,
 } from "../../../src/env/meta-store.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
@@ -79,16 +80,19 @@ test.each([
   }
 });
 
-test("a database gets format 7 with its first label of a machine, also after a bit flips", () => {
-  run(({ write }) => write("k", "v"));
-  run(({ store }) => store.meta.set(HAS_MACHINES_META, new Uint8Array([1])));
-  expect(storedFormat()).toBe(7);
-  for (const flipped of [3, 5, 6, 15]) {
-    execute(`PRAGMA user_version=${flipped}`);
-    expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
+test.each([HAS_MACHINES_META, HAS_TRANSACTIONS_META])(
+  "with %s it has format 7, also after a bit flips",
+  (name) => {
+    run(({ write }) => write("k", "v"));
+    run(({ store }) => store.meta.set(name, new Uint8Array([1])));
     expect(storedFormat()).toBe(7);
-  }
-});
+    for (const flipped of [3, 5, 6, 15]) {
+      execute(`PRAGMA user_version=${flipped}`);
+      expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
+      expect(storedFormat()).toBe(7);
+    }
+  },
+);
 
 describe("a database with a flipped bit", () => {
   // Also those that make an older format of it, whose steps would run again, and none at all.

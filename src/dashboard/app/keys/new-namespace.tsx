@@ -24,6 +24,7 @@ async function create(field: Fields): Promise<void> {
     throw new Error("This namespace exists already.");
   await sendJson("PUT", target, {
     ...(field("kind") !== "plain" && { kind: field("kind") }),
+    ...(field("transactions") && { transactions: true }),
     ...(field("conflict") && { conflict: field("conflict") }),
     ...(field("window") && { windowSeconds: Number(field("window")) }),
     ...(field("delimiter") && {
@@ -42,6 +43,8 @@ interface Props {
 export function NewNamespace({ reload, onCreated }: Props) {
   const [kind, setKind] = useState("plain");
   const [delimiter, setDelimiter] = useState("");
+  const [transactions, setTransactions] = useState("");
+  const feature = newestFeature(kind, delimiter, transactions);
   const submit = async (field: Fields, closed: AbortSignal): Promise<void> => {
     await create(field).finally(reload);
     if (!closed.aborted) onCreated(field("name"));
@@ -87,18 +90,47 @@ export function NewNamespace({ reload, onCreated }: Props) {
             </select>
           </label>
         )}
+        {kind === "atomic" && <TransactionsField value={transactions} onValue={setTransactions} />}
       </div>
       <PartitionKeyFields delimiter={delimiter} onDelimiter={setDelimiter} />
       <p class="soft small">
         The kind, the placement policy and the partition key are fixed at creation.
       </p>
-      {(kind !== "plain" || delimiter !== "") && (
+      {feature !== null && (
         <p class="caution">
-          After this, nodes cannot be downgraded to a version without{" "}
-          {delimiter === "" ? "atomic keys and counters" : "partition keys"}.
+          After this, nodes cannot be downgraded to a version without {feature}.
         </p>
       )}
     </Dialog>
+  );
+}
+
+/** The newest of the chosen features that end downgrades. */
+function newestFeature(kind: string, delimiter: string, transactions: string): string | null {
+  if (kind === "atomic" && transactions !== "") return "transactions";
+  if (delimiter !== "") return "partition keys";
+  return kind === "plain" ? null : "atomic keys and counters";
+}
+
+interface TransactionsProps {
+  /** Empty for none. */
+  readonly value: string;
+  readonly onValue: (value: string) => void;
+}
+
+function TransactionsField({ value, onValue }: TransactionsProps) {
+  return (
+    <label>
+      Transactions
+      <select
+        name="transactions"
+        value={value}
+        onChange={(event) => onValue(event.currentTarget.value)}
+      >
+        <option value="">no</option>
+        <option value="true">yes, permanently</option>
+      </select>
+    </label>
   );
 }
 

@@ -19,10 +19,17 @@ export function listablePrefixes(permit: Permit, namespace: string): string[] {
     : [...new Set(permit.grants?.map(({ prefix }) => prefix))].filter(mayList).sort();
 }
 
-function labelOf({ name, kind = "plain", windowSeconds, partitionKey }: Namespace): string {
+function labelOf({
+  name,
+  kind = "plain",
+  windowSeconds,
+  partitionKey,
+  transactions,
+}: Namespace): string {
   const window = windowSeconds === undefined ? "" : `, ${number(windowSeconds)} s`;
   const notes = [
     ...(kind === "plain" ? [] : [`${kind}${window}`]),
+    ...(transactions === true ? ["transactions"] : []),
     ...(partitionKey === undefined
       ? []
       : [`partition key "${partitionKey.delimiter}", depth ${partitionKey.depth}`]),
