@@ -6,6 +6,7 @@ import {
   applyOperations,
 } from "../../src/core/atomic/apply.ts";
 import { TERM_STEPS } from "../../src/core/atomic/columns.ts";
+import { RECEIPT_LIMITS, type ReceiptLimits } from "../../src/core/atomic/ledger.ts";
 import type { RetryId } from "../../src/core/atomic/operations.ts";
 import { utf8Decode, utf8Encode } from "../../src/core/base/bytes.ts";
 import { GRACE_DEFAULT_MS } from "../../src/core/base/limits.ts";
@@ -24,6 +25,7 @@ export class AtomicKey {
   /** How far the time that ends values lies before `nowMs`. */
   splitMs = 0;
   ballot: number;
+  receipts: ReceiptLimits = RECEIPT_LIMITS;
 
   constructor(nowMs = START_MS) {
     this.nowMs = nowMs;
@@ -32,7 +34,8 @@ export class AtomicKey {
 
   batch(operations: readonly AtomicOperation[]): readonly AtomicResult[] {
     const time = { passedMs: this.nowMs - this.splitMs, startMs: this.nowMs };
-    const args = { hasher, ballot: ++this.ballot, time, graceMs: GRACE_DEFAULT_MS };
+    const { receipts } = this;
+    const args = { hasher, ballot: ++this.ballot, time, graceMs: GRACE_DEFAULT_MS, receipts };
     const { record, results } = applyOperations(this.row, operations, args);
     this.row = decodeRecord(encodeHead(record), encodeBody(record).slice());
     return results;
