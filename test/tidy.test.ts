@@ -44,7 +44,9 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     access: PRIMITIVES,
     layout: PRIMITIVES,
     records: PRIMITIVES,
-    atomic: [...PRIMITIVES, "records"],
+    intents: [...PRIMITIVES, "records"],
+    atomic: [...PRIMITIVES, "records", "intents"],
+    transactions: ["base", "intents", "atomic"],
     rebalance: [...PRIMITIVES, "layout"],
   },
   "src/storage": {
@@ -94,6 +96,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     get: DATA_PATH,
     list: DATA_PATH,
     atomic: DATA_PATH,
+    transactions: [...DATA_PATH, "atomic"],
     handoff: DATA_PATH,
     transfer: DATA_PATH,
     "anti-entropy": [...DATA_PATH, "transfer"],

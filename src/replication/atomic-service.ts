@@ -7,7 +7,8 @@ import {
   PeerError,
   type WireFields,
 } from "../cluster/peers/wire/peer-channel.ts";
-import { FORWARDS_REMEMBERED_MAX } from "../core/base/limits.ts";
+import { makeKey } from "../core/base/key.ts";
+import { COORDINATED_MAX, FORWARDS_REMEMBERED_MAX } from "../core/base/limits.ts";
 import { RecentMap } from "../core/collections/recent-map.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
 import type { JobOutcome } from "./atomic/job.ts";
@@ -19,19 +20,29 @@ import { notFormed, notReady, tooOld } from "./messages/refusals.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import type { Needs } from "./replica/context.ts";
 import { isUnsynced } from "./replica/rows.ts";
+import { DELEGATE, type Delegated, type Delegation } from "./transactions/delegate-message.ts";
+import type { Transactions } from "./transactions/transactions.ts";
 
 type Deps = Voter & Needs<"env" | "membership">;
+
+interface Runners {
+  readonly atomic: AtomicKeys;
+  readonly transactions: Transactions;
+}
 
 export class AtomicService {
   readonly #r: Deps;
   readonly #keys: AtomicKeys;
+  readonly #transactions: Transactions;
   readonly #guard: DataGuard;
-  /** The ids of recent passes. */
+  /** The ids of recent passes and delegations. */
   readonly #passes = new RecentMap<true>(2 * FORWARDS_REMEMBERED_MAX);
+  #delegated = 0;
 
-  constructor(r: Deps, keys: AtomicKeys, guard: DataGuard) {
+  constructor(r: Deps, { atomic, transactions }: Runners, guard: DataGuard) {
     this.#r = r;
-    this.#keys = keys;
+    this.#keys = atomic;
+    this.#transactions = transactions;
     this.#guard = guard;
   }
 
@@ -39,6 +50,7 @@ export class AtomicService {
     return [
       this.#guard.serveEncoded(VOTE, (message, context) => this.#vote(message, context)),
       this.#guard.serve(PASS, (message, context) => this.#pass(message, context)),
+      this.#guard.serve(DELEGATE, (message, context) => this.#arbitrate(message, context)),
     ];
   }
 
@@ -60,13 +72,7 @@ export class AtomicService {
   async #pass(message: PassMessage, context: MessageContext): Promise<JobOutcome> {
     const { clock } = this.#r.env;
     const { layoutVersion, key, id, operation, isBulk, hops } = message;
-    // Any other refusal of a second copy would tell the sender that the first had no effect.
-    if (this.#passes.get(id) !== undefined) {
-      throw new PeerError("refused", "duplicate", "This operation was already passed to this node");
-    }
-    this.#passes.set(id, true);
-    const deadlineMs = deadlineOf(context, clock.monotonicMs(), this.#r.lifeMs);
-    if (deadlineMs === null) throw tooOld();
+    const deadlineMs = this.#accept(id, context);
     const fetching = this.#guard.admit(layoutVersion, context.from, key.namespace);
     if (fetching !== null) await fetching;
     this.#guard.refuseIfCopy();
@@ -74,5 +80,36 @@ export class AtomicService {
     if (!message.insists && !this.#keys.isFit) throw notReady("another owner should write");
     const timeoutMs = (deadlineMs - clock.monotonicMs()) * HOP_SHARE;
     return await this.#keys.run({ key, operation, timeoutMs, isBulk, hops });
+  }
+
+  async #arbitrate(message: Delegation, context: MessageContext): Promise<Delegated> {
+    const { clock, hasher } = this.#r.env;
+    const { layoutVersion, namespace, id, work } = message;
+    const deadlineMs = this.#accept(id, context);
+    const fetching = this.#guard.admit(layoutVersion, context.from, namespace);
+    if (fetching !== null) await fetching;
+    this.#guard.refuseIfCopy();
+    const isBusy = this.#delegated >= COORDINATED_MAX;
+    if (isBusy || !this.#keys.isFit) throw notReady("the sender should run it");
+    const keys = message.keys.map((text) => makeKey(hasher, namespace, text));
+    const timeoutMs = (deadlineMs - clock.monotonicMs()) * HOP_SHARE;
+    this.#delegated++;
+    try {
+      return await this.#transactions.arbitrate(keys, work, timeoutMs);
+    } finally {
+      this.#delegated--;
+    }
+  }
+
+  /** Returns the monotonic deadline of work that another node has handed over. @throws PeerError */
+  #accept(id: string, context: MessageContext): number {
+    // Any other refusal of a second copy would tell the sender that the first had no effect.
+    if (this.#passes.get(id) !== undefined) {
+      throw new PeerError("refused", "duplicate", "This operation was already passed to this node");
+    }
+    this.#passes.set(id, true);
+    const deadlineMs = deadlineOf(context, this.#r.env.clock.monotonicMs(), this.#r.lifeMs);
+    if (deadlineMs === null) throw tooOld();
+    return deadlineMs;
   }
 }

@@ -21,6 +21,7 @@ import { withEvictedWrites } from "./put/evicted-condition.ts";
 import { forwardPut } from "./put/forward.ts";
 import type { Replication } from "./replica/context.ts";
 import { isConditional } from "./replica/precondition.ts";
+import type { ReplicatedStore } from "./replica/replicated-store.ts";
 import type {
   BulkWork,
   ChangeOutcome,
@@ -33,15 +34,23 @@ import type {
   ListRequest,
   PutOutcome,
   PutRequest,
-  ReplicatedStore,
   UploadWriter,
   ValueReader,
 } from "./replica/requests.ts";
+import type {
+  GetTogetherOutcome,
+  GetTogetherRequest,
+  TransactOutcome,
+  TransactRequest,
+} from "./replica/transaction-requests.ts";
 import { bulkPath, type RequestPath, singlePath } from "./request-path.ts";
 import type { PutPlan } from "./routing/plan.ts";
 import { stillOwns } from "./routing/still-owns.ts";
+import { Transactions } from "./transactions/transactions.ts";
 import { OwnersReader } from "./values/owners-reader.ts";
 import { beginUpload } from "./values/pushing-writer.ts";
+
+type Timed = Pick<GetRequest, "namespace" | "timeoutMs">;
 
 export class Coordinator implements ReplicatedStore {
   readonly #r: Replication;
@@ -50,6 +59,7 @@ export class Coordinator implements ReplicatedStore {
   readonly #slices: SliceScheduler;
   readonly singles: SingleRequests;
   readonly atomic: AtomicKeys;
+  readonly transactions: Transactions;
   #running = 0;
 
   constructor(r: Replication) {
@@ -58,6 +68,7 @@ export class Coordinator implements ReplicatedStore {
     this.#single = singlePath(r);
     this.#bulk = bulkPath(r, this.singles);
     this.atomic = new AtomicKeys(r, this.#bulk.r);
+    this.transactions = new Transactions(r, this.atomic);
     this.#slices = new SliceScheduler(r.env.clock, {
       mustYield: () => this.singles.areServed,
       distanceMs: () => this.farthestMs(),
@@ -146,21 +157,59 @@ export class Coordinator implements ReplicatedStore {
     return await this.#afterReadAhead(request, "write", change);
   }
 
+  async transact(request: TransactRequest): Promise<TransactOutcome> {
+    if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
+    this.#r.counters.puts++;
+    const keys = request.operations.map(({ key }) => key);
+    return await this.#onKeys(request, keys, "write", (rest) => this.transactions.transact(rest));
+  }
+
+  async getTogether(request: GetTogetherRequest): Promise<GetTogetherOutcome> {
+    if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
+    this.#r.counters.gets++;
+    const { keys } = request;
+    return await this.#onKeys(request, keys, "read", (rest) => this.transactions.getTogether(rest));
+  }
+
+  /** Runs a request for several atomic keys, once this node's rows of them are in memory. */
+  #onKeys<Request extends Timed, Done extends { readonly status: string }>(
+    request: Request,
+    keys: readonly Key[],
+    use: RowUse,
+    run: (request: Request) => Promise<Done | Failure>,
+  ): Done | Failure | Promise<Done | Failure> {
+    const start = (rest: Request) => this.#onAtomic(rest, run);
+    const cold = this.#r.store.readAhead.isActive ? keys.filter((key) => this.#isCold(key)) : [];
+    return cold.length === 0 ? start(request) : this.#afterFetching(cold, request, use, start);
+  }
+
+  #isCold(key: Key): boolean {
+    const { readAhead } = this.#r.store;
+    return readAhead.isFetching(key) || (readAhead.isCold(key) && stillOwns(this.#r, key));
+  }
+
   /** Starts the request once this node's row is in memory, with the time that is left. */
   #afterReadAhead<Request extends GetRequest, Done>(
     request: Request,
     use: RowUse,
     start: (request: Request) => Done | Promise<Done>,
   ): Done | Failure | Promise<Done | Failure> {
+    const { key } = request;
+    return this.#isCold(key) ? this.#afterFetching([key], request, use, start) : start(request);
+  }
+
+  #afterFetching<Request extends Timed, Done>(
+    keys: readonly Key[],
+    request: Request,
+    use: RowUse,
+    start: (request: Request) => Done | Promise<Done>,
+  ): Done | Failure | Promise<Done | Failure> {
     const { env } = this.#r;
     const { readAhead } = this.#r.store;
-    const { key } = request;
-    const waits = readAhead.isFetching(key) || (readAhead.isCold(key) && stillOwns(this.#r, key));
-    if (!waits) return start(request);
     const deadlineMs = env.clock.monotonicMs() + request.timeoutMs;
     this.#running++;
     const waitMaxMs = request.timeoutMs * READ_AHEAD_SHARE;
-    return readAhead.before<Done | Failure>([key], use, waitMaxMs, () => {
+    return readAhead.before<Done | Failure>(keys, use, waitMaxMs, () => {
       this.#running--;
       const timeoutMs = deadlineMs - env.clock.monotonicMs();
       // After the deadline the client may write again, and this request would hide that write.
@@ -168,7 +217,7 @@ export class Coordinator implements ReplicatedStore {
     });
   }
 
-  async #onAtomic<Request extends GetRequest, Done extends { readonly status: string }>(
+  async #onAtomic<Request extends Timed, Done extends { readonly status: string }>(
     request: Request,
     run: (request: Request) => Promise<Done | Failure>,
   ): Promise<Done | Failure> {
@@ -188,7 +237,7 @@ export class Coordinator implements ReplicatedStore {
    * Fetches the newest layout, and retries under it in the time that is left. If the namespace was deleted and
    * recreated, the request's context and session belong to the old one, so only the client can start over.
    */
-  async #afterRefresh<Request extends Pick<GetRequest, "namespace" | "timeoutMs">, Done>(
+  async #afterRefresh<Request extends Timed, Done>(
     request: Request,
     startMs: number,
     retry: (request: Request) => Done | Promise<Done>,

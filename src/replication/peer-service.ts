@@ -103,7 +103,7 @@ export class PeerService {
       guard.serve(SCAN, (message, { timeoutMs }) => scanLocal(r, message, timeoutMs)),
       guard.serve(INTRODUCE, (message, { from }) => handleIntroduction(r, message, from)),
       ...this.#coordinator.singles.handlers(),
-      ...new AtomicService(r, this.#coordinator.atomic, guard).handlers(),
+      ...new AtomicService(r, this.#coordinator, guard).handlers(),
       guard.serveEncoded(HINT, (message, context) => this.#keep(message, context)),
       guard.serve(HINTS, ({ key }) => r.hints.targets(key)),
       guard.serve(STRAYS, ({ key }) => localStrays(r, key)),

@@ -7,7 +7,7 @@ import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { DurabilityBarrier } from "../env/meta-store.ts";
 import type { Siblings } from "../env/siblings.ts";
-import type { ReplicatedStore } from "../replication/replica/requests.ts";
+import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
 import type { Watches } from "../replication/watch/events.ts";
 import type { AdmissionSignals } from "./admission/admission.ts";
 import type { TokenKeys } from "./sealer.ts";

@@ -162,6 +162,13 @@ export function neededFor(refusal: Refusal, request: Refusal["neededFor"]): Refu
   return refusal;
 }
 
+function causeOf(failure: Extract<Failure, { status: "quorum-not-reached" }>): string {
+  const { acks, needed, indeterminate, isContended, list } = failure;
+  if (isContended) return "Other transactions held a key of this request until its deadline";
+  if (list !== undefined) return listShortfallOf(list);
+  return shortfallOf(acks, needed, indeterminate ? "have the write" : "responded");
+}
+
 /** A quorum can fail although the count is met, because it also matters which replicas respond. */
 function shortfallOf({ primary, fallback, of }: AckCounts, needed: number, did: string): string {
   const count = primary + fallback;
@@ -244,10 +251,7 @@ export function refusalOfFailure(
   switch (failure.status) {
     case "quorum-not-reached": {
       const { acks, needed, indeterminate } = failure;
-      const shortfall =
-        failure.list === undefined
-          ? shortfallOf(acks, needed, indeterminate ? "have the write" : "responded")
-          : listShortfallOf(failure.list);
+      const shortfall = causeOf(failure);
       const advice =
         kind === "counters"
           ? "an add that is repeated may count twice"

@@ -7,12 +7,8 @@ import { RESENT_ADDS_MAX } from "../core/base/limits.ts";
 import { BoundedMap } from "../core/collections/bounded-map.ts";
 import type { Clock } from "../env/clock.ts";
 import { within } from "../env/worker.ts";
-import type {
-  ChangeOutcome,
-  ChangeRequest,
-  Failure,
-  ReplicatedStore,
-} from "../replication/replica/requests.ts";
+import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
+import type { ChangeOutcome, ChangeRequest, Failure } from "../replication/replica/requests.ts";
 
 /** What a client sends with each write, without knowing the namespace's kind. */
 export interface WriteId {

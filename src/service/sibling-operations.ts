@@ -9,6 +9,7 @@ import { keptBytes } from "../core/base/slab.ts";
 import { bytesOfValue, largeValueOf } from "../core/records/large-value.ts";
 import type { Sibling } from "../core/records/version.ts";
 import type { SiblingCall, SiblingError } from "../env/siblings.ts";
+import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
 import type {
   ChangeOutcome,
   ChangeRequest,
@@ -16,7 +17,6 @@ import type {
   GetRequest,
   PutOutcome,
   PutRequest,
-  ReplicatedStore,
 } from "../replication/replica/requests.ts";
 import type { ServiceParts } from "./parts.ts";
 import { checkQuota } from "./quota.ts";
@@ -79,6 +79,8 @@ export class SiblingOperations {
       get: (request) => this.#get(request),
       put: (request) => this.#put(request),
       change: (request) => store.change(request),
+      transact: (request) => store.transact(request),
+      getTogether: (request) => store.getTogether(request),
       list: (request) => store.list(request),
       inSlices: (work) => store.inSlices(work),
       noteSingleRequest: () => store.noteSingleRequest(),

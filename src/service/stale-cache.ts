@@ -10,12 +10,8 @@ import { bytesOfValue } from "../core/records/large-value.ts";
 import { isLive } from "../core/records/record.ts";
 import type { Sibling } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
-import type {
-  GetFound,
-  GetOutcome,
-  GetRequest,
-  ReplicatedStore,
-} from "../replication/replica/requests.ts";
+import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
+import type { GetFound, GetOutcome, GetRequest } from "../replication/replica/requests.ts";
 
 interface Deps {
   readonly env: Pick<Env, "clock">;

@@ -1,9 +1,6 @@
 import { expect, test } from "bun:test";
-import type {
-  ChangeOutcome,
-  ChangeRequest,
-  ReplicatedStore,
-} from "../../src/replication/replica/requests.ts";
+import type { ReplicatedStore } from "../../src/replication/replica/replicated-store.ts";
+import type { ChangeOutcome, ChangeRequest } from "../../src/replication/replica/requests.ts";
 import { ResentAdds } from "../../src/service/resent-adds.ts";
 import { VirtualClock } from "../support/virtual-clock.ts";
 

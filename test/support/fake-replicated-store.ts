@@ -22,6 +22,7 @@ import {
   presentEtag,
 } from "../../src/replication/replica/precondition.ts";
 import { valueFields } from "../../src/replication/replica/replica.ts";
+import type { ReplicatedStore } from "../../src/replication/replica/replicated-store.ts";
 import type {
   BulkWork,
   Explanation,
@@ -34,7 +35,6 @@ import type {
   ListRequest,
   PutOutcome,
   PutRequest,
-  ReplicatedStore,
   UploadWriter,
   ValueReader,
 } from "../../src/replication/replica/requests.ts";
@@ -114,6 +114,14 @@ export class FakeReplicatedStore implements ReplicatedStore {
 
   change(): Promise<Failure> {
     return Promise.resolve({ status: "namespace-not-found" });
+  }
+
+  transact(): Promise<Failure> {
+    return this.#respond(() => ({ status: "namespace-not-found" }) as const);
+  }
+
+  getTogether(): Promise<Failure> {
+    return this.transact();
   }
 
   put(request: PutRequest): Promise<PutOutcome> {

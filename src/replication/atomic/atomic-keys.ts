@@ -3,7 +3,7 @@
 import type { AtomicRestore, AtomicWrite, WriteResult } from "../../core/atomic/apply.ts";
 import { LaneLender } from "../../core/atomic/lanes.ts";
 import type { ChangeResult } from "../../core/atomic/operations.ts";
-import type { Step, StepResult } from "../../core/atomic/steps.ts";
+import type { Locked, Step, StepResult } from "../../core/atomic/steps.ts";
 import { assert } from "../../core/base/assert.ts";
 import { byteString } from "../../core/base/bytes.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -14,6 +14,7 @@ import type {
   ChangeOutcome,
   ChangeRequest,
   Failure,
+  GetFound,
   GetOutcome,
   GetRequest,
   PutContent,
@@ -21,7 +22,16 @@ import type {
   PutOutcome,
   PutRequest,
 } from "../replica/requests.ts";
-import { Job, type JobDeps, type JobOutcome, type JobRequest } from "./job.ts";
+import { contentionTimeout, IntentWait, indeterminate, readPastIntent } from "./intent-wait.ts";
+import { type Budget, Intents, type Read } from "./intents.ts";
+import {
+  type Decided,
+  Job,
+  type JobDeps,
+  type JobOutcome,
+  type JobRequest,
+  lacksReceipt,
+} from "./job.ts";
 import { GET } from "./pass-message.ts";
 import { readInOneRound } from "./read.ts";
 import { type AtomicDeps, Router } from "./router.ts";
@@ -34,6 +44,7 @@ export interface StepRequest<S extends Step> {
 }
 
 export class AtomicKeys {
+  readonly intents: Intents;
   readonly #r: AtomicDeps;
   readonly #router: Router;
   readonly #lanes: LaneLender;
@@ -47,6 +58,11 @@ export class AtomicKeys {
     this.#lanes = new LaneLender(byteString(single.env.random.bytes(16)));
     const { env, membership, sweeper } = single;
     this.#jobs = { env, membership, sweeper, isClosed: () => this.#isClosed };
+    this.intents = new Intents(single, {
+      read: (request) => this.#read(request),
+      run: (request) => this.run(request),
+      isClosed: this.#jobs.isClosed,
+    });
   }
 
   /** See Router.isFit. */
@@ -60,22 +76,29 @@ export class AtomicKeys {
       if (outcome.status === "quorum-not-reached") this.#r.counters.getsWithoutQuorum++;
       return outcome;
     }
-    const { result, acks } = outcome;
-    assert(result.status === "read", "a get must have a value as its result");
-    const { value } = result;
-    const isKnown = value.stamp > 0;
-    return {
-      status: "ok",
-      record: isKnown ? { context: [value.dot], siblings: [value] } : null,
-      chosen: value.deleted ? [] : [value],
-      liveSiblings: Number(!value.deleted),
-      deletedSiblings: Number(value.deleted && isKnown),
-      acks,
-    };
+    assert(isRead(outcome), "a get must have a value as its result");
+    return foundOf(outcome);
   }
 
-  /** Runs a get: in one round if it can, or else like a write. */
-  value(request: JobRequest): Promise<JobOutcome> {
+  /** Runs a get: in one round if it can, or else like a write. With `isQueued`, always like a write. */
+  value(request: JobRequest, isQueued = false): Promise<JobOutcome> {
+    const dueMs = this.#r.env.clock.monotonicMs() + request.timeoutMs;
+    const first = isQueued ? this.run(request) : this.#read(request);
+    return first.then((outcome) => {
+      const holder = isRead(outcome) && outcome.result.pending?.holder;
+      if (!holder) return outcome;
+      return readPastIntent(this.intents, request.key, holder, { dueMs, isBulk: request.isBulk });
+    });
+  }
+
+  /** The same for one key of a larger request. */
+  async committed(key: Key, budget: Budget): Promise<JobOutcome<Read>> {
+    const first = await this.intents.read(key, budget);
+    const holder = first.status === "decided" && first.result.pending?.holder;
+    return holder ? await readPastIntent(this.intents, key, holder, budget) : first;
+  }
+
+  #read(request: JobRequest): Promise<JobOutcome> {
     const job = new Job(this.#jobs, request);
     void readInOneRound(request.isBulk ? this.#router.bulk : this.#r, job).then(
       () => this.#router.reroute(job),
@@ -90,7 +113,6 @@ export class AtomicKeys {
     if (outcome.status !== "decided") return outcome;
     const { result, acks } = outcome;
     if (result.status === "written") return putDone(request.content, result, acks);
-    if (result.status === "locked") return { status: "overloaded" };
     return isChangeResult(result) ? MISMATCH : result;
   }
 
@@ -99,7 +121,6 @@ export class AtomicKeys {
     if (outcome.status !== "decided") return outcome;
     const { result, acks } = outcome;
     if (isChangeResult(result)) return { ...result, acks };
-    if (result.status === "locked") return { status: "overloaded" };
     return result.status === "written" ? MISMATCH : result;
   }
 
@@ -118,7 +139,7 @@ export class AtomicKeys {
     return outcome as Promise<JobOutcome<StepResult<S>>>;
   }
 
-  /** Has an operation written, here or at another owner. */
+  /** Has an operation written, here or at another owner. If it meets an intent, its result says so. */
   run(request: JobRequest): Promise<JobOutcome> {
     const job = new Job(this.#jobs, request);
     this.#router.reroute(job);
@@ -136,21 +157,74 @@ export class AtomicKeys {
       "key" | "ifMatch" | "ifNoneMatch" | "context" | "retry" | "ttlMs" | "timeoutMs" | "isBulk"
     >,
     change: AtomicWrite["change"],
-  ): Promise<JobOutcome<WriteResult>> {
+  ): Promise<JobOutcome<Unlocked>> {
     const { key, ifMatch, ifNoneMatch, timeoutMs, isBulk = false, ttlMs = 0 } = request;
     const retry = request.retry ?? this.#lanes.lend(key.id, this.#r.clock.nowForExpiryMs());
     const seenRevision = request.context?.newestStamp ?? null;
     const operation = { change, ifMatch, ifNoneMatch, seenRevision, retry, ttlMs };
     try {
-      const outcome = await this.run({ key, operation, timeoutMs, isBulk, hops: 0 });
+      const job = { key, operation, timeoutMs, isBulk, hops: 0 };
+      const dueMs = this.#r.env.clock.monotonicMs() + timeoutMs;
+      let outcome = await this.run(job);
+      if (isLocked(outcome)) outcome = await this.#writePastIntent(job, outcome, dueMs);
       if (outcome.status === "quorum-not-reached" && outcome.indeterminate) {
         this.#r.counters.putsIndeterminate++;
       }
-      return outcome as JobOutcome<WriteResult>;
+      return outcome as JobOutcome<Unlocked>;
     } finally {
       if (request.retry === undefined) this.#lanes.giveBack(key.id, retry);
     }
   }
+
+  /**
+   * Rule 8 of docs/internals/transactions.md: repeats the write in its lane until the key is free. Once a copy is open,
+   * only a receipt tells the client anything.
+   */
+  async #writePastIntent(
+    job: JobRequest,
+    first: Decided<Locked>,
+    dueMs: number,
+  ): Promise<JobOutcome> {
+    const r = this.#r;
+    const budget = { dueMs, isBulk: job.isBulk };
+    const wait = new IntentWait(this.intents, job.key, budget);
+    let isOpen = false;
+    let outcome: JobOutcome = first;
+    while (isLocked(outcome)) {
+      isOpen ||= outcome.isOpen === true;
+      const hasTime: boolean = await wait.after(outcome.result.holder);
+      outcome = hasTime
+        ? await this.run({ ...job, timeoutMs: dueMs - r.env.clock.monotonicMs() })
+        : contentionTimeout(r, job.key);
+    }
+    if (outcome.status === "quorum-not-reached" && this.intents.isOver(budget)) {
+      outcome = { ...outcome, isContended: true };
+    }
+    const isReceipt = outcome.status === "decided" && !lacksReceipt(outcome.result);
+    return isOpen && !isReceipt ? indeterminate(r, job.key, outcome) : outcome;
+  }
+}
+
+type Unlocked = Exclude<WriteResult, Locked>;
+
+function isLocked(outcome: JobOutcome): outcome is Decided<Locked> {
+  return outcome.status === "decided" && outcome.result.status === "locked";
+}
+
+function isRead(outcome: JobOutcome): outcome is Decided<Read> {
+  return outcome.status === "decided" && outcome.result.status === "read";
+}
+
+export function foundOf({ result: { value }, acks }: Decided<Read>): GetFound {
+  const isKnown = value.stamp > 0;
+  return {
+    status: "ok",
+    record: isKnown ? { context: [value.dot], siblings: [value] } : null,
+    chosen: value.deleted ? [] : [value],
+    liveSiblings: Number(!value.deleted),
+    deletedSiblings: Number(value.deleted && isKnown),
+    acks,
+  };
 }
 
 /** The receipt is that of another kind of operation, although the digests are equal. */

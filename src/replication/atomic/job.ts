@@ -25,6 +25,8 @@ export interface JobRequest {
   readonly isBulk: boolean;
   /** How often it was passed on. */
   readonly hops: number;
+  /** This node is about to write the key often, so it takes the term from another owner rather than pass. */
+  readonly takesTerms?: boolean;
 }
 
 /** The result of a won round. */

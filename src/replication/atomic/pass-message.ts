@@ -46,7 +46,7 @@ export interface PassMessage extends Omit<JobRequest, "timeoutMs"> {
 
 const etag = text(128);
 /** A last field that is left out unless it is true. */
-const onlyTrue = optional(checked(boolean, (value) => value, "true"));
+export const onlyTrue = optional(checked(boolean, (value) => value, "true"));
 
 const write = struct<AtomicWrite>(
   {

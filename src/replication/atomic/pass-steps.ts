@@ -39,7 +39,7 @@ const attempt = struct<Attempt>(ATTEMPT);
 const holder = struct<Holder>({ ...ATTEMPT, progress: count });
 const decision = struct<Decision>({ id, ...VERDICT, keys });
 
-const operation = struct<KeyOperation>({
+export const operation = struct<KeyOperation>({
   change: union<"op", KeyOperation["change"]>("op", { ...CHANGES, check: {} }),
   ...CONDITIONS,
   ttlMs: count,

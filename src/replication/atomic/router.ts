@@ -64,7 +64,8 @@ export class Router implements ProposerHost {
   }
 
   /** Undefined if every owner has been tried. */
-  #writerOf({ request: { key, hops }, tried, wasOutvoted }: Job, route: Route): NodeId | undefined {
+  #writerOf({ request, tried, wasOutvoted }: Job, route: Route): NodeId | undefined {
+    const { key, hops, takesTerms } = request;
     const { single: r, terms } = this;
     const { reads } = route.owners;
     const mayWrite = reads.includes(r.self) && r.may.showRows;
@@ -73,6 +74,9 @@ export class Router implements ProposerHost {
     // A fit owner passes only to earlier ones, so the job cannot circle.
     if (hops >= HOPS_MAX && !wasOutvoted && !(this.isFit && terms.hasRival(key))) return r.self;
     if (mayWrite && this.isFit && this.#hasClaim(key)) return r.self;
+    // Once outvoted, it passes like any other owner, so that two of them do not fight for the term.
+    if (mayWrite && this.isFit && takesTerms && !wasOutvoted && !terms.isContended(key))
+      return r.self;
     const untried = reads.filter((owner) => owner !== r.self && !tried.includes(owner));
     if (!mayWrite) {
       const nearest = nearestFirst(r, route.layout, untried);

@@ -70,6 +70,21 @@ export const COUNTED = {
   atomicBatched: ["atomic_round_operations", "Operations in those write rounds."],
   atomicRoundsLost: ["atomic_rounds_lost", "Rounds of any kind that did not reach a majority."],
   atomicPassed: ["atomic_passes", "Operations on atomic keys passed to another owner."],
+  transactions: ["transactions", "Transactions that this node has received."],
+  transactionsCommitted: ["transactions_committed", "Of those, the ones reported as committed."],
+  transactionTimeouts: [
+    "transaction_timeouts",
+    "Of those, the ones that waited for a key too long.",
+  ],
+  transactionRestarts: ["transaction_restarts", "Attempts that gave way, or were aborted."],
+  transactionsQueued: [
+    "transactions_queued",
+    "Requests that waited in this node's queue for a key.",
+  ],
+  transactionsDelegated: ["transactions_delegated", "Requests sent to a namespace's arbiter."],
+  intentWaits: ["intent_waits", "Operations that waited for a transaction's intent."],
+  intentReads: ["intent_reads", "Gets that met an intent, and read its primary key."],
+  intentsStalled: ["intents_stalled", "Waits that ended an attempt because it made no progress."],
   diskFull: ["disk_full", "Writes refused because the disk was full."],
 } as const satisfies CountTable;
 

@@ -95,6 +95,8 @@ export type Failure =
       /** The owners that do not serve what the request needed, because their databases are outdated. */
       readonly outdated?: readonly string[];
       readonly list?: ListShortfall;
+      /** The owners responded, but transactions held a key until the deadline. */
+      readonly isContended?: true | undefined;
     }
   /** The responses lack what the session has seen of the key, or are too few to tell. Nothing was stored. */
   | { readonly status: "session-not-reached"; readonly acks: AckCounts }
@@ -243,30 +245,6 @@ export interface BulkWork {
   /** Its requests must have `isBulk`. Never throws, and rejects only for a bug. */
   start(index: number): Promise<void>;
   skip(index: number): void;
-}
-
-/** All that the service layer may ask. Implemented by coordinator.ts. No method rejects for an expected outcome. */
-export interface ReplicatedStore {
-  /** Synchronous when this node is the only owner. */
-  get(request: GetRequest): GetOutcome | Promise<GetOutcome>;
-  put(request: PutRequest): Promise<PutOutcome>;
-  /** REQUIRES: the namespace is not plain. */
-  change(request: ChangeRequest): Promise<ChangeOutcome>;
-  list(request: ListRequest): Promise<ListOutcome>;
-  /** Starts the operations in order, a slice at a time. Resolves when each has ended or was skipped. */
-  inSlices(work: BulkWork): Promise<void>;
-  /** A client has sent a single get, put or delete. Slices stay small for a while, to keep the next ones fast. */
-  noteSingleRequest(): void;
-  /** Stores a large value ahead of its put, and starts to send it to the owners. */
-  beginValue(key: Key): UploadWriter;
-  /** REQUIRES: a get has returned the sibling in this event-loop turn. `pieceTimeoutMs` applies to each read. */
-  openValue(
-    key: Key,
-    namespace: NamespaceEntry,
-    sibling: Sibling,
-    pieceTimeoutMs: number,
-  ): ValueReader;
-  explain(key: Key, timeoutMs: number): Promise<Explanation>;
 }
 
 export interface UploadWriter extends ValueWriter {

@@ -12,7 +12,7 @@ import type { Needs } from "../replica/context.ts";
 import { CONFIRM_TIMEOUT_MS, type ConfirmRequest, shownOf } from "./confirmed-read.ts";
 import { isCovered, type KeyState } from "./key-state.ts";
 
-type Keys = Pick<AtomicKeys, "run" | "value">;
+type Keys = Pick<AtomicKeys, "value">;
 
 /** Null if it has failed. */
 export async function confirmAtomic(
@@ -32,7 +32,7 @@ export async function confirmAtomic(
   if (isSettled(first)) return first;
   // Rule 5: a named value may still win its round, and its source will not name it again. A get that is queued like a
   // write ends after that round, or takes a higher term.
-  const queued = await keys.run(job);
+  const queued = await keys.value(job, true);
   if (queued.status !== "decided" || queued.result.status !== "read") return null;
   const state = stateOf(r, request, queued.result.value, Math.max(...named.map(ballotOf)));
   // A value that has lost may be written again with the same revision. Its source would take that for a mere change of

@@ -1,0 +1,68 @@
+/**
+ * The order in which one node runs its requests that share a key. A request joins the queues of all its keys at once, so
+ * they agree on one order, and nobody waits in a circle or is overtaken. Safety never depends on it.
+ */
+
+export interface Ticket {
+  /** The ids of the keys that it needs for itself. */
+  readonly exclusive: readonly string[];
+  /** The id of its primary, or null. Commits take no lock, so those of one key can share a round. */
+  readonly shared: string | null;
+  /** Called once, when its turn has come. It must not use the queue. */
+  start(): void;
+}
+
+export class KeyQueue {
+  /** By key id, in the order of arrival. A running ticket stays until it leaves. */
+  readonly #queues = new Map<string, Set<Ticket>>();
+  readonly #waiting = new Set<Ticket>();
+  readonly #sharersMax: number;
+
+  /** @param sharersMax how many tickets may share a key at a time. */
+  constructor(sharersMax: number) {
+    this.#sharersMax = sharersMax;
+  }
+
+  /** Returns whether the ticket has started at once. */
+  join(ticket: Ticket): boolean {
+    for (const id of keysOf(ticket)) {
+      const queue = this.#queues.get(id) ?? new Set();
+      this.#queues.set(id, queue.add(ticket));
+    }
+    this.#waiting.add(ticket);
+    return this.#startIfDue(ticket);
+  }
+
+  /** For a running or a waiting ticket. A second call does nothing. */
+  leave(ticket: Ticket): void {
+    this.#waiting.delete(ticket);
+    const ids = keysOf(ticket).filter((id) => this.#queues.get(id)?.delete(ticket));
+    for (const id of ids) {
+      const front = this.#frontOf(id);
+      if (front.length === 0) this.#queues.delete(id);
+      for (const next of front) this.#startIfDue(next);
+    }
+  }
+
+  #startIfDue(ticket: Ticket): boolean {
+    if (!this.#waiting.has(ticket)) return false;
+    if (!keysOf(ticket).every((id) => this.#frontOf(id).includes(ticket))) return false;
+    this.#waiting.delete(ticket);
+    ticket.start();
+    return true;
+  }
+
+  /** The tickets that may use the key now: the first, or the first ones that share it. */
+  #frontOf(id: string): Ticket[] {
+    const front: Ticket[] = [];
+    for (const ticket of this.#queues.get(id) ?? []) {
+      if (ticket.shared !== id) return front.length === 0 ? [ticket] : front;
+      if (front.push(ticket) === this.#sharersMax) break;
+    }
+    return front;
+  }
+}
+
+function keysOf({ exclusive, shared }: Ticket): readonly string[] {
+  return shared === null ? exclusive : [shared, ...exclusive];
+}

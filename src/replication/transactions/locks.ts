@@ -1,0 +1,163 @@
+/** The intents of one attempt, from its coordinator's side (rules 3 and 9 of docs/internals/transactions.md). */
+import type { KeyOperation } from "../../core/atomic/steps.ts";
+import { assert } from "../../core/base/assert.ts";
+import type { Key } from "../../core/base/key.ts";
+import { INTENT_STALL_MIN_MS } from "../../core/base/limits.ts";
+import type { Attempt, Holder } from "../../core/intents/attempt.ts";
+import {
+  judgeLocks,
+  type LockJudgement,
+  type LockResponse,
+} from "../../core/transactions/rules.ts";
+import { contentionTimeout, IntentWait } from "../atomic/intent-wait.ts";
+import type { Budget, Intents } from "../atomic/intents.ts";
+import type { JobFailure } from "../atomic/job.ts";
+
+/** One operation of the request. */
+export interface Part {
+  readonly index: number;
+  readonly key: Key;
+  readonly operation: KeyOperation;
+}
+
+/** What all attempts of a request share. */
+export interface Plan {
+  readonly primary: Part;
+  readonly others: readonly Part[];
+  readonly budget: Budget;
+  /** Told of each key that another attempt holds. */
+  metIntent(key: Key): void;
+}
+
+export type LockOutcome =
+  | Exclude<LockJudgement, { readonly next: "wait" }>
+  | { readonly next: "fail"; readonly failure: JobFailure };
+
+/** Well below the time after which those who wait take the attempt for stalled. */
+const PROGRESS_EVERY_MS = INTENT_STALL_MIN_MS / 3;
+
+export class Locks {
+  readonly attempt: Attempt;
+  /** The lowest revision that the commit may have. */
+  revision = 0;
+  readonly #intents: Intents;
+  readonly #plan: Plan;
+  /** For each key that is held: when its intent last showed progress, monotonic. */
+  readonly #held = new Map<Part, number>();
+  /** The running locks that only show progress. */
+  readonly #renewals = new Map<Part, Promise<unknown>>();
+  readonly #waits = new Map<Part, IntentWait>();
+  #progress = 0;
+
+  constructor(intents: Intents, plan: Plan, attempt: Attempt) {
+    this.#intents = intents;
+    this.#plan = plan;
+    this.attempt = attempt;
+  }
+
+  /** Locks all other keys. Meanwhile it takes the primary's term, and sees whether a commit would meet an intent. */
+  async acquire(): Promise<LockOutcome> {
+    const { primary, others } = this.#plan;
+    let left = others.length === 0 ? [] : [primary, ...others];
+    for (;;) {
+      const answers = await Promise.all(left.map((part) => this.#ask(part)));
+      const responses: LockResponse[] = [];
+      for (const answer of answers) {
+        if ("status" in answer) return { next: "fail", failure: answer };
+        responses.push(answer);
+      }
+      const judgement = judgeLocks(this.attempt, responses);
+      if (judgement.next !== "wait") return judgement;
+      left = left.filter((_, at) => responses[at]?.result.status !== "held");
+      const [blocked] = left;
+      assert(blocked?.index === judgement.index, "an attempt waits for its first blocked key");
+      if (await this.waitAt(blocked, judgement.holder)) continue;
+      return { next: "fail", failure: contentionTimeout(this.#intents.r, blocked.key) };
+    }
+  }
+
+  /** Rule 8, between two polls of a key. False at the deadline. */
+  waitAt(part: Part, holder: Holder): Promise<boolean> {
+    const wait =
+      this.#waits.get(part) ?? new IntentWait(this.#intents, part.key, this.#plan.budget);
+    this.#waits.set(part, wait);
+    this.#showProgress();
+    return wait.after(holder);
+  }
+
+  /** Resolves when no lock is under way. One that arrived after its key's finish would leave an intent behind. */
+  async settled(): Promise<void> {
+    await Promise.all(this.#renewals.values());
+  }
+
+  /** REQUIRES: no commit of the attempt was sent, or the primary has said that none will take effect. */
+  async drop(budget: Budget): Promise<void> {
+    await this.settled();
+    await this.#intents.finish(this.#keys, this.attempt.id, null, budget);
+  }
+
+  /** Rule 7: ends an attempt whose commit may still arrive. */
+  async abort(budget: Budget): Promise<void> {
+    await this.settled();
+    await this.#intents.resolve(this.attempt, this.#keys, budget);
+  }
+
+  get #keys(): Key[] {
+    return this.#plan.others.map(({ key }) => key);
+  }
+
+  async #ask(part: Part): Promise<LockResponse | JobFailure> {
+    const result = await (part === this.#plan.primary ? this.#probe(part) : this.#lock(part));
+    if (result.status !== "held" && result.status !== "failed" && result.status !== "locked") {
+      return result;
+    }
+    if (result.status === "locked") this.#plan.metIntent(part.key);
+    this.#showProgress();
+    return { index: part.index, result };
+  }
+
+  async #probe({ key }: Part): Promise<LockResponse["result"] | JobFailure> {
+    const answer = await this.#intents.read(key, this.#plan.budget, true);
+    if (answer.status !== "decided") return answer;
+    const holder = answer.result.pending?.holder;
+    return holder ? { status: "locked", holder } : { status: "held", revision: 0 };
+  }
+
+  async #lock(part: Part): Promise<LockResponse["result"] | JobFailure> {
+    const answer = await this.#sendLock(part);
+    if (answer.status !== "decided") return answer;
+    const { result } = answer;
+    if (result.status !== "held") return result;
+    this.#held.set(part, this.#intents.r.env.clock.monotonicMs());
+    this.revision = Math.max(this.revision, result.revision);
+    return result;
+  }
+
+  /**
+   * Called when a key has responded. So an attempt that is slow, or waits for a younger one, keeps its intents, and one
+   * that hears nothing loses them. The request's deadline ends both.
+   *
+   * The responses do not matter: an intent goes only after an abort, which the commit then finds.
+   */
+  #showProgress(): void {
+    const nowMs = this.#intents.r.env.clock.monotonicMs();
+    for (const [part, shownMs] of this.#held) {
+      if (nowMs - shownMs < PROGRESS_EVERY_MS || this.#renewals.has(part)) continue;
+      this.#held.set(part, nowMs);
+      this.#progress++;
+      const renewal = this.#sendLock(part).finally(() => this.#renewals.delete(part));
+      this.#renewals.set(part, renewal);
+      this.#intents.inBackground(renewal);
+    }
+  }
+
+  #sendLock({ key, operation }: Part) {
+    const step = {
+      step: "lock",
+      attempt: this.attempt,
+      operation,
+      progress: this.#progress,
+    } as const;
+    return this.#intents.send(key, step, this.#plan.budget);
+  }
+}

@@ -1,0 +1,206 @@
+/** Coordinates one transaction, an attempt at a time (rules 2 to 9 of docs/internals/transactions.md). It stores nothing. */
+import type { LedgerRefusal } from "../../core/atomic/ledger.ts";
+import type { OperationFailure, RetryId } from "../../core/atomic/operations.ts";
+import { etagOfRevision } from "../../core/atomic/revision.ts";
+import type { Commit, CommitResult, Locked, Reject } from "../../core/atomic/steps.ts";
+import { assert } from "../../core/base/assert.ts";
+import { byteString } from "../../core/base/bytes.ts";
+import type { Key } from "../../core/base/key.ts";
+import { ATTEMPT_ID_BYTES, type Attempt, type Holder } from "../../core/intents/attempt.ts";
+import type { AckCounts } from "../../core/layout/quorum.ts";
+import { type Age, mayWait } from "../../core/transactions/rules.ts";
+import { contentionTimeout, indeterminate, outlast } from "../atomic/intent-wait.ts";
+import type { Intents } from "../atomic/intents.ts";
+import type { JobFailure } from "../atomic/job.ts";
+import type { Needs } from "../replica/context.ts";
+import type { Committed, OperationRefused } from "../replica/transaction-requests.ts";
+import { Locks, type Plan } from "./locks.ts";
+
+export interface TransactionPlan extends Plan {
+  readonly retry: RetryId;
+  readonly age: Age;
+  /** Called when the request has left its keys, which may be before or after its outcome. Perhaps more than once. */
+  release(): void;
+}
+
+export type WriteOutcome = Committed | OperationRefused | LedgerRefusal | JobFailure;
+
+/** The primary's last word on an attempt. */
+type Reply = Exclude<CommitResult, Locked | { readonly status: "aborted" }>;
+
+/** The attempt has ended without a result, and another one follows. */
+const AGAIN = null;
+
+export class Transaction {
+  readonly #r: Needs<"clock" | "counters" | "env">;
+  readonly #intents: Intents;
+  readonly #plan: TransactionPlan;
+  /** The highest that the primary has named. */
+  #fence = 0;
+  #hasSentCommit = false;
+  /** A commit has an unknown effect. Only a receipt settles that: an abort does not, as the decision may be forgotten. */
+  #isOpen = false;
+
+  constructor(r: Needs<"clock" | "counters" | "env">, intents: Intents, plan: TransactionPlan) {
+    this.#r = r;
+    this.#intents = intents;
+    this.#plan = plan;
+  }
+
+  async run(): Promise<WriteOutcome> {
+    const { primary, budget } = this.#plan;
+    while (!this.#intents.isOver(budget)) {
+      const outcome = await this.#attempt(new Locks(this.#intents, this.#plan, this.#newAttempt()));
+      if (outcome !== AGAIN) return outcome;
+      this.#r.counters.transactionRestarts++;
+    }
+    this.#plan.release();
+    return this.#failure(contentionTimeout(this.#intents.r, primary.key));
+  }
+
+  #newAttempt(): Attempt {
+    const { clock, env } = this.#r;
+    return {
+      id: byteString(env.random.bytes(ATTEMPT_ID_BYTES)),
+      stamp: Math.max(Math.floor(clock.nowForExpiryMs()), this.#fence + 1),
+      ...this.#plan.age,
+      primary: this.#plan.primary.key.text,
+    };
+  }
+
+  async #attempt(locks: Locks): Promise<WriteOutcome | typeof AGAIN> {
+    const { primary, others } = this.#plan;
+    const locked = await locks.acquire();
+    switch (locked.next) {
+      case "commit":
+        return await this.#commit(locks);
+      case "reject":
+        this.#leaveAfter(locks.drop(this.#intents.afterwards()));
+        return await this.#reject(locks.attempt, locked.index, locked.failure);
+      case "give-way": {
+        const { key } = others.find(({ index }) => index === locked.index) ?? primary;
+        await this.#byDeadline(locks.drop(this.#intents.afterwards()));
+        return await this.#giveWay(key, locked.holder);
+      }
+      case "fail":
+        this.#leaveAfter(locks.drop(this.#intents.afterwards()));
+        return this.#failure(locked.failure);
+    }
+  }
+
+  /** Rule 4. From its first message on, the intents may go only when the primary has ruled out the commit. */
+  async #commit(locks: Locks): Promise<WriteOutcome | typeof AGAIN> {
+    const intents = this.#intents;
+    const { primary, others, budget } = this.#plan;
+    const step = commitOf(this.#plan, locks);
+    for (;;) {
+      this.#hasSentCommit = true;
+      const answer = await intents.send(primary.key, step, budget);
+      if (answer.status !== "decided") {
+        this.#leaveAfter(locks.abort(intents.afterwards()));
+        return this.#failure(answer);
+      }
+      this.#isOpen ||= answer.isOpen === true;
+      const { result } = answer;
+      if (result.status === "aborted") {
+        this.#fence = Math.max(this.#fence, result.fence);
+        await this.#byDeadline(locks.drop(intents.afterwards()));
+        return AGAIN;
+      }
+      if (result.status !== "locked") return await this.#conclude(locks, result, answer.acks);
+      this.#plan.metIntent(primary.key);
+      // Without intents of its own, it can be part of no cycle.
+      const waits = others.length === 0 || mayWait(locks.attempt, result.holder);
+      if (waits && (await locks.waitAt(primary, result.holder))) continue;
+      await this.#byDeadline(locks.abort(intents.afterwards()));
+      return await this.#giveWay(primary.key, result.holder);
+    }
+  }
+
+  /** The primary has replied to a commit. If the decision is not this attempt's, its intents are void. */
+  async #conclude(locks: Locks, reply: Reply, acks: AckCounts): Promise<WriteOutcome> {
+    const isOwn = reply.status === "committed" && reply.decision?.id === locks.attempt.id;
+    if (!isOwn) {
+      this.#leaveAfter(locks.drop(this.#intents.afterwards()));
+      return await this.#outcomeOf(reply, acks);
+    }
+    await locks.settled();
+    const outcome = await this.#outcomeOf(reply, acks);
+    this.#plan.release();
+    return outcome;
+  }
+
+  /** Only a receipt is a result: the check may have failed because an earlier attempt has committed. */
+  async #reject(attempt: Attempt, index: number, failure: OperationFailure): Promise<WriteOutcome> {
+    const { primary, retry, budget } = this.#plan;
+    const step: Reject = { step: "reject", attempt, retry, index, failure };
+    const answer = await this.#intents.send(primary.key, step, budget);
+    if (answer.status !== "decided") return this.#failure(answer);
+    const { result } = answer;
+    assert(result.status !== "aborted" && result.status !== "locked", "a reject must not wait");
+    return await this.#outcomeOf(result, answer.acks);
+  }
+
+  async #outcomeOf(reply: Reply, acks: AckCounts): Promise<WriteOutcome> {
+    const intents = this.#intents;
+    const { primary, budget } = this.#plan;
+    if (reply.status === "rejected") return refusalOf(reply.index, reply.failure);
+    if (reply.status === "refused") {
+      const { refusal } = reply;
+      if (refusal.status === "idempotency-mismatch") return refusal;
+      const isFull = refusal.status === "too-many-decisions";
+      return this.#failure(isFull ? { status: "overloaded" } : refusal);
+    }
+    const { revision, decision } = reply;
+    // Rule 5: lists, watches and backups see only finished keys, so success waits for them.
+    const unfinished = decision && (await intents.complete(primary.key, decision, budget));
+    if (unfinished) {
+      intents.inBackground(intents.complete(primary.key, decision, intents.afterwards()));
+      return indeterminate(intents.r, primary.key, unfinished);
+    }
+    return { status: "committed", revision, etag: etagOfRevision(revision), acks };
+  }
+
+  /** Rule 9. REQUIRES: the attempt has given up its intents. */
+  async #giveWay(key: Key, holder: Holder): Promise<WriteOutcome | typeof AGAIN> {
+    const failure = await outlast(this.#intents, key, holder, this.#plan.budget);
+    if (failure === null) return AGAIN;
+    this.#plan.release();
+    return this.#failure(failure);
+  }
+
+  /** Every failure but a missed quorum tells the client that nothing was stored, so it must be certain. */
+  #failure(failure: JobFailure | LedgerRefusal): WriteOutcome {
+    if (failure.status === "quorum-not-reached") {
+      return { ...failure, indeterminate: this.#hasSentCommit };
+    }
+    return this.#isOpen ? indeterminate(this.#intents.r, this.#plan.primary.key, failure) : failure;
+  }
+
+  /** Waits for the cleanup, but lets it run on after the request's deadline. */
+  async #byDeadline(cleanup: Promise<void>): Promise<void> {
+    await this.#intents.r.sweeper.until(this.#plan.budget.dueMs, cleanup);
+  }
+
+  #leaveAfter(cleanup: Promise<void>): void {
+    this.#intents.inBackground(cleanup.finally(() => this.#plan.release()));
+  }
+}
+
+function commitOf({ primary, others, retry }: TransactionPlan, locks: Locks): Commit {
+  return {
+    step: "commit",
+    attempt: locks.attempt,
+    retry,
+    operation: primary.operation,
+    index: primary.index,
+    keys: others.map(({ key }) => key.text),
+    revision: locks.revision,
+  };
+}
+
+function refusalOf(index: number, failure: OperationFailure): OperationRefused {
+  if (failure.status !== "precondition-failed") return { status: "refused", index, failure };
+  const etag = failure.revision === 0 ? null : etagOfRevision(failure.revision);
+  return { status: "refused", index, failure: { status: failure.status, etag } };
+}
