@@ -39,6 +39,14 @@ export function pendingOf(row: CausalRecord | null): Pending | null {
   return pendingIn(splitLedger(bytes).traces);
 }
 
+/** True if an attempt was aborted at this key. The head does not show it, so it is false for a row without values. */
+export function hasMarks(row: CausalRecord): boolean {
+  const bytes = siblingIn(row, LEDGER_COLUMN)?.value;
+  if (!(bytes instanceof Uint8Array)) return false;
+  const { marks, fence } = splitLedger(bytes).traces;
+  return marks.length > 0 || fence > 0;
+}
+
 function metadataOf(row: CausalRecord | null): string {
   return siblingIn(row, LEDGER_COLUMN)?.metadata ?? "";
 }

@@ -1,7 +1,9 @@
-import { awaitsBallot } from "../../core/atomic/columns.ts";
+import { awaitsBallot, valueSiblingOf } from "../../core/atomic/columns.ts";
 import { type Key, positionOf } from "../../core/base/key.ts";
-import { dataOf } from "../../core/records/atomic-columns.ts";
+import { hasIntent, hasMarks, isPending } from "../../core/intents/pending-rows.ts";
+import { dataOf, isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import { hasTombstone } from "../../core/records/record.ts";
+import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DamagedRowError, type Disk, type Minted } from "../../env/disk.ts";
 import type { RowChecksum } from "../tables/checksum.ts";
@@ -53,7 +55,7 @@ export class RowWriter {
     old: Replaced,
     checkRow: () => void,
   ): { readonly sequence: number; readonly isCommitted: boolean } {
-    if (this.#batch.deletesAlone && mayUseReserve(row.record)) {
+    if (this.#batch.deletesAlone && mayUseReserve(row.record, old)) {
       const put = (next: number): void => this.#put(key, next, row, old);
       return { sequence: this.#batch.writeAlone(key.id, put), isCommitted: true };
     }
@@ -94,7 +96,26 @@ export class RowWriter {
   }
 }
 
-/** A delete frees space. That of an atomic key begins with a promise, which is no delete in any other row. */
-function mayUseReserve(record: CausalRecord): boolean {
-  return hasTombstone(dataOf(record)) || awaitsBallot(record);
+/**
+ * A delete frees space. That of an atomic key begins with a promise, which is no delete in any other row.
+ *
+ * A locked key cannot be deleted, so a transaction that holds locks must be able to end on a full disk, and no other
+ * may take one there.
+ */
+function mayUseReserve(record: CausalRecord, old: Replaced): boolean {
+  if (!isAtomicRecord(record)) return hasTombstone(record);
+  if (awaitsBallot(record)) return true;
+  const before = headOf(old);
+  // A finish or a forget. The value that a finish stores was in the row already.
+  if (before !== null && isPending(before)) return true;
+  // A lock. On an absent key its value column is a tombstone, although the row grows by a value.
+  if (hasIntent(record)) return false;
+  if (hasTombstone(dataOf(record))) return true;
+  // An abort, which leaves a mark beside the primary's value.
+  return hasMarks(record) && valueSiblingOf(record)?.stamp === valueSiblingOf(before)?.stamp;
+}
+
+function headOf(old: Replaced): CausalRecord | null {
+  if (old === null || old === "unknown") return null;
+  return "record" in old ? old.record : decodeHead(old.head);
 }

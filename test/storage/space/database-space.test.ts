@@ -3,7 +3,7 @@ import { statSync } from "node:fs";
 import { join } from "node:path";
 import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { createSystemRandom } from "../../../runtimes/system/system-random.ts";
-import type { AtomicWrite } from "../../../src/core/atomic/apply.ts";
+import type { AtomicOperation, AtomicWrite } from "../../../src/core/atomic/apply.ts";
 import { promiseRecord } from "../../../src/core/atomic/columns.ts";
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { mergeRecords } from "../../../src/core/records/record.ts";
@@ -14,7 +14,7 @@ import { Reserve } from "../../../src/storage/space/reserve.ts";
 import { openSqliteDisk } from "../../../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../../../src/storage/sqlite/sqlite-disk.ts";
 import { tombstoneOf } from "../../support/arbitraries.ts";
-import { AtomicKey, putOf, writeOf } from "../../support/atomic-key.ts";
+import { AtomicKey, GET, putOf, START_MS, writeOf } from "../../support/atomic-key.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
   systemDriver,
@@ -22,6 +22,15 @@ import {
   temporaryDirectory,
 } from "../../support/sqlite-drivers.ts";
 import { storeOver } from "../../support/store-bench.ts";
+import {
+  abortOf,
+  attemptOf,
+  commitOf,
+  finishOf,
+  forgetOf,
+  lockOf,
+  operationOf,
+} from "../../support/transaction-steps.ts";
 
 const hasher = await createTestHasher();
 const driver = await systemDriver();
@@ -176,4 +185,46 @@ test("on a full disk an atomic key can be promised and deleted, but not created 
   const promise = promiseRecord(atomic.nowMs + 1);
   const rows = [promise, live, mergeRecords(live, promise), rowAfter({ op: "delete" })];
   expect(rows.map(usesReserve)).toEqual([false, false, true, true]);
+});
+
+test("on a full disk a transaction can be finished, forgotten and aborted, but take no lock", () => {
+  while (!reserve.isWhole) disk.tidy(8);
+  const { store, clock, key } = storeOver(hasher, disk);
+  const attempt = attemptOf("a");
+  const lock = lockOf(attempt, operationOf(putOf("v")));
+  const commit = commitOf(attempt, operationOf(putOf("w")));
+  const put = writeOf(putOf("v"));
+  // The steps before the disk is full, and the one after.
+  const cases: Record<string, [AtomicOperation[], AtomicOperation]> = {
+    "lock of an absent key": [[], lock],
+    "lock of a value": [[put], lock],
+    commit: [[put], commit],
+    "put beside a mark": [[abortOf(attempt)], put],
+    finish: [[lock], finishOf(attempt, (START_MS + 1) * 1000)],
+    drop: [[put, lock], finishOf(attempt)],
+    forget: [[commit], forgetOf(attempt)],
+    abort: [[put], abortOf(attempt)],
+  };
+  const rows = Object.entries(cases).map(([name, [before, step]]) => {
+    const atomic = new AtomicKey();
+    atomic.batch([...before, GET]);
+    store.write(key(name), atomic.row as CausalRecord, null);
+    atomic.run(step);
+    return [name, atomic.row as CausalRecord] as const;
+  });
+  clock.endTurn();
+  areOthersGreedy = true;
+  store.write(key("last"), rows[0]?.[1] as CausalRecord, null);
+  clock.endTurn();
+  expect(disk.isTight).toBe(true);
+  const admitted = rows.filter(([name, row]) => {
+    store.settle();
+    try {
+      return store.isDurable(store.write(key(name), row, null));
+    } catch (error) {
+      if (error instanceof DiskFullError) return false;
+      throw error;
+    }
+  });
+  expect(admitted.map(([name]) => name)).toEqual(["finish", "drop", "forget", "abort"]);
 });
