@@ -370,6 +370,7 @@ function processReport({ data, tls, https, scheduler, cluster, dataPlane }: Base
   const checkpointObstacle = data.disk.checkpointObstacle
     ?.slice(0, OBSTACLE_CHARACTERS_MAX)
     .toWellFormed();
+  const { stalledIntents } = dataPlane.get().intentSweeper;
   return {
     version: VERSION,
     diskBytes: bytes,
@@ -386,6 +387,8 @@ function processReport({ data, tls, https, scheduler, cluster, dataPlane }: Base
     isRebuilding: dataPlane.get().replication.rebuild.any,
     outdated: dataPlane.get().replication.rebuild.outdated.report(cluster.get().layout()),
     ...(checkpointObstacle !== undefined && { checkpointObstacle }),
+    // On the wire, a field can be left out only if all after it are.
+    ...(stalledIntents > 0 && { checkpointObstacle: checkpointObstacle ?? null, stalledIntents }),
     hasClients: scheduler.hasClients,
     https: https
       ? { expiresAtMs: https.expiresAtMs, isReloadRefused: https.isReloadRefused }
@@ -451,6 +454,7 @@ function createHttpApp(
   const cluster = options.cluster.get();
   const { config, env, data, keyring } = options;
   const { backup } = data;
+  const backedUp = { ...replication, atomic: coordinator.atomic };
   const ready = () => readiness(cluster, data.nodeId, plane.copyCheck, options);
   const shared = {
     env,
@@ -488,9 +492,9 @@ function createHttpApp(
     backup: backup === undefined ? null : (into) => backup(VERSION, () => store.commitNow(), into),
     clusterBackup: {
       syncAll: () => cluster.syncAll(),
-      page: (cursor) => backupPage(replication, plane.backupRuns, cursor),
-      positions: () => backupPositions(replication),
-      changes: (since, cursor) => incrementPage(replication, since, cursor),
+      page: (cursor) => backupPage(backedUp, plane.backupRuns, cursor),
+      positions: () => backupPositions(backedUp),
+      changes: (since, cursor) => incrementPage(backedUp, since, cursor),
       noteSuccess: (intervalMs) => cluster.lastBackup.record(intervalMs),
       load: (restoreId, stream) => coordinator.load(restoreId, stream),
       checker: new EntryChecker(replication),

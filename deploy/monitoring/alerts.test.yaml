@@ -530,6 +530,16 @@ tests:
         eval_time: 31m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+  - name: GyreIntentsStalled
+    interval: 1m
+    input_series:
+      - { series: 'gyre_transaction_stalled_intents{job="gyre",instance="a"}', values: 2x40 }
+      - { series: 'gyre_transaction_stalled_intents{job="gyre",instance="b"}', values: 0x29 1x10 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreIntentsStalled",alertstate="firing"})
+        eval_time: 31m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
   - name: GyreDiskStalls
     interval: 1m
     input_series:

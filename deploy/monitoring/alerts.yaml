@@ -228,6 +228,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a backlog of rows to reap"
           runbook_url: docs/operations/alerts.md#gyrereapingbehind
+      - alert: GyreIntentsStalled
+        expr: gyre_transaction_stalled_intents > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Unresolved transactions lock {{ $value }} keys on {{ $labels.instance }}"
+          runbook_url: docs/operations/alerts.md#gyreintentsstalled
       - alert: GyreDiskStalls
         expr: histogram_quantile(0.99, rate(gyre_fsync_duration_seconds_bucket[5m])) > 0.5
         for: 10m

@@ -56,6 +56,7 @@ export function metricSources(
     () => peerTlsMetrics(monitors.tls),
     () => httpsMetrics(monitors.https),
     () => plane.hub.collect(),
+    () => plane.intentSweeper.collect(),
     () => service.admission.collect(),
     () => service.machine?.router.collect() ?? [],
     () => usage.collect(),

@@ -35,6 +35,7 @@ import { outdatedGapsWorker } from "../replication/recovery/outdated-gaps.ts";
 import { recoveryWorker } from "../replication/recovery/recovery.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import { noteUnreadable } from "../replication/replica/rows.ts";
+import { IntentSweeper } from "../replication/transactions/intent-sweeper.ts";
 import { Hub } from "../replication/watch/hub.ts";
 import { WATCH_LIMITS } from "../replication/watch/hub-parts.ts";
 import { WatchService } from "../replication/watch-service.ts";
@@ -52,6 +53,7 @@ export interface DataPlane {
   readonly copyCheck: CopyCheck;
   readonly gapCheck: GapCheck;
   readonly reaping: ReapingParts;
+  readonly intentSweeper: IntentSweeper;
   readonly trees: Trees;
   readonly backupRuns: RunReader;
   readonly antiEntropy: AntiEntropy;
@@ -91,6 +93,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const guard = new DataGuard(r, () => cluster.encodedLayout());
   const { atomic } = coordinator;
   const expired = createExpiredValues(parts, r, coordinator);
+  const intentSweeper = new IntentSweeper({ r, intents: atomic.intents, isStopping });
   const watchSources = new WatchService(r, atomic, guard, awakeClock, config.changesRingKeys);
   const { key, keyId } = parts.keyring.active("row-digest");
   const trees = createTrees(r, key);
@@ -119,6 +122,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     handoffWorker(r, isStopping, transfer.earlierHints),
     ...reaping.workers,
     expired,
+    ...intentSweeper.workers,
     copyCheck,
     ...storageWorkers(parts),
     ...repairWorkers,
@@ -133,6 +137,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     copyCheck,
     gapCheck,
     reaping,
+    intentSweeper,
     trees,
     backupRuns,
     antiEntropy,

@@ -92,7 +92,8 @@ function ignore(): void {
 export interface FakeNode {
   readonly id: NodeId;
   readonly store: FakeStore;
-  readonly replication: Replication;
+  /** With what the pages of a backup need besides. */
+  readonly replication: Replication & Pick<Coordinator, "atomic">;
   readonly coordinator: Coordinator;
   readonly trees: Trees;
   readonly backupRuns: RunReader;
@@ -382,8 +383,9 @@ export class ReplicationCluster {
       ...shardTransfer.handlers(guard),
       ...backupHandlers(replication, backupRuns, guard),
     ]);
-    const parts = { store, replication, coordinator, trees, antiEntropy, shardTransfer };
-    return { id: member.id, ...parts, backupRuns, handlers, sent };
+    const parts = { store, coordinator, trees, antiEntropy, shardTransfer };
+    const withAtomic = Object.assign(replication, { atomic: coordinator.atomic });
+    return { id: member.id, ...parts, replication: withAtomic, backupRuns, handlers, sent };
   }
 
   #membershipOf(self: NodeId, layout: ReturnType<typeof compileLayout>): Membership {

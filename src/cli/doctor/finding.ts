@@ -15,6 +15,7 @@ export const CHECKS = [
   "members",
   "links",
   "restore",
+  "transactions",
   "disk-health",
   "disk-space",
   "quotas",

@@ -32,7 +32,26 @@ export function nodeFindings(examined: Examined): Finding[] {
     ];
   });
   const ofMachines = Array.from(machines, ([label, nodes]) => machineDown(examined, label, nodes));
-  return [...ofMachines, ...ofMembers];
+  return [...ofMachines, ...ofMembers, ...stalledIntents(examined)];
+}
+
+/** One finding for all members, because every owner of a key reports its intent. */
+function stalledIntents({ members, commandLine }: Examined): Finding[] {
+  const holders = members.flatMap((node) => {
+    if (node.state === "down" || node.stalledIntents === undefined) return [];
+    return `${counted(node.stalledIntents, "key")} on ${nameOf(node)}`;
+  });
+  if (holders.length === 0) return [];
+  return [
+    {
+      check: "transactions",
+      severity: "serious",
+      problem: `Unresolved transactions have locked keys for over a minute, so their writes fail and their gets may: ${some(holders)}`,
+      advice:
+        "They are resolved by themselves once a majority of the owners of each of their keys is reachable and has disk space. The log event intent-stalled names a key. To see which members are down:",
+      command: commandLine("status"),
+    },
+  ];
 }
 
 /** `name` is what the finding calls the node. */

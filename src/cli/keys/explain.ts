@@ -4,7 +4,14 @@ import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { EXIT } from "../../program/platform/errors.ts";
 import { connect, getJson, namespaceOf } from "../../program/remote/connection.ts";
-import { humanBytes, isoTime, printJson, table, terminalName } from "../../program/text/output.ts";
+import {
+  counted,
+  humanBytes,
+  isoTime,
+  printJson,
+  table,
+  terminalName,
+} from "../../program/text/output.ts";
 import { operand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, JSON_ARG } from "../kit/flags.ts";
@@ -46,6 +53,7 @@ function render(namespace: string, key: string, view: ExplainView): string {
     "",
     table(["REPLICA", "REGION", "STATE", "HOLDS", size, ...details], rows),
     ...silent.map(({ id, error }) => `${short(id)} did not respond: ${error ?? "unknown reason"}`),
+    ...view.owners.flatMap(transactionLines),
     ...view.hints.map((hint) => `${short(hint.at)} holds a hint for ${short(hint.for)}`),
     `Fallbacks: ${isAtomic ? "none, only its replicas vote on an atomic key" : fallbacks}`,
     "",
@@ -60,6 +68,18 @@ function partitionKeyLines({ partitionKey }: ExplainView): string[] {
       ? "none, the key has too few delimiters and is hashed whole"
       : terminalName(JSON.stringify(prefix));
   return [`Partition key: ${text} (${ruleText(partitionKey)})`];
+}
+
+function transactionLines({ id, atomic }: OwnerView): string[] {
+  const { lockedSinceMs, decisions } = atomic ?? {};
+  const lines: string[] = [];
+  if (lockedSinceMs !== undefined) {
+    lines.push(`holds the lock of a transaction that began at ${isoTime(lockedSinceMs)}`);
+  }
+  if (decisions !== undefined) {
+    lines.push(`holds ${counted(decisions, "commit")} whose other keys may be unfinished`);
+  }
+  return lines.map((line) => `${id.slice(0, 8)} ${line}`);
 }
 
 function ownerRows(owner: OwnerView): string[][] {

@@ -56,6 +56,8 @@ export interface ProcessReport {
   readonly outdated?: OutdatedReport | null | undefined;
   /** Why its checkpoints always block it, if they do. Version 0.5.0 neither reports nor relays it. */
   readonly checkpointObstacle?: string | null | undefined;
+  /** Its keys that an unresolved transaction has locked for too long. Version 0.5.0 neither reports nor relays it. */
+  readonly stalledIntents?: number | undefined;
 }
 
 /** The links from a member to the others. */
@@ -157,6 +159,7 @@ const processReport = struct<ProcessReport>({
   isReapingBehind: optional(boolean),
   outdated: optional(nullable(outdatedReport)),
   checkpointObstacle: optional(nullable(text(OBSTACLE_CHARACTERS_MAX))),
+  stalledIntents: optional(count),
 });
 
 /** A later version may name more nodes than this one. */

@@ -1,4 +1,5 @@
-/** An atomic key's row as `explain` shows it. It reveals no value, lane or digest. */
+/** An atomic key's row as `explain` shows it. It reveals no value, lane or digest, and names no other key. */
+import { pendingOf } from "../intents/pending-rows.ts";
 import { LEDGER_COLUMN, siblingIn } from "../records/atomic-columns.ts";
 import { isLive } from "../records/record.ts";
 import type { CausalRecord } from "../records/version.ts";
@@ -13,15 +14,23 @@ export interface AtomicView {
   readonly revision: number;
   /** Unexpired receipts. Null if the ledger was not read. */
   readonly receipts: number | null;
+  /** While a transaction locks the key: when its request arrived, in ms since 1970. */
+  readonly lockedSinceMs?: number;
+  /** The transactions that have committed at this key, and may have other keys to finish. Absent for none. */
+  readonly decisions?: number;
 }
 
 /** @throws FormatError if the ledger is malformed. */
 export function describeAtomic(row: CausalRecord | null, nowMs: number): AtomicView {
+  const isRead = siblingIn(row, LEDGER_COLUMN)?.value instanceof Uint8Array;
+  const { holder = null, decisions = [] } = (isRead ? pendingOf(row) : null) ?? {};
   return {
     promise: promiseOf(row),
     ballot: ballotOf(row),
     revision: valueSiblingOf(row)?.stamp ?? 0,
     receipts: countReceipts(row, nowMs),
+    ...(holder !== null && { lockedSinceMs: holder.arrivedMs }),
+    ...(decisions.length > 0 && { decisions: decisions.length }),
   };
 }
 

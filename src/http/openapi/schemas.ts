@@ -178,6 +178,9 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         https: https().optional(),
         isRebuilding: flag.optional().describe("It may lack writes, and does not count in reads."),
         isReapingBehind: flag.optional().describe("Present while it has a long reaping backlog."),
+        stalledIntents: int
+          .optional()
+          .describe("Its keys that a transaction has locked for over a minute. Absent for none."),
         outdated: outdated().optional(),
         isReady: flag.optional().describe("Its `/readyz` returns 200. Absent like `links`."),
         links: links().optional(),
@@ -250,7 +253,18 @@ function explanation({ text, int, flag } = primitives()) {
       ...optional({
         context: text,
         atomic: z
-          .object({ promise: int, ballot: int, revision: int, receipts: int.nullable() })
+          .object({
+            promise: int,
+            ballot: int,
+            revision: int,
+            receipts: int.nullable(),
+            lockedSinceMs: int
+              .optional()
+              .describe("While a transaction locks the key: when its request arrived."),
+            decisions: int
+              .optional()
+              .describe("Transactions that committed here, and may have other keys to finish."),
+          })
           .describe("The owner's consensus state, for an atomic key."),
         counter: z
           .object({ sum: text.nullable() })

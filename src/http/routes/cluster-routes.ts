@@ -37,6 +37,7 @@ function reportJson({
     peerTls,
     isRebuilding,
     ...(isReapingBehind && { isReapingBehind }),
+    ...(process.stalledIntents && { stalledIntents: process.stalledIntents }),
     ...(https && { https }),
   };
 }

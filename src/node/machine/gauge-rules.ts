@@ -54,6 +54,8 @@ export const GAUGE_RULES: Readonly<Record<string, GaugeRule>> = {
   gyre_anti_entropy_tree_bytes: "sum",
   gyre_admission_waiting: "sum",
   gyre_peer_queue_messages: "sum",
+  gyre_transaction_pending_rows: "sum",
+  gyre_transaction_stalled_intents: "sum",
   gyre_watchers: "sum",
   gyre_watch_queued_bytes: "sum",
 

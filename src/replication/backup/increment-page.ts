@@ -14,7 +14,6 @@ import {
   type MemberPositions,
 } from "../../core/records/backup-entry.ts";
 import type { PositionCursor } from "../../env/disk.ts";
-import type { Needs } from "../replica/context.ts";
 import { keyOf } from "../replica/rows.ts";
 import {
   BEFORE_ALL,
@@ -50,7 +49,7 @@ interface Named {
 }
 
 /** Null before the cluster has formed. */
-export async function backupPositions(r: Deps & Needs<"lifeMs">): Promise<BackupPositions | null> {
+export async function backupPositions(r: Deps): Promise<BackupPositions | null> {
   const layout = r.membership.layout();
   if (layout?.document.formed !== true) return null;
   const fromMs = Math.floor(r.clock.nowForExpiryMs());

@@ -1,8 +1,14 @@
 /** Turns the rows that the members have sent for a page into its entries, and says what may be missing from them. */
+import { assert } from "../../core/base/assert.ts";
 import { byteString } from "../../core/base/bytes.ts";
 import type { NamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { BACKUP_PAGE_BYTES, BACKUP_WINDOW_TIMEOUT_MS } from "../../core/base/limits.ts";
+import {
+  BACKUP_PAGE_BYTES,
+  BACKUP_WINDOW_TIMEOUT_MS,
+  REQUEST_TIMEOUT_DEFAULT_MS,
+} from "../../core/base/limits.ts";
+import { isPending } from "../../core/intents/pending-rows.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
 import {
@@ -18,6 +24,7 @@ import { bytesOfValue, largeValueOf } from "../../core/records/large-value.ts";
 import { EMPTY_RECORD, isLive, mergeRecords, recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { PositionCursor } from "../../env/disk.ts";
+import type { AtomicKeys } from "../atomic/atomic-keys.ts";
 import { fetchValues, lacksValue } from "../get/fetch-values.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
 import type { ValueReader } from "../replica/requests.ts";
@@ -27,7 +34,11 @@ import { OwnersReader } from "../values/owners-reader.ts";
 import type { Copies, GatherDeps, GatheredRows } from "./gather-page.ts";
 import { partitionAt } from "./read-window.ts";
 
-export type Deps = GatherDeps & LocalRead & Needs<"clock" | "peerTimes" | "sweeper">;
+export type Deps = GatherDeps &
+  LocalRead &
+  Needs<"clock" | "lifeMs" | "peerTimes" | "sweeper"> & {
+    readonly atomic: Pick<AtomicKeys, "get">;
+  };
 
 /** Attempts under newer layouts. A rebalance round that moves little data makes three layouts in a second. */
 const LAYOUT_ROUNDS_MAX = 5;
@@ -49,6 +60,8 @@ interface Merged {
   readonly key: Key;
   readonly copies: Copies;
   readonly record: CausalRecord;
+  /** The row has an intent or a decision of a transaction. */
+  readonly isPending: boolean;
 }
 
 interface MergedPage extends Pick<BackupPage, "entries" | "gaps" | "incomplete"> {
@@ -78,13 +91,15 @@ export async function mergePage(
 ): Promise<MergedPage | null> {
   if (r.membership.layout()?.version !== layout.version) return null;
   const { merged, gaps, incomplete, end } = merge(r, layout, gathered);
-  const whole = await Promise.all(merged.map((one) => withValues(r, layout, one)));
+  const whole = await Promise.all(
+    merged.map((one) => (one.isPending ? decided(r, layout, one) : withValues(r, layout, one))),
+  );
   if (whole.some(({ record }) => record.siblings.some(lacksValue))) return null;
   const entries = whole.flatMap((one) => entryOf(r, one));
   return { entries, gaps, incomplete: [...incomplete], end };
 }
 
-/** Merges the copies of each key, and keeps the keys that have a live sibling. Ends early when the page is full. */
+/** Merges the copies of each key, and keeps those that have a live sibling or may get one. Ends when the page is full. */
 function merge(r: Deps, layout: ActiveLayout, gathered: GatheredRows) {
   const merged: Merged[] = [];
   const gaps: BackupGap[] = [];
@@ -105,10 +120,18 @@ function merge(r: Deps, layout: ActiveLayout, gathered: GatheredRows) {
     }
     const row = copies.reduce((all, one) => mergeRecords(all, one.record ?? all), EMPTY_RECORD);
     const record = dataOf(row);
-    if (key === null || !record.siblings.some((sibling) => isLive(sibling, nowMs))) continue;
+    const pending = isPending(row);
+    const hasValue = record.siblings.some((sibling) => isLive(sibling, nowMs));
+    if (key === null || !(hasValue || pending)) continue;
     const isCounter = layout.namespaceById(key.namespace)?.kind === "counters";
-    merged.push({ key, copies, record: isCounter ? summed(r, record) : record });
-    bytes += recordBytes(record);
+    merged.push({
+      key,
+      copies,
+      record: isCounter ? summed(r, record) : record,
+      isPending: pending,
+    });
+    // The value of an intent is in the ledger.
+    bytes += recordBytes(pending ? row : record);
     if (bytes >= BACKUP_PAGE_BYTES)
       return { merged, gaps, incomplete, end: { position, namespace, keyBytes } };
   }
@@ -119,6 +142,28 @@ function merge(r: Deps, layout: ActiveLayout, gathered: GatheredRows) {
 function summed({ env, clock }: Deps, record: CausalRecord): CausalRecord {
   const siblings = shownCounter(env.hasher, record, counterTimeMs(clock, record, null));
   return { context: siblings.map(({ dot }) => dot), siblings };
+}
+
+/**
+ * The key as a get shows it. Its row may hold a commit that has lost its round, or lack a committed value that is still
+ * an intent, so a backup would have half of a transaction whose coordinator died just before it began. If the get
+ * fails, the highest ballot stands, as for any atomic key: it includes every acknowledged write.
+ */
+async function decided(r: Deps, layout: ActiveLayout, one: Merged): Promise<Merged> {
+  const namespace = layout.namespaceById(one.key.namespace);
+  assert(namespace !== undefined, "a merged key is in a namespace of the layout");
+  const outcome = await r.atomic.get({
+    key: one.key,
+    namespace,
+    consistency: { level: "quorum" },
+    sloppy: false,
+    conflict: "latest",
+    timeoutMs: Math.min(REQUEST_TIMEOUT_DEFAULT_MS, r.lifeMs / 2),
+    session: null,
+    isBulk: true,
+  });
+  if (outcome.status !== "ok") return await withValues(r, layout, one);
+  return { ...one, record: outcome.record ?? EMPTY_RECORD };
 }
 
 /** Only one owner has sent values, and it may have lacked the newest. */

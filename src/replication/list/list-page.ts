@@ -2,6 +2,7 @@
 
 import { compareBytes, equalBytes } from "../../core/base/bytes.ts";
 import { type Key, partitionOf } from "../../core/base/key.ts";
+import { hasDecisions } from "../../core/intents/pending-rows.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { resolve } from "../../core/records/conflict.ts";
 import { shownCounter } from "../../core/records/counter.ts";
@@ -111,6 +112,9 @@ export class Page {
     // The scans of a session cover a majority, but no more.
     if ((demand?.evicted?.holders ?? "majority") !== "majority") return false;
     if (merged === null) return true;
+    // A commit that has lost its round stays on a minority, with the value of a transaction that may yet be aborted.
+    // An intent needs no read, because it is not in the value column.
+    if (hasDecisions(merged)) return false;
     if (namespace.kind === "counters") {
       const atMs = counterTimeMs(this.#r.clock, merged, session);
       pushListed(keys, key.text, shownCounter(this.#r.env.hasher, merged, atMs));
@@ -128,8 +132,8 @@ export class Page {
   }
 
   /**
-   * Decides by a read of its own when a row is unreadable or may be older than the session. The read is strict, because
-   * a fallback's hint may be older than what a majority has acknowledged.
+   * Decides by a read of its own when a row is unreadable, uncommitted or older than the session, or may be. The read
+   * is strict, because a fallback's hint may be older than what a majority has acknowledged.
    */
   async #askAlone(key: Key, session: SessionDemand | null): Promise<Failure | null> {
     const { namespace, conflict, level = "quorum" } = this.#request;

@@ -11,6 +11,7 @@ import {
   REAP_KEYS_MAX,
   REQUEST_TIMEOUT_DEFAULT_MS,
 } from "../../core/base/limits.ts";
+import { hasIntent } from "../../core/intents/pending-rows.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import { freed, isFreeable } from "../../core/records/freed.ts";
@@ -132,7 +133,8 @@ export class ExpiredValues implements Worker {
     let bytes = 0;
     for (const [at, row] of r.store.scanHeads(request).rows.entries()) {
       const head = row.state === "record" ? decodeHead(row.head) : null;
-      if (head !== null && isFreeable(head, nowMs, keptMs)) {
+      // An intent keeps the value from expiring.
+      if (head !== null && isFreeable(head, nowMs, keptMs) && !hasIntent(head)) {
         const own = this.#ownRow(layout, namespace, row.keyBytes);
         if (own !== null) {
           due.push(own);
