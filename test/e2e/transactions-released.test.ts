@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { gyreCommand } from "../harness/dev-cluster.ts";
 import { RELEASE_0_5, takeReleased } from "../harness/released-program.ts";
 import { ask, jsonOf, until } from "../harness/requests.ts";
+import { admitNewcomer, untilSettled } from "../harness/ring-orders.ts";
 import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 import { runGyre } from "../released/operator.ts";
 
@@ -101,6 +102,47 @@ withHistory(
       ).toContain("app may hold part of a transaction");
     } finally {
       await Promise.all([mixed.close(), upgraded.close()]);
+    }
+  },
+);
+
+withHistory(
+  "a member that was downgraded while it was down serves no key of the namespace",
+  async () => {
+    const old = new Set<number>();
+    const program = (index: number) => (old.has(index) ? OLD : TODAY);
+    const flags = ["--partitions", "16"];
+    const cluster = new ServeCluster({ nodes: 3, founders: 2, regions: ["eu"], flags, program });
+    try {
+      await cluster.start();
+      const { url } = cluster.node(0);
+      const keyAt = (index: number) => `${cluster.node(index).url}/v1/kv/app/k`;
+      await put(`${url}/v1/namespaces/app`, { kind: "atomic" });
+      await put(keyAt(0), { n: 1 });
+      // Only a cluster that has been rebalanced accepts requests under an older layout at all.
+      cluster.add();
+      await admitNewcomer(url);
+      await untilSettled(url, 3);
+      await cluster.untilAllUp();
+      await cluster.node(2).stop();
+      expect((await put(`${url}/v1/namespaces/app`, { transactions: true })).status).toBe(200);
+
+      old.add(2);
+      const downgraded = await cluster.restartFor(2, 0);
+      await until(
+        "a refusal",
+        async () => /join-refused.*transactions/.exec(downgraded.output) ?? undefined,
+      );
+      expect((await ask(keyAt(2))).status).toBe(503);
+      expect((await put(keyAt(0), { n: 2 })).status).toBeLessThan(300);
+
+      await downgraded.stop();
+      old.delete(2);
+      await cluster.restart(2);
+      await cluster.untilAllUp();
+      expect(jsonOf(await ask(keyAt(2)))).toEqual({ n: 2 });
+    } finally {
+      await cluster.close();
     }
   },
 );

@@ -3,7 +3,17 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "bun:te
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createDataWorld } from "../../runtimes/cli/data-world.ts";
+import { encodeLayout } from "../../src/cluster/layout/layout-codec.ts";
+import { DOCUMENT } from "../../src/cluster/layout/layout-store.ts";
 import { memberDirectory } from "../../src/config/config-members.ts";
+import {
+  parseClusterId,
+  parseNamespaceId,
+  parseNodeId,
+  parseRegionId,
+  parseZoneId,
+} from "../../src/core/base/ids.ts";
+import { firstLayout } from "../../src/core/layout/layout-rules.ts";
 import { backupMachine } from "../../src/offline/machine-backup.ts";
 import {
   readMachine,
@@ -89,6 +99,46 @@ test("verify gives one verdict, which a damaged or missing member spoils", async
     out: expect.stringContaining("the data of member 2 is missing"),
   });
   expect((await gyre("backup", "--data", data, "--to", backup)).code).toBe(1);
+});
+
+test("a restore warns of partial transactions if any member's layout has them", async () => {
+  const first = firstLayout({
+    clusterId: parseClusterId("c".repeat(32)),
+    member: {
+      id: parseNodeId("1".repeat(32)),
+      region: parseRegionId("eu"),
+      zone: parseZoneId("a"),
+      weight: 1,
+      role: "storage",
+    },
+    expect: 1,
+    partitions: 16,
+    policy: { n: 1 },
+  });
+  const app = {
+    id: parseNamespaceId(2),
+    name: "app",
+    policy: "default",
+    kind: "atomic",
+    transactions: true,
+  } as const;
+  const layout = { ...first, namespaces: [...first.namespaces, app], nextNamespaceId: 3 };
+  const directory = openTestDirectory(driver, memberDirectory(data, 2));
+  const { store } = storeOver(hasher, directory.disk);
+  store.meta.set(DOCUMENT, encodeLayout(layout));
+  store.close();
+  directory.close();
+  await gyre("backup", "--data", data, "--to", backup);
+  const { out, err } = await gyre(
+    "restore",
+    backup,
+    "--data",
+    restored,
+    "--whole-cluster",
+    "--json",
+  );
+  expect(JSON.parse(out).namespacesWithTransactions).toEqual(["app"]);
+  expect(err).toContain("app may hold part of a transaction");
 });
 
 test("a backup holds every member, and a restore brings back the whole machine", async () => {
