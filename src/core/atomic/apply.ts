@@ -27,7 +27,7 @@ import type { Locked, Step, StepResult } from "./steps.ts";
 import { TAKEN_CONTENT_TYPE } from "./sweep.ts";
 import type { AtomicWrite } from "./writes.ts";
 
-export type { AtomicPut, AtomicRestore, AtomicWrite } from "./writes.ts";
+export type { AtomicRestore, AtomicWrite } from "./writes.ts";
 
 export type AtomicOperation = AtomicWrite | { readonly change: { readonly op: "get" } } | Step;
 

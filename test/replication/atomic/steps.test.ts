@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { AtomicOperation } from "../../../src/core/atomic/apply.ts";
 import type { Reject } from "../../../src/core/atomic/steps.ts";
 import type { JobOutcome } from "../../../src/replication/atomic/job.ts";
+import { PASS_OUTCOME } from "../../../src/replication/atomic/pass-message.ts";
 import { AtomicCluster, KEY } from "../../support/atomic-cluster.ts";
 import { addOf, GET, putOf, retryOf, writeOf } from "../../support/atomic-key.ts";
 import {
@@ -19,27 +20,15 @@ const B = attemptOf("b");
 const ADD = operationOf(addOf(1));
 const TIMEOUT_MS = 5_000;
 
-function begin(c: AtomicCluster, at: number, operation: AtomicOperation): Promise<JobOutcome> {
-  const { atomic } = c.node(at).coordinator;
-  const request = { key: c.key(KEY), timeoutMs: TIMEOUT_MS, isBulk: false };
-  if ("step" in operation) return atomic.step({ ...request, step: operation });
-  return atomic.run({ ...request, operation, hops: 0 });
-}
-
 function run(c: AtomicCluster, at: number, operation: AtomicOperation): Promise<JobOutcome> {
-  return c.settle(begin(c, at, operation));
+  const request = { key: c.key(KEY), operation, timeoutMs: TIMEOUT_MS, isBulk: false, hops: 0 };
+  return c.settle(c.node(at).coordinator.atomic.run(request));
 }
 
-/** In one round if it can. */
+/** In one round if it can, and without resolving an intent. */
 function read(c: AtomicCluster, at: number): Promise<JobOutcome> {
-  const request = {
-    key: c.key(KEY),
-    operation: GET,
-    timeoutMs: TIMEOUT_MS,
-    isBulk: false,
-    hops: 0,
-  };
-  return c.settle(c.node(at).coordinator.atomic.value(request));
+  const budget = { dueMs: c.clock.monotonicMs() + TIMEOUT_MS };
+  return c.settle(c.node(at).coordinator.atomic.intents.read(c.key(KEY), budget));
 }
 
 test("every step has the same result when it is passed to an owner", async () => {
@@ -134,23 +123,30 @@ describe("a write that meets an intent", () => {
     },
   );
 
+  test.each(WRITES)("%s stays open after a pass without a response", async (_name, write) => {
+    const c = new AtomicCluster();
+    const [first, second] = c.order;
+    await run(c, first, lockOf(B, ADD));
+    await c.pass(10);
+    c.drop = (_from, _to, kind) => (kind === "pass" ? "lose-answer" : "deliver");
+    const outcome = await run(c, second, write);
+    expect(outcome).toMatchObject({ result: { status: "locked" }, isOpen: true });
+  });
+
   test.each(WRITES)(
-    "%s stays open after a pass without a response, also one of the next node",
+    "%s stays open if the owner that it was passed to says so",
     async (_name, write) => {
-      for (const place of [1, 3]) {
-        const c = new AtomicCluster(4);
-        const [first] = c.order;
-        const at = c.order[place] ?? 0;
-        await run(c, first, lockOf(B, ADD));
-        await c.pass(10);
-        const [sender, holder] = [c.node(at).id, c.node(first).id];
-        c.drop = (from, to, kind) => {
-          if (kind !== "pass" || to !== holder) return "deliver";
-          return place === 3 && from === sender ? "refuse" : "lose-answer";
-        };
-        const outcome = await run(c, at, write);
-        expect(outcome).toMatchObject({ result: { status: "locked" }, isOpen: true });
-      }
+      const c = new AtomicCluster(4);
+      const [, , , other = 0] = c.order;
+      const outcome: JobOutcome = {
+        status: "decided",
+        result: { status: "locked", holder: { ...B, progress: 0 } },
+        acks: { primary: 2, fallback: 0, of: 3 },
+        isOpen: true,
+      };
+      for (const { handlers } of c.nodes) handlers.pass = () => PASS_OUTCOME.encode(outcome);
+      expect(await run(c, other, write)).toEqual(outcome);
+      expect(c.total("atomicPassed")).toBe(1);
     },
   );
 });
