@@ -32,7 +32,13 @@ import {
   respondPlainly,
   thrownResponse,
 } from "./message/http-request.ts";
-import { BATCH_PREFIX, KEYS_PREFIX, KV_PREFIX, WATCH_PREFIX } from "./message/paths.ts";
+import {
+  BATCH_PREFIX,
+  KEYS_PREFIX,
+  KV_PREFIX,
+  TRANSACTION_PREFIX,
+  WATCH_PREFIX,
+} from "./message/paths.ts";
 import { PauseBacklog } from "./message/pause-backlog.ts";
 import { HttpProblem } from "./message/problem.ts";
 import { targetOf } from "./request/target.ts";
@@ -51,6 +57,7 @@ import { quarantineRoute } from "./routes/quarantine-route.ts";
 import { rebalanceRoutes } from "./routes/rebalance-routes.ts";
 import type { HttpParts, KeyParts, KeyRoute, OpenRoute, Route } from "./routes/route.ts";
 import { tokenRoutes } from "./routes/token-routes.ts";
+import { transactionRoute } from "./routes/transaction-route.ts";
 import { namespaceUsageRoute, usageRoutes } from "./routes/usage-routes.ts";
 import { watchRoute } from "./routes/watch-route.ts";
 import { RequestPasser } from "./siblings/pass-requests.ts";
@@ -123,7 +130,13 @@ export function createApp(given: HttpDeps): HttpApp {
 }
 
 function otherKeyRoutes(parts: KeyParts): readonly KeyRoute[] {
-  return [listRoute(parts), watchRoute(parts), batchRoute(parts), explainRoute(parts)];
+  return [
+    listRoute(parts),
+    watchRoute(parts),
+    batchRoute(parts),
+    transactionRoute(parts),
+    explainRoute(parts),
+  ];
 }
 
 /** Administration, and the routes that need no token. */
@@ -171,6 +184,7 @@ function entered(route: Route, service: Service): ServedRoute {
 function routedOperation(path: string): OperationLabel {
   if (path.startsWith(KEYS_PREFIX)) return "list";
   if (path.startsWith(WATCH_PREFIX)) return "watch";
+  if (path.startsWith(TRANSACTION_PREFIX)) return "transaction";
   return path.startsWith(BATCH_PREFIX) ? "batch" : "other";
 }
 

@@ -62,7 +62,8 @@ function lifetimeMsOf(change: Change, target: KeyTarget, fields: ChangeFields): 
   return change.op === "take" ? 0 : ttlMsOf(target, fields);
 }
 
-function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeFields): Change {
+/** Checks the arguments. @throws Refusal */
+export function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeFields): Change {
   const { kind, by = null, min = null, max = null, expiry = null } = fields;
   const { defaultTtlSeconds } = target.settings;
   const expiresAtMs = (): number =>

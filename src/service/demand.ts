@@ -1,4 +1,5 @@
 /** What each operation asks of admission control. */
+import { assert } from "../core/base/assert.ts";
 import { LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import type { AdmissionDemand } from "./admission/admission.ts";
 import {
@@ -8,7 +9,7 @@ import {
   scanCost,
   type WorkClass,
 } from "./admission/work-classes.ts";
-import type { ClientOperation } from "./operation.ts";
+import type { ClientOperation, KeyOperation } from "./operation.ts";
 
 export function admissionDemandOf(
   operation: ClientOperation,
@@ -29,6 +30,17 @@ export function admissionDemandOf(
   };
 }
 
+/**
+ * One demand for all keys of a transaction. They share no messages, so each costs as much as a single request.
+ * REQUIRES: all or none of them are gets.
+ */
+export function jointDemandOf(operations: readonly KeyOperation[]): AdmissionDemand {
+  const [first] = operations;
+  assert(first !== undefined, "a transaction has a key");
+  const cost = operations.reduce((sum, { valueBytes }) => sum + keyCost(valueBytes, false), 0);
+  return { ...admissionDemandOf(first, true), cost, readKey: undefined };
+}
+
 function workClassOf(operation: ClientOperation): WorkClass {
   switch (operation.kind) {
     case "get":
@@ -40,6 +52,7 @@ function workClassOf(operation: ClientOperation): WorkClass {
     case "touch":
     case "take":
     case "change":
+    case "check":
       return "write";
     case "list":
     case "watch":

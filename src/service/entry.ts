@@ -5,9 +5,9 @@
 import { assert } from "../core/base/assert.ts";
 import type { Admission, AdmissionDemand } from "./admission/admission.ts";
 import type { Ticket } from "./admission/concurrency-limit.ts";
-import { admissionDemandOf } from "./demand.ts";
+import { admissionDemandOf, jointDemandOf } from "./demand.ts";
 import type { NamespaceLimiter, Usage } from "./namespace-limiter.ts";
-import type { ListOperation, Operation } from "./operation.ts";
+import type { KeyOperation, ListOperation, Operation } from "./operation.ts";
 import { authorize } from "./permissions.ts";
 import { NOT_ADMITTED, Refusal, refusalOf, refused } from "./refusal.ts";
 
@@ -156,6 +156,42 @@ export class Entry {
       return notAdmitted(given, usage);
     });
     return later as Promise<Awaited<Result> | Refusal>;
+  }
+
+  /**
+   * As `run`, for the keys of a transaction, which begin and end together. They are admitted as one: if each waited for
+   * its own ticket, two transactions could each hold some of the tickets that the other needs.
+   * REQUIRES: the parent has charged them to the rate limit. @throws Refusal, and whatever `work` throws.
+   */
+  async runTogether<Result>(
+    operations: readonly KeyOperation[],
+    parent: Running,
+    work: (keys: readonly Running<KeyOperation>[]) => Promise<Result>,
+  ): Promise<Result> {
+    parent.assertRunning();
+    for (const operation of operations) authorize(operation);
+    const parts = this.#parts;
+    const usages = operations.map((operation) => {
+      const usage = parts.limiter.enter(operation, true);
+      assert(!(usage instanceof Refusal), "the rate limit refuses no item");
+      return usage;
+    });
+    const ticket = await parts.admission.enter(jointDemandOf(operations));
+    if (ticket === null) {
+      for (const [at, operation] of operations.entries())
+        notAdmitted(operation, usages[at] ?? null);
+      throw NOT_ADMITTED;
+    }
+    const keys = operations.map(
+      (operation, at) =>
+        new Running(parts, operation, at === 0 ? ticket : null, usages[at] ?? null),
+    );
+    const done = work(keys);
+    const end = (outcome: unknown): void => {
+      for (const key of keys) key.end(outcome);
+    };
+    done.then(end, end);
+    return await done;
   }
 
   /** Counts a refusal for overload that came before an item of a batch began, or after the checks of a watch. */

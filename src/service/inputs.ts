@@ -132,6 +132,14 @@ export interface WatchInput extends Client {
   readonly startedMs: number;
 }
 
+/** What identifies an atomic write across its retries. */
+export type RetryFields = Pick<WriteFields, "idempotencyKey" | "sequence" | "issuedMs" | "writeId">;
+
+/** It has no retry fields: those of the transaction cover it. */
+export interface TransactionItemInput extends Omit<BatchItemInput, "kind"> {
+  readonly kind: "get" | "put" | "delete" | "add" | "check";
+}
+
 export interface BatchItemInput extends ValueFields, Omit<ChangeFields, "kind"> {
   readonly kind: "get" | "put" | "delete" | ChangeFields["kind"];
   /** Null if the client gave none. Must not throw. */

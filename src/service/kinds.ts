@@ -14,6 +14,8 @@ import { idempotencyDigest } from "./writes.ts";
 
 export type WriteKind = "put" | "delete" | "add" | "touch" | "take";
 
+export type Conditions = Pick<PutRequest, "context" | "ifMatch" | "ifNoneMatch">;
+
 export function valueBytesMaxOf({ entry, settings }: NamespaceView): number {
   if (entry.kind !== "atomic") return settings.valueBytesMax;
   return Math.min(settings.valueBytesMax, ATOMIC_VALUE_BYTES_MAX);
@@ -56,7 +58,7 @@ export function notForCounters(what: string): Refusal {
   return new Refusal("bad_request", message, { kind: "counters" });
 }
 
-function checkRetryFields({ idempotencyKey, sequence, issuedMs }: WriteFields): void {
+export function checkRetryFields({ idempotencyKey, sequence, issuedMs }: WriteFields): void {
   checkInteger("a sequence", sequence, 0);
   checkInteger("an issue time", issuedMs, 0);
   if ((idempotencyKey ?? null) === null && (sequence ?? issuedMs ?? null) !== null) {
@@ -109,17 +111,21 @@ export function ttlMsOf(
  */
 export function retryOf(
   env: Env,
-  { context, ifMatch, ifNoneMatch }: Pick<PutRequest, "context" | "ifMatch" | "ifNoneMatch">,
+  conditions: Conditions,
   fields: WriteFields,
   asked: readonly unknown[],
 ): RetryId | null {
   const id = fields.writeId ?? null;
   const lane = idempotencyDigest(env, id === null ? fields : { idempotencyKey: id.lane });
   if (lane === "") return null;
-  const conditions = [context?.newestStamp ?? null, tagsAsked(ifMatch), tagsAsked(ifNoneMatch)];
-  const digest = digest128(env, utf8Encode(JSON.stringify([...asked, ...conditions])));
+  const text = JSON.stringify([...asked, ...conditionsAsked(conditions)]);
+  const digest = digest128(env, utf8Encode(text));
   const { sequence, issuedMs } = id ?? fields;
   return { lane, sequence: sequence ?? 0, digest, issuedMs: issuedMs ?? null };
+}
+
+export function conditionsAsked({ context, ifMatch, ifNoneMatch }: Conditions): readonly unknown[] {
+  return [context?.newestStamp ?? null, tagsAsked(ifMatch), tagsAsked(ifNoneMatch)];
 }
 
 export function expiryAsked({ expiry }: Pick<ValueFields, "expiry">): string {

@@ -13,6 +13,7 @@ const OPERATIONS = [
   "list",
   "watch",
   "batch",
+  "transaction",
   "other",
 ] as const;
 export type OperationLabel = (typeof OPERATIONS)[number];

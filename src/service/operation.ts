@@ -32,10 +32,13 @@ interface Described<Kind, Key> {
   readonly client: Patience & AuditedClient & PassedClient;
 }
 
-/** `change` is a request that does not say whether it is an add, a touch or a take. It ends in a refusal. */
+/**
+ * `change` is a request that does not say whether it is an add, a touch or a take. It ends in a refusal. Only a
+ * transaction has a `check`.
+ */
 export interface KeyOperation
   extends Described<
-    "get" | "put" | "delete" | "add" | "touch" | "take" | "change" | "explain",
+    "get" | "put" | "delete" | "add" | "touch" | "take" | "change" | "check" | "explain",
     string
   > {
   /** Of a put, as far as it is known in advance; otherwise 0. */
@@ -58,7 +61,7 @@ export interface WatchOperation extends Described<"watch", string | null> {
   readonly withValues: boolean;
 }
 
-/** Each item is an operation of its own, which has the batch as its parent. */
+/** A batch or a transaction. Each item is an operation of its own, which has this one as its parent. */
 export interface BatchOperation extends Described<"batch", null> {
   /** The caller needs one of them for some key of the namespace. */
   readonly rights: readonly KeyRight[];

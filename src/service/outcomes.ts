@@ -16,6 +16,7 @@ import type {
   PutOutcome,
   PutRequest,
 } from "../replication/replica/requests.ts";
+import type { TransactOutcome } from "../replication/replica/transaction-requests.ts";
 import type { AuditLog } from "./audit.ts";
 import type { ServiceParts } from "./parts.ts";
 import { atomicConditionsHold } from "./quota.ts";
@@ -139,24 +140,32 @@ export function changeOutcome(
   }
 }
 
-const DONE: ReadonlySet<string> = new Set(["ok", "added", "touched", "taken", "absent"]);
+const DONE: ReadonlySet<string> = new Set([
+  "ok",
+  "added",
+  "touched",
+  "taken",
+  "absent",
+  "committed",
+]);
 
-function auditWrite(
+export function auditWrite(
   audit: AuditLog,
   { entry, operation }: KeyTarget,
-  done: PutOutcome | ChangeOutcome,
+  done: PutOutcome | ChangeOutcome | TransactOutcome,
+  more?: { readonly transaction: true },
 ): void {
   const { kind, key, permit, client } = operation;
   const isUnknown = done.status === "quorum-not-reached" && done.indeterminate;
   const failure = isUnknown ? "unknown" : "refused";
   const outcome = DONE.has(done.status) ? "ok" : failure;
   const event = { action: `key.${kind}`, target: entry.name, tokenId: permit.id, key };
-  audit.record({ ...event, outcome, address: null, ...client.remote?.() });
+  audit.record({ ...event, ...more, outcome, address: null, ...client.remote?.() });
 }
 
-function failedWrite(
+export function failedWrite(
   { entry }: KeyTarget,
-  request: PutRequest | ChangeRequest,
+  request: Pick<PutRequest, "context" | "ifMatch" | "ifNoneMatch" | "retry">,
   failure: Failure,
 ): ConditionFailed | Refusal {
   if (failure.status !== "precondition-failed")

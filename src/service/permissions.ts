@@ -23,12 +23,14 @@ export function authorize(operation: Operation): void {
       allowKey(operation.permit, "read", operation.namespace, operation.key);
       return;
     // Add and take need `read` too. `changeRequest` checks that, once the namespace is known to have them.
+    // A check needs `write`, because it locks its key.
     case "put":
     case "delete":
     case "add":
     case "touch":
     case "take":
     case "change":
+    case "check":
       allowKey(operation.permit, "write", operation.namespace, operation.key);
       return;
     case "list":

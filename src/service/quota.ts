@@ -9,6 +9,7 @@ import { utf8Length } from "../core/base/bytes.ts";
 import { LARGE_VALUE_BYTES, RECEIPT_LIFE_MS } from "../core/base/limits.ts";
 import { covers } from "../core/records/context.ts";
 import { liveSiblings } from "../core/records/record.ts";
+import type { Sibling } from "../core/records/version.ts";
 import {
   firstAttempt,
   isConditional,
@@ -25,10 +26,22 @@ import type {
   PutOutcome,
   PutRequest,
 } from "../replication/replica/requests.ts";
+import type {
+  TransactionOperation,
+  TransactOutcome,
+  TransactRequest,
+} from "../replication/replica/transaction-requests.ts";
 import type { PutInput } from "./inputs.ts";
+import type { Conditions } from "./kinds.ts";
 import type { ServiceParts } from "./parts.ts";
-import { NOT_ADMITTED, quotaExceeded, type Refusal, refusalOfFailure } from "./refusal.ts";
-import type { NamespaceView } from "./targets.ts";
+import {
+  atOperation,
+  NOT_ADMITTED,
+  quotaExceeded,
+  type Refusal,
+  refusalOfFailure,
+} from "./refusal.ts";
+import { CONSISTENCIES, type NamespaceView } from "./targets.ts";
 import type { ValueAllowance } from "./value-intake.ts";
 
 type Parts = Pick<ServiceParts, "env" | "store" | "usedBytes" | "nowForExpiryMs" | "receiptLifeMs">;
@@ -57,10 +70,13 @@ export function isRefusableEarly({ entry }: NamespaceView, put: PutInput): boole
 }
 
 /** Whether the conditions of an atomic write hold for the value with this tag. Null means that there is no value. */
-export function atomicConditionsHold(write: Write, etag: string | null): boolean {
+export function atomicConditionsHold(write: Conditions, etag: string | null): boolean {
   const seenRevision = write.context?.newestStamp ?? null;
-  const value = { deleted: etag === null, stamp: Number(etag?.slice(1, -1) ?? 0) };
-  return conditionsHold({ ...write, seenRevision }, value);
+  return conditionsHold({ ...write, seenRevision }, valueWithTag(etag));
+}
+
+function valueWithTag(etag: string | null): Pick<Sibling, "deleted" | "stamp"> {
+  return { deleted: etag === null, stamp: Number(etag?.slice(1, -1) ?? 0) };
 }
 
 /** Takes the store's place for one write. Its reads count against the write's timeout. All methods throw a Refusal. */
@@ -127,6 +143,43 @@ class QuotaGuard {
   }
 
   /**
+   * A transaction is refused if it would enlarge any key, even if it frees more elsewhere. As in `#refuseAtomic`, that
+   * operation is sent under a condition that never holds, so a retry gets the result of its first attempt.
+   */
+  async transact(request: TransactRequest): Promise<TransactOutcome> {
+    const { env, store } = this.#parts;
+    const startMs = env.clock.monotonicMs();
+    const growth = await Promise.all(request.operations.map((one) => this.#grows(request, one)));
+    this.#readMs += env.clock.monotonicMs() - startMs;
+    const failure = growth.find((one) => typeof one !== "boolean");
+    if (failure !== undefined) return failure;
+    const index = growth.indexOf(true);
+    const growing = request.operations[index];
+    if (growing === undefined) return await store.transact(this.#inTimeLeft(request));
+    const operations = request.operations.with(index, { ...growing, ...NEVER_HOLDS });
+    const done = await store.transact(this.#inTimeLeft({ ...request, operations }));
+    if (done.status !== "refused" || done.index !== index) return done;
+    if (done.failure.status !== "precondition-failed") return done;
+    if (!conditionsHold(growing, valueWithTag(done.failure.etag))) return done;
+    throw atOperation(this.#refuse(), index);
+  }
+
+  async #grows(
+    { namespace, timeoutMs }: TransactRequest,
+    { key, change }: TransactionOperation,
+  ): Promise<boolean | Failure> {
+    if (change.op === "check" || change.op === "delete") return false;
+    if (change.op === "add" && !mayGrow({ change })) return false;
+    const terms = { consistency: CONSISTENCIES.quorum, sloppy: false, conflict: "latest" } as const;
+    const read = { key, namespace, timeoutMs, session: null, ...terms };
+    const found = await this.#parts.store.get(read);
+    if (found.status !== "ok") return found;
+    if (change.op === "add") return found.chosen.length === 0;
+    const bytes = change.value.length + utf8Length(change.metadata);
+    return bytes > this.#replacedBytes({ ...read, context: null }, found);
+  }
+
+  /**
    * Only a write can look up a receipt, so this one is sent under a condition that never holds. That returns the result
    * of an earlier attempt. If there was none, it leaves a receipt that refuses the attempts still under way.
    */
@@ -182,7 +235,7 @@ class QuotaGuard {
     return found;
   }
 
-  #inTimeLeft<Request extends GetRequest>(request: Request): Request {
+  #inTimeLeft<Request extends Pick<GetRequest, "timeoutMs">>(request: Request): Request {
     const timeoutMs = Math.floor(request.timeoutMs - this.#readMs);
     if (timeoutMs <= 0) throw NOT_ADMITTED;
     return { ...request, timeoutMs };
@@ -190,7 +243,7 @@ class QuotaGuard {
 }
 
 /** An add whose bounds exclude its own amount fails on an absent key. */
-function mayGrow({ change }: ChangeRequest): boolean {
+function mayGrow({ change }: Pick<ChangeRequest, "change">): boolean {
   if (change.op === "slide") return change.by > 0;
   if (change.op !== "add") return false;
   const { by, min, max } = change;

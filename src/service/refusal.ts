@@ -16,6 +16,7 @@ export type RefusalCode =
   | "forbidden"
   | "namespace_not_found"
   | "plain_namespace"
+  | "transactions_disabled"
   | "too_many_siblings"
   | "precondition_failed"
   | "idempotency_mismatch"
@@ -50,7 +51,7 @@ export class Refusal extends Error {
   /** The missing namespace, for `namespace_not_found`. */
   namespace: string | null = null;
   /** For `namespace_not_found`: the request, if a plain namespace might not serve it. */
-  neededFor: "add" | "touch" | "take" | "batch" | null = null;
+  neededFor: "add" | "touch" | "take" | "batch" | "transaction" | null = null;
   /** For `rate_limited`. */
   retryAfterSeconds: number | null = null;
   /** It is returned for many operations, because making an error costs more than serving a get. */
@@ -154,6 +155,11 @@ export function namespaceNotFound(namespace: string): Refusal {
   const refusal = new Refusal("namespace_not_found", `There is no namespace "${namespace}"`);
   refusal.namespace = namespace;
   return refusal;
+}
+
+/** The refusal of a transaction that one of its operations has caused. */
+export function atOperation({ code, message, extra }: Refusal, index: number): Refusal {
+  return new Refusal(code, message, { index, ...extra });
 }
 
 /** Notes what a missing namespace was needed for. */

@@ -72,6 +72,7 @@ import {
   staleSecondsOf,
   termsOf,
 } from "./targets.ts";
+import { runTransaction, type TransactionInput, type TransactionOutcome } from "./transaction.ts";
 import { timeoutForBytesMs, ValueIntake } from "./value-intake.ts";
 import { prepareWatch, type Watch, watchOperation } from "./watch.ts";
 import { contextOf, PutDraft, tombstone } from "./writes.ts";
@@ -385,6 +386,19 @@ export class Service {
       );
     } catch (error) {
       return refusedBatch(error);
+    }
+  }
+
+  /** Writes that take effect together, or gets that see one instant. This member coordinates, whoever has the keys. */
+  async transaction(permit: Permit, input: TransactionInput): Promise<TransactionOutcome> {
+    const parts = this.#parts;
+    const operation = batchOperation(permit, input.namespace, ["read", "write"], input);
+    try {
+      return await parts.entry.run(operation, null, (running) =>
+        runTransaction(parts, running, permit, input),
+      );
+    } catch (error) {
+      return neededFor(refused(error), "transaction");
     }
   }
 

@@ -76,6 +76,22 @@ export async function findNamespace(
   if (!parsed.ok) throw invalid(parsed.reason);
   const known = knownNamespace(parts, name);
   if (known !== null) return known;
+  if (!(await refreshInTime(parts, running))) {
+    throw notReady(
+      `This node does not know the namespace "${name}", and its peers did not respond in time. Nothing was done`,
+    );
+  }
+  const found = knownNamespace(parts, name);
+  if (found !== null) return found;
+  if (!parts.membership.lacksNamespaces()) throw namespaceNotFound(name);
+  // The namespace may exist, and "not found" would claim that its keys are gone.
+  throw notReady(
+    `This node's disk is full, so it cannot learn of new namespaces, and "${name}" may be one. Nothing was done; use another node`,
+  );
+}
+
+/** Pulls the newest layout, within the timeout of `running`. False if the peers did not respond in time. */
+export async function refreshInTime(parts: ServiceParts, running?: Running): Promise<boolean> {
   const { clock } = parts.env;
   const startMs = clock.monotonicMs();
   const leftMs = parts.requestTimeoutMs - (running?.waitedMs ?? 0);
@@ -84,19 +100,8 @@ export async function findNamespace(
     leftMs,
     parts.refreshLayout().then(() => clock.monotonicMs() - startMs),
   );
-  if (tookMs === undefined || tookMs >= leftMs) {
-    throw notReady(
-      `This node does not know the namespace "${name}", and its peers did not respond in time. Nothing was done`,
-    );
-  }
-  running?.noteLookup(tookMs);
-  const found = knownNamespace(parts, name);
-  if (found !== null) return found;
-  if (!parts.membership.lacksNamespaces()) throw namespaceNotFound(name);
-  // The namespace may exist, and "not found" would claim that its keys are gone.
-  throw notReady(
-    `This node's disk is full, so it cannot learn of new namespaces, and "${name}" may be one. Nothing was done; use another node`,
-  );
+  running?.noteLookup(tookMs ?? leftMs);
+  return tookMs !== undefined && tookMs < leftMs;
 }
 
 function knownNamespace(parts: ServiceParts, name: string): NamespaceView | null {

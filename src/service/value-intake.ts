@@ -170,11 +170,13 @@ export class ValueIntake {
     const { bytesMax } = this;
     if (this.#allowance !== null && bytes > this.#allowance.bytesMax)
       throw this.#allowance.refuse();
-    if (bytes <= bytesMax) return;
-    throw new Refusal("payload_too_large", `The value is larger than ${bytesMax} bytes`, {
-      bytesMax,
-    });
+    if (bytes > bytesMax) throw valueTooLarge(bytesMax);
   }
+}
+
+export function valueTooLarge(bytesMax: number): Refusal {
+  const message = `The value is larger than ${bytesMax} bytes`;
+  return new Refusal("payload_too_large", message, { bytesMax });
 }
 
 /** Half a SHA-256 as 16 characters, one per byte. */

@@ -24,6 +24,13 @@ export const URL_WORDS = [
 const LAYOUT = layoutOf([
   { id: parseNamespaceId(1), name: "default", policy: "default" },
   { id: parseNamespaceId(2), name: "atomic", policy: "default", kind: "atomic" },
+  {
+    id: parseNamespaceId(3),
+    name: "transactions",
+    policy: "default",
+    kind: "atomic",
+    transactions: true,
+  },
 ]);
 
 export const world = await createHttpWorld({ staleCacheBytes: 0 });

@@ -97,6 +97,22 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     symptom: /did not finish/,
   },
   {
+    target: "transaction-json",
+    name: "a key may occur twice",
+    file: "src/service/transaction-operations.ts",
+    find: "if (first < index) {",
+    replace: "if (false) {",
+    symptom: /took keys that it must refuse/,
+  },
+  {
+    target: "transaction-msgpack",
+    name: "an operation without a key causes a 500",
+    file: "src/service/transaction-operations.ts",
+    find: "if (key === null) throw",
+    replace: "if (false) throw",
+    symptom: /logged an error/,
+  },
+  {
     target: "watch-id",
     name: "a truncated id throws",
     file: "src/replication/watch/position.ts",

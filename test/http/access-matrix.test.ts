@@ -146,6 +146,13 @@ const ROWS: Readonly<Record<string, Row>> = {
     status: 200,
     open: ["otherPrefix", "readOnly", "writeOnly"],
   },
+  // The namespace is plain. The rights of each operation are tested in routes/transaction-route.test.ts.
+  "POST /v1/transaction/{ns}": {
+    target: "/v1/transaction/default",
+    body: BATCH,
+    status: 400,
+    open: ["otherPrefix", "readOnly", "writeOnly"],
+  },
   "GET /v1/namespaces": {
     target: "/v1/namespaces",
     status: 200,

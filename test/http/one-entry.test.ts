@@ -11,6 +11,7 @@ import type { GetRequest } from "../../src/replication/replica/requests.ts";
 import { addToken, bearer } from "../support/access-tokens.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../support/http-world.ts";
 import { passagesDuring } from "../support/passages.ts";
+import { stubTransactions } from "../support/stub-transactions.ts";
 
 interface Row {
   /** The method and the path. `{ns}` becomes `shop`, and `{key}` becomes `k`. */
@@ -91,6 +92,18 @@ const NATIVE: readonly Row[] = [
   ),
   row("POST /v1/batch/{ns}", ["batch exact", "batch > add exact k", "batch > take exact k"], {
     ...ops({ op: "add", key: "k", by: 1 }, { op: "take", key: "k" }),
+    namespace: "exact",
+  }),
+  row(
+    "POST /v1/transaction/{ns}",
+    ["batch exact", "batch > add exact k", "batch > check exact c"],
+    {
+      ...ops({ op: "add", key: "k", by: 1 }, { op: "check", key: "c", ifMatch: "*" }),
+      namespace: "exact",
+    },
+  ),
+  row("POST /v1/transaction/{ns}", ["batch exact", "batch > get exact k"], {
+    ...ops({ op: "get", key: "k" }),
     namespace: "exact",
   }),
 ];
@@ -184,7 +197,9 @@ async function filledWorld(): Promise<HttpWorld> {
     backup: () => Promise.resolve({ path: "/backups/1", manifest: {} }),
   });
   await world.call("PUT", "/v1/namespaces/shop");
-  await world.call("PUT", "/v1/namespaces/exact", { body: '{"kind":"atomic"}' });
+  await world.call("PUT", "/v1/namespaces/exact", {
+    body: '{"kind":"atomic","transactions":true}',
+  });
   await world.call("PUT", "/v1/namespaces/hits", {
     body: '{"kind":"counters","windowSeconds":60}',
   });
@@ -193,6 +208,7 @@ async function filledWorld(): Promise<HttpWorld> {
   const acks = { primary: 2, fallback: 0, of: 3 };
   const added = { status: "added", value: 1, expiresAtMs: 0, revision: 7, etag: '"7"', acks };
   Object.assign(world.store, { change: () => Promise.resolve(added) });
+  stubTransactions(world);
   return world;
 }
 

@@ -14,31 +14,47 @@ export async function passagesDuring(
   act: (soFar: readonly Passage[]) => unknown,
 ): Promise<Passage[]> {
   const passages: Passage[] = [];
-  const { run } = Entry.prototype;
+  const { run, runTogether } = Entry.prototype;
+  const note = (operation: Operation, parent: Running | null): Passage => {
+    const passage = { operation, text: textOf(operation, parent), ends: 1 };
+    passages.push(passage);
+    return passage;
+  };
   Entry.prototype.run = function <Op extends Operation, Result>(
     this: Entry,
     operation: Op,
     parent: Running | null,
     work: (running: Running<Op>) => Result,
   ) {
-    const passage = { operation, text: textOf(operation, parent), ends: 1 };
-    passages.push(passage);
+    const passage = note(operation, parent);
     return run.bind(this)(operation, parent, (running) => {
-      const end = running.end.bind(running);
-      passage.ends = 0;
-      running.end = (result) => {
-        passage.ends++;
-        end(result);
-      };
+      countEnds(running, passage);
       return work(running);
+    });
+  };
+  Entry.prototype.runTogether = function (this: Entry, operations, parent, work) {
+    const noted = operations.map((operation) => note(operation, parent));
+    return runTogether.bind(this)(operations, parent, (keys) => {
+      for (const [at, running] of keys.entries()) countEnds(running, noted[at] as Passage);
+      return work(keys);
     });
   };
   try {
     await act(passages);
   } finally {
     Entry.prototype.run = run;
+    Entry.prototype.runTogether = runTogether;
   }
   return passages;
+}
+
+function countEnds(running: Running, passage: Passage): void {
+  const end = running.end.bind(running);
+  passage.ends = 0;
+  running.end = (result) => {
+    passage.ends++;
+    end(result);
+  };
 }
 
 function textOf(operation: Operation, parent: Running | null): string {

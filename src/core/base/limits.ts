@@ -172,6 +172,8 @@ export const TAKEN_BYTES_MAX = ATOMIC_VALUE_BYTES_MAX + METADATA_BYTES_MAX + CON
 export const TRANSACTION_KEYS_MAX = 32;
 /** Bytes of all values that a transaction puts. More: 413. */
 export const TRANSACTION_BYTES_MAX = 256 * KIB;
+/** The body of a transaction: its values in base64, with room for the longest keys and fields. More: 413. */
+export const TRANSACTION_BODY_BYTES_MAX = 1024 * KIB;
 /** Committed transactions that a key keeps until their other keys are finished. More: 503 overloaded. */
 export const DECISIONS_MAX = 64;
 /** Their bytes: one with the longest keys fits, and the fullest ledger is no large value. More: 503 overloaded. */

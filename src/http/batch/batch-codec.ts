@@ -17,8 +17,8 @@ import { MsgpackCutter } from "./msgpack-cutter.ts";
 
 export interface BatchForm {
   readonly contentType: string;
-  /** Makes a parser that emits the operations one by one. */
-  cutter(take: (operation: CutOperation) => void): BatchCutter;
+  /** Makes a parser that emits the operations one by one. By default it takes as many as a batch may have. */
+  cutter(take: (operation: CutOperation) => void, operationsMax?: number): BatchCutter;
   encode(response: unknown): readonly Segment[];
   /** Null if the field is not a valid value in this format. The caller owns the bytes. */
   readValue(field: unknown): Uint8Array | null;
@@ -30,10 +30,9 @@ export interface BatchForm {
 /** Nesting limit for requests and responses. Metadata of 1,024 bytes can nest 512 deep, inside a few more levels. */
 const DEPTH_MAX = METADATA_BYTES_MAX;
 /** `elementsMax`: each of 1,000 operations has about 30 elements, plus at most one per byte of metadata. */
-const LIMITS: CutLimits & ReadLimits = {
+const LIMITS: Omit<CutLimits, "operationsMax"> & ReadLimits = {
   elementsMax: 1 << 20,
   depthMax: DEPTH_MAX,
-  operationsMax: BATCH_OPS_MAX,
   textBytesMax: BATCH_BYTES_MAX,
 };
 
@@ -53,7 +52,8 @@ const STRANGE_VALUES = {
 
 const JSON_FORM: BatchForm = {
   contentType: "application/json",
-  cutter: (take) => new JsonCutter(LIMITS, take),
+  cutter: (take, operationsMax = BATCH_OPS_MAX) =>
+    new JsonCutter({ ...LIMITS, operationsMax }, take),
   encode: jsonSegments,
   readValue: (field) => {
     if (typeof field !== "string") return null;
@@ -65,7 +65,8 @@ const JSON_FORM: BatchForm = {
 
 const MSGPACK_FORM: BatchForm = {
   contentType: "application/msgpack",
-  cutter: (take) => new MsgpackCutter(LIMITS, STRANGE_VALUES, take),
+  cutter: (take, operationsMax = BATCH_OPS_MAX) =>
+    new MsgpackCutter({ ...LIMITS, operationsMax }, STRANGE_VALUES, take),
   encode: msgpackSegments,
   // Copy: decoded bytes are views, and a stored value must not keep the whole request in memory.
   readValue: (field) => (field instanceof Uint8Array ? field.slice() : null),
@@ -163,6 +164,6 @@ export function batchFormOf(contentType: string | null): BatchForm {
   if (form !== undefined) return form;
   throw new HttpProblem(
     "unsupported_media_type",
-    `Cannot take a batch as "${type}": want application/json or application/msgpack`,
+    `Cannot take operations as "${type}": want application/json or application/msgpack`,
   );
 }

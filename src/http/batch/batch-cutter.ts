@@ -43,28 +43,29 @@ function isObject(value: unknown): value is BatchItem {
 /** `frame` is the batch with each extracted operation replaced by an empty object. @throws HttpProblem 400 */
 export function checkFrame(frame: unknown, taken: number): void {
   if (!isObject(frame) || !Array.isArray(frame["ops"])) {
-    throw badRequest('Cannot read the batch: want { "ops": [ ... ] }');
+    throw badRequest('Cannot read the request: want { "ops": [ ... ] }');
   }
   for (const name of Object.keys(frame)) {
     if (name !== "ops") throw badRequest(`Unknown field "${name}" beside "ops"`);
   }
   const ops: readonly unknown[] = frame["ops"];
   ops.forEach(asItem);
-  if (ops.length !== taken) throw badRequest('Cannot read the batch: it has "ops" twice');
+  if (ops.length !== taken) throw badRequest('Cannot read the request: it has "ops" twice');
 }
 
 /** @throws HttpProblem 400 */
 export function asItem(operation: unknown, index: number): BatchItem {
   if (isObject(operation)) return operation;
-  throw badRequest(`Cannot read operation ${index}: want an object`);
+  const detail = `Cannot read operation ${index}: want an object`;
+  throw new HttpProblem("bad_request", detail, { extra: { index } });
 }
 
 export function tooManyOperations({ operationsMax }: CutLimits): HttpProblem {
-  return badRequest(`Cannot take more than ${operationsMax} operations in one batch`);
+  return badRequest(`Cannot take more than ${operationsMax} operations in one request`);
 }
 
 export function tooManyValues({ elementsMax }: CutLimits): HttpProblem {
-  return badRequest(`Cannot take over ${elementsMax} values in one batch`);
+  return badRequest(`Cannot take over ${elementsMax} values in one request`);
 }
 
 /** A reusable buffer. Decoders must copy what they keep. */

@@ -1,9 +1,9 @@
-/** One decoded operation of a batch as an input of the service. Getters throw a Refusal for a malformed field. */
+/** One decoded operation of a batch or a transaction as an input of the service. Getters throw a Refusal for a malformed field. */
 
 import { METADATA_BYTES_MAX } from "../../core/base/limits.ts";
 import { numberOf, WrittenNumber } from "../../core/encoding/json-numbers.ts";
 import type { EntityTags } from "../../replication/replica/requests.ts";
-import type { BatchItemInput, Expiry } from "../../service/inputs.ts";
+import type { BatchItemInput, Expiry, TransactionItemInput } from "../../service/inputs.ts";
 import { invalid, type Refusal } from "../../service/refusal.ts";
 import type { WriteId } from "../../service/resent-adds.ts";
 import { metadataTooLong } from "../../service/writes.ts";
@@ -15,37 +15,112 @@ import type { BatchItem, CutOperation } from "./batch-cutter.ts";
 import { malformedValue } from "./long-value.ts";
 
 const GET_FIELDS = ["op", "key"];
-const DELETE_FIELDS = [
-  "op",
-  "key",
-  "context",
-  "ifMatch",
-  "ifNoneMatch",
-  "idempotencyKey",
-  "sequence",
-  "issued",
-];
-const PUT_FIELDS = [
-  ...DELETE_FIELDS,
-  "value",
-  "contentType",
-  "metadata",
-  "metadataText",
-  "ttl",
-  "expires",
-];
-const TOUCH_FIELDS = [...DELETE_FIELDS, "ttl", "expires"];
-const FIELDS: Readonly<Record<BatchItemInput["kind"], readonly string[]>> = {
+const CONDITION_FIELDS = [...GET_FIELDS, "context", "ifMatch", "ifNoneMatch"];
+const WRITE_FIELDS = [...CONDITION_FIELDS, "idempotencyKey", "sequence", "issued"];
+const EXPIRY_FIELDS = ["ttl", "expires"];
+const PUT_FIELDS = ["value", "contentType", "metadata", "metadataText", ...EXPIRY_FIELDS];
+const ADD_FIELDS = [...EXPIRY_FIELDS, "by", "min", "max"];
+
+type FieldsByKind<Kind extends string> = Readonly<Record<Kind, readonly string[]>>;
+
+const BATCH_FIELDS: FieldsByKind<BatchItemInput["kind"]> = {
   get: GET_FIELDS,
-  put: PUT_FIELDS,
-  delete: DELETE_FIELDS,
-  add: [...TOUCH_FIELDS, "by", "min", "max"],
-  touch: TOUCH_FIELDS,
-  take: DELETE_FIELDS,
+  put: [...WRITE_FIELDS, ...PUT_FIELDS],
+  delete: WRITE_FIELDS,
+  add: [...WRITE_FIELDS, ...ADD_FIELDS],
+  touch: [...WRITE_FIELDS, ...EXPIRY_FIELDS],
+  take: WRITE_FIELDS,
 };
 
-function isKind(op: unknown): op is BatchItemInput["kind"] {
-  return typeof op === "string" && Object.hasOwn(FIELDS, op);
+/** Without retry fields: the headers of the request cover all of its operations. */
+const TRANSACTION_FIELDS: FieldsByKind<TransactionItemInput["kind"]> = {
+  get: GET_FIELDS,
+  put: [...CONDITION_FIELDS, ...PUT_FIELDS],
+  delete: CONDITION_FIELDS,
+  add: [...CONDITION_FIELDS, ...ADD_FIELDS],
+  check: CONDITION_FIELDS,
+};
+
+/** Also refuses fields that this kind of operation does not have. @throws Refusal */
+function kindOf<Kind extends string>(item: BatchItem, fields: FieldsByKind<Kind>): Kind {
+  const given = item["op"];
+  if (typeof given !== "string" || !Object.hasOwn(fields, given)) {
+    const kinds = Object.keys(fields);
+    throw invalid(`Cannot read "op": want ${kinds.slice(0, -1).join(", ")} or ${kinds.at(-1)}`);
+  }
+  const op = given as Kind;
+  const unknown = Object.keys(item).find((name) => !fields[op].includes(name));
+  if (unknown === undefined) return op;
+  throw invalid(
+    `Unknown field "${unknown}": ${op === "add" ? "an" : "a"} ${op} has ${fields[op].join(", ")}`,
+  );
+}
+
+/** The fields that batches and transactions have in common. */
+class HttpOperation {
+  readonly #form: BatchForm;
+  protected readonly item: BatchItem;
+  readonly #longValue: CutOperation["longValue"];
+  readonly key: string | null;
+  readonly valueBytes: number;
+
+  constructor(form: BatchForm, { fields, longValue, bytes }: CutOperation) {
+    this.#form = form;
+    this.item = fields;
+    this.#longValue = longValue;
+    this.valueBytes = fields["value"] === undefined ? 0 : bytes;
+    this.key = typeof fields["key"] === "string" ? fields["key"] : null;
+  }
+
+  get value(): Uint8Array | Iterable<Uint8Array> {
+    const given = this.item["value"];
+    const isCutOut = given === "" || (given instanceof Uint8Array && given.length === 0);
+    const value = (isCutOut ? this.#longValue : null) ?? this.#form.readValue(given);
+    if (value === null) throw malformedValue();
+    return value;
+  }
+
+  get context(): string | null {
+    return textField(this.item, "context");
+  }
+
+  get ifMatch(): EntityTags | null {
+    return parseIfMatch("ifMatch", textField(this.item, "ifMatch"));
+  }
+
+  get ifNoneMatch(): EntityTags | null {
+    return parseIfNoneMatch("ifNoneMatch", textField(this.item, "ifNoneMatch"));
+  }
+
+  get by(): number | null {
+    return integerField(this.item, "by");
+  }
+
+  get min(): number | null {
+    return integerField(this.item, "min");
+  }
+
+  get max(): number | null {
+    return integerField(this.item, "max");
+  }
+
+  get contentType(): string | null {
+    return textField(this.item, "contentType");
+  }
+
+  get metadata(): string | null {
+    return metadataOf(this.item);
+  }
+
+  get expiry(): Expiry | null {
+    return parseExpiry(secondsField(this.item, "ttl"), secondsField(this.item, "expires"));
+  }
+}
+
+export class HttpTransactionOperation extends HttpOperation implements TransactionItemInput {
+  get kind(): TransactionItemInput["kind"] {
+    return kindOf(this.item, TRANSACTION_FIELDS);
+  }
 }
 
 /** The Gyre-Write-Id of a batch, and how many operations each key has had so far. */
@@ -54,100 +129,36 @@ export interface BatchWriteIds {
   readonly counts: Map<string | null, number>;
 }
 
-export class HttpBatchOperation implements BatchItemInput {
-  readonly #form: BatchForm;
-  readonly #item: BatchItem;
-  readonly #longValue: CutOperation["longValue"];
+export class HttpBatchOperation extends HttpOperation implements BatchItemInput {
   readonly #writeId: string | null;
   /** Operations on the same key before this one. */
   readonly #earlier: number;
-  readonly key: string | null;
-  readonly valueBytes: number;
 
-  constructor(
-    form: BatchForm,
-    { fields, longValue, bytes }: CutOperation,
-    ids: BatchWriteIds | null,
-  ) {
-    this.#form = form;
-    this.#item = fields;
-    this.#longValue = longValue;
-    this.valueBytes = fields["value"] === undefined ? 0 : bytes;
-    this.key = typeof fields["key"] === "string" ? fields["key"] : null;
+  constructor(form: BatchForm, cut: CutOperation, ids: BatchWriteIds | null) {
+    super(form, cut);
     this.#writeId = ids?.header ?? null;
     this.#earlier = ids?.counts.get(this.key) ?? 0;
     ids?.counts.set(this.key, this.#earlier + 1);
   }
 
-  /** Also refuses fields that this kind of operation does not have. */
   get kind(): BatchItemInput["kind"] {
-    const op = this.#item["op"];
-    if (!isKind(op)) throw invalid('Cannot read "op": want get, put, delete, add, touch or take');
-    const unknown = Object.keys(this.#item).find((name) => !FIELDS[op].includes(name));
-    if (unknown === undefined) return op;
-    throw invalid(
-      `Unknown field "${unknown}": ${op === "add" ? "an" : "a"} ${op} has ${FIELDS[op].join(", ")}`,
-    );
-  }
-
-  get value(): Uint8Array | Iterable<Uint8Array> {
-    const given = this.#item["value"];
-    const isCutOut = given === "" || (given instanceof Uint8Array && given.length === 0);
-    const value = (isCutOut ? this.#longValue : null) ?? this.#form.readValue(given);
-    if (value === null) throw malformedValue();
-    return value;
-  }
-
-  get context(): string | null {
-    return textField(this.#item, "context");
-  }
-
-  get ifMatch(): EntityTags | null {
-    return parseIfMatch("ifMatch", textField(this.#item, "ifMatch"));
-  }
-
-  get ifNoneMatch(): EntityTags | null {
-    return parseIfNoneMatch("ifNoneMatch", textField(this.#item, "ifNoneMatch"));
+    return kindOf(this.item, BATCH_FIELDS);
   }
 
   get idempotencyKey(): string | null {
-    return textField(this.#item, "idempotencyKey");
+    return textField(this.item, "idempotencyKey");
   }
 
   get sequence(): number | null {
-    return integerField(this.#item, "sequence");
+    return integerField(this.item, "sequence");
   }
 
   get issuedMs(): number | null {
-    return integerField(this.#item, "issued");
+    return integerField(this.item, "issued");
   }
 
   get writeId(): WriteId | null {
     return parseWriteId(this.#writeId, this.#earlier);
-  }
-
-  get by(): number | null {
-    return integerField(this.#item, "by");
-  }
-
-  get min(): number | null {
-    return integerField(this.#item, "min");
-  }
-
-  get max(): number | null {
-    return integerField(this.#item, "max");
-  }
-
-  get contentType(): string | null {
-    return textField(this.#item, "contentType");
-  }
-
-  get metadata(): string | null {
-    return metadataOf(this.#item);
-  }
-
-  get expiry(): Expiry | null {
-    return parseExpiry(secondsField(this.#item, "ttl"), secondsField(this.#item, "expires"));
   }
 }
 

@@ -53,7 +53,7 @@ export class JsonCutter implements BatchCutter {
   readonly #checkFrame: Framing["check"];
   readonly #opsDepth: number;
   readonly #fieldDepth: number;
-  readonly #frame = new Scratch("The batch, without its operations,");
+  readonly #frame = new Scratch("The request, without its operations,");
   readonly #operation = new Scratch("An operation, without its value,");
   #longValue: Blocks | null = null;
   #isInside = false;
@@ -255,6 +255,6 @@ function exactly(text: string): unknown {
 
 function parsed(json: Uint8Array, parse: (text: string) => unknown): unknown {
   const read = orNull(() => ({ value: parse(utf8Decode(json)) }));
-  if (read === null) throw badRequest("Cannot read the batch: the body is not JSON in UTF-8");
+  if (read === null) throw badRequest("Cannot read the request: the body is not JSON in UTF-8");
   return read.value;
 }

@@ -33,7 +33,7 @@ export class MsgpackCutter implements BatchCutter {
   readonly #limits: CutLimits & ReadLimits;
   readonly #strange: StrangeValues;
   readonly #take: (operation: CutOperation) => void;
-  readonly #frame = new Scratch("The batch, without its operations,");
+  readonly #frame = new Scratch("The request, without its operations,");
   readonly #operation = new Scratch("An operation, without its value,");
   #longValue: Blocks | null = null;
   #isInside = false;
@@ -160,6 +160,6 @@ export class MsgpackCutter implements BatchCutter {
 
 function notMsgpack(reason: string): HttpProblem {
   return badRequest(
-    `Cannot read the batch: the body is not MessagePack, or beyond a limit: ${reason}`,
+    `Cannot read the request: the body is not MessagePack, or beyond a limit: ${reason}`,
   );
 }

@@ -3,6 +3,7 @@ export const KV_PREFIX = "/v1/kv/";
 export const KEYS_PREFIX = "/v1/keys/";
 export const WATCH_PREFIX = "/v1/watch/";
 export const BATCH_PREFIX = "/v1/batch/";
+export const TRANSACTION_PREFIX = "/v1/transaction/";
 export const NAMESPACES_PREFIX = "/v1/namespaces/";
 export const TOKENS_PREFIX = "/v1/tokens/";
 export const EXPLAIN_PREFIX = "/v1/cluster/explain/";

@@ -1,6 +1,6 @@
 /** The schemas of the key routes and of problem documents. */
 import { z } from "zod";
-import { BATCH_OPS_MAX } from "../../core/base/limits.ts";
+import { BATCH_OPS_MAX, TRANSACTION_KEYS_MAX } from "../../core/base/limits.ts";
 import { PROBLEM_CODES } from "../message/problem.ts";
 import { list, optional, primitives } from "./primitives.ts";
 
@@ -18,6 +18,7 @@ export function problemDetails({ text, int, flag } = primitives()) {
   const nodes = list({ id: text, url: text }).describe("Nodes that a revocation has not closed.");
   return optional({
     indeterminate: flag,
+    index: int.describe("The position in `ops` of the operation that caused the error, from 0."),
     acks: ackCounts(),
     needed: int,
     owners: int.describe("The key's owners, if the request asked for more replicas."),
@@ -64,6 +65,13 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
   );
   const sibling = { ...content, ...optional({ metadataText }), expires: number.nullish() };
   const siblings = list({ ...sibling, stamp: int, dot: text });
+  const results = list({
+    status: int,
+    ...content,
+    ...optional({ metadataText, etag: text, context: text, siblingCount: int, siblings, acks }),
+    ...optional({ revision: int, number: int.describe("The sum of an add.") }),
+    error: z.object({ code: text, detail: text, ...problemDetails() }).optional(),
+  });
   return {
     Problem: z.object({
       type: text,
@@ -99,14 +107,24 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
         ...optional({ sequence: int, issued: int, by: int, min: int, max: int }),
       }).max(BATCH_OPS_MAX),
     }),
-    BatchAnswer: z.object({
-      results: list({
-        status: int,
+    BatchAnswer: z.object({ results }),
+    TransactionRequest: z.object({
+      ops: list({
+        op: z.enum(["get", "put", "delete", "add", "check"]),
+        key: text,
         ...content,
-        ...optional({ metadataText, etag: text, context: text, siblingCount: int, siblings, acks }),
-        ...optional({ revision: int, number: int.describe("The sum of an add.") }),
-        error: z.object({ code: text, detail: text, ...problemDetails() }).optional(),
-      }),
+        ...optional({ metadataText, ttl: number, context: text, ifMatch: text, ifNoneMatch: text }),
+        ...optional({ by: int, min: int, max: int }),
+      })
+        .min(1)
+        .max(TRANSACTION_KEYS_MAX),
     }),
+    TransactionAnswer: z.object(
+      optional({
+        revision: int.describe("After a commit: the revision of every key that it wrote."),
+        etag: text.describe("After a commit: the ETag of every value that it wrote."),
+        results: results.describe("After gets: one for each, as in a batch."),
+      }),
+    ),
   };
 }

@@ -377,6 +377,38 @@ const MULTI_KEY_OPERATIONS: Operations = {
     responses: { 200: batchResults() },
     problems: [400, 403, 404, 408, 413, 415, 429, 500, 503],
   },
+  "POST /v1/transaction/{ns}": {
+    id: "transaction",
+    summary: "Write or read up to 32 keys as one",
+    description:
+      "Needs an atomic namespace with `transactions`. Either puts, deletes, adds and checks, which all take effect " +
+      "or none does, or only gets, which see one instant. Each key may occur once. A refusal is that of the single " +
+      "operation, with its `index`. The retry headers cover the whole request. The response has the request's " +
+      "type. In MessagePack, values are bytes instead of base64.",
+    parameters: [
+      "ns",
+      "consistency",
+      "r",
+      "w",
+      "sloppy",
+      "conflict",
+      "session",
+      "layout",
+      "idempotencyKey",
+      "sequence",
+      "issued",
+      "writeId",
+    ],
+    body: batchBody("TransactionRequest"),
+    responses: {
+      200: response(
+        "The revision of a commit, or the results of gets.",
+        batchBody("TransactionAnswer"),
+        ["Gyre-Session", "Gyre-Layout", "Gyre-Durability"],
+      ),
+    },
+    problems: [400, 403, 404, 408, 409, 412, 413, 415, 422, 429, 500, 503, 507],
+  },
   "GET /v1/watch/{ns}": {
     id: "watch",
     summary: "Watch a key or a prefix",

@@ -111,7 +111,7 @@ function itemJson(
 
 const NOT_FOUND = problemJson(new HttpProblem("not_found", "There is no value under this key"));
 
-function readJson(parts: KeyParts, { fields }: BatchForm, read: Read): ItemJson {
+export function readJson(parts: KeyParts, { fields }: BatchForm, read: Read): ItemJson {
   const { chosen, acks } = read.found;
   const item: ItemJson =
     chosen.length === 0

@@ -46,7 +46,7 @@ export function urlsOf(platform: Platform, flags: ConnectionFlags): readonly str
 
 /** With a base URL below a key route, every request would address a key, and a put would store the wrong one. */
 function refuseKeyAddress(url: string): void {
-  const at = url.search(/\/v1\/(?:kv|keys|batch)(?:\/|$)/);
+  const at = url.search(/\/v1\/(?:kv|keys|watch|batch|transaction)(?:\/|$)/);
   if (at === -1) return;
   throw usageError(
     `Cannot use ${url}: give only the server's address, as in --url ${shellWord(url.slice(0, at))}`,

@@ -9,7 +9,7 @@ import { JSON_WORDS, mutateBytes, mutateValue } from "../mutate.ts";
 import type { Bytes, Target } from "../target.ts";
 import { MSGPACK_WORDS } from "./msgpack.ts";
 
-interface Format {
+export interface Format {
   readonly contentType: string;
   readonly words: readonly string[];
   value(bytes: Bytes): unknown;
@@ -19,7 +19,7 @@ interface Format {
   isValid(input: Bytes): boolean;
 }
 
-interface Batch {
+export interface Batch {
   readonly ops: readonly Readonly<Record<string, unknown>>[];
 }
 
@@ -77,7 +77,7 @@ function checkWrites({ ops }: Batch): void {
   }
 }
 
-export const batchJson = batchTarget({
+export const JSON_FORMAT: Format = {
   contentType: "application/json",
   words: JSON_WORDS,
   value: (bytes) => bytes.toString("base64"),
@@ -93,7 +93,7 @@ export const batchJson = batchTarget({
     if (!batch.ops.every(isObject) || text.split('"ops"').length !== 2) return false;
     return new Set((batch as Batch).ops.map((op) => op["key"])).size === batch.ops.length;
   },
-});
+};
 
 const encoder = new Encoder();
 // Gyre refuses only the operation that holds an extension or an unusable map key, so the library must read past them.
@@ -107,11 +107,14 @@ const keyDecoder = {
 const mapKeyConverter = (key: unknown) => (typeof key === "string" ? key : "");
 const decoder = new Decoder({ extensionCodec, keyDecoder, mapKeyConverter });
 
-export const batchMsgpack = batchTarget({
+export const MSGPACK_FORMAT: Format = {
   contentType: "application/msgpack",
   words: MSGPACK_WORDS,
   value: (bytes) => bytes,
   encode: (batch) => Buffer.from(encoder.encodeSharedRef(batch)),
   decode: (input) => decoder.decode(input),
   isValid: () => false,
-});
+};
+
+export const batchJson = batchTarget(JSON_FORMAT);
+export const batchMsgpack = batchTarget(MSGPACK_FORMAT);

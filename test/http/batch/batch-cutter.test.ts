@@ -79,22 +79,22 @@ describe("a batch that comes in parts", () => {
   test("is refused for a malformed frame, or an oversized operation", () => {
     const long = "x".repeat(300_000);
     const refused: readonly [string, string][] = [
-      ['{"ops":[{}', "400 Cannot read the batch: the body is not JSON"],
-      ['{"ops":[{}]}}', "400 Cannot read the batch: the body is not JSON"],
-      ['{"ops":[{}{}]}', "400 Cannot read the batch: the body is not JSON"],
-      ['{"ops":[{}],"ops":[]}', '400 Cannot read the batch: it has "ops" twice'],
-      ['{"x":[{}]}', "400 Cannot read the batch: want"],
-      ["[[{}]]", "400 Cannot read the batch: want"],
+      ['{"ops":[{}', "400 Cannot read the request: the body is not JSON"],
+      ['{"ops":[{}]}}', "400 Cannot read the request: the body is not JSON"],
+      ['{"ops":[{}{}]}', "400 Cannot read the request: the body is not JSON"],
+      ['{"ops":[{}],"ops":[]}', '400 Cannot read the request: it has "ops" twice'],
+      ['{"x":[{}]}', "400 Cannot read the request: want"],
+      ["[[{}]]", "400 Cannot read the request: want"],
       ['{"ops":[{},1]}', "400 Cannot read operation 1: want an object"],
       [`{"ops":[{"key":"${long}"}]}`, "413 An operation, without its value, is longer than"],
-      [`{"ops":["${long}"]}`, "413 The batch"],
+      [`{"ops":["${long}"]}`, "413 The request"],
     ];
     for (const [text, reason] of refused) expect(refusal(JSON_FORM, utf8(text))).toContain(reason);
     const packed: readonly [unknown, string][] = [
       [{ ops: [{}], x: [] }, '400 Unknown field "x"'],
       [{ ops: [{}, 1] }, "400 Cannot read operation 1: want an object"],
       [{ ops: [{ key: long }] }, "413 An operation, without its value, is longer than"],
-      [[[{}]], "400 Cannot read the batch: want"],
+      [[[{}]], "400 Cannot read the request: want"],
     ];
     for (const [body, reason] of packed)
       expect(refusal(MSGPACK_FORM, encode(body))).toContain(reason);

@@ -97,7 +97,11 @@ describe("the backlog", () => {
 
 async function resumed() {
   const world = await createHttpWorld();
-  const kinds = [{}, { kind: "atomic" }, { kind: "counters", windowSeconds: 60 }] as const;
+  const kinds = [
+    {},
+    { kind: "atomic", transactions: true },
+    { kind: "counters", windowSeconds: 60 },
+  ] as const;
   const names = ["default", "exact", "hits"] as const;
   world.layout = layoutOf(
     names.map((name, i) => ({ id: parseNamespaceId(i + 1), name, policy: "default", ...kinds[i] })),
@@ -109,7 +113,11 @@ async function resumed() {
     reached.push(name);
     return Promise.resolve({ status: "disk-full" } as const);
   };
-  Object.assign(world.store, { put: note("put"), change: note("change") });
+  Object.assign(world.store, {
+    put: note("put"),
+    change: note("change"),
+    transact: note("transact"),
+  });
   return { world, reached };
 }
 
@@ -129,6 +137,7 @@ describe("after a long pause", () => {
     ["POST", "/v1/kv/exact/k?take=true", {}],
     ["POST", "/v1/batch/exact", batchOf({ op: "delete" })],
     ["POST", "/v1/batch/exact", batchOf({ op: "take" })],
+    ["POST", "/v1/transaction/exact", batchOf({ op: "delete" })],
     ["PUT", `${REST}/values/k`, { body: "v" }],
     ["DELETE", `${REST}/values/k`, {}],
     ["PUT", `${REST}/bulk`, { headers: JSON_TYPE, body: '[{"key":"k","value":"v"}]' }],

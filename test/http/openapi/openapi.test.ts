@@ -62,6 +62,7 @@ describe("/openapi.json", () => {
       ["/v1/keys/{ns}", "get", LIST_OPTIONS],
       ["/v1/watch/{ns}", "get", WATCH_OPTIONS],
       ["/v1/batch/{ns}", "post", BATCH_OPTIONS],
+      ["/v1/transaction/{ns}", "post", BATCH_OPTIONS],
     ] as const;
     for (const [path, verb, options] of taken) {
       for (const form of [path, path.replace("/{key}", "")]) {

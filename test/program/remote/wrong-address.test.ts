@@ -28,12 +28,15 @@ describe.each(CALLS)("gyre %s", (...argv) => {
     expect(platform.errText()).toContain(`--url ${ORIGIN} (`);
   });
 
-  test("with the address of keys sends nothing", async () => {
-    platform.environment["GYRE_URL"] = `${ORIGIN}/v1/kv/default`;
-    expect(await platform.run(...argv)).toBe(2);
-    expect(platform.errText()).toContain(`--url ${ORIGIN}\n`);
-    expect(world.store.puts).toEqual([]);
-  });
+  test.each(["kv", "transaction"])(
+    "with the address of the route %s sends nothing",
+    async (route) => {
+      platform.environment["GYRE_URL"] = `${ORIGIN}/v1/${route}/default`;
+      expect(await platform.run(...argv)).toBe(2);
+      expect(platform.errText()).toContain(`--url ${ORIGIN}\n`);
+      expect(world.store.puts).toEqual([]);
+    },
+  );
 
   test("at another program reports its address and status", async () => {
     const page = () => Promise.resolve(new Response("<h1>Not Found</h1>", { status: 404 }));

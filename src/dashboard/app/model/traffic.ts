@@ -23,6 +23,7 @@ const GROUPS: Readonly<Record<string, "reads" | "writes" | "batches">> = {
   touch: "writes",
   take: "writes",
   batch: "batches",
+  transaction: "batches",
 };
 
 /** Counts the members that answered both times and did not restart in between. Undefined if there is none. */

@@ -1,0 +1,109 @@
+/** `POST /v1/transaction/{ns}`: writes that take effect together, or gets that see one instant. */
+
+import type { Caller } from "../../core/access/fair-shares.ts";
+import type { Permit } from "../../core/access/permit.ts";
+import { TRANSACTION_BODY_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/base/limits.ts";
+import type { RetryFields, TransactionItemInput } from "../../service/inputs.ts";
+import type { TransactionConditionFailed, TransactionSource } from "../../service/transaction.ts";
+import { type BatchForm, batchFormOf } from "../batch/batch-codec.ts";
+import { HttpTransactionOperation } from "../batch/batch-item.ts";
+import { feedBody } from "../body/feed-body.ts";
+import {
+  type HttpRequest,
+  mayPredatePause,
+  plainHeaders,
+  problemResponse,
+  segmentsResponse,
+  senderOf,
+} from "../message/http-request.ts";
+import { TRANSACTION_PREFIX } from "../message/paths.ts";
+import { badRequest, HttpProblem } from "../message/problem.ts";
+import { conditionProblem } from "../request/conditions.ts";
+import { pathTail } from "../request/key-path.ts";
+import { parseInteger, QueryOptions } from "../request/options.ts";
+import { SESSION_HEADER, withSession } from "../request/session.ts";
+import { parseQuery } from "../request/target.ts";
+import { parseWriteId, WRITE_ID_HEADER } from "../request/write-id.ts";
+import { BATCH_OPTIONS, readJson } from "./batch-routes.ts";
+import type { KeyParts, KeyRoute } from "./route.ts";
+
+/** They name no key, and a condition must never be ignored. */
+const CONDITION_HEADERS = ["If-Match", "If-None-Match", "If-Unmodified-Since", "Gyre-Context"];
+
+export function transactionRoute(parts: KeyParts): KeyRoute {
+  const handler: KeyRoute["handler"] = (req, permit) => transaction(parts, req, permit);
+  return { method: "POST", path: "/v1/transaction/{ns}", access: "any-token", handler };
+}
+
+async function transaction(parts: KeyParts, req: HttpRequest, permit: Permit): Promise<Response> {
+  const { service, config } = parts.deps;
+  const done = await service.transaction(permit, {
+    ...senderOf(req),
+    namespace: pathTail(req, TRANSACTION_PREFIX),
+    session: req.headers.get(SESSION_HEADER),
+    open: () => sourceOf(req),
+  });
+  if (done.kind === "refused") return problemResponse(req, done);
+  if (done.kind === "condition-failed") return problemResponse(req, failedConditionProblem(done));
+  const form = formOf(req);
+  const headers = plainHeaders(req, form.contentType);
+  const respond = (body: object) =>
+    segmentsResponse(withSession(req, service, done.session), 200, headers, form.encode(body));
+  if (done.kind === "read-together") {
+    return await respond({ results: done.reads.map((read) => readJson(parts, form, read)) });
+  }
+  if (config.durability === "process") headers["gyre-durability"] = "process";
+  return await respond({ revision: form.fields.integer(done.revision), etag: done.etag });
+}
+
+function formOf(req: HttpRequest): BatchForm {
+  return batchFormOf(req.headers.get("content-type"));
+}
+
+/** @throws HttpProblem, Refusal */
+function sourceOf(req: HttpRequest): TransactionSource {
+  const query = parseQuery(req.query, BATCH_OPTIONS);
+  const form = formOf(req);
+  const condition = CONDITION_HEADERS.find((name) => req.headers.get(name.toLowerCase()) !== null);
+  if (condition !== undefined) {
+    throw badRequest(
+      `Cannot take the header ${condition} for a transaction: give each operation its own ifMatch, ifNoneMatch or context`,
+    );
+  }
+  return {
+    reads: new QueryOptions(query, "r"),
+    writes: new QueryOptions(query, "w"),
+    retry: retryFieldsOf(req),
+    receive: (caller) => readOperations(req, caller, form),
+    mayPredatePause: () => mayPredatePause(req),
+  };
+}
+
+function retryFieldsOf({ headers }: HttpRequest): RetryFields {
+  return {
+    idempotencyKey: headers.get("idempotency-key"),
+    sequence: parseInteger("Gyre-Sequence", headers.get("gyre-sequence")),
+    issuedMs: parseInteger("Gyre-Issued", headers.get("gyre-issued")),
+    writeId: parseWriteId(headers.get(WRITE_ID_HEADER)),
+  };
+}
+
+async function readOperations(
+  req: HttpRequest,
+  caller: Caller,
+  form: BatchForm,
+): Promise<readonly TransactionItemInput[]> {
+  const operations: TransactionItemInput[] = [];
+  const cutter = form.cutter(
+    (cut) => void operations.push(new HttpTransactionOperation(form, cut)),
+    TRANSACTION_KEYS_MAX,
+  );
+  await feedBody(req, caller, cutter, TRANSACTION_BODY_BYTES_MAX);
+  cutter.end();
+  return operations;
+}
+
+function failedConditionProblem(failed: TransactionConditionFailed): HttpProblem {
+  const { code, message, extra, headers } = conditionProblem(failed);
+  return new HttpProblem(code, message, { extra: { index: failed.index, ...extra }, headers });
+}

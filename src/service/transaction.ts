@@ -1,0 +1,213 @@
+/** Runs a transaction or a read of several keys, with each key under the rules of the single operation. */
+
+import type { Caller } from "../core/access/fair-shares.ts";
+import type { Permit } from "../core/access/permit.ts";
+import { ADMISSION_FINISH_PERCENT } from "../core/base/limits.ts";
+import type { Session } from "../core/records/session.ts";
+import type { GetFound } from "../replication/replica/requests.ts";
+import type {
+  OperationRefused,
+  TransactOutcome,
+  TransactRequest,
+} from "../replication/replica/transaction-requests.ts";
+import type { Running } from "./entry.ts";
+import type {
+  Arrival,
+  NamespaceInput,
+  Options,
+  RetryFields,
+  TransactionItemInput,
+} from "./inputs.ts";
+import { checkRetryFields, refuseIfLate } from "./kinds.ts";
+import type { Sender } from "./operation.ts";
+import { auditWrite, type ConditionFailed, failedWrite, type Read } from "./outcomes.ts";
+import type { ServiceParts } from "./parts.ts";
+import { checkQuota } from "./quota.ts";
+import { atOperation, NOT_ADMITTED, notReady, Refusal, refusalOfFailure } from "./refusal.ts";
+import {
+  findNamespace,
+  type KeyTarget,
+  keyTarget,
+  type NamespaceView,
+  refreshInTime,
+  sessionOf,
+  termsOf,
+} from "./targets.ts";
+import {
+  keyOperationsOf,
+  type PreparedOperation,
+  prepareOperations,
+  transactionRetryOf,
+} from "./transaction-operations.ts";
+
+export interface TransactionInput extends NamespaceInput, Sender {
+  /** Called once the permit and the session have passed. */
+  open(): TransactionSource;
+}
+
+export interface TransactionSource extends Arrival {
+  readonly reads?: Options;
+  readonly writes?: Options;
+  /** Gets ignore them. */
+  readonly retry?: RetryFields;
+  /** Receives all operations. The interface limits their size. */
+  receive(caller: Caller): Promise<readonly TransactionItemInput[]>;
+}
+
+/** Atomic keys are linearizable, so they leave the session as it is. */
+interface TransactionCommitted {
+  readonly kind: "committed";
+  /** Of every written key. */
+  readonly revision: number;
+  readonly etag: string;
+  readonly session: Session | null;
+}
+
+interface ReadTogether {
+  readonly kind: "read-together";
+  /** In the order of the operations. */
+  readonly reads: readonly Read[];
+  readonly session: Session | null;
+}
+
+export interface TransactionConditionFailed extends ConditionFailed {
+  readonly index: number;
+}
+
+export type TransactionOutcome =
+  TransactionCommitted | ReadTogether | TransactionConditionFailed | Refusal;
+
+/** A request whose keys have passed the entry. */
+interface Admitted {
+  readonly view: NamespaceView;
+  readonly source: TransactionSource;
+  readonly session: Session | null;
+  readonly items: readonly TransactionItemInput[];
+  /** One for each item. */
+  readonly targets: readonly KeyTarget[];
+  readonly timeoutMs: number;
+}
+
+/** The keys pass the entry together, as parts of `parent`. @throws Refusal */
+export async function runTransaction(
+  parts: ServiceParts,
+  parent: Running,
+  permit: Permit,
+  input: TransactionInput,
+): Promise<TransactionOutcome> {
+  const { clock } = parts.env;
+  const session = sessionOf(parts, input);
+  const source = input.open();
+  const view = await findTransactionNamespace(parts, input.namespace, parent);
+  // Only to refuse options that an atomic namespace does not have.
+  termsOf(source.reads, view, "r");
+  termsOf(source.writes, view, "w");
+  // The parent stays idle to its end: after the body, the keys have a ticket of their own. A transaction that waits
+  // for a contended key then keeps no batch from starting.
+  parent.receiving();
+  const items = await source.receive({ namespace: view.entry.name, tokenId: permit.id });
+  const deadlineMs = clock.monotonicMs() + parts.requestTimeoutMs - parent.waitedMs;
+  const startByMs = deadlineMs - (parts.requestTimeoutMs * ADMISSION_FINISH_PERCENT) / 100;
+  const client = {
+    waitMaxMs: () => startByMs - clock.monotonicMs(),
+    isGone: () => input.isGone?.() === true,
+    remote: () => input.remote?.() ?? { address: null },
+  };
+  const operations = keyOperationsOf({ permit, namespace: view.entry.name, client }, items);
+  parent.chargeItems(operations.length);
+  return await parts.entry.runTogether(operations, parent, async (keys) => {
+    const timeoutMs = Math.floor(deadlineMs - clock.monotonicMs());
+    if (timeoutMs <= 0) throw NOT_ADMITTED;
+    parts.store.noteSingleRequest();
+    const targets = keys.map((running) => keyTarget(parts, view, running, session));
+    const admitted = { view, source, session, items, targets, timeoutMs };
+    const isRead = operations.every(({ kind }) => kind === "get");
+    return await (isRead ? getTogether(parts, admitted) : transact(parts, admitted));
+  });
+}
+
+/** Asks peers before it refuses, because another node may have just enabled transactions. @throws Refusal */
+async function findTransactionNamespace(
+  parts: ServiceParts,
+  name: string,
+  parent: Running,
+): Promise<NamespaceView> {
+  const known = await findNamespace(parts, name, parent);
+  if (known.entry.transactions === true) return known;
+  const isCurrent = (await refreshInTime(parts, parent)) && !parts.membership.lacksNamespaces();
+  const view = await findNamespace(parts, name, parent);
+  if (view.entry.transactions === true) return view;
+  if (view.entry.kind !== "atomic") {
+    throw new Refusal(
+      "transactions_disabled",
+      `The namespace "${name}" is not atomic, so it cannot have transactions. Create another with \`gyre namespace create NAME --kind atomic --transactions true\``,
+    );
+  }
+  if (!isCurrent) {
+    throw notReady(
+      `This node cannot learn whether transactions have been enabled in the namespace "${name}". Nothing was done; retry, or use another node`,
+    );
+  }
+  throw new Refusal(
+    "transactions_disabled",
+    `The namespace "${name}" does not allow transactions. Enable them with \`gyre namespace set ${name} --transactions true\` or PUT /v1/namespaces/${name} {"transactions":true}. That cannot be undone, and ends downgrades`,
+  );
+}
+
+async function getTogether(
+  parts: ServiceParts,
+  { view, session, targets, timeoutMs }: Admitted,
+): Promise<ReadTogether | Refusal> {
+  const keys = targets.map(({ key }) => key);
+  const done = await parts.store.getTogether({ namespace: view.entry, keys, timeoutMs });
+  if (done.status !== "ok") return refusalOfFailure(done, view.entry.name, "atomic");
+  const reads = targets.map(
+    (target, index): Read => ({
+      kind: "read",
+      target,
+      found: done.found[index] as GetFound,
+      session,
+    }),
+  );
+  return { kind: "read-together", reads, session };
+}
+
+async function transact(parts: ServiceParts, admitted: Admitted): Promise<TransactionOutcome> {
+  const { view, source, session, items, targets, timeoutMs } = admitted;
+  const retryFields = source.retry ?? {};
+  checkRetryFields(retryFields);
+  const prepared = prepareOperations(parts, targets, items);
+  const retry = transactionRetryOf(parts.env, retryFields, prepared);
+  const request: TransactRequest = {
+    namespace: view.entry,
+    operations: prepared.map(({ operation }) => operation),
+    timeoutMs,
+    ...(retry !== null && { retry }),
+  };
+  refuseIfLate(request, source);
+  let done: TransactOutcome;
+  try {
+    done = await (checkQuota(parts, view) ?? parts.store).transact(request);
+  } finally {
+    // Also after a failure, and for checks: the writes may be stored all the same, or a key has been seen to differ.
+    for (const { key } of targets) parts.staleCache.evict(key);
+  }
+  if (view.settings.auditWrites) {
+    const written = targets.filter(({ operation }) => operation.kind !== "check");
+    for (const target of written) auditWrite(parts.audit, target, done, { transaction: true });
+  }
+  if (done.status === "refused") return failedOperation(request, prepared, done);
+  if (done.status !== "committed") return refusalOfFailure(done, view.entry.name, "atomic");
+  return { kind: "committed", revision: done.revision, etag: done.etag, session };
+}
+
+/** A receipt has the digest of the request, so its index is that of the same operation, whose rights were checked. */
+function failedOperation(
+  { retry }: TransactRequest,
+  prepared: readonly PreparedOperation[],
+  { index, failure }: OperationRefused,
+): TransactionConditionFailed | Refusal {
+  const { target, conditions } = prepared[index] as PreparedOperation;
+  const failed = failedWrite(target, { ...conditions, ...(retry && { retry }) }, failure);
+  return failed.kind === "refused" ? atOperation(failed, index) : { ...failed, index };
+}
