@@ -14,6 +14,13 @@ import {
 } from "../../../src/storage/contract/side-tables.ts";
 import { AtomicKey, putOf, writeOf } from "../../support/atomic-key.ts";
 import { GRACE_MS, QUIET_MS, ReapingCluster } from "../../support/reaping-cluster.ts";
+import {
+  abortOf,
+  attemptOf,
+  commitOf,
+  lockOf,
+  operationOf,
+} from "../../support/transaction-steps.ts";
 
 const NO_NOTE = new Uint8Array(0);
 const TAKE = { op: "take" } as const;
@@ -81,6 +88,25 @@ test("the reaper removes a taken value when its receipt expires, and later the r
   }
   await c.pass(GRACE_MS + QUIET_MS);
   expect(["live", "taken", "put again"].map((text) => c.holders(text).length)).toEqual([3, 0, 3]);
+});
+
+test("the reaper spares an intent and a decision however old, but not a mark", async () => {
+  c = new ReapingCluster(3);
+  const attempt = attemptOf("a", { stamp: Math.floor(c.clock.wallMs()) });
+  const steps = {
+    // Its ledger is large enough to be swept.
+    intent: lockOf(attempt, operationOf(putOf("v".repeat(1_000)))),
+    decision: commitOf(attempt, operationOf({ op: "delete" })),
+    mark: abortOf(attempt),
+  };
+  for (const [text, step] of Object.entries(steps)) {
+    const key = new AtomicKey(attempt.stamp);
+    key.run(step);
+    store(text, key.row as CausalRecord);
+  }
+  await c.pass(RECEIPT_LIFE_MS + 2 * (GRACE_MS + QUIET_MS));
+  expect(Object.keys(steps).map((text) => c.holders(text).length)).toEqual([3, 3, 0]);
+  expect(valueBytesAt(0, "intent")[1]).toBeGreaterThan(1_000);
 });
 
 test("a restored row is merged with its ledger and without its promise", async () => {
