@@ -142,7 +142,7 @@ export class FakeStore implements RecordStore {
     if (!this.#before.has(key.id)) this.#before.set(key.id, this.rows.get(key.id));
     const sequence = ++this.#sequence;
     const row = { key, record, minted, sequence };
-    this.#tell(key, this.rows.get(key.id), row);
+    this.#tell(key, this.rows.get(key.id), row, record);
     this.#listener?.(key, sequence, this.rows.get(key.id)?.record ?? null, record);
     this.rows.set(key.id, row);
     this.#clock.endOfTurn(() => {
@@ -421,10 +421,10 @@ export class FakeStore implements RecordStore {
     this.#listener = listener;
   };
 
-  #tell(key: Key, before: Row | undefined, after: Row | undefined): void {
+  #tell(key: Key, before: Row | undefined, after: Row | undefined, record?: CausalRecord): void {
     const digest = (row: Row | undefined) => (row === undefined ? null : digestOfRow(row));
     for (const watcher of this.#watchers)
-      watcher.changed(key, digest(before), digest(after), after?.record);
+      watcher.changed(key, digest(before), digest(after), record);
   }
 
   close(): void {
