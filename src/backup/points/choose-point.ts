@@ -41,7 +41,7 @@ export function openRepository(
 }
 
 /** Rounded up to the second that is shown, so that `--at` with that time finds the point. */
-export function endOf({ finishedAtMs }: Point): number {
+export function endOf({ finishedAtMs }: Pick<Point, "finishedAtMs">): number {
   return Math.ceil(finishedAtMs / 1000) * 1000;
 }
 

@@ -1,5 +1,6 @@
 /** A backup is not one instant, so it can hold part of a transaction. These notes say which ones may be affected. */
 import type { Manifest } from "../../backup/cluster/backup-files.ts";
+import { endOf } from "../../backup/points/choose-point.ts";
 import type { Planned } from "../../backup/restore/restore-plan.ts";
 import type { RestoreRequest } from "../../offline/data-tools.ts";
 import { isoTime } from "../../program/text/output.ts";
@@ -23,7 +24,7 @@ export function clusterTransactionsNote(
   const affected =
     lacksKeys || manifest.gaps.length > 0
       ? "Not all keys were restored, so any transaction may be incomplete."
-      : `A backup is not one instant: a transaction that ran between ${isoTime(manifest.startedAtMs)} and ${isoTime(manifest.finishedAtMs)} ` +
+      : `A backup is not one instant: a transaction that ran between ${isoTime(manifest.startedAtMs)} and ${isoTime(endOf(manifest))} ` +
         "may be incomplete. Those that were acknowledged earlier are whole.";
   const disabled = concerned
     .filter(({ transactions }) => transactions !== true)

@@ -192,7 +192,7 @@ function formatOf(document: LayoutDocument): number {
   return document.change === null ? FORMAT : FORMAT_WITH_CHANGE;
 }
 
-/** Nothing for a plain namespace, [1] for an atomic one, [3] with transactions, and [2, window in seconds] for counters. */
+/** Nothing for a plain namespace, [1] for an atomic one, [3] with transactions, and [2, seconds] for counters. */
 export function encodeKind({ kind, windowSeconds = 0, transactions }: NamespaceKind): WireFields {
   if (kind === undefined) return [];
   if (kind === "counters") return [COUNTERS, windowSeconds];

@@ -1,6 +1,6 @@
 /**
- * Creates and deletes namespaces, and enables their transactions, by deciding a new layout. That moves no data, so it is
- * allowed at any time.
+ * Creates and deletes namespaces, and enables their transactions, by deciding a new layout. That moves no data, so it
+ * is allowed at any time.
  */
 
 import type { NodeId } from "../../core/base/ids.ts";
