@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { buildSync } from "esbuild";
-import type { GyreMirror } from "../../src/client/client.ts";
+import { createClient, type GyreClient, type GyreMirror } from "../../src/client/client.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
@@ -43,6 +43,7 @@ function programsOf(page: string): ReadonlyMap<string, string> {
 const PROGRAMS = new Map([
   ...programsOf("docs/guides/use-it-from.md"),
   ...programsOf("docs/guides/watch.md"),
+  ...programsOf("docs/guides/transactions.md"),
 ]);
 /** The examples of this page build on each other, so they run as one program. */
 const MANUAL = [...programsOf("docs/guides/client.md").values()].join("\n");
@@ -238,6 +239,82 @@ describe("the guide to watch", () => {
     } finally {
       live.close();
     }
+  });
+});
+
+describe("the guide to transactions", () => {
+  let client: GyreClient;
+  const textsOf = async (prefix: string): Promise<string[]> => {
+    const { keys } = await client.listPage({ prefix, values: true });
+    return keys.map((key) => `${key.name}=${key.text()}`);
+  };
+  beforeAll(async () => {
+    client = createClient({ endpoints: url, namespace: "site" });
+    await client.createNamespace("site", { kind: "atomic", transactions: true });
+  });
+
+  test("has an index in which no address belongs to two users", async () => {
+    const { register, changeEmail } = await load<{
+      register(id: string, user: object): Promise<boolean>;
+      changeEmail(id: string, email: string): Promise<boolean>;
+    }>("A unique secondary index");
+    const ids = ["1", "2", "3"];
+    const won = await Promise.all(ids.map((id) => register(id, { email: "a" })));
+    const [first = "", ...others] = ids.filter((_, i) => won[i]);
+    expect(others).toEqual([]);
+    expect(await register(first, { email: "z" })).toBe(false);
+    expect(await register("4", { email: "b" })).toBe(true);
+    expect(await changeEmail("4", "a")).toBe(false);
+    expect(await Promise.all([changeEmail("4", "c"), changeEmail("4", "c")])).toEqual([true, true]);
+    expect(await textsOf("email:")).toEqual([`email:a=${first}`, "email:c=4"]);
+    expect(await textsOf("user:")).toEqual([`user:${first}={"email":"a"}`, 'user:4={"email":"c"}']);
+  });
+
+  test("has a transfer that keeps the sum, never overdraws, and can be repeated", async () => {
+    const { transfer, total } = await load<{
+      transfer(id: string, from: string, to: string, cents: number): Promise<string>;
+      total(accounts: string[]): Promise<number>;
+    }>("A transfer");
+    await client.put("balance:ann", "100");
+    const transferAll = () => Promise.all([..."abcde"].map((id) => transfer(id, "ann", "bob", 30)));
+    const [outcomes, sum] = await Promise.all([transferAll(), total(["ann", "bob"])]);
+    expect([sum, outcomes.filter((outcome) => outcome === "done").length]).toEqual([100, 3]);
+    expect(await transferAll()).toEqual(outcomes);
+    expect(await textsOf("balance:")).toEqual(["balance:ann=10", "balance:bob=90"]);
+  });
+
+  test("has a port that counts votes as its original does on Deno KV", async () => {
+    const { vote } = await load<{ vote(post: string, user: string): Promise<boolean> }>(
+      "A port from Deno KV",
+    );
+    const votes = [
+      ["7", "ann"],
+      ["7", "ann"],
+      ["7", "bob"],
+      ["8", "ann"],
+    ] as const;
+    await client.putJson("posts/7", { score: 0 });
+    const counted = await Promise.all(votes.map(([post, user]) => vote(post, user)));
+    const ported = [
+      counted.filter(Boolean).length,
+      await client.getJson("posts/7"),
+      await client.getJson("stats/votes"),
+    ];
+    expect(ported).toEqual([2, { score: 2 }, 2]);
+
+    const guide = readFileSync(join(ROOT, "docs/guides/transactions.md"), "utf8");
+    const program = `const kv = await Deno.openKv(":memory:");
+      ${/^```javascript\n([\s\S]*?)^```$/m.exec(guide)?.[1]}
+      await kv.set(["posts", "7"], { score: 0 });
+      const counted = await Promise.all(${JSON.stringify(votes)}.map((each) => vote(...each)));
+      const [post, sum] = await kv.getMany([["posts", "7"], ["stats", "votes"]]);
+      console.log(JSON.stringify([counted.filter(Boolean).length, post.value, Number(sum.value.value)]));`;
+    const said = execFileSync(join(PINNED, "deno"), ["eval", "--unstable-kv", program], {
+      cwd: directory,
+      encoding: "utf8",
+      env: { ...process.env, DENO_NO_UPDATE_CHECK: "1" },
+    });
+    expect(JSON.parse(said)).toEqual(ported);
   });
 });
 

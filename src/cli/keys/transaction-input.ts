@@ -68,7 +68,7 @@ function parse(text: string): unknown {
 
 /** Besides the base64 `value` of the HTTP API, a put may have `text` or `json`, which are easier to type. */
 function wireForm(given: unknown, index: number): Operation {
-  const fault = (want: string) => usageError(`Cannot read operation ${index + 1}: want ${want}`);
+  const fault = (want: string) => usageError(`Cannot read operation ${index}: want ${want}`);
   const operation = given as Operation;
   if (!isObject(given) || typeof operation.op !== "string" || typeof operation.key !== "string")
     throw fault(`an object with "op" and "key", such as ${EXAMPLE}`);

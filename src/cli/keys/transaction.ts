@@ -36,10 +36,10 @@ export const transactionCommand = makeCommand({
   name: "transaction",
   description: "Change several atomic keys at once, or read them at one instant",
   details:
-    'Takes a JSON array of up to 32 operations, each with "op" and "key". All take effect, or none. A put has "text", ' +
-    '"json" or "value" (base64), and may have "ttl". An add has "by", and may have "min" and "max". These, a delete ' +
-    'and a check take a condition: "ifMatch" with an ETag, or "ifNoneMatch":"*" for a missing key. If every ' +
-    "operation is a get, the values are printed as JSON.",
+    'Takes a JSON array of up to 32 operations, each with "key" and "op": put, delete, add or check. All take effect, ' +
+    'or none. A put has "text", "json" or "value" (base64), and may have "ttl". An add has "by", and may have "min" ' +
+    'and "max". Each may have a condition, and a check needs one: "ifMatch" with the "etag" of a get, or ' +
+    '"ifNoneMatch":"*" for a missing key. To read instead, make every "op" a get.',
   args: {
     operations: optionalOperand("the operations as JSON; - reads them from stdin"),
     ...FLAGS,
@@ -106,7 +106,7 @@ function indexOf(error: unknown): number {
   return error instanceof GyreError ? Number(error.problem["index"]) : Number.NaN;
 }
 
-/** Says which operation was refused, if one was. */
+/** Says which operation was refused, if one was. Like the node's own messages, it counts from 0. */
 function withOperation(error: unknown, operations: readonly Operation[]): unknown {
   const index = indexOf(error);
   const operation = operations[index];
@@ -114,7 +114,7 @@ function withOperation(error: unknown, operations: readonly Operation[]): unknow
   if (operation === undefined || told === undefined) return error;
   const name = terminalName(`${operation.op} ${JSON.stringify(operation.key)}`);
   return new CliError(
-    `Operation ${index + 1} (${name}) failed, so nothing was written: ${told.message}`,
+    `Nothing was written, because operation ${index} (${name}) failed: ${told.message}`,
     { exitCode: told.exitCode, cause: error },
   );
 }
@@ -122,8 +122,8 @@ function withOperation(error: unknown, operations: readonly Operation[]): unknow
 /** The exit code is never that of a refusal, from which a script may conclude that nothing was written. */
 function unknownOutcome(error: unknown, idempotencyKey: string): CliError {
   return new CliError(
-    `${explainClientError(error)?.message}\nThe transaction may have been committed. To find out without applying it ` +
-      `twice, run it again within a minute with --idempotency-key ${shellWord(idempotencyKey)}`,
+    `${explainClientError(error)?.message}\nThe transaction may have been committed. To retry it without a second ` +
+      `effect, run it again within a minute with --idempotency-key ${shellWord(idempotencyKey)}`,
     { exitCode: EXIT.notReached, cause: error },
   );
 }

@@ -118,7 +118,7 @@ export class ControlServer implements Control {
   #urlOf(key: string, namespace = "default"): string {
     const { url } = this.#cluster.node(0);
     // An atomic key is always current, and takes no level.
-    const level = namespace === "atomic" ? "" : "&consistency=all";
+    const level = ["atomic", "transactions"].includes(namespace) ? "" : "&consistency=all";
     return `${url}/v1/kv/${namespace}?key=${encodeURIComponent(key)}${level}`;
   }
 }

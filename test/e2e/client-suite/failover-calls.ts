@@ -33,6 +33,7 @@ export interface Call {
 }
 
 const ATOMIC = { namespace: "atomic" };
+const TRANSACTIONS = { namespace: "transactions" };
 
 /** Stands in for the class of express-session, which needs Node. */
 class Store {
@@ -91,6 +92,24 @@ export const CALLS: Readonly<Record<string, Call>> = {
     options: ATOMIC,
     result: "1",
     run: async ({ gyre }, key) => same((await gyre().add(key)).value, 1),
+  },
+  transaction: {
+    kind: "repeatable",
+    options: TRANSACTIONS,
+    result: "1",
+    run: async ({ gyre }, key) => {
+      const other = `${key}other`;
+      same((await gyre().transaction().add(key).check(other, null).add(other).commit()).ok, true);
+    },
+  },
+  "getTogether, in transact": {
+    kind: "repeatable",
+    options: TRANSACTIONS,
+    result: "1",
+    run: async ({ gyre }, key) => {
+      const result = await gyre().transact([key, `${key}other`], (_, open) => open.add(key));
+      same(result?.ok, true);
+    },
   },
   "counter add": {
     kind: "counter",

@@ -124,6 +124,7 @@ export const DEFAULT_TTL_SECONDS = 600;
 export const NAMESPACES = {
   sliding: { defaultTtlSeconds: DEFAULT_TTL_SECONDS },
   atomic: { kind: "atomic" },
+  transactions: { kind: "atomic", transactions: true },
   counters: { kind: "counters", windowSeconds: 86_400 },
   cached: { maxAgeSeconds: 600 },
   single: { policy: { n: 1 } },

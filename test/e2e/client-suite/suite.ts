@@ -8,6 +8,7 @@ import { LOSS_CASES } from "./loss-cases.ts";
 import type { Job, Outcome } from "./protocol.ts";
 import { ROUTING_CASES } from "./routing-cases.ts";
 import { STREAM_CASES } from "./stream-cases.ts";
+import { TRANSACTION_CASES } from "./transaction-cases.ts";
 import { WATCH_CASES } from "./watch-cases.ts";
 
 export const CASES: Cases = {
@@ -15,6 +16,7 @@ export const CASES: Cases = {
   ...STREAM_CASES,
   ...LOSS_CASES,
   ...KIND_CASES,
+  ...TRANSACTION_CASES,
   ...WATCH_CASES,
   ...COALESCE_CASES,
   ...ROUTING_CASES,
