@@ -159,6 +159,7 @@ describe("after a lost response", () => {
     onCommits(client, loseResponse);
     const transaction = client.transaction().add("d:1").check("d:2", null).add("d:2");
     expect(await transaction.commit()).toMatchObject({ ok: true });
+    expect(client.sent.filter(({ method }) => method === "POST")).toHaveLength(2);
     expect(await textsOf("d:1", "d:2")).toEqual(["1", "1"]);
   });
 
@@ -270,6 +271,19 @@ claim("a coalescing client keeps a transaction in order with the calls of its ti
     client.getTogether(["o:2"]),
   ]);
   expect([result.ok, after, together.value?.text()]).toEqual([true, "6", "1"]);
+});
+
+claim("a coalescing client's transact waits for the earlier gets of its keys", async () => {
+  const client = connect(0, { coalesce });
+  client.intercept = async ({ target }, deliver) => {
+    if (!target.startsWith("/v1/transaction/")) await cluster.sleep(500);
+    return await deliver();
+  };
+  const [before] = await Promise.all([
+    client.getText("q:1"),
+    client.transact(["q:1"], (_, transaction) => transaction.add("q:1")),
+  ]);
+  expect(before).toBeUndefined();
 });
 
 claim("a session's transaction carries its token", async () => {
