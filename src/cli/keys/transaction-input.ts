@@ -9,7 +9,7 @@ import { checkPath } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { readAtMost } from "../../program/platform/read-at-most.ts";
 
-/** Room for the largest transaction, even if JSON escapes each byte of its values. Longer input is not read to its end. */
+/** Room for the largest transaction, even if JSON escapes each byte of its values. */
 const INPUT_BYTES_MAX = 4 * 1024 * 1024;
 
 const EXAMPLE = '{"op":"put","key":"a","text":"hello"}';
