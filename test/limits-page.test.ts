@@ -86,6 +86,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "operations of all large batches in flight on a node": `${bytes(core.SLICE_WINDOW_BYTES_MAX)}, with each counted as ${bytes(core.SLICE_OPERATION_BYTES)} plus its value`,
   "keys of a transaction, or of a read of several": count(core.TRANSACTION_KEYS_MAX),
   "values of a transaction together": bytes(core.TRANSACTION_BYTES_MAX),
+  "body of a transaction": bytes(core.TRANSACTION_BODY_BYTES_MAX),
   "committed transactions that one key has decided, and whose other keys are unfinished": `${core.DECISIONS_MAX}, with ${bytes(core.DECISIONS_BYTES_MAX)} of keys`,
   "a transaction that locks a key and makes no progress": time(core.INTENT_STALL_MIN_MS),
   "body of a batch": bytes(core.BATCH_BYTES_MAX),

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from "bun:test";
 import { decode, encode } from "@msgpack/msgpack";
 import type { Grant } from "../../../src/core/access/permit.ts";
 import type { NamespaceEntry } from "../../../src/core/layout/layout.ts";
-import type { TransactRequest } from "../../../src/replication/replica/transaction-requests.ts";
+import type { TransactOutcome, TransactRequest } from "../../../src/replication/replica/transaction-requests.ts";
 import { addToken, bearer } from "../../support/access-tokens.ts";
 import { createHttpWorld, type HttpWorld, layoutOf, START_MS } from "../../support/http-world.ts";
 import { gapsOf } from "../../support/openapi-check.ts";
@@ -295,4 +295,20 @@ describe("each key of a transaction", () => {
     await send([PUT, DELETE]);
     expect(await readsOfStaleGets()).toBe(2);
   });
+});
+
+test("a transaction that is larger than the limit for writes runs, and the next waits for all its keys", async () => {
+  world = await createHttpWorld({ limitUnits: () => 8 });
+  store = stubTransactions(world);
+  await configure("app", { kind: "atomic", transactions: true });
+  const slow = Promise.withResolvers<TransactOutcome>();
+  store.outcomes.push(slow.promise);
+  const sent = [send(puts(32, 1)), send(puts(32, 1))];
+  // No write can hold up a batch of gets, and the transactions have come as far as they can when it returns.
+  const body = JSON.stringify({ ops: [{ op: "get", key: "k" }] });
+  const headers = { "content-type": "application/json" };
+  expect((await world.call("POST", "/v1/batch/default", { headers, body })).status).toBe(200);
+  expect(store.requests).toHaveLength(1);
+  slow.resolve({ status: "committed", revision: 1, etag: '"1"', acks: ACKS });
+  expect(await Promise.all(sent)).toMatchObject([{ status: 200 }, { status: 200 }]);
 });
