@@ -3,7 +3,10 @@ import { beforeEach, describe, expect, test } from "bun:test";
 import { decode, encode } from "@msgpack/msgpack";
 import type { Grant } from "../../../src/core/access/permit.ts";
 import type { NamespaceEntry } from "../../../src/core/layout/layout.ts";
-import type { TransactOutcome, TransactRequest } from "../../../src/replication/replica/transaction-requests.ts";
+import type {
+  TransactOutcome,
+  TransactRequest,
+} from "../../../src/replication/replica/transaction-requests.ts";
 import { addToken, bearer } from "../../support/access-tokens.ts";
 import { createHttpWorld, type HttpWorld, layoutOf, START_MS } from "../../support/http-world.ts";
 import { gapsOf } from "../../support/openapi-check.ts";
