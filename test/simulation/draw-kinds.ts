@@ -14,9 +14,9 @@ type KindWorld = SimOptions & { readonly kinds: KindOptions };
 /** In reaping worlds. A key is not reaped before its receipts have expired. */
 const RECEIPT_LIFE_MS = 1_800;
 
-export function drawKinds(seed: number): SimOptions {
+export function drawKinds(seed: number, shares = { moving: 0.35, reaping: 0.15 }): SimOptions {
   const random = streamOf(seed, "options of kinds");
-  const shaped = random.chance(0.35) ? drawMoving(seed, random) : drawFixed(seed, random);
+  const shaped = random.chance(shares.moving) ? drawMoving(seed, random) : drawFixed(seed, random);
   const drawn: KindWorld = {
     ...shaped,
     durability: random.chance(0.1) ? "process" : "power",
@@ -30,7 +30,7 @@ export function drawKinds(seed: number): SimOptions {
     workload: { ...shaped.workload, operations: 0, keys: 0, races: 0, valuesInFiles: 0 },
     kinds: drawClients(random),
   };
-  return random.chance(0.15) ? withReaping(drawn, random) : drawn;
+  return random.chance(shares.reaping) ? withReaping(drawn, random) : drawn;
 }
 
 function drawFixed(seed: number, random: SeededRandom): SimOptions {

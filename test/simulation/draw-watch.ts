@@ -15,6 +15,10 @@ export function drawWatch(seed: number): SimOptions {
     kinds !== undefined && random.chance(0.35)
       ? { ...shaped, kinds: { ...kinds, operations: random.integer(15, 30) } }
       : withPlainKeys(shaped, random);
+  return withReaders(drawn, random);
+}
+
+export function withReaders(drawn: SimOptions, random: SeededRandom): SimOptions {
   // Healing reads no key, so only a scrub is sure to find a corrupt row.
   const scrubIntervalMs = drawn.scrubIntervalMs || (drawn.faults.forgetRowMs > 0 ? 10_000 : 0);
   return { ...withLongerGrace(drawn, random), scrubIntervalMs, watch: drawReaders(drawn, random) };

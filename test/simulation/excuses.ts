@@ -61,7 +61,7 @@ export const EXCUSES = {
   "undetectable loss, atomic key or counter": {
     section: "docs/reference/atomic.md#lost-data",
     accepts:
-      "any result of an atomic key until all its owners hold one value of a new term, and a stale total of a counter",
+      "any result of an atomic key until all its owners hold one value of a new term (with transactions, any later result), and a stale total of a counter",
   },
   "undetectable loss, plain key": {
     section: "docs/internals/data-model.md#copies-and-snapshots",

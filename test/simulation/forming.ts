@@ -16,7 +16,14 @@ export async function formCluster(world: World): Promise<void> {
   const { namespace, kinds, partitionKeys } = world.options;
   if (partitionKeys && kinds === undefined) await makeNamespace(world, { name: RULED_SPACE });
   if (namespace !== null) await makeNamespace(world, namespace);
-  if (kinds?.atomicKeys) await makeNamespace(world, { name: "atomic", kind: "atomic" });
+  if (kinds?.atomicKeys) {
+    const isEnabled = kinds.transactions && kinds.transactions.enabledAfterMs === undefined;
+    await makeNamespace(world, {
+      name: "atomic",
+      kind: "atomic",
+      ...(isEnabled && { transactions: true }),
+    });
+  }
   if (kinds?.counterKeys) {
     const { windowSeconds } = kinds;
     await makeNamespace(world, { name: "counters", kind: "counters", windowSeconds });
@@ -84,7 +91,9 @@ export async function askAndWait(
 /** Creates a namespace with the partition keys of the world, and waits until all nodes know it. */
 async function makeNamespace(
   world: World,
-  namespace: NamespaceOptions | ({ readonly name: string } & Partial<NamespaceKind>),
+  namespace:
+    | NamespaceOptions
+    | ({ readonly name: string; readonly transactions?: true } & Partial<NamespaceKind>),
 ): Promise<void> {
   const { name, ...settings } = namespace;
   const path = `/v1/namespaces/${name}`;

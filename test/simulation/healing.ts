@@ -15,6 +15,7 @@ import { setQuotas } from "./quotas.ts";
 import { copiesOf } from "./ring/owner-sets.ts";
 import { ringComesToRest } from "./ring/rest.ts";
 import { majority, STRICT_READ, type Terms } from "./terms.ts";
+import { nothingIsLeft } from "./transactions/progress.ts";
 import type { Workload } from "./workload/workload.ts";
 import type { World } from "./world.ts";
 
@@ -31,11 +32,14 @@ export async function heal(world: World, workload: Workload, faults: Faults): Pr
   faults.operator.goOn();
   await untilReady(world, FORM_LIMIT_MS);
   if (world.options.hasQuotas) await setQuotas(world, null);
-  await strictOperationsSucceed(world, workload);
   if (world.ring !== null) {
+    // Clients would resolve the intents that the sweepers must.
+    if (world.options.kinds?.transactions === undefined)
+      await strictOperationsSucceed(world, workload);
     await ringComesToRest(world, faults);
-    await strictOperationsSucceed(world, workload);
   }
+  await nothingIsLeft(world);
+  await strictOperationsSucceed(world, workload);
   await membershipIsAtRest(world);
   if (world.violations.length > 0) return;
   await converge(world);
@@ -57,11 +61,8 @@ export async function heal(world: World, workload: Workload, faults: Faults): Pr
 
 /** Retries a strict put of each key, and a strict get at each of its owners, until all succeed. */
 export async function strictOperationsSucceed(world: World, workload: Workload): Promise<void> {
-  // A new write of every key would hide the events that a reader has missed.
-  const keys = [...world.ledger.keys.values()].filter(
-    (key) => world.options.watch === undefined || isLastCopyUnreadable(world, key),
-  );
-  if (world.options.watch !== undefined && keys.length === 0) return;
+  const keys = [...world.ledger.keys.values()].filter((key) => needsStrictOperations(world, key));
+  if (keys.length === 0) return;
   const endMs = world.nowMs + SETTLE_LIMIT_MS;
   for (;;) {
     const refused = await tryStrictly(world, workload, keys);
@@ -75,6 +76,15 @@ export async function strictOperationsSucceed(world: World, workload: Workload):
     }
     await world.clock.run(world.nowMs + SETTLE_STEP_MS);
   }
+}
+
+function needsStrictOperations(world: World, key: KeyState): boolean {
+  const { options, ledger } = world;
+  // A new write of every key would hide the events that a reader has missed.
+  if (options.watch !== undefined) return isLastCopyUnreadable(world, key);
+  // A transaction writes every key later (transactions/progress.ts), but only a get at its owner finds a corrupt row.
+  if (options.kinds?.transactions === undefined) return true;
+  return key.owners.some((owner) => ledger.rotten.has(`${owner}/${key.name}`));
 }
 
 /** A sole owner keeps an unreadable row until the key is written again. */

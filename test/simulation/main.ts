@@ -32,6 +32,7 @@ const SMOKE_SEEDS: Partial<Record<Profile, number>> = {
   expiry: 8,
   quota: 4,
   machines: 6,
+  transactions: 8,
 };
 const FRESH_SEEDS_MIN = 2;
 /** Results are saved in portions of this size, so an interrupted run with --table loses fewer seeds than this. */

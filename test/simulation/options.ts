@@ -165,6 +165,20 @@ export interface KindOptions {
   readonly refusePass: number;
   /** Shrunk in some worlds, so that ledgers fill and receipts expire within a run. */
   readonly receipts: ReceiptLimits;
+  readonly transactions?: TransactionOptions;
+}
+
+/** The namespace of the atomic keys has transactions (transactions/). */
+export interface TransactionOptions {
+  /** What the first keys are for. */
+  readonly application: "transfers" | "index" | "none";
+  /**
+   * Weights: single-key operation, random transaction, the application's without a read, the application's after a read,
+   * read of several keys, list.
+   */
+  readonly mix: readonly number[];
+  /** The operator enables transactions this long after the faults begin. By default the namespace is created with them. */
+  readonly enabledAfterMs?: number;
 }
 
 /** Readers watch the keys. */

@@ -5,6 +5,7 @@
  * `atomic` has small worlds with atomic keys and counters, and `watch` adds readers to such worlds and to plain ones.
  * `expiry` frees the expired values of worlds of all those. `quota` puts `smoke` and `atomic` worlds above a quota.
  * `machines` has small worlds whose nodes share machines, which `--machines` adds to any other profile.
+ * `transactions` has worlds like those of `atomic`, whose clients also change and read several keys at once.
  */
 import { withWrongClocks } from "./clocks/draw-clocks.ts";
 import { drawExpiry } from "./draw-expiry.ts";
@@ -19,6 +20,7 @@ import { drawSmallMachines, withMachines } from "./machines/draw-machines.ts";
 import type { SimOptions } from "./options.ts";
 import { withOverload } from "./overload.ts";
 import { drawQuota } from "./quotas.ts";
+import { drawTransactions } from "./transactions/draw-transactions.ts";
 
 export type Profile =
   | "full"
@@ -31,7 +33,8 @@ export type Profile =
   | "watch"
   | "expiry"
   | "quota"
-  | "machines";
+  | "machines"
+  | "transactions";
 
 export const PROFILES = [
   "full",
@@ -45,6 +48,7 @@ export const PROFILES = [
   "expiry",
   "quota",
   "machines",
+  "transactions",
 ] as const satisfies readonly Profile[];
 
 const BACKUPS = 24;
@@ -92,6 +96,7 @@ function drawProfile(seed: number, profile: Profile): SimOptions {
     return { ...drawProfile(seed, inner), hasChain: true };
   }
   if (profile === "atomic") return drawKinds(seed);
+  if (profile === "transactions") return drawTransactions(seed);
   if (profile === "watch") return drawWatch(seed);
   if (profile === "expiry") return drawExpiry(seed);
   if (profile === "quota") return drawQuota(seed);

@@ -23,6 +23,7 @@ import { narrowListsStayAvailable } from "./narrow-lists.ts";
 import type { SimOptions } from "./options.ts";
 import { drawWorld, type Variant } from "./profile.ts";
 import { setQuotas } from "./quotas.ts";
+import { enableDuringFaults } from "./transactions/enabling.ts";
 import { Readers } from "./watch/readers.ts";
 import { Token } from "./watch/token.ts";
 import { outrunPass } from "./workload/appends.ts";
@@ -98,6 +99,7 @@ async function run(world: World): Promise<void> {
   world.overload.start();
   const lateness = new Lateness(world, workload);
   workload.schedule(options.safetyMs);
+  enableDuringFaults(world);
   const backups = new Backups(world);
   backups.schedule(options.safetyMs);
   const chain = options.hasChain && new Chain(world, world.nodes);
@@ -119,10 +121,10 @@ async function run(world: World): Promise<void> {
     // Healing is short here, so a rolled-back node may only now have begun to rebuild (seed 8084).
     await converge(world);
   }
+  if (backups.open > 0 && world.violations.length === 0)
+    await clock.runUntil(() => backups.open === 0, 60_000, "every backup is complete");
   if (workload.kinds !== null) await judgeKinds(world, workload.kinds);
   if (world.violations.length > 0) return;
-  if (backups.open > 0)
-    await clock.runUntil(() => backups.open === 0, 60_000, "every backup is complete");
   await chain?.finish();
   judgeStrayRows(world);
   judgePlacement(world);

@@ -67,6 +67,8 @@ const SALTS = {
   "moves of a checkpoint trial": 0x06ca6351,
   "writes of a checkpoint trial": 0x14292967,
   "blocks that survive": 0x27b70a85,
+  "options of transactions": 0x2e1b2139,
+  "enabling transactions": 0x4d2c6dfd,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

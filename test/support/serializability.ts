@@ -18,7 +18,8 @@ import {
 } from "./linearizability.ts";
 import { findOrder, type Model, type Verdict } from "./order-search.ts";
 
-export type PartRequest = KeyRequest | { readonly op: "check"; readonly condition: Condition };
+/** A check without a condition stands for one whose condition always holds. */
+export type PartRequest = KeyRequest | { readonly op: "check"; readonly condition?: Condition };
 
 /** What an operation asks of one key. */
 export interface Part {

@@ -6,6 +6,7 @@ import { utf8Decode } from "../../../src/core/base/bytes.ts";
 import {
   checkLinearizable,
   type KeyOperation,
+  type KeyRequest,
   type Lifetime,
 } from "../../support/linearizability.ts";
 import type { ExcuseName } from "../excuses.ts";
@@ -18,7 +19,7 @@ import type { World } from "../world.ts";
 const REPEATS_MAX = 4;
 
 /** One operation as the search sees it. */
-interface Entry {
+export interface Entry {
   readonly op: AtomicOp;
   readonly operation: KeyOperation;
   /** For each further effect that it may have: the earliest time. */
@@ -29,7 +30,7 @@ interface Entry {
 }
 
 /** Returns the entry itself if the limit does not concern it. */
-type Limit = (world: World, key: KeyState, entry: Entry) => Entry;
+export type Limit = (world: World, key: KeyState, entry: Entry) => Entry;
 
 export function judgeAtomicKeys(world: World): void {
   for (const [key, ops] of world.kinds.atomic) judgeKey(world, key, ops);
@@ -125,7 +126,7 @@ function withoutRevisions(hidden: ReadonlySet<number>, operation: KeyOperation):
   return { ...operation, request: { ...request, condition: "present" } };
 }
 
-function entryOf(world: World, op: AtomicOp): Entry {
+export function entryOf(world: World, op: AtomicOp): Entry {
   return {
     op,
     operation: operationOf(world, op, null),
@@ -156,12 +157,16 @@ function lifetimeOf(world: World, op: AtomicOp, excuses: Set<ExcuseName> | null)
 
 /** An effect of which no client was told, at any time from `began` on. */
 function unanswered({ request, ...rest }: KeyOperation, began: number): KeyOperation {
-  const lifetime = "lifetime" in request && request.lifetime;
-  const endless = lifetime && { lifetime: { ...lifetime, latest: Infinity } };
-  return { ...rest, request: { ...request, ...endless }, began, result: null };
+  return { ...rest, request: endless(request), began, result: null };
 }
 
-function withLateCopies(_: World, __: KeyState, entry: Entry): Entry {
+/** A write that may take effect at any later time has no latest expiry. */
+export function endless(request: KeyRequest): KeyRequest {
+  const lifetime = "lifetime" in request && request.lifetime;
+  return { ...request, ...(lifetime && { lifetime: { ...lifetime, latest: Infinity } }) };
+}
+
+export function withLateCopies(_: World, __: KeyState, entry: Entry): Entry {
   const { lateCopiesMs, began, ended, hasIssueTime } = entry.op;
   if (lateCopiesMs.length === 0) return entry;
   // The client may have got the result of a late copy. Then the first copy is the one that nobody was told of.
@@ -172,7 +177,7 @@ function withLateCopies(_: World, __: KeyState, entry: Entry): Entry {
   return { ...entry, againMs: [...entry.againMs, ...againMs], excuses: [...entry.excuses, excuse] };
 }
 
-function withWrongClocks(world: World, _: KeyState, entry: Entry): Entry {
+export function withWrongClocks(world: World, _: KeyState, entry: Entry): Entry {
   const { op } = entry;
   const excuses = new Set<ExcuseName>();
   const operation = operationOf(world, op, excuses);

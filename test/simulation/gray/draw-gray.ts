@@ -20,7 +20,7 @@ export function withGrayFaults(drawn: SimOptions): SimOptions {
 /** One silent owner must leave a quorum. Reaping worlds have deadlines of a few round trips. */
 function allowsLatencyCheck({ copies, ring, reaping, watch, kinds }: SimOptions): boolean {
   const isQuiet = ring === null && reaping === null && watch === undefined;
-  return isQuiet && copies >= 3 && kinds?.atomicKeys !== 0;
+  return isQuiet && copies >= 3 && kinds?.atomicKeys !== 0 && kinds?.transactions === undefined;
 }
 
 /** Keeps the distances, but little else that takes time. A list asks for enough rows at once. */

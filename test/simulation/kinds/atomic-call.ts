@@ -9,6 +9,7 @@ import {
   type HttpCall,
   hadNoEffect,
   isAboveQuota,
+  isNotEnabled,
   isUnavailable,
   type Reply,
 } from "./attempts.ts";
@@ -25,9 +26,18 @@ export interface CallParts {
   readonly later: (delayMs: number, act: () => void) => void;
 }
 
+/** How an operation is sent, and how its responses are read. */
+export interface Wire {
+  readonly call: Omit<HttpCall, "headers">;
+  /** Null if the response is no result of the operation. */
+  readonly resultOf: (reply: Reply) => KeyResult | null;
+}
+
 export interface AtomicPlan {
   readonly key: KeyState;
   readonly op: AtomicOp;
+  /** By default that of a single-key operation. */
+  readonly wire?: Wire;
   /** Its condition and its idempotency key. */
   readonly headers: Readonly<Record<string, string>>;
   /** For `Gyre-Issued`. Null without the header. */
@@ -48,6 +58,7 @@ const REDATES_MAX = 5;
 export class AtomicCall {
   readonly #parts: CallParts;
   readonly #plan: AtomicPlan;
+  readonly #wire: Wire;
   #issuedMs: number | null;
   #sent = 0;
   #redates = 0;
@@ -57,6 +68,10 @@ export class AtomicCall {
   constructor(parts: CallParts, plan: AtomicPlan) {
     this.#parts = parts;
     this.#plan = plan;
+    this.#wire = plan.wire ?? {
+      call: callOf(plan.op),
+      resultOf: (reply) => resultOf(plan.op.request, reply),
+    };
     this.#issuedMs = plan.issuedMs;
   }
 
@@ -102,7 +117,7 @@ export class AtomicCall {
     const onTaken = (): void => {
       if (lane !== undefined) this.#parts.lateCopies.taken({ key, op, lane, issuedMs });
     };
-    const call = { ...callOf(op), headers, onTaken };
+    const call = { ...this.#wire.call, headers, onTaken };
     const { world, attempts } = this.#parts;
     const { result } = op;
     attempts.send(op.id, key, node, call, (reply) => {
@@ -118,7 +133,7 @@ export class AtomicCall {
     const { world, pickNode, random } = this.#parts;
     const { op, key, headers } = this.#plan;
     const { code = "", horizonMs } = reply.problem;
-    const result = resultOf(op.request, reply);
+    const result = this.#wire.resultOf(reply);
     if (result !== null) {
       this.#answered(result, reply);
       return;
@@ -135,7 +150,7 @@ export class AtomicCall {
         this.#issuedMs = horizonMs + 1;
         this.attempt(pickNode());
       }
-    } else if (isUnavailable(reply) || isAboveQuota(world, reply)) {
+    } else if (isUnavailable(reply) || isAboveQuota(world, reply) || isNotEnabled(world, reply)) {
       if (hadNoEffect(reply)) this.#unsure--;
       world.clock.after(random.between(0, 50), () => this.#moveOn(number, reply));
     } else if (
@@ -197,14 +212,18 @@ function callOf({ request, ttlMs }: AtomicOp): Omit<HttpCall, "headers"> {
   }
 }
 
-/** Null if the response is no result of the operation. */
-function resultOf({ op }: KeyRequest, { response, body, problem }: Reply): KeyResult | null {
+function resultOf({ op }: KeyRequest, reply: Reply): KeyResult | null {
+  const { response, body, problem } = reply;
   if (response.ok) {
     const revision = Number(response.headers.get("gyre-revision"));
     const hasValue = op === "get" || op === "take" || op === "add";
     return hasValue ? { status: "ok", revision, value: body } : { status: "ok", revision };
   }
-  if (problem.code === "not_found") return { status: "absent" };
+  return problem.code === "not_found" ? { status: "absent" } : refusalOf(reply);
+}
+
+/** Null unless the key's state has refused the write. */
+export function refusalOf({ problem }: Reply): KeyResult | null {
   if (problem.code === "not_a_number") return { status: "not-a-number" };
   if (problem.code !== "precondition_failed") return null;
   if (problem.reason !== "out_of_range") return { status: "refused" };

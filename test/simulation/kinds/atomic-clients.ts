@@ -1,11 +1,11 @@
 /** Draws the operations on atomic keys: their arguments, their conditions, and how they are retried. */
-import type { Condition, KeyRequest } from "../../support/linearizability.ts";
+import type { Condition, KeyRequest, KeyResult } from "../../support/linearizability.ts";
 import type { KeyState } from "../key-state.ts";
 import { ClientClocks } from "../late/client-clocks.ts";
 import type { KindOptions } from "../options.ts";
 import { AtomicCall, type AtomicPlan, type CallParts } from "./atomic-call.ts";
 import type { Reply } from "./attempts.ts";
-import type { AtomicOp } from "./kind-history.ts";
+import { type AtomicOp, pendingOp } from "./kind-history.ts";
 
 /** In the order of `KindOptions.mix`. */
 const OPERATIONS = ["get", "put", "delete", "add", "touch", "take"] as const;
@@ -14,8 +14,8 @@ const ATTEMPTS_MAX = 4;
 /** What a response showed of a value. */
 interface Seen {
   readonly revision: number;
-  readonly etag: string;
-  readonly context: string;
+  /** A transaction returns none. */
+  readonly context: string | null;
   readonly number: number;
 }
 
@@ -29,7 +29,7 @@ export interface PlainCall {
   readonly issuedAheadMs?: number | undefined;
 }
 
-type Retries = Pick<AtomicPlan, "headers" | "issuedMs" | "attemptsMax"> & {
+export type Retries = Pick<AtomicPlan, "headers" | "issuedMs" | "attemptsMax"> & {
   readonly release?: () => void;
 };
 
@@ -51,11 +51,11 @@ export class AtomicClients {
     const { random } = this.#parts;
     const name = OPERATIONS[random.weighted(this.#options.mix)] ?? "get";
     const isConditional = name !== "get" && random.chance(name === "put" ? 0.6 : 0.2);
-    const [condition, asked] = isConditional ? this.#drawCondition(key) : [undefined, {}];
-    const request = { ...this.#drawRequest(id, key, name), ...(condition && { condition }) };
+    const [condition, asked] = isConditional ? this.drawCondition(key) : [undefined, {}];
+    const request = { ...this.drawRequest(id, key, name), ...(condition && { condition }) };
     const hasTtl = ["put", "add", "touch"].includes(name) && random.chance(this.#options.expiring);
     const ttlMs = hasTtl ? 1_000 * random.integer(1, 2) : 0;
-    const { headers, release, ...retries } = this.#drawRetries(id, name === "get");
+    const { headers, release, ...retries } = this.drawRetries(id, name === "get");
     this.#start(node, {
       key,
       op: this.#begin(id, key, request, ttlMs),
@@ -86,25 +86,14 @@ export class AtomicClients {
 
   #begin(id: number, key: KeyState, request: KeyRequest, ttlMs: number): AtomicOp {
     const { kinds } = this.#parts.world;
-    const began = kinds.wallMs;
-    const op: AtomicOp = {
-      id,
-      request,
-      ttlMs,
-      began,
-      ended: 0,
-      status: "pending",
-      result: null,
-      isDated: false,
-      lateCopiesMs: [],
-    };
+    const op = pendingOp(id, request, ttlMs, kinds.wallMs);
     kinds.atomic.get(key)?.push(op);
     return op;
   }
 
   #start(node: number, plan: AtomicPlan): AtomicCall {
     const onEnd = (reply: Reply | null): void => {
-      if (reply !== null) this.#remember(plan, reply);
+      if (reply !== null) this.#rememberReply(plan, reply);
       plan.onEnd(reply);
     };
     plan.op.hasIssueTime = plan.issuedMs !== null;
@@ -114,17 +103,26 @@ export class AtomicClients {
     return call;
   }
 
-  #remember({ key, op: { request, result } }: AtomicPlan, { response }: Reply): void {
+  #rememberReply({ key, op: { request, result } }: AtomicPlan, { response }: Reply): void {
     const etag = response.headers.get("etag");
     const context = response.headers.get("gyre-context");
-    if (result?.revision === undefined || etag === null || context === null) return;
-    const number = Number(request.op === "put" ? request.value : result.value) || 0;
-    const seen = { revision: result.revision, etag, context, number };
+    if (result === null || etag === null || context === null) return;
+    this.remember(
+      key,
+      request.op === "put" ? { ...result, value: request.value } : result,
+      context,
+    );
+  }
+
+  /** Later conditions and bounds refer to this value. */
+  remember(key: KeyState, result: KeyResult | undefined, context: string | null = null): void {
+    if (result?.revision === undefined) return;
+    const seen = { revision: result.revision, context, number: Number(result.value) || 0 };
     this.#seen.set(key, [seen, ...(this.#seen.get(key) ?? []).slice(0, 1)]);
   }
 
   /** Values and amounts differ, so that a result tells which writes it holds. */
-  #drawRequest(id: number, key: KeyState, op: KeyRequest["op"]): KeyRequest {
+  drawRequest(id: number, key: KeyState, op: KeyRequest["op"]): KeyRequest {
     const { random } = this.#parts;
     if (op === "put") return { op, value: random.chance(0.9) ? numberOf(id) : `text ${id}` };
     if (op !== "add") return { op };
@@ -134,16 +132,18 @@ export class AtomicClients {
     return by > 0 ? { op, by, max: bound } : { op, by, min: bound };
   }
 
-  #drawCondition(key: KeyState): [Condition, Record<string, string>] {
+  drawCondition(key: KeyState): [Condition, Record<string, string>] {
     const { random } = this.#parts;
     const seen = this.#seen.get(key)?.[random.chance(0.8) ? 0 : 1];
     if (random.chance(0.1)) return ["present", { "if-match": "*" }];
     if (seen === undefined || random.chance(0.3)) return ["absent", { "if-none-match": "*" }];
-    const { revision, etag, context } = seen;
-    return [{ revision }, random.chance(0.6) ? { "if-match": etag } : { "gyre-context": context }];
+    const { revision, context } = seen;
+    if (random.chance(0.6) || context === null)
+      return [{ revision }, { "if-match": `"${revision}"` }];
+    return [{ revision }, { "gyre-context": context }];
   }
 
-  #drawRetries(id: number, isGet: boolean): Retries {
+  drawRetries(id: number, isGet: boolean): Retries {
     const { random } = this.#parts;
     if (isGet) return { headers: {}, issuedMs: null, attemptsMax: 2 };
     const own = { headers: { "idempotency-key": `op-${id}` }, attemptsMax: ATTEMPTS_MAX };

@@ -7,6 +7,8 @@ import type { World } from "../world.ts";
 
 export interface HttpCall {
   readonly method: string;
+  /** By default that of the key. */
+  readonly path?: string;
   readonly query: readonly string[];
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string;
@@ -22,6 +24,7 @@ export interface Reply {
     readonly code?: string;
     readonly reason?: string;
     readonly value?: number;
+    readonly index?: number;
     readonly horizonMs?: number;
     readonly indeterminate?: boolean;
   };
@@ -70,7 +73,7 @@ export class Attempts {
     const { process } = world.node(node);
     const { method, headers, body = null } = call;
     const query = call.query.join("&");
-    const what = `op ${id} ${method} ${key.name}?${query} at ${node}`;
+    const what = `op ${id} ${method} ${call.path ?? key.name}?${query} at ${node}`;
     world.trace.add(world.nowMs, `${what} ${Object.keys(headers).join()} ${body ?? ""}`);
     if (process?.alive !== true) return;
     const number = this.#sent++;
@@ -79,7 +82,7 @@ export class Attempts {
       if (!this.#underWay.has(number)) return;
       world.violate("honest-responses", `${what} got no response in time`);
     });
-    const url = urlOf(node, `/v1/kv/${key.space}/${key.name}`, query);
+    const url = urlOf(node, call.path ?? `/v1/kv/${key.space}/${key.name}`, query);
     const run = async (): Promise<void> => {
       const request = new Request(url, { method, headers, body });
       const response = await process.node?.fetch(request, world.overload.connection());
@@ -122,7 +125,15 @@ export function isAboveQuota({ options }: World, { problem }: Reply): boolean {
   return options.hasQuotas === true && problem.code === "quota_exceeded";
 }
 
-/** Only a missed quorum leaves the outcome open, and it may say that it does not. REQUIRES: `isUnavailable` or `isAboveQuota`. */
+/** The operator has not enabled transactions yet, or the node has not heard of that. */
+export function isNotEnabled({ options }: World, { problem }: Reply): boolean {
+  return (
+    options.kinds?.transactions?.enabledAfterMs !== undefined &&
+    problem.code === "transactions_disabled"
+  );
+}
+
+/** Only a missed quorum leaves the outcome open, and it may say that it does not. REQUIRES: one of the three above. */
 export function hadNoEffect({ problem }: Reply): boolean {
   return problem.code !== "quorum_not_reached" || problem.indeterminate === false;
 }

@@ -6,6 +6,7 @@ import type { ClockBook } from "../clocks/clock-book.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import type { SimOptions } from "../options.ts";
+import { TransactionBook } from "../transactions/transaction-book.ts";
 import type { WeakOwners } from "../weak-owners.ts";
 import type { AtomicOp, CounterOp } from "./kind-history.ts";
 import { Recoveries } from "./recoveries.ts";
@@ -25,6 +26,7 @@ export class KindBook {
   readonly counters = new Map<KeyState, CounterOp[]>();
   /** When an owner first counted in quorums after a loss that no node can detect (weak-owners.ts). */
   readonly weakSince = new Map<KeyState, number>();
+  readonly transactions = new TransactionBook();
   readonly recoveries = new Recoveries();
   /** Writes that got two different results. */
   readonly contradictions: { key: KeyState; op: number; atMs: number; text: string }[] = [];
@@ -37,6 +39,7 @@ export class KindBook {
     world.ledger.onKindCommitted = (node, key, record, minted) => {
       this.#judgeDots(node, key, record);
       if (key.kind === "atomic") this.recoveries.committed(node, key, record, this.wallMs);
+      if (key.kind === "atomic") this.transactions.committed(node, key, record, this.wallMs);
       const ops = this.counters.get(key);
       if (ops === undefined) return;
       world.clocks.stamped(record);
@@ -62,7 +65,7 @@ export class KindBook {
 
   get totals(): { readonly operations: number; readonly acknowledged: number } {
     const [atomic, counters] = [
-      [...this.atomic.values()].flat(),
+      [...this.atomic.values(), this.transactions.ops].flat(),
       [...this.counters.values()].flat(),
     ];
     const acknowledged =

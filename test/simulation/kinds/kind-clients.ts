@@ -7,6 +7,7 @@ import type { KindOptions } from "../options.ts";
 import { keyNameOf } from "../partition-keys.ts";
 import { streamOf } from "../seeded-random.ts";
 import { STRICT_READ, type Terms } from "../terms.ts";
+import { type Begin, TransactionClients } from "../transactions/transaction-clients.ts";
 import { ACTIVE_SHARE, PERIODS } from "../workload/periods.ts";
 import type { World } from "../world.ts";
 import type { AtomicCall, CallParts } from "./atomic-call.ts";
@@ -26,6 +27,8 @@ export class KindClients {
   /** Operations begun so far. */
   begun = 0;
   stopped = false;
+  /** Null unless the world has transactions. */
+  readonly transactions: TransactionClients | null;
   readonly #world: World;
   readonly #options: KindOptions;
   readonly #parts: CallParts;
@@ -65,6 +68,10 @@ export class KindClients {
         [],
       );
     }
+    const begin: Begin = () => ({ id: this.begun++, onEnd: this.#onEnd() });
+    this.transactions = options.transactions
+      ? new TransactionClients(this.#parts, options.transactions, this.#atomic, begin)
+      : null;
   }
 
   get open(): number {
@@ -98,10 +105,10 @@ export class KindClients {
   ask(kind: "get" | "put" | "delete", asked: Asked, isFinal = false): void {
     const { key, node, terms } = asked;
     if (key.kind === "atomic") {
-      this.askAtomic(
-        kind === "put" ? { op: kind, value: numberOf(this.begun) } : { op: kind },
-        asked,
-      );
+      const request = kind === "put" ? { op: kind, value: numberOf(this.begun) } : { op: kind };
+      const harmless = this.transactions?.harmless(key, request) ?? request;
+      // An expiry would break an application's invariant too.
+      this.askAtomic(harmless, harmless === request ? asked : { ...asked, ttlSeconds: 0 });
       return;
     }
     // Faults may ask for more copies than the operator has left.
@@ -124,6 +131,10 @@ export class KindClients {
 
   startRandom(key: KeyState, node: number): void {
     const { random } = this.#parts;
+    if (this.transactions !== null) {
+      this.transactions.startRandom(key, node);
+      return;
+    }
     if (key.kind === "atomic") {
       this.#atomic.startRandom(this.begun++, key, node, this.#onEnd());
       return;

@@ -24,6 +24,20 @@ export interface AtomicOp {
   readonly lateCopiesMs: number[];
 }
 
+export function pendingOp(id: number, request: KeyRequest, ttlMs: number, began: number): AtomicOp {
+  return {
+    id,
+    request,
+    ttlMs,
+    began,
+    ended: 0,
+    status: "pending",
+    result: null,
+    isDated: false,
+    lateCopiesMs: [],
+  };
+}
+
 export interface CounterOp {
   readonly id: number;
   readonly kind: "add" | "delete" | "get";

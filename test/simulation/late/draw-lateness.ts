@@ -18,7 +18,7 @@ const TRIAL_TIMEOUT_MS = 5_000;
 export function withLateness(drawn: SimOptions): SimOptions {
   const random = streamOf(drawn.seed, "options of lateness");
   const hasAtomicKeys = (drawn.kinds?.atomicKeys ?? 0) > 0;
-  const isLate = random.chance(hasAtomicKeys ? 0.5 : 0.25) && !drawn.backups;
+  const isLate = random.chance(lateShareOf(drawn)) && !drawn.backups;
   const holdRequest = isLate ? random.pick([0, 0.05, 0.15]) : 0;
   const holdMessage = isLate ? random.pick([0, 0.01, 0.04]) : 0;
   const isHolding = holdRequest + holdMessage > 0;
@@ -42,6 +42,12 @@ export function withLateness(drawn: SimOptions): SimOptions {
   return late.trial === null ? options : likeProduction(options);
 }
 
+function lateShareOf({ kinds }: SimOptions): number {
+  // A late world costs twice as much as another, and transactions need many seeds.
+  if (kinds?.transactions !== undefined) return 0.1;
+  return (kinds?.atomicKeys ?? 0) > 0 ? 0.5 : 0.25;
+}
+
 function drawPauseMs(drawn: SimOptions, random: SeededRandom, othersRun: boolean): number {
   if (!othersRun) return drawWaitMs(drawn, random);
   return drawn.reaping === null ? OTHERS_RUN_FOR_MS : random.integer(2_000, 6_000);
@@ -54,8 +60,11 @@ function drawWaitMs({ watch, workload, kinds }: SimOptions, random: SeededRandom
   return isBounded ? Math.min(waitMs, SESSION_LIFE_MS / 4) : waitMs;
 }
 
-function drawTrial({ reaping, watch }: SimOptions, random: SeededRandom): LateOptions["trial"] {
-  if (reaping !== null || watch !== undefined) return null;
+function drawTrial(
+  { reaping, watch, kinds }: SimOptions,
+  random: SeededRandom,
+): LateOptions["trial"] {
+  if (reaping !== null || watch !== undefined || kinds?.transactions !== undefined) return null;
   return ([null, "paused-owner", "waiting-ttl"] as const)[random.weighted([8, 1, 1])] ?? null;
 }
 

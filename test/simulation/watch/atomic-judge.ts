@@ -44,7 +44,9 @@ export class AtomicJudge implements KeyJudge {
 
   marked(sinceMs: number, untilMs: number): string | null {
     const { world } = this.#book;
-    for (const { id, request, ended, result } of world.kinds.atomic.get(this.#key) ?? []) {
+    const { atomic, transactions } = world.kinds;
+    const ops = [...(atomic.get(this.#key) ?? []), ...transactions.writesOf(this.#key)];
+    for (const { id, request, ended, result } of ops) {
       const revision = request.op === "get" ? 0 : (result?.revision ?? 0);
       if (ended >= this.#book.wallAt(untilMs) || !this.#isAfter(revision, sinceMs)) continue;
       world.count("watch write under a mark");

@@ -65,7 +65,8 @@ export class Readers {
       space,
       subject: isOfKey ? { key: name } : { prefix },
       state: random.chance(0.65),
-      values: random.chance(0.6),
+      // Only its value tells whether an event is from a transaction that has committed.
+      values: random.chance(0.6) || options.kinds?.transactions !== undefined,
       expiries: random.chance(0.75),
     };
   }

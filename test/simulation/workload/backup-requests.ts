@@ -1,6 +1,10 @@
 /** How the simulated operator asks a node for a page of a backup, and reads it. */
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
-import { type BackupPageHead, decodeBackupEntry } from "../../../src/core/records/backup-entry.ts";
+import {
+  type BackupPageHead,
+  type BackupSibling,
+  decodeBackupEntry,
+} from "../../../src/core/records/backup-entry.ts";
 import type { GyreNode } from "../../../src/node.ts";
 import type { BackedUpKey } from "../checkers/backups.ts";
 import { idOfValue } from "../history.ts";
@@ -21,6 +25,7 @@ export interface Reply {
 export interface PageEntry extends BackedUpKey {
   /** One for each value; 0 for never. */
   readonly expiries: readonly number[];
+  readonly live: readonly BackupSibling[];
 }
 
 export interface Page extends Omit<BackupPageHead, "entries"> {
@@ -71,7 +76,13 @@ export function pageOf(body: string): Page {
     const { namespace, key, siblings } = decodeBackupEntry(utf8Encode(line()));
     const live = siblings.filter(({ deleted }) => !deleted);
     const values = live.map((one) => idOfValue(take(one.valueBytes)));
-    return { namespace, name: key, values, expiries: live.map(({ expiresAtMs }) => expiresAtMs) };
+    return {
+      namespace,
+      name: key,
+      values,
+      live,
+      expiries: live.map(({ expiresAtMs }) => expiresAtMs),
+    };
   });
   return { ...head, entries };
 }

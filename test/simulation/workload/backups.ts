@@ -1,12 +1,20 @@
 /** An operator who takes cluster backups: each page from a random node, and again after a failure or a gap. */
 
 import { KEY_ORDER_START, STARTING_OVER } from "../../../src/core/records/backup-entry.ts";
-import { type BackedUpKey, BackupPromise } from "../checkers/backups.ts";
+import { BackupPromise } from "../checkers/backups.ts";
 import { urlOf } from "../client-call.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
+import { followBackup } from "../transactions/lists.ts";
 import type { World } from "../world.ts";
-import { askNode, isServing, pageOf, RESPONSE_DELAY_MS, type Reply } from "./backup-requests.ts";
+import {
+  askNode,
+  isServing,
+  type PageEntry,
+  pageOf,
+  RESPONSE_DELAY_MS,
+  type Reply,
+} from "./backup-requests.ts";
 
 const PAGE_GAP_MAX_MS = 20;
 const RETRY_MAX_MS = 600;
@@ -16,7 +24,8 @@ interface Backup {
   readonly servers: readonly SimNode[];
   readonly random: SeededRandom;
   readonly promise: BackupPromise;
-  readonly entries: BackedUpKey[];
+  readonly entries: PageEntry[];
+  readonly judge: (entries: readonly PageEntry[]) => void;
   cursor: string | null;
 }
 
@@ -54,7 +63,10 @@ export class Backups {
     this.#open++;
     this.#world.count("backup begun");
     const promise = new BackupPromise(this.#world, `backup ${id}`);
-    this.#ask({ id, servers, random: this.#random.fork(), promise, entries: [], cursor });
+    const judge: Backup["judge"] = this.#world.options.kinds?.transactions
+      ? followBackup(this.#world, `backup ${id}`)
+      : (entries) => promise.judge(entries);
+    this.#ask({ id, servers, random: this.#random.fork(), promise, judge, entries: [], cursor });
   }
 
   #askLater(backup: Backup, withinMs: number): void {
@@ -110,6 +122,6 @@ export class Backups {
     if (moved.some(({ writes, endMs }) => writes.length > 1 && endMs >= backup.promise.startMs)) {
       world.count("backup while a key moved");
     }
-    backup.promise.judge(backup.entries);
+    backup.judge(backup.entries);
   }
 }

@@ -107,7 +107,9 @@ export class Workload {
   probe(keys: readonly KeyState[], withinMs: number): void {
     // Read repair would mend the damage before a watcher meets it.
     if (this.#world.options.watch !== undefined) return;
-    for (const key of keys) {
+    // Worlds with transactions have more keys, and less time for each.
+    const isSparing = this.kinds?.transactions != null && keys.length > 0;
+    for (const key of isSparing ? [this.#desk.random.pick(keys)] : keys) {
       for (const node of key.owners) {
         this.#world.clock.after(this.#desk.random.between(0, withinMs), () => {
           if (this.#desk.stopped || !this.#world.node(node).alive) return;
