@@ -155,7 +155,11 @@ export class IntentSweeper implements Worker {
     const { holder = null, decisions = [] } = read.result.pending ?? {};
     const resolve = async (): Promise<void> => {
       if (holder === null || holder.id !== intent?.id) return;
-      if ((await outlast(intents, key, holder, budget)) === null) r.counters.intentsSwept++;
+      // The wait of rule 8 starts anew with each sweep, and may be longer than a sweep. No attempt lives this long.
+      const isGone = this.#isStalled(intent)
+        ? (await intents.resolve(holder, [key], budget)) !== null
+        : (await outlast(intents, key, holder, budget)) === null;
+      if (isGone) r.counters.intentsSwept++;
     };
     const complete = async (one: Decision): Promise<void> => {
       if ((await intents.complete(key, one, budget)) === null) r.counters.decisionsSwept++;

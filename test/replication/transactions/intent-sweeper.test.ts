@@ -115,6 +115,18 @@ describe("the owners", () => {
     expect(swept.toSorted()).toEqual([0, 0, 1]);
   });
 
+  test("abort an attempt although a sweep is shorter than the wait for its progress", async () => {
+    const attempt = create();
+    const { replication, coordinator } = c.node(0);
+    const r = { ...replication, lifeMs: 400 };
+    const { intents } = coordinator.atomic;
+    const { workers } = new IntentSweeper({ r, intents, isStopping: () => false });
+    running = workers.map((worker) => startWorker(c.clock, r.env.logger, worker, 0));
+    await send("b", lockOf(attempt, put("new b")));
+    await pass(10_000);
+    expect(held("b")).toEqual(["absent"]);
+  });
+
   test("leave an attempt alone while it makes progress", async () => {
     const attempt = create();
     startSweepers();
