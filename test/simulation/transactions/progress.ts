@@ -46,10 +46,15 @@ function pendingRows(
 }
 
 /** A client reads all keys. Then one or two write them all, at different nodes and in different orders. */
-export async function transactionsSucceed(world: World, clients: TransactionClients): Promise<void> {
+export async function transactionsSucceed(
+  world: World,
+  clients: TransactionClients,
+): Promise<void> {
   const nodes = world.present.map(({ index }) => index);
   const keys = [...world.kinds.atomic.keys()];
-  await succeedAt(world, "read of all keys", nodes.slice(0, 1), (node, onEnd) => clients.read(keys, node, onEnd));
+  await succeedAt(world, "read of all keys", nodes.slice(0, 1), (node, onEnd) =>
+    clients.read(keys, node, onEnd),
+  );
   const writers = world.options.seed % COMPETING_ONE_IN === 0 ? 2 : 1;
   await succeedAt(world, "transaction", nodes.slice(-writers), (node, onEnd) => {
     const retries = { headers: {}, issuedMs: null, attemptsMax: 1 };
@@ -74,5 +79,8 @@ async function succeedAt(
   for (const node of nodes) tryAt(node);
   while (waiting.size > 0 && world.nowMs < endMs) await world.clock.run(world.nowMs + STEP_MS);
   if (waiting.size === 0) return;
-  world.violate("liveness", `no ${what} succeeds at node ${[...waiting].join(" or ")} within ${PROGRESS_LIMIT_MS} ms`);
+  world.violate(
+    "liveness",
+    `no ${what} succeeds at node ${[...waiting].join(" or ")} within ${PROGRESS_LIMIT_MS} ms`,
+  );
 }
