@@ -48,6 +48,7 @@ import { RESTORED } from "../../src/replication/reaping/restored-messages.ts";
 import { ACTOR_SEEN } from "../../src/replication/recovery/actors-seen.ts";
 import { ACCEPT_GAPS, HOLDINGS } from "../../src/replication/recovery/gap-messages.ts";
 import { INTRODUCE } from "../../src/replication/recovery/introduction.ts";
+import { DELEGATE } from "../../src/replication/transactions/delegate-message.ts";
 import { HELD_ROWS, MANY_HELD_ROWS } from "../../src/replication/transfer/held-rows.ts";
 import { TREE_PULL, TREE_PUSH } from "../../src/replication/transfer/record-messages.ts";
 import { ROW_RUN } from "../../src/replication/transfer/row-run.ts";
@@ -109,6 +110,7 @@ export const MESSAGES = kindsOnly({
   manyHeldRows: MANY_HELD_ROWS,
   vote: VOTE,
   pass: PASS,
+  delegate: DELEGATE,
   changes: CHANGES,
   confirm: CONFIRM,
   traffic: TRAFFIC,

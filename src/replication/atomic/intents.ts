@@ -54,9 +54,10 @@ export class Intents {
   }
 
   /** For cleaning up after a response. What it leaves undone, the owners' sweep does. */
-  afterwards(): Budget {
+  afterwards(terms?: Budget): Budget {
     const { env, lifeMs } = this.r;
-    return { dueMs: env.clock.monotonicMs() + Math.min(REQUEST_TIMEOUT_DEFAULT_MS, lifeMs / 4) };
+    const timeoutMs = Math.min(REQUEST_TIMEOUT_DEFAULT_MS, lifeMs / 4);
+    return { ...terms, dueMs: env.clock.monotonicMs() + timeoutMs };
   }
 
   /** Lets such work run on. Like a request, it rejects only for a bug or a failure of the disk. */
@@ -72,7 +73,7 @@ export class Intents {
   }
 
   send<S extends Step>(key: Key, step: S, budget: Budget): Promise<JobOutcome<StepResult<S>>> {
-    this.#forget(key);
+    this.#forget(key, budget);
     const outcome = this.#registers.run(this.#requestOf(key, step, budget));
     return outcome as Promise<JobOutcome<StepResult<S>>>;
   }
@@ -80,7 +81,7 @@ export class Intents {
   /** The key's committed value, with its intent and decisions. A queued read also takes the key's term. */
   async read(key: Key, budget: Budget, isQueued = false): Promise<JobOutcome<Read>> {
     const request = this.#requestOf(key, GET, budget);
-    if (isQueued) this.#forget(key);
+    if (isQueued) this.#forget(key, budget);
     const outcome = await this.#registers[isQueued ? "run" : "read"](request);
     if (outcome.status !== "decided") return outcome;
     const { result, acks } = outcome;
@@ -113,7 +114,7 @@ export class Intents {
     };
     const keys = decision.keys.map((text) => this.keyBeside(primary, text));
     const failure = (await Promise.all(keys.map(finishOne))).find((one) => one !== null) ?? null;
-    if (failure === null) this.#forgetSoon(primary, id);
+    if (failure === null) this.#forgetSoon(primary, id, budget);
     return failure;
   }
 
@@ -139,17 +140,17 @@ export class Intents {
     return sleep(clock, Math.max(0, Math.min(ms, dueMs - clock.monotonicMs())));
   }
 
-  #forgetSoon(primary: Key, id: string): void {
+  #forgetSoon(primary: Key, id: string, terms: Budget): void {
     const ids = this.#finished.get(primary.id) ?? [];
-    if (ids.length === 0) this.r.env.clock.after(FORGET_DELAY_MS, () => this.#forget(primary));
+    if (ids.length === 0) this.r.env.clock.after(FORGET_DELAY_MS, () => this.#forget(primary, terms));
     this.#finished.set(primary.id, [...ids, id]);
   }
 
-  #forget(primary: Key): void {
+  #forget(primary: Key, terms: Budget): void {
     const ids = this.#finished.get(primary.id);
     if (ids === undefined) return;
     this.#finished.delete(primary.id);
-    const budget = this.afterwards();
+    const budget = this.afterwards(terms);
     for (const id of ids) this.inBackground(this.send(primary, { step: "forget", id }, budget));
   }
 

@@ -39,8 +39,10 @@ export class Arbiter {
     this.#r = r;
   }
 
-  noteContention(key: Key): void {
-    this.#contended.set(key.id, this.#r.env.clock.monotonicMs() + CONTENDED_MS);
+  /** A request on these keys has had to wait. */
+  noteContention(keys: readonly Key[]): void {
+    const untilMs = this.#r.env.clock.monotonicMs() + CONTENDED_MS;
+    for (const { id } of keys) this.#contended.set(id, untilMs);
   }
 
   /** The node that should run a request on these keys, which may be this one. Null if none of them is contended. */
@@ -93,7 +95,7 @@ export class Arbiter {
       const response = await r.channel.send(node, DELEGATE, fields, { timeoutMs, lane: "direct" });
       isAnswered = true;
       const { outcome, hasWaited } = DELEGATE.response.decode(response, null, r.env.hasher, node);
-      if (hasWaited) for (const key of keys) this.noteContention(key);
+      if (hasWaited) this.noteContention(keys);
       return outcome;
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;

@@ -25,8 +25,8 @@ export interface Plan {
   readonly primary: Part;
   readonly others: readonly Part[];
   readonly budget: Budget;
-  /** Told of each key that another attempt holds. */
-  metIntent(key: Key): void;
+  /** Called when another attempt holds one of the keys. */
+  metIntent(): void;
 }
 
 export type LockOutcome =
@@ -91,15 +91,20 @@ export class Locks {
   }
 
   /** REQUIRES: no commit of the attempt was sent, or the primary has said that none will take effect. */
-  async drop(budget: Budget): Promise<void> {
+  async drop(): Promise<void> {
     await this.settled();
-    await this.#intents.finish(this.#keys, this.attempt.id, null, budget);
+    await this.#intents.finish(this.#keys, this.attempt.id, null, this.#cleanup());
   }
 
   /** Rule 7: ends an attempt whose commit may still arrive. */
-  async abort(budget: Budget): Promise<void> {
+  async abort(): Promise<void> {
     await this.settled();
-    await this.#intents.resolve(this.attempt, this.#keys, budget);
+    await this.#intents.resolve(this.attempt, this.#keys, this.#cleanup());
+  }
+
+  /** The request may be at its deadline, and other requests wait for these keys. */
+  #cleanup(): Budget {
+    return this.#intents.afterwards(this.#plan.budget);
   }
 
   get #keys(): Key[] {
@@ -111,7 +116,7 @@ export class Locks {
     if (result.status !== "held" && result.status !== "failed" && result.status !== "locked") {
       return result;
     }
-    if (result.status === "locked") this.#plan.metIntent(part.key);
+    if (result.status === "locked") this.#plan.metIntent();
     this.#showProgress();
     return { index: part.index, result };
   }

@@ -21,6 +21,8 @@ export interface TransactionPlan extends Plan {
   readonly age: Age;
   /** Called when the request has left its keys, which may be before or after its outcome. Perhaps more than once. */
   release(): void;
+  /** Offers the request to another coordinator. Null if it stays here. REQUIRES: no commit was sent. */
+  handOver(): Promise<WriteOutcome> | null;
 }
 
 export type WriteOutcome = Committed | OperationRefused | LedgerRefusal | JobFailure;
@@ -37,6 +39,7 @@ export class Transaction {
   readonly #plan: TransactionPlan;
   /** The highest that the primary has named. */
   #fence = 0;
+  #hasMetIntent = false;
   #hasSentCommit = false;
   /** A commit has an unknown effect. Only a receipt settles that: an abort does not, as the decision may be forgotten. */
   #isOpen = false;
@@ -44,7 +47,11 @@ export class Transaction {
   constructor(r: Needs<"clock" | "counters" | "env">, intents: Intents, plan: TransactionPlan) {
     this.#r = r;
     this.#intents = intents;
-    this.#plan = plan;
+    const metIntent = (): void => {
+      this.#hasMetIntent = true;
+      plan.metIntent();
+    };
+    this.#plan = { ...plan, metIntent };
   }
 
   async run(): Promise<WriteOutcome> {
@@ -75,15 +82,15 @@ export class Transaction {
       case "commit":
         return await this.#commit(locks);
       case "reject":
-        this.#leaveAfter(locks.drop(this.#intents.afterwards()));
+        this.#leaveAfter(locks.drop());
         return await this.#reject(locks.attempt, locked.index, locked.failure);
       case "give-way": {
         const { key } = others.find(({ index }) => index === locked.index) ?? primary;
-        await this.#byDeadline(locks.drop(this.#intents.afterwards()));
+        await this.#byDeadline(locks.drop());
         return await this.#giveWay(key, locked.holder);
       }
       case "fail":
-        this.#leaveAfter(locks.drop(this.#intents.afterwards()));
+        this.#leaveAfter(locks.drop());
         return this.#failure(locked.failure);
     }
   }
@@ -97,22 +104,22 @@ export class Transaction {
       this.#hasSentCommit = true;
       const answer = await intents.send(primary.key, step, budget);
       if (answer.status !== "decided") {
-        this.#leaveAfter(locks.abort(intents.afterwards()));
+        this.#leaveAfter(locks.abort());
         return this.#failure(answer);
       }
       this.#isOpen ||= answer.isOpen === true;
       const { result } = answer;
       if (result.status === "aborted") {
         this.#fence = Math.max(this.#fence, result.fence);
-        await this.#byDeadline(locks.drop(intents.afterwards()));
+        await this.#byDeadline(locks.drop());
         return AGAIN;
       }
       if (result.status !== "locked") return await this.#conclude(locks, result, answer.acks);
-      this.#plan.metIntent(primary.key);
+      this.#plan.metIntent();
       // Without intents of its own, it can be part of no cycle.
       const waits = others.length === 0 || mayWait(locks.attempt, result.holder);
       if (waits && (await locks.waitAt(primary, result.holder))) continue;
-      await this.#byDeadline(locks.abort(intents.afterwards()));
+      await this.#byDeadline(locks.abort());
       return await this.#giveWay(primary.key, result.holder);
     }
   }
@@ -121,7 +128,7 @@ export class Transaction {
   async #conclude(locks: Locks, reply: Reply, acks: AckCounts): Promise<WriteOutcome> {
     const isOwn = reply.status === "committed" && reply.decision?.id === locks.attempt.id;
     if (!isOwn) {
-      this.#leaveAfter(locks.drop(this.#intents.afterwards()));
+      this.#leaveAfter(locks.drop());
       return await this.#outcomeOf(reply, acks);
     }
     await locks.settled();
@@ -155,7 +162,7 @@ export class Transaction {
     // Rule 5: lists, watches and backups see only finished keys, so success waits for them.
     const unfinished = decision && (await intents.complete(primary.key, decision, budget));
     if (unfinished) {
-      intents.inBackground(intents.complete(primary.key, decision, intents.afterwards()));
+      intents.inBackground(intents.complete(primary.key, decision, intents.afterwards(budget)));
       return indeterminate(intents.r, primary.key, unfinished);
     }
     return { status: "committed", revision, etag: etagOfRevision(revision), acks };
@@ -163,6 +170,8 @@ export class Transaction {
 
   /** Rule 9. REQUIRES: the attempt has given up its intents. */
   async #giveWay(key: Key, holder: Holder): Promise<WriteOutcome | typeof AGAIN> {
+    const elsewhere = this.#hasSentCommit ? null : this.#plan.handOver();
+    if (elsewhere !== null) return await elsewhere;
     const failure = await outlast(this.#intents, key, holder, this.#plan.budget);
     if (failure === null) return AGAIN;
     this.#plan.release();
@@ -172,7 +181,9 @@ export class Transaction {
   /** Every failure but a missed quorum tells the client that nothing was stored, so it must be certain. */
   #failure(failure: JobFailure | LedgerRefusal): WriteOutcome {
     if (failure.status === "quorum-not-reached") {
-      return { ...failure, indeterminate: this.#hasSentCommit };
+      // The deadline may fall into a poll, which then looks like a missed quorum.
+      const isContended = this.#hasMetIntent && this.#intents.isOver(this.#plan.budget);
+      return { ...failure, ...(isContended && { isContended }), indeterminate: this.#hasSentCommit };
     }
     return this.#isOpen ? indeterminate(this.#intents.r, this.#plan.primary.key, failure) : failure;
   }

@@ -2,12 +2,13 @@
 import { LaneLender } from "../../core/atomic/lanes.ts";
 import { assert } from "../../core/base/assert.ts";
 import { byteString } from "../../core/base/bytes.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { DECISIONS_MAX } from "../../core/base/limits.ts";
 import { KeyQueue } from "../../core/transactions/key-queue.ts";
 import { primaryOf } from "../../core/transactions/rules.ts";
 import { type AtomicKeys, foundOf } from "../atomic/atomic-keys.ts";
-import { attemptMs, contentionTimeout, indeterminate } from "../atomic/intent-wait.ts";
+import { contentionTimeout, indeterminate } from "../atomic/intent-wait.ts";
 import type { Budget } from "../atomic/intents.ts";
 import type { AtomicDeps } from "../atomic/router.ts";
 import { LATE } from "../replica/sweeper.ts";
@@ -17,15 +18,19 @@ import type {
   TransactOutcome,
   TransactRequest,
 } from "../replica/transaction-requests.ts";
+import { routeOf } from "../routing/route.ts";
 import { Arbiter } from "./arbiter.ts";
 import type { Delegated, Work, WorkOutcome } from "./delegate-message.ts";
 import { readTogether } from "./read-together.ts";
-import { Transaction } from "./transaction.ts";
+import { Transaction, type TransactionPlan, type WriteOutcome } from "./transaction.ts";
 
-/** A read that has not succeeded after this many passes queues among the transactions on its keys. */
-const FREE_PASSES = 3;
+/** A read that has not succeeded after this many passes queues among the transactions on its keys, for as many again. */
+const PASSES_MAX = 3;
 /** Commits of one node that share a primary at a time. Other nodes need space for their decisions too. */
 const SHARERS_MAX = DECISIONS_MAX / 2;
+/** A request leaves the queue when it has less time left than this many round trips, or than the minimum. */
+const RUN_ROUND_TRIPS = 6;
+const RUN_MIN_MS = 100;
 const RANKS = 2 ** 30;
 
 interface Task {
@@ -66,8 +71,7 @@ export class Transactions {
     const work: Work = { kind: "write", arrivedMs, rank, retry, operations };
     counters.transactions++;
     try {
-      const outcome = await this.#route({ keys, work, budget: this.#budgetOf(request) });
-      assert(outcome.status !== "read", "a transaction must not have values as its result");
+      const outcome = asWrite(await this.#route({ keys, work, budget: this.#budgetOf(request) }));
       if (outcome.status === "committed") counters.transactionsCommitted++;
       if (outcome.status !== "quorum-not-reached") return outcome;
       if (outcome.indeterminate) counters.putsIndeterminate++;
@@ -81,9 +85,9 @@ export class Transactions {
   async getTogether(request: GetTogetherRequest): Promise<GetTogetherOutcome> {
     const { keys } = request;
     const budget = this.#budgetOf(request);
-    let outcome: WorkOutcome | null = await readTogether(this.#atomic, keys, budget, FREE_PASSES);
+    let outcome: WorkOutcome | null = await readTogether(this.#atomic, keys, budget, PASSES_MAX);
     if (outcome === null) {
-      for (const key of keys) this.#arbiter.noteContention(key);
+      this.#arbiter.noteContention(keys);
       outcome = await this.#route({ keys, work: { kind: "read" }, budget });
     }
     assert(outcome.status !== "committed" && outcome.status !== "refused", "a read writes nothing");
@@ -97,24 +101,29 @@ export class Transactions {
     const task = { keys, work, budget: { ...this.#budgetOf({ timeoutMs }), takesTerms: true } };
     const turn = await this.#turnOf(task);
     if (turn === null) return { outcome: this.#timeoutOf(task), hasWaited: true };
-    if (turn.hasWaited) for (const key of keys) this.#arbiter.noteContention(key);
+    if (turn.hasWaited) this.#arbiter.noteContention(keys);
     return { outcome: await this.#run(task, turn), hasWaited: turn.hasWaited };
   }
 
-  /** Runs the task here, unless its keys are contended when it arrives or when its turn has come. */
+  /** Runs the task here, unless its keys are contended: when it arrives, when its turn has come, or when it gives way. */
   async #route(task: Task): Promise<WorkOutcome> {
-    const { self } = this.#r;
-    let arbiter = this.#arbiter.of(task.keys);
-    if (arbiter === null || arbiter === self) {
-      const turn = await this.#turnOf(task);
-      if (turn === null) return this.#timeoutOf(task);
-      arbiter = this.#arbiter.of(task.keys);
-      if (arbiter === null) return await this.#run(task, turn);
-      if (arbiter === self) {
-        return await this.#run({ ...task, budget: { ...task.budget, takesTerms: true } }, turn);
-      }
-      turn.release();
-    }
+    const atOnce = this.#handOver(task, null);
+    if (atOnce !== null) return await atOnce;
+    const turn = await this.#turnOf(task);
+    if (turn === null) return this.#timeoutOf(task);
+    const budget = { ...task.budget, takesTerms: this.#arbiter.of(task.keys) === this.#r.self };
+    return await (this.#handOver(task, turn) ?? this.#run({ ...task, budget }, turn, true));
+  }
+
+  /** Null if the task should run here. */
+  #handOver(task: Task, turn: Turn | null): Promise<WorkOutcome> | null {
+    const arbiter = this.#arbiter.of(task.keys);
+    if (arbiter === null || arbiter === this.#r.self) return null;
+    turn?.release();
+    return this.#delegate(arbiter, task);
+  }
+
+  async #delegate(arbiter: NodeId, task: Task): Promise<WorkOutcome> {
     const outcome = await this.#arbiter.delegate(arbiter, task.keys, task.work, task.budget);
     if (outcome.status === "undelegated") return await this.#takeBack(task, outcome.isOpen);
     if (outcome.status === "quorum-not-reached" && !outcome.isContended) {
@@ -149,30 +158,37 @@ export class Transactions {
     if (this.#queue.join(ticket)) return { hasWaited: false, release };
     r.counters.transactionsQueued++;
     const leftMs = budget.dueMs - r.env.clock.monotonicMs();
-    const neededMs = Math.min(leftMs / 2, attemptMs(r, keyAt(keys, 0)));
+    const neededMs = Math.min(leftMs / 2, runningMs(r, keyAt(keys, 0)));
     const started = await r.sweeper.until(budget.dueMs - neededMs, promise);
     if (started !== LATE) return { hasWaited: true, release };
     release();
     return null;
   }
 
-  async #run(task: Task, { release }: Turn): Promise<WorkOutcome> {
-    const { keys, work, budget } = task;
+  async #run(task: Task, turn: Turn, mayHandOver = false): Promise<WorkOutcome> {
+    const { release } = turn;
+    const handOver = () => (mayHandOver && this.#handOver(task, turn)?.then(asWrite)) || null;
     try {
-      if (work.kind === "write") return await this.#transactionOf(task, work, release).run();
-      const outcome = await readTogether(this.#atomic, keys, budget, Number.POSITIVE_INFINITY);
-      release();
-      return outcome ?? this.#timeoutOf(task);
+      if (task.work.kind === "read") return await this.#read(task, release);
+      return await this.#transactionOf(task, task.work, { release, handOver }).run();
     } catch (error) {
       release();
       throw error;
     }
   }
 
+  /** If the keys change during its turn, the queue does not order their writers. Keeping the turn would not help. */
+  async #read(task: Task, release: () => void): Promise<WorkOutcome> {
+    const read = (passesMax: number) => readTogether(this.#atomic, task.keys, task.budget, passesMax);
+    const inTurn = await read(PASSES_MAX);
+    release();
+    return inTurn ?? (await read(Number.POSITIVE_INFINITY)) ?? this.#timeoutOf(task);
+  }
+
   #transactionOf(
     { keys, budget }: Task,
     { operations, retry, arrivedMs, rank }: Extract<Work, { readonly kind: "write" }>,
-    release: () => void,
+    place: Pick<TransactionPlan, "release" | "handOver">,
   ): Transaction {
     const parts = operations.map((operation, index) => ({
       index,
@@ -187,8 +203,8 @@ export class Transactions {
       budget,
       retry,
       age: { arrivedMs, rank },
-      metIntent: (key) => this.#arbiter.noteContention(key),
-      release,
+      metIntent: () => this.#arbiter.noteContention(keys),
+      ...place,
     });
   }
 
@@ -201,8 +217,20 @@ export class Transactions {
   }
 }
 
+function runningMs(r: AtomicDeps, key: Key): number {
+  const layout = r.membership.layout();
+  const owners = (layout && routeOf(layout, key)?.owners.all) ?? [];
+  const distancesMs = owners.map((owner) => r.peerTimes.distanceMs(owner));
+  return Math.max(RUN_MIN_MS, RUN_ROUND_TRIPS * Math.max(...distancesMs));
+}
+
 function keyAt(keys: readonly Key[], index: number): Key {
   const key = keys[index];
   assert(key !== undefined, "each operation must have a key");
   return key;
+}
+
+function asWrite(outcome: WorkOutcome): WriteOutcome {
+  assert(outcome.status !== "read", "a transaction must not have values as its result");
+  return outcome;
 }
