@@ -142,7 +142,8 @@ export class Intents {
 
   #forgetSoon(primary: Key, id: string, terms: Budget): void {
     const ids = this.#finished.get(primary.id) ?? [];
-    if (ids.length === 0) this.r.env.clock.after(FORGET_DELAY_MS, () => this.#forget(primary, terms));
+    if (ids.length === 0)
+      this.r.env.clock.after(FORGET_DELAY_MS, () => this.#forget(primary, terms));
     this.#finished.set(primary.id, [...ids, id]);
   }
 

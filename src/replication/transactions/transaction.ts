@@ -183,7 +183,11 @@ export class Transaction {
     if (failure.status === "quorum-not-reached") {
       // The deadline may fall into a poll, which then looks like a missed quorum.
       const isContended = this.#hasMetIntent && this.#intents.isOver(this.#plan.budget);
-      return { ...failure, ...(isContended && { isContended }), indeterminate: this.#hasSentCommit };
+      return {
+        ...failure,
+        ...(isContended && { isContended }),
+        indeterminate: this.#hasSentCommit,
+      };
     }
     return this.#isOpen ? indeterminate(this.#intents.r, this.#plan.primary.key, failure) : failure;
   }

@@ -179,7 +179,8 @@ export class Transactions {
 
   /** If the keys change during its turn, the queue does not order their writers. Keeping the turn would not help. */
   async #read(task: Task, release: () => void): Promise<WorkOutcome> {
-    const read = (passesMax: number) => readTogether(this.#atomic, task.keys, task.budget, passesMax);
+    const read = (passesMax: number) =>
+      readTogether(this.#atomic, task.keys, task.budget, passesMax);
     const inTurn = await read(PASSES_MAX);
     release();
     return inTurn ?? (await read(Number.POSITIVE_INFINITY)) ?? this.#timeoutOf(task);
