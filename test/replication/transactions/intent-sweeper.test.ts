@@ -52,8 +52,10 @@ function pass(ms: number): Promise<void> {
 }
 
 async function send<S extends Step>(text: string, step: S) {
-  const request = { key: c.key(text), step, timeoutMs: 1_000 };
-  const outcome = await c.settle(c.node(0).coordinator.atomic.step(request));
+  const budget = { dueMs: c.clock.monotonicMs() + 1_000 };
+  const outcome = await c.settle(
+    c.node(0).coordinator.atomic.intents.send(c.key(text), step, budget),
+  );
   if (outcome.status !== "decided") throw new Error(outcome.status);
   await pass(5);
   return outcome.result;
