@@ -234,7 +234,7 @@ describe("each key of a transaction", () => {
           ],
           headers,
         );
-        if (done.status === 200) keys.push(key);
+        if (done["status"] === 200) keys.push(key);
         else expect(done).toMatchObject({ status: 403, index: 1 });
       }
       return keys;
