@@ -61,10 +61,13 @@ export class ChaosNode {
   readonly number: number;
   readonly region: string;
   readonly url: string;
+  readonly directory: string;
   readonly data: string;
   readonly log: string;
   /** What it runs from its next start on. Null for today's program. */
   release: ReleasedProgram | null = null;
+  /** Modules that its process loads first. */
+  readonly preloads = [INJECT];
   readonly #place: NodePlace;
   readonly #runtime: Runtime;
   readonly #control: string;
@@ -82,6 +85,7 @@ export class ChaosNode {
     this.number = place.number;
     this.region = place.region;
     this.url = `http://${place.client}`;
+    this.directory = place.directory;
     this.data = join(place.directory, "disk", "data");
     this.log = join(place.directory, "log");
     this.#control = join(place.directory, "control.json");
@@ -104,10 +108,10 @@ export class ChaosNode {
   start(): void {
     if (this.isRunning) return;
     const [command, ...prefix] = this.release?.command(this.#runtime) ?? gyreCommand(this.#runtime);
-    const inject = this.#runtime === "bun" ? ["--preload", INJECT] : ["--import", INJECT];
+    const flag = this.#runtime === "bun" ? "--preload" : "--import";
     const program = [
       command,
-      ...inject,
+      ...this.preloads.flatMap((path) => [flag, path]),
       ...prefix,
       "serve",
       "--data",

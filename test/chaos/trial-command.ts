@@ -1,4 +1,4 @@
-/** What `chaos:atomic` and `chaos:watch` share: one trial on six nodes, in which the nemeses take turns. */
+/** What `chaos:atomic`, `chaos:watch` and `chaos:transactions` share: one trial on six nodes, in which the nemeses take turns. */
 import { rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -72,12 +72,14 @@ interface TrialCommand {
   readonly runtime: Runtime;
   readonly seed: number;
   readonly keep: string;
+  /** See ChaosNode.preloads. */
+  readonly preload?: string;
 }
 
 /** Prints the result, and sets exit code 1 on any violation. */
 export async function runTrialCommand(
-  { name, usual, goal, unit, nemesis, runtime, seed, keep }: TrialCommand,
-  trial: (stage: Stage) => Promise<TrialResult>,
+  { name, usual, goal, unit, nemesis, runtime, seed, keep, preload }: TrialCommand,
+  trial: (stage: Stage, cluster: ChaosCluster) => Promise<TrialResult>,
 ): Promise<void> {
   const say = (line: string): void => void process.stdout.write(`${line}\n`);
   const names = nemesis.flatMap((each) => (each === "usual" ? usual : [each]));
@@ -85,6 +87,7 @@ export async function runTrialCommand(
   const directory = join(keep, `${name}-${runtime}-${seed}`);
   rmSync(directory, { recursive: true, force: true });
   const cluster = new ChaosCluster(directory, runtime);
+  if (preload !== undefined) for (const node of cluster.nodes) node.preloads.push(preload);
   const health = new Health();
   const torment = async (progress: () => number): Promise<void> => {
     const strike = {
@@ -111,12 +114,8 @@ export async function runTrialCommand(
     say(`${names.join(", ")} on ${runtime} (seed ${seed})`);
     await cluster.start();
     const urls = cluster.nodes.map(({ url }) => url);
-    const { lines, violations, histories } = await trial({
-      urls,
-      random: generator(seed),
-      health,
-      torment,
-    });
+    const stage = { urls, random: generator(seed), health, torment };
+    const { lines, violations, histories } = await trial(stage, cluster);
     writeFileSync(join(directory, "histories.json"), JSON.stringify(Object.fromEntries(histories)));
     for (const line of lines) say(line);
     for (const { checker, key, text } of violations.slice(0, 20))

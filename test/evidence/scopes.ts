@@ -65,6 +65,7 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
     sample: Object.keys(COMMITS).at(-1) as string,
   },
   "chaos-atomic-watch": { covers: [...REPLICATION, "src/client/"], sample: "atomic" },
+  "chaos-transactions": { covers: [...REPLICATION, "src/client/"], sample: "node" },
   // After a late fix, the gate's work budget guards speed.
   speed: { covers: [] },
   capacity: { covers: [] },

@@ -255,11 +255,30 @@ function chaosSteps(size: Size, folder: string): Step[] {
       what: "atomic keys, locks, counters, watches and mirrors under faults, on Node",
       minutes: 13.1,
       needs: CHAOS_NEEDS,
+      sharesMachine: true,
       runs: [
-        npm("atomic", `chaos:atomic --runtime node --adds ${size(10_000, 100)} ${few}`),
+        // Its check of availability allows no request to time out.
+        {
+          ...npm("atomic", `chaos:atomic --runtime node --adds ${size(10_000, 100)} ${few}`),
+          isAlone: true,
+        },
         npm("watch", `chaos:watch --runtime node --writes ${size(2_000, 100)} ${few}`),
       ].map(bundled),
       figures: [],
+    },
+    {
+      name: "chaos-transactions",
+      what: "transfers and unique indexes under faults, and the coordinator's death at each step, on Node and Bun",
+      minutes: 4.4,
+      needs: CHAOS_NEEDS,
+      sharesMachine: true,
+      runs: size(["node", "bun"], ["node"]).map((runtime) =>
+        npm(runtime, `chaos:transactions --runtime ${runtime} --commits ${size(300, 30)} ${few}`),
+      ),
+      figures: [
+        { unit: "coordinator deaths", pattern: /^deaths: (\d+) /gm },
+        { unit: "commits under faults", pattern: /^(?:transfers|indexes): (\d+) committed,/gm },
+      ],
     },
   ];
 }

@@ -15,7 +15,7 @@ import type { Violation } from "./violation.ts";
 
 const CHECKER = "convergence";
 /** A record's head follows its checksum and this database's local fields (docs/internals/storage-format.md). */
-const LOCAL_BYTES = 34;
+export const LOCAL_BYTES = 34;
 /** Of a large value's file, and of each piece in it (the same page). */
 const FILE_HEADER_BYTES = 1024;
 const PIECE_HEADER_BYTES = 24;
