@@ -49,7 +49,7 @@ export async function gyreInRegions(
     root,
   }: { readonly nodes?: number; readonly root?: string | undefined } = {},
 ): Promise<Deployment> {
-  const shape = { name: "regions", port, founders: nodes };
+  const shape = { name: "regions", port, founders: nodes, joinPort: port + RELAY_PORT };
   const sources = root === undefined ? {} : { root };
   const servers = Array.from({ length: nodes }, (_, i) => {
     const flags = ["--advertise-peer", `http://127.0.0.1:${port + RELAY_PORT + i}`];
@@ -63,7 +63,6 @@ export async function gyreInRegions(
     const targetPort = port + PEER_PORT + i;
     await startRelay({ port: port + RELAY_PORT + i, targetPort, rttMs, ...sharing });
   }
-  // The others join at the first node's own peer port and may keep that connection. The last node is behind its relay for all.
   const requests = gyreRequests(port + nodes - 1);
   const title = `Gyre on ${runtime === "node" ? "Node" : "Bun"}`;
   return { servers, columns: async () => [{ title, requests }] };
