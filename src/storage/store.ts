@@ -210,12 +210,13 @@ export class Store implements RecordStore {
     record: CausalRecord,
     minted: Minted | null,
     head: Uint8Array = encodeHead(record),
+    needsReserve = false,
   ): number {
     const body = encodeBody(record);
     // Read before the transaction begins: a transaction that has read damage accepts no more writes.
     const old = this.#replaced(key);
     const valueBytes = valueBytesOf(record);
-    const row = { record, minted, head, body, valueBytes };
+    const row = { record, minted, head, body, valueBytes, needsReserve };
     const { sequence, isCommitted } = this.#writer.write(key, row, old, () => this.checkRow(key));
     const digest = this.#changes.wrote(key, old, row, isCommitted);
     this.#changes.listener?.(key, sequence, recordIn(old), record);

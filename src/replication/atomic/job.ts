@@ -80,6 +80,8 @@ export class Job implements Waiting {
   wasKeptWaiting = false;
   /** It has lost a round here to another owner. */
   wasOutvoted = false;
+  /** Full owners have refused it, and it has one more try, in their reserve. See reserve.ts. */
+  needsReserve = false;
   /** Of the last lost round. */
   acks: AckCounts | null = null;
   isOver = false;

@@ -18,6 +18,7 @@ import { sleep } from "../../env/worker.ts";
 import type { Route } from "../routing/route.ts";
 import { contentionMs, setbackMs } from "./backoff.ts";
 import { type Job, lacksReceipt } from "./job.ts";
+import { mayMakeRow, mayRetryInReserve } from "./reserve.ts";
 import { type LostRound, type Question, type RoundDeps, runRound } from "./round.ts";
 import type { Terms } from "./terms.ts";
 import { ownRow, reapedTerm } from "./vote.ts";
@@ -52,6 +53,8 @@ export class KeyProposer {
   #highestPromise = 0;
   /** Rounds in a row that reached too few owners. */
   #setbacks = 0;
+  /** The jobs that the last round would have served from the reserve. */
+  #triedReserve: readonly Job[] = [];
 
   constructor(host: ProposerHost, key: Key) {
     this.#host = host;
@@ -120,7 +123,9 @@ export class KeyProposer {
     const highest = Math.max(promiseOf(own), reapedTerm(r, route), this.#highestPromise);
     const term = Math.max(Math.floor(passedMs), highest + 1);
     r.counters.atomicPrepares++;
-    const round = await this.#ask(this.#queue, route, promiseRecord(term), {
+    this.#triedReserve = this.#queue.filter((job) => job.needsReserve);
+    const needsReserve = this.#triedReserve.some(({ request }) => mayMakeRow(request.operation));
+    const round = await this.#ask(this.#queue, route, promiseRecord(term), needsReserve, {
       knownBallot: ballotOf(own),
       // While two rivals wait for a paused owner, each one's promise to itself would refuse the other, again and again.
       isThrifty: this.#setbacks === 0 && !this.#host.terms.isContended(this.#key),
@@ -139,7 +144,7 @@ export class KeyProposer {
     const route = this.#nextRoute();
     const time = route === null ? null : this.#r.time.now(route.owners.all);
     if (route === null || time === null) return null;
-    const batch = this.#queue.splice(0, ATOMIC_BATCH_MAX);
+    const batch = this.#takeBatch();
     this.#batch = batch;
     const { record, results } = applyOperations(
       base,
@@ -153,7 +158,8 @@ export class KeyProposer {
     for (const job of attempted) job.openAttempts++;
     counters.atomicWrites++;
     counters.atomicBatched += batch.length;
-    const round = await this.#ask(batch, route, mergeRecords(record, promise), {
+    const needsReserve = this.#triedReserve.length > 0;
+    const round = await this.#ask(batch, route, mergeRecords(record, promise), needsReserve, {
       knownBallot: null,
       isThrifty: false,
       choiceOf: (vote) => (vote.ballot === sent && vote.promise === termOf(sent) ? sent : null),
@@ -171,17 +177,27 @@ export class KeyProposer {
     return null;
   }
 
+  /** Jobs that need the reserve get a round of their own, so that no put gets in beside them. */
+  #takeBatch(): Job[] {
+    const batch = this.#queue.filter((job) => job.needsReserve).slice(0, ATOMIC_BATCH_MAX);
+    this.#triedReserve = batch;
+    if (batch.length === 0) return this.#queue.splice(0, ATOMIC_BATCH_MAX);
+    this.#queue = this.#queue.filter((job) => !batch.includes(job));
+    return batch;
+  }
+
   #ask(
     jobs: readonly Job[],
     route: Route,
     record: CausalRecord,
+    needsReserve: boolean,
     question: Pick<Question, "knownBallot" | "choiceOf" | "isThrifty">,
   ): ReturnType<typeof runRound> {
     const r = jobs.every(({ request }) => request.isBulk) ? this.#host.bulk : this.#r;
     return runRound(r, {
       key: this.#key,
       route,
-      proposal: { record, head: encodeHead(record) },
+      proposal: { record, head: encodeHead(record), needsReserve },
       ...question,
       deadlineMs: jobs.reduce((latestMs, { dueMs }) => Math.max(latestMs, dueMs), 0),
       setbacks: this.#setbacks,
@@ -199,8 +215,7 @@ export class KeyProposer {
       job.acks = lost.acks;
       if (lost.status === "outvoted") job.wasOutvoted = true;
       if (lost.status === "unavailable") job.noteSetback();
-      if (lost.status !== "disk-full") continue;
-      job.fail({ status: "disk-full", disk: lost.full.map((node) => `node ${node}`).join(", ") });
+      if (lost.status === "disk-full") this.#refused(job, lost);
     }
     if (lost.status === "outvoted") {
       // Only the jobs that are routed back to this node need to wait.
@@ -210,5 +225,13 @@ export class KeyProposer {
     if (lost.status === "unavailable") await sleep(r.env.clock, setbackMs(this.#setbacks++));
     for (const job of this.#queue.splice(0)) this.#host.reroute(job);
     this.isResting = false;
+  }
+
+  #refused(job: Job, { full }: LostRound): void {
+    if (mayRetryInReserve(job.request.operation) && !this.#triedReserve.includes(job)) {
+      job.needsReserve = true;
+      return;
+    }
+    job.fail({ status: "disk-full", disk: full.map((node) => `node ${node}`).join(", ") });
   }
 }

@@ -60,7 +60,9 @@ export function encodeVoteMessage(
   knownBallot: number | null,
 ): WireFields {
   if (proposal === null) return [layoutVersion, namespace, text, null, null, knownBallot];
-  return [layoutVersion, namespace, text, proposal.head, encodeBody(proposal.record), knownBallot];
+  const { record, head, needsReserve } = proposal;
+  const fields = [layoutVersion, namespace, text, head, encodeBody(record), knownBallot];
+  return needsReserve ? [...fields, true] : fields;
 }
 
 /** @throws PeerError refused `bad_message` */
@@ -68,6 +70,9 @@ function decodeVoteMessage(fields: WireFields, hasher: Hasher, from: NodeId): Vo
   const knownBallot = fields[5] === null ? null : readInt(fields, 5, "knownBallot", 0, NUMBER_MAX);
   const proposal = fields[3] === null ? null : decodeWrite(hasher, fields, from);
   const { layoutVersion, key } = proposal ?? decodeAddress(hasher, fields);
+  if (proposal !== null && fields[6] !== undefined && readBoolean(fields, 6, "needsReserve")) {
+    return { layoutVersion, key, proposal: { ...proposal, needsReserve: true }, knownBallot };
+  }
   return { layoutVersion, key, proposal, knownBallot };
 }
 

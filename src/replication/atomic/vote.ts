@@ -28,6 +28,8 @@ export interface Vote {
 export interface Proposal {
   readonly record: CausalRecord;
   readonly head: Uint8Array;
+  /** A full owner may store it in the space reserved for deletes. See reserve.ts. */
+  readonly needsReserve?: boolean;
 }
 
 /** The row as a vote shows it, and the sequence that must be durable before that vote leaves or counts. */
@@ -44,7 +46,8 @@ export function castVote(r: Voter, key: Key, route: Route, proposal: Proposal | 
   let before = promiseOf(stored.state === "record" ? stored.record : null);
   if (proposal !== null) {
     if (ballotOf(proposal.record) === 0) before = Math.max(before, reapedTerm(r, route));
-    if (r.replica.merge(key, proposal.record, proposal.head).changed) stored = r.store.read(key);
+    const { record, head, needsReserve } = proposal;
+    if (r.replica.merge(key, record, head, needsReserve).changed) stored = r.store.read(key);
   }
   if (stored.state === "unknown") {
     r.counters.unknownReads++;

@@ -166,6 +166,7 @@ export class Replica {
     key: Key,
     incoming: CausalRecord,
     incomingHead?: Uint8Array,
+    needsReserve = false,
   ): { readonly sequence: number; readonly changed: boolean } {
     if (hasTombstone(incoming)) this.#store.settle();
     const stored = this.#store.read(key);
@@ -184,7 +185,7 @@ export class Replica {
         : null;
     if (stored.state === "unknown") this.#beforeOverwrite(key);
     const head = merged === incoming ? incomingHead : undefined;
-    return { sequence: this.#store.write(key, merged, minted, head), changed: true };
+    return { sequence: this.#store.write(key, merged, minted, head, needsReserve), changed: true };
   }
 
   /** While the clocks are split, the node's share may still count although the add belongs to a later window. */

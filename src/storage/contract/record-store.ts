@@ -166,9 +166,16 @@ export interface RecordStore {
   /**
    * Writes the record to the open commit batch and the cache, and returns its sequence for `whenDurable`. `minted` is
    * stored in the local column. `head` is encodeHead(record), if the caller already has it. @throws DiskFullError only
-   * if the transaction cannot hold the row. The batch is then rolled back.
+   * if the transaction cannot hold the row. The batch is then rolled back. With `needsReserve`, an atomic record may use
+   * the space reserved for deletes.
    */
-  write(key: Key, record: CausalRecord, minted: Minted | null, head?: Uint8Array): number;
+  write(
+    key: Key,
+    record: CausalRecord,
+    minted: Minted | null,
+    head?: Uint8Array,
+    needsReserve?: boolean,
+  ): number;
   /**
    * Call before a delete reads the row that it replaces. On a full disk this commits or rolls back the open batch, so
    * that the delete runs alone in the reserved space.

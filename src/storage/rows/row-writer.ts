@@ -1,4 +1,4 @@
-import { awaitsBallot, valueSiblingOf } from "../../core/atomic/columns.ts";
+import { awaitsBallot, ballotOf, promiseOf, valueSiblingOf } from "../../core/atomic/columns.ts";
 import { type Key, positionOf } from "../../core/base/key.ts";
 import { hasIntent, hasMarks, isPending } from "../../core/intents/pending-rows.ts";
 import { dataOf, isAtomicRecord } from "../../core/records/atomic-columns.ts";
@@ -17,6 +17,8 @@ export interface RowParts {
   readonly body: Uint8Array;
   /** As in DiskRow. */
   readonly valueBytes: number | undefined;
+  /** See RecordStore.write. */
+  readonly needsReserve: boolean;
 }
 
 /** Called for each row that is written or deleted, inside the transaction. Null means no row. */
@@ -55,7 +57,7 @@ export class RowWriter {
     old: Replaced,
     checkRow: () => void,
   ): { readonly sequence: number; readonly isCommitted: boolean } {
-    if (this.#batch.deletesAlone && mayUseReserve(row.record, old)) {
+    if (this.#batch.deletesAlone && mayUseReserve(row, old)) {
       const put = (next: number): void => this.#put(key, next, row, old);
       return { sequence: this.#batch.writeAlone(key.id, put), isCommitted: true };
     }
@@ -100,17 +102,24 @@ export class RowWriter {
  * A delete frees space. That of an atomic key begins with a promise, which is no delete in any other row.
  *
  * A locked key cannot be deleted, so a transaction that holds locks must be able to end on a full disk, and no other
- * may take one there.
+ * may take one there. The rules here admit what the row itself shows to be such a step. Only the proposer can tell the
+ * rest, and says so with `needsReserve` (replication/atomic/reserve.ts).
  */
-function mayUseReserve(record: CausalRecord, old: Replaced): boolean {
+export function mayUseReserve(
+  { record, needsReserve }: Pick<RowParts, "record" | "needsReserve">,
+  old: Replaced,
+): boolean {
   if (!isAtomicRecord(record)) return hasTombstone(record);
-  if (awaitsBallot(record)) return true;
+  if (needsReserve) return true;
   const before = headOf(old);
-  // A finish or a forget. The value that a finish stores was in the row already.
-  if (before !== null && isPending(before)) return true;
+  // A promise alone. The first one makes a row, so refused puts of new keys would use up the reserve.
+  const isSameState = before !== null && ballotOf(record) === ballotOf(before);
+  if (isSameState && promiseOf(record) > promiseOf(before)) return true;
   // A lock. On an absent key its value column is a tombstone, although the row grows by a value.
   if (hasIntent(record)) return false;
-  if (hasTombstone(dataOf(record))) return true;
+  // The last finish or forget. The value that a finish stores was in the row already.
+  if (isPending(before) && !isPending(record)) return true;
+  if (hasTombstone(dataOf(record)) || awaitsBallot(record)) return true;
   // An abort, which leaves a mark beside the primary's value.
   return hasMarks(record) && valueSiblingOf(record)?.stamp === valueSiblingOf(before)?.stamp;
 }

@@ -198,6 +198,8 @@ test("on a full disk a transaction can be finished, forgotten and aborted, but t
   const cases: Record<string, [AtomicOperation[], AtomicOperation]> = {
     "lock of an absent key": [[], lock],
     "lock of a value": [[put], lock],
+    "lock beside a decision": [[commit], lockOf(attemptOf("b"), operationOf(putOf("x")))],
+    "put beside a decision": [[commit], put],
     commit: [[put], commit],
     "put beside a mark": [[abortOf(attempt)], put],
     finish: [[lock], finishOf(attempt, (START_MS + 1) * 1000)],
