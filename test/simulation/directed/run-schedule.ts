@@ -28,6 +28,7 @@ import { SLICE_SCHEDULES } from "./slices.ts";
 import { Stage } from "./stage.ts";
 import { SYNC_SCHEDULES } from "./syncs.ts";
 import { TIME_SCHEDULES } from "./time.ts";
+import { TRANSACTION_SCHEDULES } from "./transactions.ts";
 import { WATCH_ATOMIC_SCHEDULES } from "./watch-atomic.ts";
 import { WATCH_CLIENT_SCHEDULES } from "./watch-client.ts";
 import { WATCH_DEAD_KEY_SCHEDULES } from "./watch-dead-keys.ts";
@@ -54,6 +55,7 @@ export const SCHEDULES = [
   ...LIST_SCHEDULES,
   ...OVERLOAD_SCHEDULES,
   ...ATOMIC_SCHEDULES,
+  ...TRANSACTION_SCHEDULES,
   ...TIME_SCHEDULES,
   ...FREEING_SCHEDULES,
   ...GRAY_SCHEDULES,

@@ -21,6 +21,7 @@ import { SHARD_COPY_MUTATIONS } from "./mutations-shard-copy.ts";
 import { SLICE_MUTATIONS } from "./mutations-slices.ts";
 import { SYNC_MUTATIONS } from "./mutations-syncs.ts";
 import { TIME_MUTATIONS } from "./mutations-time.ts";
+import { TRANSACTION_MUTATIONS } from "./mutations-transactions.ts";
 import { VALUE_MUTATIONS } from "./mutations-values.ts";
 import { WATCH_MUTATIONS } from "./mutations-watch.ts";
 
@@ -224,6 +225,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...BACKUP_MUTATIONS,
   ...PASS_MUTATIONS,
   ...ATOMIC_MUTATIONS,
+  ...TRANSACTION_MUTATIONS,
   ...TIME_MUTATIONS,
   ...FREEING_MUTATIONS,
   ...GRAY_MUTATIONS,
