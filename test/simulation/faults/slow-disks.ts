@@ -14,7 +14,8 @@ export function withSyncs(drawn: SimOptions): SimOptions {
     ...drawn,
     syncs: {
       syncMs: random.pick([0, 1, 5, 5, 40]),
-      slowDiskMs: random.pick([0, 1_000, 3_000]),
+      // In the short worlds with transactions, one slow disk lasts for most of the run.
+      slowDiskMs: random.pick([0, 1_000, 3_000]) * (drawn.kinds?.transactions ? 3 : 1),
       blackoutMs: isPower && crashMs > 0 ? random.pick([0, 3 * crashMs]) : 0,
       ...(random.chance(0.3) && { batchRecords: random.pick([1, 2, 4]) }),
       failureMs: isPower && crashMs > 0 ? random.pick([0, 4 * crashMs]) : 0,

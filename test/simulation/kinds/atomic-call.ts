@@ -43,6 +43,8 @@ export interface AtomicPlan {
   /** For `Gyre-Issued`. Null without the header. */
   readonly issuedMs: number | null;
   readonly attemptsMax: number;
+  /** The client waits one of these times before it retries. */
+  readonly patienceMs?: readonly number[];
   /** Called once, with the last response if there was one. */
   readonly onEnd: (reply: Reply | null) => void;
 }
@@ -52,6 +54,7 @@ const DELAYED = 0.15;
 /** The share of answered writes that are sent once more, as if the response had been lost. */
 const REPEATED = 0.2;
 const DELAY_MAX_MS = 600;
+const PATIENCE_MS = [30, 150, 500];
 /** As in the client. */
 const REDATES_MAX = 5;
 
@@ -84,7 +87,7 @@ export class AtomicCall {
       later(random.between(0, DELAY_MAX_MS), () => this.#send(node, number));
     } else this.#send(node, number);
     // An impatient client retries while its first attempt still runs.
-    const patienceMs = isLast ? attempts.limitMs : random.pick([30, 150, 500]);
+    const patienceMs = isLast ? attempts.limitMs : random.pick(this.#plan.patienceMs ?? PATIENCE_MS);
     world.clock.after(patienceMs, () => this.#moveOn(number, null));
   }
 

@@ -72,7 +72,7 @@ function drawClients(random: SeededRandom, kinds: KindOptions, safetyMs: number)
     receipts,
     transactions: {
       application,
-      mix: [weight(5), 2, 4, 4, weight(3), weight(2)],
+      mix: [weight(4), 3, 5, 4, weight(2), weight(2)],
       ...(random.chance(0.12) && { enabledAfterMs: random.between(0, safetyMs / 2) }),
     },
   };

@@ -35,6 +35,8 @@ export interface TransactionCall {
 /** In the order of `TransactionOptions.mix`. */
 const ACTIONS = ["single", "random", "blind", "after read", "read", "list"] as const;
 const RANDOM_OPERATIONS = ["put", "put", "put", "add", "add", "delete", "check"] as const;
+/** Longer than for one key. Otherwise most of the work would be retries of transactions that are still running. */
+const PATIENCE_MS = [30, 150, 500, 500, 1_000, 1_000];
 
 export class TransactionClients {
   readonly application: Application | null;
@@ -124,6 +126,7 @@ export class TransactionClients {
       headers: { ...headers, "content-type": "application/json" },
       issuedMs,
       attemptsMax,
+      patienceMs: PATIENCE_MS,
       onEnd: (reply) => {
         drawn.release?.();
         this.#ended(op, startMs);
