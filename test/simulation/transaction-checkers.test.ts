@@ -116,6 +116,21 @@ const twice = (): History => new History().put(COMMITTED).put({ status: "ok", re
 
 const CASES: [name: string, history: () => History, checkers: string[]][] = [
   [
+    "a lost commit of one key in a list",
+    () => new History().put("info", ["1"]).view("lists", [0]).read(ABSENT),
+    [],
+  ],
+  [
+    "a lost commit in a backup",
+    () => new History().put("info").view("backups", [0, null]).read(ABSENT, ABSENT),
+    [],
+  ],
+  [
+    "an intent's value in a backup",
+    () => new History().put("info").view("backups", [null, 0]).read(ABSENT, ABSENT),
+    ["serializable"],
+  ],
+  [
     "a whole transaction in a backup",
     () => new History().put(COMMITTED).view("backups", [0, 0], 5),
     [],

@@ -3,6 +3,7 @@
  * exception is the disk of a primary's owner, which may hold a commit that lost its round. A list or backup has every
  * write of each transaction that was acknowledged before it began, or a later state of that key.
  */
+import type { ExcuseName } from "../excuses.ts";
 import type { KeyState } from "../key-state.ts";
 import type { AtomicOp } from "../kinds/kind-history.ts";
 import {
@@ -20,6 +21,13 @@ export interface Fault {
   readonly text: string;
 }
 
+/** What the manual's limits allow of each transaction. */
+export interface Excused {
+  /** From when a late copy of it may have had a further effect. */
+  readonly onceUntilMs: (op: number) => number;
+  readonly has: (op: number, name: ExcuseName) => boolean;
+}
+
 interface Shown {
   readonly checker: string;
   readonly where: string;
@@ -29,19 +37,30 @@ interface Shown {
   readonly provesCommit: boolean;
 }
 
+/** The limit of the manual that lets a list or backup show this transaction's commit, even if that has lost its round. */
+export function excuseOfLostCommit({ kinds }: World, id: number): ExcuseName | null {
+  const { ops, views } = kinds.transactions;
+  const op = ops.find((one) => one.id === id);
+  const showing = views.filter(({ values }) =>
+    values.some(({ key, writer }) => writer === id && key === op?.primary),
+  );
+  if (showing.length > 0 && op?.parts.length === 1) return "lost commit of one key";
+  return showing.some(({ checker }) => checker === "backups") ? "lost commit in a backup" : null;
+}
+
 /** By transaction: when it was first shown to have committed. */
-export function commitsShown(world: World): Map<number, number> {
+export function commitsShown(world: World, excused: Excused): Map<number, number> {
   const first = new Map<number, number>();
-  for (const { op, atMs, provesCommit } of valuesShown(world)) {
+  for (const { op, atMs, provesCommit } of valuesShown(world, excused)) {
     if (op !== undefined && provesCommit)
       first.set(op.id, Math.min(atMs, first.get(op.id) ?? Infinity));
   }
   return first;
 }
 
-/** `onceUntilMs`: from when a late copy of the operation may have had a further effect. */
-export function faultsOfViews(world: World, onceUntilMs: (op: number) => number): Fault[] {
-  const uncommitted = valuesShown(world).flatMap((shown) => {
+export function faultsOfViews(world: World, excused: Excused): Fault[] {
+  const { onceUntilMs } = excused;
+  const uncommitted = valuesShown(world, excused).flatMap((shown) => {
     const { checker, where, atMs, key, op } = shown;
     const why = op && atMs >= onceUntilMs(op.id) ? null : whyUncommitted(shown);
     if (why === null) return [];
@@ -59,7 +78,7 @@ export function faultsOfViews(world: World, onceUntilMs: (op: number) => number)
   return [...uncommitted, ...missing];
 }
 
-function valuesShown({ kinds: { transactions } }: World): Shown[] {
+function valuesShown({ kinds: { transactions } }: World, excused: Excused): Shown[] {
   const opOf = (writer: number | null) => transactions.ops.find(({ id }) => id === writer);
   const onDisks = [...transactions.stored.values()].map(({ key, writer, atMs }): Shown => {
     const op = opOf(writer);
@@ -73,18 +92,15 @@ function valuesShown({ kinds: { transactions } }: World): Shown[] {
     };
   });
   const inViews = transactions.views.flatMap(({ checker, name, ended, values }) =>
-    values
-      .filter(({ writer }) => writer !== null)
-      .map(
-        ({ key, writer }): Shown => ({
-          checker,
-          where: name,
-          atMs: ended,
-          key,
-          op: opOf(writer),
-          provesCommit: true,
-        }),
-      ),
+    values.flatMap(({ key, writer }): Shown[] => {
+      if (writer === null) return [];
+      const op = opOf(writer);
+      const mayBeLost =
+        excused.has(writer, "lost commit of one key") ||
+        (checker === "backups" && excused.has(writer, "lost commit in a backup"));
+      const provesCommit = !mayBeLost || key !== op?.primary;
+      return [{ checker, where: name, atMs: ended, key, op, provesCommit }];
+    }),
   );
   return [...onDisks, ...inViews];
 }

@@ -31,7 +31,13 @@ import {
   withLateCopies,
   withWrongClocks,
 } from "./atomic.ts";
-import { commitsShown, type Fault, faultsOfViews } from "./transaction-views.ts";
+import {
+  commitsShown,
+  type Excused,
+  excuseOfLostCommit,
+  type Fault,
+  faultsOfViews,
+} from "./transaction-views.ts";
 
 /** A transaction, a read of several keys, or a single-key operation. */
 interface Call {
@@ -54,7 +60,7 @@ export function judgeTransactions(world: World): void {
     calls.map((call) => relax(world, call, limits));
   let faults = faultsOf(world, relaxed([]));
   if (faults.length === 0) return;
-  const limits = [withLateCopies, withWrongClocks, withAnyLoss].filter((limit) =>
+  const limits = [withLostCommit, withLateCopies, withWrongClocks, withAnyLoss].filter((limit) =>
     relaxed([limit]).some(({ excuses }) => excuses.length > 0),
   );
   // Each limit alone first, so that the counts name only the one that was needed.
@@ -99,6 +105,11 @@ function relax(world: World, { key, op, parts, outcome }: Call, limits: readonly
   return { op, parts: timed, outcome, againMs, lostMs, excuses: [...all] };
 }
 
+function withLostCommit(world: World, _: KeyState, entry: Entry): Entry {
+  const excuse = excuseOfLostCommit(world, entry.op.id);
+  return excuse === null ? entry : { ...entry, excuses: [...entry.excuses, excuse] };
+}
+
 /** Transactions carry a loss to other keys, so it excuses every later result. */
 function withAnyLoss({ kinds }: World, _: KeyState, entry: Entry): Entry {
   const lostMs = Math.min(...kinds.weakSince.values());
@@ -113,18 +124,20 @@ function withAnyLoss({ kinds }: World, _: KeyState, entry: Entry): Entry {
 function faultsOf(world: World, entries: readonly Relaxed[]): Fault[] {
   const { contradictions, transactions } = world.kinds;
   const lostMs = entries[0]?.lostMs ?? Infinity;
-  /** Until then the operation had at most one effect. */
-  const onceUntilMs = (id: number): number =>
-    Math.min(...(entries.find(({ op }) => op.id === id)?.againMs ?? []));
+  const entryWith = (id: number): Relaxed | undefined => entries.find(({ op }) => op.id === id);
+  const excused: Excused = {
+    onceUntilMs: (id) => Math.min(...(entryWith(id)?.againMs ?? [])),
+    has: (id, name) => entryWith(id)?.excuses.includes(name) === true,
+  };
   const faults: Fault[] = [
     ...contradictions
-      .filter(({ op, atMs }) => atMs < onceUntilMs(op))
+      .filter(({ op, atMs }) => atMs < excused.onceUntilMs(op))
       .map(({ atMs, text }) => ({ checker: "exactly-once", atMs, text })),
     ...transactions.early.map(({ atMs, text }) => ({ checker: "visibility", atMs, text })),
     ...breachesOf(world),
-    ...faultsOfViews(world, onceUntilMs),
+    ...faultsOfViews(world, excused),
   ].filter(({ atMs }) => atMs < lostMs);
-  const shown = commitsShown(world);
+  const shown = commitsShown(world, excused);
   const history = entries.flatMap((entry) => [
     operationOf(entry, shown.get(entry.op.id) ?? Infinity),
     ...entry.againMs.map((began) => unanswered(entry, began)),
