@@ -269,7 +269,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-transactions",
       what: "transfers and unique indexes under faults, and the coordinator's death at each step, on Node and Bun",
-      minutes: 4.4,
+      minutes: 3.5,
       needs: CHAOS_NEEDS,
       sharesMachine: true,
       runs: size(["node", "bun"], ["node"]).map((runtime) =>
