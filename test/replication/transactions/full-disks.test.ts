@@ -1,8 +1,10 @@
 /** Owners whose disks are full admit what the real store admits. Keys must stay readable, listable and deletable. */
 import { describe, expect, test } from "bun:test";
+import { awaitsBallot } from "../../../src/core/atomic/columns.ts";
 import { isPending } from "../../../src/core/intents/pending-rows.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { startWorker } from "../../../src/env/worker.ts";
+import type { JobOutcome } from "../../../src/replication/atomic/job.ts";
 import { IntentSweeper } from "../../../src/replication/transactions/intent-sweeper.ts";
 import { mayUseReserve } from "../../../src/storage/rows/row-writer.ts";
 import { putOf, writeOf } from "../../support/atomic-key.ts";
@@ -85,7 +87,7 @@ async function expectDeletable(
 
 describe.each([0, 1, 2])("when only owner %d has space", (free) => {
   test.each([[["p", "k"]], [["p"]]])(
-    "a commit of %j that reached it alone is read whole",
+    "a commit that reached it alone is read whole: %j",
     async (keys) => {
       const c = await clusterWith(...keys);
       c.intercept(0, (step, _key, run) => {
@@ -159,21 +161,27 @@ describe("when all owners are full", () => {
     const c = await clusterWith("k");
     fillAllBut(c, null);
     for (const text of ["one", "two"]) await write(c, 0, "k", text);
-    const { atomic } = c.node(0).coordinator;
     const request = { key: c.key("k"), timeoutMs: 5_000, isBulk: false, hops: 0 };
+    const puts: Promise<JobOutcome>[] = [];
     let isRead = false;
-    const keepPutting = async (): Promise<void> => {
-      for (let i = 0; !isRead; i++) {
-        const operation = { ...writeOf(putOf("new")), retry: laneOf(`put ${i}`) };
-        expect((await atomic.run({ ...request, operation })).status).toBe("disk-full");
-      }
-    };
-    const putting = keepPutting();
-    const read = atomic.run({ ...request, operation: { change: { op: "get" } } }).finally(() => {
-      isRead = true;
-    });
-    await c.settle(putting);
-    expect((await c.settle(read)).status).toBe("decided");
+    // Each promise brings a put to its node, in time for the write round that follows.
+    for (const { store, coordinator } of c.nodes) {
+      const stored = store.write.bind(store);
+      store.write = (...row) => {
+        if (!isRead && puts.length < 20 && awaitsBallot(row[1])) {
+          const operation = { ...writeOf(putOf("new")), retry: laneOf(`put ${puts.length}`) };
+          puts.push(
+            Promise.resolve().then(() => coordinator.atomic.run({ ...request, operation })),
+          );
+        }
+        return stored(...row);
+      };
+    }
+    expect(await c.text(0, "k")).toBe("old");
+    isRead = true;
+    const statuses = (await c.settle(Promise.all(puts))).map(({ status }) => status);
+    expect(statuses).toContain("disk-full");
+    expect(statuses).not.toContain("decided");
     expect(await c.text(0, "k")).toBe("old");
   });
 
