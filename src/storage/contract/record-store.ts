@@ -166,8 +166,8 @@ export interface RecordStore {
   /**
    * Writes the record to the open commit batch and the cache, and returns its sequence for `whenDurable`. `minted` is
    * stored in the local column. `head` is encodeHead(record), if the caller already has it. @throws DiskFullError only
-   * if the transaction cannot hold the row. The batch is then rolled back. With `needsReserve`, an atomic record may use
-   * the space reserved for deletes.
+   * if the transaction cannot hold the row. The batch is then rolled back. With `needsReserve`, an atomic record may
+   * use the space reserved for deletes.
    */
   write(
     key: Key,
