@@ -112,6 +112,18 @@ describe("a timeout", () => {
     expect(await c.transact(2, [c.add("b", 1), c.add("c", 1)], options)).toMatchObject(timeout);
   });
 
+  test("is indeterminate for a write that met an intent while a copy of it was open", async () => {
+    const c = await diedBefore("commit");
+    const { atomic } = c.node(1).coordinator;
+    const run = atomic.run.bind(atomic);
+    let runs = 0;
+    atomic.run = async (request) => {
+      const outcome = await run(request);
+      return runs++ === 0 && outcome.status === "decided" ? { ...outcome, isOpen: true } : outcome;
+    };
+    expect(await c.put(1, "b", "1", { timeoutMs: 300 })).toMatchObject({ indeterminate: true });
+  });
+
   test("is indeterminate after a commit, whose intents only the primary may void", async () => {
     const c = new TransactionCluster();
     c.intercept(0, (step, _key, run) => (step === "commit" ? run().then(() => LOST) : run()));
