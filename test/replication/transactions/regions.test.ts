@@ -43,6 +43,5 @@ test("whole nodes in three regions take four round trips, and ten contended keys
   };
   await c.settle(Promise.all(Array.from({ length: CLIENTS }, client)));
   expect(new Set(statuses)).toEqual(new Set([200]));
-  // Without the arbiter, there are about half as many.
-  expect(statuses.length).toBeGreaterThan(65);
+  expect(statuses.length / (LOAD_MS / 1_000)).toBeGreaterThan(8);
 });
