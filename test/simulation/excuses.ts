@@ -96,10 +96,6 @@ export const EXCUSES = {
     section: "docs/guides/transactions.md#what-is-not-promised",
     accepts: "a list or backup with the value of a transaction on one key that did not commit",
   },
-  "lost commit in a backup": {
-    section: "docs/operations/cluster-backup.md#what-a-backup-holds",
-    accepts: "a backup with the primary's value of a transaction that did not commit",
-  },
   "session on a single node": {
     section: "docs/guides/sessions.md#limits",
     accepts: "a read that misses what its session had seen",

@@ -123,7 +123,7 @@ const CASES: [name: string, history: () => History, checkers: string[]][] = [
   [
     "a lost commit in a backup",
     () => new History().put("info").view("backups", [0, null]).read(ABSENT, ABSENT),
-    [],
+    ["serializable"],
   ],
   [
     "an intent's value in a backup",

@@ -1,5 +1,4 @@
 /** Turns the rows that the members have sent for a page into its entries, and says what may be missing from them. */
-import { assert } from "../../core/base/assert.ts";
 import { byteString } from "../../core/base/bytes.ts";
 import type { NamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -8,7 +7,7 @@ import {
   BACKUP_WINDOW_TIMEOUT_MS,
   REQUEST_TIMEOUT_DEFAULT_MS,
 } from "../../core/base/limits.ts";
-import { isPending } from "../../core/intents/pending-rows.ts";
+import { hasDecisions, isPending } from "../../core/intents/pending-rows.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
 import {
@@ -24,7 +23,8 @@ import { bytesOfValue, largeValueOf } from "../../core/records/large-value.ts";
 import { EMPTY_RECORD, isLive, mergeRecords, recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { PositionCursor } from "../../env/disk.ts";
-import type { AtomicKeys } from "../atomic/atomic-keys.ts";
+import { type AtomicKeys, foundOf } from "../atomic/atomic-keys.ts";
+import type { Budget } from "../atomic/intents.ts";
 import { fetchValues, lacksValue } from "../get/fetch-values.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
 import type { ValueReader } from "../replica/requests.ts";
@@ -37,7 +37,7 @@ import { partitionAt } from "./read-window.ts";
 export type Deps = GatherDeps &
   LocalRead &
   Needs<"clock" | "lifeMs" | "peerTimes" | "sweeper"> & {
-    readonly atomic: Pick<AtomicKeys, "get">;
+    readonly atomic: Pick<AtomicKeys, "committed" | "intents">;
   };
 
 /** Attempts under newer layouts. A rebalance round that moves little data makes three layouts in a second. */
@@ -62,6 +62,8 @@ interface Merged {
   readonly record: CausalRecord;
   /** The row has an intent or a decision of a transaction. */
   readonly isPending: boolean;
+  /** Its value may be a commit that has lost its round, and the page reports no gap that would warn of that. */
+  readonly mustBeDecided: boolean;
 }
 
 interface MergedPage extends Pick<BackupPage, "entries" | "gaps" | "incomplete"> {
@@ -83,7 +85,7 @@ export async function underLayout(
   return { status: "busy" };
 }
 
-/** Its gaps are those of single keys. Null if the layout has changed, or a value could not be fetched. */
+/** Its gaps are those of single keys. Null if the layout has changed, or a value could not be fetched or decided. */
 export async function mergePage(
   r: Deps,
   layout: ActiveLayout,
@@ -91,15 +93,17 @@ export async function mergePage(
 ): Promise<MergedPage | null> {
   if (r.membership.layout()?.version !== layout.version) return null;
   const { merged, gaps, incomplete, end } = merge(r, layout, gathered);
-  const whole = await Promise.all(
+  const outcomes = await Promise.all(
     merged.map((one) => (one.isPending ? decided(r, layout, one) : withValues(r, layout, one))),
   );
+  const whole = outcomes.filter((one) => one !== null);
+  if (whole.length < merged.length) return null;
   if (whole.some(({ record }) => record.siblings.some(lacksValue))) return null;
   const entries = whole.flatMap((one) => entryOf(r, one));
   return { entries, gaps, incomplete: [...incomplete], end };
 }
 
-/** Merges the copies of each key, and keeps those that have a live sibling or may get one. Ends when the page is full. */
+/** Merges the copies of each key, and keeps those that have a live sibling or may get one, until the page is full. */
 function merge(r: Deps, layout: ActiveLayout, gathered: GatheredRows) {
   const merged: Merged[] = [];
   const gaps: BackupGap[] = [];
@@ -129,6 +133,8 @@ function merge(r: Deps, layout: ActiveLayout, gathered: GatheredRows) {
       copies,
       record: isCounter ? summed(r, record) : record,
       isPending: pending,
+      mustBeDecided:
+        hasDecisions(row) && gathered.poll.suspects(policy, partition, damaged) === null,
     });
     // The value of an intent is in the ledger.
     bytes += recordBytes(pending ? row : record);
@@ -146,24 +152,20 @@ function summed({ env, clock }: Deps, record: CausalRecord): CausalRecord {
 
 /**
  * The key as a get shows it. Its row may hold a commit that has lost its round, or lack a committed value that is still
- * an intent, so a backup would have half of a transaction whose coordinator died just before it began. If the get
- * fails, the highest ballot stands, as for any atomic key: it includes every acknowledged write.
+ * an intent, so a backup would have half of a transaction whose coordinator died just before it began.
+ *
+ * The get also needs the owners of an intent's primary. Without them the value under the intent will do, since that
+ * transaction is not acknowledged. Null if the key's own owners cannot tell whether a commit has won.
  */
-async function decided(r: Deps, layout: ActiveLayout, one: Merged): Promise<Merged> {
-  const namespace = layout.namespaceById(one.key.namespace);
-  assert(namespace !== undefined, "a merged key is in a namespace of the layout");
-  const outcome = await r.atomic.get({
-    key: one.key,
-    namespace,
-    consistency: { level: "quorum" },
-    sloppy: false,
-    conflict: "latest",
-    timeoutMs: Math.min(REQUEST_TIMEOUT_DEFAULT_MS, r.lifeMs / 2),
-    session: null,
-    isBulk: true,
-  });
-  if (outcome.status !== "ok") return await withValues(r, layout, one);
-  return { ...one, record: outcome.record ?? EMPTY_RECORD };
+async function decided(r: Deps, layout: ActiveLayout, one: Merged): Promise<Merged | null> {
+  const timeoutMs = Math.min(REQUEST_TIMEOUT_DEFAULT_MS, r.lifeMs / 2);
+  const budget = (): Budget => ({ dueMs: r.env.clock.monotonicMs() + timeoutMs, isBulk: true });
+  let read = await r.atomic.committed(one.key, budget());
+  if (read.status !== "decided" && one.mustBeDecided) {
+    read = await r.atomic.intents.read(one.key, budget());
+  }
+  if (read.status === "decided") return { ...one, record: foundOf(read).record ?? EMPTY_RECORD };
+  return one.mustBeDecided ? null : await withValues(r, layout, one);
 }
 
 /** Only one owner has sent values, and it may have lacked the newest. */

@@ -253,6 +253,12 @@ describe.each(["full", "incremental"])("a backup that is %s", (kind) => {
     expect(await backedUp()).toEqual({ a: "old a" });
   });
 
+  test("waits while no get can tell whether a commit has won", async () => {
+    await loseCommit(create());
+    c.drop = (_from, _to, message) => (message === "vote" ? "refuse" : "deliver");
+    await expect(backedUp()).rejects.toThrow("busy");
+  });
+
   test("has the value under an intent if no get can decide", async () => {
     const attempt = create();
     await c.put(0, "b", "old b");

@@ -44,8 +44,7 @@ export function excuseOfLostCommit({ kinds }: World, id: number): ExcuseName | n
   const showing = views.filter(({ values }) =>
     values.some(({ key, writer }) => writer === id && key === op?.primary),
   );
-  if (showing.length > 0 && op?.parts.length === 1) return "lost commit of one key";
-  return showing.some(({ checker }) => checker === "backups") ? "lost commit in a backup" : null;
+  return showing.length > 0 && op?.parts.length === 1 ? "lost commit of one key" : null;
 }
 
 /** By transaction: when it was first shown to have committed. */
@@ -95,10 +94,7 @@ function valuesShown({ kinds: { transactions } }: World, excused: Excused): Show
     values.flatMap(({ key, writer }): Shown[] => {
       if (writer === null) return [];
       const op = opOf(writer);
-      const mayBeLost =
-        excused.has(writer, "lost commit of one key") ||
-        (checker === "backups" && excused.has(writer, "lost commit in a backup"));
-      const provesCommit = !mayBeLost || key !== op?.primary;
+      const provesCommit = !excused.has(writer, "lost commit of one key");
       return [{ checker, where: name, atMs: ended, key, op, provesCommit }];
     }),
   );
