@@ -1,4 +1,7 @@
-/** One decoded operation of a batch or a transaction as an input of the service. Getters throw a Refusal for a malformed field. */
+/**
+ * One decoded operation of a batch or a transaction as an input of the service. Getters throw a Refusal for a malformed
+ * field.
+ */
 
 import { METADATA_BYTES_MAX } from "../../core/base/limits.ts";
 import { numberOf, WrittenNumber } from "../../core/encoding/json-numbers.ts";

@@ -3,7 +3,7 @@
 import type { AtomicRestore, AtomicWrite, WriteResult } from "../../core/atomic/apply.ts";
 import { LaneLender } from "../../core/atomic/lanes.ts";
 import type { ChangeResult } from "../../core/atomic/operations.ts";
-import type { Locked, Step, StepResult } from "../../core/atomic/steps.ts";
+import type { Locked } from "../../core/atomic/steps.ts";
 import { assert } from "../../core/base/assert.ts";
 import { byteString } from "../../core/base/bytes.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -35,13 +35,6 @@ import {
 import { GET } from "./pass-message.ts";
 import { readInOneRound } from "./read.ts";
 import { type AtomicDeps, Router } from "./router.ts";
-
-export interface StepRequest<S extends Step> {
-  readonly key: Key;
-  readonly step: S;
-  readonly timeoutMs: number;
-  readonly isBulk?: boolean;
-}
 
 export class AtomicKeys {
   readonly intents: Intents;
@@ -130,13 +123,6 @@ export class AtomicKeys {
     const outcome = await this.#write({ key, timeoutMs, isBulk: true, ...unconditional }, change);
     if (outcome.status !== "decided") return outcome;
     return outcome.result.status === "written" ? null : { status: "overloaded" };
-  }
-
-  /** Runs one step of a transaction. REQUIRES: the key's namespace has transactions. */
-  step<S extends Step>(request: StepRequest<S>): Promise<JobOutcome<StepResult<S>>> {
-    const { key, step, timeoutMs, isBulk = false } = request;
-    const outcome = this.run({ key, operation: step, timeoutMs, isBulk, hops: 0 });
-    return outcome as Promise<JobOutcome<StepResult<S>>>;
   }
 
   /** Has an operation written, here or at another owner. If it meets an intent, its result says so. */

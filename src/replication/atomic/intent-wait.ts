@@ -36,7 +36,10 @@ export class IntentWait {
     this.#budget = budget;
   }
 
-  /** Call it after each poll that shows an intent. It pauses, or ends an attempt that has stalled. False at the deadline. */
+  /**
+   * Call it after each poll that shows an intent. It pauses, or ends an attempt that has stalled. False at the
+   * deadline.
+   */
   async after(holder: Holder): Promise<boolean> {
     const intents = this.#intents;
     const { r } = intents;

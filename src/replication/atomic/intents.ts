@@ -1,4 +1,6 @@
-/** What any node can do about a transaction's intents and decisions (rules 5 to 7 of docs/internals/transactions.md). */
+/**
+ * What any node can do about a transaction's intents and decisions (rules 5 to 7 of docs/internals/transactions.md).
+ */
 import type { AtomicOperation, AtomicResult } from "../../core/atomic/apply.ts";
 import type { Step, StepResult, StepResults } from "../../core/atomic/steps.ts";
 import { assert } from "../../core/base/assert.ts";

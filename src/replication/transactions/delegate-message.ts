@@ -1,4 +1,7 @@
-/** The peer message delegate: a request on contended keys, for the arbiter to run (docs/internals/protocol/atomic-messages.md). */
+/**
+ * The peer message delegate: a request on contended keys, for the arbiter to run
+ * (docs/internals/protocol/atomic-messages.md).
+ */
 import { badField } from "../../cluster/peers/wire/wire-read.ts";
 import {
   boolean,

@@ -1,9 +1,9 @@
 /**
  * Knows which of this node's rows hold an intent or a decision (rule 12 of docs/internals/transactions.md).
  *
- * Every row reaches the table through one write path, whether it comes from a vote, anti-entropy, a rebalance, a rebuild
- * or a restored backup, so one observer sees them all. What was there before it began to observe a namespace is found
- * by one walk of that namespace. A node without such a namespace neither observes nor walks.
+ * Every row reaches the table through one write path, whether it comes from a vote, anti-entropy, a rebalance, a
+ * rebuild or a restored backup, so one observer sees them all. What was there before it began to observe a namespace is
+ * found by one walk of that namespace. A node without such a namespace neither observes nor walks.
  *
  * When too many rows are pending, further ones are not remembered. Another walk finds them once there is space.
  */

@@ -1,4 +1,7 @@
-/** Coordinates one transaction, an attempt at a time (rules 2 to 9 of docs/internals/transactions.md). It stores nothing. */
+/**
+ * Coordinates one transaction, an attempt at a time (rules 2 to 9 of docs/internals/transactions.md). It stores
+ * nothing.
+ */
 import type { LedgerRefusal } from "../../core/atomic/ledger.ts";
 import type { OperationFailure, RetryId } from "../../core/atomic/operations.ts";
 import { etagOfRevision } from "../../core/atomic/revision.ts";
@@ -41,7 +44,9 @@ export class Transaction {
   #fence = 0;
   #hasMetIntent = false;
   #hasSentCommit = false;
-  /** A commit has an unknown effect. Only a receipt settles that: an abort does not, as the decision may be forgotten. */
+  /**
+   * A commit has an unknown effect. Only a receipt settles that: an abort does not, as the decision may be forgotten.
+   */
   #isOpen = false;
 
   constructor(r: Needs<"clock" | "counters" | "env">, intents: Intents, plan: TransactionPlan) {

@@ -24,7 +24,9 @@ import type { Delegated, Work, WorkOutcome } from "./delegate-message.ts";
 import { readTogether } from "./read-together.ts";
 import { Transaction, type TransactionPlan, type WriteOutcome } from "./transaction.ts";
 
-/** A read that has not succeeded after this many passes queues among the transactions on its keys, for as many again. */
+/**
+ * A read that has not succeeded after this many passes queues among the transactions on its keys, for as many again.
+ */
 const PASSES_MAX = 3;
 /** Commits of one node that share a primary at a time. Other nodes need space for their decisions too. */
 const SHARERS_MAX = DECISIONS_MAX / 2;
@@ -105,7 +107,9 @@ export class Transactions {
     return { outcome: await this.#run(task, turn), hasWaited: turn.hasWaited };
   }
 
-  /** Runs the task here, unless its keys are contended: when it arrives, when its turn has come, or when it gives way. */
+  /**
+   * Runs the task here, unless its keys are contended: when it arrives, when its turn has come, or when it gives way.
+   */
   async #route(task: Task): Promise<WorkOutcome> {
     const atOnce = this.#handOver(task, null);
     if (atOnce !== null) return await atOnce;
