@@ -28,7 +28,7 @@ export function laneOf(name: string): RetryId {
   return { lane: name.padEnd(16), sequence: 0, digest: "d".repeat(16), issuedMs: null };
 }
 
-export function textOf({ chosen }: GetFound): string | null {
+function textOf({ chosen }: GetFound): string | null {
   const value = chosen[0]?.value;
   return value instanceof Uint8Array ? new TextDecoder().decode(value) : null;
 }
