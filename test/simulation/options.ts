@@ -177,6 +177,8 @@ export interface TransactionOptions {
    * read of several keys, list.
    */
   readonly mix: readonly number[];
+  /** The clients retry nothing once the faults have ended, which leaves more to the sweepers. */
+  readonly givesUp?: boolean;
   /** The operator enables transactions this long after the faults begin. By default the namespace is created with them. */
   readonly enabledAfterMs?: number;
 }

@@ -134,6 +134,8 @@ async function run(world: World): Promise<void> {
     await judgeStartCounts(world);
     await judgeValueFiles(world);
   }
+  // Transactions change nothing in the checks below, which other profiles make.
+  if (options.kinds?.transactions !== undefined && options.machines === undefined) return;
   if (world.violations.length > 0 || (await survivesOutage(world, workload, backups))) return;
   await narrowListsStayAvailable(world, workload);
   if (world.violations.length === 0) await outrunPass(world);

@@ -22,6 +22,8 @@ export interface CallParts {
   readonly lateCopies: LateCopies;
   readonly random: SeededRandom;
   readonly pickNode: () => number;
+  /** False once the clients only wait for the responses that are outstanding. */
+  readonly maySend: () => boolean;
   /** Runs `act` later. The operation counts as open until then. */
   readonly later: (delayMs: number, act: () => void) => void;
 }
@@ -63,6 +65,7 @@ export class AtomicCall {
   readonly #plan: AtomicPlan;
   readonly #wire: Wire;
   #issuedMs: number | null;
+  #attemptsMax: number;
   #sent = 0;
   #redates = 0;
   /** Attempts that may have taken effect. */
@@ -76,18 +79,21 @@ export class AtomicCall {
       resultOf: (reply) => resultOf(plan.op.request, reply),
     };
     this.#issuedMs = plan.issuedMs;
+    this.#attemptsMax = plan.attemptsMax;
   }
 
   attempt(node: number): void {
     const { random, later, attempts, world } = this.#parts;
     const number = ++this.#sent;
-    const isLast = number >= this.#plan.attemptsMax;
+    const isLast = number >= this.#attemptsMax;
     this.#unsure++;
     if (number > 1 && random.chance(DELAYED)) {
       later(random.between(0, DELAY_MAX_MS), () => this.#send(node, number));
     } else this.#send(node, number);
     // An impatient client retries while its first attempt still runs.
-    const patienceMs = isLast ? attempts.limitMs : random.pick(this.#plan.patienceMs ?? PATIENCE_MS);
+    const patienceMs = isLast
+      ? attempts.limitMs
+      : random.pick(this.#plan.patienceMs ?? PATIENCE_MS);
     world.clock.after(patienceMs, () => this.#moveOn(number, null));
   }
 
@@ -98,8 +104,13 @@ export class AtomicCall {
 
   #moveOn(number: number, reply: Reply | null): void {
     if (this.#plan.op.status !== "pending" || number !== this.#sent) return;
-    if (number < this.#plan.attemptsMax) this.attempt(this.#parts.pickNode());
-    else this.#end(this.#unsure > 0 ? "info" : "fail", reply);
+    const { world, attempts, maySend, pickNode } = this.#parts;
+    if (number < this.#attemptsMax && maySend()) this.attempt(pickNode());
+    else if (number < this.#attemptsMax && reply === null) {
+      // The attempt that is running becomes the last one.
+      this.#attemptsMax = number;
+      world.clock.after(attempts.limitMs, () => this.#moveOn(number, null));
+    } else this.#end(this.#unsure > 0 ? "info" : "fail", reply);
   }
 
   #end(status: AtomicOp["status"], reply: Reply | null): void {
@@ -166,7 +177,7 @@ export class AtomicCall {
   }
 
   #answered(result: KeyResult, reply: Reply): void {
-    const { world, random, later, pickNode } = this.#parts;
+    const { world, random, later, pickNode, maySend } = this.#parts;
     const { op, key, headers } = this.#plan;
     if (op.result !== null) {
       if (op.request.op === "get") return;
@@ -186,7 +197,7 @@ export class AtomicCall {
     if (key.moves.at(-1)?.writes.length === 2) world.count("atomic operation in a round");
     // Above a quota few writes are stored, so each is repeated.
     const share = world.options.hasQuotas ? 1 : REPEATED;
-    if (headers["idempotency-key"] !== undefined && random.chance(share)) {
+    if (headers["idempotency-key"] !== undefined && random.chance(share) && maySend()) {
       later(random.between(0, DELAY_MAX_MS), () => this.repeat(pickNode()));
     }
     this.#end("ok", reply);

@@ -48,6 +48,7 @@ export class KindClients {
         const alive = world.nodes.filter((node) => node.alive);
         return random.pick(alive.length > 0 ? alive : world.nodes).index;
       },
+      maySend: () => !this.stopped || options.transactions?.givesUp !== true,
       later: (delayMs, act) => {
         this.#open++;
         world.clock.after(delayMs, () => {

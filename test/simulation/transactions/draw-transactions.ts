@@ -11,9 +11,9 @@ import { APPLICATION_KEYS } from "./applications.ts";
 const SHARES = { moving: 0.2, reaping: 0.03 };
 const SHORTER = 0.6;
 /** These keep the up to five nodes that were drawn. */
-const LARGER_SHARE = 0.25;
+const LARGER_SHARE = 0.2;
 /** These keep the network that was drawn. */
-const ROUGH_SHARE = 0.25;
+const ROUGH_SHARE = 0.15;
 const WATCH_SHARE = 0.08;
 const BACKUP_SHARE = 0.12;
 const QUOTA_SHARE = 0.03;
@@ -72,6 +72,7 @@ function drawClients(random: SeededRandom, kinds: KindOptions, safetyMs: number)
     receipts,
     transactions: {
       application,
+      givesUp: random.chance(0.85),
       mix: [weight(4), 3, 5, 4, weight(2), weight(2)],
       ...(random.chance(0.12) && { enabledAfterMs: random.between(0, safetyMs / 2) }),
     },

@@ -160,8 +160,8 @@ export class TransactionClients {
   }
 
   #modify(application: Application, { result }: TransactionOp): void {
-    const { random, pickNode, world } = this.#parts;
-    if (result?.reads === undefined) return;
+    const { random, pickNode, maySend, world } = this.#parts;
+    if (result?.reads === undefined || !maySend()) return;
     const snapshot = new Map(
       result.reads.map((read, at) => [application.keys[at] as KeyState, read]),
     );
