@@ -11,6 +11,7 @@
  * What Gyre does not promise is excused only if the strict check fails, as for a single key.
  */
 import type { KeyRequest } from "../../support/linearizability.ts";
+import type { Verdict } from "../../support/order-search.ts";
 import {
   checkSerializable,
   type MultiKeyOperation,
@@ -38,6 +39,8 @@ import {
   type Fault,
   faultsOfViews,
 } from "./transaction-views.ts";
+
+const GUIDED_STEPS_MAX = 100_000;
 
 /** A transaction, a read of several keys, or a single-key operation. */
 interface Call {
@@ -135,16 +138,52 @@ function faultsOf(world: World, entries: readonly Relaxed[]): Fault[] {
       .map(({ atMs, text }) => ({ checker: "exactly-once", atMs, text })),
     ...transactions.early.map(({ atMs, text }) => ({ checker: "visibility", atMs, text })),
     ...breachesOf(world),
+    ...refusedButChosen(world),
     ...faultsOfViews(world, excused),
   ].filter(({ atMs }) => atMs < lostMs);
-  const shown = commitsShown(world, excused);
-  const history = entries.flatMap((entry) => [
-    operationOf(entry, shown.get(entry.op.id) ?? Infinity),
-    ...entry.againMs.map((began) => unanswered(entry, began)),
-  ]);
-  const verdict = checkSerializable(history);
+  const verdict = search(world, entries, commitsShown(world, excused));
   if (verdict.status === "linearizable") return faults;
   return [...faults, { checker: "serializable", atMs: 0, text: verdict.explanation }];
+}
+
+/**
+ * Among many unanswered writes a search may not end, so the first two take their outcomes from the receipts on the
+ * disks. That only narrows the choice: whatever order they find explains the clients' history too.
+ */
+function search(
+  world: World,
+  entries: readonly Relaxed[],
+  shown: ReadonlyMap<number, number>,
+): Verdict {
+  const { receipts } = world.kinds.transactions;
+  const known = entries.map((entry) => {
+    const { op, lostMs } = entry;
+    const told = operationOf(entry, shown.get(op.id) ?? Infinity);
+    const chosen = op.result !== null && op.ended < lostMs ? undefined : receipts.of(op);
+    if (chosen === undefined || chosen.atMs >= lostMs) {
+      return { told, guided: told, isUnlikely: told.outcome === null && op.retry !== undefined };
+    }
+    const outcome = { status: "committed", revision: chosen.revision } as const;
+    return { told, guided: { ...told, outcome }, isUnlikely: false };
+  });
+  const copies = entries.flatMap((entry) => entry.againMs.map((began) => unanswered(entry, began)));
+  for (const some of [known.filter(({ isUnlikely }) => !isUnlikely), known]) {
+    const verdict = checkSerializable(
+      [...some.map(({ guided }) => guided), ...copies],
+      GUIDED_STEPS_MAX,
+    );
+    if (verdict.status === "linearizable") return verdict;
+  }
+  return checkSerializable([...known.map(({ told }) => told), ...copies]);
+}
+
+function refusedButChosen({ kinds: { atomic, transactions } }: World): Fault[] {
+  return [...atomic.values(), transactions.ops].flat().flatMap((op) => {
+    const chosen = op.status === "fail" ? transactions.receipts.of(op) : undefined;
+    if (chosen === undefined) return [];
+    const text = `op ${op.id} was told that it had no effect, but made revision ${chosen.revision}`;
+    return [{ checker: "atomicity", atMs: chosen.atMs, text }];
+  });
 }
 
 /** `shownMs`: when one of its values was first shown. It had committed by then, whatever its client has heard. */

@@ -79,6 +79,8 @@ export class AtomicCall {
       resultOf: (reply) => resultOf(plan.op.request, reply),
     };
     this.#issuedMs = plan.issuedMs;
+    const { "idempotency-key": key, "gyre-sequence": sequence = 0 } = plan.headers;
+    if (key !== undefined) plan.op.retry = { key, sequence: Number(sequence) };
     this.#attemptsMax = plan.attemptsMax;
   }
 

@@ -39,7 +39,8 @@ export class KindBook {
     world.ledger.onKindCommitted = (node, key, record, minted) => {
       this.#judgeDots(node, key, record);
       if (key.kind === "atomic") this.recoveries.committed(node, key, record, this.wallMs);
-      if (key.kind === "atomic") this.transactions.committed(node, key, record, this.wallMs);
+      if (world.options.kinds?.transactions)
+        this.transactions.committed(node, key, record, this.wallMs);
       const ops = this.counters.get(key);
       if (ops === undefined) return;
       world.clocks.stamped(record);

@@ -13,6 +13,8 @@ export interface AtomicOp {
   ended: number;
   status: Status;
   result: KeyResult | null;
+  /** Its idempotency key, and its sequence or 0. */
+  retry?: { readonly key: string; readonly sequence: number };
   /** It was sent with an issue time. */
   hasIssueTime?: boolean;
   /** Every copy of the write that a node has taken had an issue time that counts (late/late-copies.ts). */

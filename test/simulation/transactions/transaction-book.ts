@@ -3,6 +3,7 @@ import { valueSiblingOf } from "../../../src/core/atomic/columns.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import type { KeyState } from "../key-state.ts";
 import type { AtomicOp } from "../kinds/kind-history.ts";
+import { ChosenReceipts } from "./chosen-receipts.ts";
 import {
   isWrite,
   type Sighting,
@@ -14,6 +15,7 @@ import {
 export class TransactionBook {
   readonly ops: TransactionOp[] = [];
   readonly views: View[] = [];
+  readonly receipts = new ChosenReceipts();
   /** By key and writer: when a disk first committed the value. */
   readonly stored = new Map<string, Sighting & { readonly atMs: number }>();
   /** Transactions that were acknowledged before a majority had stored each of their writes. */
@@ -22,6 +24,7 @@ export class TransactionBook {
   readonly #revisions = new Map<KeyState, Map<number, number>>();
 
   committed(node: number, key: KeyState, record: CausalRecord, atMs: number): void {
+    this.receipts.committed(node, key, record, atMs);
     const value = valueSiblingOf(record);
     if (value === undefined) return;
     const revisions = this.#revisions.get(key) ?? new Map<number, number>();
