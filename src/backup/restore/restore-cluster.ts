@@ -180,7 +180,7 @@ async function createNamespaces(
   await journal.save();
 }
 
-/** Adds the ways out to a cluster's refusal of transactions. Returns any other error as it is. */
+/** Adds the remedies to a cluster's refusal of transactions. Returns any other error as it is. */
 function explainTooOld(error: unknown, name: string): unknown {
   if (!(error instanceof GyreError)) return error;
   const isUnknown = /^Unknown \w+ "transactions":/.test(error.message);

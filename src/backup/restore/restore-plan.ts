@@ -24,7 +24,7 @@ export interface Planned {
   readonly placement: Placement;
   /** An existing namespace keeps its own. Loading hashes each key anew, which converts the data. */
   readonly partitionKey: PartitionKeyRule | undefined;
-  /** Here too an existing namespace keeps its own, which is a way back to a version without transactions. */
+  /** An existing namespace keeps its own setting, which is a way back to a version without transactions. */
   readonly transactions: true | undefined;
   /** Only the keys that begin with it are restored. "" for all. */
   readonly prefix: string;

@@ -18,7 +18,7 @@ export function holdingsNote(manifest: Manifest): string {
   return members + warningOfMachine(manifest);
 }
 
-/** No member's own note tells of a member that has lost its directory. */
+/** Needed because a member that has lost its directory reports nothing missing. */
 function warningOfMachine({ holdings }: Manifest): string {
   if (holdings === undefined || holdings.incomplete.count === 0) return "";
   return (

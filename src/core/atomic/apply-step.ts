@@ -45,7 +45,7 @@ export function applyStep(key: KeyState, step: Step): StepResult {
   }
 }
 
-/** What a write gets that has no receipt yet. Null if the key has no intent. */
+/** The result for a write without a receipt. Null if the key has no intent. */
 export function lockedBy({ traces: { intent } }: Ledger): Locked | null {
   return intent === null ? null : { status: "locked", holder: intent.holder };
 }

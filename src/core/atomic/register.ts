@@ -37,7 +37,7 @@ export class Register {
     this.#time = time;
   }
 
-  /** The lowest that a change would get now. */
+  /** The lowest revision that a change would get now. */
   get nextRevision(): number {
     return nextRevision(this.value.stamp, this.#time.passedMs, this.#ballot);
   }

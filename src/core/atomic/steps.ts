@@ -36,7 +36,7 @@ export interface Commit {
   readonly index: number;
   /** The other keys. Without any, no decision is kept. */
   readonly keys: readonly string[];
-  /** The highest that their locks have returned, or 0. */
+  /** The highest revision that their locks have returned, or 0. */
   readonly revision: number;
 }
 

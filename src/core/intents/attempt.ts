@@ -31,7 +31,7 @@ export interface Verdict {
 
 /** The proof that an attempt has committed. Its primary keeps it until all other keys are finished. */
 export interface Decision extends Verdict {
-  /** The attempt's. */
+  /** The id of the attempt. */
   readonly id: string;
   /** The keys that it has locked. */
   readonly keys: readonly string[];

@@ -1,6 +1,6 @@
 /**
  * The order in which one node runs its requests that share a key. A request joins the queues of all its keys at once,
- * so they agree on one order, and nobody waits in a circle or is overtaken. Safety never depends on it.
+ * so they agree on one order: waits form no cycle, and no request is overtaken. Safety never depends on it.
  */
 
 export interface Ticket {

@@ -19,7 +19,7 @@ export type IntentDeps = Needs<
 
 export type Read = Extract<AtomicResult, { readonly status: "read" }>;
 
-/** The terms of all operations that one request causes. */
+/** What all operations of one request share. */
 export interface Budget {
   /** The deadline, monotonic. */
   readonly dueMs: number;
@@ -62,7 +62,7 @@ export class Intents {
     return { ...terms, dueMs: env.clock.monotonicMs() + timeoutMs };
   }
 
-  /** Lets such work run on. Like a request, it rejects only for a bug or a failure of the disk. */
+  /** Runs such work in the background. Like a request, it rejects only for a bug or a failure of the disk. */
   inBackground(work: Promise<unknown>): void {
     work.catch((error: unknown) => {
       this.r.env.logger.error("transaction-cleanup-failed", { error: String(error) });

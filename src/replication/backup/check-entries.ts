@@ -45,7 +45,7 @@ interface Entry {
   readonly value: BackupSibling | null;
 }
 
-/** That the owners of a key hold this value. */
+/** A claim that the owners of a key hold this value. */
 interface Claim {
   readonly key: Key;
   readonly value: BackupSibling;
@@ -85,7 +85,7 @@ export class EntryChecker {
     return { entries: entries.length, unproven };
   }
 
-  /** Ends when all owners have responded, soon after the rest has ceased to matter, or at the timeout. */
+  /** Ends when all owners have responded, soon after a majority has decided each key, or at the timeout. */
   async #poll(layout: ActiveLayout, claims: readonly Claim[]): Promise<void> {
     const { clock } = this.#r.env;
     const pending = new Set(questionsOf(claims).filter(({ node }) => this.#isWorthAsking(node)));
@@ -156,7 +156,7 @@ function questionsOf(claims: readonly Claim[]): Question[] {
   });
 }
 
-/** Null if the owner does not tell. */
+/** Null if the owner reports nothing. */
 async function statesAt(
   r: CheckDeps,
   { version: layoutVersion }: ActiveLayout,

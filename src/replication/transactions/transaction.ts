@@ -30,7 +30,7 @@ export interface TransactionPlan extends Plan {
 
 export type WriteOutcome = Committed | OperationRefused | LedgerRefusal | JobFailure;
 
-/** The primary's last word on an attempt. */
+/** The primary's final response to an attempt. */
 type Reply = Exclude<CommitResult, Locked | { readonly status: "aborted" }>;
 
 /** The attempt has ended without a result, and another one follows. */
@@ -40,7 +40,7 @@ export class Transaction {
   readonly #r: Needs<"clock" | "counters" | "env">;
   readonly #intents: Intents;
   readonly #plan: TransactionPlan;
-  /** The highest that the primary has named. */
+  /** The highest fence that the primary has reported. */
   #fence = 0;
   #hasMetIntent = false;
   #hasSentCommit = false;

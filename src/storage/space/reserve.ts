@@ -9,7 +9,7 @@ const RESERVE_BYTES = 16 * 1024 * 1024;
 const MEMBER_BYTES_MIN = 4 * 1024 * 1024;
 /** On a small disk the reserve is at most 1/DISK_PARTS of it. */
 const DISK_PARTS = 16;
-/** Bytes per write, which blocks the event loop. */
+/** Bytes per write. Each write blocks the event loop. */
 const SLICE_BYTES = 1024 * 1024;
 /** A start writes some small files before the database can be opened. */
 const START_BYTES = 256 * 1024;
