@@ -216,6 +216,10 @@ export class KeyProposer {
       if (lost.status === "outvoted") job.wasOutvoted = true;
       if (lost.status === "unavailable") job.noteSetback();
       if (lost.status === "disk-full") this.#refused(job, lost);
+      // With one owner down, a single full one costs the majority.
+      if (lost.status === "unavailable" && lost.full.length > 0) {
+        job.needsReserve ||= mayRetryInReserve(job.request.operation);
+      }
     }
     if (lost.status === "outvoted") {
       // Only the jobs that are routed back to this node need to wait.

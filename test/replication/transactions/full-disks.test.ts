@@ -59,15 +59,15 @@ async function listStatus(c: TransactionCluster, at: number): Promise<string> {
 }
 
 /** Runs the owners' sweepers, and expects that they leave nothing. */
-async function sweep(c: TransactionCluster): Promise<void> {
-  const running = c.nodes.flatMap(({ replication: r, coordinator }) => {
+async function sweep(c: TransactionCluster, nodes = c.nodes): Promise<void> {
+  const running = nodes.flatMap(({ replication: r, coordinator }) => {
     const { intents } = coordinator.atomic;
     const { workers } = new IntentSweeper({ r, intents, isStopping: () => false });
     return workers.map((worker) => startWorker(c.clock, r.env.logger, worker, 0));
   });
   await c.pass(20_000);
   await c.settle(Promise.all(running.map((worker) => worker.stop())));
-  for (const { store } of c.nodes) {
+  for (const { store } of nodes) {
     const rows = ["p", "k"].map((key) => store.read(c.key(key)));
     expect(rows.filter((row) => row.state === "record" && isPending(row.record))).toEqual([]);
   }
@@ -197,6 +197,20 @@ describe("when all owners are full", () => {
     await sweep(c);
     await expectDeletable(c, 1, "k");
   });
+});
+
+test("with one owner full and its coordinator dead, a locked key is read and deleted", async () => {
+  const c = await clusterWith("p", "k");
+  c.intercept(2, (step, _key, run) => (step === "commit" ? NEVER : run()));
+  void c.begin(2, [c.set("p", "new"), c.set("k", "new")]);
+  await c.pass(200);
+  fill(c.node(1));
+  const dead = c.node(2).id;
+  c.down.add(dead);
+  c.drop = (from, to) => (from === dead || to === dead ? "refuse" : "deliver");
+  await sweep(c, c.nodes.slice(0, 2));
+  expect(await c.text(0, "k")).toBe("old");
+  await expectDeletable(c, 0, "k");
 });
 
 test("one full owner stores no new value of a transaction", async () => {
