@@ -335,3 +335,10 @@ describe("with a scripted node", () => {
     expect(await reasonOf(client.getTogether(["k"]))).toMatchObject(wanted);
   });
 });
+
+claim("a read that fails behind a proxy is not indeterminate", async () => {
+  const client = connect(0, { retries: 0 });
+  client.intercept = () => Promise.resolve(new Response("Bad Gateway", { status: 502 }));
+  const error = await client.getTogether(["z:a", "z:b"]).catch((thrown: unknown) => thrown);
+  expect(error).toMatchObject({ status: 502, indeterminate: false });
+});

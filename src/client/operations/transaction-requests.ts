@@ -38,7 +38,6 @@ export async function commit(
   const retryHeaders = writeHeaders(pickKnown(options, COMMIT_OPTIONS));
   const request = {
     ...transactionRequest(namespace, operations, retryHeaders),
-    isChange: true,
     ...limitsOf(options),
   };
   const leftMs = pacer.countdown(timeoutMs);
@@ -75,11 +74,9 @@ export async function readTogether(
   });
   const leftMs = pacer.countdown(timeoutMs);
   const request = transactionRequest(namespace, gets, {}, forUpdate);
-  const response = await sender
-    .send({ ...request, isGet: true, ...limitsOf(options) })
-    .catch(async (error) => {
-      throw await explained(error, pacer, namespace, { timeoutMs: leftMs(), signal });
-    });
+  const response = await sender.send({ ...request, ...limitsOf(options) }).catch(async (error) => {
+    throw await explained(error, pacer, namespace, { timeoutMs: leftMs(), signal });
+  });
   const entries = readEntries(response, numbers, gets);
   ids.atomic.add(namespace);
   return entries;
@@ -99,16 +96,19 @@ export function readEntries(response: HttpResponse, numbers: KeptNumbers, gets: 
 /** REQUIRES: if there is a write, it has an idempotency key or will get a write id. */
 export function transactionRequest(
   namespace: string,
-  operations: Keyed,
+  operations: readonly { readonly op: string; readonly key: string }[],
   headers: Readonly<Record<string, string>>,
   forUpdate?: true,
 ): Outgoing & { readonly body: string } {
+  const isGet = operations.every(({ op }) => op === "get");
   return {
     method: "POST",
     target: namespacePath("transaction", namespace),
     headers: { [CONTENT_TYPE]: JSON_TYPE, accept: JSON_TYPE, ...headers },
     body: JSON.stringify({ ops: operations }),
     repeatable: true,
+    isGet,
+    isChange: !isGet,
     accept: [200],
     subject: { namespace, keys: operations.map(({ key }) => key), forUpdate },
   };

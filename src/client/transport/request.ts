@@ -142,7 +142,8 @@ async function sendWithRetries(
       noteOutcome(endpoints, endpoint, error);
       tried.delete(endpoint);
       tried.set(endpoint, retryAfterMs(error));
-      if (request.method !== "GET" && mayBeExecuted(error)) uncertain = asIndeterminate(error);
+      if (request.method !== "GET" && !request.isGet && mayBeExecuted(error))
+        uncertain = asIndeterminate(error);
       throw error;
     }
   };

@@ -340,5 +340,9 @@ export function problemOfThrown(req: HttpRequest, error: unknown): HttpProblem {
     method: req.method,
     error: error instanceof Error ? (error.stack ?? error.message) : String(error),
   });
-  return new HttpProblem("internal", "The node hit a bug and logged it under this requestId");
+  // A write may have got to any point.
+  const extra = req.method === "GET" || req.method === "HEAD" ? {} : { indeterminate: true };
+  return new HttpProblem("internal", "The node hit a bug and logged it under this requestId", {
+    extra,
+  });
 }

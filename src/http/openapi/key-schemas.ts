@@ -119,7 +119,7 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
         .min(1)
         .max(TRANSACTION_KEYS_MAX),
     }),
-    TransactionAnswer: z.object(
+    TransactionResponse: z.object(
       optional({
         revision: int.describe("After a commit: the revision of every key that it wrote."),
         etag: text.describe("After a commit: the ETag of every value that it wrote."),

@@ -403,7 +403,7 @@ const MULTI_KEY_OPERATIONS: Operations = {
     responses: {
       200: response(
         "The revision of a commit, or the results of gets.",
-        batchBody("TransactionAnswer"),
+        batchBody("TransactionResponse"),
         ["Gyre-Session", "Gyre-Layout", "Gyre-Durability"],
       ),
     },

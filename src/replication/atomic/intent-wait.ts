@@ -53,7 +53,7 @@ export class IntentWait {
     const isStalled =
       nowMs - this.#sinceMs >= Math.max(INTENT_STALL_MIN_MS, attemptMs(r, this.#key));
     if (isStalled && (await intents.resolve(holder, [this.#key], this.#budget)) !== null) {
-      r.counters.intentsStalled++;
+      r.counters.intentsAborted++;
     } else {
       await intents.pause(this.#pauseMs, this.#budget);
       this.#pauseMs = Math.min(2 * this.#pauseMs, POLL_MAX_MS);

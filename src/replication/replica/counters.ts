@@ -84,7 +84,7 @@ export const COUNTED = {
   transactionsDelegated: ["transactions_delegated", "Requests sent to a namespace's arbiter."],
   intentWaits: ["intent_waits", "Operations that waited for a transaction's intent."],
   intentReads: ["intent_reads", "Gets that met an intent, and read its primary key."],
-  intentsStalled: ["intents_stalled", "Waits that ended an attempt because it made no progress."],
+  intentsAborted: ["intents_aborted", "Waits that ended an attempt because it made no progress."],
   intentsSwept: ["transaction_intents_swept", "Old intents that a sweep here has seen ended."],
   decisionsSwept: ["transaction_decisions_swept", "Old commits that a sweep here has finished."],
   diskFull: ["disk_full", "Writes refused because the disk was full."],

@@ -68,6 +68,13 @@ describe("a failure of replication", () => {
 });
 
 describe("a bug", () => {
+  test("leaves the outcome of a write unknown", async () => {
+    world.store.bug = new Error("after the commit");
+    const put = await problemOf(await world.call("PUT", K, { body: "x" }));
+    const get = await problemOf(await world.call("GET", K));
+    expect([put["indeterminate"], get["indeterminate"]]).toEqual([true, undefined]);
+  });
+
   test("is 500 with a requestId, logged with its stack, and reveals no details", async () => {
     world.store.bug = new Error("secret detail");
     const problem = await problemOf(await world.call("GET", K));

@@ -174,7 +174,7 @@ describe("under contention", () => {
     ];
     await c.settle(Promise.all(both));
     expect(await c.settle(c.together(2, "a", "b"))).toEqual(["2", "2"]);
-    expect(c.total("intentsStalled")).toBe(0);
+    expect(c.total("intentsAborted")).toBe(0);
   });
 
   test("an attempt whose keys keep responding is not aborted, however long it takes", async () => {
@@ -190,7 +190,7 @@ describe("under contention", () => {
     await c.pass(100);
     expect((await c.put(1, "b", "7")).status).toBe("ok");
     expect((await c.settle(long)).status).toBe("committed");
-    expect([c.total("intentsStalled"), await c.text(2, "b")]).toEqual([0, "7"]);
+    expect([c.total("intentsAborted"), await c.text(2, "b")]).toEqual([0, "7"]);
   });
 
   test("a read of several keys sees no transaction in part", async () => {
