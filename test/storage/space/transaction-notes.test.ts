@@ -68,7 +68,7 @@ describe("a replay fails, and no statement runs after it", () => {
   test.each<[string, () => void]>([
     ["if a row was changed without a note", () => connection.exec("UPDATE t SET value = 'new'")],
     ["if the schema was", () => connection.exec("ALTER TABLE t ADD COLUMN more")],
-    ["if a pragma has written", () => database.prepare("PRAGMA user_version=7").all()],
+    ["if a pragma has written", () => connection.exec("PRAGMA user_version=7")],
     [
       "if a statement returns other rows",
       () => database.prepare("UPDATE t SET value = randomblob(16) RETURNING value").all(),
