@@ -8,8 +8,8 @@ export interface Ticket {
   readonly exclusive: readonly string[];
   /** The id of its primary, or null. Commits take no lock, so those of one key can share a round. */
   readonly shared: string | null;
-  /** Called once, when its turn has come. It must not use the queue. */
-  start(): void;
+  /** Called once, when its turn has come, with what the ticket before it gave to `leave`. It must not use the queue. */
+  start(tooShortMs: number): void;
 }
 
 export class KeyQueue {
@@ -30,25 +30,28 @@ export class KeyQueue {
       this.#queues.set(id, queue.add(ticket));
     }
     this.#waiting.add(ticket);
-    return this.#startIfDue(ticket);
+    return this.#startIfDue(ticket, 0);
   }
 
-  /** For a running or a waiting ticket. A second call does nothing. */
-  leave(ticket: Ticket): void {
+  /**
+   * For a running or a waiting ticket. A second call does nothing.
+   * @param tooShortMs the time that has proved too short for a turn on these keys, if any.
+   */
+  leave(ticket: Ticket, tooShortMs = 0): void {
     this.#waiting.delete(ticket);
     const ids = keysOf(ticket).filter((id) => this.#queues.get(id)?.delete(ticket));
     for (const id of ids) {
       const front = this.#frontOf(id);
       if (front.length === 0) this.#queues.delete(id);
-      for (const next of front) this.#startIfDue(next);
+      for (const next of front) this.#startIfDue(next, tooShortMs);
     }
   }
 
-  #startIfDue(ticket: Ticket): boolean {
+  #startIfDue(ticket: Ticket, tooShortMs: number): boolean {
     if (!this.#waiting.has(ticket)) return false;
     if (!keysOf(ticket).every((id) => this.#frontOf(id).includes(ticket))) return false;
     this.#waiting.delete(ticket);
-    ticket.start();
+    ticket.start(tooShortMs);
     return true;
   }
 

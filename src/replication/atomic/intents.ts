@@ -58,7 +58,7 @@ export class Intents {
   /** For cleaning up after a response. What it leaves undone, the owners' sweep does. */
   afterwards(terms?: Budget): Budget {
     const { env, lifeMs } = this.r;
-    const timeoutMs = Math.min(REQUEST_TIMEOUT_DEFAULT_MS, lifeMs / 4);
+    const timeoutMs = Math.min(REQUEST_TIMEOUT_DEFAULT_MS, lifeMs / 2);
     return { ...terms, dueMs: env.clock.monotonicMs() + timeoutMs };
   }
 

@@ -151,21 +151,27 @@ export class Transactions {
   /**
    * Null if the turn does not come while there is time to run. Otherwise, under overload, each request would start just
    * before its deadline, hold the keys in vain, and end without a clear result.
+   *
+   * The estimate of that time knows nothing of slow disks. So a request also gives up if it has no more time than the
+   * one before it, which ran out. The queue then empties, and the next request to arrive has its whole timeout.
    */
   async #turnOf({ keys, work, budget }: Task): Promise<Turn | null> {
     const r = this.#r;
     const shared = work.kind === "write" ? keyAt(keys, primaryOf(work.operations)).id : null;
     const exclusive = keys.map(({ id }) => id).filter((id) => id !== shared);
-    const { promise, resolve } = Promise.withResolvers<void>();
+    const { promise, resolve } = Promise.withResolvers<number>();
     const ticket = { exclusive, shared, start: resolve };
-    const release = (): void => this.#queue.leave(ticket);
-    if (this.#queue.join(ticket)) return { hasWaited: false, release };
+    const leftMs = (): number => budget.dueMs - r.env.clock.monotonicMs();
+    const begin = (hasWaited: boolean): Turn => {
+      const hadMs = leftMs();
+      return { hasWaited, release: () => this.#queue.leave(ticket, leftMs() > 0 ? 0 : hadMs) };
+    };
+    if (this.#queue.join(ticket)) return begin(false);
     r.counters.transactionsQueued++;
-    const leftMs = budget.dueMs - r.env.clock.monotonicMs();
-    const neededMs = Math.min(leftMs / 2, runningMs(r, keyAt(keys, 0)));
-    const started = await r.sweeper.until(budget.dueMs - neededMs, promise);
-    if (started !== LATE) return { hasWaited: true, release };
-    release();
+    const neededMs = Math.min(leftMs() / 2, runningMs(r, keyAt(keys, 0)));
+    const tooShortMs = await r.sweeper.until(budget.dueMs - neededMs, promise);
+    if (tooShortMs !== LATE && leftMs() > tooShortMs) return begin(true);
+    this.#queue.leave(ticket, tooShortMs === LATE ? 0 : tooShortMs);
     return null;
   }
 

@@ -157,6 +157,21 @@ describe("under contention", () => {
     expect([c.total("transactionRestarts"), c.total("intentWaits")]).toEqual([0, 0]);
   });
 
+  test("a request does not start with less time than was too little for the one before it", async () => {
+    const c = new TransactionCluster();
+    let commits = 0;
+    c.intercept(0, async (step, _key, run) => {
+      if (step === "commit" && commits++ === 0) await sleep(c.clock, 5_000);
+      return await run();
+    });
+    const transfer = () => c.begin(0, [c.add("a", 1), c.add("b", 1)]);
+    void transfer();
+    await c.pass(2_000);
+    expect(await c.settle(transfer())).toMatchObject({ isContended: true, indeterminate: false });
+    expect(commits).toBe(1);
+    expect((await c.settle(transfer())).status).toBe("committed");
+  });
+
   test("transactions that share only their primary do not queue", async () => {
     const c = new TransactionCluster();
     const all = Array.from({ length: 10 }, (_, i) =>
