@@ -49,7 +49,7 @@ export interface KeyOperation {
   readonly ended: number;
   /** Null if the outcome is unknown: the operation took effect once, at any time after it began, or never. */
   readonly result: KeyResult | null;
-  /** Names the operation in a counterexample. */
+  /** Names the operation in the report of a history that has no valid order. */
   readonly label?: string;
 }
 

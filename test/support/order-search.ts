@@ -37,7 +37,7 @@ export type Verdict =
 const STEPS_MAX = 1_000_000;
 /** The first searches allow only so many changes in a row that no client was told of. */
 const UNSEEN_IN_A_ROW = [2, 3, 5];
-/** How much of the longest order a counterexample shows. */
+/** How much of the longest valid order the report of a failed search shows. */
 const SHOWN_MAX = 8;
 
 interface Answered<Operation> extends Timed {

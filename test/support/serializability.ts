@@ -44,7 +44,7 @@ export interface MultiKeyOperation {
   readonly ended: number;
   /** Null if unknown: all parts took effect together, once, at any time after it began, or none did. */
   readonly outcome: Outcome | null;
-  /** Names the operation in a counterexample. */
+  /** Names the operation in the report of a history that has no valid order. */
   readonly label?: string;
 }
 

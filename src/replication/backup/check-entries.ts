@@ -3,8 +3,8 @@
  *
  * A key is proven if a majority of its owners holds the entry's stamp and hash as its only value, and no owner that
  * responds holds anything else. A strict quorum read could have returned just that value, and no write that a majority
- * has acknowledged is overlooked. Nothing follows for a key that is not proven: the command reads it back. So every
- * doubt, from a moving shard to an owner of 0.5.0 that does not know the message, costs only time.
+ * has acknowledged is overlooked. The command reads back every key that is not proven. So a shard that is moving, or
+ * an owner of 0.5.0 that does not know the message, only makes the check slower.
  */
 import { FormatError } from "../../core/base/errors.ts";
 import { type NamespaceId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
