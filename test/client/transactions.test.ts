@@ -102,6 +102,9 @@ claim("a mistake that would lose a write, a check or an expiry is a TypeError", 
     () => begin().put("j", "v", { ifNoneMatch: "*" } as never),
     () => begin().putJson("j", 1, { expireIn: 5 } as never),
     () => begin().add("j", 1n as never),
+    // Other clients take a callback or options here. Ignoring them would write nothing, or in the wrong namespace.
+    () => Reflect.apply(client.transaction, client, [() => undefined]),
+    () => Reflect.apply(client.transaction, client, [{ namespace: "other" }]),
   ];
   for (const mistake of mistakes) expect(mistake).toThrow(TypeError);
   expect(await reasonOf(client.getTogether("k" as never))).toBeInstanceOf(TypeError);

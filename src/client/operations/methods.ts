@@ -1,6 +1,7 @@
 /** The methods of a client and of a session: each checks its arguments, sends a request and reads the response. */
 
 import {
+  cannotUse,
   checkDelete,
   checkFunction,
   checkList,
@@ -396,7 +397,10 @@ export class Client implements GyreClient {
     return runBatch(this.#defaults, this, operations, options);
   }
 
-  transaction(): Transaction {
+  transaction(unexpected?: unknown): Transaction {
+    // Other clients take a callback or options here.
+    if (unexpected !== undefined)
+      throw cannotUse("an argument: call transact(keys, change), or transaction().commit(options)");
     return new TransactionBuilder((operations, options) =>
       commit(this.#defaults, this, operations, options),
     );
