@@ -3,6 +3,8 @@
 import { isObject } from "../../client/contract/checks.ts";
 import { JSON_TYPE, toBase64, toBytes } from "../../client/contract/wire.ts";
 import { encodingFault } from "../../config/text-encoding.ts";
+import { base64Decode } from "../../core/base/bytes.ts";
+import { orNull } from "../../core/base/or-null.ts";
 import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { usageError } from "../../program/platform/errors.ts";
 import { checkPath } from "../../program/platform/paths.ts";
@@ -78,7 +80,16 @@ function wireForm(given: unknown, index: number): Operation {
   const { text, json, ...fields } = operation;
   if (json !== undefined)
     return { contentType: JSON_TYPE, ...fields, value: toBase64(toBytes(JSON.stringify(json))) };
-  if (text === undefined) return operation;
+  if (text === undefined) {
+    if (isBase64(operation["value"])) return operation;
+    throw fault(
+      'padded base64 as "value". For a string use "text", and for any other value "json"',
+    );
+  }
   if (typeof text !== "string") throw fault('a string as "text", or any value as "json"');
   return { ...fields, value: toBase64(toBytes(text)) };
+}
+
+function isBase64(value: unknown): boolean {
+  return typeof value === "string" && orNull(() => base64Decode(value)) !== null;
 }

@@ -95,6 +95,13 @@ test("malformed input is a usage error, and the node refuses an unknown field", 
   }
 });
 
+test("a value that is not base64 is a usage error that names the field for text", async () => {
+  for (const value of ["hello", 5, { name: "Tea" }]) {
+    const refused = { code: 2, err: expect.stringContaining('"text"') };
+    expect(await send([{ op: "put", key: "k", value }])).toMatchObject(refused);
+  }
+});
+
 test("after an unknown outcome, the advised key repeats the transaction without a second effect", async () => {
   const operations = [{ op: "add", key: "once", by: 1 }];
   const platform = newPlatform();
