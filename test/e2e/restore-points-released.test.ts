@@ -1,4 +1,4 @@
-/** A repository that version 0.3.0 has written, with a node of that version, in the hands of today's commands. */
+/** Cluster backups and repositories that each release has written, with a node of that release, in the hands of today's commands. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { readdirSync, writeFileSync } from "node:fs";
@@ -6,39 +6,91 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_0_3, takeReleased } from "../harness/released-program.ts";
+import { RELEASE_0_3, RELEASE_KINDS, RELEASES, takeReleased } from "../harness/released-program.ts";
 import { askWhenReady, until } from "../harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { COMMITS } from "../harness/versions.ts";
 
 setDefaultTimeout(180_000);
 
-const released = takeReleased(RELEASE_0_3);
+type Program = ReturnType<typeof gyreCommand>;
+
 const today = gyreCommand(E2E_RUNTIME);
-const old = released?.command("bun") ?? today;
-const cluster = new ServeCluster({
-  nodes: 1,
-  regions: ["a"],
-  flags: ["--partitions", "16"],
-  program: () => old,
-});
+const WITH_BACKUPS = RELEASES.slice(RELEASES.indexOf(RELEASE_KINDS));
+const WITH_POINTS = RELEASES.slice(RELEASES.indexOf(RELEASE_0_3));
 
-afterAll(async () => {
-  await cluster.close();
-  released?.remove();
-});
+for (const [version, commit] of Object.entries(COMMITS)) {
+  if (!WITH_BACKUPS.includes(commit)) continue;
+  const released = takeReleased(commit);
+  const old = released?.command("bun") ?? today;
+  const withHistory = test.skipIf(released === null);
+  afterAll(() => released?.remove());
 
-async function run([command, ...entry]: typeof today, ...argv: string[]) {
+  withHistory(`a single backup of ${version} is verified, and restored into today's node`, () =>
+    withNode(old, (source) => withNode(today, (target) => restoreSingle(old, source, target))),
+  );
+
+  if (WITH_POINTS.includes(commit))
+    withHistory(`a repository of ${version} is verified, continued, pruned and restored`, () =>
+      withNode(old, (cluster) => takeOverRepository(old, cluster)),
+    );
+}
+
+async function withNode(
+  program: Program,
+  use: (cluster: ServeCluster) => Promise<void>,
+): Promise<void> {
+  const cluster = new ServeCluster({
+    nodes: 1,
+    regions: ["a"],
+    flags: ["--partitions", "16"],
+    program: () => program,
+  });
+  try {
+    await cluster.start();
+    await use(cluster);
+  } finally {
+    await cluster.close();
+  }
+}
+
+/** Runs commands in the cluster's directory and against its node, and parses their output. */
+function runnerIn(cluster: ServeCluster) {
   const options = {
     cwd: cluster.directory,
     env: { ...process.env, GYRE_URL: cluster.node(0).url },
   };
-  const { stdout } = await promisify(execFile)(command, [...entry, ...argv, "--json"], options);
-  return JSON.parse(stdout);
+  return async ([command, ...entry]: Program, ...argv: string[]) => {
+    const { stdout } = await promisify(execFile)(command, [...entry, ...argv, "--json"], options);
+    return JSON.parse(stdout);
+  };
 }
 
-test.skipIf(released === null)("is verified, continued, pruned and restored", async () => {
-  await cluster.start();
+async function restoreSingle(
+  old: Program,
+  source: ServeCluster,
+  target: ServeCluster,
+): Promise<void> {
+  const values = { "default/small": "a", "default/large": "b".repeat(300_000), "exact/n": "7" };
+  const write = (path: string, body: string) =>
+    askWhenReady(`${source.node(0).url}/v1/${path}`, { method: "PUT", body });
+  await write("namespaces/exact", '{"kind":"atomic"}');
+  for (const [path, value] of Object.entries(values)) await write(`kv/${path}`, value);
+  const backup = join(source.directory, "backup");
+  await runnerIn(source)(old, "backup", "--cluster", backup);
+
+  const run = runnerIn(target);
+  expect(await run(today, "verify", backup)).toMatchObject({ keys: 3 });
+  expect(await run(today, "restore", backup)).toMatchObject({ keys: 3 });
+  for (const [path, value] of Object.entries(values)) {
+    const { body } = await askWhenReady(`${target.node(0).url}/v1/kv/${path}`, {});
+    expect(Buffer.from(body).toString()).toBe(value);
+  }
+}
+
+async function takeOverRepository(old: Program, cluster: ServeCluster): Promise<void> {
   const at = (path: string): string => `${cluster.node(0).url}/v1/kv/${path}`;
+  const run = runnerIn(cluster);
   const put = (body: string) => askWhenReady(at(`default/${body}`), { method: "PUT", body });
   const identity = await generateIdentity();
   writeFileSync(join(cluster.directory, "key.txt"), identity);
@@ -67,4 +119,4 @@ test.skipIf(released === null)("is verified, continued, pruned and restored", as
   for (const key of ["a", "b", "c"]) {
     expect(Buffer.from((await askWhenReady(at(`now/${key}`), {})).body).toString()).toBe(key);
   }
-});
+}

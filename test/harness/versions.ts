@@ -1,6 +1,6 @@
 /** The commit of each released version, oldest first. The upgrade tests take their programs from these commits. */
 export const COMMITS = {
-  /** Storage format 2: no access tokens, and large values are stored in the database. */
+  /** Storage format 3: no access tokens, and large values are stored in the database. */
   "0.1.0": "07863ab",
   /** Storage format 4. */
   "0.2.0": "4469833",

@@ -20,7 +20,7 @@ import { writeReleasedData } from "./released-data.ts";
 import { makeCluster, makeMemberAndRestored, makeSingleNode, type Release } from "./scenarios.ts";
 
 const FORMATS = {
-  [RELEASE_0_1]: 2,
+  [RELEASE_0_1]: 3,
   [RELEASE_0_2]: 4,
   [RELEASE_KINDS]: 5,
   [RELEASE_0_3]: 6,
@@ -31,7 +31,7 @@ const FORMATS = {
 async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS): Promise<string> {
   const release: Release = { program, format: FORMATS[commit] };
   const nodes = { sole: await makeSingleNode(release), ...(await makeMemberAndRestored(release)) };
-  const cluster = release.format === 2 ? undefined : await makeCluster(release);
+  const cluster = release.format < 4 ? undefined : await makeCluster(release);
   return `${writeReleasedData(commit, { madeAtMs: Date.now(), nodes, cluster })} bytes`;
 }
 

@@ -40,7 +40,7 @@ export interface Release {
    * Format 4 added files for large values, access tokens and rebalancing. Format 5 added atomic keys and counters, and
    * format 6 partition keys and limits.
    */
-  readonly format: 2 | 4 | 5 | 6;
+  readonly format: 3 | 4 | 5 | 6;
 }
 
 /** A cluster of one on Node, backed up and then killed, so that its last writes are only in the WAL. */

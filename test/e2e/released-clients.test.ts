@@ -1,0 +1,84 @@
+/** The client of each release, against today's node. Those of 0.1.0 and 0.2.0 know no atomic keys, and must not lose an update on one. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { createRequire } from "node:module";
+import type { createClient } from "../../src/client/client.ts";
+import { takeReleased } from "../harness/released-program.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
+import { COMMITS } from "../harness/versions.ts";
+
+const cluster = new ServeCluster({
+  nodes: 1,
+  regions: ["eu"],
+  flags: ["--durability", "process"],
+});
+
+beforeAll(async () => {
+  await cluster.start();
+  const body = '{"kind":"atomic"}';
+  await fetch(`${cluster.node(0).url}/v1/namespaces/exact`, { method: "PUT", body });
+});
+afterAll(() => cluster.close());
+
+for (const [version, commit] of Object.entries(COMMITS)) {
+  const released = takeReleased(commit);
+  const withHistory = test.skipIf(released === null);
+  afterAll(() => released?.remove());
+
+  const clientOf = (namespace: string) => {
+    // Not import(), which the test runner would transform.
+    const old: { createClient: typeof createClient } = createRequire(import.meta.url)(
+      `${released?.root}src/client/client.ts`,
+    );
+    return old.createClient({ endpoints: cluster.node(0).url, namespace });
+  };
+
+  withHistory(
+    `the client of ${version} puts, gets, batches, lists and deletes in a session`,
+    async () => {
+      const client = clientOf("default").session();
+      const prefix = `${commit}/`;
+      const [first, second] = [`${prefix}a`, `${prefix}b`];
+      await client.put(first, "1", { metadata: { n: 1 } });
+      expect(await client.get(first)).toMatchObject({
+        status: "found",
+        value: { bytes: new TextEncoder().encode("1"), metadata: { n: 1 } },
+      });
+      await expect(client.put(first, "2", { ifNoneMatch: "*" })).rejects.toMatchObject({
+        code: "precondition_failed",
+      });
+      const batch = await client.batch([
+        { op: "put", key: second, value: btoa("2") },
+        { op: "get", key: first },
+      ]);
+      expect(batch).toMatchObject([{ status: 204 }, { status: 200, value: btoa("1") }]);
+      const names: string[] = [];
+      for await (const { name } of client.list({ prefix, limit: 1 })) names.push(name);
+      expect(names).toEqual([first, second]);
+      await client.delete(first);
+      expect(await client.get(first)).toMatchObject({ status: "missing" });
+    },
+  );
+
+  withHistory(`concurrent updates by the client of ${version} are stored or get 412`, async () => {
+    const client = clientOf("exact");
+    const increment = (): Promise<unknown> =>
+      client
+        .update(commit, ([value]) => String(Number(new TextDecoder().decode(value?.bytes)) + 1))
+        .then(
+          () => "stored",
+          (error: { code?: string }) => error.code ?? error,
+        );
+    let stored = 0;
+    // The first round races to create the key, and the second to change it.
+    for (let round = 0; round < 2; round++) {
+      const outcomes = await Promise.all(Array.from({ length: 20 }, increment));
+      expect(outcomes.filter((one) => one !== "stored" && one !== "precondition_failed")).toEqual(
+        [],
+      );
+      expect(outcomes).toContain("stored");
+      stored += outcomes.filter((one) => one === "stored").length;
+      const response = await fetch(`${cluster.node(0).url}/v1/kv/exact/${commit}`);
+      expect(await response.text()).toBe(String(stored));
+    }
+  });
+}
