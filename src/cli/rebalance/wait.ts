@@ -19,6 +19,8 @@ import { TimeLeft } from "./time-left.ts";
 const POLL_MS = 1_000;
 /** How long to try other nodes, since the polled one may leave or restart. */
 const SILENCE_MAX_MS = 60_000;
+/** How long a node that was about to join may be missing from the view, before it counts as stopped. */
+const ADMISSION_GAP_MS = 10_000;
 /** The bar counts thousandths, because the amount of work can change. */
 const BAR_TOTAL = 1_000;
 
@@ -35,6 +37,7 @@ export async function waitForRing(
   const progress = startProgress(platform, "moving", BAR_TOTAL, isQuiet);
   const copied = new CopyCount();
   const roles = new RoleTracker();
+  const admissions = new AdmissionTracker();
   const timeLeft = new TimeLeft();
   let respondedMs = clock.monotonicMs();
   let urls = urlsOf(platform, flags);
@@ -60,7 +63,8 @@ export async function waitForRing(
       });
       if (view !== null) {
         respondedMs = clock.monotonicMs();
-        if (isAtRest(view)) {
+        admissions.note(view, respondedMs);
+        if (view.state === "settled" && !admissions.isPending) {
           roles.check(view);
           return view;
         }
@@ -82,10 +86,6 @@ export async function waitForRing(
   }
 }
 
-function isAtRest({ state, newcomers }: ChangeView): boolean {
-  return state === "settled" && newcomers.every(({ takenInMs }) => takenInMs === null);
-}
-
 /** Only nodes that stay can report the end. */
 function urlsToAsk({ members }: ChangeView): readonly string[] {
   return members
@@ -104,6 +104,29 @@ function noteOf(view: ChangeView, copied: CopyCount, leftMs: number | null): str
   ]
     .filter((part) => part !== "")
     .join(", ");
+}
+
+/**
+ * Tracks the nodes that will join automatically. At its admission, a node stops asking to join a moment before the
+ * view has the layout with it. That view lists it nowhere and is settled, although the rebalance is about to begin.
+ */
+class AdmissionTracker {
+  readonly #lastDueMs = new Map<string, number>();
+
+  get isPending(): boolean {
+    return this.#lastDueMs.size > 0;
+  }
+
+  note({ members, newcomers }: ChangeView, nowMs: number): void {
+    for (const [id, dueMs] of this.#lastDueMs) {
+      if (nowMs - dueMs >= ADMISSION_GAP_MS) this.#lastDueMs.delete(id);
+    }
+    for (const { id } of members) this.#lastDueMs.delete(id);
+    for (const { id, takenInMs } of newcomers) {
+      if (takenInMs === null) this.#lastDueMs.delete(id);
+      else this.#lastDueMs.set(id, nowMs);
+    }
+  }
 }
 
 /** Tracks joining and leaving nodes, to detect a reverted rebalance. */

@@ -159,6 +159,23 @@ describe("gyre cluster ring", () => {
     expect(platform.outText()).toMatch(/new\.test\) .*26 s\n.*new\.test\) waits for an order\n/);
   });
 
+  describe("--wait, when a node that was about to join is listed nowhere", () => {
+    const newcomer = { id: NODE_B, url: "", peerUrl: "", takenInMs: 0, reason: "" };
+    const due = { ...GONE, newcomers: [newcomer] };
+
+    // The node had been admitted, and the view still had the layout from before.
+    test("waits for the layout that has it", async () => {
+      world.ring.views = [due, GONE, GONE, { ...SETTLED, layoutVersion: 12 }];
+      expect(await platform.run("cluster", "ring", "--wait")).toBe(0);
+      expect(platform.outText()).toMatch(/^Settled.* version 12\n/);
+    });
+
+    test("ends if it does not return", async () => {
+      world.ring.views = [due, GONE];
+      expect(await platform.run("cluster", "ring", "--wait")).toBe(0);
+    });
+  });
+
   test("--json prints the API's response", async () => {
     expect(await platform.run("cluster", "ring", "--json")).toBe(0);
     expect(JSON.parse(platform.outText())).toEqual(SETTLED);
