@@ -73,16 +73,37 @@ function oncePerMachine(
   return [...serious, ...all].slice(0, 1);
 }
 
-function machineDown({ members }: Examined, label: string, nodes: readonly NodeView[]): Finding {
-  const join = members.find(({ state }) => state === "up")?.peerUrl;
+/** The node that waits to join at this member's address, such as a pod with a new volume. */
+function successorOf({ cluster }: Examined, member: NodeView): NodeView | undefined {
+  return cluster.nodes.find(
+    ({ inLayout, peerUrl }) =>
+      inLayout === false && peerUrl !== undefined && peerUrl === member.peerUrl,
+  );
+}
+
+function machineDown(examined: Examined, label: string, nodes: readonly NodeView[]): Finding {
+  const problem = `Machine ${label} is down, with ${counted(nodes.length, "member")}: ${some(nodes.map(nameOf))}`;
+  const [successor] = nodes.flatMap((node) => successorOf(examined, node) ?? []);
+  const newLabel = successor && supervisorOf(successor);
+  if (newLabel !== undefined) {
+    return {
+      check: "members",
+      severity: "serious",
+      problem,
+      advice: "A machine without its data waits at its address. If the data is lost:",
+      command: examined.commandLine(`cluster replace ${shellWord(label)} ${shellWord(newLabel)}`),
+    };
+  }
+  const join = examined.members.find(({ state }) => state === "up")?.peerUrl;
   const rest = `--join ${shellWord(join ?? "PEER_URL")} ...`;
   return {
     check: "members",
     severity: "serious",
-    problem: `Machine ${label} is down, with ${counted(nodes.length, "member")}: ${some(nodes.map(nameOf))}`,
+    problem,
     ...(nodes.some(({ cores }) => cores !== undefined)
       ? {
-          advice: "Start it again. If it will never return, start a new machine in its place:",
+          advice:
+            "Start it again. If it will never return, replace it as in docs/operations/production.md, or start a new machine in its place:",
           command: `gyre serve --cores ${nodes.length} --replace ${shellWord(label)} ${rest}`,
         }
       : {
@@ -93,15 +114,12 @@ function machineDown({ members }: Examined, label: string, nodes: readonly NodeV
   };
 }
 
-function down({ cluster, members, commandLine }: Examined, node: NodeView): Finding {
+function down(examined: Examined, node: NodeView): Finding {
+  const { members, commandLine } = examined;
   const reason = node.refused ?? node.dnsFailure ?? node.unreachable;
   const id = node.id.slice(0, 8);
   const problem = `Member ${nameOf(node)} in ${node.region}/${node.zone} is down${reason === undefined ? "" : `. ${reason}`}`;
-  // Such as a pod with a new volume.
-  const successor = cluster.nodes.find(
-    ({ inLayout, peerUrl }) =>
-      inLayout === false && peerUrl !== undefined && peerUrl === node.peerUrl,
-  );
+  const successor = successorOf(examined, node);
   if (successor !== undefined) {
     return {
       check: "members",

@@ -29,8 +29,12 @@ export function nodeTable(cluster: ClusterView, listsMembers: boolean): string {
   const rows = groupByServer(nodes).flatMap((members): Row[] =>
     !listsMembers && areAlike(cluster, members) ? [members] : members.map((node) => [node]),
   );
+  const isWholeMachine = (node: NodeView): boolean =>
+    node.cores === 1 && nodes.filter((each) => labelOf(each) === labelOf(node)).length === 1;
   const urlOf = ([node, ...siblings]: Row): string =>
-    siblings.length > 0 ? node.url : (node.ownUrl ?? node.url);
+    siblings.length > 0 || (!listsMembers && isWholeMachine(node))
+      ? node.url
+      : (node.ownUrl ?? node.url);
   const addresses = rows.map((row) => ({ url: urlOf(row), peerUrl: row[0].peerUrl }));
   const columns: readonly Column[] = [
     { title: "REGION", text: ([node]) => node.region },

@@ -54,6 +54,13 @@ test("status has one row for a machine, and one for each member once they differ
   expect(rows(examined(), true)).toHaveLength(6);
 });
 
+test("status has the shared address for a machine with one member", () => {
+  expect(rows(examined({ cores: 1 }, null))[0]).toContain("10.0.0.1:7070");
+  expect(rows(examined({ cores: 1 }, null), true)[0]).toContain("10.0.0.1:7170");
+  // The second member still hands off its data.
+  expect(rows(examined({ cores: 1 }, { cores: 1, state: "down" }))[0]).toContain("10.0.0.1:7170");
+});
+
 test("doctor reports a machine's disk and clock once, at the worst that a member has seen", () => {
   const ailing = (freeBytes: number): Partial<NodeView> => ({
     clockIsOff: true,
@@ -72,6 +79,17 @@ test("doctor finds a member that is missing or down, and a machine that is down"
   expect(problems(examined({ state: "down" }, { state: "down" }))).toEqual(
     like(/Machine db1 is down.* --cores 2 --replace /),
   );
+});
+
+test("doctor does not ask for a new machine while one waits at the lost one's address", () => {
+  const state = examined({ state: "down" }, { state: "down" });
+  const { nodes } = examined().cluster;
+  const waiting = nodes.slice(0, 2).map((node) => ({ ...node, machine: "new", inLayout: false }));
+  const view: unknown = {
+    ...state,
+    cluster: { ...state.cluster, nodes: [...state.cluster.nodes, ...waiting] },
+  };
+  expect(problems(view as Examined)).toEqual(like(/db1 is down.* gyre cluster replace db1 new$/));
 });
 
 test("can-stop takes the shared address for the machine, and an own address for the member", () => {
