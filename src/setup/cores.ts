@@ -79,17 +79,20 @@ export async function checkClusterSupportsCores(
   const older = nodes.filter((node) => node.inLayout !== false && node.knowsStripes !== true);
   if (older.length === 0) return;
   throw new CliError(
-    `Cannot use --cores before every member runs a version after 0.5.0, which is not known of ${older.map(({ id }) => idPrefix(id)).join(", ")}. ` +
+    `Cannot use --cores before every member runs 0.6.0 or later, which is not known of ${older.map(({ id }) => idPrefix(id)).join(", ")}. ` +
       `Upgrade all machines first, this one included: ${howToUpgrade}. Nothing was changed`,
   );
 }
 
-/** What the machine uses and could use, and which ports the firewall must let through. */
+/** Null unless a single node leaves cores idle. */
+export function idleCoresHint({ available, after }: Cores): string | null {
+  if (after > 0 || available === 1) return null;
+  return `The node uses one of this machine's ${available} cores. To use them all, run this again with --cores all, and give that on every machine.`;
+}
+
+/** How many members the machine runs, and which ports the firewall must let through. */
 export function coresSummary(config: ServeConfig, { available, after }: Cores): string[] {
-  if (after === 0) {
-    if (available === 1) return [];
-    return [`It uses one of this machine's ${available} cores. To use them all, add --cores all.`];
-  }
+  if (after === 0) return [];
   const reachable = machineListeners(config, after).filter(
     ({ address }) => !isLoopback(address.host),
   );
@@ -113,21 +116,25 @@ export function coresSummary(config: ServeConfig, { available, after }: Cores): 
   ];
 }
 
-/** What a change of the number of members leaves to the operator, or null. `gyre` completes a command. */
+/**
+ * What a change of the number of members leaves to the operator, or null.
+ * `gyre` completes a command, and `secretFlag` lets `gyre status` do without a token.
+ */
 export function stepsAfterChange(
   { before, after }: Cores,
   gyre: (words: string) => string,
+  secretFlag: string,
 ): string | null {
   if (before === null || before === after || after === 0) return null;
   if (after < before) {
     return [
-      "The surplus members now hand off their data, and then exit. Keep their ports open until this returns:",
-      `  ${gyre("cluster ring --wait")}`,
+      "The surplus members now hand off their data, and then exit. Keep their ports open as long as this lists them:",
+      `  ${gyre(`status --members ${secretFlag}`)}`,
     ].join("\n");
   }
   if (before > 0 && after > before) {
     return [
-      "The new members join within two minutes, and receive their share of this machine's data. To follow that:",
+      "The new members join within two minutes, and receive their share of this machine's data. To follow that, with an admin token in GYRE_TOKEN:",
       `  ${gyre("cluster ring --wait")}`,
     ].join("\n");
   }

@@ -101,14 +101,22 @@ async function whyNotReady(platform: Platform, url: string): Promise<string | nu
   }
 }
 
-export function nextSteps(
-  started: Started,
-  { config, cores, certificate, secretFile }: Plan,
-): string {
+/** Sets up a further machine like this one. */
+function joinCommand({ config, cores }: Plan): string {
+  return [
+    "./gyre setup --join-token -",
+    ...(cores.after === 0 ? [] : [`--cores ${cores.after}`]),
+    ...(config.https === null ? [] : ["--https-cert FILE --https-key FILE"]),
+  ].join(" ");
+}
+
+export function nextSteps(started: Started, plan: Plan): string {
+  const { config, cores, certificate, secretFile } = plan;
   const url = localUrl(config);
   const at = url === DEFAULT_URL ? "" : ` --url ${shellWord(url)}`;
-  const secret = `--cluster-secret-file ${shellWord(secretFile)}${at}`;
-  const change = stepsAfterChange(cores, (words) => `gyre ${words}${at}`);
+  const secretFlag = `--cluster-secret-file ${shellWord(secretFile)}`;
+  const secret = `${secretFlag}${at}`;
+  const change = stepsAfterChange(cores, (words) => `gyre ${words}${at}`, secretFlag);
   if (change !== null && started.kind === "ready") return `The node is ready. ${change}`;
   const peerPorts = listenersOf(config, cores.after)
     .filter(({ flag }) => flag === "peer-listen")
@@ -119,8 +127,8 @@ export function nextSteps(
     case "waiting":
       return [
         `The node runs, and is ${started.reason}`,
-        "On each of those machines, with its certificate if you use HTTPS, run:",
-        `  ./gyre setup --join-token -${cores.after === 0 ? "" : ` --cores ${cores.after}`}`,
+        "On each of those machines, run this, and give it the join token:",
+        `  ${joinCommand(plan)}`,
         `If one is set up already, check its address, and that ${ports} open between the machines.`,
       ].join("\n");
     case "held":

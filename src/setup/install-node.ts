@@ -6,7 +6,7 @@ import type { Platform } from "../program/platform/platform.ts";
 import { shellLine } from "../program/remote/command-line.ts";
 import { type Adoption, adoptionChanges, NO_ADOPTION, readAdoption } from "./adoption.ts";
 import { certificateChanges, changesFor, programChanges } from "./changes.ts";
-import { checkClusterSupportsCores, coresSummary } from "./cores.ts";
+import { checkClusterSupportsCores, coresSummary, idleCoresHint } from "./cores.ts";
 import { userChanges } from "./fixed-user.ts";
 import { followStart, nextSteps } from "./follow-start.ts";
 import { formatJoinToken } from "./join-token.ts";
@@ -78,22 +78,34 @@ export async function setUp(
     await say(`  ${change.text}`);
     if (!isDryRun) await change.apply();
   }
+  if (needsRestart) await say("  enable gyre.service, and start or restart it");
   if (flags.peers !== undefined && !isDryRun) await printJoinToken(platform, plan);
   if (!hasSystemd) {
     await say(`${noSystemd}. Have your service manager run:\n  ${serveLine(machine, plan)}`);
-    return;
+  } else if (!isDryRun) {
+    const cores = adoption === null ? plan.cores : { ...plan.cores, before: 0 };
+    const action = needsRestart ? "restart" : "start";
+    await say(await runNode(platform, machine, { ...plan, cores }, isRenewal ? null : action));
   }
-  if (needsRestart) await say("  enable gyre.service, and start or restart it");
-  if (isDryRun) return;
-  if (mayStart) {
-    await startService(machine, needsRestart ? "restart" : "start");
-    await files.remove(RESTART_DUE);
+  // Last, where the list of changes does not hide it.
+  const hint = isRenewal ? null : idleCoresHint(plan.cores);
+  if (hint !== null) await say(hint);
+}
+
+/** Returns what is left to do. Without an action, the node is left as it is. @throws CliError, as followStart */
+async function runNode(
+  platform: Platform,
+  machine: Machine,
+  plan: Plan,
+  action: "start" | "restart" | null,
+): Promise<string> {
+  if (action !== null) {
+    await startService(machine, action);
+    await platform.files.remove(RESTART_DUE);
   } else if ((await unitState(machine)) !== "active") {
-    await say("The node is stopped, and a renewal does not start it. To start it, run: gyre setup");
-    return;
+    return "The node is stopped, and a renewal does not start it. To start it, run: gyre setup";
   }
-  const cores = adoption === null ? plan.cores : { ...plan.cores, before: 0 };
-  await say(nextSteps(await followStart(platform, machine, plan), { ...plan, cores }));
+  return nextSteps(await followStart(platform, machine, plan), plan);
 }
 
 /** Finds what would keep the node from starting while the present one still runs. @throws CliError */

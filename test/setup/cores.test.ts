@@ -47,11 +47,20 @@ async function running(cores: number): Promise<FakeHost> {
 }
 
 describe("--cores", () => {
-  test("is not the default, and setup says what the machine could use", async () => {
+  test("is not the default, and setup ends with what the machine could use", async () => {
     const host = await running(0);
     expect(optionsOf(host)).not.toHaveProperty("GYRE_CORES");
     expect(host.platform.stored.has(CORES_DROP_IN)).toBe(false);
-    expect(host.platform.errText()).toMatch(/one of this machine's 4 cores.*--cores all/);
+    expect(host.platform.errText()).toMatch(/one of this machine's 4 cores.*--cores all.*\n$/);
+  });
+
+  test("is in the command for the other machines, with HTTPS", async () => {
+    const host = createFourCores();
+    host.reasons = ["waiting for founders: http://10.0.0.2:7071 cannot be reached"];
+    const https = ["--https-cert", "cert", "--https-key", "key"];
+    expect(await host.setup(...FIRST, ...https, "--cores", "all")).toBe(0);
+    expect(host.platform.errText()).toContain("--cores 4 --https-cert FILE --https-key FILE\n");
+    expect(host.platform.errText()).toMatch(/restart it\nThe join token/);
   });
 
   test("installs the drop-in, names the ports, and is kept by a later run", async () => {
@@ -81,8 +90,8 @@ describe("--cores", () => {
 
   test.each([
     [0, 2, "cluster apply PLAN"],
-    [2, 4, "cluster ring --wait"],
-    [4, 2, "hand off their data"],
+    [2, 4, "token in GYRE_TOKEN:\n  gyre cluster ring --wait"],
+    [4, 2, `gyre status --members --cluster-secret-file ${SECRET_FILE}`],
   ])("from %i to %i restarts the node, and names the next step", async (before, after, next) => {
     const host = await running(before);
     expect(await host.setup("--cores", `${after}`)).toBe(0);
