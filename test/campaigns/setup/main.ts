@@ -1,6 +1,6 @@
 /**
- * `npm run e2e:setup [-- --program FILE] [--only PART,...]`: runs the commands of "Going to production", and those for
- * several cores, on three machines, with the Node executable or with FILE.
+ * `npm run e2e:setup [-- --program FILE] [--only PART,...]`: runs the commands of "Going to production", as they
+ * stand and with `--cores 2`, and those that change the cores, on three machines, with the Node executable or with FILE.
  *
  * The machines are namespaces (machines.ts), and systemd is not run: a stand-in reads
  * the installed units (systemctl-child.ts). `scp` is a local copy. It needs root on Linux, and python3 for the capture.
@@ -14,6 +14,7 @@ import { parseArgs } from "node:util";
 import { commandsUntilPut, type PageBlock, pageBlocks } from "../../harness/production-page.ts";
 import { adoptTemplate, changeCores, type Shell } from "./cores.ts";
 import { ADDRESSES, Machines } from "./machines.ts";
+import { operateTwoCores } from "./two-cores.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
 const [FIRST, SECOND, THIRD] = ADDRESSES;
@@ -23,6 +24,7 @@ const [KEY, VALUE] = ["a-key-to-look-for", "a-value-to-look-for"];
 
 const PARTS = {
   production: goToProduction,
+  "two-cores": goToProductionOnTwoCores,
   cores: () => changeCores(emptyMachines()),
   adoption: () => adoptTemplate(emptyMachines()),
 };
@@ -74,8 +76,7 @@ function release(): void {
   must(FIRST, "chmod 0644 gyre-*; sha256sum gyre-* > SHA256SUMS");
 }
 
-function followPage(): void {
-  const blocks = pageBlocks();
+function followPage(blocks: readonly PageBlock[]): void {
   const count = commandsUntilPut(blocks).length;
   assert.ok(count <= 10, `The page takes ${count} commands`);
   const upgrade = blocks.findIndex(({ lines }) => lines.join().includes("can-stop"));
@@ -166,7 +167,7 @@ async function addMachines(): Promise<void> {
 }
 
 async function goToProduction(): Promise<void> {
-  followPage();
+  followPage(pageBlocks());
   makeMistakes();
   await checkTraffic();
   await addMachines();
@@ -176,6 +177,15 @@ async function goToProduction(): Promise<void> {
   );
   assert.ok(![messages, ...logs].join().includes(secret), "The secret was logged");
   for (const address of ["10.0.0.4", "10.0.0.5"]) must(address, "systemctl stop gyre");
+}
+
+/** As the page says, the flag goes on each machine's first setup. The upgrade must keep it. */
+function goToProductionOnTwoCores(): void {
+  const shell = emptyMachines();
+  const withCores = (line: string): string =>
+    line.replace(/^\.\/gyre setup(?= --peers| --join-token)/, "$& --cores 2");
+  followPage(pageBlocks().map((block) => ({ ...block, lines: block.lines.map(withCores) })));
+  operateTwoCores(shell);
 }
 
 function emptyMachines(): Shell {
