@@ -6,9 +6,10 @@
  * the loop is open: requests fall due at that rate and wait for a free connection, and their latency counts from the
  * due time.
  */
-import { connect, type Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
-import { type Asked, openWire, type Wire, type WireName } from "../test/support/wires.ts";
+import { type Asked, openWire, type WireName } from "../test/support/wires.ts";
+import { type Connection, MultiplexedConnection, SerialConnection } from "./connections.ts";
+import { type EtcdReads, EtcdSession } from "./etcd-session.ts";
 
 export interface LoadOptions {
   /** Connections are assigned to the ports round robin. */
@@ -23,6 +24,8 @@ export interface LoadOptions {
   readonly bodyBytes: number;
   /** "http" unless given. */
   readonly wire?: WireName;
+  /** Speaks to etcd on one connection for each port, with such gets. `connections` then counts requests in flight. */
+  readonly multiplexed?: EtcdReads | undefined;
   /** Selects an open loop at this rate. */
   readonly perSecond?: number;
   /** Requests each key once, in order, and then stops. Ignores `seconds`. */
@@ -47,62 +50,22 @@ const TICK_MS = 1;
 /** How long to wait for open requests after the end. Longer than the servers' deadlines. */
 const DRAIN_TIMEOUT_MS = 10_000;
 
-/** One socket with at most one request in flight. */
-class Connection {
-  readonly #wire: Wire;
-  readonly #port: number;
-  readonly #done: (connection: Connection, ok: boolean) => void;
-  #socket: Socket | null = null;
-  #pending: Buffer | null = null;
-  /** Due time of the request in flight. */
-  dueMs = 0;
-
-  constructor(wire: Wire, port: number, done: (connection: Connection, ok: boolean) => void) {
-    this.#wire = wire;
-    this.#port = port;
-    this.#done = done;
-  }
-
-  async start(): Promise<void> {
-    const socket = connect({ host: "127.0.0.1", port: this.#port, noDelay: true });
-    this.#socket = socket;
-    await new Promise<void>((resolve, reject) => {
-      socket.once("connect", resolve);
-      socket.once("error", reject);
-    });
-    socket.on("data", (chunk: Buffer) => this.#read(chunk));
-    socket.on("error", (error) => {
-      throw new Error(`Lost the connection to port ${this.#port}`, { cause: error });
-    });
-    socket.on("end", () => {
-      throw new Error(`The server on port ${this.#port} ended the connection`);
-    });
-    if (this.#wire.hello.length > 0) socket.write(this.#wire.hello);
-  }
-
-  stop(): void {
-    this.#socket?.destroy();
-  }
-
-  send(asked: Asked, dueMs: number): void {
-    this.dueMs = dueMs;
-    this.#socket?.write(this.#wire.request(asked));
-  }
-
-  #read(chunk: Buffer): void {
-    let data = this.#pending === null ? chunk : Buffer.concat([this.#pending, chunk]);
-    this.#pending = null;
-    while (data.length > 0) {
-      const read = this.#wire.read(data);
-      if (read === null) {
-        this.#pending = data;
-        return;
-      }
-      data = data.subarray(read.bytes);
-      if (read.reply !== undefined) this.#socket?.write(read.reply);
-      if (read.answered !== undefined) this.#done(this, read.answered);
-    }
-  }
+/** One entry for each request that may be in flight, so a multiplexed connection appears several times. */
+function connectionsOf(options: LoadOptions): Connection[] {
+  const { ports, connections, method, multiplexed, wire = "http" } = options;
+  const shared =
+    multiplexed === undefined
+      ? []
+      : ports.map((port) => {
+          const session = new EtcdSession(`127.0.0.1:${port}`, method, multiplexed);
+          return new MultiplexedConnection(session, port);
+        });
+  return Array.from({ length: connections }, (_, i) => {
+    const port = ports[i % ports.length] ?? 0;
+    return (
+      shared[i % ports.length] ?? new SerialConnection(openWire(wire, `127.0.0.1:${port}`, i), port)
+    );
+  });
 }
 
 export class Load {
@@ -124,16 +87,12 @@ export class Load {
   constructor(options: LoadOptions) {
     this.#options = options;
     this.#body = "x".repeat(options.bodyBytes);
-    this.#connections = Array.from({ length: options.connections }, (_, i) => {
-      const port = options.ports[i % options.ports.length] ?? 0;
-      const wire = openWire(options.wire ?? "http", `127.0.0.1:${port}`, i);
-      return new Connection(wire, port, (connection, ok) => this.#finish(connection, ok));
-    });
+    this.#connections = connectionsOf(options);
   }
 
   async run(): Promise<LoadResult> {
     const { isFill, perSecond, warmupSeconds, seconds } = this.#options;
-    await Promise.all(this.#connections.map((connection) => connection.start()));
+    await Promise.all([...new Set(this.#connections)].map((connection) => connection.start()));
     const startMs = performance.now();
     const cpuBefore = process.cpuUsage();
     if (isFill === true) this.#fromMs = startMs;
@@ -163,11 +122,10 @@ export class Load {
     const number = isFill === true ? this.#sent : Math.floor(Math.random() * keys);
     this.#sent++;
     const asked = { method, path: path.replace("{n}", String(number)), body: this.#body };
-    connection.send(asked, dueMs);
+    connection.send(asked, (ok) => this.#finish(connection, dueMs, ok));
   }
 
-  #finish(connection: Connection, ok: boolean): void {
-    const { dueMs } = connection;
+  #finish(connection: Connection, dueMs: number, ok: boolean): void {
     this.#answered++;
     if (dueMs >= this.#fromMs && dueMs < this.#toMs) {
       if (ok) this.#times.push(performance.now() - dueMs);

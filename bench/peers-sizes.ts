@@ -1,7 +1,8 @@
 /** The part of bench/peers.ts with longer values: peak rates, and what saturating puts do to small requests. */
 import { Load, type LoadOptions } from "./load.ts";
-import type { Store } from "./peers-stores.ts";
-import { cpuMsOf, median, row } from "./usual.ts";
+import { type Costed, printCosts, withCost } from "./peers-costs.ts";
+import type { SmallLoad, Store } from "./peers-stores.ts";
+import { row } from "./usual.ts";
 
 const SIZES = {
   "4k": { title: "4 KB", bodyBytes: 4_000, connections: 64, keys: 1_000 },
@@ -16,30 +17,24 @@ const P99_GOAL = 0.25;
 /** etcd keeps every version, and more rounds would fill its database. */
 const ROUNDS_MAX = 3;
 
-/** The usual load of small values. */
-type SmallLoad = (store: Store, method: "GET" | "PUT") => LoadOptions;
-
 interface Round {
-  readonly puts: number;
-  readonly putMs: number;
-  readonly gets: number;
+  readonly puts: Costed;
+  readonly gets: Costed;
   readonly smallMs: readonly number[];
   readonly failures: number;
 }
 
 async function round(store: Store, small: SmallLoad, long: Partial<LoadOptions>): Promise<Round> {
   const saturate = (method: "GET" | "PUT") => new Load({ ...small(store, method), ...long }).run();
-  const gets = await saturate("GET");
-  const beforeMs = cpuMsOf(store.servers);
-  const puts = await saturate("PUT");
-  const putMs = (cpuMsOf(store.servers) - beforeMs) / puts.answered;
+  const gets = await withCost(store, () => saturate("GET"));
+  const puts = await withCost(store, () => saturate("PUT"));
   const beside = (["GET", "PUT"] as const).map(
     (method) => new Load({ ...small(store, method), perSecond: SMALL_PER_SECOND }),
   );
   const mixed = await Promise.all([saturate("PUT"), ...beside.map((load) => load.run())]);
   const failures = [gets, puts, ...mixed].reduce((sum, result) => sum + result.failures, 0);
   const smallMs = beside.flatMap(({ times }) => times);
-  return { puts: puts.perSecond, putMs, gets: gets.perSecond, smallMs, failures };
+  return { puts, gets, smallMs, failures };
 }
 
 function p99Of(rounds: readonly Round[]): number {
@@ -47,12 +42,13 @@ function p99Of(rounds: readonly Round[]): number {
   return times[Math.floor(times.length * 0.99)] ?? Number.NaN;
 }
 
-/** Prints the table of one size. Returns Gyre's failed requests and missed goals. */
+/** Prints the tables of one size. Returns Gyre's failed requests and missed goals. */
 export async function compareSize(
   name: keyof typeof SIZES,
   stores: readonly Store[],
   small: SmallLoad,
   rounds: number,
+  cores: number,
 ): Promise<{ failed: number; missed: number }> {
   const { title, ...size } = SIZES[name];
   const runs = stores.map((store) => ({
@@ -69,15 +65,19 @@ export async function compareSize(
   const etcd = runs.find(({ store }) => store.wire === "etcd");
   const missed: string[] = [];
   let failed = 0;
+  for (const kind of ["gets", "puts"] as const) {
+    const rows = runs.map(({ store, done }) => ({
+      title: store.title,
+      rounds: done.map((one) => one[kind]),
+    }));
+    printCosts(`${kind} of ${title}, ${size.connections} in flight`, rows, cores);
+  }
   console.log("");
-  row(title, "puts a second", "processor time", "gets", "p99 of small requests", "failed");
-  row("---", "---", "---", "---", "---", "---");
+  row(`beside puts of ${title}`, "p99 of small requests", "failed, in all loads of this size");
+  row("---", "---", "---");
   for (const { store, done } of runs) {
-    const of = (figure: "puts" | "putMs" | "gets"): number =>
-      median(done.map((one) => one[figure]));
     const failures = done.reduce((sum, one) => sum + one.failures, 0);
-    const p99 = `${p99Of(done).toFixed(0)} ms`;
-    row(store.title, of("puts"), `${of("putMs").toFixed(1)} ms`, of("gets"), p99, failures);
+    row(store.title, `${p99Of(done).toFixed(0)} ms`, failures);
     if (store.wire !== "http") continue;
     failed += failures;
     const share = name === "1m" && etcd !== undefined ? p99Of(done) / p99Of(etcd.done) : 0;

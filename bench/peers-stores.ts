@@ -8,6 +8,8 @@ import { promisify } from "node:util";
 import { CliError } from "../src/program/platform/errors.ts";
 import { takeReleased } from "../test/harness/released-program.ts";
 import { NATS_BUCKET, openWire, type WireName } from "../test/support/wires.ts";
+import type { EtcdReads } from "./etcd-session.ts";
+import type { LoadOptions } from "./load.ts";
 import { type Runtime, Server, type Workspace } from "./servers.ts";
 
 export interface Store {
@@ -17,9 +19,15 @@ export interface Store {
   readonly path: string;
   readonly servers: readonly Server[];
   readonly isForSmallValues?: true;
+  readonly multiplexed?: EtcdReads | undefined;
+  /** The ports to ask now, if not those of all servers. */
+  choosePorts?(): Promise<number[]>;
   /** One-time setup after all servers are ready. */
   prepare?(): Promise<void>;
 }
+
+/** The usual load of small values. */
+export type SmallLoad = (store: Store, method: "GET" | "PUT") => LoadOptions;
 
 interface EtcdOverrides {
   /** The members reach each other through relays from this port on. Their own peer ports follow the client ports. */

@@ -4,20 +4,25 @@
  *
  *     npm run bench:peers [-- --stores node,bun,etcd,nats] [--seconds 1] [--rounds 11] [--warmup 10] [--etcd PATH] [--nats-server PATH]
  *
- * First measures peak throughput with 64 connections in a closed loop. Then measures latency, from each request's due
- * time, at half of the slowest store's peak. Gyre also runs at a fifth of that peak, to show how much of its p99 is due
- * to load. Values are 100 bytes. Then Gyre and etcd over gRPC get the longer values of `--sizes`. Prints Markdown
- * tables. Exits with 1 if Gyre fails a request in that last part, and with `--goals` also if it misses its goal.
+ * First measures peak throughput with 64 requests in flight in a closed loop, also with other guarantees and clients
+ * (peers-variants.ts). Then measures latency, from each request's due time, at half of the slowest store's peak. Gyre
+ * also runs at a fifth of that peak, to show how much of its p99 is due to load. Values are 100 bytes. Then Gyre and etcd
+ * take turns with machines of `--cores` (peers-cores.ts), and last get the longer values of `--sizes`. Prints Markdown
+ * tables. Exits with 1 if Gyre fails a request with `--cores` or with longer values, and with `--goals` also if it misses
+ * its goal.
+ *
+ * Servers that share a few cores hide that etcd can use every core of a server, and a node of Gyre hardly more than one.
+ * So each rate comes with its processor time, and with the bounds that follow for more cores (request-cost.ts).
  *
  * A put is acknowledged when two of three nodes have fsynced it. NATS by default fsyncs only every two minutes, so from
  * 2.10 on it also runs with `sync_interval: always`. A get is served by two nodes of Gyre, by one of etcd after a
  * majority has confirmed the leader, and by one of NATS, which may be stale.
  *
  * One client on raw sockets drives each store in its own protocol, so that no client library is measured. etcd is asked
- * over gRPC and through its JSON gateway. Throughput is the median of the rounds. The p99 is taken over all rounds, so
- * one stall of the machine shifts it. `--stores node,released --commit COMMIT` compares two versions of Gyre.
+ * over gRPC, on one connection to each member. Throughput is the median of the rounds. The p99 is taken over all rounds,
+ * so one stall of the machine shifts it. `--stores node,released --commit COMMIT` compares two versions of Gyre.
  *
- * Debian has the other stores as `etcd-server` and `nats-server`. With all stores, a run takes ten minutes.
+ * Debian has the other stores as `etcd-server` and `nats-server`. With all stores, a run takes about twenty minutes.
  */
 import process from "node:process";
 import { CliError } from "../src/program/platform/errors.ts";
@@ -26,6 +31,8 @@ import { readCommandLine } from "../test/support/command-line.ts";
 import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";
 import { Processors } from "../test/support/processors.ts";
 import { Load, type LoadOptions, type LoadResult } from "./load.ts";
+import { compareCores } from "./peers-cores.ts";
+import { type Costed, printCosts, printFormula, withCost } from "./peers-costs.ts";
 import { compareSize } from "./peers-sizes.ts";
 import {
   canSyncEachWrite,
@@ -39,8 +46,9 @@ import {
   type Store,
   unsynced,
 } from "./peers-stores.ts";
+import { type Variant, variantsOfEtcd, variantsOfGyre } from "./peers-variants.ts";
 import { type Runtime, Workspace } from "./servers.ts";
-import { cpuMsOf, loadOn, median as middleOf, row } from "./usual.ts";
+import { loadOn, median as middleOf, row } from "./usual.ts";
 
 const values = await readCommandLine({
   name: "npm run bench:peers --",
@@ -48,10 +56,10 @@ const values = await readCommandLine({
   options: {
     stores: {
       type: "choices",
-      of: ["node", "bun", "unsynced", "released", "least", "etcd", "nats"],
+      of: ["node", "bun", "unsynced", "released", "least", "etcd", "etcd-http", "nats"],
       default: "node,bun,etcd,nats",
       description:
-        "node and bun: Gyre on that runtime; unsynced: --durability process; released: --commit; least: bench/least.ts",
+        "node and bun: Gyre on that runtime; unsynced: --durability process; released: --commit; least: bench/least.ts; etcd-http: its JSON gateway",
     },
     commit: {
       type: "text",
@@ -65,10 +73,22 @@ const values = await readCommandLine({
       default: "100,4k,64k,1m",
       description: "Bytes of the values",
     },
+    skip: {
+      type: "choices",
+      of: ["nothing", "variants", "cores"],
+      default: "nothing",
+      description: "variants: other guarantees and clients; cores: Gyre with --cores",
+    },
+    cores: {
+      type: "choice",
+      of: ["2", "4", "8"],
+      default: "4",
+      description: "Cores of each server in the bounds, and Gyre's --cores",
+    },
     goals: GOALS_OPTION,
     seconds: { type: "count", default: 1, description: "Length of each measurement" },
     rounds: { type: "count", default: 11, description: "Measurements of each" },
-    warmup: { type: "count", default: 10, description: "Seconds of warm-up per store" },
+    warmup: { type: "count", default: 10, description: "Seconds of warm-up for Gyre" },
     etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
     "nats-server": { type: "text", hint: "PATH", description: "Path of nats-server, likewise" },
     keys: { type: "count", default: 10_000, description: "Keys in each store" },
@@ -76,14 +96,16 @@ const values = await readCommandLine({
   },
 });
 
+const cores = Number(values.cores);
+
 /** Skipped at the start of each run, because the previous store may still be writing. */
 const SETTLING_SECONDS = 0.3;
-const METHODS = ["GET", "PUT"] as const;
-type Method = (typeof METHODS)[number];
+/** Go compiles ahead of time, so etcd and NATS need a warm-up only for their caches and for our client. */
+const COMPILED_WARMUP_SECONDS = 3;
 
-interface Measured extends LoadResult {
-  /** CPU time of all three servers per response. */
-  readonly serversUs: number;
+type Method = "GET" | "PUT";
+
+interface Measured extends LoadResult, Costed {
   readonly times: readonly number[];
 }
 
@@ -98,7 +120,10 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   const { stores, port } = values;
   const found: Store[] = [];
   // Report missing programs before starting anything.
-  const etcdPath = stores.includes("etcd") ? findProgram("etcd", values.etcd) : null;
+  const etcdPath =
+    stores.includes("etcd") || stores.includes("etcd-http")
+      ? findProgram("etcd", values.etcd)
+      : null;
   const natsPath = stores.includes("nats")
     ? findProgram("nats-server", values["nats-server"])
     : null;
@@ -111,7 +136,8 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   if (etcdPath !== null) {
     const options = { "quota-backend-bytes": 8 * 2 ** 30 };
     const overGrpc = await etcd(workspace, etcdPath, port + 20, { options });
-    found.push(overGrpc, overHttp(overGrpc));
+    if (stores.includes("etcd")) found.push({ ...overGrpc, multiplexed: "linearizable" });
+    if (stores.includes("etcd-http")) found.push(overHttp(overGrpc));
   }
   if (natsPath !== null) {
     found.push(await nats(workspace, natsPath, port + 30, false));
@@ -124,9 +150,19 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   return found;
 }
 
-function smallLoad({ servers, path, wire }: Store, method: Method): LoadOptions {
+/** Those of etcd, and of Gyre on the first runtime. */
+function variantsOf(stores: readonly Store[]): Variant[] {
+  if (values.skip.includes("variants")) return [];
+  const hasGyre = values.stores.includes("node") || values.stores.includes("bun");
+  return [
+    ...stores.slice(0, hasGyre ? 1 : 0).flatMap(variantsOfGyre),
+    ...stores.filter(({ wire }) => wire === "etcd").flatMap(variantsOfEtcd),
+  ];
+}
+
+function smallLoad({ servers, path, wire, multiplexed }: Store, method: Method): LoadOptions {
   const usual = loadOn(servers, method, values.seconds);
-  return { ...usual, warmupSeconds: SETTLING_SECONDS, keys: values.keys, path, wire };
+  return { ...usual, warmupSeconds: SETTLING_SECONDS, keys: values.keys, path, wire, multiplexed };
 }
 
 async function load(
@@ -134,13 +170,18 @@ async function load(
   method: Method,
   options: Partial<LoadOptions> = {},
 ): Promise<Measured> {
-  const beforeMs = cpuMsOf(store.servers);
+  const chosen = store.choosePorts === undefined ? {} : { ports: await store.choosePorts() };
   // The client runs in this process. A new process per run would spend CPU on JIT compilation during the measurement.
-  const client = new Load({ ...smallLoad(store, method), ...options });
-  const result = await client.run();
+  const client = new Load({ ...smallLoad(store, method), ...chosen, ...options });
+  const result = await withCost(store, () => client.run());
   if (result.failures > 0) progress(`${store.title}: ${result.failures} requests failed`);
-  const serversUs = (1000 * (cpuMsOf(store.servers) - beforeMs)) / result.answered;
-  return { ...result, serversUs, times: client.times };
+  return { ...result, times: client.times };
+}
+
+/** A variant runs on servers that are warm already, but takes some other paths through their code. */
+function warmupSecondsOf({ wire }: Store, isVariant: boolean): number {
+  if (wire !== "http") return Math.min(values.warmup, COMPILED_WARMUP_SECONDS);
+  return isVariant ? values.warmup / 2 : values.warmup;
 }
 
 function median(of: readonly Measured[], figure: (result: Measured) => number): number {
@@ -153,36 +194,50 @@ function quantileMs(of: readonly Measured[], share: number): number {
   return times[Math.floor(times.length * share)] ?? 0;
 }
 
-/** Measures all stores alternately. Also returns the rate used for the latency measurement. */
+/** Measures all stores alternately, and prints their tables. */
 async function measure(
   stores: readonly Store[],
+  variants: readonly Variant[],
   method: Method,
-): Promise<readonly [ReadonlyMap<Store, Figures>, number]> {
-  const figures = new Map(
-    stores.map((store): [Store, Figures] => [store, { most: [], atHalf: [], atFifth: [] }]),
+): Promise<void> {
+  const all = new Map(
+    [...stores, ...variants].map((store): [Store, Figures] => [
+      store,
+      { most: [], atHalf: [], atFifth: [] },
+    ]),
   );
-  progress(`${method}: warming up, ${values.warmup} s each`);
-  for (const store of stores) await load(store, method, { seconds: values.warmup });
-  const alternate = async (name: string, run: (store: Store, own: Figures) => Promise<unknown>) => {
+  const figures = new Map([...all].filter(([store]) => stores.includes(store)));
+  progress(`${method}: warming up`);
+  for (const store of all.keys())
+    await load(store, method, { seconds: warmupSecondsOf(store, !figures.has(store)) });
+  const alternate = async (
+    name: string,
+    among: ReadonlyMap<Store, Figures>,
+    run: (store: Store, own: Figures) => Promise<unknown>,
+  ) => {
     const processors = new Processors();
     for (let round = 0; round < values.rounds; round++) {
       progress(`${method}: round ${round + 1} ${name}`);
       // Alternate the order, so that a store's background work does not always affect the same neighbour.
-      const order = round % 2 === 0 ? [...figures] : [...figures].reverse();
+      const order = round % 2 === 0 ? [...among] : [...among].reverse();
       for (const [store, own] of order) await run(store, own);
     }
     console.log(`\n${method} ${name}: ${processors}`);
   };
-  await alternate("at full speed", async (store, { most }) => most.push(await load(store, method)));
+  await alternate("at full speed", all, async (store, { most }) =>
+    most.push(await load(store, method)),
+  );
+  const rows = [...all].map(([{ title }, { most }]) => ({ title, rounds: most }));
+  printCosts(`${method.toLowerCase()}s of 100 bytes, 64 in flight`, rows, cores);
   const lowest = Math.min(...[...figures.values()].map(({ most }) => median(most, perSecond)));
   const half = Math.max(1, Math.round(lowest / 2));
   const fifth = Math.max(1, Math.round(lowest / 5));
-  await alternate("at fixed rates", async (store, { atHalf, atFifth }) => {
+  await alternate("at fixed rates", figures, async (store, { atHalf, atFifth }) => {
     atHalf.push(await load(store, method, { perSecond: half }));
     if (store.wire !== "http") return;
     atFifth.push(await load(store, method, { perSecond: fifth }));
   });
-  return [figures, half];
+  report(method, figures, half);
 }
 
 /** Progress goes to stderr, apart from the tables. */
@@ -210,8 +265,10 @@ function report(method: Method, figures: ReadonlyMap<Store, Figures>, half: numb
       store.title,
       median(most, perSecond),
       ...[0.5, 0.99, 0.999].map((share) => `${quantileMs(atHalf, share).toFixed(1)} ms`),
-      `${median(most, ({ clientUs }) => clientUs)} us, ${median(most, ({ serversUs }) => serversUs).toFixed(0)} us`,
-      median(atHalf, ({ clientUs, serversUs }) => ((clientUs + serversUs) * half) / 1e6).toFixed(1),
+      `${median(most, ({ clientUs }) => clientUs)} us, ${median(most, ({ cost }) => cost.allServersUs).toFixed(0)} us`,
+      median(atHalf, ({ clientUs, cost }) => ((clientUs + cost.allServersUs) * half) / 1e6).toFixed(
+        1,
+      ),
     );
   }
   const others = all.filter(([{ wire }]) => wire !== "http");
@@ -255,7 +312,10 @@ try {
   const stores = await storesOf(workspace);
   const servers = [...new Set(stores.flatMap((store) => store.servers))];
   await Promise.all(servers.map((server) => server.start()));
-  for (const store of stores) {
+  const variants = variantsOf(stores);
+  const withPuts = variants.filter(({ isForGetsOnly }) => isForGetsOnly !== true);
+  const withOwnKeys = variants.filter(({ prepare }) => prepare !== undefined);
+  for (const store of [...stores, ...withOwnKeys]) {
     progress(`${store.title}: ${values.keys} keys`);
     await store.prepare?.();
     await load(store, "PUT", { isFill: true });
@@ -266,12 +326,19 @@ try {
   );
   for (const size of values.sizes) {
     if (size === "100") {
-      for (const method of METHODS) report(method, ...(await measure(stores, method)));
+      await measure(stores, variants, "GET");
+      await measure(stores, withPuts, "PUT");
+      if (values.skip.includes("cores") || !values.stores.includes("node")) continue;
+      const { rounds, seconds, warmup, port } = values;
+      const part = { cores, port: port + 120, rounds, seconds, warmupSeconds: warmup };
+      const failed = await compareCores(part, takeLong, smallLoad, progress);
+      process.exitCode ||= exitCodeOf({ failed, missed: 0 }, values.goals);
     } else {
-      const outcome = await compareSize(size, takeLong, smallLoad, values.rounds);
+      const outcome = await compareSize(size, takeLong, smallLoad, values.rounds, cores);
       process.exitCode ||= exitCodeOf(outcome, values.goals);
     }
   }
+  printFormula();
   await Promise.all(servers.map((server) => server.stop()));
 } catch (error) {
   if (!(error instanceof CliError)) throw error;

@@ -1,6 +1,6 @@
 /**
- * What more cores bring: the processor time of the busiest thread for one request, which bounds a cluster that has a
- * core for each member. With fewer cores than members, the gains are therefore projections.
+ * What more cores bring: the processor time of the busiest thread and of the busiest machine for one request, which bound
+ * a cluster that has a core for each member (request-cost.ts). The gains are calculated from these bounds.
  *
  * Three nodes take turns with three machines of `--cores`, which are asked through their one address and as the routing
  * client asks them. Each member gets the same number of connections and requests, so all have equally deep queues and
@@ -8,7 +8,9 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { until } from "../../test/harness/requests.ts";
+import { boundPerSecond, type Cost, costOf } from "../request-cost.ts";
 import { PEER_PORT, REGIONS, type Runtime } from "../servers.ts";
+import { threadTimesOf } from "../thread-times.ts";
 import { row } from "../usual.ts";
 import { type Method, routedTargets, sendLoad, sharedTargets, type Target } from "./cores-load.ts";
 import { Machines } from "./machines.ts";
@@ -35,8 +37,8 @@ const GOAL_CORES = 4;
 
 interface Tally {
   sent: number;
-  /** In microseconds, by thread. */
-  readonly times: Map<string, number>;
+  /** For each machine, in microseconds by thread. */
+  readonly times: readonly Map<string, number>[];
 }
 
 interface Setup {
@@ -48,17 +50,17 @@ interface Setup {
   readonly tallies: Readonly<Record<Method, Tally>>;
 }
 
-function keysOf({ members }: Machines): string[] {
+export function keysOf({ members }: Machines): string[] {
   return Array.from({ length: KEYS_PER_MEMBER * REGIONS.length * members }, (_, n) => `key-${n}`);
 }
 
 function setupOf(fields: Omit<Setup, "tallies">): Setup {
-  const tally = (): Tally => ({ sent: 0, times: new Map() });
+  const tally = (): Tally => ({ sent: 0, times: REGIONS.map(() => new Map()) });
   return { ...fields, tallies: { PUT: tally(), GET: tally() } };
 }
 
 /** Repeats the puts if some fail, as they may just after a cluster has formed. */
-async function fill(machines: Machines, say: (line: string) => void): Promise<void> {
+export async function fill(machines: Machines, say: (line: string) => void): Promise<void> {
   const keys = keysOf(machines);
   const load = { method: "PUT", requests: keys.length, connections: 16, isInOrder: true } as const;
   const isFilled = async (): Promise<true | undefined> => {
@@ -134,45 +136,45 @@ export async function measureCores(
 
 async function count(setup: Setup, method: Method, run: () => Promise<number>): Promise<void> {
   const tally = setup.tallies[method];
-  const before = setup.machines.threadTimes();
+  const before = threadTimesOf(setup.machines.servers);
   tally.sent += await run();
-  for (const [thread, us] of setup.machines.threadTimes())
-    tally.times.set(thread, (tally.times.get(thread) ?? 0) + us - (before.get(thread) ?? 0));
+  const after = threadTimesOf(setup.machines.servers);
+  tally.times.forEach((times, machine) => {
+    for (const [thread, us] of after[machine] ?? [])
+      times.set(thread, (times.get(thread) ?? 0) + us - (before[machine]?.get(thread) ?? 0));
+  });
 }
 
-function busiestUs({ tallies }: Setup, method: Method): number {
-  return Math.max(...tallies[method].times.values()) / tallies[method].sent;
-}
-
-function allUs({ tallies }: Setup, method: Method): number {
+function costIn({ tallies }: Setup, method: Method): Cost {
   const { times, sent } = tallies[method];
-  return [...times.values()].reduce((sum, us) => sum + us, 0) / sent;
+  return costOf([], times, sent, true);
 }
 
+/** Over three nodes on machines with as many cores, whose helper threads therefore run beside the busiest one. */
 function gainOf(base: Setup, setup: Setup, method: Method): number {
-  return busiestUs(base, method) / busiestUs(setup, method);
+  const cores = setup.machines.members;
+  return boundPerSecond(costIn(setup, method), cores) / boundPerSecond(costIn(base, method), cores);
 }
 
 function printTimes(base: Setup, others: readonly Setup[]): void {
   console.log("");
-  row("", "put: busiest thread (gain)", "get", "put: all threads", "get");
+  row("", "all threads", "busiest machine", "busiest thread", "calculated gain");
   row("---", "---", "---", "---", "---");
-  for (const setup of [base, ...others]) {
-    const busiest = METHODS.map((method) => {
-      const gain = setup === base ? "" : ` (${gainOf(base, setup, method).toFixed(1)})`;
-      return `${busiestUs(setup, method).toFixed(0)} us${gain}`;
-    });
-    row(
-      setup.title,
-      ...busiest,
-      ...METHODS.map((method) => `${allUs(setup, method).toFixed(0)} us`),
-    );
+  for (const method of METHODS) {
+    for (const setup of [base, ...others]) {
+      const { allServersUs, busiestServerUs, busiestThreadUs } = costIn(setup, method);
+      row(
+        `${method.toLowerCase()}, ${setup.title}`,
+        ...[allServersUs, busiestServerUs, busiestThreadUs].map((us) => `${us?.toFixed(0)} us`),
+        setup === base ? "" : gainOf(base, setup, method).toFixed(1),
+      );
+    }
   }
 }
 
 function printGoals(base: Setup, others: readonly Setup[]): void {
   console.log("");
-  row("", "goal", "measured", "verdict");
+  row("", "goal", "calculated", "verdict");
   row("---", "---", "---", "---");
   for (const setup of others) {
     for (const method of METHODS) {

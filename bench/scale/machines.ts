@@ -1,5 +1,4 @@
-/** Three real machines, each in a region of its own, and the processor time of their threads. */
-import { readdirSync, readFileSync } from "node:fs";
+/** Three real machines, each in a region of its own. */
 import { join } from "node:path";
 import { until } from "../../test/harness/requests.ts";
 import { REGIONS, type Runtime, type Server, Workspace } from "../servers.ts";
@@ -48,34 +47,5 @@ export class Machines {
   async remove(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.stop()));
     this.#workspace.remove();
-  }
-
-  /** The processor time so far of each thread of the nodes, supervisors and members, in microseconds by its id. */
-  threadTimes(): Map<string, number> {
-    const pids = this.servers.map(({ pid }) => `${pid}`);
-    const times = new Map<string, number>();
-    for (const pid of [...pids, ...childrenOf(pids)]) {
-      for (const thread of readdirSync(`/proc/${pid}/task`)) {
-        const nanoseconds = Number.parseInt(readProc(`${pid}/task/${thread}/schedstat`), 10);
-        if (nanoseconds > 0) times.set(thread, nanoseconds / 1_000);
-      }
-    }
-    return times;
-  }
-}
-
-function childrenOf(parents: readonly string[]): string[] {
-  return readdirSync("/proc").filter((pid) => {
-    const parent = /^\d+$/.test(pid) && /^PPid:\s+(\d+)/m.exec(readProc(`${pid}/status`))?.[1];
-    return typeof parent === "string" && parents.includes(parent);
-  });
-}
-
-/** Empty if the process or thread has ended meanwhile. */
-function readProc(path: string): string {
-  try {
-    return readFileSync(`/proc/${path}`, "utf8");
-  } catch {
-    return "";
   }
 }

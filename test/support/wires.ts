@@ -145,7 +145,7 @@ function natsWire(id: number): Wire {
 }
 
 /** Of HTTP/2 (RFC 9113, sections 4.1 and 6). */
-const FRAME = {
+export const FRAME = {
   data: 0,
   headers: 1,
   resetStream: 3,
@@ -154,17 +154,17 @@ const FRAME = {
   goAway: 7,
   windowUpdate: 8,
 } as const;
-const FRAME_HEAD_BYTES = 9;
-const GRPC_PREFIX_BYTES = 5;
-const END_STREAM = 1;
-const ACK = 1;
-const END_HEADERS = 4;
-const LARGEST_WINDOW = 2 ** 31 - 1;
-const FIRST_WINDOW = 65_535;
-const FRAME_BYTES_MAX = 16_384;
-const INITIAL_WINDOW_SETTING = 4;
+export const FRAME_HEAD_BYTES = 9;
+export const GRPC_PREFIX_BYTES = 5;
+export const END_STREAM = 1;
+export const ACK = 1;
+export const END_HEADERS = 4;
+export const LARGEST_WINDOW = 2 ** 31 - 1;
+export const FIRST_WINDOW = 65_535;
+export const FRAME_BYTES_MAX = 16_384;
+export const INITIAL_WINDOW_SETTING = 4;
 
-function frame(type: number, flags: number, stream: number, payload: Buffer): Buffer {
+export function frame(type: number, flags: number, stream: number, payload: Buffer): Buffer {
   const head = Buffer.alloc(FRAME_HEAD_BYTES);
   head.writeUIntBE(payload.length, 0, 3);
   head[3] = type;
@@ -174,7 +174,7 @@ function frame(type: number, flags: number, stream: number, payload: Buffer): Bu
 }
 
 /** A length-prefixed string. The length must fit into seven bits. */
-function short(text: string): Buffer {
+export function short(text: string): Buffer {
   if (text.length > 127) throw new Error(`Longer than 127 bytes: ${text}`);
   return Buffer.concat([Buffer.from([text.length]), Buffer.from(text, "latin1")]);
 }
@@ -197,7 +197,7 @@ function varint(value: number): number[] {
 }
 
 /** A field of a protobuf message. */
-function field(number: number, value: number | string | readonly Buffer[]): Buffer {
+export function field(number: number, value: number | string | readonly Buffer[]): Buffer {
   if (typeof value === "number") return Buffer.from([number << 3, ...varint(value)]);
   const bytes = typeof value === "string" ? Buffer.from(value, "latin1") : Buffer.concat(value);
   return Buffer.concat([Buffer.from([(number << 3) | 2, ...varint(bytes.length)]), bytes]);
