@@ -90,6 +90,12 @@ const values = await readCommandLine({
     rounds: { type: "count", default: 11, description: "Measurements of each" },
     warmup: { type: "count", default: 10, description: "Seconds of warm-up for Gyre" },
     etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
+    "etcd-connections": {
+      type: "choice",
+      of: ["shared", "each"],
+      default: "shared",
+      description: "One connection to each member of etcd, or one for each request in flight",
+    },
     "nats-server": { type: "text", hint: "PATH", description: "Path of nats-server, likewise" },
     keys: { type: "count", default: 10_000, description: "Keys in each store" },
     port: { type: "count", default: 7500, description: "First of the 200 ports used" },
@@ -136,7 +142,8 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   if (etcdPath !== null) {
     const options = { "quota-backend-bytes": 8 * 2 ** 30 };
     const overGrpc = await etcd(workspace, etcdPath, port + 20, { options });
-    if (stores.includes("etcd")) found.push({ ...overGrpc, multiplexed: "linearizable" });
+    const multiplexed = values["etcd-connections"] === "shared" ? "linearizable" : undefined;
+    if (stores.includes("etcd")) found.push({ ...overGrpc, multiplexed });
     if (stores.includes("etcd-http")) found.push(overHttp(overGrpc));
   }
   if (natsPath !== null) {

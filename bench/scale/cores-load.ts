@@ -25,6 +25,8 @@ export interface Target {
 
 const LEARN_MAX_MS = 60_000;
 const POLL_MS = 200;
+/** The client learns the addresses from a few keys. Polls with all would delay its lookups beyond their timeout. */
+const LEARN_KEYS = 50;
 
 /** Each machine's one address gets all keys. */
 export function sharedTargets({ servers, members }: Machines, keys: readonly string[]): Target[] {
@@ -55,12 +57,13 @@ export async function routedTargets(
     };
     const endpoints = `http://127.0.0.1:${machine.port}`;
     const client = createClient({ endpoints, routing, world: { fetch: record } });
-    const isRouted = async (): Promise<true | undefined> => {
+    const isRouted = async (some: readonly string[]): Promise<true | undefined> => {
       targets.clear();
-      await Promise.all(keys.map((key) => client.put(key, "")));
+      await Promise.all(some.map((key) => client.put(key, "")));
       return targets.has(machine.port) ? undefined : true;
     };
-    await until("the client to route all keys", isRouted, LEARN_MAX_MS, POLL_MS);
+    for (const some of [keys.slice(0, LEARN_KEYS), keys])
+      await until("the client to route all keys", () => isRouted(some), LEARN_MAX_MS, POLL_MS);
     all.push(...targets.values());
   }
   return all;
