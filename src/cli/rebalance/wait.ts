@@ -19,8 +19,8 @@ import { TimeLeft } from "./time-left.ts";
 const POLL_MS = 1_000;
 /** How long to try other nodes, since the polled one may leave or restart. */
 const SILENCE_MAX_MS = 60_000;
-/** How long a node that was about to join may be missing from the view, before it counts as stopped. */
-const ADMISSION_GAP_MS = 10_000;
+/** How long a node that was about to join may be missing or held up, before the wait ends without it. */
+const ADMISSION_GAP_MS = 15_000;
 /** The bar counts thousandths, because the amount of work can change. */
 const BAR_TOTAL = 1_000;
 
@@ -109,6 +109,7 @@ function noteOf(view: ChangeView, copied: CopyCount, leftMs: number | null): str
 /**
  * Tracks the nodes that will join automatically. At its admission, a node stops asking to join a moment before the
  * view has the layout with it. That view lists it nowhere and is settled, although the rebalance is about to begin.
+ * An obstacle may pass too, such as a probe that a starting node has missed.
  */
 class AdmissionTracker {
   readonly #lastDueMs = new Map<string, number>();
@@ -123,8 +124,7 @@ class AdmissionTracker {
     }
     for (const { id } of members) this.#lastDueMs.delete(id);
     for (const { id, takenInMs } of newcomers) {
-      if (takenInMs === null) this.#lastDueMs.delete(id);
-      else this.#lastDueMs.set(id, nowMs);
+      if (takenInMs !== null) this.#lastDueMs.set(id, nowMs);
     }
   }
 }

@@ -159,19 +159,23 @@ describe("gyre cluster ring", () => {
     expect(platform.outText()).toMatch(/new\.test\) .*26 s\n.*new\.test\) waits for an order\n/);
   });
 
-  describe("--wait, when a node that was about to join is listed nowhere", () => {
+  describe("--wait, when a node was about to join", () => {
     const newcomer = { id: NODE_B, url: "", peerUrl: "", takenInMs: 0, reason: "" };
     const due = { ...GONE, newcomers: [newcomer] };
+    const held = { ...GONE, newcomers: [{ ...newcomer, takenInMs: null }] };
 
     // The node had been admitted, and the view still had the layout from before.
-    test("waits for the layout that has it", async () => {
-      world.ring.views = [due, GONE, GONE, { ...SETTLED, layoutVersion: 12 }];
+    test.each([
+      ["listed nowhere", GONE],
+      ["held up", held],
+    ])("continues while it is briefly %s", async (_, view) => {
+      world.ring.views = [due, view, view, { ...SETTLED, layoutVersion: 12 }];
       expect(await platform.run("cluster", "ring", "--wait")).toBe(0);
       expect(platform.outText()).toMatch(/^Settled.* version 12\n/);
     });
 
-    test("ends if it does not return", async () => {
-      world.ring.views = [due, GONE];
+    test("ends if it stays held up", async () => {
+      world.ring.views = [due, held];
       expect(await platform.run("cluster", "ring", "--wait")).toBe(0);
     });
   });
