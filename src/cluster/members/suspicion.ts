@@ -10,6 +10,7 @@ import {
   stallMs,
   suspicionTimeoutMs,
 } from "../../core/layout/failure-detector.ts";
+import { LogLimiter } from "../peers/auth/log-limiter.ts";
 import { call } from "../peers/wire/control-message.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, PROBE_TIMEOUT_MS, SUSPICION_TICK_MS } from "./cluster-limits.ts";
@@ -34,9 +35,12 @@ export class Suspicion {
   #dueMs = Number.POSITIVE_INFINITY;
   /** Counts stalls: a probe that overlapped one proves nothing. */
   #stalls = 0;
+  /** An isolated node probes each peer again and again, for as long as the partition lasts. */
+  readonly #isolationLog: LogLimiter;
 
   constructor(parts: SuspicionParts) {
     this.#parts = parts;
+    this.#isolationLog = new LogLimiter(parts.env.clock);
   }
 
   get stalls(): number {
@@ -125,7 +129,8 @@ export class Suspicion {
       } else if (reports.length > 0 && !reports.includes("not-reached")) {
         this.#health.worsen();
         member.isUnanswered = true;
-        env.logger.warn("nobody-answers-me", { about: entry.id, health: this.#health.value });
+        if (this.#isolationLog.allow(entry.id))
+          env.logger.warn("nobody-answers-me", { about: entry.id, health: this.#health.value });
       } else if (member.state === "up") {
         this.#suspect(member, nowMs);
       }

@@ -217,7 +217,8 @@ describe("failure detection", () => {
     world.interfere = (from, to) => (from === 1 || to === 1 ? null : undefined);
     await world.runFor(60_000);
     const said = world.logs.filter((line) => line.node === 1);
-    expect(said.some((line) => line.event === "nobody-answers-me")).toBe(true);
+    // Once a minute for each of its five peers.
+    expect(said.filter((line) => line.event === "nobody-answers-me")).toHaveLength(5);
     expect(said.filter((line) => line.event === "member-suspected")).toEqual([]);
     expect(nodeAt(world, 0).cluster.liveness(deaf.id)).toBe("down");
     world.interfere = () => undefined;
