@@ -19,6 +19,8 @@ const CLEAN_UP_MS = 1_000;
 /** Long enough for the reaper to wake, and to note the rows. */
 const FIRST_IDLE_MAX_MS = 60_000;
 const LOOK_MS = 50;
+/** How long a restarted node runs beside paused ones. */
+const ALONE_MAX_MS = 120_000;
 
 export class Lateness {
   readonly #world: World;
@@ -50,11 +52,16 @@ export class Lateness {
     this.#keepBusy([...running, paused, paused]);
     await this.#wait(leadMs);
     this.#pause([paused], 2 * BUSY_MS + pauseMs);
+    const pausedProcess = paused.process;
     await this.#wait(BUSY_MS);
     // This includes nodes that have restarted meanwhile. Simulating a day of their gossip would take minutes.
     const others = world.present.filter((node) => node.alive && node !== paused);
-    if (!othersRun) this.#pause(others, pauseMs);
-    await this.#wait(pauseMs);
+    if (othersRun) await this.#wait(pauseMs);
+    else {
+      this.#pause(others, pauseMs);
+      const processes = [pausedProcess, ...others.map(({ process }) => process)];
+      await this.#waitPausingRestarted(processes, pauseMs);
+    }
     this.#keepBusy(running);
     await this.#wait(BUSY_MS);
     this.#proxy.release(0.5);
@@ -89,6 +96,19 @@ export class Lateness {
     await this.#wait(firstMs + LOOK_MS);
     this.#pause(present, forMs - firstMs);
     await this.#wait(forMs - firstMs + this.#random.pick([0, CLEAN_UP_MS, CLEAN_UP_MS]));
+  }
+
+  /** A node that was down when it was to pause starts alone. After a while it is paused too. */
+  async #waitPausingRestarted(paused: readonly SimNode["process"][], forMs: number): Promise<void> {
+    const endMs = this.#world.nowMs + forMs;
+    if (forMs > ALONE_MAX_MS) {
+      await this.#wait(ALONE_MAX_MS);
+      const restarted = this.#world.present.filter(
+        ({ alive, process }) => alive && !paused.includes(process),
+      );
+      this.#pause(restarted, forMs - ALONE_MAX_MS);
+    }
+    await this.#world.clock.run(endMs);
   }
 
   #pause(nodes: readonly SimNode[], forMs: number): void {
