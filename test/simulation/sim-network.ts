@@ -69,7 +69,8 @@ export class SimNetwork {
   /** It also carries the requests of clients. Null in a directed schedule. */
   proxy: HangingProxy | null = null;
   readonly connections = new Connections();
-  onRequest: (from: number, to: number) => void = () => undefined;
+  /** Called for each request that leaves a node, also in a frame. */
+  onRequest: (from: number, to: number, request: PeerRequest) => void = () => undefined;
   /** Called when a dead connection swallows a request that was sent at this time, or its response. */
   onSwallowed: (request: PeerRequest, sentMs: number) => void = () => undefined;
   /** Requests above this size take time to send. */
@@ -194,6 +195,7 @@ export class SimNetwork {
     const { random, options } = this.#parts;
     const isRequest = direction === "request";
     const [from, to] = isRequest ? [call.from.index, call.to] : [call.to, call.from.index];
+    if (isRequest) this.onRequest(from, to, call.request);
     if (this.#swallows(call) || this.#isCut(from, to)) return "lost";
     if (isRequest && this.#closed.has(to)) return "lost";
     if (this.#faulty && random.chance(isRequest ? options.loseRequest : options.loseResponse)) {
@@ -216,7 +218,7 @@ export class SimNetwork {
       from.clock.after(0, () => this.#fail(call, false, "connection refused"));
       return;
     }
-    this.onRequest(from.index, to);
+    this.onRequest(from.index, to, request);
     const lost =
       this.#swallows(call) ||
       this.#isCut(from.index, to) ||

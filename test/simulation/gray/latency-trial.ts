@@ -49,7 +49,7 @@ interface Sample {
 interface Period {
   readonly fromMs: number;
   readonly untilMs: number;
-  /** When the node first sent the silent peer a request. It cannot notice the silence before. */
+  /** When the node first sent the silent peer one of the `TIMED_KINDS`. It cannot notice the silence before. */
   askedMs?: number;
 }
 
@@ -63,6 +63,13 @@ const STALLS = 3;
 const BETWEEN_STALLS_MS = 800;
 /** Above every bound. */
 const END_WITHIN_MS = 4_000;
+/**
+ * The messages for clients' requests, and pings. The delay of a background message proves nothing, because a healthy
+ * peer may hold it too.
+ */
+const TIMED_KINDS: readonly unknown[] = (
+  ["read", "write", "forward", "scan", "vote", "pass", "probe"] as const
+).map((name) => MESSAGES[name].id);
 
 /** The clients of a node that has a silent peer. Those of an atomic key share it with another owner's. */
 export function sceneOf(key: KeyState, node: number, peer: number): Scene {
@@ -104,9 +111,11 @@ export class LatencyTrial {
     this.#workload = workload;
     this.#scene = scene;
     this.#random = streamOf(world.options.seed, "requests of the latency check");
-    world.network.onRequest = (from, to) => {
+    world.network.onRequest = (from, to, request) => {
       const silence = this.#silences.at(-1);
-      if (from === scene.node && to === scene.peer && silence && world.nowMs < silence.untilMs)
+      const isSilent = silence !== undefined && world.nowMs < silence.untilMs;
+      if (!isSilent || from !== scene.node || to !== scene.peer) return;
+      if (kindsIn(request).some((kind) => TIMED_KINDS.includes(kind)))
         silence.askedMs ??= world.nowMs;
     };
     world.network.onSwallowed = (request, atMs) =>
