@@ -69,6 +69,8 @@ export class RebalanceOrders implements RebalanceControl {
     const current = layouts.current();
     if (current === undefined) throw new Error(NO_LAYOUT);
     const { document } = current;
+    // Of the same instant as the layout. A node that is admitted during the poll would be in neither.
+    const waiting = admission.waiting(current);
     await prepareTarget(env.clock, document);
     const reports = await monitor.poll(document.members.map(({ id }) => id));
     const step = await driver.next(current, monitor.facts(document, reports));
@@ -77,7 +79,7 @@ export class RebalanceOrders implements RebalanceControl {
       ...poll,
       ...tracker.track(poll),
       lastAct: driver.lastAct,
-      waiting: admission.waiting(current),
+      waiting,
       copyRate: worker.copyRate(),
     });
   }

@@ -72,6 +72,23 @@ describe("a newcomer that cannot be reached", () => {
   });
 });
 
+// `gyre cluster ring --wait` took such a view for the end of the rebalance.
+test("a view that is gathered during an admission lists the newcomer", async () => {
+  const { world, first } = await withData(3, { joinPauseMs: 1_000 });
+  const late = world.add();
+  while (first.cluster.members().every(({ id }) => id !== late.id)) await world.runFor(10);
+  await world.runFor(500);
+  world.interfere = (_, to, kind) => (to === 2 && kind === "ring" ? 1_500 : undefined);
+  const views = [];
+  while (!isMember(late, first)) {
+    views.push(first.cluster.rebalancer.view());
+    await world.runFor(50);
+  }
+  expect(views.length).toBeGreaterThan(0);
+  for (const { members, newcomers } of await world.settle(Promise.all(views)))
+    expect([...members, ...newcomers].map(({ id }) => id)).toContain(late.id);
+});
+
 describe("a newcomer that falls silent while it copies", () => {
   test("has its round aborted at once if writes need it, and can simply be removed", async () => {
     const { world, first, late } = await copying(1);
