@@ -84,17 +84,20 @@ const NO_CHECKERS = new Set(["schedule", "process"]);
 /** Nor is an error of the planted code itself, which no type checker has seen. */
 const STALE_NAME = /is not defined|is not a function/;
 
+/** A line of violations for each world. */
+async function outputOf(main: string, flags: readonly string[]): Promise<string> {
+  const args = [...runtimeFlagsOfChild(), main, "--json", ...flags];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: SEED_LIMIT_MS });
+  return stdout;
+}
+
 async function play(
   main: string,
   flags: readonly string[],
   hangs = false,
 ): Promise<Finding | null> {
-  const args = [...runtimeFlagsOfChild(), main, "--json", ...flags];
   try {
-    const { stdout } = await promisify(execFile)(process.execPath, args, {
-      timeout: SEED_LIMIT_MS,
-    });
-    const [first] = JSON.parse(stdout) as Violation[];
+    const [first] = JSON.parse(await outputOf(main, flags)) as Violation[];
     return first === undefined ? null : { seed: 1, ...first };
   } catch (error) {
     // On a fast machine, an endless loop fills the heap before its time is up.
@@ -146,6 +149,25 @@ async function search(
 /** Caches each world's result without a planted bug, because many bugs are caught in the same world. */
 const controls = new Map<string, Promise<Finding | null>>();
 
+/** Few enough to end within the time limit of one, also on a busy machine. */
+const CONTROLS_PER_PROCESS = 10;
+
+/**
+ * Plays the bugs' schedules without a bug, several to a process, because a start costs more than a schedule. If one of a
+ * group fails, nothing is cached, and `judge` plays each alone.
+ */
+async function playControls(mutations: readonly Mutation[]): Promise<void> {
+  const names = [...new Set(mutations.flatMap(({ schedule }) => schedule ?? []))];
+  for (let at = 0; at < names.length; at += CONTROLS_PER_PROCESS) {
+    const group = names.slice(at, at + CONTROLS_PER_PROCESS);
+    const output = await outputOf(join(ROOT, SCHEDULES_MAIN), ["--only", group.join()]).catch(
+      String,
+    );
+    if (output !== "[]\n".repeat(group.length)) continue;
+    for (const name of group) controls.set(`${name} 1`, Promise.resolve(null));
+  }
+}
+
 /** A catch counts only if the same world passes without the bug. */
 async function judge(tree: TreeCopy, mutation: Mutation, seedsMax: number): Promise<MutantVerdict> {
   const missed = (text: string): MutantVerdict => ({ mutation, seeds: null, checker: "", text });
@@ -173,6 +195,7 @@ export async function runMutants(
   jobs: number,
   onVerdict: (verdict: MutantVerdict) => void,
 ): Promise<void> {
+  await playControls(mutations);
   let next = 0;
   const task = async (): Promise<void> => {
     const tree = new TreeCopy();
