@@ -39,6 +39,8 @@ export interface LoadResult {
   readonly p999Ms: number;
   /** All responses, including those during warm-up. */
   readonly answered: number;
+  /** Those of them that report success. */
+  readonly succeeded: number;
   /** Failed requests. */
   readonly failures: number;
   /** This client's CPU time per response. */
@@ -79,6 +81,7 @@ export class Load {
   readonly #drained = Promise.withResolvers<void>();
   #sent = 0;
   #answered = 0;
+  #succeeded = 0;
   #failures = 0;
   /** Only requests due in this interval are measured. */
   #fromMs = Number.POSITIVE_INFINITY;
@@ -127,6 +130,7 @@ export class Load {
 
   #finish(connection: Connection, dueMs: number, ok: boolean): void {
     this.#answered++;
+    if (ok) this.#succeeded++;
     if (dueMs >= this.#fromMs && dueMs < this.#toMs) {
       if (ok) this.#times.push(performance.now() - dueMs);
       else this.#failures++;
@@ -174,6 +178,7 @@ export class Load {
       p99Ms: at(0.99),
       p999Ms: at(0.999),
       answered: this.#answered,
+      succeeded: this.#succeeded,
       failures: this.#failures + open,
       clientUs: Math.round((cpu.user + cpu.system) / Math.max(1, this.#answered)),
     };

@@ -104,6 +104,7 @@ async function send(
   const beganMs = performance.now();
   const load = { method, requests, connections: CONNECTIONS_PER_MEMBER };
   const { sent, failures } = await sendLoad(targets, load);
-  const perSecond = (1_000 * (sent - failures.length)) / (performance.now() - beganMs);
-  return { perSecond, answered: sent, failures: failures.length };
+  const succeeded = sent - failures.length;
+  const perSecond = (1_000 * succeeded) / (performance.now() - beganMs);
+  return { perSecond, succeeded, failures: failures.length };
 }

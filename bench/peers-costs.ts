@@ -9,7 +9,7 @@ import { median, row } from "./usual.ts";
 /** Work that follows a response counts too: the third copy, and etcd's commit to its database every 100 ms. */
 const SETTLE_MS = 100;
 
-export type Outcome = Pick<LoadResult, "perSecond" | "answered" | "failures">;
+export type Outcome = Pick<LoadResult, "perSecond" | "succeeded" | "failures">;
 
 export interface Costed extends Outcome {
   readonly cost: Cost;
@@ -29,7 +29,7 @@ export async function withCost<Result extends Outcome>(
   const before = threadTimesOf(servers);
   const result = await run();
   await pause(SETTLE_MS);
-  const succeeded = result.answered - result.failures;
+  const { succeeded } = result;
   return { ...result, cost: costOf(before, threadTimesOf(servers), succeeded, wire === "http") };
 }
 

@@ -32,8 +32,15 @@ export function variantsOfEtcd(store: Store): Variant[] {
     for (const { port } of store.servers) if (await isLeader(port)) return [port];
     throw new Error(`${store.title} has no leader`);
   };
+  const atLeader = {
+    ...store,
+    title: `${store.title}, at the leader only`,
+    choosePorts: leaderPorts,
+  };
+  // The other variants differ from a store whose requests share a connection in one respect each.
+  if (store.multiplexed === undefined) return [atLeader];
   return [
-    { ...store, title: `${store.title}, at the leader only`, choosePorts: leaderPorts },
+    atLeader,
     {
       ...store,
       title: `${store.title}, a connection for each request in flight`,
