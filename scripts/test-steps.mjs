@@ -89,7 +89,7 @@ const LONG_E2E_TESTS = [
   "within three starts after many flipped bits",
   "at a node of version 0.2.0 it asks for an upgrade",
   "concurrent updates by the client of 0.(2.0.watch|[3-9])",
-  "a single backup of 0.[2-9]",
+  "a single backup of 0.[2-4]",
   "a repository of 0.[34].0 is verified",
 ];
 /** The gate upgrades from the newest release. It still opens the data of all (test/released/). */

@@ -45,8 +45,8 @@ const STOP_MOST_REQUESTS = ["halves", "kill-all", "mixed"];
 const NEMESES_ON_BUN = ["kill-all", "mixed"];
 /** The planted bugs are split into this many runs, so that one missed bug does not repeat all. */
 const PLANTED_RUNS = 10;
-/** The 337 bugs of 0.5.0 took 67.4 minutes. */
-const MINUTES_PER_PLANTED_BUG = 0.2;
+/** The 337 bugs of 0.5.0 took 0.2 minutes each. Two in three now save the start of a control, which takes 2.4 s. */
+const MINUTES_PER_PLANTED_BUG = 0.175;
 
 const passed = (unit: string): Figure => ({ unit, pattern: /^(\d+) passed, \d+ failed$/gm });
 const SKIPPED: Figure = { unit: "skipped", pattern: /^(\d+) skipped$/gm };
@@ -370,7 +370,7 @@ function operationSteps(size: Size): Step[] {
     step(
       "resize",
       "three nodes grow to six and shrink to three, under load",
-      3.5,
+      7.5,
       `${keys(200_000)} ${size("", "--calm 1")}`,
     ),
     {
@@ -388,13 +388,16 @@ function operationSteps(size: Size): Step[] {
 }
 
 function measurementSteps(size: Size): Step[] {
-  const rounds = size("--rounds 3 --warmup 16", "--seconds 1 --rounds 1 --warmup 1 --keys 1000");
+  const rounds = size(
+    "--rounds 3 --warmup 16",
+    "--seconds 1 --rounds 1 --warmup 1 --keys 1000 --cores 2",
+  );
   const keys = size(100_000, 5_000);
   return [
     {
       name: "speed",
       what: "gets and puts, compared with etcd",
-      minutes: 4.3,
+      minutes: 6.9,
       needs: ["etcd"],
       runs: [npm("peers", `bench:peers --stores node,etcd ${rounds}`)],
       figures: [],
