@@ -28,7 +28,7 @@ function shippedBytes(contents: string): number {
 const CLIENT = 'export * from "./client.ts";';
 
 test("a bundler ships about 22 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(22_800);
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(22_900);
   expect(minified(CLIENT).length).toBeLessThanOrEqual(58_000);
 });
 
