@@ -50,6 +50,7 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   simulator: { covers: SIMULATED, sample: "full" },
   "planted-bugs": { covers: SIMULATED },
   "unit-tests": { covers: [...EVERYTHING, "deploy/"] },
+  work: { covers: EVERYTHING },
   "e2e-on-disk": { covers: [...STORAGE, "runtimes/", ...COMMANDS, "deploy/"] },
   conformance: { covers: [...API, ...MACHINES] },
   https: { covers: ["runtimes/tls/", "runtimes/http-server/"] },

@@ -284,13 +284,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
 }
 
 function suiteSteps(size: Size): Step[] {
-  const units = [
-    suite("bun", "coverage"),
-    suite("node"),
-    suite("deno-rest"),
-    suite("walls"),
-    npm("work", "work --supervised"),
-  ];
+  const units = [suite("bun", "coverage"), suite("node"), suite("deno-rest"), suite("walls")];
   const e2e = [
     suite("e2e-client"),
     suite("e2e-alone"),
@@ -300,11 +294,19 @@ function suiteSteps(size: Size): Step[] {
   return [
     {
       name: "unit-tests",
-      what: "all unit tests on Bun, with their coverage, and on Node; those of platform APIs on Deno; the walls; the work of --cores 1",
+      what: "all unit tests on Bun, with their coverage, and on Node; those of platform APIs on Deno; the walls",
       minutes: 8.7,
       needs: UNIT_NEEDS,
       runs: size(units, [suite("node-quick")]),
       figures: [passed("tests"), SKIPPED],
+    },
+    {
+      name: "work",
+      what: "the work budget of a put and a get, also with --cores 1",
+      minutes: 0.4,
+      needs: [],
+      runs: [npm("supervised", "work --supervised")],
+      figures: [passed("counts")],
     },
     {
       name: "e2e-on-disk",
