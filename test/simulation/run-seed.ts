@@ -1,6 +1,7 @@
 /** Runs one seed: forms a cluster, runs clients and faults, heals the world, and checks the final state. */
 import type { Hasher } from "../../src/core/base/hasher.ts";
 import { QUOTA_POLL_MS } from "../../src/core/base/limits.ts";
+import { acceptLossOfOutdatedShards } from "./accept-gaps.ts";
 import { judgeCaches } from "./checkers/caches.ts";
 import { judgeStrayRows } from "./checkers/convergence.ts";
 import { judgeFinalState } from "./checkers/final-state.ts";
@@ -121,6 +122,8 @@ async function run(world: World): Promise<void> {
     // Healing is short here, so a rolled-back node may only now have begun to rebuild (seed 8084).
     await converge(world);
   }
+  if ((backups.open > 0 || chain) && world.violations.length === 0)
+    await acceptLossOfOutdatedShards(world);
   if (backups.open > 0 && world.violations.length === 0)
     await clock.runUntil(() => backups.open === 0, 60_000, "every backup is complete");
   if (workload.kinds !== null) await judgeKinds(world, workload.kinds);

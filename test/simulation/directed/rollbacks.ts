@@ -1,8 +1,8 @@
 /** Schedules about machines that are rolled back to a snapshot (src/replication/recovery/copy-check.ts) or restored. */
 
+import { askToAcceptGaps } from "../accept-gaps.ts";
 import type { DiskImage } from "../sim-disk.ts";
 import { STRICT_READ } from "../terms.ts";
-import { askNode, isServing } from "../workload/backup-requests.ts";
 import { A, B, C, type Schedule, Z } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
 
@@ -17,14 +17,7 @@ async function revert(stage: Stage, image: DiskImage): Promise<void> {
 }
 
 async function acceptGaps(stage: Stage): Promise<void> {
-  const request = new Request("http://127.0.0.1/v1/cluster/accept-gaps", { method: "POST" });
-  let status = 0;
-  const { process } = stage.world.node(Z);
-  if (!isServing(process)) throw new Error("Z does not run");
-  askNode(stage.world, process, request, (reply) => {
-    status = reply.status;
-  });
-  await stage.until("the gaps are accepted", () => status === 200);
+  await stage.until("the gaps are accepted", askToAcceptGaps(stage.world, stage.world.node(Z)));
 }
 
 export const ROLLBACK_SCHEDULES = [
