@@ -41,13 +41,13 @@ test.each([
   ["serializable", "00000000050a016b3801"],
 ] as const)("a %s get says so", (reads, message) => {
   const session = opened("host", "GET", reads);
-  session.call("k", "", () => {});
+  session.call("k", "", () => undefined);
   expect(sentData(session).toString("hex")).toBe(message);
 });
 
 test("calls share the connection's window, and go on when it widens", () => {
   const session = opened("host", "PUT", "linearizable");
-  for (const key of ["a", "b"]) session.call(key, "x".repeat(40_000), () => {});
+  for (const key of ["a", "b"]) session.call(key, "x".repeat(40_000), () => undefined);
   expect(sentData(session).length).toBe(FIRST_WINDOW);
   session.receive(frame(FRAME.windowUpdate, 0, 0, Buffer.from([0, 0, 0, 100])));
   expect(sentData(session).length).toBe(100);
