@@ -86,8 +86,10 @@ function send(desk: Desk, { node, client, keys, ops, tokens }: BatchCall, shape:
       client.session = sent;
       ops.forEach((op, index) => {
         const reply = { ...(responses[index] as KeyResponse), session: token };
-        if (op.kind === "get") readDone(desk, op, keyOf(index), client, client.session, reply);
-        else writeDone(desk, op, keyOf(index), client, client.session, reply);
+        // Each operation ran under the token that was sent, whatever the response's token has evicted.
+        const session = sent && { token: sent.token, seen: (client.session ?? sent).seen };
+        if (op.kind === "get") readDone(desk, op, keyOf(index), client, session, reply);
+        else writeDone(desk, op, keyOf(index), client, session, reply);
       });
     };
   });
