@@ -130,7 +130,9 @@ export class PeerService {
     }
     this.#r.counters.replicaWrites++;
     const whenFull = (error: unknown): WireFields | Promise<WireFields> => {
-      const mayTryAgain = hasTombstone(message.record) && !isSecondTry;
+      // The commit may have hung for so long that the key was reaped, and the record's other siblings would revive it.
+      const isExpired = this.#r.env.clock.monotonicMs() > context.diesMs;
+      const mayTryAgain = hasTombstone(message.record) && !isSecondTry && !isExpired;
       // A delete gets a second try alone, as in PutPath.
       if (!mayTryAgain || !(error instanceof DiskFullError)) throw error;
       return this.#guard.checkKeys(

@@ -463,7 +463,7 @@ export class ReplicationCluster {
       const response = await handler(kind === "push" ? structuredClone(fields) : fields, {
         from,
         timeoutMs,
-        diesMs: Number.POSITIVE_INFINITY,
+        diesMs: this.clock.monotonicMs() + MESSAGE_LIFE_MS,
       });
       if (fate === "lose-answer") return late();
       // The receiver owns the bytes, and may free them.

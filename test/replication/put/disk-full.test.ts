@@ -1,5 +1,6 @@
 /** One full disk is no reason to refuse a put while others have free space. */
 import { expect, test } from "bun:test";
+import { MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { HintCluster } from "../../support/hint-cluster.ts";
@@ -88,3 +89,21 @@ test("a delete whose commit a put has made too large is tried once more, at its 
     acks: { primary: 3 },
   });
 });
+
+for (const [stalledMs, rows] of [
+  [MESSAGE_LIFE_MS / 2, 1],
+  [MESSAGE_LIFE_MS + 1_000, 0],
+] as const) {
+  test(`an owner whose commit fails after ${stalledMs} ms ${rows ? "retries" : "drops"} a delete`, async () => {
+    const world = new HintCluster();
+    const [coordinator, slow] = world.positions("k").owners as [FakeNode, FakeNode];
+    slow.store.autoCommit = false;
+    const request = world.putRequest("k", "", { deleted: true, contentType: "" });
+    await world.settle(coordinator.coordinator.put(request));
+    await world.clock.run(world.clock.monotonicMs() + stalledMs);
+    slow.store.autoCommit = true;
+    slow.store.rollback();
+    await world.clock.run(world.clock.monotonicMs() + 10);
+    expect(slow.store.rows.size).toBe(rows);
+  });
+}
