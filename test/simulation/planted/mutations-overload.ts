@@ -9,7 +9,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   {
     name: "overload: a refused operation runs all the same",
     rule: "A refusal means that nothing was done",
-    seed: 9,
+    seed: 15,
     file: "src/service/entry.ts",
     find: "  return notAdmitted(given, usage);",
     replace: "begin(new Running(parts, operation, null, usage), work); return NOT_ADMITTED;",

@@ -51,7 +51,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "partition keys: a range is narrow wherever it ends",
-    seed: 42,
+    seed: 11,
     file: KEY,
     find: " || end === null || compareBytes(end, bound) > 0 ?",
     replace: " ?",

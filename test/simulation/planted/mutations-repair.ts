@@ -14,14 +14,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/list/scan-local.ts",
     find: "rows.push(...read);",
     replace: "rows.push(...read.filter((row) => row.head !== null));",
-    seed: 3,
+    seed: 140,
   },
   {
     name: "the next page of a list skips a key",
     file: "src/service/list.ts",
     find: "start.set(lastKey);",
     replace: "start.set(lastKey);\n  start[lastKey.length - 1] = (lastKey.at(-1) ?? 0) + 1;",
-    seed: 45,
+    seed: 43,
   },
   {
     name: "a value with a TTL vanishes at once",
@@ -46,7 +46,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/recovery/copy-check.ts",
     find: "if (isCopy.includes(true)) this.#giveUp();",
     replace: "if (isCopy.length > 16) this.#giveUp();",
-    seed: 102,
+    seed: 2,
   },
   {
     name: "a starting node does not ask its peers about a rollback",
@@ -74,14 +74,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/put/fan-out.ts",
     find: "if (!this.#plan.sloppy || !this.#mayAskFallbacks()) return;",
     replace: "if (!this.#mayAskFallbacks()) return;",
-    seed: 6,
+    seed: 2,
   },
   {
     name: "an empty response from a fallback counts",
     file: "src/replication/get/local-read.ts",
     find: "const response: ReadResponse = { record, counts: record !== null };",
     replace: "const response: ReadResponse = { record, counts: true };",
-    seed: 6,
+    seed: 4,
   },
   {
     name: "a fallback acknowledges before its commit",
@@ -102,7 +102,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/handoff/handoff-row.ts",
     find: "if (response !== null) this.#holds(owner, response);",
     replace: "this.#holds(owner, response ?? []);",
-    seed: 19,
+    seed: 2,
   },
   {
     name: "an expired hint is dropped even if no owner has it",
@@ -129,7 +129,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/core/records/session.ts",
     find: "if (!isOfKey || !descends(dots, entry.dots)) others.push(entry);",
     replace: "if (!isOfKey) others.push(entry);",
-    seed: 14,
+    seed: 5,
   },
   {
     name: "a session remembers nothing of what it reads",
@@ -193,14 +193,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/reaping/reap-judge.ts",
     find: 'if (digest === null || !equalBytes(digest, item.digest)) return "different";',
     replace: 'if (digest === null) return "different";',
-    seed: 5,
+    seed: 25,
   },
   {
     name: "a hint does not keep its key from being reaped",
     file: "src/replication/reaping/reap-judge.ts",
     find: 'if (found.state === "unknown" || mayReturn(found.record, item.stamp)) return "aside";',
     replace: "",
-    seed: 84,
+    seed: 105,
   },
   {
     name: "expired messages are accepted",
@@ -211,7 +211,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "an ack from a lost database counts",
-    seed: 95,
+    seed: 104,
     file: "src/replication/put/fan-out.ts",
     find: "this.#tally.withdraw(gone);",
     replace: "",
@@ -237,7 +237,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     find: "if (retry === undefined) return false;",
     replace: "return false;",
     profile: "quota",
-    seed: 4,
+    seed: 10,
   },
   {
     name: "a quota's refusal of a retry denies that the put was stored",

@@ -37,14 +37,14 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/replica/precondition.ts",
     find: 'if (!("any" in ifMatch) && found.liveSiblings > 1 && context === null) return false;',
     replace: "",
-    seed: 22,
+    seed: 30,
   },
   {
     name: "regional reads: the cache serves a result of any age within a second",
     file: "src/service/stale-cache.ts",
     find: "nowMs - entry.beganMs < staleMs &&",
     replace: "Math.floor((nowMs - entry.beganMs) / 1000) * 1000 < staleMs &&",
-    seed: 11,
+    seed: 4,
   },
   {
     name: "regional reads: a write leaves its key in the cache",

@@ -154,6 +154,6 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     file: BATCH,
     find: "while (!this.mayCommitAlone) await this.#syncs.whenProgress();",
     replace: "",
-    seed: 17,
+    seed: 30,
   },
 ];

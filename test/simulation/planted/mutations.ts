@@ -32,12 +32,14 @@ export const MUTATIONS: readonly Mutation[] = [
     find: "const { actorId, minted, localContext, incomingContext } = args;\n  if (",
     replace:
       "const { actorId, minted, localContext, incomingContext } = args;\n  const own = highestOf(localContext, actorId);\n  if (own !== undefined) return { actor: actorId, epoch: own?.epoch ?? 1, counter: (own?.counter ?? 0) + 1 };\n  if (",
+    seed: 4,
   },
   {
     name: "a start mints under the actor of the one before",
     file: "src/storage/actor.ts",
     find: ": this.#begin(new Map());\n    this.#actorId = this.#fresh();",
     replace: ": this.#begin(new Map());\n    this.#actorId = this.#databaseId;",
+    seed: 2,
   },
   {
     name: "merge forgets dots: keeps by context alone",
@@ -93,6 +95,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: "src/replication/get/local-read.ts",
     find: "holdsApart: true };\n  if (r.store.isDurable(sequence)) return response;",
     replace: "holdsApart: true };\n  if (sequence >= 0) return response;",
+    seed: 2,
   },
   {
     name: "a replica acknowledges before its commit",
@@ -146,21 +149,21 @@ export const MUTATIONS: readonly Mutation[] = [
     file: "src/replication/replica/rebuild-state.ts",
     find: "= parts.forgotten || ",
     replace: "= ",
-    seed: 3,
+    seed: 15,
   },
   {
     name: "a rebuild ends after the first other owner",
     file: "src/replication/replica/rebuild-state.ts",
     find: "needed: Math.min(others.length, blockOf(present.length)) };",
     replace: "needed: Math.min(others.length, blockOf(present.length) - 1) };",
-    seed: 138,
+    seed: 20,
   },
   {
     name: "an unreadable row reports absent, and counts",
     file: "src/storage/rows/row-reader.ts",
     find: "return UNKNOWN;",
     replace: "return ABSENT;",
-    seed: 10,
+    seed: 19,
   },
   {
     name: "a row written over an unreadable one counts at once",
@@ -207,7 +210,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: "src/replication/list/list-cover.ts",
     find: "needed.push(quorum.needed);",
     replace: "needed.push(1);",
-    seed: 30,
+    seed: 27,
   },
   ...REPAIR_MUTATIONS,
   ...RESTART_MUTATIONS,
