@@ -17,15 +17,22 @@ const values = await readCommandLine({
     seeds: { type: "count", default: 1, description: "Runs of each, with different delays" },
     first: { type: "count", default: 1, min: 0, description: "The first seed" },
     trace: { type: "flag", description: "Print every event" },
-    json: { type: "flag", hidden: true, description: "Only the violations, one line per run" },
+    json: {
+      type: "flag",
+      hidden: true,
+      description: "Only the violations, one line per run, until a seed has some",
+    },
   },
 });
 const hasher = await createSystemHasher();
 const chosen = SCHEDULES.filter(({ name }) => values.only.includes(name));
 if (values.json) {
   for (const schedule of chosen) {
-    const { violations } = await runSchedule(schedule, values.first, hasher);
-    process.stdout.write(`${JSON.stringify(violations)}\n`);
+    for (let seed = values.first; seed < values.first + values.seeds; seed++) {
+      const { violations } = await runSchedule(schedule, seed, hasher);
+      process.stdout.write(`${JSON.stringify(violations)}\n`);
+      if (violations.length > 0) break;
+    }
   }
 } else {
   let failed = 0;

@@ -25,6 +25,8 @@ const FOUNDING_MAIN = "test/simulation/founding/main.ts";
 const CHECKPOINTS_MAIN = "test/simulation/checkpoints/main.ts";
 /** Every seed of a scenario reaches its bug, and nearly every one a state that shows it. */
 const CHECKPOINT_SEEDS_MAX = 5;
+/** For a bug that needs a coincidence of delays, and so has a seed. Every other must be caught by its schedule's first. */
+const SCHEDULE_SEEDS_MAX = 100;
 
 export interface MutantVerdict {
   readonly mutation: Mutation;
@@ -93,12 +95,16 @@ async function outputOf(main: string, flags: readonly string[]): Promise<string>
 
 async function play(
   main: string,
-  flags: readonly string[],
+  only: string,
+  from: number,
+  seeds: number,
   hangs = false,
 ): Promise<Finding | null> {
   try {
-    const [first] = JSON.parse(await outputOf(main, flags)) as Violation[];
-    return first === undefined ? null : { seed: 1, ...first };
+    const flags = ["--only", only, "--first", String(from), "--seeds", String(seeds)];
+    const lines = (await outputOf(main, flags)).trimEnd().split("\n");
+    const [first] = JSON.parse(lines.at(-1) as string) as Violation[];
+    return first === undefined ? null : { seed: from + lines.length - 1, ...first };
   } catch (error) {
     // On a fast machine, an endless loop fills the heap before its time is up.
     const isEndless =
@@ -108,27 +114,28 @@ async function play(
     return {
       checker: isHung ? "the schedule never ends" : "process",
       text: String(error),
-      seed: 1,
+      seed: from,
     };
   }
 }
 
 async function search(
   root: string,
-  { schedule, founding, checkpoint, profile = "full", partitionKeys, hangs }: Mutation,
+  mutation: Mutation,
   from: number,
   to: number,
 ): Promise<Finding | null> {
-  if (schedule !== undefined) return play(join(root, SCHEDULES_MAIN), ["--only", schedule], hangs);
-  if (founding !== undefined) {
-    const seeds = founding === "random" ? to - from + 1 : 1;
-    const flags = ["--only", founding, "--first", String(from), "--seeds", String(seeds)];
-    return play(join(root, FOUNDING_MAIN), flags);
+  const { schedule, founding, checkpoint, profile = "full", partitionKeys, hangs } = mutation;
+  const count = to - from + 1;
+  if (schedule !== undefined) {
+    const seeds = mutation.seed === undefined ? 1 : Math.min(count, SCHEDULE_SEEDS_MAX);
+    return play(join(root, SCHEDULES_MAIN), schedule, from, seeds, hangs);
   }
+  if (founding !== undefined)
+    return play(join(root, FOUNDING_MAIN), founding, from, founding === "random" ? count : 1);
   if (checkpoint !== undefined) {
-    const seeds = Math.min(to - from + 1, CHECKPOINT_SEEDS_MAX);
-    const flags = ["--only", checkpoint, "--first", String(from), "--seeds", String(seeds)];
-    return play(join(root, CHECKPOINTS_MAIN), flags);
+    const seeds = Math.min(count, CHECKPOINT_SEEDS_MAX);
+    return play(join(root, CHECKPOINTS_MAIN), checkpoint, from, seeds);
   }
   const child = startChild(join(root, SEEDS_MAIN));
   const variant = { profile, partitionKeys: partitionKeys === true };

@@ -41,7 +41,8 @@ async function plant(): Promise<void> {
   await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
     verdicts.push(verdict);
     const { mutation, seeds, checker, text } = verdict;
-    const where = mutation.schedule ?? mutation.founding ?? mutation.checkpoint ?? `seed ${seeds}`;
+    const world = mutation.schedule ?? mutation.founding ?? mutation.checkpoint ?? "seed";
+    const where = world === "seed" || seeds !== 1 ? `${world} ${seeds}` : world;
     const found = seeds === null ? "NOT CAUGHT" : `${where.padEnd(23)} ${checker}`;
     process.stdout.write(`${mutation.name.padEnd(74)} ${found}\n    ${text}\n`);
   });

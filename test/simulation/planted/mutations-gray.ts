@@ -179,5 +179,6 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/atomic/passing.ts",
     find: "r.peerTimes.isOverdue(node) ? overdueMs",
     replace: "untilOverdueMs <= 0 ? overdueMs",
+    seed: 14,
   },
 ];
