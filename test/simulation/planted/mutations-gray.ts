@@ -103,7 +103,7 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     name: "gray: nothing is resent",
     rule: "An overdue request is resent on a new connection",
     checker: "latency",
-    schedule: "silent-owner",
+    schedule: "dead-pool",
     file: "src/cluster/peers/caller/resender.ts",
     find: "this.#unheard.add(unheard);",
     replace: "",
