@@ -36,7 +36,6 @@ export const MACHINE_MUTATIONS: readonly Mutation[] = [
   {
     name: "machines: each picks its members by a rule of its own",
     checker: "placement",
-    seed: 1,
     profile: "machines",
     file: "src/core/layout/placement-stripes.ts",
     find: "const member = table[partition] as number;",

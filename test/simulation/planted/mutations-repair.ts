@@ -28,12 +28,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/core/records/record.ts",
     find: "(sibling.expiresAtMs === 0 || sibling.expiresAtMs > nowMs);",
     replace: "sibling.expiresAtMs === 0 && nowMs >= 0;",
+    seed: 2,
   },
   {
     name: "a value never expires",
     file: "src/core/records/record.ts",
     find: "(sibling.expiresAtMs === 0 || sibling.expiresAtMs > nowMs);",
     replace: "sibling.expiresAtMs <= Math.max(sibling.expiresAtMs, nowMs);",
+    seed: 2,
   },
   {
     name: "an Idempotency-Key is ignored",
@@ -89,6 +91,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     find: "if (sequence === null) throw hintsFull();",
     replace:
       "if (sequence === null) throw hintsFull();\n      if (sequence > 0) return encodeAck(this.#r.actors.generationsOf(route.owners.all));",
+    seed: 2,
   },
   {
     name: "a hint is dropped as soon as one owner has it",
@@ -96,6 +99,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/handoff/handoff-row.ts",
     find: "custodyEnded: writes.every((set) => missingIn(set) <= 0),",
     replace: "custodyEnded: round.holders.size >= 1,",
+    seed: 6,
   },
   {
     name: "a hint is dropped when it is sent, not when it is acknowledged",
@@ -154,6 +158,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/service/session-holders.ts",
     find: "if (primary === of || (isStill",
     replace: "if (primary <= of || (isStill",
+    seed: 2,
   },
   {
     name: "a tree misses the rows that replace others",
@@ -167,12 +172,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/anti-entropy/anti-entropy-round.ts",
     find: "if (mask !== 0) groups.set(partition, bitsOf(mask));",
     replace: "if (mask !== 0) groups.set(partition, bitsOf(mask).slice(0, -1));",
+    seed: 2,
   },
   {
     name: "anti-entropy compares and exchanges nothing",
     file: "src/replication/anti-entropy/anti-entropy-round.ts",
     find: "if (ranges.length === 0) return;",
     replace: "if (ranges.length >= 0) return;",
+    seed: 71,
   },
   {
     name: "reaping does not wait for the quiet period",

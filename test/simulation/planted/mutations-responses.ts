@@ -7,12 +7,14 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/put/fan-out.ts",
     find: "if (timeoutMs <= 0 || !this.#mayAskFallbacks()) return;",
     replace: "if (timeoutMs <= Number.POSITIVE_INFINITY) return;",
+    seed: 2,
   },
   {
     name: "no read finds a fallback",
     file: "src/replication/get/read-round.ts",
     find: 'purpose: "to-count" | "to-find"): boolean {\n',
     replace: 'purpose: "to-count" | "to-find"): boolean {\n    if (nowMs >= 0) return false;\n',
+    seed: 2,
   },
   {
     name: "a 300 shows at most two siblings",

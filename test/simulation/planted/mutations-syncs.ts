@@ -18,24 +18,28 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     file: SYNCS,
     find: "    this.#startedMs = startedMs;\n",
     replace: "    this.#startedMs = startedMs;\n    this.#release(this.#unsynced.length);\n",
+    seed: 2,
   },
   {
     name: "fsync: it also covers the commits that came after it began",
     file: SYNCS,
     find: "this.#release(this.#unsynced.indexOf(newest) + 1);",
     replace: "this.#release(this.#unsynced.length);",
+    seed: 2,
   },
   {
     name: "fsync: a committed row is shown before it is durable",
     file: BATCH,
     find: "return sequence <= this.#syncs.durable && !this.isRolledBack(sequence);",
     replace: "return sequence <= this.#committed && !this.isRolledBack(sequence);",
+    seed: 2,
   },
   {
     name: "fsync: a waiter that comes after the commit does not wait",
     file: BATCH,
     find: "if (synced !== null) return synced;",
     replace: "if (synced !== null) return DURABLE;",
+    seed: 2,
   },
   {
     name: "fsync: a full disk also takes back the commits that are being synced",

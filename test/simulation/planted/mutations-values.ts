@@ -7,12 +7,14 @@ export const VALUE_MUTATIONS: readonly Mutation[] = [
     file: "src/storage/values/piece-writer.ts",
     find: "await this.#alone(() => file.end(),",
     replace: "void this.#alone(() => file.end(),",
+    seed: 2,
   },
   {
     name: "the sweep of large values ignores hints",
     file: "src/storage/value-keeper.ts",
     find: "return namesInAll([own, ...parts.sideRowsOf(key)]);",
     replace: "return namesInAll([own]);",
+    seed: 2,
   },
   {
     name: "a record is merged although it expired while its large value was fetched",
@@ -26,6 +28,7 @@ export const VALUE_MUTATIONS: readonly Mutation[] = [
     file: "src/storage/value-keeper.ts",
     find: "for (const name of names) this.sweeper.suspect(name, key);",
     replace: "if (names.length > 100) this.sweeper.suspectAll();",
+    seed: 2,
   },
   {
     name: "a pushed large value that no record claims is kept",
