@@ -51,6 +51,7 @@ const BUGS: readonly Mutation[] = [
     file: FREED,
     find: "nowMs, keptMs);",
     replace: "nowMs, 0);",
+    seed: 2,
   },
 ];
 
