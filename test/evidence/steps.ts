@@ -45,8 +45,8 @@ const STOP_MOST_REQUESTS = ["halves", "kill-all", "mixed"];
 const NEMESES_ON_BUN = ["kill-all", "mixed"];
 /** The planted bugs are split into this many runs, so that one missed bug does not repeat all. */
 const PLANTED_RUNS = 10;
-/** The 337 bugs of 0.5.0 took 0.2 minutes each. Two in three now save the start of a control, which takes 2.4 s. */
-const MINUTES_PER_PLANTED_BUG = 0.175;
+/** On one core, while the recorded seeds still catch their bugs. A search for new seeds takes about as long again. */
+const MINUTES_PER_PLANTED_BUG = 0.115;
 
 const passed = (unit: string): Figure => ({ unit, pattern: /^(\d+) passed, \d+ failed$/gm });
 const SKIPPED: Figure = { unit: "skipped", pattern: /^(\d+) skipped$/gm };
@@ -106,7 +106,7 @@ function storageSteps(size: Size): Step[] {
     {
       name: "kills",
       what: "kill -9 under 64 writers: three nodes on Node, one on Bun, and both executables",
-      minutes: 10.8,
+      minutes: 13.4,
       needs: ["history"],
       sharesMachine: true,
       runs: seeded("e2e:kill", size(kills, [`--nodes 1 --rounds 4 ${checkpoints}`])),
@@ -119,7 +119,7 @@ function storageSteps(size: Size): Step[] {
     {
       name: "power-cuts",
       what: "power cuts under 64 writers, also with large values, failing fsyncs, old databases, small checkpoints and a full disk",
-      minutes: 15.2,
+      minutes: 16.5,
       needs: ["cc", "history"],
       sharesMachine: true,
       runs: seeded(
@@ -135,7 +135,7 @@ function storageSteps(size: Size): Step[] {
     {
       name: "corruptions",
       what: "damaged files at one of three replicas",
-      minutes: 3.1,
+      minutes: 2.7,
       needs: [],
       sharesMachine: true,
       runs: seeded(`campaign:corrupt --trials ${size(10, 1)}`, ["--flips 40", "--flips 0"]),
@@ -149,7 +149,7 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "fuzz",
       what: "malformed input for each parser, and bugs planted in the parsers",
-      minutes: 3.3,
+      minutes: 2.1,
       needs: [],
       sharesMachine: true,
       runs: [
@@ -161,7 +161,7 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "founders",
       what: "simulated founding of a cluster under faults",
-      minutes: 2.9,
+      minutes: 1.1,
       needs: [],
       sharesMachine: true,
       runs: [npm("random", `sim:founders --seeds ${size(250, 2)}`)],
@@ -170,7 +170,7 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "simulator",
       what: `simulated clusters in the profiles ${PROFILES.join(", ")}, and some of them with machines`,
-      minutes: 23,
+      minutes: 29,
       needs: [],
       runs: [
         ...PROFILES.map((profile) => {
@@ -222,7 +222,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-node",
       what: `six nodes on Node: ${size("every", "one")} nemesis for ${seconds} s`,
-      minutes: 37.8,
+      minutes: 34.5,
       needs: CHAOS_NEEDS,
       sharesMachine: true,
       runs: runsOn(
@@ -242,7 +242,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-upgrade",
       what: "mixed faults while three of six nodes run the oldest or the newest release",
-      minutes: 2.7,
+      minutes: 3.4,
       needs: [...CHAOS_NEEDS, "history"],
       sharesMachine: true,
       runs: OLDEST_AND_NEWEST.slice(size(0, -1)).map((version) =>
@@ -269,7 +269,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-transactions",
       what: "transfers and unique indexes under faults, and the coordinator's death at each step, on Node and Bun",
-      minutes: 3.5,
+      minutes: 5.4,
       needs: CHAOS_NEEDS,
       sharesMachine: true,
       runs: size(["node", "bun"], ["node"]).map((runtime) =>

@@ -43,7 +43,6 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     rule: "A page begins where the last one ended",
     checker: "backups",
     profile: "backup",
-    seed: 1,
     file: PAGE,
     find: "return await runPage(r, runs, text, start);",
     replace:

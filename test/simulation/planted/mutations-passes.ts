@@ -33,7 +33,6 @@ export const PASS_MUTATIONS: readonly Mutation[] = [
     name: "pass: a backup chases appends",
     ...BOUNDED,
     profile: "backup",
-    seed: 1,
     ...ENDLESS_BACKUP,
   },
   {

@@ -120,6 +120,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/handoff/handoff.ts",
     find: "if (due === null) return this.isResting ? REST_MS : IDLE_MS;",
     replace: "if (due === null || beganMs >= 0) return IDLE_MS;",
+    seed: 2,
   },
   {
     name: "a session's minimum is ignored",
@@ -140,18 +141,21 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/core/records/session.ts",
     find: "if (record === null || record.siblings.length === 0) {",
     replace: "if (record !== undefined) return session;\n  if (record === null) {",
+    seed: 2,
   },
   {
     name: "a session evicts without a trace",
     file: "src/core/records/session.ts",
     find: "evictions: withEvicted(session.evictions, holders, oneKey(hash, usedAtMs)),",
     replace: "evictions: session.evictions,",
+    seed: 2,
   },
   {
     name: "the get of an evicted key reads no wider",
     file: "src/replication/get/session-reads.ts",
     find: "if (search === null) return plan;",
     replace: "if (search !== undefined) return plan;",
+    seed: 2,
   },
   {
     name: "a session takes every write to be on a majority",

@@ -27,12 +27,14 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/put/fan-out.ts",
     find: "const fields = encodeHint(this.#fields, owner, needed);",
     replace: "const fields = encodeHint(this.#fields, owner, 1);",
+    seed: 2,
   },
   {
     name: "a put's response does not continue its session",
     file: "src/http/routes/write-responses.ts",
     find: "withSession(given, deps.service, outcome.session)",
     replace: "withSession(given, deps.service, null)",
+    seed: 2,
   },
   {
     name: "If-Match holds over several siblings",

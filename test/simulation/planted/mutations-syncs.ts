@@ -12,6 +12,7 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     file: BATCH,
     find: "if (isSynced) this.#syncs.allDurable();",
     replace: "this.#syncs.allDurable(); this.#disk.background?.sync(() => undefined);",
+    seed: 2,
   },
   {
     name: "fsync: a write is acknowledged when its fsync begins",
@@ -124,6 +125,7 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     file: "src/cluster/layout/proposer.ts",
     find: "await (meta.whenDurable(VOTER_REQUEST.timeoutMs) ?? true)",
     replace: "true",
+    seed: 2,
   },
   {
     name: "fsync: a promise in the open transaction is not waited for",

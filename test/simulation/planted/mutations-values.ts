@@ -35,6 +35,7 @@ export const VALUE_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/values/incoming-value.ts",
     find: "({ release }) => release(),",
     replace: "() => undefined,",
+    seed: 2,
   },
   {
     name: "the pushed pieces of a large value are written as they arrive, and not checked",
@@ -48,5 +49,6 @@ export const VALUE_MUTATIONS: readonly Mutation[] = [
         replace: "if (hi !== undefined) return taken;",
       },
     ],
+    seed: 2,
   },
 ];

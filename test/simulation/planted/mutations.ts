@@ -89,6 +89,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: "src/storage/actor.ts",
     find: "this.#firstEpoch = this.#epoch + 1;",
     replace: "this.#firstEpoch = 0;",
+    seed: 26,
   },
   {
     name: "reads before the commit",
