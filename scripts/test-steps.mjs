@@ -71,6 +71,7 @@ const LONG_E2E_FILES = [
   "test/e2e/documented-ring.test.ts",
   "test/e2e/kubernetes.test.ts",
   "test/e2e/package.test.ts",
+  "test/e2e/released-commands.test.ts",
   "test/e2e/transactions-released-nodes.test.ts",
 ];
 /**

@@ -1,10 +1,16 @@
 /** The client of each release, against today's node. Those of 0.1.0 and 0.2.0 know no atomic keys, and must not lose an update on one. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createRequire } from "node:module";
-import type { createClient } from "../../src/client/client.ts";
-import { takeReleased } from "../harness/released-program.ts";
+import type { createClient, WatchEvent, WatchSync } from "../../src/client/client.ts";
+import { RELEASE_KINDS, RELEASES, takeReleased } from "../harness/released-program.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { COMMITS } from "../harness/versions.ts";
+
+const WITH_WATCH = RELEASES.slice(RELEASES.indexOf(RELEASE_KINDS));
+const NAMESPACES = {
+  exact: { kind: "atomic" },
+  counted: { kind: "counters", windowSeconds: 3_600 },
+};
 
 const cluster = new ServeCluster({
   nodes: 1,
@@ -14,8 +20,11 @@ const cluster = new ServeCluster({
 
 beforeAll(async () => {
   await cluster.start();
-  const body = '{"kind":"atomic"}';
-  await fetch(`${cluster.node(0).url}/v1/namespaces/exact`, { method: "PUT", body });
+  for (const [name, settings] of Object.entries(NAMESPACES)) {
+    const init = { method: "PUT", body: JSON.stringify(settings) };
+    const response = await fetch(`${cluster.node(0).url}/v1/namespaces/${name}`, init);
+    if (!response.ok) throw new Error(await response.text());
+  }
 });
 afterAll(() => cluster.close());
 
@@ -81,4 +90,53 @@ for (const [version, commit] of Object.entries(COMMITS)) {
       expect(await response.text()).toBe(String(stored));
     }
   });
+
+  if (!WITH_WATCH.includes(commit)) continue;
+
+  withHistory(`the client of ${version} adds to, touches and takes keys`, async () => {
+    const [exact, counted] = [clientOf("exact"), clientOf("counted")];
+    const key = `${commit}/stock`;
+    for (const client of [exact, counted])
+      expect(await client.add(key, 7)).toMatchObject({ value: 7 });
+    expect(await exact.touch(key, { ttl: 60 })).toMatchObject({ revision: expect.any(Number) });
+    expect((await exact.take(key))?.text()).toBe("7");
+    expect(await exact.take(key)).toBeUndefined();
+  });
+
+  withHistory(`the client of ${version} resumes a watch, and keeps a mirror`, async () => {
+    const client = clientOf("default");
+    const prefix = `watched/${commit}/`;
+    const [first, second] = [`${prefix}a`, `${prefix}b`];
+    await client.put(first, "1");
+    const mirror = await client.mirror(prefix, { beat: 1 });
+    try {
+      expect(mirror.getText(first)).toBe("1");
+      const state = await eventsUntilSync(client.watch({ prefix, state: true, beat: 1 }));
+      expect(state).toMatchObject([{ type: "reset" }, { type: "put", key: first }, {}]);
+
+      await client.delete(first);
+      await client.put(second, "2");
+      await mirror.synced();
+      expect(mirror.keys()).toEqual([second]);
+      const lastEventId = (state.at(-1) as WatchSync).id;
+      const changes = await eventsUntilSync(client.watch({ prefix, lastEventId, beat: 1 }));
+      expect(changes).toMatchObject([
+        { type: "delete", key: first },
+        { type: "put", key: second },
+        { type: "sync" },
+      ]);
+    } finally {
+      mirror.close();
+    }
+  });
+}
+
+/** The last event is the first `sync`. */
+async function eventsUntilSync(watch: AsyncIterable<WatchEvent>): Promise<WatchEvent[]> {
+  const events: WatchEvent[] = [];
+  for await (const event of watch) {
+    events.push(event);
+    if (event.type === "sync") break;
+  }
+  return events;
 }

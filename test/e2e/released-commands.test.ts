@@ -1,0 +1,76 @@
+/** The command line of each release against today's cluster, as on an operator's machine that is upgraded last. */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import {
+  RELEASE_0_2,
+  RELEASE_0_3,
+  RELEASE_KINDS,
+  RELEASES,
+  takeReleased,
+} from "../harness/released-program.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
+import { COMMITS } from "../harness/versions.ts";
+
+setDefaultTimeout(120_000);
+
+const cluster = new ServeCluster({
+  nodes: 3,
+  regions: ["eu", "us", "ap"],
+  flags: ["--durability", "process", "--partitions", "16"],
+});
+beforeAll(() => cluster.start());
+afterAll(() => cluster.close());
+
+interface Example {
+  readonly line: string;
+  readonly prints: string | RegExp;
+  /** The first release that has the command. Default: all have it. */
+  readonly since?: (typeof RELEASES)[number];
+}
+
+/** In this order. `name` keeps the keys, files and namespaces of the releases apart. */
+function examplesOf(name: string): readonly Example[] {
+  const key = `${name}/greeting`;
+  return [
+    { line: `put ${key} hello --consistency all`, prints: /^$/ },
+    { line: `explain ${key}`, prints: /3 of 3 replicas \w+ and agree/ },
+    { line: `export ${name}.ndjson --prefix ${name}`, prints: /^1 keys?,/ },
+    { line: `delete ${key}`, prints: /^$/ },
+    { line: `import ${name}.ndjson`, prints: "1 imported" },
+    { line: `get ${key}`, prints: /^hello$/ },
+    { line: `list --prefix ${name}`, prints: key },
+    { line: "status", prints: "3 of 3 nodes up in 3 regions" },
+    { line: "cluster ring", prints: cluster.node(2).url, since: RELEASE_0_2 },
+    { line: `namespace create ${name} --kind atomic`, prints: "created", since: RELEASE_KINDS },
+    { line: `add apples 5 -n ${name}`, prints: /^5$/m, since: RELEASE_KINDS },
+    {
+      line: `watch --prefix ${name} --state --values --until-synced`,
+      prints: `reset\nput\t${key}\thello\nsync\n`,
+      since: RELEASE_KINDS,
+    },
+    { line: `backup --cluster ${name}.backup`, prints: /: \d+ keys,/, since: RELEASE_KINDS },
+    { line: "doctor", prints: "Examined 3 members: 0 serious", since: RELEASE_0_3 },
+    { line: "top", prints: /^[\d. ]+default$/m, since: RELEASE_0_3 },
+  ];
+}
+
+for (const [version, commit] of Object.entries(COMMITS)) {
+  const released = takeReleased(commit);
+  afterAll(() => released?.remove());
+
+  test.skipIf(released === null)(`the commands of ${version} work with today's nodes`, async () => {
+    // Bun starts the sources fastest.
+    const [command = "", ...entry] = released?.command("bun") ?? [];
+    const options = {
+      cwd: cluster.directory,
+      env: { ...process.env, GYRE_URL: cluster.node(0).url },
+    };
+    for (const { line, prints, since = commit } of examplesOf(`of-${commit}`)) {
+      if (RELEASES.indexOf(since) > RELEASES.indexOf(commit)) continue;
+      const argv = [...entry, ...line.split(" ")];
+      const { stdout, stderr } = await promisify(execFile)(command, argv, options);
+      expect(stdout + stderr, line).toMatch(prints);
+    }
+  });
+}
