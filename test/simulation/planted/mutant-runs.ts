@@ -25,7 +25,7 @@ const FOUNDING_MAIN = "test/simulation/founding/main.ts";
 const CHECKPOINTS_MAIN = "test/simulation/checkpoints/main.ts";
 /** Every seed of a scenario reaches its bug, and nearly every one a state that shows it. */
 const CHECKPOINT_SEEDS_MAX = 5;
-/** For a bug that needs a coincidence of delays, and so has a seed. Every other must be caught by its schedule's first. */
+/** A schedule's bug with a recorded seed needs a coincidence of delays, and gets this many seeds. Any other gets only seed 1. */
 const SCHEDULE_SEEDS_MAX = 100;
 
 export interface MutantVerdict {
