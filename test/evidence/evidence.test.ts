@@ -7,7 +7,7 @@ import { NEMESES } from "../chaos/nemeses.ts";
 import { exitCodeOf } from "../support/goals.ts";
 import { lackOf } from "./needs.ts";
 import { Progress } from "./progress.ts";
-import { clockMinutesOf, runSteps } from "./schedule.ts";
+import { clockMinutesOf, recordedMinutesOf, runSteps } from "./schedule.ts";
 import { SCOPES } from "./scopes.ts";
 import type { Run, Step } from "./step.ts";
 import { stepsOf } from "./steps.ts";
@@ -133,6 +133,17 @@ describe("the release checks", () => {
     const runs = stepOf(["a", "b"]).runs.map((run) => ({ ...run, isAlone: run.name === "b" }));
     const sharing = stepOf([], { minutes: 8, sharesMachine: true, runs });
     expect(clockMinutesOf([stepOf(["x", "y"], { minutes: 10 }), sharing])).toBe(10 + 2 + 4);
+  });
+
+  test("add up the time of each run's last attempt, and half of it for a pair", async () => {
+    const file = newFile();
+    const alone = stepOf(["x", "y"]);
+    const sharing = stepOf(["a", "b"], { sharesMachine: true });
+    await attempt(file, alone, { x: [1, ""] });
+    await attempt(file, alone);
+    await attempt(file, sharing);
+    // Each attempt takes half a minute.
+    expect(recordedMinutesOf([alone, sharing, stepOf(["never"])], progressIn(file))).toBe(1.5);
   });
 
   test("leave a run that has failed, or that needs the machine, until the others have ended", async () => {

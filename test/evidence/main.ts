@@ -11,7 +11,7 @@ import { codeOf, type Digests, digestsOf, readProduct } from "./digests.ts";
 import { execute, stopAll } from "./execute.ts";
 import { lackOf } from "./needs.ts";
 import { type Ended, outcomeOf, Progress } from "./progress.ts";
-import { clockMinutesOf, runSteps } from "./schedule.ts";
+import { clockMinutesOf, recordedMinutesOf, runSteps } from "./schedule.ts";
 import { SCOPES, type Scope } from "./scopes.ts";
 import type { Run, Step } from "./step.ts";
 import { stepsOf } from "./steps.ts";
@@ -21,7 +21,7 @@ const PAGE = "docs/development/evidence.md";
 const PAGE_HEAD = `# Evidence
 
 These are the results of [the release checks](testing.md#before-a-release), written by \`npm run test:release -- --publish\`.
-Minutes are summed over the runs, of which two often run at once.
+A step's minutes are summed over its runs, of which two often run at once.
 `;
 const RECORD = "test/evidence/record.jsonl";
 const LOG_LINES_SHOWN = 20;
@@ -100,7 +100,9 @@ function report(): void {
   const rows = steps.map((step) => ({ step, ...rowOf(step, progress, missing.get(step) ?? []) }));
   const size = values.small ? " **At the small size, which proves nothing.**" : "";
   const machines = progress.machines().join(", and on ") || "no machine yet";
-  const caption = `Gyre ${VERSION}, on ${machines}.${size}`;
+  const minutes = Math.ceil(recordedMinutesOf(steps, progress));
+  const duration = `With the runs that go in pairs counted half, these results took ${minutes} minutes.`;
+  const caption = `Gyre ${VERSION}, on ${machines}.${size}\n${duration}`;
   const table = [caption, "", TABLE_HEAD, ...rows.map(({ text }) => text), ""].join("\n");
   writeFileSync(`${folder}/evidence.md`, table);
   if (values.publish) writeFileSync(PAGE, `${PAGE_HEAD}\n${table}`);

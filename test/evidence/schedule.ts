@@ -13,15 +13,22 @@ export interface ScheduleDeps {
 const canShare = (step: Step, run: Run): boolean =>
   step.sharesMachine === true && run.isAlone !== true;
 
-/** How long these steps take on the clock, if none fails. The runs of a step count as equally long. */
-export function clockMinutesOf(steps: readonly Step[]): number {
+function onTheClock(steps: readonly Step[], minutesOf: (step: Step, run: Run) => number): number {
   return steps
     .flatMap((step) =>
-      step.runs.map(
-        (run) => step.minutes / step.runs.length / (canShare(step, run) ? SIDE_BY_SIDE : 1),
-      ),
+      step.runs.map((run) => minutesOf(step, run) / (canShare(step, run) ? SIDE_BY_SIDE : 1)),
     )
     .reduce((sum, minutes) => sum + minutes, 0);
+}
+
+/** How long these steps take on the clock, if none fails. The runs of a step count as equally long. */
+export function clockMinutesOf(steps: readonly Step[]): number {
+  return onTheClock(steps, (step) => step.minutes / step.runs.length);
+}
+
+/** Like `clockMinutesOf`, but from the duration of each run's current result. */
+export function recordedMinutesOf(steps: readonly Step[], progress: Progress): number {
+  return onTheClock(steps, (_, run) => (progress.resultOf(run)?.seconds ?? 0) / 60);
 }
 
 /** Runs what has not passed yet, or everything if `again` is set. A failure does not stop the other runs. */
