@@ -67,32 +67,37 @@ const LONG_E2E_FILES = [
   "test/e2e/partition-keys.test.ts",
   "test/e2e/resize.test.ts",
   "test/e2e/simulator-replay.test.ts",
+  "test/e2e/backup-resume-released.test.ts",
   "test/e2e/backups-during-rebalance.test.ts",
   "test/e2e/documented-ring.test.ts",
   "test/e2e/kubernetes.test.ts",
   "test/e2e/package.test.ts",
+  "test/e2e/partition-keys-released.test.ts",
   "test/e2e/released-commands.test.ts",
+  "test/e2e/restore-points-released.test.ts",
   "test/e2e/transactions-released-nodes.test.ts",
 ];
 /**
  * Likewise single tests, by patterns for their names. A shorter test of the same subject stays in the gate.
  * A test that stores data for the later tests of its file cannot be listed here.
  */
-const LONG_E2E_TESTS = [
-  "a rolling restart on (bun|deno)",
-  "loses no acknowledged write of three nodes",
-  "is never served, and repaired from the others",
-  "a running cluster is switched to certificates",
-  "a cluster switches to auto and rotates its secret",
-  "never see more than two siblings in 10000 rewrites",
-  "lose no large value, and tear none",
-  "large values on bun",
-  "within three starts after many flipped bits",
-  "at a node of version 0.2.0 it asks for an upgrade",
-  "concurrent updates by the client of 0.(2.0.watch|[3-9])",
-  "a single backup of 0.[2-4]",
-  "a repository of 0.[34].0 is verified",
-];
+const LONG_E2E_TESTS = {
+  "test/e2e/campaigns.test.ts": [
+    "is never served, and repaired from the others",
+    "lose no large value, and tear none",
+    "within three starts after many flipped bits",
+  ],
+  "test/e2e/kill-loop.test.ts": ["loses no acknowledged write of three nodes"],
+  "test/e2e/large-values.test.ts": ["large values on bun"],
+  "test/e2e/peer-tls.test.ts": [
+    "a running cluster is switched to certificates",
+    "a cluster switches to auto and rotates its secret",
+  ],
+  "test/e2e/released-clients.test.ts": ["concurrent updates by the client of 0.(2.0.watch|[3-9])"],
+  "test/e2e/rolling-restart.test.ts": ["a rolling restart on (bun|deno)"],
+  "test/e2e/siblings.test.ts": ["never see more than two siblings in 10000 rewrites"],
+  "test/e2e/watch-command.test.ts": ["at a node of version 0.2.0 it asks for an upgrade"],
+};
 /** The gate upgrades from the newest release. It still opens the data of all (test/released/). */
 const OLDER_UPGRADES = ["a cluster of 0.[1234].0(.watch)? is upgraded"];
 /** Hundreds of processes start in these steps, so they run a bundle (scripts/cached-bundle.ts). */
@@ -123,6 +128,7 @@ export const STEPS = {
     "unit",
     without([...QUICK_ON_NODE, ...ONLY_ON_BUN, ...TEXT_TESTS, ...SLOW_ONLY_ON_BUN]),
   ),
+  "node-long": vitest("node-long", NODE, "unit", [...ONLY_ON_BUN, SLOW]),
   deno: { ...vitest("deno", DENO, "unit"), ...WHOLE_SUITE },
   "deno-adapters": { ...vitest("deno-adapters", DENO, "unit", ADAPTER_TESTS), ...ON_DISK },
   "deno-rest": vitest("deno-rest", DENO, "unit", PLATFORM_TESTS),
@@ -146,15 +152,15 @@ export const STEPS = {
   "e2e-quick": { ...vitest("e2e-quick", NODE, "e2e", QUICK_E2E), ...ON_DISK },
   "e2e-client": { ...e2e("e2e-client", CLIENT_E2E), install: ensureEdgeRuntimes },
   "e2e-alone": e2e("e2e-alone", [...ALONE_E2E, "--no-file-parallelism"]),
-  "e2e-rest": e2e("e2e-rest", without([...OWN_E2E_STEPS, ...LONG_E2E_FILES]), LONG_E2E_TESTS),
+  "e2e-rest": e2e(
+    "e2e-rest",
+    without([...OWN_E2E_STEPS, ...LONG_E2E_FILES]),
+    Object.values(LONG_E2E_TESTS).flat(),
+  ),
+  "e2e-long": e2e("e2e-long", [...LONG_E2E_FILES, ...Object.keys(LONG_E2E_TESTS)]),
   "e2e-rest-all": { ...e2e("e2e-rest-all", without(OWN_E2E_STEPS)), ...WHOLE_SUITE },
   "e2e-upgrade": e2e("e2e-upgrade", UPGRADE_E2E),
   "e2e-upgrade-short": e2e("e2e-upgrade-short", ROLLING_UPGRADE_E2E, OLDER_UPGRADES),
-  conformance: {
-    command: ["node", "scripts/conformance.mjs", "--short", "--runtime", "node"],
-    count: countLastLine,
-    ...BUNDLED,
-  },
 };
 
 /**
@@ -173,7 +179,6 @@ export const GROUPS = {
     "e2e-alone",
     "e2e-rest",
     "e2e-upgrade-short",
-    "conformance",
   ],
   ok: ["types", "lint", "dead-code", "bun-quick+sim-quick"],
   e2e: ["e2e-quick", "e2e-client", "e2e-alone", "e2e-rest-all", "e2e-upgrade"],

@@ -1,7 +1,7 @@
 /** Checks that the machine has what a step needs, because many tests and commands would skip without it. */
 import { spawnSync } from "node:child_process";
 import { existsSync, statfsSync } from "node:fs";
-import { delimiter, isAbsolute, join } from "node:path";
+import { delimiter, join } from "node:path";
 import process from "node:process";
 import { COMMITS } from "../harness/versions.ts";
 import { CHROMIUM } from "../support/chromium.ts";
@@ -31,8 +31,7 @@ export function lackOf(need: string): string | null {
       return CHROMIUM === undefined ? need : null;
     default: {
       const folders = (process.env["PATH"] ?? "").split(delimiter);
-      const paths = isAbsolute(need) ? [need] : folders.map((folder) => join(folder, need));
-      return paths.some((path) => existsSync(path)) ? null : need;
+      return folders.some((folder) => existsSync(join(folder, need))) ? null : need;
     }
   }
 }

@@ -6,7 +6,7 @@ export interface Step {
   readonly what: string;
   /** The sum over its runs, on two cores. Taken from record.jsonl, and scaled where a run's size has changed. */
   readonly minutes: number;
-  /** Programs, absolute paths, or the conditions of needs.ts. The step fails without running if one is missing. */
+  /** Programs, or the conditions of needs.ts. The step fails without running if one is missing. */
   readonly needs: readonly string[];
   /** Its runs use no fixed port and judge no speed, so two such runs may share the machine. */
   readonly sharesMachine?: true;

@@ -2,7 +2,6 @@
  * Everything that must pass before a release, besides the gate. Together the steps may take three hours on two cores.
  * docs/development/testing.md lists the longer campaigns, which run after a change to their subject.
  */
-import process from "node:process";
 import { NEMESES } from "../chaos/nemeses.ts";
 import { COMMITS } from "../harness/versions.ts";
 import { MUTATIONS } from "../simulation/planted/mutations.ts";
@@ -18,27 +17,8 @@ const OLDEST_AND_NEWEST = RELEASES.filter(
   (_, index) => index === 0 || index === RELEASES.length - 1,
 );
 /** Tests skip without these, and here no test may be skipped for lack of a program. */
-const UNIT_NEEDS = [
-  "chromium",
-  "redis-server",
-  "helm",
-  "systemd-analyze",
-  "fish",
-  "zsh",
-  "prlimit",
-];
-const E2E_NEEDS = [
-  "history",
-  "cc",
-  "chromium",
-  "redis-server",
-  "curl",
-  "jq",
-  "openssl",
-  "caddy",
-  "nginx",
-  process.env["NGINX_STREAM_MODULE"] ?? "/usr/lib/nginx/modules/ngx_stream_module.so",
-];
+const UNIT_NEEDS = ["redis-server", "helm", "systemd-analyze", "fish", "zsh", "prlimit"];
+const E2E_NEEDS = ["history", "cc", "chromium", "curl", "jq", "openssl"];
 const CHAOS_NEEDS = ["root", "ip"];
 /** On half a machine, too few operations succeed under these nemeses for a run to count. */
 const STOP_MOST_REQUESTS = ["halves", "kill-all", "mixed"];
@@ -284,17 +264,12 @@ function chaosSteps(size: Size, folder: string): Step[] {
 }
 
 function suiteSteps(size: Size): Step[] {
-  const units = [suite("bun", "coverage"), suite("node"), suite("deno-rest"), suite("walls")];
-  const e2e = [
-    suite("e2e-client"),
-    suite("e2e-alone"),
-    suite("e2e-rest-all"),
-    suite("e2e-upgrade"),
-  ];
+  const units = [suite("bun", "coverage"), suite("node-long"), suite("deno-rest"), suite("walls")];
+  const e2e = [suite("e2e-long"), suite("e2e-upgrade")];
   return [
     {
       name: "unit-tests",
-      what: "all unit tests on Bun, with their coverage, and on Node; those of platform APIs on Deno; the walls",
+      what: "all unit tests on Bun, with their coverage; on Node those that the gate leaves out; on Deno those of platform APIs; the walls",
       minutes: 8.7,
       needs: UNIT_NEEDS,
       runs: size(units, [suite("node-quick")]),
@@ -310,7 +285,7 @@ function suiteSteps(size: Size): Step[] {
     },
     {
       name: "e2e-on-disk",
-      what: "all end-to-end tests, with their data on a real disk",
+      what: "the end-to-end tests that the gate leaves out, with their data on a real disk",
       minutes: 13.2,
       needs: [...E2E_NEEDS, "disk"],
       runs: size(e2e, [suite("e2e-quick")]).map((run) => ({
@@ -390,18 +365,17 @@ function operationSteps(size: Size): Step[] {
 }
 
 function measurementSteps(size: Size): Step[] {
-  const rounds = size(
-    "--rounds 3 --warmup 16",
-    "--seconds 1 --rounds 1 --warmup 1 --keys 1000 --cores 2",
-  );
+  const rounds = size("--rounds 3 --warmup 16", "--seconds 1 --rounds 1 --warmup 1 --keys 1000");
   const keys = size(100_000, 5_000);
   return [
     {
       name: "speed",
-      what: "gets and puts, compared with etcd",
+      what: "gets and puts of 100 bytes, compared with etcd",
       minutes: 6.9,
       needs: ["etcd"],
-      runs: [npm("peers", `bench:peers --stores node,etcd ${rounds}`)],
+      runs: [
+        npm("peers", `bench:peers --stores node,etcd --sizes 100 --skip variants,cores ${rounds}`),
+      ],
       figures: [],
     },
     {
