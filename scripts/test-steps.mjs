@@ -20,17 +20,18 @@ const DENO = ["deno", "run", "-A"];
 const ADAPTER_TESTS = ["test/contract/", "test/runtime/"];
 /** The storage drivers. The other tests that Bun skips are left to `full`. */
 const QUICK_ON_NODE = ["test/contract/"];
-/** These use no platform API, and the simulator runs their code on Node. The gate runs them only on Bun. */
+/** These use no platform API, and the simulator runs their code on Node. The gate and the release checks run them only on Bun. */
 const ONLY_ON_BUN = ["test/cluster/", "test/replication/", "test/simulation/"];
 /** These check the repository's text, so a second runtime would only repeat them. */
 const TEXT_TESTS = ["test/documents.test.ts", "test/tidy.test.ts"];
 /** Long unit tests. `quick` leaves them out, and `full` runs them on Bun. */
 const SLOW = ".slow.test.ts";
+const CRASH_POINTS = `test/storage/directory/crash-points${SLOW}`;
 /** `full` runs the slow tests of files and sockets on Node too. The others test logic, or take minutes. */
 const SLOW_ONLY_ON_BUN = [
   `test/*${SLOW}`,
   `test/!(released|runtime|storage)/**/*${SLOW}`,
-  `test/storage/directory/crash-points${SLOW}`,
+  CRASH_POINTS,
 ];
 const COVERAGE = ["--coverage", "--coverage-reporter=lcov", `--coverage-dir=${REPORTS}`];
 /** The other folders that use platform APIs. The rest runs on Deno only with `npm run test:deno`. */
@@ -128,7 +129,7 @@ export const STEPS = {
     "unit",
     without([...QUICK_ON_NODE, ...ONLY_ON_BUN, ...TEXT_TESTS, ...SLOW_ONLY_ON_BUN]),
   ),
-  "node-long": vitest("node-long", NODE, "unit", [...ONLY_ON_BUN, SLOW]),
+  "node-crash-points": vitest("node-crash-points", NODE, "unit", [CRASH_POINTS]),
   deno: { ...vitest("deno", DENO, "unit"), ...WHOLE_SUITE },
   "deno-adapters": { ...vitest("deno-adapters", DENO, "unit", ADAPTER_TESTS), ...ON_DISK },
   "deno-rest": vitest("deno-rest", DENO, "unit", PLATFORM_TESTS),

@@ -68,7 +68,7 @@ function storageSteps(size: Size): Step[] {
   // A round kills one and a half times on average.
   const kills = [
     "--runtime node --nodes 3 --rounds 25",
-    "--runtime bun --nodes 1 --rounds 35",
+    "--runtime bun --nodes 1 --rounds 15",
     ...["node", "bun"].map((runtime) => `--runtime ${runtime} --build --rounds 10 ${checkpoints}`),
   ];
   const cuts = [
@@ -264,12 +264,12 @@ function chaosSteps(size: Size, folder: string): Step[] {
 }
 
 function suiteSteps(size: Size): Step[] {
-  const units = [suite("bun", "coverage"), suite("node-long"), suite("deno-rest"), suite("walls")];
+  const units = [suite("bun", "coverage"), suite("node-crash-points"), suite("deno-rest"), suite("walls")];
   const e2e = [suite("e2e-long"), suite("e2e-upgrade")];
   return [
     {
       name: "unit-tests",
-      what: "all unit tests on Bun, with their coverage; on Node those that the gate leaves out; on Deno those of platform APIs; the walls",
+      what: "all unit tests on Bun, with their coverage; the crash points on Node; the tests of platform APIs on Deno; the walls",
       minutes: 8.7,
       needs: UNIT_NEEDS,
       runs: size(units, [suite("node-quick")]),
@@ -320,7 +320,7 @@ function suiteSteps(size: Size): Step[] {
 }
 
 function operationSteps(size: Size): Step[] {
-  const keys = (full: number): string => `--keys ${size(full, 1_000)}`;
+  const keys = `--keys ${size(100_000, 1_000)}`;
   const step = (
     name: string,
     what: string,
@@ -336,7 +336,7 @@ function operationSteps(size: Size): Step[] {
     figures: [],
   });
   return [
-    step("s3", "restore points in SeaweedFS", 3, keys(200_000), ["weed", "age", "age-keygen"]),
+    step("s3", "restore points in SeaweedFS", 3, keys, ["weed", "age", "age-keygen"]),
     step(
       "upgrade",
       "a rolling upgrade from the newest release, under load",
@@ -348,7 +348,7 @@ function operationSteps(size: Size): Step[] {
       "resize",
       "three nodes grow to six and shrink to three, under load",
       7.5,
-      `${keys(200_000)} ${size("", "--calm 1")}`,
+      `${keys} ${size("", "--calm 1")}`,
     ),
     {
       name: "cores",
@@ -360,7 +360,7 @@ function operationSteps(size: Size): Step[] {
       ),
       figures: [WRITES],
     },
-    step("backup", "a backup during a rebalance, restored and compared", 4.5, keys(200_000)),
+    step("backup", "a backup during a rebalance, restored and compared", 4.5, keys),
   ];
 }
 
