@@ -3,12 +3,12 @@
 import { loadBetterSqlite } from "../runtimes/sqlite/sqlite-better.ts";
 import { bodyIn } from "../src/storage/tables/large-bodies.ts";
 import { LOCAL_BYTES } from "../src/storage/tables/row-bytes.ts";
+import { fill } from "./fill.ts";
 import { type Server, Workspace } from "./servers.ts";
 import { cpuMsOf } from "./usual.ts";
 
 const PORT = 7640;
-const BATCH = 500;
-const BATCHES_AT_ONCE = 4;
+const FILL = { batchKeys: 500, batchesAtOnce: 4 };
 /** Keys written before a node is killed. */
 const SHARED_KEYS = 20_000;
 const GOAL_S = 30;
@@ -20,9 +20,9 @@ export async function runMissed(missed: number): Promise<void> {
   const [first, , last] = servers as [Server, Server, Server];
   try {
     await Promise.all(servers.map((server) => server.start()));
-    await fill(first, "shared", SHARED_KEYS);
+    await fill(first, { ...FILL, prefix: "shared", keys: SHARED_KEYS });
     await last.kill();
-    await fill(first, "missed", missed);
+    await fill(first, { ...FILL, prefix: "missed", keys: missed });
     const startedMs = performance.now();
     const othersCpuMs = cpuMsOf(servers.slice(0, 2));
     const readyMs = await last.start();
@@ -83,32 +83,6 @@ async function untilEqual(server: Server, keys: number, sinceMs: number): Promis
 async function getJson(server: Server, path: string): Promise<unknown> {
   const response = await fetch(`http://127.0.0.1:${server.port}${path}`);
   return response.json();
-}
-
-async function fill(server: Server, prefix: string, keys: number): Promise<void> {
-  const value = Buffer.from("x".repeat(100)).toString("base64");
-  let next = 0;
-  const worker = async (): Promise<void> => {
-    for (let at = next; at < keys; at = next) {
-      next += BATCH;
-      const count = Math.min(BATCH, keys - at);
-      const ops = Array.from({ length: count }, (_, i) => ({
-        op: "put",
-        key: `${prefix}-${at + i}`,
-        value,
-      }));
-      const response = await fetch(`http://127.0.0.1:${server.port}/v1/batch/default`, {
-        method: "POST",
-        headers: { "content-type": "application/json" },
-        body: JSON.stringify({ ops }),
-      });
-      if (!response.ok) throw new Error(`batch: ${response.status} ${await response.text()}`);
-      const { results } = (await response.json()) as { results: readonly { status: number }[] };
-      const failed = results.filter((result) => result.status >= 300);
-      if (failed.length > 0) throw new Error(`batch: ${failed.length} failed`);
-    }
-  };
-  await Promise.all(Array.from({ length: BATCHES_AT_ONCE }, worker));
 }
 
 /** Hashes what must be equal across replicas: namespace, key, head without its local part, and body. */

@@ -8,6 +8,7 @@
 import { readCommandLine } from "../test/support/command-line.ts";
 import type { LoadOptions, LoadResult } from "./load.ts";
 import { runMillion } from "./million.ts";
+import { fill } from "./fill.ts";
 import { bareServer, type Runtime, runLoad, type Server, Workspace } from "./servers.ts";
 import { cpuMsOf } from "./usual.ts";
 
@@ -75,7 +76,13 @@ async function measure(
   const all = [bare, ...least, ...servers];
   await Promise.all(all.map((server) => server.start()));
   try {
-    await fill(servers);
+    // Every key exists before gets are measured.
+    await fill(servers[0] as Server, {
+      prefix: "key",
+      keys: KEYS,
+      batchKeys: 1_000,
+      batchesAtOnce: 1,
+    });
     await loadAndWatch(least, "PUT", warmup);
     for (const method of ["GET", "PUT"] as const) {
       // Warm up the JIT and the caches of all servers. Three nodes on two cores still spent a fifth of their time
@@ -124,25 +131,6 @@ async function loadAndWatch(
   const ports = servers.map((server) => server.port);
   const result = await load({ ports, method, seconds: forSeconds });
   return { ...result, cpuUs: Math.round(((spent() - before) * 1000) / result.answered) };
-}
-
-/** Every key exists before gets are measured. */
-async function fill(servers: readonly Server[]): Promise<void> {
-  const value = Buffer.from("x".repeat(100)).toString("base64");
-  for (let at = 0; at < KEYS; at += 1000) {
-    const ops = Array.from({ length: 1000 }, (_, i) => ({
-      op: "put",
-      key: `key-${at + i}`,
-      value,
-    }));
-    const response = await fetch(`http://127.0.0.1:${servers[0]?.port}/v1/batch/default`, {
-      method: "POST",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify({ ops }),
-    });
-    if (!response.ok) throw new Error(`batch: ${response.status} ${await response.text()}`);
-    await response.arrayBuffer();
-  }
 }
 
 const workspace = new Workspace();

@@ -5,6 +5,7 @@
  * large node is monitored for stalls, which adds slightly to its figures.
  */
 import { join } from "node:path";
+import { fill } from "./fill.ts";
 import { Load } from "./load.ts";
 import type { LoopStall, Runtime, Server, Workspace } from "./servers.ts";
 import { SqliteAlone } from "./sqlite-alone.ts";
@@ -16,8 +17,7 @@ const WARM_UP_SECONDS = 10;
 /** Throughput with many keys, relative to that with few. */
 const GOALS = { GET: 0.9, PUT: 0.85 };
 const CACHE_FILLING_KEYS = 200_000;
-const BATCH = 1_000;
-const BATCHES_AT_ONCE = 8;
+const FILL = { prefix: "key", batchKeys: 1_000, batchesAtOnce: 8 };
 
 export async function runMillion(
   runtime: Runtime,
@@ -33,10 +33,10 @@ export async function runMillion(
   const servers = [few, many, uncached];
   await Promise.all(servers.map((server) => server.start()));
   try {
-    await fill(few, keys.few);
-    await fill(uncached, keys.few);
+    await fill(few, { ...FILL, keys: keys.few });
+    await fill(uncached, { ...FILL, keys: keys.few });
     const startedMs = performance.now();
-    await fill(many, keys.many);
+    const repeats = await fill(many, { ...FILL, keys: keys.many });
     const fillS = (performance.now() - startedMs) / 1000;
     const fillMiB = many.residentMiB("VmHWM");
     await many.stop();
@@ -44,7 +44,7 @@ export async function runMillion(
     many.onStall = (stall) => stalls.push(stall);
     const readyMs = await many.start();
     console.log(
-      `${runtime}  ${keys.many} keys: filled at ${Math.round(keys.many / fillS)} puts/s, restart to ready ${(readyMs / 1000).toFixed(2)} s`,
+      `${runtime}  ${keys.many} keys: filled at ${Math.round(keys.many / fillS)} puts/s, ${repeats} batches repeated, restart to ready ${(readyMs / 1000).toFixed(2)} s`,
     );
     const treesS = await untilTreesAreBuilt(many);
     console.log(`${runtime}  trees of all keys built again ${treesS.toFixed(0)} s after that`);
@@ -148,27 +148,4 @@ async function untilTreesAreBuilt(server: Server): Promise<number> {
     }
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
-}
-
-async function fill(server: Server, keys: number): Promise<void> {
-  const value = Buffer.from("x".repeat(100)).toString("base64");
-  let next = 0;
-  const worker = async (): Promise<void> => {
-    for (let at = next; at < keys; at = next) {
-      next += BATCH;
-      const ops = Array.from({ length: BATCH }, (_, i) => ({
-        op: "put",
-        key: `key-${at + i}`,
-        value,
-      }));
-      const response = await fetch(`http://127.0.0.1:${server.port}/v1/batch/default`, {
-        method: "POST",
-        headers: { "content-type": "application/json" },
-        body: JSON.stringify({ ops }),
-      });
-      if (!response.ok) throw new Error(`batch: ${response.status} ${await response.text()}`);
-      await response.arrayBuffer();
-    }
-  };
-  await Promise.all(Array.from({ length: BATCHES_AT_ONCE }, worker));
 }
