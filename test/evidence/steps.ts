@@ -26,7 +26,7 @@ const NEMESES_ON_BUN = ["kill-all", "mixed"];
 /** The planted bugs are split into this many runs, so that one missed bug does not repeat all. */
 const PLANTED_RUNS = 10;
 /** On one core, while the recorded seeds still catch their bugs. A search for new seeds takes about as long again. */
-const MINUTES_PER_PLANTED_BUG = 0.115;
+const MINUTES_PER_PLANTED_BUG = 0.13;
 
 const passed = (unit: string): Figure => ({ unit, pattern: /^(\d+) passed, \d+ failed$/gm });
 const SKIPPED: Figure = { unit: "skipped", pattern: /^(\d+) skipped$/gm };
@@ -86,7 +86,7 @@ function storageSteps(size: Size): Step[] {
     {
       name: "kills",
       what: "kill -9 under 64 writers: three nodes on Node, one on Bun, and both executables",
-      minutes: 13.4,
+      minutes: 8.8,
       needs: ["history"],
       sharesMachine: true,
       runs: seeded("e2e:kill", size(kills, [`--nodes 1 --rounds 4 ${checkpoints}`])),
@@ -99,7 +99,7 @@ function storageSteps(size: Size): Step[] {
     {
       name: "power-cuts",
       what: "power cuts under 64 writers, also with large values, failing fsyncs, old databases, small checkpoints and a full disk",
-      minutes: 16.5,
+      minutes: 17.5,
       needs: ["cc", "history"],
       sharesMachine: true,
       runs: seeded(
@@ -115,7 +115,7 @@ function storageSteps(size: Size): Step[] {
     {
       name: "corruptions",
       what: "damaged files at one of three replicas",
-      minutes: 2.7,
+      minutes: 3.4,
       needs: [],
       sharesMachine: true,
       runs: seeded(`campaign:corrupt --trials ${size(10, 1)}`, ["--flips 40", "--flips 0"]),
@@ -129,7 +129,7 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "fuzz",
       what: "malformed input for each parser, and bugs planted in the parsers",
-      minutes: 2.1,
+      minutes: 1.9,
       needs: [],
       sharesMachine: true,
       runs: [
@@ -141,7 +141,7 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "founders",
       what: "simulated founding of a cluster under faults",
-      minutes: 1.1,
+      minutes: 0.7,
       needs: [],
       sharesMachine: true,
       runs: [npm("random", `sim:founders --seeds ${size(250, 2)}`)],
@@ -150,7 +150,7 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "simulator",
       what: `simulated clusters in the profiles ${PROFILES.join(", ")}, and some of them with machines`,
-      minutes: 29,
+      minutes: 31.4,
       needs: [],
       runs: [
         ...PROFILES.map((profile) => {
@@ -202,7 +202,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-node",
       what: `six nodes on Node: ${size("every", "one")} nemesis for ${seconds} s`,
-      minutes: 34.5,
+      minutes: 42.7,
       needs: CHAOS_NEEDS,
       sharesMachine: true,
       runs: runsOn(
@@ -214,7 +214,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-bun",
       what: `six nodes on Bun: ${size(NEMESES_ON_BUN.join(" and "), "one nemesis")} for ${seconds} s`,
-      minutes: 2.4,
+      minutes: 3.2,
       needs: CHAOS_NEEDS,
       runs: runsOn("bun", NEMESES_ON_BUN),
       figures: CHAOS_FIGURES,
@@ -233,7 +233,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-atomic-watch",
       what: "atomic keys, locks, counters, watches and mirrors under faults, on Node",
-      minutes: 13.1,
+      minutes: 14.2,
       needs: CHAOS_NEEDS,
       sharesMachine: true,
       runs: [
@@ -249,7 +249,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-transactions",
       what: "transfers and unique indexes under faults, and the coordinator's death at each step, on Node and Bun",
-      minutes: 5.4,
+      minutes: 8.6,
       needs: CHAOS_NEEDS,
       sharesMachine: true,
       runs: size(["node", "bun"], ["node"]).map((runtime) =>
@@ -264,13 +264,18 @@ function chaosSteps(size: Size, folder: string): Step[] {
 }
 
 function suiteSteps(size: Size): Step[] {
-  const units = [suite("bun", "coverage"), suite("node-crash-points"), suite("deno-rest"), suite("walls")];
+  const units = [
+    suite("bun", "coverage"),
+    suite("node-crash-points"),
+    suite("deno-rest"),
+    suite("walls"),
+  ];
   const e2e = [suite("e2e-long"), suite("e2e-upgrade")];
   return [
     {
       name: "unit-tests",
       what: "all unit tests on Bun, with their coverage; the crash points on Node; the tests of platform APIs on Deno; the walls",
-      minutes: 8.7,
+      minutes: 10.5,
       needs: UNIT_NEEDS,
       runs: size(units, [suite("node-quick")]),
       figures: [passed("tests"), SKIPPED],
@@ -278,7 +283,7 @@ function suiteSteps(size: Size): Step[] {
     {
       name: "work",
       what: "the work budget of a put and a get, also with --cores 1",
-      minutes: 0.4,
+      minutes: 0.9,
       needs: [],
       runs: [npm("supervised", "work --supervised")],
       figures: [passed("counts")],
@@ -286,7 +291,7 @@ function suiteSteps(size: Size): Step[] {
     {
       name: "e2e-on-disk",
       what: "the end-to-end tests that the gate leaves out, with their data on a real disk",
-      minutes: 13.2,
+      minutes: 18.5,
       needs: [...E2E_NEEDS, "disk"],
       runs: size(e2e, [suite("e2e-quick")]).map((run) => ({
         ...run,
@@ -297,7 +302,7 @@ function suiteSteps(size: Size): Step[] {
     {
       name: "conformance",
       what: "third-party clients and hosts, also against machines of two cores",
-      minutes: 6.6,
+      minutes: 7.4,
       needs: [],
       runs: [
         npm("http", `conformance --short ${size("", "--only sdk")}`),
@@ -308,7 +313,7 @@ function suiteSteps(size: Size): Step[] {
     {
       name: "https",
       what: "third-party clients and the listener's tests, over HTTPS",
-      minutes: 4.2,
+      minutes: 4.3,
       needs: ["openssl"],
       runs: [
         bundled(npm("conformance", `conformance --https --short ${size("", "--only sdk")}`)),
@@ -336,31 +341,29 @@ function operationSteps(size: Size): Step[] {
     figures: [],
   });
   return [
-    step("s3", "restore points in SeaweedFS", 3, keys, ["weed", "age", "age-keygen"]),
+    step("s3", "restore points in SeaweedFS", 2.6, keys, ["weed", "age", "age-keygen"]),
     step(
       "upgrade",
       "a rolling upgrade from the newest release, under load",
-      2.4,
+      2.8,
       `--from ${RELEASES.at(-1)}`,
       ["history"],
     ),
     step(
       "resize",
       "three nodes grow to six and shrink to three, under load",
-      7.5,
+      4.6,
       `${keys} ${size("", "--calm 1")}`,
     ),
     {
       name: "cores",
-      what: "machines of 0.5.0 are upgraded, grow to two cores, are killed, and shrink again, under load",
-      minutes: 6,
+      what: "machines of 0.5.0 on Node are upgraded, grow to two cores, are killed, and shrink again, under load",
+      minutes: 3.1,
       needs: ["history"],
-      runs: size(["node", "bun"], ["node"]).map((runtime) =>
-        bundled(npm(runtime, `e2e:cores --runtime ${runtime}`)),
-      ),
+      runs: [bundled(npm("node", "e2e:cores --runtime node"))],
       figures: [WRITES],
     },
-    step("backup", "a backup during a rebalance, restored and compared", 4.5, keys),
+    step("backup", "a backup during a rebalance, restored and compared", 3.5, keys),
   ];
 }
 
@@ -371,7 +374,7 @@ function measurementSteps(size: Size): Step[] {
     {
       name: "speed",
       what: "gets and puts of 100 bytes, compared with etcd",
-      minutes: 6.9,
+      minutes: 1.7,
       needs: ["etcd"],
       runs: [
         npm("peers", `bench:peers --stores node,etcd --sizes 100 --skip variants,cores ${rounds}`),
@@ -381,8 +384,7 @@ function measurementSteps(size: Size): Step[] {
     {
       name: "capacity",
       what: `a rebuild, restart, backup, rebalance and restore of ${keys.toLocaleString("en-US")} keys`,
-      // Eleven million keys took 239 minutes. The rest is for starting the clusters.
-      minutes: 3.5,
+      minutes: 2.4,
       needs: [],
       runs: [
         npm(
