@@ -6,9 +6,9 @@
  *     npm run bench [-- --runtime node,bun] [--seconds 4] [--rounds 3] [--warmup 20] [--only single,cluster,million]
  */
 import { readCommandLine } from "../test/support/command-line.ts";
+import { fill } from "./fill.ts";
 import type { LoadOptions, LoadResult } from "./load.ts";
 import { runMillion } from "./million.ts";
-import { fill } from "./fill.ts";
 import { bareServer, type Runtime, runLoad, type Server, Workspace } from "./servers.ts";
 import { cpuMsOf } from "./usual.ts";
 
