@@ -4,8 +4,8 @@ import { spawnSync } from "node:child_process";
 import { ensureConformance, ensureInstalled } from "./ensure.mjs";
 
 const args = process.argv.slice(2);
-const { root, node, env } = ensureInstalled();
-if (!args.includes("--help")) ensureConformance();
+const { root, node, env } = await ensureInstalled();
+if (!args.includes("--help")) await ensureConformance();
 const { status } = spawnSync(node, ["test/conformance/main.ts", ...args], {
   cwd: root,
   env,

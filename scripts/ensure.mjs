@@ -1,6 +1,7 @@
 // Must run on Node 18: this runs before anything is installed, on the machine's own Node. Everything after it runs on
 // the pinned Node, Bun and Deno from node_modules.
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import {
   closeSync,
   existsSync,
@@ -19,49 +20,60 @@ const BIN = join(ROOT, "node_modules", ".bin");
 
 /** The runtimes are a separate package, so that installing Gyre as a dependency does not download 400 MB. */
 const RUNTIMES = join(ROOT, "scripts", "runtimes");
+const RUNTIME_NAMES = ["node", "bun", "deno"];
 
 /** The packages whose install scripts fetch or link a program, by folder; `allowScripts` there names the same. */
 const PROGRAMS = /** @type {const} */ ([
   [ROOT, ["esbuild"]],
-  [RUNTIMES, ["node", "bun", "deno"]],
+  [RUNTIMES, RUNTIME_NAMES],
 ]);
 
 /**
  * Installs the packages of both lockfiles if necessary, and checks that the programs run. Returns an environment in
  * which they come first on the PATH.
- * @returns {{ root: string, bin: string, node: string, env: NodeJS.ProcessEnv }}
+ * @returns {Promise<{ root: string, bin: string, node: string, env: NodeJS.ProcessEnv }>}
  */
-export function ensureInstalled() {
-  for (const [folder, programs] of PROGRAMS) {
-    install(folder);
-    const bin = join(folder, "node_modules", ".bin");
-    const missing = programs.filter((name) => !isProgram(join(bin, name)) || !runs(bin, name));
-    if (missing.length > 0) npm(folder, ["rebuild", "--ignore-scripts=false", ...missing]);
-    const broken = missing.filter((name) => !runs(bin, name));
-    if (broken.length > 0) {
-      throw new Error(
-        `Cannot start ${broken.join(", ")} from ${bin}: delete ${join(folder, "node_modules")} and try again with access to an npm registry`,
-      );
-    }
-    if (folder === RUNTIMES) programs.forEach(link);
-  }
+export async function ensureInstalled() {
+  // Side by side, because each npm keeps only one core busy. If one fails, the other still finishes.
+  const installs = PROGRAMS.map(([folder, programs]) => installPrograms(folder, programs));
+  await Promise.allSettled(installs);
+  await Promise.all(installs);
+  // Only now, because `npm ci` empties the folder of the links.
+  RUNTIME_NAMES.forEach(link);
   return { root: ROOT, bin: BIN, node: join(BIN, "node"), env: environment() };
 }
 
 /** Installs workerd and edge-runtime, which only the step e2e-client needs. They work without their install scripts. */
 export function ensureEdgeRuntimes() {
-  install(join(ROOT, "scripts", "edge-runtimes"));
+  return install(join(ROOT, "scripts", "edge-runtimes"));
 }
 
 /** Installs the clients and hosts of `npm run conformance`. They work without their install scripts. */
 export function ensureConformance() {
-  install(join(ROOT, "test", "conformance"));
+  return install(join(ROOT, "test", "conformance"));
+}
+
+/**
+ * @param {string} folder
+ * @param {readonly string[]} programs
+ */
+async function installPrograms(folder, programs) {
+  await install(folder);
+  const bin = join(folder, "node_modules", ".bin");
+  const missing = programs.filter((name) => !isProgram(join(bin, name)) || !runs(bin, name));
+  if (missing.length > 0) await npm(folder, ["rebuild", "--ignore-scripts=false", ...missing]);
+  const broken = missing.filter((name) => !runs(bin, name));
+  if (broken.length > 0) {
+    throw new Error(
+      `Cannot start ${broken.join(", ")} from ${bin}: delete ${join(folder, "node_modules")} and try again with access to an npm registry`,
+    );
+  }
 }
 
 /** @param {string} folder */
-function install(folder) {
+async function install(folder) {
   if (!packagesMatchLock(folder))
-    npm(folder, ["ci", "--ignore-scripts", "--no-audit", "--no-fund"]);
+    await npm(folder, ["ci", "--ignore-scripts", "--no-audit", "--no-fund"]);
 }
 
 /**
@@ -134,14 +146,17 @@ function runs(bin, name) {
  * @param {string} folder
  * @param {string[]} args
  */
-function npm(folder, args) {
+async function npm(folder, args) {
   const npmScript = process.env["npm_execpath"];
-  const [command, first] = npmScript?.endsWith(".js")
-    ? [process.execPath, [npmScript]]
-    : ["npm", []];
-  process.stderr.write(`installing: npm ${args.join(" ")}\n`);
+  // The Node that runs npm. This script may run on the pinned one, which `npm ci` deletes.
+  const node = process.env["npm_node_execpath"] ?? process.execPath;
+  const [command, first] = npmScript?.endsWith(".js") ? [node, [npmScript]] : ["npm", []];
+  process.stderr.write(
+    `installing in ${join(relative(ROOT, folder), "node_modules")}: npm ${args.join(" ")}\n`,
+  );
   // Send npm's output to stderr: stdout is reserved for the caller.
-  const done = spawnSync(command, [...first, ...args], { cwd: folder, stdio: ["ignore", 2, 2] });
-  if (done.status !== 0)
-    throw new Error(`Cannot install: npm ${args[0]} ended with ${done.status ?? done.signal}`);
+  const child = spawn(command, [...first, ...args], { cwd: folder, stdio: ["ignore", 2, 2] });
+  const [status, signal] = await once(child, "exit");
+  if (status !== 0)
+    throw new Error(`Cannot install: npm ${args[0]} ended with ${status ?? signal}`);
 }

@@ -25,7 +25,7 @@ const NEED_SOURCE = [
 ].map((file) => `--exclude=deploy/${file}`);
 
 const given = parseOut(process.argv.slice(2));
-const { root, node, env } = ensureInstalled();
+const { root, node, env } = await ensureInstalled();
 const out = given ?? join(root, "dist", "release");
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const name = `gyre-${version}`;

@@ -4,7 +4,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { ensureInstalled } from "./ensure.mjs";
 
-const { root, node, env } = ensureInstalled();
+const { root, node, env } = await ensureInstalled();
 // Read before the build, during which the parent may end.
 const parent = process.ppid;
 const bundled = spawnSync(node, [join(root, "scripts", "print-bundle.ts")], {

@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { ensureInstalled } from "./ensure.mjs";
 
-const { root, node, env } = ensureInstalled();
+const { root, node, env } = await ensureInstalled();
 const child = spawn(node, ["test/evidence/main.ts", ...process.argv.slice(2)], {
   cwd: root,
   env,

@@ -51,7 +51,7 @@ async function main(names) {
     console.error(`Cannot run ${names.join(" ") || "nothing"}: choose from ${choice}`);
     process.exit(2);
   }
-  const { root, env } = ensureInstalled();
+  const { root, env } = await ensureInstalled();
   process.chdir(root);
   for (const cache of [COMPILED, BUNDLES]) rmSync(cache, { recursive: true, force: true });
   mkdirSync(REPORTS, { recursive: true });
@@ -80,7 +80,7 @@ async function run(name, env, isBesideOthers) {
   if (step.report) rmSync(step.report, { force: true });
   const started = Date.now();
   try {
-    step.install?.();
+    await step.install?.();
   } catch (error) {
     // The tests that need the packages fail, and the other steps still run.
     console.error(String(error));
