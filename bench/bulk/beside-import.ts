@@ -23,7 +23,7 @@ export async function besideImport(bench: Bench): Promise<Comparison> {
   writeFileSync(path, Array.from({ length: (seconds + 1) * LINES_PER_SECOND }, line).join(""), {
     flush: true,
   });
-  const warmUp = loadOn(servers, "PUT", 1);
+  const warmUp = loadOn(servers, "PUT", seconds);
   await prepareKeys(servers, warmUp.keys);
   // A cold baseline would flatter the ratio.
   await Promise.all([new Load(warmUp).run(), new Load({ ...warmUp, method: "GET" }).run()]);
