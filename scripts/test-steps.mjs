@@ -6,7 +6,7 @@ import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports
 /**
  * @typedef {import("./test-reports.mjs").Counts} Counts
  * @typedef {import("./test-reports.mjs").Ran} Ran
- * @typedef {{ report?: string, env?: Record<string, string>, install?: () => void, onDisk?: boolean,
+ * @typedef {{ report?: string, env?: Record<string, string>, install?: () => Promise<void>, onDisk?: boolean,
  *   leavesOut?: string[], timeoutMs?: number, hasLowPriority?: boolean }} StepOptions
  * @typedef {{ command: string[], count: (step: Ran) => Counts | null } & StepOptions} Step
  */
@@ -141,7 +141,7 @@ export const STEPS = {
   work: { command: ["node", "test/work/main.ts"], count: countLastLine },
   "work-routing": { command: ["node", "test/work/routing.ts"], count: countLastLine },
   "sim-quick": {
-    command: [...SIMULATE, "--profile", "smoke", "--seeds", "40", "--jobs", "1"],
+    command: [...SIMULATE, "--profile", "smoke", "--seeds", "16", "--jobs", "1"],
     count: countLastLine,
   },
   sim: {

@@ -1,4 +1,4 @@
-/** Only a check gives a database up or clears a marker. failed-reads.test.ts has the reads that really fail. */
+/** Only a check gives a database up or clears a marker. failed-reads.slow.test.ts has the reads that really fail. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
