@@ -21,7 +21,14 @@ const ADAPTER_TESTS = ["test/contract/", "test/runtime/"];
 /** The storage drivers. The other tests that Bun skips are left to `full`. */
 const QUICK_ON_NODE = ["test/contract/"];
 /** These use no platform API, and the simulator runs their code on Node. The gate and the release checks run them only on Bun. */
-const ONLY_ON_BUN = ["test/cluster/", "test/replication/", "test/simulation/"];
+const ONLY_ON_BUN = [
+  "test/cluster/",
+  "test/core/",
+  "test/properties/",
+  "test/replication/",
+  "test/service/",
+  "test/simulation/",
+];
 /** These check the repository's text, so a second runtime would only repeat them. */
 const TEXT_TESTS = ["test/documents.test.ts", "test/tidy.test.ts"];
 /** Long unit tests. `quick` leaves them out, and `full` runs them on Bun. */
@@ -33,6 +40,26 @@ const SLOW_ONLY_ON_BUN = [
   `test/!(released|runtime|storage)/**/*${SLOW}`,
   CRASH_POINTS,
 ];
+/**
+ * Of these, only the release checks run on Bun. The gate runs the first five on Node, and the simulator and an
+ * end-to-end test cover the subjects of the last two.
+ */
+const ON_BUN_BEFORE_RELEASE = [
+  `test/released/released-data${SLOW}`,
+  `test/storage/directory/failed-reads${SLOW}`,
+  `test/storage/repair/key-order${SLOW}`,
+  `test/storage/rows/namespace-sizes${SLOW}`,
+  `test/storage/space/database-renewal${SLOW}`,
+  `test/cluster/members/membership-chaos${SLOW}`,
+  `test/cli/doctor/doctor${SLOW}`,
+];
+/**
+ * Bun without its last optimizing compiler, and with garbage collection on one thread. The workers keep all cores busy
+ * anyway, and short tests then need about 15 % less processor time. The release checks use Bun's defaults.
+ */
+const LEAN_BUN = {
+  env: { BUN_JSC_useFTLJIT: "0", BUN_JSC_useConcurrentGC: "0", BUN_JSC_numberOfGCMarkers: "1" },
+};
 const COVERAGE = ["--coverage", "--coverage-reporter=lcov", `--coverage-dir=${REPORTS}`];
 /** The other folders that use platform APIs. The rest runs on Deno only with `npm run test:deno`. */
 const PLATFORM_TESTS = [
@@ -118,8 +145,8 @@ export const STEPS = {
   lint: { command: ["biome", "check", "--error-on-warnings"], count: oneCheck },
   "dead-code": { command: ["knip"], count: oneCheck },
   bun: bun("bun", ["./test"], COVERAGE),
-  "bun-quick": bun("bun-quick", ["./test", `--path-ignore-patterns=**/*${SLOW}`]),
-  "bun-slow": bun("bun-slow", [SLOW]),
+  "bun-quick": { ...bun("bun-quick", ["./test", ...ignoring([`**/*${SLOW}`])]), ...LEAN_BUN },
+  "bun-slow": { ...bun("bun-slow", [SLOW, ...ignoring(ON_BUN_BEFORE_RELEASE)]), ...LEAN_BUN },
   coverage: { command: ["node", "scripts/coverage.ts"], count: oneCheck },
   node: { ...vitest("node", NODE, "unit"), ...WHOLE_SUITE },
   "node-quick": vitest("node-quick", NODE, "unit", QUICK_ON_NODE),
@@ -149,7 +176,11 @@ export const STEPS = {
     count: countLastLine,
     ...LOW_PRIORITY,
   },
-  "sim-seeds": { command: [...SIMULATE, "--smoke", "--part", "seeds"], count: countLastLine },
+  "sim-seeds": {
+    command: [...SIMULATE, "--smoke", "--part", "seeds"],
+    count: countLastLine,
+    ...LOW_PRIORITY,
+  },
   "e2e-quick": { ...vitest("e2e-quick", NODE, "e2e", QUICK_E2E), ...ON_DISK },
   "e2e-client": { ...e2e("e2e-client", CLIENT_E2E), install: ensureEdgeRuntimes },
   "e2e-alone": e2e("e2e-alone", [...ALONE_E2E, "--no-file-parallelism"]),
@@ -172,10 +203,8 @@ export const GROUPS = {
   quick: ["types+lint", "dead-code+node-quick", "bun-quick+sim-quick", "work+e2e-quick"],
   full: [
     "bun-slow",
-    "sim-seeds",
-    "work-routing",
-    "node-rest",
-    "deno-adapters",
+    "node-rest+sim-seeds",
+    "deno-adapters+work-routing",
     "e2e-client+sim",
     "e2e-alone",
     "e2e-rest",
@@ -206,6 +235,14 @@ function without(paths) {
 }
 
 /**
+ * The same for Bun.
+ * @param {string[]} patterns
+ */
+function ignoring(patterns) {
+  return patterns.map((pattern) => `--path-ignore-patterns=${pattern}`);
+}
+
+/**
  * @param {string} name
  * @param {string[]} files the arguments that select files
  * @param {string[]} flags
@@ -215,7 +252,7 @@ function bun(name, files, flags = []) {
   const report = `${REPORTS}/${name}.xml`;
   return {
     command: [
-      ...["bun", "test", "--only-failures", "--path-ignore-patterns=test/e2e/**", ...files],
+      ...["bun", "test", "--only-failures", ...ignoring(["test/e2e/**"]), ...files],
       // A process for each core, which loads the modules once for all its files.
       ...["--parallel", "--no-isolate"],
       // As in vitest.config.ts.

@@ -306,7 +306,9 @@ describe("source", () => {
       (path) => !/^src\/(?:client|adapters|program|backup|import|setup|cli|dashboard)\//.test(path),
     );
     const powers = (path: string) => strippedCode(path).replaceAll(/\b\d+\*\*\d+/g, "");
-    expect(deterministic.filter((path) => powers(path).includes("**"))).toEqual([]);
+    // Stripping all files takes seconds, and most have two asterisks only where a doc comment begins.
+    const suspects = deterministic.filter((path) => /(?<!\/)\*\*/.test(text(path)));
+    expect(suspects.filter((path) => powers(path).includes("**"))).toEqual([]);
   });
 
   test("every limit has a doc comment", () => {

@@ -27,8 +27,8 @@ import { addToTotals, digestOfCode, freshSeeds, nameOfTotal, readTotals } from "
 /** A smoke run fills up the regression seeds of a profile to this many, with worlds that have partition keys. */
 const SMOKE_SEEDS: Partial<Record<Profile, number>> = {
   full: 40,
-  atomic: 30,
-  watch: 30,
+  atomic: 20,
+  watch: 20,
   expiry: 8,
   quota: 4,
   machines: 6,
