@@ -31,7 +31,7 @@ const ONLY_ON_BUN = [
 ];
 /** These check the repository's text, so a second runtime would only repeat them. */
 const TEXT_TESTS = ["test/documents.test.ts", "test/tidy.test.ts"];
-/** Long unit tests. `quick` leaves them out, and `full` runs them on Bun. */
+/** Long unit tests. `quick` leaves them out, and `full` runs most of them on Bun. */
 const SLOW = ".slow.test.ts";
 const CRASH_POINTS = `test/storage/directory/crash-points${SLOW}`;
 /** `full` runs the slow tests of files and sockets on Node too. The others test logic, or take minutes. */
@@ -89,9 +89,10 @@ const UPGRADE_E2E = [
 /** These have failed by chance beside other clusters, so they run one at a time with the machine to themselves. */
 const ALONE_E2E = ["test/e2e/copied-directory.test.ts", "test/e2e/region-down.test.ts"];
 const OWN_E2E_STEPS = [...ALONE_E2E, ...QUICK_E2E, ...CLIENT_E2E, ...UPGRADE_E2E];
-/** Only `test:release` and `test:e2e` run these files. The first three are short forms of campaigns. */
+/** Only `test:release` and `test:e2e` run these files. The first four are short forms of campaigns. */
 const LONG_E2E_FILES = [
   "test/e2e/cluster-backup.test.ts",
+  "test/e2e/kill-loop.test.ts",
   "test/e2e/partition-keys.test.ts",
   "test/e2e/resize.test.ts",
   "test/e2e/simulator-replay.test.ts",
@@ -103,6 +104,7 @@ const LONG_E2E_FILES = [
   "test/e2e/partition-keys-released.test.ts",
   "test/e2e/released-commands.test.ts",
   "test/e2e/restore-points-released.test.ts",
+  "test/e2e/rolling-restart.test.ts",
   "test/e2e/transactions-released-nodes.test.ts",
 ];
 /**
@@ -112,17 +114,16 @@ const LONG_E2E_FILES = [
 const LONG_E2E_TESTS = {
   "test/e2e/campaigns.test.ts": [
     "is never served, and repaired from the others",
+    "lose acknowledged writes with durability=process",
     "lose no large value, and tear none",
     "within three starts after many flipped bits",
   ],
-  "test/e2e/kill-loop.test.ts": ["loses no acknowledged write of three nodes"],
   "test/e2e/large-values.test.ts": ["large values on bun"],
   "test/e2e/peer-tls.test.ts": [
     "a running cluster is switched to certificates",
     "a cluster switches to auto and rotates its secret",
   ],
   "test/e2e/released-clients.test.ts": ["concurrent updates by the client of 0.(2.0.watch|[3-9])"],
-  "test/e2e/rolling-restart.test.ts": ["a rolling restart on (bun|deno)"],
   "test/e2e/siblings.test.ts": ["never see more than two siblings in 10000 rewrites"],
   "test/e2e/watch-command.test.ts": ["at a node of version 0.2.0 it asks for an upgrade"],
 };
@@ -166,7 +167,11 @@ export const STEPS = {
   },
   walls: { command: ["node", "scripts/walls.ts"], count: countLastLine },
   work: { command: ["node", "test/work/main.ts"], count: countLastLine },
-  "work-routing": { command: ["node", "test/work/routing.ts"], count: countLastLine },
+  "work-routing": {
+    command: ["node", "test/work/routing.ts"],
+    count: countLastLine,
+    ...LOW_PRIORITY,
+  },
   "sim-quick": {
     command: [...SIMULATE, "--profile", "smoke", "--seeds", "16", "--jobs", "1"],
     count: countLastLine,
@@ -197,14 +202,13 @@ export const STEPS = {
 
 /**
  * Steps that are joined by `+` run side by side. One uses the time that the other leaves, and at most one opens ports.
+ * Either side may be several steps, joined by commas, which run one after another.
  * @type {Record<string, string[]>}
  */
 export const GROUPS = {
   quick: ["types+lint", "dead-code+node-quick", "bun-quick+sim-quick", "work+e2e-quick"],
   full: [
-    "bun-slow",
-    "node-rest+sim-seeds",
-    "deno-adapters+work-routing",
+    "bun-slow,node-rest,deno-adapters+sim-seeds,work-routing",
     "e2e-client+sim",
     "e2e-alone",
     "e2e-rest",

@@ -44,8 +44,10 @@ await main(ARGUMENTS);
 
 /** @param {string[]} names */
 async function main(names) {
-  const stages = names.flatMap((name) => GROUPS[name] ?? [name]).map((stage) => stage.split("+"));
-  const wanted = stages.flat();
+  const stages = names
+    .flatMap((name) => GROUPS[name] ?? [name])
+    .map((stage) => stage.split("+").map((side) => side.split(",")));
+  const wanted = stages.flat(2);
   if (wanted.length === 0 || !wanted.every((name) => Object.hasOwn(STEPS, name))) {
     const choice = [...Object.keys(GROUPS), ...Object.keys(STEPS)].join(", ");
     console.error(`Cannot run ${names.join(" ") || "nothing"}: choose from ${choice}`);
@@ -60,11 +62,24 @@ async function main(names) {
   const failsFast = names.some((name) => FAIL_FAST.includes(name));
   const results = [];
   for (const stage of stages) {
-    const done = await Promise.all(stage.map((name) => run(name, env, stage.length > 1)));
+    const sides = stage.map((side) => runInTurn(side, env, stage.length > 1));
+    const done = (await Promise.all(sides)).flat();
     results.push(...done);
     if (failsFast && done.some(({ failed }) => failed > 0)) break;
   }
   report(results, wanted.slice(results.length));
+}
+
+/**
+ * @param {string[]} names
+ * @param {NodeJS.ProcessEnv} env
+ * @param {boolean} isBesideOthers
+ * @returns {Promise<Result[]>}
+ */
+async function runInTurn(names, env, isBesideOthers) {
+  const results = [];
+  for (const name of names) results.push(await run(name, env, isBesideOthers));
+  return results;
 }
 
 /**

@@ -15,7 +15,7 @@ test("every file and step that the gate names exists", () => {
   expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
   const named = Object.values<string[]>(GROUPS)
     .flat()
-    .flatMap((stage) => stage.split("+"));
+    .flatMap((stage) => stage.split(/[+,]/));
   expect(named.filter((name) => !(name in STEPS))).toEqual([]);
 });
 
