@@ -3,7 +3,7 @@
 //   node scripts/test.mjs quick        npm test: stops at the first step that fails
 //   node scripts/test.mjs full         npm run test:full: the rest of the gate
 //   node scripts/test.mjs node bun     only these steps, in this order
-//   node scripts/test.mjs work+lint    these steps side by side
+//   node scripts/test.mjs work+lint    these steps side by side. A side may be several steps: work+types,lint
 //
 // Prints a line for each step as it ends, the output of a step that failed, and the total. All else goes to a log.
 // .ci/run and the release checks read the lines `FAILED in …`, those about skips, and the last: `N passed, N failed`.
