@@ -41,8 +41,8 @@ const SLOW_ONLY_ON_BUN = [
   CRASH_POINTS,
 ];
 /**
- * Of these, only the release checks run on Bun. The gate runs the first five on Node, and the simulator and an
- * end-to-end test cover the subjects of the last two.
+ * Of these, only the release checks run on Bun. The gate runs the first five on Node. It covers the subjects of the
+ * others by their quick tests, the simulator and end-to-end tests.
  */
 const ON_BUN_BEFORE_RELEASE = [
   `test/released/released-data${SLOW}`,
@@ -50,7 +50,8 @@ const ON_BUN_BEFORE_RELEASE = [
   `test/storage/repair/key-order${SLOW}`,
   `test/storage/rows/namespace-sizes${SLOW}`,
   `test/storage/space/database-renewal${SLOW}`,
-  `test/cluster/members/membership-chaos${SLOW}`,
+  `test/cluster/**/*${SLOW}`,
+  `test/replication/**/*${SLOW}`,
   `test/cli/doctor/doctor${SLOW}`,
 ];
 /**
