@@ -166,7 +166,7 @@ export const STEPS = {
     ...vitest("node-https", NODE, "unit", ["test/runtime/"]),
     env: { TEST_HTTPS: "1" },
   },
-  walls: { command: ["node", "scripts/walls.ts"], count: countLastLine },
+  walls: { command: ["node", "scripts/layers.ts"], count: countLastLine },
   work: { command: ["node", "test/work/main.ts"], count: countLastLine },
   "work-routing": {
     command: ["node", "test/work/routing.ts"],

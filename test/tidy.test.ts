@@ -1,4 +1,4 @@
-/** Project rules that neither the compiler nor the linter checks. `npm run walls` plants violations of them. */
+/** Project rules that neither the compiler nor the linter checks. `npm run layers` plants violations of them. */
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve, sep } from "node:path";

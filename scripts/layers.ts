@@ -1,9 +1,9 @@
 /**
  * Checks that the tools enforce the layer boundaries and the style rules. Plants one violation of each rule in a copy
  * of the project, runs each tool once, and fails unless every violation is reported in the file that contains it
- * (docs/decisions/0001-walls.md).
+ * (docs/decisions/0001-layers.md).
  *
- *   npm run walls
+ *   npm run layers
  */
 import { type SpawnSyncReturns, spawnSync } from "node:child_process";
 import {
@@ -17,10 +17,10 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, relative, resolve } from "node:path";
-import { layers, platformApis, skips } from "./walls/layers.ts";
-import type { Plant } from "./walls/plant.ts";
-import { forms, nondeterminism, sizes } from "./walls/style.ts";
-import { deadCode, tidiness } from "./walls/tidiness.ts";
+import { layers, platformApis, skips } from "./layers/boundaries.ts";
+import type { Plant } from "./layers/plant.ts";
+import { forms, nondeterminism, sizes } from "./layers/style.ts";
+import { deadCode, tidiness } from "./layers/tidiness.ts";
 
 const ROOT = resolve(import.meta.dirname, "..");
 const NOT_COPIED = new Set(["node_modules", ".git", ".cache", "dist", "data"]);
@@ -28,7 +28,7 @@ const NOT_COPIED = new Set(["node_modules", ".git", ".cache", "dist", "data"]);
 main();
 
 function main(): void {
-  const copy = mkdtempSync(join(tmpdir(), "gyre-walls-"));
+  const copy = mkdtempSync(join(tmpdir(), "gyre-layers-"));
   try {
     copyProject(copy);
     const all = [
