@@ -10,13 +10,13 @@ import type { Scheduler } from "../env/scheduler.ts";
 import { ActorBook } from "../replication/replica/actor-book.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import { newCounters } from "../replication/replica/counters.ts";
+import { Deadlines } from "../replication/replica/deadlines.ts";
 import { Hints, hintBudget } from "../replication/replica/hints.ts";
 import { NewShards } from "../replication/replica/new-shards.ts";
 import { Permissions } from "../replication/replica/permissions.ts";
 import { RebuildState } from "../replication/replica/rebuild-state.ts";
 import { Replica } from "../replication/replica/replica.ts";
 import { RestoreGaps } from "../replication/replica/restore-gaps.ts";
-import { Sweeper } from "../replication/replica/sweeper.ts";
 import { ValuesUnderWay } from "../replication/replica/values-under-way.ts";
 import { singleTimes } from "../replication/routing/single-times.ts";
 import { RESTORED_SIDE_TABLE } from "../storage/contract/side-tables.ts";
@@ -51,7 +51,7 @@ export function createReplication(parts: ReplicationParts): Replication {
   const gaps = new RestoreGaps(store.meta, data.nodeId);
   const layout = () => cluster.layout();
   const counters = newCounters();
-  const sweeper = new Sweeper(env.clock);
+  const deadlines = new Deadlines(env.clock);
   // The store has taken an actor id for this start.
   counters.actorsTaken++;
   const bytesMax = memberShare(hintBudget(config.diskBytes ?? 0), config.cores);
@@ -70,8 +70,8 @@ export function createReplication(parts: ReplicationParts): Replication {
       beforeOverwrite: (key) => rebuild.beforeOverwrite(key),
     }),
     clock,
-    sweeper,
-    underWay: new ValuesUnderWay(store, sweeper),
+    deadlines,
+    underWay: new ValuesUnderWay(store, deadlines),
     counters,
     scheduler: parts.scheduler,
     rebuild,

@@ -68,12 +68,15 @@ test("an operation with the caller's key and time is never dated again", async (
 test.each([
   [broken, true],
   [refusal(403, "forbidden"), undefined],
-])("a failure of the second request keeps the results of the first", async (second, isOpen) => {
-  const { client } = scripted([sum(7), dropped()], second);
-  const [done, refused] = await client.batch([add("a"), add("b")]);
-  expect([done?.number, refused?.status]).toEqual([7, 409]);
-  expect(refused?.error?.["indeterminate"]).toBe(isOpen);
-});
+])(
+  "a failure of the second request keeps the results of the first",
+  async (second, mayHaveApplied) => {
+    const { client } = scripted([sum(7), dropped()], second);
+    const [done, refused] = await client.batch([add("a"), add("b")]);
+    expect([done?.number, refused?.status]).toEqual([7, 409]);
+    expect(refused?.error?.["indeterminate"]).toBe(mayHaveApplied);
+  },
+);
 
 test("a key that refuses every time is given up", async () => {
   const { client, sent } = scripted(...Array.from({ length: 9 }, () => [dropped()]));

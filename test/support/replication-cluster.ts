@@ -53,6 +53,7 @@ import {
 import { ActorBook } from "../../src/replication/replica/actor-book.ts";
 import type { Replication } from "../../src/replication/replica/context.ts";
 import { newCounters, requestsOf } from "../../src/replication/replica/counters.ts";
+import { Deadlines } from "../../src/replication/replica/deadlines.ts";
 import { Hints } from "../../src/replication/replica/hints.ts";
 import { NewShards } from "../../src/replication/replica/new-shards.ts";
 import { Permissions } from "../../src/replication/replica/permissions.ts";
@@ -67,7 +68,6 @@ import type {
 } from "../../src/replication/replica/requests.ts";
 import { RestoreGaps } from "../../src/replication/replica/restore-gaps.ts";
 import { noteUnreadable } from "../../src/replication/replica/rows.ts";
-import { Sweeper } from "../../src/replication/replica/sweeper.ts";
 import { ValuesUnderWay } from "../../src/replication/replica/values-under-way.ts";
 import { RESTORED_SIDE_TABLE } from "../../src/storage/contract/side-tables.ts";
 import { Trees } from "../../src/storage/trees/trees.ts";
@@ -272,7 +272,7 @@ export class ReplicationCluster {
     const env = this.#envOf();
     const clock = new HybridClock(() => this.clock.wallMs());
     const counters = newCounters();
-    const sweeper = new Sweeper(this.clock);
+    const deadlines = new Deadlines(this.clock);
     const newShards = new NewShards(store.meta, member.id);
     const gaps = new RestoreGaps(store.meta, member.id);
     const rebuild = new RebuildState({
@@ -297,8 +297,8 @@ export class ReplicationCluster {
         beforeOverwrite: (key) => rebuild.beforeOverwrite(key),
       }),
       clock,
-      sweeper,
-      underWay: new ValuesUnderWay(store, sweeper),
+      deadlines,
+      underWay: new ValuesUnderWay(store, deadlines),
       counters,
       scheduler: new Scheduler(this.clock, () => requestsOf(counters)),
       rebuild,

@@ -49,8 +49,8 @@ export class AtomicKeys {
     this.#r = single;
     this.#router = new Router(single, bulk);
     this.#lanes = new LaneLender(byteString(single.env.random.bytes(16)));
-    const { env, membership, sweeper } = single;
-    this.#jobs = { env, membership, sweeper, isClosed: () => this.#isClosed };
+    const { env, membership, deadlines } = single;
+    this.#jobs = { env, membership, deadlines, isClosed: () => this.#isClosed };
     this.intents = new Intents(single, {
       read: (request) => this.#read(request),
       run: (request) => this.run(request),
@@ -163,8 +163,8 @@ export class AtomicKeys {
   }
 
   /**
-   * Rule 8 of docs/internals/transactions.md: repeats the write in its lane until the key is free. Once a copy is open,
-   * only a receipt tells the client anything.
+   * Rule 8 of docs/internals/transactions.md: repeats the write in its lane until the key is free. Once a copy may
+   * have applied, only a receipt tells the client anything.
    */
   async #writePastIntent(
     job: JobRequest,
@@ -174,10 +174,10 @@ export class AtomicKeys {
     const r = this.#r;
     const budget = { dueMs, isBulk: job.isBulk };
     const wait = new IntentWait(this.intents, job.key, budget);
-    let isOpen = false;
+    let mayHaveApplied = false;
     let outcome: JobOutcome = first;
     while (isLocked(outcome)) {
-      isOpen ||= outcome.isOpen === true;
+      mayHaveApplied ||= outcome.mayHaveApplied === true;
       const hasTime: boolean = await wait.after(outcome.result.holder);
       outcome = hasTime
         ? await this.run({ ...job, timeoutMs: dueMs - r.env.clock.monotonicMs() })
@@ -187,7 +187,7 @@ export class AtomicKeys {
       outcome = { ...outcome, isContended: true };
     }
     const isReceipt = outcome.status === "decided" && !lacksReceipt(outcome.result);
-    return isOpen && !isReceipt ? indeterminate(r, job.key, outcome) : outcome;
+    return mayHaveApplied && !isReceipt ? indeterminate(r, job.key, outcome) : outcome;
   }
 }
 

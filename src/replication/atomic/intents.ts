@@ -14,7 +14,7 @@ import type { JobFailure, JobOutcome, JobRequest } from "./job.ts";
 import { GET } from "./pass-message.ts";
 
 export type IntentDeps = Needs<
-  "counters" | "env" | "lifeMs" | "membership" | "peerTimes" | "self" | "sweeper"
+  "counters" | "env" | "lifeMs" | "membership" | "peerTimes" | "self" | "deadlines"
 >;
 
 export type Read = Extract<AtomicResult, { readonly status: "read" }>;

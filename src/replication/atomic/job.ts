@@ -6,11 +6,11 @@ import { NO_POSITION } from "../../core/collections/roster.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import type { Needs } from "../replica/context.ts";
+import type { Waiting } from "../replica/deadlines.ts";
 import type { Failure } from "../replica/requests.ts";
-import type { Waiting } from "../replica/sweeper.ts";
 import { type Route, routeOf } from "../routing/route.ts";
 
-export interface JobDeps extends Needs<"env" | "membership" | "sweeper"> {
+export interface JobDeps extends Needs<"env" | "membership" | "deadlines"> {
   /** The node is stopping, and its store may be closed. */
   readonly isClosed: () => boolean;
 }
@@ -38,7 +38,7 @@ export interface Decided<Result = AtomicResult> {
    * The result is not a receipt, and another attempt of this job may have taken effect or still do so. The write may be
    * repeated only in the same lane, and is indeterminate until it gets a receipt.
    */
-  readonly isOpen?: true | undefined;
+  readonly mayHaveApplied?: true | undefined;
 }
 
 export type JobFailure =
@@ -71,7 +71,7 @@ export class Job implements Waiting {
   readonly dueMs: number;
   readonly outcome: Promise<JobOutcome>;
   /** Attempts whose effect is unknown: rounds that are running or were lost, and passes without a clear response. */
-  openAttempts = 0;
+  uncertainAttempts = 0;
   /** Attempts that reached too few owners. */
   setbacks = 0;
   /** The owners that it was passed to. Each is tried once before any is tried again. */
@@ -93,7 +93,7 @@ export class Job implements Waiting {
     this.request = request;
     this.dueMs = r.env.clock.monotonicMs() + request.timeoutMs;
     this.outcome = this.#settle.promise;
-    r.sweeper.add(this);
+    r.deadlines.add(this);
   }
 
   /** It is in a lane. The other steps of a transaction tell no client anything, and may simply be repeated. */
@@ -121,25 +121,25 @@ export class Job implements Waiting {
     return route ?? null;
   }
 
-  /** REQUIRES: the attempt that has this result is no longer counted as open. */
+  /** REQUIRES: the attempt that has this result is no longer counted as uncertain. */
   decide(result: AtomicResult, acks: AckCounts): void {
-    if (this.#mayHaveEffect && isInterim(result)) {
-      this.#end({ status: "decided", result, acks, isOpen: true });
+    if (this.#mayHaveApplied && isInterim(result)) {
+      this.#end({ status: "decided", result, acks, mayHaveApplied: true });
       return;
     }
-    if (this.#mayHaveEffect && lacksReceipt(result)) this.giveUp();
+    if (this.#mayHaveApplied && lacksReceipt(result)) this.giveUp();
     else this.#end({ status: "decided", result, acks });
   }
 
   /** Every failure but a missed quorum tells the client that nothing was stored, so it must be certain. */
   fail(failure: JobFailure): void {
-    if (this.#mayHaveEffect) this.giveUp();
+    if (this.#mayHaveApplied) this.giveUp();
     else this.#end(failure);
   }
 
   /** Counts an attempt that reached too few owners. A write that may have taken effect goes on, to find out. */
   noteSetback(): void {
-    if (++this.setbacks >= SETBACKS_MAX && !this.#mayHaveEffect) this.giveUp();
+    if (++this.setbacks >= SETBACKS_MAX && !this.#mayHaveApplied) this.giveUp();
   }
 
   giveUp(): void {
@@ -150,7 +150,7 @@ export class Job implements Waiting {
       status: "quorum-not-reached",
       acks: this.acks ?? { primary: 0, fallback: 0, of: owners?.all.length ?? 0 },
       needed: majorityOf(owners?.reads.length ?? 0),
-      indeterminate: this.#mayHaveEffect,
+      indeterminate: this.#mayHaveApplied,
     });
   }
 
@@ -160,8 +160,8 @@ export class Job implements Waiting {
     this.#settle.reject(error);
   }
 
-  get #mayHaveEffect(): boolean {
-    return this.openAttempts > 0 && this.isWrite;
+  get #mayHaveApplied(): boolean {
+    return this.uncertainAttempts > 0 && this.isWrite;
   }
 
   #end(outcome: JobOutcome): void {
@@ -171,6 +171,6 @@ export class Job implements Waiting {
 
   #leave(): void {
     this.isOver = true;
-    this.#r.sweeper.delete(this);
+    this.#r.deadlines.delete(this);
   }
 }

@@ -163,7 +163,7 @@ const outcome = union<"status", JobOutcome>(
         FIELDS_MAX,
       ),
       acks,
-      isOpen: onlyTrue,
+      mayHaveApplied: onlyTrue,
     },
     "quorum-not-reached": { acks, needed: count, indeterminate: boolean },
     "disk-full": { disk: text(1024) },

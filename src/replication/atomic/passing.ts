@@ -61,12 +61,12 @@ export class Passing {
     };
     const moveOn = (): void => {
       if (waiting.position === NO_POSITION) return;
-      r.sweeper.delete(waiting);
+      r.deadlines.delete(waiting);
       if (!job.isOver) this.#reroute(job);
     };
-    r.sweeper.add(waiting);
+    r.deadlines.add(waiting);
     r.counters.atomicPassed++;
-    job.openAttempts++;
+    job.uncertainAttempts++;
     job.tried = [...job.tried, node];
     const options = { timeoutMs, lane: "direct", group: groupOf(r, job, route) } as const;
     r.channel.send(node, PASS, fields, options).then(
@@ -95,14 +95,14 @@ function outcomeOf(response: WireFields): JobOutcome | null {
   }
 }
 
-function isOpen(outcome: JobOutcome): boolean {
-  if (outcome.status === "decided") return outcome.isOpen === true;
+function mayHaveApplied(outcome: JobOutcome): boolean {
+  if (outcome.status === "decided") return outcome.mayHaveApplied === true;
   return outcome.status === "quorum-not-reached" && outcome.indeterminate;
 }
 
 function responded(job: Job, outcome: JobOutcome | null): void {
   if (outcome === null) return;
-  if (!isOpen(outcome)) job.openAttempts--;
+  if (!mayHaveApplied(outcome)) job.uncertainAttempts--;
   if (outcome.status === "decided") job.decide(outcome.result, outcome.acks);
   else if (outcome.status === "disk-full" || outcome.status === "overloaded") job.fail(outcome);
   else if (outcome.status === "quorum-not-reached") {
@@ -117,7 +117,7 @@ function failed(r: RoundDeps, job: Job, { layout }: Route, error: unknown): void
     job.abort(error);
     return;
   }
-  if (error.outcome !== "timeout" && error.code !== "duplicate") job.openAttempts--;
+  if (error.outcome !== "timeout" && error.code !== "duplicate") job.uncertainAttempts--;
   if (error.code !== "stale_layout") return;
   r.adoptRefusal(error.detail);
   if (r.membership.layout() !== layout) job.tried = [];

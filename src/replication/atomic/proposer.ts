@@ -155,7 +155,7 @@ export class KeyProposer {
     // The owners that were not asked for the promise get it now, so that anti-entropy finds equal rows.
     const promise = promiseRecord(termOf(sent));
     const attempted = batch.filter((_, i) => results[i] !== undefined && !lacksReceipt(results[i]));
-    for (const job of attempted) job.openAttempts++;
+    for (const job of attempted) job.uncertainAttempts++;
     counters.atomicWrites++;
     counters.atomicBatched += batch.length;
     const needsReserve = this.#triedReserve.length > 0;
@@ -166,7 +166,7 @@ export class KeyProposer {
     });
     this.#batch = [];
     const isKnown = round.status === "won" || round.full.length === route.owners.all.length;
-    if (isKnown) for (const job of attempted) job.openAttempts--;
+    if (isKnown) for (const job of attempted) job.uncertainAttempts--;
     if (round.status !== "won") {
       this.#queue = batch.concat(this.#queue);
       return round;

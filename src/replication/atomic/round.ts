@@ -8,7 +8,7 @@ import { blockOf, majorityOf } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Needs } from "../replica/context.ts";
-import type { Waiting } from "../replica/sweeper.ts";
+import type { Waiting } from "../replica/deadlines.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { growthOf, slowResponseMs } from "./backoff.ts";
 import { castVote, durableVote, type Proposal, showRow, type Vote, type Voter } from "./vote.ts";
@@ -17,7 +17,7 @@ import { type Choice, VoteTally } from "./vote-tally.ts";
 
 export type RoundDeps = Voter &
   Needs<"adoptRefusal" | "channel" | "env" | "graceMs" | "membership"> &
-  Needs<"peerTimes" | "receipts" | "region" | "sweeper" | "time">;
+  Needs<"peerTimes" | "receipts" | "region" | "deadlines" | "time">;
 
 export interface Question {
   readonly key: Key;
@@ -100,9 +100,9 @@ class VoteRound implements Waiting {
   }
 
   start(): void {
-    const { self, store, sweeper } = this.#r;
+    const { self, store, deadlines } = this.#r;
     const { all } = this.#question.route.owners;
-    sweeper.add(this);
+    deadlines.add(this);
     const isCommitting = all.includes(self) && this.#voteHere();
     if (all.length === 1 && all[0] === self) return;
     // The proposals of one commit batch leave together, and travel while the disk syncs.
@@ -160,7 +160,7 @@ class VoteRound implements Waiting {
       return;
     }
     this.#resolve = null;
-    this.#r.sweeper.delete(this);
+    this.#r.deadlines.delete(this);
     this.#reject(error);
   }
 
@@ -175,7 +175,7 @@ class VoteRound implements Waiting {
         Math.min(r.peerTimes.usualMs(owner), r.peerTimes.patienceMaxMs(owner));
       const usualMs = owners.reduce((mostMs, owner) => Math.max(mostMs, usualOf(owner)), 0);
       this.dueMs = Math.min(this.dueMs, r.env.clock.monotonicMs() + SPARE_AFTER_FACTOR * usualMs);
-      r.sweeper.hasten(this);
+      r.deadlines.hasten(this);
       this.#ask(owners);
     } else this.#ask(all);
     this.#evaluate();
@@ -250,7 +250,7 @@ class VoteRound implements Waiting {
       return;
     }
     this.dueMs = this.#endMs();
-    this.#r.sweeper.hasten(this);
+    this.#r.deadlines.hasten(this);
   }
 
   #isDoubtful(): boolean {
@@ -294,7 +294,7 @@ class VoteRound implements Waiting {
   #finish(result: RoundResult): void {
     const resolve = this.#resolve;
     this.#resolve = null;
-    this.#r.sweeper.delete(this);
+    this.#r.deadlines.delete(this);
     resolve?.(result);
   }
 }

@@ -11,8 +11,8 @@ export type Choice = number | null;
 
 interface Voter {
   readonly node: NodeId;
-  isOpen: boolean;
-  /** Null while it is open, and after it has failed or its vote was withdrawn. */
+  isPending: boolean;
+  /** Null while it is pending, and after it has failed or its vote was withdrawn. */
   vote: Vote | null;
   choice: Choice;
 }
@@ -31,7 +31,7 @@ export class VoteTally {
   /** `generations`: those that this node knows of `owners.all`. */
   constructor(owners: ShardOwners, generations: readonly number[]) {
     this.#owners = owners;
-    this.#voters = owners.all.map((node) => ({ node, isOpen: true, vote: null, choice: null }));
+    this.#voters = owners.all.map((node) => ({ node, isPending: true, vote: null, choice: null }));
     this.#actors = new AckedActors(owners.all, generations);
   }
 
@@ -64,13 +64,13 @@ export class VoteTally {
   canBeWon(mayRespond: (node: NodeId) => boolean): boolean {
     return this.#voters.some(({ choice }) =>
       this.#isQuorum((voter) =>
-        voter.isOpen ? mayRespond(voter.node) : choice !== null && voter.choice === choice,
+        voter.isPending ? mayRespond(voter.node) : choice !== null && voter.choice === choice,
       ),
     );
   }
 
   get isComplete(): boolean {
-    return this.#voters.every(({ isOpen }) => !isOpen);
+    return this.#voters.every(({ isPending }) => !isPending);
   }
 
   /** The owners that have said yes and count. */
@@ -95,7 +95,7 @@ export class VoteTally {
   #set(node: NodeId, vote: Vote | null, choice: Choice): void {
     for (const voter of this.#voters) {
       if (voter.node !== node) continue;
-      voter.isOpen = false;
+      voter.isPending = false;
       voter.vote = vote;
       voter.choice = choice;
     }

@@ -36,7 +36,7 @@ import { partitionAt } from "./read-window.ts";
 
 export type Deps = GatherDeps &
   LocalRead &
-  Needs<"clock" | "lifeMs" | "peerTimes" | "sweeper"> & {
+  Needs<"clock" | "lifeMs" | "peerTimes" | "deadlines"> & {
     readonly atomic: Pick<AtomicKeys, "committed" | "intents">;
   };
 

@@ -23,12 +23,12 @@ import {
 } from "../messages/data-messages.ts";
 import { HINTS } from "../messages/hint-messages.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
+import { LATE } from "../replica/deadlines.ts";
 import type { Explanation, OwnerView } from "../replica/requests.ts";
-import { LATE } from "../replica/sweeper.ts";
 import { type Route, routeOf } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 
-type Deps = LocalRead & Needs<"channel" | "clock" | "hints" | "self" | "sweeper">;
+type Deps = LocalRead & Needs<"channel" | "clock" | "hints" | "self" | "deadlines">;
 
 const NOWHERE: Explanation = { partition: 0, owners: [], fallbacks: [], hints: [] };
 
@@ -52,7 +52,7 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
     try {
       const response: ReadResponse | typeof LATE =
         node === r.self
-          ? await r.sweeper.until(r.env.clock.monotonicMs() + timeoutMs, localRead(r, key))
+          ? await r.deadlines.until(r.env.clock.monotonicMs() + timeoutMs, localRead(r, key))
           : decodeReadResponse(
               r.env.hasher,
               await r.channel.send(node, READ, question, {

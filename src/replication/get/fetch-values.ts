@@ -12,12 +12,12 @@ import type { Ask } from "../messages/read-whole.ts";
 import { readWhole } from "../messages/read-whole.ts";
 import { travelMs } from "../messages/travel-time.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
+import { LATE } from "../replica/deadlines.ts";
 import { ownerPatienceMs } from "../replica/peer-times.ts";
-import { LATE } from "../replica/sweeper.ts";
 import type { Route } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 
-type Deps = LocalRead & Needs<"adoptRefusal" | "channel" | "peerTimes" | "self" | "sweeper">;
+type Deps = LocalRead & Needs<"adoptRefusal" | "channel" | "peerTimes" | "self" | "deadlines">;
 
 export function lacksValue(sibling: Sibling): boolean {
   return sibling.value === null;
@@ -80,7 +80,7 @@ async function fetchWhole(
     r.channel.send(node, kind, fields, { timeoutMs: leftMs(), lane: "batch" });
   try {
     if (node === r.self) {
-      const own = await r.sweeper.until(deadlineMs, localRead(r, key, leftMs()));
+      const own = await r.deadlines.until(deadlineMs, localRead(r, key, leftMs()));
       return own === LATE ? null : own.record;
     }
     const response = await readWhole(r.env.hasher, node, route.layout.version, key, ask);

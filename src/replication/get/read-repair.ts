@@ -20,7 +20,7 @@ import { mergeResponses } from "./merge-responses.ts";
 
 type Deps = RecordMerge &
   LocalRead &
-  Needs<"adoptRefusal" | "peerTimes" | "sessionLostMs" | "sweeper">;
+  Needs<"adoptRefusal" | "peerTimes" | "sessionLostMs" | "deadlines">;
 
 export class ReadRepair {
   readonly #r: Deps;

@@ -23,7 +23,7 @@ import {
   type ReadResponse,
 } from "../messages/data-messages.ts";
 import type { LocalRead, Needs, RowJudge } from "../replica/context.ts";
-import type { Waiting } from "../replica/sweeper.ts";
+import type { Waiting } from "../replica/deadlines.ts";
 import { Fallbacks } from "../routing/fallbacks.ts";
 import type { Plan } from "../routing/plan.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
@@ -34,7 +34,7 @@ import { SpareTimer } from "./spare-timer.ts";
 
 type Deps = LocalRead &
   RowJudge &
-  Needs<"adoptRefusal" | "channel" | "hints" | "peerTimes" | "region" | "sweeper">;
+  Needs<"adoptRefusal" | "channel" | "hints" | "peerTimes" | "region" | "deadlines">;
 
 export interface ReadRoundResult {
   /** `behind`: a quorum has responded, but without all that the session has seen. */
@@ -355,7 +355,7 @@ export class ReadRound implements Waiting {
           if (outcome === "lost") this.#hurry(nowMs);
           // A node that was believed down may have responded, so that the quorum is within reach again.
           else this.#hurryUntilMs = Number.POSITIVE_INFINITY;
-          this.#r.sweeper.add(this);
+          this.#r.deadlines.add(this);
         }
       }
     }
@@ -415,7 +415,7 @@ export class ReadRound implements Waiting {
   }
 
   #close(): void {
-    this.#r.sweeper.delete(this);
+    this.#r.deadlines.delete(this);
     this.#settle?.();
     this.#settle = null;
   }

@@ -23,7 +23,7 @@ import { withStrays } from "./stray-writes.ts";
 type Deps = RecordMerge &
   LocalRead &
   Needs<"adoptRefusal" | "clock" | "hints" | "region"> &
-  Needs<"peerTimes" | "scheduler" | "sessionLostMs" | "sweeper">;
+  Needs<"peerTimes" | "scheduler" | "sessionLostMs" | "deadlines">;
 
 /** One get in this many asks every owner, so that a replica too far away for any quorum is repaired too. */
 const ASK_ALL_ONE_IN = 16;

@@ -7,8 +7,8 @@ import { SqliteError } from "../../env/sqlite.ts";
 import { ask } from "../messages/ask.ts";
 import { SCAN, type ScanMessage, type ScanResponse } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
+import { LATE } from "../replica/deadlines.ts";
 import { ownerPatienceMs } from "../replica/peer-times.ts";
-import { LATE } from "../replica/sweeper.ts";
 import { type Cover, CoverTally, quotaOf, scanOrder } from "./list-cover.ts";
 import type { ScanOutcome } from "./list-failure.ts";
 import { scanLocal } from "./scan-local.ts";
@@ -16,7 +16,7 @@ import { scanLocal } from "./scan-local.ts";
 type Deps = Needs<
   "adoptRefusal" | "channel" | "counters" | "env" | "listQuotaRows" | "may" | "membership"
 > &
-  Needs<"peerTimes" | "rebuild" | "region" | "self" | "store" | "sweeper">;
+  Needs<"peerTimes" | "rebuild" | "region" | "self" | "store" | "deadlines">;
 
 export interface NodeScan extends Pick<ScanResponse, "rows" | "more"> {
   readonly node: NodeId;
@@ -195,7 +195,7 @@ async function scanNode(
 async function scanSelf(r: Deps, request: TimedScan): Promise<ScanResponse | null> {
   try {
     const scan = scanLocal(r, request, request.deadlineMs - r.env.clock.monotonicMs());
-    const response = await r.sweeper.until(request.deadlineMs, scan);
+    const response = await r.deadlines.until(request.deadlineMs, scan);
     return response === LATE ? null : response;
   } catch (error) {
     if (!(error instanceof SqliteError) || error.kind === "other") throw error;

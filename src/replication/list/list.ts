@@ -27,7 +27,7 @@ import { type Get, Page } from "./list-page.ts";
 type Deps = Needs<
   "adoptRefusal" | "channel" | "clock" | "counters" | "env" | "listQuotaRows" | "may"
 > &
-  Needs<"membership" | "peerTimes" | "rebuild" | "region" | "self" | "store" | "sweeper">;
+  Needs<"membership" | "peerTimes" | "rebuild" | "region" | "self" | "store" | "deadlines">;
 
 /** Attempts under newer layouts before the list fails. */
 const LAYOUT_ROUNDS_MAX = 3;

@@ -15,14 +15,14 @@ import { decodeAck, encodeWrite, WRITE } from "../messages/data-messages.ts";
 import { encodeHint, HINT } from "../messages/hint-messages.ts";
 import { AckedActors } from "../replica/acked-actors.ts";
 import type { Needs, RecordSend } from "../replica/context.ts";
-import type { Waiting } from "../replica/sweeper.ts";
+import type { Waiting } from "../replica/deadlines.ts";
 import { countsTo, type PutPlan } from "../routing/plan.ts";
 import { sendRecord } from "../values/send-record.ts";
 import { type AskedFallback, PutFallbacks } from "./put-fallbacks.ts";
 import { type Asking, putPatienceMs, silentAtMs } from "./put-patience.ts";
 
 export type FanOutDeps = RecordSend &
-  Needs<"actors" | "adoptRefusal" | "counters" | "peerTimes" | "self" | "sweeper">;
+  Needs<"actors" | "adoptRefusal" | "counters" | "peerTimes" | "self" | "deadlines">;
 
 export interface FanOutResult {
   readonly outcome: "won" | "lost" | "stale-layout";
@@ -136,7 +136,7 @@ export class FanOut implements Waiting {
       }
       if (down !== null) for (const owner of down) this.#askFallbackFor(owner);
       this.#evaluate();
-      if (this.#open > 0 && this.#mayAskFallbacks()) this.#r.sweeper.add(this);
+      if (this.#open > 0 && this.#mayAskFallbacks()) this.#r.deadlines.add(this);
       // The record may have waited so long that an owner is late already.
       if (this.#sent !== null && this.#open > 0) this.tick(this.#r.env.clock.monotonicMs());
     });
@@ -166,14 +166,14 @@ export class FanOut implements Waiting {
   tick(nowMs: number): void {
     if (nowMs >= this.#deadlineMs) {
       this.#finish(this.#tally.outcome() === "won" ? "won" : "lost");
-      this.#r.sweeper.delete(this);
+      this.#r.deadlines.delete(this);
       return;
     }
     if (nowMs < this.#checkAtMs) return;
     this.#checkAtMs = this.#askFallbacksForSilent(nowMs);
     this.#evaluate();
     const waits = this.#checkAtMs < Number.POSITIVE_INFINITY;
-    if (!waits && this.#resolve === null) this.#r.sweeper.delete(this);
+    if (!waits && this.#resolve === null) this.#r.deadlines.delete(this);
   }
 
   /**
@@ -286,7 +286,7 @@ export class FanOut implements Waiting {
       this.#checkAtMs,
       atMs + putPatienceMs(this.#r, this.#asking(node, atMs)),
     );
-    this.#r.sweeper.hasten(this);
+    this.#r.deadlines.hasten(this);
     this.#open++;
     this.#tally.addFallback(node, owner);
     this.#r.counters.hintsSent++;
@@ -350,7 +350,7 @@ export class FanOut implements Waiting {
     } else if (this.#open === 0) this.#finish("lost");
     else if (outcome === "lost") this.#hurry();
     if (this.#open > 0) return;
-    this.#r.sweeper.delete(this);
+    this.#r.deadlines.delete(this);
     if (this.#outcome === "won") this.#r.underWay.unpin(this.#written.record, this.#written);
   }
 
@@ -409,7 +409,7 @@ export class FanOut implements Waiting {
       patienceMs = Math.max(patienceMs, putPatienceMs(this.#r, this.#asking(node, nowMs)));
     }
     this.#deadlineMs = Math.min(this.#deadlineMs, nowMs + patienceMs);
-    this.#r.sweeper.hasten(this);
+    this.#r.deadlines.hasten(this);
   }
 
   /** A node that was believed down has responded, so the quorum is within reach again. */
@@ -423,7 +423,7 @@ export class FanOut implements Waiting {
     if (resolve === null) return;
     this.#resolve = null;
     this.#outcome = outcome;
-    if (!this.#mayAskFallbacks()) this.#r.sweeper.delete(this);
+    if (!this.#mayAskFallbacks()) this.#r.deadlines.delete(this);
     resolve({ outcome, acks: this.#acks() });
     if (this.#putFallbacks !== null)
       for (const owner of this.#putFallbacks.postponed) this.#askFallbackFor(owner);

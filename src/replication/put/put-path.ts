@@ -13,9 +13,9 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { Reader } from "../get/reader.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
+import { LATE } from "../replica/deadlines.ts";
 import type { CoordinatedOutcome } from "../replica/replica.ts";
 import type { Failure, PutOutcome, PutRequest } from "../replica/requests.ts";
-import { LATE } from "../replica/sweeper.ts";
 import { type PutPlan, putPlanOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
 import type { Sent } from "./fan-out.ts";
@@ -25,7 +25,9 @@ import { SharedWrites, type WrittenPut } from "./shared-writes.ts";
 import { ALONE, isAlone, type Spreading, spread, type Written } from "./spread.ts";
 
 type Deps = RecordMerge &
-  Needs<"actors" | "adoptRefusal" | "clock" | "hints" | "may" | "peerTimes" | "region" | "sweeper">;
+  Needs<
+    "actors" | "adoptRefusal" | "clock" | "hints" | "may" | "peerTimes" | "region" | "deadlines"
+  >;
 
 interface Attempt {
   readonly request: PutRequest;
@@ -147,7 +149,7 @@ export class PutPath {
     const sequence = isWritten ? written.sequence : store.lastSequence();
     try {
       if (!store.isDurable(sequence)) {
-        const synced = await this.#r.sweeper.until(deadlineMs, store.whenDurable(sequence));
+        const synced = await this.#r.deadlines.until(deadlineMs, store.whenDurable(sequence));
         if (synced === LATE) return this.#late(request, plan, isWritten);
       }
     } catch (error) {

@@ -11,7 +11,7 @@ import { encodeBody } from "../../core/records/record-codec.ts";
 import { decodeAck, WRITE } from "../messages/data-messages.ts";
 import { nullIfUnknownKind } from "../messages/refusals.ts";
 import type { Needs } from "../replica/context.ts";
-import type { Waiting } from "../replica/sweeper.ts";
+import type { Waiting } from "../replica/deadlines.ts";
 import { type PutPlan, withTermsOf } from "../routing/plan.ts";
 import { FanOut, type FanOutDeps, type Sent } from "./fan-out.ts";
 import type { Written } from "./spread.ts";
@@ -196,7 +196,7 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
   }
 
   send(): void {
-    const { actors, membership, self, sweeper } = this.#r;
+    const { actors, membership, self, deadlines } = this.#r;
     const unusual: Delivery<Put, Outcome>[] = [];
     for (const delivery of this.#deliveries) {
       const { node, owners } = delivery;
@@ -218,7 +218,7 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
     }
     for (const { members } of unusual) for (const member of members) this.#handOver(member);
     for (const member of this.#members) if (!isCounted(member.plan)) this.#handOver(member);
-    sweeper.add(this);
+    deadlines.add(this);
   }
 
   /** Null, at once or later, if the peer needs a single write of each row. */
@@ -246,7 +246,7 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
 
   #ended(delivery: Delivery<Put, Outcome>, ack: SliceAck | null): void {
     delivery.ack = ack;
-    if (--this.#open === 0) this.#r.sweeper.delete(this);
+    if (--this.#open === 0) this.#r.deadlines.delete(this);
     const isUsual =
       ack?.skipped.length === 0 &&
       delivery.owners.every((owner, at) => ack.generations[at] === this.#knownOf(owner));
@@ -270,7 +270,7 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
 
   /** Waits on while no peer can be late yet, as between regions. */
   tick(nowMs: number): void {
-    const { peerTimes, self, sweeper } = this.#r;
+    const { peerTimes, self, deadlines } = this.#r;
     const leftMs = this.#firstDeadlineMs - this.#sentMs;
     let dueMs = this.#firstDeadlineMs;
     for (const { node, ack } of this.#deliveries) {
@@ -279,7 +279,7 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
     }
     this.dueMs = dueMs;
     if (dueMs > nowMs) return;
-    sweeper.delete(this);
+    deadlines.delete(this);
     for (const member of this.#members) this.#handOver(member);
   }
 

@@ -5,15 +5,15 @@ import { mayBeFallback } from "../../core/layout/fallbacks.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Needs, RecordSend } from "../replica/context.ts";
+import { LATE } from "../replica/deadlines.ts";
 import type { CoordinatedOutcome } from "../replica/replica.ts";
 import type { Failure } from "../replica/requests.ts";
-import { LATE } from "../replica/sweeper.ts";
 import { type PutPlan, withTermsOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
 import { FanOut, type Sent } from "./fan-out.ts";
 
 type Deps = RecordSend &
-  Needs<"actors" | "adoptRefusal" | "counters" | "peerTimes" | "replica" | "self" | "sweeper">;
+  Needs<"actors" | "adoptRefusal" | "counters" | "peerTimes" | "replica" | "self" | "deadlines">;
 
 /** A rebalance round that moves little data makes three layouts in a second. */
 const LAYOUT_ROUNDS_MAX = 5;
@@ -76,7 +76,7 @@ export async function spread(
     if ("status" in again) break;
     plan = withTermsOf(written.sibling, again);
     try {
-      const held = await r.sweeper.until(deadlineMs, holdAgain(r, key, written, plan, keptFor));
+      const held = await r.deadlines.until(deadlineMs, holdAgain(r, key, written, plan, keptFor));
       if (held === LATE) break;
       fallbackFor = held;
     } catch (error) {

@@ -6,8 +6,8 @@ import { hasLargeValue } from "../../core/records/large-value.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import type { Replication } from "../replica/context.ts";
+import { LATE } from "../replica/deadlines.ts";
 import type { Failure } from "../replica/requests.ts";
-import { LATE } from "../replica/sweeper.ts";
 import { type PutPlan, putPlanOf } from "../routing/plan.ts";
 import type { Sent } from "./fan-out.ts";
 import { diskFull, noAcks } from "./put-outcomes.ts";
@@ -63,7 +63,7 @@ function planNow(r: Replication, request: RecordWrite["request"]): PutPlan | Fai
 async function sendAlone(r: Replication, write: RecordWrite, sent: Sent | null): Promise<Outcome> {
   const { request, plan, written, deadlineMs } = write;
   const durable = written.sequence > 0 && r.store.whenDurable(written.sequence);
-  if (durable && (await r.sweeper.until(deadlineMs, durable)) === LATE) return noAcks(plan, true);
+  if (durable && (await r.deadlines.until(deadlineMs, durable)) === LATE) return noAcks(plan, true);
   const spreading = { keptFor: null, deadlineMs, durable: null, ...(sent && { sent }) };
   const again = (): PutPlan | Failure => planNow(r, request);
   const { isWon, acks, needed } = await spread(r, request.key, written, plan, again, spreading);

@@ -13,6 +13,7 @@ import type { Scheduler } from "../../env/scheduler.ts";
 import type { WalkedStore } from "../../storage/contract/row-walk.ts";
 import type { ActorBook } from "./actor-book.ts";
 import type { Counters } from "./counters.ts";
+import type { Deadlines } from "./deadlines.ts";
 import type { Hints } from "./hints.ts";
 import type { NewShards } from "./new-shards.ts";
 import type { PeerTimes } from "./peer-times.ts";
@@ -20,7 +21,6 @@ import type { Permissions } from "./permissions.ts";
 import type { RebuildState } from "./rebuild-state.ts";
 import type { Replica } from "./replica.ts";
 import type { RestoreGaps } from "./restore-gaps.ts";
-import type { Sweeper } from "./sweeper.ts";
 import type { ValuesUnderWay } from "./values-under-way.ts";
 
 export interface Replication {
@@ -34,7 +34,7 @@ export interface Replication {
   readonly clock: HybridClock;
   /** The time of atomic keys, which no stamp moves. */
   readonly time: TimeSource;
-  readonly sweeper: Sweeper;
+  readonly deadlines: Deadlines;
   readonly counters: Counters;
   readonly scheduler: Scheduler;
   /** The shards and rows that this node has lost and is rebuilding. `may` gives the consequences. */

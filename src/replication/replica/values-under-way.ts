@@ -13,9 +13,9 @@ import { largeNamesIn, largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, Dot, LargeValue } from "../../core/records/version.ts";
 import type { TakenValue } from "../../storage/contract/large-values.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
+import type { Deadlines, Waiting } from "./deadlines.ts";
 import { PieceBudget, PieceWindow } from "./piece-window.ts";
 import { RecentPieces } from "./recent-pieces.ts";
-import type { Sweeper, Waiting } from "./sweeper.ts";
 
 const NEVER = Number.NEGATIVE_INFINITY;
 /** The rest of PIECES_FROM_PEER_MAX is kept for clients. */
@@ -95,7 +95,7 @@ export class ValuesUnderWay implements Waiting {
   readonly budget = new PieceBudget();
   readonly recent: RecentPieces;
   readonly #store: Pick<RecordStore, "values">;
-  readonly #sweeper: Sweeper;
+  readonly #deadlines: Deadlines;
   /** By the name of the file. */
   readonly #kept = new Map<string, Kept>();
   readonly #peers = new Map<NodeId, PeerLink>();
@@ -108,10 +108,10 @@ export class ValuesUnderWay implements Waiting {
   /** By dot, from the first piece until a row refers to the value or its record can no longer be resent. */
   readonly #arriving = new Map<string, Arriving>();
 
-  constructor(store: Pick<RecordStore, "values">, sweeper: Sweeper) {
+  constructor(store: Pick<RecordStore, "values">, deadlines: Deadlines) {
     this.recent = new RecentPieces(store);
     this.#store = store;
-    this.#sweeper = sweeper;
+    this.#deadlines = deadlines;
   }
 
   /** Pins the record's local values. REQUIRES: they are held, or the record was read in this event-loop turn. */
@@ -146,7 +146,7 @@ export class ValuesUnderWay implements Waiting {
   #sweepAt(dueMs: number): void {
     if (dueMs >= this.dueMs) return;
     this.dueMs = dueMs;
-    this.#sweeper.add(this);
+    this.#deadlines.add(this);
   }
 
   tick(nowMs: number): void {
@@ -168,7 +168,7 @@ export class ValuesUnderWay implements Waiting {
       this.#arriving.delete(dot);
       taken?.release();
     }
-    if (this.#kept.size === 0 && this.#arriving.size === 0) this.#sweeper.delete(this);
+    if (this.#kept.size === 0 && this.#arriving.size === 0) this.#deadlines.delete(this);
   }
 
   /** The peer fetches a piece, and wants the value kept for `keepMs` more. `isCopy`: for a file of its own. */
@@ -249,11 +249,11 @@ export class ValuesUnderWay implements Waiting {
 
   beginReceiving(from: NodeId, name: string, value: Receiving): void {
     this.#receiving.set(sentName(from, name), value);
-    this.#sweeper.add(value);
+    this.#deadlines.add(value);
   }
 
   endReceiving(from: NodeId, name: string, value: Receiving): void {
-    this.#sweeper.delete(value);
+    this.#deadlines.delete(value);
     if (this.receiving(from, name) === value) this.#receiving.delete(sentName(from, name));
   }
 

@@ -11,7 +11,7 @@ import { RecentMap } from "../../core/collections/recent-map.ts";
 import type { Budget } from "../atomic/intents.ts";
 import { seemsUp } from "../atomic/round.ts";
 import type { AtomicDeps } from "../atomic/router.ts";
-import { LATE } from "../replica/sweeper.ts";
+import { LATE } from "../replica/deadlines.ts";
 import { routeOf } from "../routing/route.ts";
 import { DELEGATE, type Work, type WorkOutcome } from "./delegate-message.ts";
 
@@ -22,10 +22,10 @@ const CHECK_EVERY_MS = 50;
 /** The owners of this key, which need not exist, are the namespace's candidates. */
 const ARBITER_KEY = "arbiter";
 
-/** The arbiter has given no outcome. With `isOpen`, it may have run the request, or still do so. */
+/** The arbiter has given no outcome. With `mayHaveApplied`, it may have run the request, or still do so. */
 export interface Undelegated {
   readonly status: "undelegated";
-  readonly isOpen: boolean;
+  readonly mayHaveApplied: boolean;
 }
 
 export class Arbiter {
@@ -63,15 +63,15 @@ export class Arbiter {
     work: Work,
     { dueMs }: Budget,
   ): Promise<WorkOutcome | Undelegated> {
-    const { counters, env, sweeper } = this.#r;
+    const { counters, env, deadlines } = this.#r;
     counters.transactionsDelegated++;
     const response = this.#send(node, keys, work, dueMs - env.clock.monotonicMs());
     do {
       const checkMs = Math.min(dueMs, env.clock.monotonicMs() + CHECK_EVERY_MS);
-      const outcome = await sweeper.until(checkMs, response);
+      const outcome = await deadlines.until(checkMs, response);
       if (outcome !== LATE) return outcome;
     } while (env.clock.monotonicMs() < dueMs && this.#isPrompt(node));
-    return { status: "undelegated", isOpen: true };
+    return { status: "undelegated", mayHaveApplied: true };
   }
 
   async #send(
@@ -84,7 +84,7 @@ export class Arbiter {
     const layoutVersion = r.membership.layout()?.version;
     const namespace = keys[0]?.namespace;
     if (layoutVersion === undefined || namespace === undefined || timeoutMs <= 0) {
-      return { status: "undelegated", isOpen: false };
+      return { status: "undelegated", mayHaveApplied: false };
     }
     this.#idPrefix ||= bytesToHex(r.env.random.bytes(8));
     const id = this.#idPrefix + (++this.#sent).toString(36);
@@ -100,8 +100,9 @@ export class Arbiter {
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       if (error.code === "stale_layout") r.adoptRefusal(error.detail);
-      const isOpen = isAnswered || error.outcome === "timeout" || error.code === "duplicate";
-      return { status: "undelegated", isOpen };
+      const mayHaveApplied =
+        isAnswered || error.outcome === "timeout" || error.code === "duplicate";
+      return { status: "undelegated", mayHaveApplied };
     }
   }
 

@@ -47,7 +47,7 @@ export class Transaction {
   /**
    * A commit has an unknown effect. Only a receipt settles that: an abort does not, as the decision may be forgotten.
    */
-  #isOpen = false;
+  #mayHaveApplied = false;
 
   constructor(r: Needs<"clock" | "counters" | "env">, intents: Intents, plan: TransactionPlan) {
     this.#r = r;
@@ -112,7 +112,7 @@ export class Transaction {
         this.#leaveAfter(locks.abort());
         return this.#failure(answer);
       }
-      this.#isOpen ||= answer.isOpen === true;
+      this.#mayHaveApplied ||= answer.mayHaveApplied === true;
       const { result } = answer;
       if (result.status === "aborted") {
         this.#fence = Math.max(this.#fence, result.fence);
@@ -194,12 +194,14 @@ export class Transaction {
         indeterminate: this.#hasSentCommit,
       };
     }
-    return this.#isOpen ? indeterminate(this.#intents.r, this.#plan.primary.key, failure) : failure;
+    return this.#mayHaveApplied
+      ? indeterminate(this.#intents.r, this.#plan.primary.key, failure)
+      : failure;
   }
 
   /** Waits for the cleanup, but lets it run on after the request's deadline. */
   async #byDeadline(cleanup: Promise<void>): Promise<void> {
-    await this.#intents.r.sweeper.until(this.#plan.budget.dueMs, cleanup);
+    await this.#intents.r.deadlines.until(this.#plan.budget.dueMs, cleanup);
   }
 
   #leaveAfter(cleanup: Promise<void>): void {

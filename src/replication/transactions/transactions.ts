@@ -11,7 +11,7 @@ import { type AtomicKeys, foundOf } from "../atomic/atomic-keys.ts";
 import { contentionTimeout, indeterminate } from "../atomic/intent-wait.ts";
 import type { Budget } from "../atomic/intents.ts";
 import type { AtomicDeps } from "../atomic/router.ts";
-import { LATE } from "../replica/sweeper.ts";
+import { LATE } from "../replica/deadlines.ts";
 import type {
   GetTogetherOutcome,
   GetTogetherRequest,
@@ -129,7 +129,7 @@ export class Transactions {
 
   async #delegate(arbiter: NodeId, task: Task): Promise<WorkOutcome> {
     const outcome = await this.#arbiter.delegate(arbiter, task.keys, task.work, task.budget);
-    if (outcome.status === "undelegated") return await this.#takeBack(task, outcome.isOpen);
+    if (outcome.status === "undelegated") return await this.#takeBack(task, outcome.mayHaveApplied);
     if (outcome.status === "quorum-not-reached" && !outcome.isContended) {
       return await this.#takeBack(task, outcome.indeterminate);
     }
@@ -137,14 +137,14 @@ export class Transactions {
     return isUnable ? await this.#takeBack(task, false) : outcome;
   }
 
-  /** The arbiter has failed, or may be cut off from the owners. With `isOpen`, only a receipt is a clear result. */
-  async #takeBack(task: Task, isOpen: boolean): Promise<WorkOutcome> {
+  /** The arbiter has failed, or may be cut off from the owners. If it may have applied, only a receipt is clear. */
+  async #takeBack(task: Task, mayHaveApplied: boolean): Promise<WorkOutcome> {
     const turn = await this.#turnOf(task);
     const outcome = turn === null ? this.#timeoutOf(task) : await this.#run(task, turn);
     const { status } = outcome;
     const isReceipt =
       status === "committed" || status === "refused" || status === "idempotency-mismatch";
-    if (!isOpen || isReceipt || task.work.kind === "read") return outcome;
+    if (!mayHaveApplied || isReceipt || task.work.kind === "read") return outcome;
     return indeterminate(this.#r, keyAt(task.keys, 0), outcome);
   }
 
@@ -169,7 +169,7 @@ export class Transactions {
     if (this.#queue.join(ticket)) return begin(false);
     r.counters.transactionsQueued++;
     const neededMs = Math.min(leftMs() / 2, runningMs(r, keyAt(keys, 0)));
-    const tooShortMs = await r.sweeper.until(budget.dueMs - neededMs, promise);
+    const tooShortMs = await r.deadlines.until(budget.dueMs - neededMs, promise);
     if (tooShortMs !== LATE && leftMs() > tooShortMs) return begin(true);
     this.#queue.leave(ticket, tooShortMs === LATE ? 0 : tooShortMs);
     return null;

@@ -1,5 +1,5 @@
 import type { Checkpointer, SqliteDatabase, SqliteStatement, SqlRow } from "../../env/sqlite.ts";
-import { NotedConnection, TransactionNotes, type Write } from "./transaction-notes.ts";
+import { LoggedConnection, StatementLog, type Write } from "./statement-log.ts";
 
 /** Any other statement that returns rows may write, as one with RETURNING does. */
 const READS = /^\s*(SELECT|PRAGMA)\b/i;
@@ -12,8 +12,8 @@ const NO_ROWS: readonly SqlRow[] = [];
 export class RenewableDatabase implements SqliteDatabase {
   #database: SqliteDatabase;
   #copies = 0;
-  #notes: TransactionNotes | null = null;
-  #noted: NotedConnection | null = null;
+  #log: StatementLog | null = null;
+  #logged: LoggedConnection | null = null;
   /** How many times the connection was replaced. */
   number = 0;
   /** Called whenever a connection has been closed, before the next one opens. */
@@ -39,26 +39,27 @@ export class RenewableDatabase implements SqliteDatabase {
     this.number++;
   }
 
-  /** Notes all writes from now on. REQUIRES: a transaction has just begun. */
-  beginNotes(): void {
-    if (this.#noted?.database !== this.#database) this.#noted = new NotedConnection(this.#database);
-    this.#notes = new TransactionNotes(this.#noted);
+  /** Records all writes from now on. REQUIRES: a transaction has just begun. */
+  beginStatementLog(): void {
+    if (this.#logged?.database !== this.#database)
+      this.#logged = new LoggedConnection(this.#database);
+    this.#log = new StatementLog(this.#logged);
   }
 
   /** Call before the transaction ends. */
-  endNotes(): void {
-    this.#notes = null;
+  endStatementLog(): void {
+    this.#log = null;
   }
 
-  /** As TransactionNotes.replay. Returns false, doing nothing, unless all writes were noted. */
+  /** As StatementLog.replay. Returns false, doing nothing, unless all writes were recorded. */
   replay(between: () => void): boolean {
-    const notes = this.#notes;
-    if (notes?.isComplete !== true) return false;
-    this.#notes = null;
+    const log = this.#log;
+    if (log?.isComplete !== true) return false;
+    this.#log = null;
     try {
-      notes.replay(between);
+      log.replay(between);
     } finally {
-      this.#notes = notes;
+      this.#log = log;
     }
     return true;
   }
@@ -68,8 +69,8 @@ export class RenewableDatabase implements SqliteDatabase {
       this.#database.exec(sql);
       return NO_ROWS;
     };
-    if (this.#notes === null) exec([]);
-    else this.#notes.write(exec, []);
+    if (this.#log === null) exec([]);
+    else this.#log.write(exec, []);
   }
 
   prepare(sql: string): SqliteStatement {
@@ -90,18 +91,18 @@ export class RenewableDatabase implements SqliteDatabase {
     const all: Write = (values) => fresh().all(...values);
     return {
       run: (...values) => {
-        if (this.#notes === null) fresh().run(...values);
-        else this.#notes.write(run, values);
+        if (this.#log === null) fresh().run(...values);
+        else this.#log.write(run, values);
       },
       get: (...values) => {
-        if (this.#notes === null) return fresh().get(...values);
-        if (isRead) return this.#notes.read(() => fresh().get(...values));
-        return this.#notes.write(all, values)[0];
+        if (this.#log === null) return fresh().get(...values);
+        if (isRead) return this.#log.read(() => fresh().get(...values));
+        return this.#log.write(all, values)[0];
       },
       all: (...values) => {
-        if (this.#notes === null) return fresh().all(...values);
-        if (isRead) return this.#notes.read(() => fresh().all(...values));
-        return [...this.#notes.write(all, values)];
+        if (this.#log === null) return fresh().all(...values);
+        if (isRead) return this.#log.read(() => fresh().all(...values));
+        return [...this.#log.write(all, values)];
       },
     };
   }

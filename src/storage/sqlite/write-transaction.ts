@@ -21,8 +21,8 @@ export class WriteTransaction {
   isOpen = false;
   readonly #parts: WriteTransactionParts;
   readonly #hasResetDefect: boolean;
-  /** SQLite may not write pages to the log before the commit, however many the transaction changes. */
-  #isSpillOff = false;
+  /** SQLite may write pages to the log before the commit, if the transaction changes many. */
+  #isSpillOn = true;
 
   constructor(parts: WriteTransactionParts) {
     this.#parts = parts;
@@ -57,13 +57,13 @@ export class WriteTransaction {
     if (mode === "background") this.#startThread();
     else this.checkpoint.endNow();
     sync.use(mode);
-    const isNoted = this.checkpoint.isUnderWay && !mayBeHuge;
+    const isReplayable = this.checkpoint.isUnderWay && !mayBeHuge;
     // A spill could overwrite old frames before the erased header is on the disk.
-    if (isNoted) this.#setSpill(false);
+    if (isReplayable) this.#setSpill(false);
     if (mode === "background" && !mayBeHuge) this.#skipHeaderSyncIfSafe();
     statements.begin.run();
     this.isOpen = true;
-    if (isNoted) database.beginNotes();
+    if (isReplayable) database.beginStatementLog();
   }
 
   /** Its connection may still be open, in a state that nobody knows. */
@@ -80,14 +80,14 @@ export class WriteTransaction {
   /** REQUIRES: `checkpoint.endNow` was called. If this throws, the caller rolls back or stops. */
   commit(): void {
     this.#throwIfThreadDied();
-    this.#parts.database.endNotes();
+    this.#parts.database.endStatementLog();
     this.#parts.statements.commit.run();
     this.#ended();
     this.checkpoint.committed();
   }
 
   rollback(): void {
-    this.#parts.database.endNotes();
+    this.#parts.database.endStatementLog();
     rollBack(this.#parts.statements.rollback);
     this.#ended();
   }
@@ -116,8 +116,8 @@ export class WriteTransaction {
 
   /** The pragma has no effect inside a transaction. */
   #setSpill(isOn: boolean): void {
-    if (isOn !== this.#isSpillOff) return;
+    if (isOn === this.#isSpillOn) return;
     this.#parts.database.exec(`PRAGMA cache_spill=${isOn ? "ON" : "OFF"}`);
-    this.#isSpillOff = !isOn;
+    this.#isSpillOn = isOn;
   }
 }

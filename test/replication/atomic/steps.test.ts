@@ -119,22 +119,22 @@ describe("a write that meets an intent", () => {
       const outcome = await run(c, first, write);
       expect(c.total("atomicRoundsLost")).toBe(1);
       expect(outcome).toMatchObject({ result: { status: "locked" } });
-      expect(outcome).not.toHaveProperty("isOpen");
+      expect(outcome).not.toHaveProperty("mayHaveApplied");
     },
   );
 
-  test.each(WRITES)("%s stays open after a pass without a response", async (_name, write) => {
+  test.each(WRITES)("%s stays uncertain after a pass without a response", async (_name, write) => {
     const c = new AtomicCluster();
     const [first, second] = c.order;
     await run(c, first, lockOf(B, ADD));
     await c.pass(10);
     c.drop = (_from, _to, kind) => (kind === "pass" ? "lose-answer" : "deliver");
     const outcome = await run(c, second, write);
-    expect(outcome).toMatchObject({ result: { status: "locked" }, isOpen: true });
+    expect(outcome).toMatchObject({ result: { status: "locked" }, mayHaveApplied: true });
   });
 
   test.each(WRITES)(
-    "%s stays open if the owner that it was passed to says so",
+    "%s stays uncertain if the owner that it was passed to says so",
     async (_name, write) => {
       const c = new AtomicCluster(4);
       const [, , , other = 0] = c.order;
@@ -142,7 +142,7 @@ describe("a write that meets an intent", () => {
         status: "decided",
         result: { status: "locked", holder: { ...B, progress: 0 } },
         acks: { primary: 2, fallback: 0, of: 3 },
-        isOpen: true,
+        mayHaveApplied: true,
       };
       for (const { handlers } of c.nodes) handlers.pass = () => PASS_OUTCOME.encode(outcome);
       expect(await run(c, other, write)).toEqual(outcome);

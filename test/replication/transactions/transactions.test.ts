@@ -112,14 +112,16 @@ describe("a timeout", () => {
     expect(await c.transact(2, [c.add("b", 1), c.add("c", 1)], options)).toMatchObject(timeout);
   });
 
-  test("is indeterminate for a write that met an intent while a copy of it was open", async () => {
+  test("is indeterminate for a write that met an intent while a copy of it may have applied", async () => {
     const c = await diedBefore("commit");
     const { atomic } = c.node(1).coordinator;
     const run = atomic.run.bind(atomic);
     let runs = 0;
     atomic.run = async (request) => {
       const outcome = await run(request);
-      return runs++ === 0 && outcome.status === "decided" ? { ...outcome, isOpen: true } : outcome;
+      return runs++ === 0 && outcome.status === "decided"
+        ? { ...outcome, mayHaveApplied: true }
+        : outcome;
     };
     expect(await c.put(1, "b", "1", { timeoutMs: 300 })).toMatchObject({ indeterminate: true });
   });

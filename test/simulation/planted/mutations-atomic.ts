@@ -180,7 +180,7 @@ const BUGS: readonly Mutation[] = [
     rule: "An evicted receipt shuts out its retries",
     schedule: "evicted-unheard",
     file: "src/replication/atomic/job.ts",
-    find: "if (this.#mayHaveEffect && lacksReceipt(result)) this.giveUp();",
+    find: "if (this.#mayHaveApplied && lacksReceipt(result)) this.giveUp();",
     replace: "if (false) this.giveUp();",
   },
   {

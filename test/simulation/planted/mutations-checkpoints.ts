@@ -3,7 +3,7 @@ import type { Edit, Mutation } from "./mutation.ts";
 
 const STEPS = "src/storage/sqlite/checkpoint-steps.ts";
 const TRANSACTION = "src/storage/sqlite/write-transaction.ts";
-const NOTES = "src/storage/space/transaction-notes.ts";
+const STATEMENT_LOG = "src/storage/space/statement-log.ts";
 const SYNCS = "src/storage/rows/commit-syncs.ts";
 
 /** The checkpoint ends once the zeros are in the page cache. */
@@ -14,9 +14,9 @@ const UNSYNCED_ERASURE: Edit = {
 };
 
 const LAST_STATEMENT_LEFT_OUT: Edit = {
-  file: NOTES,
-  find: "of this.#notes as Note[])",
-  replace: "of this.#notes.slice(0, -1))",
+  file: STATEMENT_LOG,
+  find: "of this.#entries as Entry[])",
+  replace: "of this.#entries.slice(0, -1))",
 };
 
 export const CHECKPOINT_MUTATIONS: readonly Mutation[] = [
@@ -31,7 +31,7 @@ export const CHECKPOINT_MUTATIONS: readonly Mutation[] = [
     checkpoint: "steady",
     checker: "durable",
     ...LAST_STATEMENT_LEFT_OUT,
-    also: [{ file: NOTES, find: "if (replayed !== original)", replace: "if (false)" }],
+    also: [{ file: STATEMENT_LOG, find: "if (replayed !== original)", replace: "if (false)" }],
   },
   {
     name: "checkpoint: a statement is left out of the replay, and the node notices",
@@ -64,7 +64,7 @@ export const CHECKPOINT_MUTATIONS: readonly Mutation[] = [
     checkpoint: "transaction-beyond-cache",
     checker: "durable",
     file: TRANSACTION,
-    find: "if (isNoted) this.#setSpill(false);",
+    find: "if (isReplayable) this.#setSpill(false);",
     replace: "",
   },
   {

@@ -68,7 +68,7 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     name: "fsync: a put waits for its own disk beyond its deadline",
     schedule: "hung-fsync",
     file: "src/replication/put/put-path.ts",
-    find: "await this.#r.sweeper.until(deadlineMs, store.whenDurable(sequence));",
+    find: "await this.#r.deadlines.until(deadlineMs, store.whenDurable(sequence));",
     replace: "await store.whenDurable(sequence);",
   },
   {

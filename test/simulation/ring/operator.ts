@@ -379,8 +379,8 @@ export class Operator {
         const reason = outcome !== null && "reason" in outcome ? outcome.reason : "";
         this.#world.count(`order ${status}`);
         this.#say(`${what}: ${status} ${reason}`);
-        const isOpen = ["unavailable", "unanswered", "moved-on"].includes(status);
-        if (isOpen && onStop === undefined) {
+        const mayHaveApplied = ["unavailable", "unanswered", "moved-on"].includes(status);
+        if (mayHaveApplied && onStop === undefined) {
           clock.after(AGAIN_MS, attempt);
           return;
         }

@@ -83,8 +83,8 @@ export function write(desk: Desk, call: WriteCall): void {
         const reply = keyResponseOf(response, body, false, (token) => desk.readToken(key, token));
         desk.checkDurable(key, reply, `the response to op ${op.id}`);
         return () => {
-          const isOpen = isUnknown(reply) && repeats && again();
-          if (isOpen) return;
+          const isRetried = isUnknown(reply) && repeats && again();
+          if (isRetried) return;
           writeDone(desk, op, key, call.client, session, reply);
           call.onResponse?.(reply);
         };

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { IN_MEMORY, type SqliteDatabase, SqliteError } from "../../../src/env/sqlite.ts";
 import { RenewableDatabase } from "../../../src/storage/space/renewable-database.ts";
-import { NotedConnection, TransactionNotes } from "../../../src/storage/space/transaction-notes.ts";
+import { LoggedConnection, StatementLog } from "../../../src/storage/space/statement-log.ts";
 import { systemDriver } from "../../support/sqlite-drivers.ts";
 
 const driver = await systemDriver();
@@ -13,7 +13,7 @@ beforeEach(() => {
   database = new RenewableDatabase(connection);
   database.exec("CREATE TABLE t (id INTEGER PRIMARY KEY, value); INSERT INTO t VALUES (1, 'old')");
   database.exec("BEGIN IMMEDIATE");
-  database.beginNotes();
+  database.beginStatementLog();
 });
 afterEach(() => database.close());
 
@@ -58,15 +58,18 @@ test("later transactions and replays prepare no statement, which Bun would keep 
     prepared.push(sql);
     return prepare(sql);
   };
-  database.endNotes();
-  database.beginNotes();
+  database.endStatementLog();
+  database.beginStatementLog();
   database.exec("INSERT INTO t VALUES (2, 'new')");
   expect([replay(), prepared]).toEqual([true, []]);
 });
 
 describe("a replay fails, and no statement runs after it", () => {
   test.each<[string, () => void]>([
-    ["if a row was changed without a note", () => connection.exec("UPDATE t SET value = 'new'")],
+    [
+      "if a row was changed without a record of it",
+      () => connection.exec("UPDATE t SET value = 'new'"),
+    ],
     ["if the schema was", () => connection.exec("ALTER TABLE t ADD COLUMN more")],
     ["if a pragma has written", () => connection.exec("PRAGMA user_version=7")],
     [
@@ -84,16 +87,16 @@ describe("a replay fails, and no statement runs after it", () => {
 });
 
 test("no write follows a read that had an I/O error, since it could commit itself", () => {
-  const notes = new TransactionNotes(new NotedConnection(connection));
+  const log = new StatementLog(new LoggedConnection(connection));
   const failure = new SqliteError("io", "disk I/O error");
   const fail = (): never => {
     throw failure;
   };
-  expect(() => notes.read(fail)).toThrow(failure);
-  expect(() => notes.write(() => [], [])).toThrow(failure);
+  expect(() => log.read(fail)).toThrow(failure);
+  expect(() => log.write(() => [], [])).toThrow(failure);
 });
 
-test("a transaction that outgrows its notes stays as it is", () => {
+test("a transaction that outgrows its statement log stays as it is", () => {
   const update = database.prepare("UPDATE t SET value = length(?)");
   const large = new Uint8Array(16 * 2 ** 20);
   for (let i = 0; i < 4; i++) update.run(large);

@@ -3,25 +3,25 @@ import type { Clock, Timer } from "../../env/clock.ts";
 
 /** Something with a deadline. */
 export interface Waiting extends Listed {
-  /** Monotonic. Tell the sweeper when it moves earlier. */
+  /** Monotonic. Tell `Deadlines` when it moves earlier. */
   readonly dueMs: number;
   /** Called when it is due, or a little later. */
   tick(nowMs: number): void;
 }
 
-/** The result of `Sweeper.until` when the deadline came first. */
+/** The result of `Deadlines.until` when the deadline came first. */
 export const LATE = Symbol("late");
 
-/** The shortest interval between sweeps. It bounds their number, and how late a deadline is noticed. */
-const SWEEP_MIN_MS = 20;
+/** The shortest interval between checks. It bounds their number, and how late a deadline is noticed. */
+const CHECK_MIN_MS = 20;
 /** The longest. Timers stop while the machine sleeps, but the clock of deadlines does not (env/wakeful-clock.ts). */
-const SWEEP_MAX_MS = 1_000;
+const CHECK_MAX_MS = 1_000;
 
 /**
  * One timer for all deadlines, instead of two for each request. It is set for the earliest and only ever moved earlier,
  * so a request that completes in time costs a list entry and a comparison.
  */
-export class Sweeper {
+export class Deadlines {
   readonly #clock: Clock;
   readonly #waiting = new Roster<Waiting>();
   #timer: Timer | null = null;
@@ -67,20 +67,20 @@ export class Sweeper {
     if (dueMs >= this.#dueMs) return;
     this.#timer?.cancel();
     const nowMs = this.#clock.monotonicMs();
-    const delayMs = Math.min(Math.max(0, dueMs - nowMs), SWEEP_MAX_MS);
+    const delayMs = Math.min(Math.max(0, dueMs - nowMs), CHECK_MAX_MS);
     this.#dueMs = nowMs + delayMs;
-    this.#timer = this.#clock.after(delayMs, () => this.#sweep());
+    this.#timer = this.#clock.after(delayMs, () => this.#check());
   }
 
-  #sweep(): void {
+  #check(): void {
     const nowMs = this.#clock.monotonicMs();
-    // Entries added during the sweep are covered by the loop below.
+    // Entries added during the check are covered by the loop below.
     this.#dueMs = Number.NEGATIVE_INFINITY;
     const due = this.#waiting.items.filter(({ dueMs }) => dueMs <= nowMs);
     for (const waiting of due) if (this.#waiting.has(waiting)) waiting.tick(nowMs);
     let nextMs = Number.POSITIVE_INFINITY;
     for (const { dueMs } of this.#waiting.items) nextMs = Math.min(nextMs, dueMs);
     this.#dueMs = Number.POSITIVE_INFINITY;
-    if (this.#waiting.size > 0) this.#arm(Math.max(nextMs, nowMs + SWEEP_MIN_MS));
+    if (this.#waiting.size > 0) this.#arm(Math.max(nextMs, nowMs + CHECK_MIN_MS));
   }
 }

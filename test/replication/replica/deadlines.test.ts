@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { NO_POSITION } from "../../../src/core/collections/roster.ts";
 import { WakefulClock } from "../../../src/env/wakeful-clock.ts";
-import { Sweeper, type Waiting } from "../../../src/replication/replica/sweeper.ts";
+import { Deadlines, type Waiting } from "../../../src/replication/replica/deadlines.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 
 class Waiter implements Waiting {
@@ -21,13 +21,13 @@ class Waiter implements Waiting {
   }
 }
 
-describe("sweeper", () => {
+describe("deadlines", () => {
   test("calls each entry when it is due, and none earlier", async () => {
     const clock = new VirtualClock();
-    const sweeper = new Sweeper(clock);
+    const deadlines = new Deadlines(clock);
     const [soon, late] = [new Waiter(100), new Waiter(700)];
-    sweeper.add(late);
-    sweeper.add(soon);
+    deadlines.add(late);
+    deadlines.add(soon);
     await clock.run(2_000);
     expect(soon.ticksMs.join()).toBe("100");
     expect(late.ticksMs.join()).toBe("700");
@@ -35,15 +35,15 @@ describe("sweeper", () => {
 
   test("notices an earlier deadline when notified, unless the entry no longer waits", async () => {
     const clock = new VirtualClock();
-    const sweeper = new Sweeper(clock);
+    const deadlines = new Deadlines(clock);
     const [told, gone] = [new Waiter(900), new Waiter(900)];
-    sweeper.add(told);
-    sweeper.add(gone);
-    sweeper.delete(gone);
+    deadlines.add(told);
+    deadlines.add(gone);
+    deadlines.delete(gone);
     told.dueMs = 50;
     gone.dueMs = 50;
-    sweeper.hasten(told);
-    sweeper.hasten(gone);
+    deadlines.hasten(told);
+    deadlines.hasten(gone);
     await clock.run(2_000);
     expect(told.ticksMs.join()).toBe("50");
     expect(gone.ticksMs.join()).toBe("");
@@ -51,9 +51,9 @@ describe("sweeper", () => {
 
   test("an entry that stays due is called every 20 ms, not in a loop", async () => {
     const clock = new VirtualClock();
-    const sweeper = new Sweeper(clock);
+    const deadlines = new Deadlines(clock);
     const stuck = new Waiter(10, 0);
-    sweeper.add(stuck);
+    deadlines.add(stuck);
     await clock.run(60);
     expect(stuck.ticksMs.join()).toBe("10,30,50");
   });
@@ -62,9 +62,9 @@ describe("sweeper", () => {
     const clock = new VirtualClock();
     const machine = clock.clockFor();
     const wakeful = new WakefulClock(machine);
-    const sweeper = new Sweeper(wakeful);
+    const deadlines = new Deadlines(wakeful);
     const read = new Waiter(30_000);
-    sweeper.add(read);
+    deadlines.add(read);
     await clock.run(1_500);
     // The monotonic clock stood still meanwhile.
     machine.jump(3_600_000);

@@ -1,5 +1,5 @@
 /**
- * The writes of an open transaction, noted so that it can be rolled back and replayed.
+ * The writes of an open transaction, recorded so that it can be rolled back and replayed.
  *
  * The replay starts from the same database, since nothing is committed in between, and runs the same statements with
  * the same values. Gyre's SQL uses no clock and no randomness, so the result is the same. That is checked all the same,
@@ -15,23 +15,23 @@ import {
 } from "../../env/sqlite.ts";
 
 /** Above what the open transaction reaches before writes are refused (BACKLOG_BATCHES_MAX). */
-const NOTED_BYTES_MAX = 64 * 1024 * 1024;
-/** The memory of a note, without its blobs and strings. */
-const NOTE_BYTES = 256;
-/** With the number of changed rows, these reveal a write that was not noted, also one to the schema. */
+const LOG_BYTES_MAX = 64 * 1024 * 1024;
+/** The memory of an entry, without its blobs and strings. */
+const ENTRY_BYTES = 256;
+/** With the number of changed rows, these reveal a write that was not recorded, also one to the schema. */
 const SHAPE_PRAGMAS = ["schema_version", "user_version", "page_count", "freelist_count"] as const;
 
 /** Runs one statement, and returns its rows. */
 export type Write = (values: SqlValue[]) => readonly SqlRow[];
 
-interface Note {
+interface Entry {
   readonly write: Write;
   readonly values: SqlValue[];
   readonly rows: readonly SqlRow[];
 }
 
 /** The connection, with the statements that describe a transaction. Keep it: Bun frees statements only at a close. */
-export class NotedConnection {
+export class LoggedConnection {
   readonly database: SqliteDatabase;
   readonly #totalChanges: SqliteStatement;
   readonly #shape: readonly (readonly [string, SqliteStatement])[];
@@ -51,10 +51,10 @@ export class NotedConnection {
   }
 }
 
-export class TransactionNotes {
-  readonly #connection: NotedConnection;
+export class StatementLog {
+  readonly #connection: LoggedConnection;
   /** Null once there were too many. */
-  #notes: Note[] | null = [];
+  #entries: Entry[] | null = [];
   #bytes = 0;
   /** The connection's count of changed rows when the transaction began. */
   #changesBefore: number;
@@ -64,25 +64,25 @@ export class TransactionNotes {
    */
   #failure: { readonly cause: unknown } | null = null;
 
-  /** REQUIRES: a transaction has just begun, and the connection does not note its statements here. */
-  constructor(connection: NotedConnection) {
+  /** REQUIRES: a transaction has just begun, and the connection does not record its statements here. */
+  constructor(connection: LoggedConnection) {
     this.#connection = connection;
     this.#changesBefore = connection.totalChanges();
   }
 
   get isComplete(): boolean {
-    return this.#notes !== null;
+    return this.#entries !== null;
   }
 
-  /** Runs a write, and notes it. One that throws is not noted: its caller rolls the transaction back. */
+  /** Runs a write, and records it. One that throws is not recorded: its caller rolls the transaction back. */
   write(write: Write, values: SqlValue[]): readonly SqlRow[] {
     this.#throwIfFailed();
     const rows = write(values);
-    this.#bytes += NOTE_BYTES;
+    this.#bytes += ENTRY_BYTES;
     for (const value of values) this.#bytes += typeof value === "number" ? 0 : (value?.length ?? 0);
-    if (this.#bytes > NOTED_BYTES_MAX) this.#notes = null;
+    if (this.#bytes > LOG_BYTES_MAX) this.#entries = null;
     // Callers reuse their buffers once SQLite has copied them.
-    this.#notes?.push({ write, values: values.map(copyOf), rows });
+    this.#entries?.push({ write, values: values.map(copyOf), rows });
     return rows;
   }
 
@@ -120,7 +120,7 @@ export class TransactionNotes {
     between();
     this.#connection.database.exec("BEGIN IMMEDIATE");
     this.#changesBefore = this.#connection.totalChanges();
-    for (const { write, values, rows } of this.#notes as Note[]) {
+    for (const { write, values, rows } of this.#entries as Entry[]) {
       if (!areSameRows(write(values), rows)) throw differs("a statement returned other rows");
     }
     const replayed = this.#outcome();
