@@ -1,7 +1,7 @@
 /**
  * Measures the traffic and duration of anti-entropy.
  *
- *     npm run bench:anti-entropy [-- --only differences,missed] [--keys 1000000] [--differences 100] [--missed 100000]
+ *     npm run bench -- anti-entropy [--only differences,missed] [--keys 1000000] [--differences 100] [--missed 100000]
  *
  * `differences`: two owners of a large partition differ in a few keys. Compares the bytes exchanged with the size of
  * the partition. Both nodes run in this process, so that only their messages are counted.
@@ -13,7 +13,7 @@ import { runDifferences } from "./anti-entropy-differences.ts";
 import { runMissed } from "./anti-entropy-missed.ts";
 
 const { only, keys, differences, missed } = await readCommandLine({
-  name: "npm run bench:anti-entropy --",
+  name: "npm run bench -- anti-entropy",
   description: "Traffic and duration of anti-entropy",
   options: {
     only: {

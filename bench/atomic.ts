@@ -1,7 +1,7 @@
 /**
  * Atomic keys, counters and transactions, beside etcd's transactions. Prints a Markdown table.
  *
- *     npm run bench:atomic [-- --only transactions,contention,single] [--stores gyre] [--runtime bun]
+ *     npm run bench -- atomic [--only transactions,contention,single] [--stores gyre] [--runtime bun]
  *
  * - `regions`: the median duration of one client's requests, divided by `--rtt`, in the setup of regions/main.ts. etcd
  *   is asked at a follower. The write and the get use one key, and the first write a new key each time.
@@ -48,7 +48,7 @@ const GROUPS = [
 ] as const;
 
 const values = await readCommandLine({
-  name: "npm run bench:atomic --",
+  name: "npm run bench -- atomic",
   description: "Atomic keys, counters and transactions, beside etcd's transactions",
   options: {
     only: { type: "choices", of: GROUPS, default: GROUPS.join(), description: "Rows to measure" },

@@ -1,7 +1,7 @@
 /**
  * Measures the duration of an online backup, and the longest event loop stall during it.
  *
- *   node bench/backup.ts [--mebibytes 1024] [--directory DIR]
+ *   npm run bench -- backup [--mebibytes 1024] [--directory DIR]
  *
  * Runs on Node, Bun and Deno; prints one line per figure.
  */
@@ -18,7 +18,7 @@ const VALUE_BYTES = 64 * 1024;
 const ROWS_PER_COMMIT = 64;
 
 const { mebibytes, directory = tmpdir() } = await readCommandLine({
-  name: "node bench/backup.ts",
+  name: "npm run bench -- backup",
   description: "Duration of a backup, and the longest stall during it",
   options: {
     mebibytes: { type: "count", default: 1024, description: "Size of the database" },

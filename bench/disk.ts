@@ -2,7 +2,7 @@
  * Gyre and etcd on slow disks, three nodes each. strace delays the return of each fsync. Prints a Markdown table of the
  * goals.
  *
- *     npm run bench:disk [-- --stores node,released] [--only all-slow,one-slow] [--seconds 6]
+ *     npm run bench -- disk [--stores node,released] [--only all-slow,one-slow] [--seconds 6]
  *
  * Each store gets 90 gets and 90 puts a second, spread over its nodes, and clients wait five seconds. `all-slow` adds
  * 20 ms on all nodes, and `one-slow` 300 ms on one. The fast disk is measured under strace too. The delay adds to the
@@ -27,7 +27,7 @@ import { isLeader } from "./regions/stores.ts";
 const SCENARIOS = ["all-slow", "one-slow"] as const;
 
 const values = await readCommandLine({
-  name: "npm run bench:disk --",
+  name: "npm run bench -- disk",
   description: "Gyre and etcd with slow fsyncs, three nodes each",
   options: {
     stores: {

@@ -2,7 +2,7 @@
  * Measures puts and gets without sockets: nodes in one process, with function calls as the peer transport and SQLite in
  * a temporary directory. Node only. Use it for profiles (`--cpu-prof`) and to compare two commits.
  *
- *     node bench/in-process.ts [--nodes 1|3] [--ops 40000] [--keys 10000]
+ *     npm run bench -- in-process [--nodes 1|3] [--ops 40000] [--keys 10000]
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

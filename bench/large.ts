@@ -3,7 +3,7 @@
  * while 20 values of 25 MiB are put at once, then while those are read back from other nodes. With `--kill`, one node
  * is killed with -9 midway and restarted.
  *
- *     npm run bench:large [-- --kill] [--runtime node,bun] [--values 20] [--mib 25] [--rate 200] [--commit COMMIT]
+ *     npm run bench -- large [--kill] [--runtime node,bun] [--values 20] [--mib 25] [--rate 200] [--commit COMMIT]
  *
  * Exits with 1 if a put fails or a value is not read back whole, and with `--goals` also if a goal is missed.
  * For comparison, also prints the stalls of an almost idle process.
@@ -21,7 +21,7 @@ import { ms, row } from "./table.ts";
 import { nowMs, type Phase, quantile, type Sample, UseWatch, Watcher, within } from "./watches.ts";
 
 const values = await readCommandLine({
-  name: "npm run bench:large --",
+  name: "npm run bench -- large",
   description: "Small requests, event loops and memory while large values are stored and read",
   options: {
     runtime: {

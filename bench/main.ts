@@ -3,7 +3,7 @@
  * same run with the same client, so that the ratio holds on a noisy machine. 64 connections, 100-byte values, fsync on.
  * The minimal store (least.ts) is measured too, as an upper bound.
  *
- *     npm run bench [-- --runtime node,bun] [--seconds 4] [--rounds 3] [--warmup 20] [--only single,cluster,million]
+ *     npm run bench -- throughput [--runtime node,bun] [--seconds 4] [--rounds 3] [--warmup 20] [--only single,cluster,million]
  */
 import { readCommandLine } from "../test/support/command-line.ts";
 import { fill } from "./fill.ts";
@@ -13,7 +13,7 @@ import { bareServer, type Runtime, runLoad, type Server, Workspace } from "./ser
 import { cpuMsOf } from "./usual.ts";
 
 const values = await readCommandLine({
-  name: "npm run bench --",
+  name: "npm run bench -- throughput",
   description: "Throughput of one node and of three, each beside a bare Hono route",
   options: {
     runtime: {

@@ -2,7 +2,7 @@
  * Pauses one of three nodes again and again, and times atomic gets and adds at the other two, without retries. Exit code 1
  * if one fails, and with `--goals` also if one takes longer than the goal.
  *
- *     npm run bench:paused [-- --runtime bun] [--pauses 12] [--commit COMMIT]
+ *     npm run bench -- paused [--runtime bun] [--pauses 12] [--commit COMMIT]
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
@@ -17,7 +17,7 @@ import { ms } from "./table.ts";
 import { row } from "./usual.ts";
 
 const { runtime, pauses, commit, goals } = await readCommandLine({
-  name: "npm run bench:paused --",
+  name: "npm run bench -- paused",
   description: "Atomic gets and adds at two nodes, while the third is paused again and again",
   options: {
     runtime: { type: "choice", of: ["node", "bun"], default: "node", description: "Of the nodes" },

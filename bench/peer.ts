@@ -1,6 +1,6 @@
 /**
  * Measures the cost of a peer message: client and server in one process, over loopback HTTP, with auth on and 64
- * messages in flight. `node bench/peer.ts [seconds]`, or bun, or deno run -A.
+ * messages in flight. `npm run bench -- peer-message [seconds]`. The file also runs on Bun and Deno.
  *
  * Reports the CPU time of both ends together, which bounds the throughput of a cluster on few cores.
  */

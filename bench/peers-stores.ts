@@ -1,4 +1,4 @@
-/** The stores that `npm run bench:peers` compares. Each has three local nodes and a replication factor of 3. */
+/** The stores that `npm run bench -- peers` compares. Each has three local nodes and a replication factor of 3. */
 import { execFile } from "node:child_process";
 import { accessSync, constants, writeFileSync } from "node:fs";
 import { connect } from "node:net";

@@ -2,7 +2,7 @@
  * Compares Gyre with etcd and NATS KV, three local nodes each. All stores stay up and are measured alternately, so that
  * machine noise affects them equally.
  *
- *     npm run bench:peers [-- --stores node,bun,etcd,nats] [--seconds 1] [--rounds 11] [--warmup 10] [--etcd PATH] [--nats-server PATH]
+ *     npm run bench -- peers [--stores node,bun,etcd,nats] [--seconds 1] [--rounds 11] [--warmup 10] [--etcd PATH] [--nats-server PATH]
  *
  * First measures peak throughput with 64 requests in flight in a closed loop, also with other guarantees and clients
  * (peers-variants.ts). Then measures latency, from each request's due time, at half of the slowest store's peak. Gyre
@@ -51,7 +51,7 @@ import { type Runtime, Workspace } from "./servers.ts";
 import { loadOn, median as middleOf, row } from "./usual.ts";
 
 const values = await readCommandLine({
-  name: "npm run bench:peers --",
+  name: "npm run bench -- peers",
   description: "Gyre beside etcd and NATS KV, three nodes each",
   options: {
     stores: {

@@ -1,5 +1,5 @@
 /**
- * The cost of a rebalance (docs/internals/placement.md): `node bench/ring-changes.ts`. For clusters of 3 to 100 nodes,
+ * The cost of a rebalance (docs/internals/placement.md): `npm run bench -- ring-changes`. For clusters of 3 to 100 nodes,
  * prints how much data is copied and in how many rounds. The output is deterministic.
  */
 import { parseClusterId, parseRegionId, parseZoneId } from "../src/core/base/ids.ts";

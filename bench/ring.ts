@@ -1,5 +1,5 @@
 /**
- * Placement figures (docs/internals/placement.md): `node bench/ring.ts`. For each cluster, prints how far loads deviate
+ * Placement figures (docs/internals/placement.md): `npm run bench -- ring`. For each cluster, prints how far loads deviate
  * from their shares, and how many slots ten alternating joins and leaves move, relative to the minimum. Deterministic
  * except for timings. Exits with 1 if a goal is missed.
  */

@@ -2,7 +2,7 @@
  * Measures throughput right after a start. Three idle nodes are restarted one by one. An even mix of puts and gets is
  * then measured for the first five seconds, and for another five in the steady state.
  *
- *     npm run bench:start [-- --runtime node,bun] [--rounds 3] [--starts usual,cold,long,plain]
+ *     npm run bench -- start [--runtime node,bun] [--rounds 3] [--starts usual,cold,long,plain]
  */
 import { readCommandLine } from "../test/support/command-line.ts";
 import { Processors } from "../test/support/processors.ts";
@@ -11,7 +11,7 @@ import { type Runtime, type Server, Workspace } from "./servers.ts";
 import { cpuMsOf, loadOn, median, row } from "./usual.ts";
 
 const values = await readCommandLine({
-  name: "npm run bench:start --",
+  name: "npm run bench -- start",
   description: "Throughput of three nodes after a start, relative to the steady state",
   options: {
     runtime: {

@@ -2,7 +2,7 @@
  * Measures the store without HTTP and peers: durable rows per second by commit size, cached and uncached gets, the
  * longest stall, memory, and the time to reopen.
  *
- *   node bench/storage.ts [--rows 100000] [--value-bytes 100] [--directory DIR]
+ *   npm run bench -- storage [--rows 100000] [--value-bytes 100] [--directory DIR]
  *
  * Runs on Node, Bun and Deno; prints one line per figure.
  */

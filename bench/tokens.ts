@@ -3,7 +3,7 @@
  * embedding application, which needs none. The two kinds run in random order, in bursts of a few milliseconds, so that
  * machine noise affects both. There are no sockets: over a socket the check is a smaller share of the cost.
  *
- *     node bench/tokens.ts [--seconds 20]        or bun
+ *     npm run bench -- tokens [--seconds 20]        or: bun bench/tokens.ts
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -46,7 +46,7 @@ export const BENCHMARKS = {
 };
 
 /**
- * Campaigns check correctness, at a size or with programs that the gate has not.
+ * Campaigns check correctness, at larger sizes than the gate, or with third-party programs.
  * @type {Record<string, Command>}
  */
 export const CAMPAIGNS = {

@@ -1,4 +1,4 @@
-// `npm run conformance`: installs the packages of test/conformance, and runs its checks on the pinned Node.
+// `npm run campaign -- conformance`: installs the packages of test/conformance, and runs its checks on the pinned Node.
 // Must run on Node 18, like ensure.mjs.
 import { ensureConformance, ensureInstalled } from "./ensure.mjs";
 import { handOver } from "./hand-over.mjs";

@@ -48,7 +48,7 @@ export function ensureEdgeRuntimes() {
   return install(join(ROOT, "scripts", "edge-runtimes"));
 }
 
-/** Installs the clients and hosts of `npm run conformance`. They work without their install scripts. */
+/** Installs the clients and hosts of `npm run campaign -- conformance`. They work without their install scripts. */
 export function ensureConformance() {
   return install(join(ROOT, "test", "conformance"));
 }

@@ -1,4 +1,4 @@
-/** `npm run --silent bundle [-- CHECKOUT]`: prints the path of the Node bundle of this checkout, or of another one. */
+/** `node scripts/print-bundle.ts [CHECKOUT]`: prints the path of the Node bundle of this checkout, or of another one. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { bundleOf } from "./cached-bundle.ts";

@@ -1,4 +1,4 @@
-/** What a row of `npm run bench:bulk` gets, and what it reports. */
+/** What a row of `npm run bench -- bulk` gets, and what it reports. */
 import type { Server } from "../servers.ts";
 
 export interface Bench {

@@ -2,7 +2,7 @@
  * Bulk work on three nodes without delay. Each row is a ratio of two measurements of the same cluster, because absolute
  * rates do not carry over between machines. Prints a Markdown table.
  *
- *     npm run bench:bulk [-- --runtime bun] [--only puts,gets]
+ *     npm run bench -- bulk [--runtime bun] [--only puts,gets]
  *
  * - `puts`, `gets`: keys a second in JSON batches of 1,000, two in flight for each node, to single requests on 64
  *   connections. Both use the same 10,000 keys, and alternate.
@@ -32,7 +32,7 @@ const ROWS = {
 const NAMES = Object.keys(ROWS) as (keyof typeof ROWS)[];
 
 const { only, runtime, port, ...sizes } = await readCommandLine({
-  name: "npm run bench:bulk --",
+  name: "npm run bench -- bulk",
   description: "Batches, imports and rebalancing on three nodes, as ratios",
   options: {
     only: { type: "choices", of: NAMES, default: NAMES.join(), description: "Rows to measure" },

@@ -2,7 +2,7 @@
  * Three nodes with one million and with ten million keys, through every operation that handles all rows. Prints each
  * row of a Markdown table as its phase ends. Exits with 1 for wrong data or a broken limit (report.ts).
  *
- *     npm run bench:capacity [-- --keys 100000] [--times 1] [--only rebuild,add] [--runtime bun] [--filled DIR]
+ *     npm run bench -- capacity [--keys 100000] [--times 1] [--only rebuild,add] [--runtime bun] [--filled DIR]
  *
  * docs/development/benchmarks.md describes the method. It needs Linux, and a C compiler for `cold`.
  */
@@ -29,7 +29,7 @@ const FILE_BYTES_PER_KEY = 480;
 const DATABASES_MAX = 4;
 
 const values = await readCommandLine({
-  name: "npm run bench:capacity --",
+  name: "npm run bench -- capacity",
   description: "Rebuild, restart, backup, rebalance and restore with millions of keys",
   options: {
     keys: {

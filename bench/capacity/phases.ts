@@ -9,7 +9,7 @@ import { COPIES, succeeded } from "./files.ts";
 import { measure } from "./meter.ts";
 import type { Figures } from "./report.ts";
 
-/** As in bench:cold. */
+/** As in bench/cold/. */
 const DISK_DELAY_US = 500;
 const MEMORY_POLL_MS = 250;
 

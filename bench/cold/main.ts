@@ -1,7 +1,7 @@
 /**
  * Nodes whose databases are many times larger than their page caches, on a slow disk (disk.c). Prints a Markdown table.
  *
- *     npm run bench:cold [-- --setups one,bun] [--only walk,gets] [--against CHECKOUT] [--filled DIR]
+ *     npm run bench -- cold [--setups one,bun] [--only walk,gets] [--against CHECKOUT] [--filled DIR]
  *
  * docs/development/benchmarks.md describes the method. It needs Linux and a C compiler.
  */
@@ -21,7 +21,7 @@ const SETUP_NAMES = ["one", "three", "4kb", "bun"] as const;
 const SCENARIOS = ["walk", "idle", ...LOADS] as const;
 
 const values = await readCommandLine({
-  name: "npm run bench:cold --",
+  name: "npm run bench -- cold",
   description: "Nodes with far more data than memory, on a slow disk",
   options: {
     setups: {

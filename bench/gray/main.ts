@@ -1,7 +1,7 @@
 /**
  * What clients see while a peer is silent instead of dead, in Gyre and in etcd. Prints a Markdown table of the goals.
  *
- *     npm run bench:gray [-- --stores node,etcd] [--only frozen,cut] [--seconds 8]
+ *     npm run bench -- gray [--stores node,etcd] [--only frozen,cut] [--seconds 8]
  *
  * Each store has one node in each of the regions a, b and c, behind relays that delay their peer traffic (regions.ts).
  * A client in a sends gets and puts in an open loop, without retries, and latency counts from the time that a request
@@ -36,7 +36,7 @@ const STORES = ["node", "bun", "etcd"] as const;
 const SCENARIOS = ["frozen", "cut", "flapping"] as const;
 
 const values = await readCommandLine({
-  name: "npm run bench:gray --",
+  name: "npm run bench -- gray",
   description: "Gyre and etcd in three regions, with a frozen node, a cut link or a flapping peer",
   options: {
     stores: {

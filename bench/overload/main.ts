@@ -1,7 +1,7 @@
 /**
  * Gyre and etcd under more load than they can serve, three nodes each. Prints a Markdown table of the goals.
  *
- *     npm run bench:overload [-- --stores node,released] [--only puts-3x,list-500] [--seconds 6]
+ *     npm run bench -- overload [--stores node,released] [--only puts-3x,list-500] [--seconds 6]
  *
  * The stores run one after the other. `released` is by default 0.2.0+watch, which has no admission control. A run needs
  * Linux, an idle machine and a limit of 20,000 open files. Latency counts from the time that a request was due, and a
@@ -65,7 +65,7 @@ const CONTESTS = [
 const SCENARIOS = [...OVERLOADS, ...FLOODS, ...CONTESTS].map(({ name }) => name);
 
 const values = await readCommandLine({
-  name: "npm run bench:overload --",
+  name: "npm run bench -- overload",
   description: "Gyre and etcd under overload and beside a loud tenant, three nodes each",
   options: {
     stores: {

@@ -2,7 +2,7 @@
  * How many round trips between regions a request takes: its duration divided by the round-trip time. Gyre has six nodes
  * in three regions, and etcd one member in each, behind the same relays. Prints a Markdown table.
  *
- *     npm run bench:regions [-- --rtt 200] [--only batch,large] [--stores gyre] [--runtime bun]
+ *     npm run bench -- regions [--rtt 200] [--only batch,large] [--stores gyre] [--runtime bun]
  *
  * Both stores keep three copies. A relay in front of each peer port delays what other regions send by half of `--rtt`
  * each way, and a new connection by one more round trip. It models no bandwidth limit, packet loss, jitter or TCP slow
@@ -32,7 +32,7 @@ import {
 const GROUPS = ["single", "batch", "large", "local"] as const;
 
 const values = await readCommandLine({
-  name: "npm run bench:regions --",
+  name: "npm run bench -- regions",
   description: "Round trips between regions, of Gyre and of etcd",
   options: {
     only: { type: "choices", of: GROUPS, default: GROUPS.join(), description: "Rows to measure" },

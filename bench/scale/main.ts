@@ -2,7 +2,7 @@
  * What requests cost as a cluster grows, which still work with two nodes down, and what more cores bring. Prints
  * Markdown tables. cores.ts explains the part `cores`, and the rest of this comment the part `sizes`.
  *
- *     npm run bench:scale [-- --only cores] [--sizes 3,6] [--runtime bun]
+ *     npm run bench -- scale [--only cores] [--sizes 3,6] [--runtime bun]
  *
  * The nodes are spread over three regions without delay. Two namespaces hold the same 5,000 keys, ten for each of 500
  * users, and in one the user is the partition key. One node of each region coordinates, one request at a time. Each
@@ -31,7 +31,7 @@ import { KINDS } from "./requests.ts";
 import { missedGoals, printCosts, printGoals, type Result } from "./tables.ts";
 
 const { runtime, port, commit, ...values } = await readCommandLine({
-  name: "npm run bench:scale --",
+  name: "npm run bench -- scale",
   description: "The cost of gets, puts and lists on clusters of several sizes in three regions",
   options: {
     only: { type: "choices", of: ["sizes", "cores"], default: "sizes,cores", description: "Parts" },

@@ -1,7 +1,7 @@
 /**
  * Watch and mirror, beside etcd's watch over gRPC. Prints a Markdown table.
  *
- *     npm run bench:watch [-- --only latency,regions,watchers,puts,mirror] [--stores gyre] [--runtime bun]
+ *     npm run bench -- watch [--only latency,regions,watchers,puts,mirror] [--stores gyre] [--runtime bun]
  *
  * Writers and watchers use bare sockets, and events carry values of 100 bytes. A row takes about half a minute, and
  * `watchers` three minutes for each store.
@@ -32,7 +32,7 @@ import { type CrowdResult, crowd, delays } from "./delays.ts";
 const GROUPS = ["latency", "regions", "watchers", "puts", "mirror"] as const;
 
 const values = await readCommandLine({
-  name: "npm run bench:watch --",
+  name: "npm run bench -- watch",
   description: "Watch and mirror, beside etcd's watch",
   options: {
     only: { type: "choices", of: GROUPS, default: GROUPS.join(), description: "Rows to measure" },

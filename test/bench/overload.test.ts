@@ -8,7 +8,7 @@ const { sessionsOf } = await load("workload");
 
 const sample = (dueMs: number, tookMs: number, outcome = "ok") => ({ dueMs, tookMs, outcome });
 
-describe("the figures of bench:overload", () => {
+describe("the figures of the overload benchmark", () => {
   test("a quick refusal does not improve a quantile", () => {
     const samples = [sample(0, 30), sample(0, 1, "error"), sample(0, 9), sample(0, 200)];
     expect([0.5, 0.75, 0.99].map((share) => quantileMs(samples, share))).toEqual([
@@ -33,7 +33,7 @@ describe("the figures of bench:overload", () => {
   });
 });
 
-describe("the responses of bench:overload", () => {
+describe("the responses of the overload benchmark", () => {
   const read = (kind: string, text: string) =>
     sessionsOf({ store: "gyre", ports: [], namespace: "a", kind, keys: 1 })().read(
       Buffer.from(text),

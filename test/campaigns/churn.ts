@@ -3,7 +3,7 @@
  * short-lived keys, deletes, locks, and the windows of limiters and counters. The rate is half of the measured peak. A
  * mirror follows a part of the keys, and one node restarts early. In the second half, nothing may grow any more.
  *
- *     npm run e2e:churn -- [--runtime node|bun|deno] [--minutes 25]
+ *     npm run campaign -- churn [--runtime node|bun|deno] [--minutes 25]
  */
 import { statSync } from "node:fs";
 import { join } from "node:path";
@@ -40,7 +40,7 @@ const MEASURES = ["rows", "file bytes", "memory bytes"] as const;
 type Sizes = Readonly<Record<(typeof MEASURES)[number], number>>;
 
 const { runtime, minutes } = await readCommandLine({
-  name: "npm run e2e:churn --",
+  name: "npm run campaign -- churn",
   description: "Three distant regions take short-lived data, and must stop growing",
   options: {
     runtime: { type: "choice", of: RUNTIMES, default: "node", description: "Runtime of the nodes" },

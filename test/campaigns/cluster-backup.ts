@@ -2,7 +2,7 @@
  * Backs up six nodes under load while the sixth is joining, restores the backup onto one node and onto three, and
  * compares every key. Prints the time and the peak memory of each step.
  *
- *     npm run e2e:backup -- [--runtime node|bun|deno] [--keys 200000]
+ *     npm run campaign -- backup [--runtime node|bun|deno] [--keys 200000]
  */
 import { createHash, randomBytes } from "node:crypto";
 import { readdirSync, statSync } from "node:fs";
@@ -216,7 +216,7 @@ async function gyre(
 
 async function main(): Promise<number> {
   const { runtime, keys } = await readCommandLine({
-    name: "npm run e2e:backup --",
+    name: "npm run campaign -- backup",
     description:
       "Backs up six nodes during a rebalance, restores onto one node and onto three, and compares.",
     options: {

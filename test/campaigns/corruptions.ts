@@ -6,7 +6,7 @@
  * stopped node passes `gyre verify`. With `--flips 0`, each trial does one random kind of damage to one random file, the
  * damage accumulates, and those checks come once, at the end.
  *
- *     npm run campaign:corrupt -- [--trials 500] [--flips 40] [--seed N] [--runtime node|bun|deno] [--totals FILE]
+ *     npm run campaign -- corrupt [--trials 500] [--flips 40] [--seed N] [--runtime node|bun|deno] [--totals FILE]
  */
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -435,7 +435,7 @@ async function rebuildsAt(url: string): Promise<number> {
 
 async function main(): Promise<number> {
   const values = await readCommandLine({
-    name: "npm run campaign:corrupt --",
+    name: "npm run campaign -- corrupt",
     description:
       "Corrupt one of three replicas: no response may be wrong, and all damage must be repaired",
     options: {

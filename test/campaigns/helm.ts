@@ -2,7 +2,7 @@
  * Installs and upgrades the chart at a real Kubernetes API server, and runs the pods that it stores as local processes.
  * No kubelet, scheduler or network plugin runs.
  *
- *     npm run e2e:helm [-- --chart FILE]
+ *     npm run campaign -- helm [--chart FILE]
  *
  * Needs `helm`, `kube-apiserver`, `kubectl`, `etcd` and `weed` on the PATH:
  * `micromamba create -p DIR -c conda-forge kubernetes-helm kubernetes-server kubernetes-client etcd seaweedfs`.
@@ -26,7 +26,7 @@ import { BUCKET, startS3Server } from "./s3-servers.ts";
 import { responds, startServer } from "./third-party.ts";
 
 const { chart = CHART } = await readCommandLine({
-  name: "npm run e2e:helm --",
+  name: "npm run campaign -- helm",
   description:
     "Installs the chart at a Kubernetes API server, and runs its pods as local processes",
   options: {

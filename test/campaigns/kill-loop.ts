@@ -4,7 +4,7 @@
  * late enough to hit a WAL checkpoint. With `--checkpoint-pages`, every second kill waits until the log's header is
  * erased. The run fails unless the nodes made checkpoints on another thread.
  *
- *     npm run e2e:kill -- [--rounds 50] [--runtime node|bun|deno] [--nodes 1|3] [--seed N] [--totals FILE]
+ *     npm run campaign -- kill [--rounds 50] [--runtime node|bun|deno] [--nodes 1|3] [--seed N] [--totals FILE]
  *         [--checkpoint-pages N] [--executable FILE | --build] [--released VERSION]
  */
 import { closeSync, openSync, readSync } from "node:fs";
@@ -204,7 +204,7 @@ export function killLoop(options: KillLoopOptions): Promise<KillFigures> {
 
 async function main(): Promise<number> {
   const values = await readCommandLine({
-    name: "npm run e2e:kill --",
+    name: "npm run campaign -- kill",
     description: "kill -9 again and again under load: every acknowledged write must be there",
     options: {
       rounds: { type: "count", default: 50, description: "Kills" },

@@ -1,7 +1,7 @@
 /**
  * Runs the files of deploy/monitoring in a real Prometheus, against three nodes with tokens and TLS.
  *
- *     npm run e2e:monitoring -- [--runtime node|bun]
+ *     npm run campaign -- monitoring [--runtime node|bun]
  *
  * Needs `prometheus` and `promtool` on the PATH. Debian's package `prometheus` has both.
  */
@@ -25,7 +25,7 @@ const AWAY_MS = 25_000;
 const KILL_FIRES_MS = 120_000;
 
 const { runtime } = await readCommandLine({
-  name: "npm run e2e:monitoring --",
+  name: "npm run campaign -- monitoring",
   description: "Tests the alert rules, and the dashboard's queries, in a real Prometheus",
   options: {
     runtime: { type: "choice", of: ["node", "bun"], default: "node", description: "Of the nodes" },

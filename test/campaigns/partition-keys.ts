@@ -2,7 +2,7 @@
  * One large partition key goes through a missed write, a rebalance, a cluster backup, `gyre verify` and two restores.
  * After each step a list of the partition key must return every key.
  *
- *     npm run e2e:partition-keys -- [--runtime node|bun|deno] [--keys 100000]
+ *     npm run campaign -- partition-keys [--runtime node|bun|deno] [--keys 100000]
  */
 import { deepStrictEqual, ok, strictEqual } from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -222,7 +222,7 @@ async function gyre({ runtime }: Trial, ...argv: string[]): Promise<string> {
 
 if (import.meta.main) {
   const { runtime, keys } = await readCommandLine({
-    name: "npm run e2e:partition-keys --",
+    name: "npm run campaign -- partition-keys",
     description:
       "Takes one large partition key through a missed write, a rebalance, a backup, verify and two restores.",
     options: {

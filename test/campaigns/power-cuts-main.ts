@@ -1,4 +1,4 @@
-/** `npm run campaign:power`: the command line of power-cuts.ts, and its verdict. */
+/** `npm run campaign -- power`: the command line of power-cuts.ts, and its verdict. */
 import process from "node:process";
 import { CHECKPOINT_STEPS } from "../harness/power-files.ts";
 import { readCommandLine } from "../support/command-line.ts";
@@ -55,7 +55,7 @@ function describeCheckpoints({ checkpoints, releasedStarts }: PowerCutFigures): 
 
 async function main(): Promise<number> {
   const values = await readCommandLine({
-    name: "npm run campaign:power --",
+    name: "npm run campaign -- power",
     description: "Power cuts drop unsynced file writes: every acknowledged write must survive",
     options: FLAGS,
   });

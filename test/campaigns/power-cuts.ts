@@ -7,7 +7,7 @@
  * `--failing-checkpoints` and `--full-disk` strike a single node under full load, in turn with plain cuts. The run fails
  * unless the shim saw checkpoints on another thread, and a cut inside one.
  *
- *     npm run campaign:power -- [--cuts 200] [--nodes 1|3] [--durability power|process] [--runtime node|bun]
+ *     npm run campaign -- power [--cuts 200] [--nodes 1|3] [--durability power|process] [--runtime node|bun]
  *         [--fsync-ms N] [--failures] [--renewal] [--large] [--seed N] [--totals FILE]
  *         [--checkpoint-pages N] [--failing-checkpoints] [--full-disk] [--executable FILE | --build] [--released VERSION]
  */

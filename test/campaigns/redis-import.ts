@@ -1,4 +1,4 @@
-/** `npm run e2e:import`: imports from a real redis-server into a cluster, and compares every value and expiry. */
+/** `npm run campaign -- import`: imports from a real redis-server into a cluster, and compares every value and expiry. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";

@@ -54,7 +54,7 @@ export function demandsOf(found: Found): readonly Demand[] {
   ];
 }
 
-/** Like the slowdown, this depends on the machine's speed: it is a goal of `npm run e2e:resize -- --goals`. */
+/** Like the slowdown, this depends on the machine's speed: it is a goal of `npm run campaign -- resize --goals`. */
 export function refusalsOf(load: ResizeLoad): Demand {
   const asked = load.phases.reduce((sum, phase) => sum + phase.asked, 0);
   const refused = load.phases.reduce((sum, phase) => sum + phase.refused, 0);

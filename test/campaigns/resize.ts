@@ -3,7 +3,7 @@
  * leaving node are killed with -9. No acknowledged write may be lost, and no strict read may be stale. The
  * share of refused requests, the latency and the duration are speed goals.
  *
- *     npm run e2e:resize -- [--runtime node|bun|deno] [--keys 200000] [--goals]
+ *     npm run campaign -- resize [--runtime node|bun|deno] [--keys 200000] [--goals]
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
@@ -287,7 +287,7 @@ function printDemands(demands: readonly Demand[], ifNotMet: string): number {
 
 async function main(): Promise<number> {
   const { runtime, keys, rate, calm, goals } = await readCommandLine({
-    name: "npm run e2e:resize --",
+    name: "npm run campaign -- resize",
     description: "Three nodes full of keys grow to six and shrink to three under load",
     options: {
       runtime: {

@@ -1,7 +1,7 @@
 /**
  * Takes restore points of three nodes in a real S3 server, and restores them. Prints what an increment costs.
  *
- *     npm run e2e:s3 -- [--server seaweedfs|minio] [--runtime node|bun|deno] [--keys 200000]
+ *     npm run campaign -- s3 [--server seaweedfs|minio] [--runtime node|bun|deno] [--keys 200000]
  *
  * Needs `weed` or `minio`, and `age` and `age-keygen`, on the PATH:
  * `micromamba create -p DIR -c conda-forge seaweedfs minio-server age`.
@@ -26,7 +26,7 @@ const BATCH_KEYS = 1_000;
 const SETTLE_MS = 5_000;
 
 const { server, runtime, keys } = await readCommandLine({
-  name: "npm run e2e:s3 --",
+  name: "npm run campaign -- s3",
   description:
     "Takes restore points in an S3 server, restores them, and prints what an increment costs.",
   options: {

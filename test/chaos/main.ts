@@ -2,9 +2,9 @@
  * Chaos on real processes: six nodes in three regions, each in a network namespace, with clients at work all the time
  * and one nemesis. Needs root on Linux.
  *
- *     npm run chaos -- [--nemesis NAME,...|all] [--runs 1] [--seconds 60] [--runtime node|bun] [--seed N]
+ *     npm run campaign -- chaos [--nemesis NAME,...|all] [--runs 1] [--seconds 60] [--runtime node|bun] [--seed N]
  *                      [--released none,VERSION,...] [--keep DIR] [--results FILE] [--docs FILE]
- *     npm run chaos -- --nemesis stall [--seconds 600]     no healthy node is ever believed down (stall.ts)
+ *     npm run campaign -- chaos --nemesis stall [--seconds 600]     no healthy node is ever believed down (stall.ts)
  *
  * `--results` adds each run to a file, one line of JSON for each; the table is then of all runs in it, so that a long
  * campaign can be run in parts.
@@ -26,7 +26,7 @@ import { type Release, run } from "./run.ts";
 import { runStall } from "./stall.ts";
 
 const values = await readCommandLine({
-  name: "npm run chaos --",
+  name: "npm run campaign -- chaos",
   description:
     "Faults on six real nodes in three regions, with clients at work all the time (root, Linux)",
   options: {
@@ -144,7 +144,7 @@ async function campaign(): Promise<boolean> {
 
 if (values.nemesis.includes("stall") && values.released.join() !== "none") {
   console.error(
-    "npm run chaos: --nemesis stall runs only today's program, so leave out --released",
+    "npm run campaign -- chaos: --nemesis stall runs only today's program, so leave out --released",
   );
   process.exit(2);
 }

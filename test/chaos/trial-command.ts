@@ -1,4 +1,4 @@
-/** What `chaos:atomic`, `chaos:watch` and `chaos:transactions` share: one trial on six nodes, in which the nemeses take turns. */
+/** What the campaigns `chaos-atomic`, `chaos-watch` and `chaos-transactions` share: one trial on six nodes, in which the nemeses take turns. */
 import { rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -21,7 +21,9 @@ export function cluster(): Cluster {
   const { GYRE_URLS = "", GYRE_DOWN_URL, GYRE_TOKEN: token = "" } = process.env;
   const urls = GYRE_URLS.split(",");
   if (token === "" || !urls.every((url) => LOOPBACK_URL.test(url))) {
-    throw new Error("Use `npm run conformance`, or set GYRE_URLS (on 127.0.0.1) and GYRE_TOKEN");
+    throw new Error(
+      "Use `npm run campaign -- conformance`, or set GYRE_URLS (on 127.0.0.1) and GYRE_TOKEN",
+    );
   }
   return { url: urls[0] ?? "", urls, liveUrls: urls.filter((url) => url !== GYRE_DOWN_URL), token };
 }

@@ -15,7 +15,7 @@ const PROGRAM_TIMEOUT_MS = 600_000;
 const OPERATION_TIMEOUT_MS = 100;
 
 const values = await readCommandLine({
-  name: "npm run conformance --",
+  name: "npm run campaign -- conformance",
   description: "Cloudflare's clients, and the adapters in their hosts, against real nodes",
   options: {
     only: { type: "text", hint: "TEXT", description: "Programs whose path has this, or: types" },

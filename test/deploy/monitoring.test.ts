@@ -1,4 +1,4 @@
-/** What can be checked without Prometheus. `npm run e2e:monitoring` evaluates the rules and the queries. */
+/** What can be checked without Prometheus. `npm run campaign -- monitoring` evaluates the rules and the queries. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { parse } from "yaml";

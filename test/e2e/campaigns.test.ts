@@ -1,4 +1,4 @@
-/** Short runs of the storage campaigns; `npm run campaign:power` and `campaign:corrupt` are the long ones. */
+/** Short runs of the storage campaigns; `npm run campaign -- power` and `npm run campaign -- corrupt` are the long ones. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { corruptions } from "../campaigns/corruptions.ts";

@@ -1,4 +1,4 @@
-/** A short form of `npm run e2e:backup`. */
+/** A short form of `npm run campaign -- backup`. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { backUpAndRestore } from "../campaigns/cluster-backup.ts";
 import { E2E_RUNTIME } from "../harness/serve-cluster.ts";

@@ -186,8 +186,8 @@ describe("the examples of --help", () => {
   });
 
   // The first token would close the cluster for all others: tokens.test.ts has these at a cluster of its own.
-  // Those with a bucket need an S3 server: `npm run e2e:s3`.
-  // `gyre setup` would change this machine: `npm run e2e:setup` runs it on machines of its own.
+  // Those with a bucket need an S3 server: `npm run campaign -- s3`.
+  // `gyre setup` would change this machine: `npm run campaign -- setup` runs it on machines of its own.
   const elsewhere = /^gyre (?:token|setup)| s3:\/\//;
   for (const command of HELP_EXAMPLES.filter((each) => !elsewhere.test(each))) {
     test(command, async () => {

@@ -35,7 +35,7 @@ const PAGES = [
   ),
 ]
   .filter((name) => name.endsWith(".md"))
-  // They need third-party packages, so `npm run conformance` runs them.
+  // They need third-party packages, so `npm run campaign -- conformance` runs them.
   .filter((name) => !["docs/guides/cloudflare.md", "docs/guides/express-app.md"].includes(name))
   // Its example runs in workerd, in worker-example.test.ts.
   .filter((name) => name !== "docs/guides/from-a-worker.md")
@@ -61,7 +61,7 @@ function blocksOf(page: string): readonly Block[] {
 function textIn(page: string, ...languages: readonly string[]): string {
   const blocks = blocksOf(page)
     .filter(({ language }) => languages.includes(language))
-    // `npm run e2e:setup` runs these, on machines of their own.
+    // `npm run campaign -- setup` runs these, on machines of their own.
     .filter(({ text }) => !ON_MACHINES.test(text));
   return blocks.map(({ text }) => text).join("");
 }
@@ -204,7 +204,7 @@ const LEFT: Readonly<Record<string, readonly [string, string]>> = {
   "docs/guides/conflicts.md": ["list", "bread eggs milk"],
 };
 
-/** documented-programs.test.ts or `npm run conformance` runs the programs of these pages. */
+/** documented-programs.test.ts or `npm run campaign -- conformance` runs the programs of these pages. */
 const MANY_PROGRAMS = [
   "docs/guides/adapters.md",
   "docs/guides/atomic.md",

@@ -1,4 +1,4 @@
-/** A short run of kill-loop.ts; `npm run e2e:kill` is the long one. */
+/** A short run of kill-loop.ts; `npm run campaign -- kill` is the long one. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { killLoop } from "../campaigns/kill-loop.ts";
 import { E2E_RUNTIME } from "../harness/serve-cluster.ts";

@@ -1,4 +1,4 @@
-/** A short form of `npm run e2e:partition-keys`. */
+/** A short form of `npm run campaign -- partition-keys`. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { tryLargePartitionKey } from "../campaigns/partition-keys.ts";
 

@@ -1,4 +1,4 @@
-/** A short form of `npm run e2e:resize`. */
+/** A short form of `npm run campaign -- resize`. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { resize } from "../campaigns/resize.ts";
 import { E2E_RUNTIME } from "../harness/serve-cluster.ts";

@@ -1,4 +1,4 @@
-/** Restore points in a directory, taken of real nodes during an upgrade. `npm run e2e:s3` uses a real bucket. */
+/** Restore points in a directory, taken of real nodes during an upgrade. `npm run campaign -- s3` uses a real bucket. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** A short upgrade from each release, under load. `npm run e2e:upgrade` runs more steps. */
+/** A short upgrade from each release, under load. `npm run campaign -- upgrade` runs more steps. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { upgrade } from "../campaigns/upgrade/main.ts";
 import { takeReleased } from "../harness/released-program.ts";

@@ -1,4 +1,4 @@
-/** The short form of `npm run chaos:watch`: the same workloads and checks on three nodes, without root. */
+/** The short form of `npm run campaign -- chaos-watch`: the same workloads and checks on three nodes, without root. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../chaos/atomic/scene.ts";
 import { runTrial } from "../chaos/watch/trial.ts";

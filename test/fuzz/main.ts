@@ -1,4 +1,4 @@
-/** `npm run fuzz` (docs/development/testing.md, "Fuzzing"). */
+/** `npm run campaign -- fuzz` (docs/development/testing.md, "Fuzzing"). */
 import process from "node:process";
 import { inspect } from "node:util";
 import { readCommandLine } from "../support/command-line.ts";
@@ -8,7 +8,7 @@ import { TARGETS, type TargetName } from "./targets.ts";
 
 const NAMES = Object.keys(TARGETS) as TargetName[];
 const { only, seed, count, planted } = await readCommandLine({
-  name: "npm run fuzz --",
+  name: "npm run campaign -- fuzz",
   description: "Feeds seeded mutations of valid input to the parsers",
   options: {
     only: { type: "choices", of: NAMES, default: NAMES.join(), description: "Targets" },
@@ -22,7 +22,7 @@ const { only, seed, count, planted } = await readCommandLine({
   },
 });
 if (seed + count > 2 ** 32) {
-  process.stderr.write(`npm run fuzz: cannot use seeds beyond ${2 ** 32 - 1}\n`);
+  process.stderr.write(`npm run campaign -- fuzz: cannot use seeds beyond ${2 ** 32 - 1}\n`);
   process.exit(2);
 }
 
@@ -48,7 +48,9 @@ function report(message: Message): void {
     record(true, target, `${count} inputs, ${percent} % accepted, ${seconds} s of CPU`);
   } else {
     record(false, target, finding.reason);
-    print(`replay: npm run fuzz -- --only ${target} --seed ${finding.seed || 1} --count 1`);
+    print(
+      `replay: npm run campaign -- fuzz --only ${target} --seed ${finding.seed || 1} --count 1`,
+    );
   }
 }
 

@@ -1,4 +1,4 @@
-/** Bugs that `npm run fuzz -- --planted` must find: at least one per target, and one per kind of failure. */
+/** Bugs that `npm run campaign -- fuzz --planted` must find: at least one per target, and one per kind of failure. */
 import module from "node:module";
 import type { Edit } from "../simulation/planted/mutation.ts";
 import type { TargetName } from "./targets.ts";

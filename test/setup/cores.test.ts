@@ -1,4 +1,4 @@
-/** `gyre setup --cores`, also on a machine that runs the template of 0.5.0. `npm run e2e:setup` has real ones. */
+/** `gyre setup --cores`, also on a machine that runs the template of 0.5.0. `npm run campaign -- setup` has real ones. */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { encodeMachine } from "../../src/offline/machine-directory.ts";

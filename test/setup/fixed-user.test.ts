@@ -1,4 +1,4 @@
-/** Conversions on a model of the two directories and their mounts. `npm run e2e:systemd` runs them under systemd. */
+/** Conversions on a model of the two directories and their mounts. `npm run campaign -- systemd` runs them under systemd. */
 import { describe, expect, test } from "bun:test";
 import {
   BIND_UNIT,

@@ -1,4 +1,4 @@
-/** `gyre setup` on a machine in memory. `npm run e2e:setup` runs it on real ones. */
+/** `gyre setup` on a machine in memory. `npm run campaign -- setup` runs it on real ones. */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { ADMISSION_DUE } from "../../src/core/text/admission-text.ts";

@@ -1,14 +1,14 @@
 /**
- * npm run sim -- --seed N [--trace]                 one seed: its options, trace hash and verdict
- * npm run sim -- --seed N --hash                    only the trace hash, to compare runtimes
- * npm run sim -- --seeds N [--first M] [--jobs J]   many seeds in child processes, with statistics
- * npm run sim -- --seeds N --table FILE             the same, added to the totals in FILE; skips seeds already in it
- * npm run sim -- --table FILE                       prints the totals in FILE
- * npm run sim -- --smoke                            regression seeds, fresh seeds, directed schedules and a canary
- * npm run sim -- --smoke --part seeds|schedules     one part of that; the canary runs with the schedules
- * npm run sim -- ... --profile smoke                small worlds with the commonest faults (default: `full`)
- * npm run sim -- ... --partition-keys               every world has partition keys (default: two in three)
- * npm run sim -- ... --machines                     nodes share machines, which fail as a whole
+ * npm run campaign -- sim --seed N [--trace]                 one seed: its options, trace hash and verdict
+ * npm run campaign -- sim --seed N --hash                    only the trace hash, to compare runtimes
+ * npm run campaign -- sim --seeds N [--first M] [--jobs J]   many seeds in child processes, with statistics
+ * npm run campaign -- sim --seeds N --table FILE             the same, added to the totals in FILE; skips seeds already in it
+ * npm run campaign -- sim --table FILE                       prints the totals in FILE
+ * npm run campaign -- sim --smoke                            regression seeds, fresh seeds, directed schedules and a canary
+ * npm run campaign -- sim --smoke --part seeds|schedules     one part of that; the canary runs with the schedules
+ * npm run campaign -- sim ... --profile smoke                small worlds with the commonest faults (default: `full`)
+ * npm run campaign -- sim ... --partition-keys               every world has partition keys (default: two in three)
+ * npm run campaign -- sim ... --machines                     nodes share machines, which fail as a whole
  *
  * Exit code 1 on any violation. A failing seed replays exactly, on any of the three runtimes.
  */
@@ -113,7 +113,9 @@ async function inPortions(
     if (result.violations.length === 0) return;
     failed++;
     printVerdict(result);
-    print(`  replay: npm run sim -- --seed ${result.seed} ${flagsOf(job).join(" ")} --trace`);
+    print(
+      `  replay: npm run campaign -- sim --seed ${result.seed} ${flagsOf(job).join(" ")} --trace`,
+    );
   });
   if (portion.length > 0) endPortion();
   return failed;
@@ -196,7 +198,7 @@ async function smoke(parts: readonly ("seeds" | "schedules")[], jobs: number): P
 }
 
 const COMMAND_LINE = {
-  name: "npm run sim --",
+  name: "npm run campaign -- sim",
   description: "Whole clusters in one process, under faults, all drawn from one seed",
   options: {
     seed: {

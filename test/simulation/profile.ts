@@ -67,7 +67,7 @@ export interface Variant {
   readonly machines?: boolean;
 }
 
-/** The flags of `npm run sim` that select the variant. */
+/** The flags of `npm run campaign -- sim` that select the variant. */
 export function flagsOf({ profile, partitionKeys, machines }: Variant): string[] {
   const flags = ["--profile", profile, ...(machines ? ["--machines"] : [])];
   if (partitionKeys === undefined) return flags;

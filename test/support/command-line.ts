@@ -44,7 +44,7 @@ type Options = Readonly<Record<string, Option>>;
 type Values<O extends Options> = { readonly [Name in keyof O]: ValueOf<O[Name]> };
 
 export interface CommandLine<O extends Options> {
-  /** As one types it: `npm run sim --`. */
+  /** As one types it: `npm run campaign -- sim`. */
   readonly name: string;
   readonly description: string;
   readonly options: O;

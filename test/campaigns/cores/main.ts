@@ -2,11 +2,11 @@
  * The life of three machines with `--cores`, under one continuous load. A cluster of 0.5.0 is upgraded node by node,
  * grows to two cores, suffers each fault of strikes.ts, and shrinks to one core again.
  *
- * The clients are those of `chaos` and `chaos:atomic`, at the machines' shared addresses, and routing clients beside
+ * The clients are those of the campaigns `chaos` and `chaos-atomic`, at the machines' shared addresses, and routing clients beside
  * them. Their checkers decide whether a write was lost or stored twice, and failures.ts whether a request was allowed
  * to fail. In the end, each row must be in the files of exactly its owners.
  *
- *     npm run e2e:cores -- [--runtime node,bun]
+ *     npm run campaign -- cores [--runtime node,bun]
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -123,7 +123,7 @@ function show(violations: readonly Violation[]): void {
 
 async function main(): Promise<number> {
   const values = await readCommandLine({
-    name: "npm run e2e:cores --",
+    name: "npm run campaign -- cores",
     description: "Machines grow to two cores, are killed, and shrink again, under load (Linux)",
     options: {
       runtime: {

@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:setup [-- --program FILE] [--only PART,...]`: runs the commands of "Going to production", as they
+ * `npm run campaign -- setup [--program FILE] [--only PART,...]`: runs the commands of "Going to production", as they
  * stand and with `--cores 2`, and those that change the cores, on three machines, with the Node executable or with FILE.
  *
  * The machines are namespaces (machines.ts), and systemd is not run: a stand-in reads
@@ -35,7 +35,9 @@ const { values } = parseArgs({
 const { program } = values;
 const chosen = values.only?.split(",") ?? Object.keys(PARTS);
 if (values.help || chosen.some((name) => !Object.hasOwn(PARTS, name))) {
-  console.log(`Usage: npm run e2e:setup [-- --program FILE] [--only ${Object.keys(PARTS).join()}]`);
+  console.log(
+    `Usage: npm run campaign -- setup [--program FILE] [--only ${Object.keys(PARTS).join()}]`,
+  );
   process.exit(values.help ? 0 : 2);
 }
 if (spawnSync("unshare", ["--mount", "--net", "python3", "-c", ""]).status !== 0) {

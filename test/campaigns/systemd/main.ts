@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:systemd [-- --only PART,...]`: runs the release's files under a real systemd and a real Docker, in an
+ * `npm run campaign -- systemd [--only PART,...]`: runs the release's files under a real systemd and a real Docker, in an
  * emulated guest. It needs root on Linux for x64, the programs of `NEEDS`, and a Debian mirror for its first run.
  */
 import assert from "node:assert/strict";
@@ -42,7 +42,7 @@ const PARTS: Readonly<Record<string, Part>> = {
 const { values } = parseArgs({ options: { only: { type: "string" }, help: { type: "boolean" } } });
 const chosen = values.only?.split(",") ?? Object.keys(PARTS);
 if (values.help || chosen.some((name) => !Object.hasOwn(PARTS, name))) {
-  console.log(`Usage: npm run e2e:systemd [-- --only ${Object.keys(PARTS).join()}]`);
+  console.log(`Usage: npm run campaign -- systemd [--only ${Object.keys(PARTS).join()}]`);
   process.exit(values.help ? 0 : 2);
 }
 const missing = NEEDS.flatMap((need) => lackOf(need) ?? []);

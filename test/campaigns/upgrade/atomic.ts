@@ -1,4 +1,4 @@
-/** Atomic keys, locks, limits and counters during an upgrade. The workloads and checks are those of `chaos:atomic`. */
+/** Atomic keys, locks, limits and counters during an upgrade. The workloads and checks are those of `npm run campaign -- chaos-atomic`. */
 
 import { Availability } from "../../chaos/atomic/availability.ts";
 import { TODAYS_LIBRARY } from "../../chaos/atomic/library.ts";

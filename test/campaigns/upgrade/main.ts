@@ -6,7 +6,7 @@
  * and the release must refuse the data directory. At the end a fourth node joins and takes its share of the data. Watches work
  * from the time when a majority is upgraded. Partition keys and limits that the release has set hold at every node after each step.
  *
- *     npm run e2e:upgrade -- [--runtime node|bun|deno] [--from COMMIT]
+ *     npm run campaign -- upgrade [--runtime node|bun|deno] [--from COMMIT]
  */
 import process from "node:process";
 import { releasedLibrary } from "../../chaos/atomic/library.ts";
@@ -231,7 +231,7 @@ async function faultsInFiles(cluster: ServeCluster): Promise<readonly string[]> 
 
 async function main(): Promise<number> {
   const { runtime, from } = await readCommandLine({
-    name: "npm run e2e:upgrade --",
+    name: "npm run campaign -- upgrade",
     description: "Upgrade from each release to today's program, node by node under load",
     options: {
       runtime: {

@@ -12,7 +12,7 @@ const USUAL = [
 ];
 
 const values = await readCommandLine({
-  name: "npm run chaos:atomic --",
+  name: "npm run campaign -- chaos-atomic",
   description:
     "Atomic keys, locks, rate limits and counters on six real nodes under faults (root, Linux)",
   options: {

@@ -8,7 +8,7 @@ import { runTrial } from "./trial.ts";
 const USUAL = ["kill", "pause", "halves", "kill-two"];
 
 const values = await readCommandLine({
-  name: "npm run chaos:transactions --",
+  name: "npm run campaign -- chaos-transactions",
   description: "Transfers and unique indexes on six real nodes under faults (root, Linux)",
   options: {
     ...TRIAL_OPTIONS,

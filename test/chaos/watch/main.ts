@@ -18,7 +18,7 @@ const USUAL = [
 ];
 
 const values = await readCommandLine({
-  name: "npm run chaos:watch --",
+  name: "npm run campaign -- chaos-watch",
   description: "Watches and mirrors on six real nodes under faults (root, Linux)",
   options: {
     ...TRIAL_OPTIONS,

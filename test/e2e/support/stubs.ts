@@ -26,7 +26,7 @@ const NOT_RUN: Readonly<Record<string, { readonly why: string; readonly check: C
     check: (words) => [...objectsOf(words), ...commandInside(words, /^--$/)],
   },
   helm: {
-    why: "needs a Kubernetes cluster: `npm run e2e:helm` installs the chart at an API server",
+    why: "needs a Kubernetes cluster: `npm run campaign -- helm` installs the chart at an API server",
     check: (words) =>
       words.includes(`gyre-${VERSION}-chart.tgz`) ? [] : ["that is not this version's chart"],
   },
@@ -56,16 +56,22 @@ const NOT_RUN: Readonly<Record<string, { readonly why: string; readonly check: C
     check: commandOf,
   },
   "gyre-with-a-bucket": {
-    why: "needs an S3 server: `npm run e2e:s3` runs such commands against one",
+    why: "needs an S3 server: `npm run campaign -- s3` runs such commands against one",
     check: commandOf,
   },
   "gyre-as-root": {
-    why: "`gyre setup` would change this machine: `npm run e2e:setup` runs it in namespaces",
+    why: "`gyre setup` would change this machine: `npm run campaign -- setup` runs it in namespaces",
     check: commandOf,
   },
-  groupadd: { why: "would change this machine: `npm run e2e:setup` runs it", check: () => [] },
-  useradd: { why: "would change this machine: `npm run e2e:setup` runs it", check: () => [] },
-  "age-keygen": { why: "may not be installed: `npm run e2e:s3` runs it", check: () => [] },
+  groupadd: {
+    why: "would change this machine: `npm run campaign -- setup` runs it",
+    check: () => [],
+  },
+  useradd: {
+    why: "would change this machine: `npm run campaign -- setup` runs it",
+    check: () => [],
+  },
+  "age-keygen": { why: "may not be installed: `npm run campaign -- s3` runs it", check: () => [] },
   "gyre-with-secrets": {
     why: "the first token would close the cluster that all pages share: tokens.test.ts and proxies.test.ts create some at nodes of their own",
     check: commandOf,

@@ -1,4 +1,4 @@
-/** The main scenarios, with few combinations of surviving blocks. `npm run sim:checkpoints` tries far more. */
+/** The main scenarios, with few combinations of surviving blocks. `npm run campaign -- sim-checkpoints` tries far more. */
 import { expect, test } from "bun:test";
 import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { createTestHasher } from "../../support/hasher.ts";

@@ -1,4 +1,4 @@
-/** npm run sim:checkpoints [-- --only NAME,NAME] [--seeds N] [--combinations N]: exit code 1 on any violation. */
+/** npm run campaign -- sim-checkpoints [--only NAME,NAME] [--seeds N] [--combinations N]: exit code 1 on any violation. */
 import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { createSystemHasher } from "../../../runtimes/system/system-hasher.ts";
 import { readCommandLine } from "../../support/command-line.ts";
@@ -7,7 +7,7 @@ import { runScenario, SCENARIOS } from "./scenarios.ts";
 
 const names = SCENARIOS.map(({ name }) => name);
 const values = await readCommandLine({
-  name: "npm run sim:checkpoints --",
+  name: "npm run campaign -- sim-checkpoints",
   description: "Crashes real SQLite at every step of a checkpoint in the background",
   options: {
     only: { type: "choices", of: names, default: names.join(), description: "The scenarios" },

@@ -7,7 +7,7 @@ import { STAGES, type Stage, Trial, type TrialOptions, Violated } from "./trial.
 
 export interface Scenario {
   readonly name: string;
-  /** The gate leaves it to `sim:checkpoints`, to save time. */
+  /** The gate leaves it to `npm run campaign -- sim-checkpoints`, to save time. */
   readonly isRare?: boolean;
   play(trial: Trial): void;
 }

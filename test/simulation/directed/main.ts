@@ -1,11 +1,11 @@
-/** npm run sim:directed [-- --only NAME,NAME] [--seeds N] [--first M] [--trace]: exit code 1 on any violation. */
+/** npm run campaign -- sim-directed [--only NAME,NAME] [--seeds N] [--first M] [--trace]: exit code 1 on any violation. */
 import { createSystemHasher } from "../../../runtimes/system/system-hasher.ts";
 import { readCommandLine } from "../../support/command-line.ts";
 import { runSchedule, runSchedules, SCHEDULES } from "./run-schedule.ts";
 
 const names = SCHEDULES.map(({ name }) => name);
 const values = await readCommandLine({
-  name: "npm run sim:directed --",
+  name: "npm run campaign -- sim-directed",
   description: "Plays orders of events in which only one rule prevents harm",
   options: {
     only: {

@@ -116,7 +116,7 @@ export async function runSchedules(
     if (violations.length > 0) {
       failed++;
       lines.push(
-        `  replay: npm run sim:directed -- --only ${schedule.name} --first ${seed} --trace`,
+        `  replay: npm run campaign -- sim-directed --only ${schedule.name} --first ${seed} --trace`,
       );
     }
     const verdict = violations.length === 0 ? "ok" : "VIOLATED";

@@ -1,4 +1,4 @@
-/** The schedules and a few random worlds of `npm run sim:founders`, and what a waiting node tells its operator. */
+/** The schedules and a few random worlds of `npm run campaign -- sim-founders`, and what a waiting node tells its operator. */
 import { expect, test } from "bun:test";
 import { FOUNDERS_LISTEN_MS } from "../../../src/cluster/members/cluster-limits.ts";
 import type { NodeConfig } from "../../../src/node/node-config.ts";

@@ -1,4 +1,4 @@
-/** npm run sim:founders [-- --only NAME,NAME] [--seeds N] [--first M] [--trace]: exit code 1 on any violation. */
+/** npm run campaign -- sim-founders [--only NAME,NAME] [--seeds N] [--first M] [--trace]: exit code 1 on any violation. */
 import { createSystemHasher } from "../../../runtimes/system/system-hasher.ts";
 import { readCommandLine } from "../../support/command-line.ts";
 import { type FoundingName, runFounding } from "./run-founding.ts";
@@ -6,7 +6,7 @@ import { FOUNDING_SCHEDULES } from "./schedules.ts";
 
 const names: FoundingName[] = ["random", ...FOUNDING_SCHEDULES.map(({ name }) => name)];
 const values = await readCommandLine({
-  name: "npm run sim:founders --",
+  name: "npm run campaign -- sim-founders",
   description: "Starts nodes with the same --founders, and checks that they form one cluster",
   options: {
     only: { type: "choices", of: names, default: "random", description: "The worlds to run" },
@@ -35,7 +35,9 @@ for (const { name, seed } of runs) {
     break;
   }
   print(`${name} seed=${seed} VIOLATED ${first.checker}: ${first.text}`);
-  print(`  replay: npm run sim:founders -- --only ${name} --first ${seed} --seeds 1 --trace`);
+  print(
+    `  replay: npm run campaign -- sim-founders --only ${name} --first ${seed} --seeds 1 --trace`,
+  );
 }
 if (!values.json) {
   for (const [state, worlds] of [...reached].sort()) print(`${state}: ${worlds} worlds`);

@@ -1,10 +1,10 @@
-/** npm run sim:mutants: exit code 1 unless every planted bug is caught. */
+/** npm run campaign -- sim-mutants: exit code 1 unless every planted bug is caught. */
 import { readCommandLine } from "../../support/command-line.ts";
 import { type MutantVerdict, runMutants } from "./mutant-runs.ts";
 import { MUTATIONS } from "./mutations.ts";
 
 const values = await readCommandLine({
-  name: "npm run sim:mutants --",
+  name: "npm run campaign -- sim-mutants",
   description:
     "Plants one bug at a time, and reports how many seeds the simulator needs to catch it",
   options: {

@@ -1,5 +1,5 @@
 /**
- * The storage layer's share of `npm run campaign:corrupt`, without processes: after many flipped bits, a database whose
+ * The storage layer's share of `npm run campaign -- corrupt`, without processes: after many flipped bits, a database whose
  * rows have other owners is intact again within three starts. FLIP_SEEDS=500 runs more seeds.
  */
 import { afterEach, beforeEach, expect, test } from "bun:test";
