@@ -25,7 +25,6 @@ function filesIn(folder: string, ending: string): string[] {
 function text(path: string): string {
   return readFileSync(join(ROOT, path), "utf8");
 }
-const SCRIPTS = Object.keys(JSON.parse(text("package.json")).scripts);
 
 /** The source spells some metric names in full, and builds others from a prefix and a subject. */
 function isMetric(series: string): boolean {
@@ -137,7 +136,7 @@ describe("the pages", () => {
   });
 });
 
-/** Each `gyre ...`, `npm run ...` and `node FILE` in a sentence or a table. */
+/** Each `gyre ...` and `node FILE` in a sentence or a table. commands.test.ts checks each `npm run ...`. */
 function commandsIn(page: string): readonly string[][] {
   const spans = text(page)
     .replaceAll(/^```[\s\S]*?^```$/gm, "")
@@ -145,7 +144,7 @@ function commandsIn(page: string): readonly string[][] {
   return [...spans]
     .map(([, span = ""]) => span.replace(/^npx (?=gyre )/, "").split(" "))
     .filter(([program, word = ""]) =>
-      program === "gyre" ? /^[a-z]/.test(word) : program === "node" || word === "run",
+      program === "gyre" ? /^[a-z]/.test(word) : program === "node",
     );
 }
 
@@ -165,8 +164,6 @@ function helpOf(command: string): Promise<string | null> {
 
 async function commandExists([program, name = "", ...rest]: readonly string[]): Promise<boolean> {
   if (program === "node") return existsSync(join(ROOT, name));
-  if (program === "npm") return SCRIPTS.includes(rest[0] ?? "");
-  if (program !== "gyre") return true;
   // A subcommand has its own help text.
   const help = (await helpOf([name, ...rest.slice(0, 1)].join(" "))) ?? (await helpOf(name));
   return help !== null && rest.every((word) => !word.startsWith("--") || help.includes(word));

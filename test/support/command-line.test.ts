@@ -3,7 +3,7 @@ import { CliError } from "../../src/program/platform/errors.ts";
 import { parseCommandLine, usageOf } from "./command-line.ts";
 
 const LINE = {
-  name: "npm run try --",
+  name: "npm run work --",
   description: "Tries things",
   options: {
     rounds: { type: "count", default: 3, description: "How often" },
@@ -76,7 +76,7 @@ describe("the command line of a program for developers", () => {
 
   test("has a usage with every option that is not hidden", async () => {
     const usage = await usageOf(LINE);
-    expect(usage).toContain("npm run try --");
+    expect(usage).toContain("npm run work --");
     expect(usage).toContain("--rounds=<N>");
     expect(usage).toContain("How often (default: 3)");
     expect(usage).toContain("Of the nodes: node, bun (default: node)");

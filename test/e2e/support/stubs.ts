@@ -176,5 +176,7 @@ function scriptsOf([action = "", name = "", ...words]: readonly string[]): reado
   const script = scripts[action === "run" ? name : action];
   if (script === undefined) return ["package.json has no such script"];
   const [program = "", ...rest] = script.split(" ");
-  return unknownFlags(words, [join(PINNED, program), ...rest]);
+  // After `--`, the scripts `bench` and `campaign` take the name of the program whose flags follow.
+  const chosen = words.slice(1, 2).filter(isNoFlag);
+  return unknownFlags(words, [join(PINNED, program), ...rest, ...chosen]);
 }
