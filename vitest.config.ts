@@ -10,7 +10,7 @@ const PRODUCT = new RegExp(`^${ROOT.replaceAll(/\W/g, "\\$&")}(?:src|runtimes)/`
 
 /** These files take minutes. Started last, each would keep one worker busy while the others have nothing left. */
 const SLOWEST =
-  /\/(?:package|campaigns|large-values|documented-(?:pages|commands)|backups-during-rebalance|kill-loop|cluster-backup|rolling-restart)\.test\.ts$/;
+  /\/(?:upgrade|package|campaigns|large-values|documented-(?:pages|commands)|backups-during-rebalance|kill-loop|cluster-backup|rolling-restart)\.test\.ts$/;
 
 class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -34,7 +34,6 @@ export default defineConfig({
         extends: true,
         test: {
           name: "unit",
-          // No `exclude` here: it would replace the `--exclude` flags of scripts/test.mjs.
           include: ["test/**/*.test.ts", "!test/e2e/**"],
           // Reuse workers across files. Reloading the modules for each file took half of the CPU time.
           isolate: false,

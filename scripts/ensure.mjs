@@ -43,7 +43,7 @@ export async function ensureInstalled() {
   return { root: ROOT, bin: BIN, node: join(BIN, "node"), env: environment() };
 }
 
-/** Installs workerd and edge-runtime, which only the step e2e-client needs. They work without their install scripts. */
+/** Installs workerd and edge-runtime, which only the step e2e-edge needs. They work without their install scripts. */
 export function ensureEdgeRuntimes() {
   return install(join(ROOT, "scripts", "edge-runtimes"));
 }

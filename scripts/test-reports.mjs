@@ -1,5 +1,5 @@
 // Parses the report of a step of scripts/test.mjs: counts, failed and skipped tests, and time per file. Must run on Node 18.
-import { relative } from "node:path";
+import { normalize, relative } from "node:path";
 
 /**
  * @typedef {{ path: string, seconds: number }} FileTime
@@ -109,6 +109,16 @@ export function countLastLine({ stdout }) {
     .at(-1)
     ?.match(/^(\d+) passed, (\d+) failed$/);
   return last ? { passed: Number(last[1]), failed: Number(last[2]), skipped: 0 } : null;
+}
+
+/**
+ * The files that a runner was given, and has not reported on.
+ * @param {string[]} given
+ * @param {Counts} counts
+ */
+export function omittedFiles(given, { files = [] }) {
+  const reported = new Set(files.map(({ path }) => normalize(path)));
+  return given.filter((path) => !reported.has(normalize(path)));
 }
 
 /**

@@ -5,7 +5,6 @@ export const NEEDS_HISTORY = "need the git history (git fetch --unshallow)";
 
 /** The reasons that installing a program does not remove. */
 const BY_DESIGN = {
-  release: "are left to npm run test:release",
   runtime: "apply to another runtime",
   system: "need another operating system",
   root: "cannot run as root",
@@ -41,11 +40,9 @@ const REASONS = [
 
 /**
  * @param {import("./test-reports.mjs").Skip} skip
- * @param {string[]} leftOut patterns for the names of the tests that the step leaves out
  * @param {boolean} isOnNode only Node drives a browser
  */
-export function reasonFor({ path, line, name }, leftOut = [], isOnNode = true) {
-  if (leftOut.some((pattern) => new RegExp(pattern).test(name))) return BY_DESIGN.release;
+export function reasonFor({ path, line }, isOnNode = true) {
   const condition = conditionAt(readFileSync(path, "utf8").split("\n"), line);
   if (condition === undefined) return `have no skipIf, so a hook may have failed: ${path}`;
   if (!isOnNode && condition.includes("lacksBrowser")) return BY_DESIGN.runtime;

@@ -14,6 +14,7 @@ import { constants, getPriority, setPriority } from "node:os";
 import { stripVTControlCharacters } from "node:util";
 import { COMPILED, ensureInstalled } from "./ensure.mjs";
 import { createMemoryFolder } from "./memory-folder.mjs";
+import { omittedFiles } from "./test-reports.mjs";
 import { describeSkips, isByDesign, NEEDS_HISTORY, reasonFor } from "./test-skips.mjs";
 import { GROUPS, REPORTS, STEPS } from "./test-steps.mjs";
 
@@ -26,15 +27,15 @@ import { GROUPS, REPORTS, STEPS } from "./test-steps.mjs";
 
 const BUNDLES = ".cache/bundles";
 /** A step that takes longer is considered hung. */
-const STEP_TIMEOUT_MS = 1_800_000;
+const STEP_TIMEOUT_MS = 3_600_000;
 /** The summary lists at most this many failed tests per step. */
 const MOST_NAMED = 10;
 const SLOWEST_SHOWN = 10;
 /** How long output is awaited after a step's exit. A process that it left behind could hold its pipes open forever. */
 const LAST_OUTPUT_MS = 2_000;
 
-/** These groups are run interactively, so they stop at the first failed step. */
-const FAIL_FAST = ["quick", "ok"];
+/** This group is run interactively, so it stops at the first failed step. */
+const FAIL_FAST = "quick";
 
 const ARGUMENTS = process.argv.slice(2);
 /** Named after the first argument, so that `full` does not replace the log of `quick`. */
@@ -59,7 +60,7 @@ async function main(names) {
   mkdirSync(REPORTS, { recursive: true });
   writeFileSync(LOG, "");
   console.log(`The full output is in ${LOG}`);
-  const failsFast = names.some((name) => FAIL_FAST.includes(name));
+  const failsFast = names.includes(FAIL_FAST);
   const results = [];
   for (const stage of stages) {
     const sides = stage.map((side) => runInTurn(side, env, stage.length > 1));
@@ -107,7 +108,7 @@ async function run(name, env, isBesideOthers) {
   if (isBesideOthers) log(heading + done.output);
   const counts = judge(step, done);
   const isOnNode = step.command[0] === "node";
-  const reasons = (counts.skips ?? []).map((skip) => reasonFor(skip, step.leavesOut, isOnNode));
+  const reasons = (counts.skips ?? []).map((skip) => reasonFor(skip, isOnNode));
   const result = { name, seconds: (Date.now() - started) / 1000, reasons, ...counts };
   reportStep(result, done);
   return result;
@@ -126,10 +127,12 @@ function log(text) {
  */
 function execute(step, env, onOutput) {
   const [command = "", ...args] = step.command;
-  const child = spawn(command, args, { env, stdio: ["ignore", "pipe", "pipe"] });
+  // Without `./`, Bun takes a path for a filter, and searches the whole repository for it.
+  const files = (step.files ?? []).map((path) => `./${path}`);
+  const child = spawn(command, [...args, ...files], { env, stdio: ["ignore", "pipe", "pipe"] });
   if (step.hasLowPriority && child.pid !== undefined)
     setPriority(child.pid, Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
-  const hung = setTimeout(() => child.kill("SIGKILL"), step.timeoutMs ?? STEP_TIMEOUT_MS);
+  const hung = setTimeout(() => child.kill("SIGKILL"), STEP_TIMEOUT_MS);
   const texts = { stdout: "", stderr: "", output: "" };
   /**
    * @param {"stdout" | "stderr"} stream
@@ -161,6 +164,7 @@ function execute(step, env, onOutput) {
 
 /**
  * A step that exits with an error fails, even if its report shows no failure, is missing or is truncated.
+ * So does one whose report lacks a file that it was given.
  * @param {Step} step
  * @param {Ended} done
  * @returns {Counts}
@@ -171,10 +175,14 @@ function judge(step, done) {
     const failures = [`exited with ${done.status ?? "a signal"}: see its output`];
     return { ...counts, passed: step.report ? counts.passed : 0, failed: 1, failures };
   }
-  if (counts.passed + counts.failed > 0) return counts;
-  const lacksHistory = counts.skips?.some(
-    (skip) => reasonFor(skip, step.leavesOut) === NEEDS_HISTORY,
-  );
+  if (counts.failed > 0) return counts;
+  const omitted = omittedFiles(step.files ?? [], counts);
+  if (omitted.length > 0) {
+    const failures = omitted.map((path) => `${path}: did not run, or has no test`);
+    return { ...counts, failed: omitted.length, failures };
+  }
+  if (counts.passed > 0) return counts;
+  const lacksHistory = counts.skips?.some((skip) => reasonFor(skip) === NEEDS_HISTORY);
   return lacksHistory ? counts : { ...counts, failed: 1, failures: ["ran no test"] };
 }
 

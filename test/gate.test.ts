@@ -1,33 +1,115 @@
-/** The lists of scripts/test-steps.mjs, and the reasons that the gate gives for skipped tests. */
+/** That every test and campaign belongs to a tier, and the reasons that the gate gives for skipped tests. */
 import { expect, test } from "bun:test";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
+import { stepsOf } from "./evidence/steps.ts";
 
 const ROOT = resolve(import.meta.dirname, "..");
 const { STEPS, GROUPS } = await import(join(ROOT, "scripts/test-steps.mjs"));
 const { describeSkips, isByDesign, reasonFor } = await import(join(ROOT, "scripts/test-skips.mjs"));
+const { CAMPAIGNS } = await import(join(ROOT, "scripts/commands.mjs"));
+const { isLogic } = await import(join(ROOT, "scripts/test-files.mjs"));
+const { omittedFiles } = await import(join(ROOT, "scripts/test-reports.mjs"));
 
-test("every file and step that the gate names exists", () => {
-  const paths =
-    JSON.stringify(STEPS).match(/(?<![\w/]\/)test\/[\w/-]+(?:\.test\.ts|\/(?=["*]))/g) ?? [];
-  expect(paths.length).toBeGreaterThan(20);
-  expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
-  const named = Object.values<string[]>(GROUPS)
-    .flat()
+/** Found independently of the steps, and also outside `test/`. */
+const ALL_FILES = globSync(
+  "{bench,bin,deploy,docs,runtimes,scripts,src,test}/**/*.test.{ts,tsx,js,mjs}",
+  { cwd: ROOT, exclude: (path) => path.includes("node_modules") },
+);
+const END_TO_END_FILES = ALL_FILES.filter((path) => path.startsWith("test/e2e/"));
+const UNIT_FILES = ALL_FILES.filter((path) => !END_TO_END_FILES.includes(path));
+const GATE = ["quick", "full"];
+const RELEASE_RUNS = stepsOf(false, "").flatMap(({ runs }) => runs);
+
+/** The steps that these arguments of scripts/test.mjs stand for. */
+function stepNamesOf(names: readonly string[]): string[] {
+  return names
+    .flatMap((name): string[] => GROUPS[name] ?? [name])
     .flatMap((stage) => stage.split(/[+,]/));
+}
+
+/** Those of `files` that none of the steps runs, or none on `runtime`. */
+function leftOut(files: readonly string[], names: readonly string[], runtime?: string): string[] {
+  const steps = stepNamesOf(names).map((name) => STEPS[name]);
+  const run = new Set(
+    steps
+      .filter(({ command }) => runtime === undefined || command[0] === runtime)
+      .flatMap((step) => step.files ?? []),
+  );
+  return files.filter((path) => !run.has(path));
+}
+
+/** The arguments with which the release checks call scripts/test.mjs. */
+function releaseSuites(nodesOn?: "bun"): string[] {
+  return RELEASE_RUNS.filter(
+    ({ command, env }) =>
+      command[1] === "scripts/test.mjs" && env?.["GYRE_E2E_RUNTIME"] === nodesOn,
+  ).flatMap(({ command }) => command.slice(2));
+}
+
+test("the gate runs every test file", () => {
+  expect(ALL_FILES).toContain("test/gate.test.ts");
+  expect(leftOut(ALL_FILES, GATE)).toEqual([]);
+});
+
+test("npm test runs every unit test that is not slow", () => {
+  const slow = UNIT_FILES.filter((path) => path.endsWith(".slow.test.ts"));
+  expect(leftOut(UNIT_FILES, ["quick"])).toEqual(slow);
+});
+
+test("the gate runs every unit test on Bun, and all but those of logic on Node", () => {
+  expect(leftOut(UNIT_FILES, GATE, "bun")).toEqual([]);
+  expect(leftOut(UNIT_FILES, GATE, "node")).toEqual(UNIT_FILES.filter(isLogic));
+});
+
+test("no test of logic uses a real socket, directory, thread or SQLite", () => {
+  const adapter =
+    /"node:(?:net|https?|tls|worker_threads|sqlite)"|\/(?:sqlite-drivers|data-directories|child|system-files)\.ts"/;
+  const users = UNIT_FILES.filter(isLogic).filter((path) =>
+    adapter.test(readFileSync(join(ROOT, path), "utf8")),
+  );
+  // Such a test must also run on Node: name it NAME.disk.test.ts.
+  expect(users).toEqual([]);
+});
+
+test("the release checks run every unit test on Node and Bun, and every end-to-end test with nodes on Bun", () => {
+  expect(leftOut(UNIT_FILES, releaseSuites(), "node")).toEqual([]);
+  expect(leftOut(UNIT_FILES, releaseSuites(), "bun")).toEqual([]);
+  expect(leftOut(END_TO_END_FILES, releaseSuites("bun"))).toEqual([]);
+});
+
+test("the release checks run every campaign", () => {
+  const run = RELEASE_RUNS.flatMap(({ command }) =>
+    command[3] === "campaign" ? [command[5]] : [],
+  );
+  expect(Object.keys(CAMPAIGNS).filter((name) => !run.includes(name))).toEqual([]);
+});
+
+test("no step chooses tests by their titles", () => {
+  const flags = Object.values<{ command: string[] }>(STEPS).flatMap(({ command }) => command);
+  expect(flags.filter((flag) => /^(?:-t$|--test-?name-?pattern)/i.test(flag))).toEqual([]);
+});
+
+test("every step that a tier names exists", () => {
+  const named = stepNamesOf([...Object.keys(GROUPS), ...releaseSuites(), ...releaseSuites("bun")]);
   expect(named.filter((name) => !(name in STEPS))).toEqual([]);
 });
 
+test("a file that a runner was given and has not reported on is noticed", () => {
+  const files = [{ path: "./test/a.test.ts", seconds: 1 }];
+  expect(omittedFiles(["test/a.test.ts", "test/b.test.ts"], { files })).toEqual(["test/b.test.ts"]);
+});
+
 /** The reason for the test on the first line of the file that has this text. */
-function reasonAt(file: string, text: string, leftOut: readonly string[] = []): string {
+function reasonAt(file: string, text: string): string {
   const path = join(ROOT, file);
   const line =
     readFileSync(path, "utf8")
       .split("\n")
       .findIndex((each) => each.includes(text)) + 1;
   expect(line).toBeGreaterThan(0);
-  return reasonFor({ path, line, name: text }, leftOut);
+  return reasonFor({ path, line });
 }
 
 test("a skip is explained by the condition of its test, or of the block around it", () => {
@@ -36,17 +118,12 @@ test("a skip is explained by the condition of its test, or of the block around i
   );
   const inBlock = "still runs the npm scripts";
   expect(reasonAt("test/e2e/bad-start.test.ts", inBlock)).toContain("too old");
-  expect(reasonAt("test/e2e/bad-start.test.ts", inBlock, ["npm scripts"])).toContain(
-    "test:release",
-  );
 });
 
 test("a browser test counts as lacking a program only on Node", () => {
   const path = join(mkdtempSync(join(tmpdir(), "gyre-gate-")), "page.ts");
   writeFileSync(path, 'test.skipIf(lacksBrowser)("renders", () => {});');
-  const reasons = [true, false].map((isOnNode) =>
-    reasonFor({ path, line: 1, name: "" }, [], isOnNode),
-  );
+  const reasons = [true, false].map((isOnNode) => reasonFor({ path, line: 1 }, isOnNode));
   rmSync(dirname(path), { recursive: true });
   expect(reasons.filter((reason) => !isByDesign(reason))).toEqual(["need Chromium"]);
 });

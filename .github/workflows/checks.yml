@@ -17,7 +17,7 @@ jobs:
   gate:
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     container:
       # Debian, where .ci/run installs its programs. Tests run programs from /dev/shm.
       image: node:24-bookworm
@@ -37,6 +37,17 @@ jobs:
           name: logs
           path: .cache/test/*.log
           include-hidden-files: true
+
+  # The other jobs run as root, for whom no file is forbidden.
+  ordinary-user:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: npm test
 
   release:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -37,7 +37,7 @@ const PAGES = [
   .filter((name) => name.endsWith(".md"))
   // They need third-party packages, so `npm run campaign -- conformance` runs them.
   .filter((name) => !["docs/guides/cloudflare.md", "docs/guides/express-app.md"].includes(name))
-  // Its example runs in workerd, in worker-example.test.ts.
+  // Its example runs in workerd, in worker-example.edge.test.ts.
   .filter((name) => name !== "docs/guides/from-a-worker.md")
   // Its first token would lock the other pages out of the cluster, so tokens.test.ts runs it on a separate node.
   .filter((name) => name !== "docs/operations/access-tokens.md");

@@ -14,6 +14,7 @@ import { stepsOf } from "./steps.ts";
 import { rowOf } from "./table.ts";
 
 const ROOT = resolve(import.meta.dirname, "../..");
+const { BENCHMARKS, CAMPAIGNS } = await import(join(ROOT, "scripts/commands.mjs"));
 const text = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const directory = mkdtempSync(join(tmpdir(), "gyre-evidence-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -160,12 +161,14 @@ describe("the release checks", () => {
 
 describe("the steps of a release", () => {
   const scripts: Record<string, string> = JSON.parse(text("package.json")).scripts;
+  /** The file that declares the flags. */
+  const entryOf = (script: string, name: string): string => {
+    if (name === "conformance") return "test/conformance/main.ts";
+    const named = { bench: BENCHMARKS, campaign: CAMPAIGNS }[script];
+    return (named?.[name].command ?? String(scripts[script]).split(" ")).at(-1);
+  };
   const commandsOf = (isSmall: boolean) =>
     stepsOf(isSmall, "").flatMap(({ runs }) => runs.map(({ command }) => command));
-
-  test("fit into three hours", () => {
-    expect(clockMinutesOf(stepsOf(false, ""))).toBeLessThanOrEqual(180);
-  });
 
   test("each have a command of their own, by which the record knows them", () => {
     const commands = commandsOf(false);
@@ -195,17 +198,14 @@ describe("the steps of a release", () => {
     const unknown = [...commandsOf(false), ...commandsOf(true)]
       .filter(([program]) => program === "npm")
       .flatMap(([, , , script = "", , ...args]) => {
-        const entry =
-          script === "conformance"
-            ? "test/conformance/main.ts"
-            : scripts[script]?.split(" ").at(-1);
-        const shared = script.startsWith("chaos:") ? text("test/chaos/trial-command.ts") : "";
-        const crashes = ["e2e:kill", "campaign:power"].includes(script);
+        const [name = ""] = args;
+        const shared = name.startsWith("chaos-") ? text("test/chaos/trial-command.ts") : "";
+        const crashes = ["kill", "power"].includes(name);
         const programs = crashes ? text("test/campaigns/crash-programs.ts") : "";
-        const source = (text(entry ?? script) + shared + programs).replaceAll('"', "");
+        const source = (text(entryOf(script, name)) + shared + programs).replaceAll('"', "");
         return args
           .filter((arg) => arg.startsWith("--") && !source.includes(` ${arg.slice(2)}: {`))
-          .map((arg) => `${script} ${arg}`);
+          .map((arg) => `${name} ${arg}`);
       });
     expect(unknown).toEqual([]);
   });

@@ -6,7 +6,7 @@ import type { Ended } from "./progress.ts";
 import type { Run } from "./step.ts";
 
 /** A run that takes longer is considered hung. */
-const RUN_TIMEOUT_MS = 3_600_000;
+const RUN_TIMEOUT_MS = 7_200_000;
 /** After SIGTERM, a run has this long to remove its nodes, mounts and network namespaces. */
 const CLEANUP_MS = 30_000;
 

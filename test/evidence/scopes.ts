@@ -38,6 +38,7 @@ const MACHINES = [
   "runtimes/siblings/",
   "runtimes/startup/",
 ];
+const INSTALLATION = ["src/setup/", "deploy/", ...MACHINES];
 const SIMULATED = [...REPLICATION, ...STORAGE, "src/service/"];
 
 /** By the name of the step. */
@@ -47,11 +48,13 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   corruptions: { covers: STORAGE, sample: "seed-1" },
   fuzz: { covers: EVERYTHING },
   founders: { covers: SIMULATED },
+  schedules: { covers: SIMULATED },
   simulator: { covers: SIMULATED, sample: "full" },
   "planted-bugs": { covers: SIMULATED },
   "unit-tests": { covers: [...EVERYTHING, "deploy/"] },
   work: { covers: EVERYTHING },
-  "e2e-on-disk": { covers: [...STORAGE, "runtimes/", ...COMMANDS, "deploy/"] },
+  "ordinary-user": { covers: ["runtimes/", "bin/"] },
+  "e2e-on-bun": { covers: [...STORAGE, "runtimes/", ...COMMANDS, "deploy/"] },
   conformance: { covers: [...API, ...MACHINES] },
   https: { covers: ["runtimes/tls/", "runtimes/http-server/"] },
   s3: { covers: BACKUPS },
@@ -59,6 +62,13 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   resize: { covers: REPLICATION },
   cores: { covers: [...REPLICATION, ...API, ...MACHINES], sample: "node" },
   backup: { covers: BACKUPS },
+  import: { covers: ["src/import/", "src/cli/import/"] },
+  "partition-keys": { covers: [...REPLICATION, ...BACKUPS] },
+  churn: { covers: [...STORAGE, "src/replication/reaping/"] },
+  monitoring: { covers: ["deploy/monitoring/", "src/node"] },
+  helm: { covers: ["deploy/helm/", "src/config/", "runtimes/startup/"] },
+  setup: { covers: INSTALLATION },
+  systemd: { covers: INSTALLATION },
   "chaos-node": { covers: REPLICATION, sample: "mixed" },
   "chaos-bun": { covers: REPLICATION, sample: "mixed" },
   "chaos-upgrade": {

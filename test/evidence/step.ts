@@ -4,7 +4,7 @@ export interface Step {
   readonly name: string;
   /** For the table of evidence. */
   readonly what: string;
-  /** The sum over its runs, on two cores. Taken from record.jsonl, and scaled where a run's size has changed. */
+  /** The sum over its runs, on two cores. An estimate for `--list`; record.jsonl has the measured times. */
   readonly minutes: number;
   /** Programs, or the conditions of needs.ts. The step fails without running if one is missing. */
   readonly needs: readonly string[];

@@ -1,6 +1,6 @@
 /**
- * Everything that must pass before a release, besides the gate. Together the steps may take three hours on two cores.
- * docs/development/testing.md lists the longer campaigns, which run after a change to their subject.
+ * Everything that must pass before a release, besides the gate. Every campaign has a step, some at a reduced size.
+ * CONTRIBUTING.md says after which changes to run them at their full size.
  */
 import { NEMESES } from "../chaos/nemeses.ts";
 import { COMMITS } from "../harness/versions.ts";
@@ -18,7 +18,7 @@ const OLDEST_AND_NEWEST = RELEASES.filter(
 );
 /** Tests skip without these, and here no test may be skipped for lack of a program. */
 const UNIT_NEEDS = ["redis-server", "helm", "systemd-analyze", "fish", "zsh", "prlimit"];
-const E2E_NEEDS = ["history", "cc", "chromium", "curl", "jq", "openssl"];
+const E2E_NEEDS = ["history", "cc", "chromium", "curl", "jq", "openssl", "nginx", "caddy"];
 const CHAOS_NEEDS = ["root", "ip"];
 /** On half a machine, too few operations succeed under these nemeses for a run to count. */
 const STOP_MOST_REQUESTS = ["halves", "kill-all", "mixed"];
@@ -40,11 +40,12 @@ const CHAOS_FIGURES: readonly Figure[] = [
   { unit: "acknowledged writes", pattern: /reads, (\d+) writes,/g },
 ];
 
-/** `line`: an npm script and its arguments, as one types them. */
-function npm(name: string, line: string): Run {
-  const [script = "", ...args] = line.trim().split(/ +/);
-  return { name, command: ["npm", "run", "--silent", script, "--", ...args] };
+/** `line`: the arguments of the npm script, as one types them. */
+function npm(name: string, script: string, line: string): Run {
+  return { name, command: ["npm", "run", "--silent", script, "--", ...line.trim().split(/ +/)] };
 }
+
+const campaign = (name: string, line: string): Run => npm(name, "campaign", line);
 
 /** Steps of scripts/test-steps.mjs. */
 function suite(...steps: readonly [string, ...string[]]): Run {
@@ -59,7 +60,7 @@ function bundled(run: Run): Run {
 /** A run for each variant, with a seed of its own. Short runs lose little to an interruption. */
 function seeded(line: string, variants: readonly string[]): Run[] {
   return variants.map((variant, index) =>
-    bundled(npm(`seed-${index + 1}`, `${line} ${variant} --seed ${index + 1}`)),
+    bundled(campaign(`seed-${index + 1}`, `${line} ${variant} --seed ${index + 1}`)),
   );
 }
 
@@ -89,7 +90,7 @@ function storageSteps(size: Size): Step[] {
       minutes: 8.8,
       needs: ["history"],
       sharesMachine: true,
-      runs: seeded("e2e:kill", size(kills, [`--nodes 1 --rounds 4 ${checkpoints}`])),
+      runs: seeded("kill", size(kills, [`--nodes 1 --rounds 4 ${checkpoints}`])),
       figures: [
         { unit: "kills", pattern: /: (\d+) kills,/g, goal: size(80, 4) },
         WRITES,
@@ -102,10 +103,7 @@ function storageSteps(size: Size): Step[] {
       minutes: 17.5,
       needs: ["cc", "history"],
       sharesMachine: true,
-      runs: seeded(
-        "campaign:power",
-        size([...cuts, ...checkpointCuts], [`--cuts 2 ${checkpoints}`]),
-      ),
+      runs: seeded("power", size([...cuts, ...checkpointCuts], [`--cuts 2 ${checkpoints}`])),
       figures: [
         { unit: "power cuts", pattern: /: (\d+) power cuts,/g, goal: size(130, 2) },
         WRITES,
@@ -118,7 +116,7 @@ function storageSteps(size: Size): Step[] {
       minutes: 3.4,
       needs: [],
       sharesMachine: true,
-      runs: seeded(`campaign:corrupt --trials ${size(10, 1)}`, ["--flips 40", "--flips 0"]),
+      runs: seeded(`corrupt --trials ${size(10, 1)}`, ["--flips 40", "--flips 0"]),
       figures: [{ unit: "corruptions", pattern: /: (\d+) corruptions of/g }, WRITES],
     },
   ];
@@ -133,8 +131,8 @@ function simulatorSteps(size: Size): Step[] {
       needs: [],
       sharesMachine: true,
       runs: [
-        npm("inputs", `fuzz --count ${size(25_000, 100)}`),
-        ...size([npm("planted", "fuzz --planted")], []),
+        campaign("inputs", `fuzz --count ${size(25_000, 100)}`),
+        ...size([campaign("planted", "fuzz --planted")], []),
       ],
       figures: [passed("targets and planted bugs")],
     },
@@ -144,8 +142,20 @@ function simulatorSteps(size: Size): Step[] {
       minutes: 0.7,
       needs: [],
       sharesMachine: true,
-      runs: [npm("random", `sim:founders --seeds ${size(250, 2)}`)],
+      runs: [campaign("random", `sim-founders --seeds ${size(250, 2)}`)],
       figures: [passed("seeds")],
+    },
+    {
+      name: "schedules",
+      what: "the directed schedules with other delays than in the gate, and crashes at each step of a checkpoint",
+      minutes: 12,
+      needs: [],
+      sharesMachine: true,
+      runs: [
+        campaign("directed", `sim-directed --first 2 --seeds ${size(2, 1)}`),
+        campaign("checkpoints", `sim-checkpoints --combinations ${size(16, 1)}`),
+      ],
+      figures: [],
     },
     {
       name: "simulator",
@@ -156,10 +166,10 @@ function simulatorSteps(size: Size): Step[] {
         ...PROFILES.map((profile) => {
           const seeds = size(profile.endsWith("smoke") ? 1_000 : 200, 2);
           // The gate runs the first seeds.
-          return npm(profile, `sim --profile ${profile} --first 1001 --seeds ${seeds}`);
+          return campaign(profile, `sim --profile ${profile} --first 1001 --seeds ${seeds}`);
         }),
         ...Object.entries({ ring: 30, backup: 20, atomic: 40 }).map(([profile, seeds]) =>
-          npm(
+          campaign(
             `${profile}-machines`,
             `sim --profile ${profile} --machines --first 1001 --seeds ${size(seeds, 2)}`,
           ),
@@ -174,9 +184,9 @@ function simulatorSteps(size: Size): Step[] {
       needs: [],
       sharesMachine: true,
       runs: Array.from({ length: size(PLANTED_RUNS, 1) }, (_, index) =>
-        npm(
+        campaign(
           `from-${index + 1}`,
-          `sim:mutants --jobs 1 --first ${index + 1} --every ${size(PLANTED_RUNS, 100)}`,
+          `sim-mutants --jobs 1 --first ${index + 1} --every ${size(PLANTED_RUNS, 100)}`,
         ),
       ),
       figures: [{ unit: "caught", pattern: /^(\d+) caught,/gm }],
@@ -190,7 +200,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
   const runsOn = (runtime: string, nemeses: readonly string[]): Run[] =>
     size(nemeses, ["kill"]).map((nemesis) => ({
       ...bundled(
-        npm(
+        campaign(
           nemesis,
           `chaos --nemesis ${nemesis} --runtime ${runtime} --seconds ${seconds} --results ${folder}/chaos.jsonl --docs ${folder}/chaos.md`,
         ),
@@ -226,7 +236,9 @@ function chaosSteps(size: Size, folder: string): Step[] {
       needs: [...CHAOS_NEEDS, "history"],
       sharesMachine: true,
       runs: OLDEST_AND_NEWEST.slice(size(0, -1)).map((version) =>
-        bundled(npm(version, `chaos --nemesis mixed --released ${version} --seconds ${seconds}`)),
+        bundled(
+          campaign(version, `chaos --nemesis mixed --released ${version} --seconds ${seconds}`),
+        ),
       ),
       figures: CHAOS_FIGURES,
     },
@@ -239,10 +251,10 @@ function chaosSteps(size: Size, folder: string): Step[] {
       runs: [
         // Its check of availability allows no request to time out.
         {
-          ...npm("atomic", `chaos:atomic --runtime node --adds ${size(10_000, 100)} ${few}`),
+          ...campaign("atomic", `chaos-atomic --runtime node --adds ${size(10_000, 100)} ${few}`),
           isAlone: true,
         },
-        npm("watch", `chaos:watch --runtime node --writes ${size(2_000, 100)} ${few}`),
+        campaign("watch", `chaos-watch --runtime node --writes ${size(2_000, 100)} ${few}`),
       ].map(bundled),
       figures: [],
     },
@@ -253,7 +265,10 @@ function chaosSteps(size: Size, folder: string): Step[] {
       needs: CHAOS_NEEDS,
       sharesMachine: true,
       runs: size(["node", "bun"], ["node"]).map((runtime) =>
-        npm(runtime, `chaos:transactions --runtime ${runtime} --commits ${size(300, 30)} ${few}`),
+        campaign(
+          runtime,
+          `chaos-transactions --runtime ${runtime} --commits ${size(300, 30)} ${few}`,
+        ),
       ),
       figures: [
         { unit: "coordinator deaths", pattern: /^deaths: (\d+) /gm },
@@ -264,20 +279,15 @@ function chaosSteps(size: Size, folder: string): Step[] {
 }
 
 function suiteSteps(size: Size): Step[] {
-  const units = [
-    suite("bun", "coverage"),
-    suite("node-crash-points"),
-    suite("deno-rest"),
-    suite("walls"),
-  ];
-  const e2e = [suite("e2e-long"), suite("e2e-upgrade")];
+  const units = [suite("bun", "coverage"), suite("node"), suite("deno-platform"), suite("layers")];
+  const e2e = ["e2e-dev", "e2e-edge", "e2e-alone", "e2e-rest"].map((name) => suite(name));
   return [
     {
       name: "unit-tests",
-      what: "all unit tests on Bun, with their coverage; the crash points on Node; the tests of platform APIs on Deno; the walls",
-      minutes: 10.5,
+      what: "all unit tests on Bun, with their coverage, and on Node; all but those of logic on Deno; the checks of the layers",
+      minutes: 25,
       needs: UNIT_NEEDS,
-      runs: size(units, [suite("node-quick")]),
+      runs: size(units, [suite("node-contract")]),
       figures: [passed("tests"), SKIPPED],
     },
     {
@@ -285,17 +295,25 @@ function suiteSteps(size: Size): Step[] {
       what: "the work budget of a put and a get, also with --cores 1",
       minutes: 0.9,
       needs: [],
-      runs: [npm("supervised", "work --supervised")],
+      runs: [npm("supervised", "work", "--supervised")],
       figures: [passed("counts")],
     },
     {
-      name: "e2e-on-disk",
-      what: "the end-to-end tests that the gate leaves out, with their data on a real disk",
-      minutes: 18.5,
+      name: "ordinary-user",
+      what: "npm test, and the end-to-end tests of file permissions, as a user other than root",
+      minutes: 6,
+      needs: ["root"],
+      runs: [{ name: "once", command: ["node", "test/evidence/ordinary-user.ts"] }],
+      figures: [passed("tests")],
+    },
+    {
+      name: "e2e-on-bun",
+      what: "all end-to-end tests, with nodes on Bun and their data on a real disk",
+      minutes: 40,
       needs: [...E2E_NEEDS, "disk"],
-      runs: size(e2e, [suite("e2e-quick")]).map((run) => ({
+      runs: size(e2e, [suite("e2e-dev")]).map((run) => ({
         ...run,
-        env: { TMPDIR: DISK_FOLDER },
+        env: { GYRE_E2E_RUNTIME: "bun", TMPDIR: DISK_FOLDER },
       })),
       figures: [passed("tests"), SKIPPED],
     },
@@ -305,8 +323,8 @@ function suiteSteps(size: Size): Step[] {
       minutes: 7.4,
       needs: [],
       runs: [
-        npm("http", `conformance --short ${size("", "--only sdk")}`),
-        npm("cores", `conformance --cores 2 --short ${size("", "--only sdk")}`),
+        campaign("http", `conformance --short ${size("", "--only sdk")}`),
+        campaign("cores", `conformance --cores 2 --short ${size("", "--only sdk")}`),
       ].map(bundled),
       figures: [passed("checks")],
     },
@@ -316,7 +334,7 @@ function suiteSteps(size: Size): Step[] {
       minutes: 4.3,
       needs: ["openssl"],
       runs: [
-        bundled(npm("conformance", `conformance --https --short ${size("", "--only sdk")}`)),
+        bundled(campaign("conformance", `conformance --https --short ${size("", "--only sdk")}`)),
         ...size([suite("node-https")], []),
       ],
       figures: [passed("checks")],
@@ -337,7 +355,7 @@ function operationSteps(size: Size): Step[] {
     what,
     minutes,
     needs,
-    runs: [bundled(npm("once", `e2e:${name} ${args}`))],
+    runs: [bundled(campaign("once", `${name} ${args}`))],
     figures: [],
   });
   return [
@@ -360,10 +378,54 @@ function operationSteps(size: Size): Step[] {
       what: "machines of 0.5.0 on Node are upgraded, grow to two cores, are killed, and shrink again, under load",
       minutes: 3.1,
       needs: ["history"],
-      runs: [bundled(npm("node", "e2e:cores --runtime node"))],
+      runs: [bundled(campaign("node", "cores --runtime node"))],
       figures: [WRITES],
     },
     step("backup", "a backup during a rebalance, restored and compared", 3.5, keys),
+    step("import", "an import from a real Redis, compared key by key", 3, keys, ["redis-server"]),
+    step("partition-keys", "one large partition key is repaired, moved and restored", 6, keys),
+    step(
+      "churn",
+      "short-lived data in three regions, whose size must level off",
+      27,
+      `--minutes ${size(25, 1)}`,
+    ),
+  ];
+}
+
+/** The files of deploy/, with the real programs that read them. */
+function deploymentSteps(size: Size): Step[] {
+  const step = (name: string, what: string, minutes: number, needs: string[], args = ""): Step => ({
+    name,
+    what,
+    minutes,
+    needs,
+    runs: [campaign("once", `${name} ${args}`)],
+    figures: [],
+  });
+  return [
+    step("monitoring", "the alert rules in Prometheus", 3, ["prometheus", "promtool", "openssl"]),
+    step("helm", "the chart at a Kubernetes API server", 5, [
+      "helm",
+      "kube-apiserver",
+      "kubectl",
+      "etcd",
+      "weed",
+    ]),
+    step("setup", 'the commands of "Going to production" on three machines', 10, [
+      "root",
+      "ip",
+      "python3",
+      "nsenter",
+      "setpriv",
+    ]),
+    step(
+      "systemd",
+      "the released files under systemd and Docker, in an emulated guest",
+      45,
+      ["root", "history", "debootstrap", "qemu-system-x86_64", "mkfs.ext4", "ip", "ssh"],
+      size("", "--only production"),
+    ),
   ];
 }
 
@@ -377,7 +439,11 @@ function measurementSteps(size: Size): Step[] {
       minutes: 1.7,
       needs: ["etcd"],
       runs: [
-        npm("peers", `bench:peers --stores node,etcd --sizes 100 --skip variants,cores ${rounds}`),
+        npm(
+          "peers",
+          "bench",
+          `peers --stores node,etcd --sizes 100 --skip variants,cores ${rounds}`,
+        ),
       ],
       figures: [],
     },
@@ -389,7 +455,8 @@ function measurementSteps(size: Size): Step[] {
       runs: [
         npm(
           "once",
-          `bench:capacity --only rebuild,restart,backup,add,restore --keys ${keys} --times 1`,
+          "bench",
+          `capacity --only rebuild,restart,backup,add,restore --keys ${keys} --times 1`,
         ),
       ],
       figures: [],
@@ -405,6 +472,7 @@ export function stepsOf(isSmall: boolean, folder: string): readonly Step[] {
     ...simulatorSteps(size),
     ...suiteSteps(size),
     ...operationSteps(size),
+    ...deploymentSteps(size),
     ...chaosSteps(size, folder),
     ...measurementSteps(size),
   ];

@@ -33,7 +33,7 @@ function workerdPath(): string {
   try {
     return createRequire(manifest)("workerd").default;
   } catch (cause) {
-    throw new Error("Cannot load workerd: run node scripts/test.mjs e2e-client", { cause });
+    throw new Error("Cannot load workerd: run node scripts/test.mjs e2e-edge", { cause });
   }
 }
 

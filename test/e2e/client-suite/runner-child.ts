@@ -24,7 +24,7 @@ function edgePackage<T>(name: string): T {
   try {
     return createRequire(manifest)(name);
   } catch (cause) {
-    throw new Error(`Cannot load ${name}: run node scripts/test.mjs e2e-client`, { cause });
+    throw new Error(`Cannot load ${name}: run node scripts/test.mjs e2e-edge`, { cause });
   }
 }
 

@@ -1,4 +1,4 @@
-/** A region that hangs or is gone, as test/e2e/region-down.test.ts met it with real processes. */
+/** A region that hangs or is gone, as test/e2e/region-down.alone.test.ts met it with real processes. */
 import { describe, expect, test } from "bun:test";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 
