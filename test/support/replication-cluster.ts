@@ -114,7 +114,7 @@ export type Drop = (
   from: NodeId,
   to: NodeId,
   kind: MessageName,
-) => "deliver" | "refuse" | "lose-answer" | "silence";
+) => "deliver" | "refuse" | "lose-answer" | "break-connection" | "silence";
 
 /** A put's terms, and what it writes besides its value. */
 export type PutOptions = Partial<Omit<PutRequest & PutContent, "content" | "value">>;
@@ -466,6 +466,8 @@ export class ReplicationCluster {
         diesMs: this.clock.monotonicMs() + MESSAGE_LIFE_MS,
       });
       if (fate === "lose-answer") return late();
+      if (fate === "break-connection")
+        throw new PeerError("timeout", "timeout", "connection reset");
       // The receiver owns the bytes, and may free them.
       return response.map((field) => (field instanceof Uint8Array ? field.slice() : field));
     } catch (error) {

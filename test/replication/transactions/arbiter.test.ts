@@ -53,6 +53,15 @@ test("a request is indeterminate if the arbiter may have run it, whatever its ne
   expect(await c.settle(outcome)).toMatchObject({ indeterminate: true });
 });
 
+test("a request is indeterminate if the connection breaks after the arbiter has run it", async () => {
+  const { c, arbiter, sender, both } = await contended();
+  c.drop = (_from, _to, kind) => (kind === "delegate" ? "break-connection" : "deliver");
+  c.intercept(sender, () => Promise.resolve({ status: "overloaded" }));
+  const outcome = await c.transact(sender, both);
+  expect(await c.settle(c.together(arbiter, "a", "b"))).toEqual(["2", "2"]);
+  expect(outcome).toMatchObject({ status: "quorum-not-reached", indeterminate: true });
+});
+
 test("the arbiter refuses a second copy of a message, and a transaction without a write", async () => {
   const { c, arbiter, sender } = await contended();
   const { fields = [] } = c.node(sender).sent.find(({ kind }) => kind === "delegate") ?? {};

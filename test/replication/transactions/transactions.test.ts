@@ -102,6 +102,32 @@ describe("after the coordinator's death", () => {
   });
 });
 
+test.each([
+  ["may have applied", true, { status: "quorum-not-reached", indeterminate: true }],
+  ["has not applied", undefined, { status: "overloaded" }],
+] as const)(
+  "a failure after a clear abort still tells whether an earlier commit %s",
+  async (_name, mayHaveApplied, expected) => {
+    const c = new TransactionCluster();
+    const aborted = {
+      status: "decided",
+      result: { status: "aborted", fence: 0 },
+      acks: ACKS,
+    } as const;
+    const responses: JobOutcome[] = [
+      { ...aborted, mayHaveApplied },
+      aborted,
+      { status: "overloaded" },
+    ];
+    c.intercept(0, (step, _key, run) => {
+      const response = step === "commit" ? responses.shift() : undefined;
+      return response === undefined ? run() : Promise.resolve(response);
+    });
+    expect(await c.transact(0, [c.add("a", -1), c.add("b", 1)])).toMatchObject(expected);
+    expect(responses).toEqual([]);
+  },
+);
+
 describe("a timeout", () => {
   test("is determinate for a request that only waited", async () => {
     const c = await diedBefore("commit");
