@@ -13,7 +13,8 @@ import { type Key, makeKey, partitionOf } from "../src/core/base/key.ts";
 import type { CausalRecord } from "../src/core/records/version.ts";
 import { Scheduler } from "../src/env/scheduler.ts";
 import type { PeerHandler, Transport } from "../src/env/transport.ts";
-import { createNode, type GyreNode, type NodeData } from "../src/node.ts";
+import { createNode, type GyreNode } from "../src/node.ts";
+import type { NodeData } from "../src/offline/node-data.ts";
 import { openData } from "../src/offline/open-data.ts";
 import { Store } from "../src/storage/store.ts";
 

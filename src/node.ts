@@ -8,6 +8,7 @@ import type { RebalanceControl } from "./cluster/rebalance/control.ts";
 import type { SupervisedMember } from "./cluster/supervised-member.ts";
 import type { ClockMonitor } from "./cluster/time/clock-monitor.ts";
 import type { TrafficPoll } from "./cluster/traffic.ts";
+import { type NodeConfig, VERSION } from "./config/node-config.ts";
 import { assert } from "./core/base/assert.ts";
 import type { NodeId } from "./core/base/ids.ts";
 import type { Key } from "./core/base/key.ts";
@@ -24,10 +25,10 @@ import type { ReadCoreWaitMs } from "./env/core-wait.ts";
 import type { CountingLogger } from "./env/counting-logger.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
 import type { HttpsStatus } from "./env/https-status.ts";
+import type { LocalChannel } from "./env/local-channel.ts";
 import type { PeerTlsStatus } from "./env/peer-tls-status.ts";
 import type { ProcessStats } from "./env/process-stats.ts";
 import { Scheduler } from "./env/scheduler.ts";
-import type { Siblings } from "./env/siblings.ts";
 import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
 import { type RunningWorker, startWorker } from "./env/worker.ts";
@@ -38,16 +39,16 @@ import { FsyncTimes } from "./node/fsync-times.ts";
 import { Late } from "./node/late.ts";
 import { createSupervisedApp } from "./node/machine/supervisor-link.ts";
 import { metricSources } from "./node/metric-sources.ts";
-import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
 import { refusedWrites } from "./node/node-metrics.ts";
 import { createPeerListener } from "./node/node-peer-listener.ts";
 import { isSpare, keysWhileWaiting, readiness } from "./node/node-readiness.ts";
 import { NodeUsage } from "./node/node-usage.ts";
-import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
+import { onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { ProcessMetrics } from "./node/process-metrics.ts";
 import { ReadMonitor } from "./node/read-monitor.ts";
 import { SpaceMonitor } from "./node/space-monitor.ts";
+import type { NodeData } from "./offline/node-data.ts";
 import { backupPage } from "./replication/backup/backup-page.ts";
 import { EntryChecker } from "./replication/backup/check-entries.ts";
 import { backupPositions, incrementPage } from "./replication/backup/increment-page.ts";
@@ -61,7 +62,6 @@ import { isHeldElsewhere } from "./replication/routing/held-elsewhere.ts";
 import type { AdmissionSignals } from "./service/admission/admission.ts";
 import type { ServiceDeps } from "./service/deps.ts";
 import { Service } from "./service/service.ts";
-import type { DataDirectory } from "./storage/directory/data-directory.ts";
 import { Store } from "./storage/store.ts";
 
 /** The path prefix of key requests. They need only a Request's method and URL, if the listener supplies the rest. */
@@ -81,16 +81,6 @@ export const PEER_LISTENER_LIMITS = {
 export function peerAuthorityKeys(crypto: Env["crypto"], secrets: readonly Uint8Array[]) {
   const keyring = new Keyring(crypto, secrets);
   return { active: keyring.active("peer-ca"), all: keyring.all("peer-ca") };
-}
-
-/** The opened data directory: what openData returns (src/offline/open-data.ts), or the simulator's counterpart. */
-export interface NodeData
-  extends OnlyCopyData,
-    Pick<DataDirectory, "clusterId" | "setClusterId" | "incarnation" | "forgotten" | "close">,
-    Pick<DataDirectory, "disk" | "freeSpace" | "values"> {
-  readonly missingValues?: DataDirectory["missingValues"];
-  /** Undefined where there are no files. */
-  readonly backup?: DataDirectory["backup"];
 }
 
 export interface GyreNode {
@@ -138,9 +128,9 @@ export interface NodeOptions {
   /** Absent without an HTTPS listener. */
   readonly https?: HttpsStatus;
   /** The machine's other members. Absent unless it has several. */
-  readonly siblings?: Siblings | undefined;
+  readonly localChannel?: LocalChannel | undefined;
   /** The channel to its supervisor, which speaks for the whole machine. */
-  readonly supervisor?: Siblings | undefined;
+  readonly supervisor?: LocalChannel | undefined;
   /** Absent in the simulator. */
   readonly processStats?: () => ProcessStats;
   /** Absent in the simulator. */
@@ -429,7 +419,7 @@ function createService(
     usedBytes: (namespace) => usage.usedBytes(namespace),
     tokenName: (id) => cluster.access.find(id)?.name,
     staleCacheBytes: memberShare(staleCacheBytes, config.cores, STALE_CACHE_BYTES_MIN),
-    siblings: base.siblings,
+    localChannel: base.localChannel,
     requestTimeoutMs: config.requestTimeoutMs,
     limitUnits: config.limitUnits,
     receiptLifeMs: config.receipts?.lifeMs,
@@ -440,7 +430,7 @@ function createService(
     isClockUnsure: () => cluster.clocks.isUnsure,
     barrier: store.meta.whenDurable,
   };
-  return new Service(deps, base.siblings && { siblings: base.siblings, isReady });
+  return new Service(deps, base.localChannel && { localChannel: base.localChannel, isReady });
 }
 
 function createHttpApp(

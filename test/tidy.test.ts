@@ -30,7 +30,7 @@ const LOCKS = [
 ] as const;
 
 /**
- * The folders of each layer, and the sibling folders that each may import. Files at the top level of a layer may import
+ * The folders of each layer, and which others each may import. Files at the top level of a layer may import
  * any of its folders, but no folder may import those files.
  */
 const DATA_PATH = ["replica", "messages", "routing", "values"] as const;
@@ -120,7 +120,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     openapi: ["message"],
     routes: ["message", "auth", "body", "response", "request", "batch", "openapi"],
     cloudflare: ["message", "auth", "body", "response", "request", "batch", "routes"],
-    siblings: ["message", "request", "routes", "cloudflare"],
+    machine: ["message", "request", "routes", "cloudflare"],
   },
   "src/dashboard": {
     "app/model": [],
@@ -145,14 +145,14 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     export: ["formats"],
   },
   "src/setup": {},
+  "src/machine": { channel: [], member: [], monitor: [], supervisor: [] },
   "src/cli": {
     kit: [],
     keys: ["kit"],
     import: ["kit"],
     backup: ["kit"],
     rebalance: ["kit"],
-    supervisor: [],
-    nodes: ["kit", "supervisor", "rebalance"],
+    nodes: ["kit", "rebalance"],
     doctor: ["kit", "rebalance"],
     operate: ["kit"],
     bench: ["kit", "operate"],
@@ -164,13 +164,12 @@ const RUNTIME_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   system: [],
   tls: [],
   sqlite: ["system"],
-  siblings: [],
   "http-server": ["system", "tls"],
   "peer-transport": ["system", "tls", "http-server"],
-  startup: ["system", "tls", "sqlite", "http-server", "peer-transport", "siblings"],
+  startup: ["system", "tls", "sqlite", "http-server", "peer-transport"],
   embedded: ["system", "http-server"],
-  supervisor: ["system", "http-server", "startup"],
-  cli: ["system", "tls", "supervisor", "startup"],
+  machine: ["system", "http-server", "startup"],
+  cli: ["system", "tls", "machine", "startup"],
 };
 /** Folders of the top layer. A test in any folder may cover their files. */
 const TOP_LAYER_FOLDERS = ["config", "node", "offline"];

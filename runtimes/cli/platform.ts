@@ -3,7 +3,7 @@ import { fstatSync, readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import process from "node:process";
 import { confirm, isCancel } from "@clack/prompts";
-import { VERSION } from "../../src/node/node-config.ts";
+import { VERSION } from "../../src/config/node-config.ts";
 import type { Output, Platform, ProgressBar } from "../../src/program/platform/platform.ts";
 import { exitWithoutWrites } from "../system/exit.ts";
 import { withPriority } from "../system/journal.ts";
@@ -63,7 +63,7 @@ export function createPlatform(
     exitNow: exitWithoutWrites,
     startNode,
     openMachineHost: async (config) => {
-      const { openMachineHost } = await import("../supervisor/machine-host.ts");
+      const { openMachineHost } = await import("../machine/machine-host.ts");
       return await openMachineHost(commandLine(program, program.runtime), config);
     },
     usableCores: () => usableCores(),

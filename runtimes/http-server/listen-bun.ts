@@ -1,5 +1,5 @@
 /** The client listener over Bun.serve. */
-import { BODY_TIMES } from "../../src/node/node-config.ts";
+import { BODY_TIMES } from "../../src/config/node-config.ts";
 import { asLast, BunDrain } from "./drain-bun.ts";
 import { CLOSE_GRACE_MS, type ClientListenOptions, type Listener, urlOf } from "./listener.ts";
 import { respondLive } from "./live-body-bun.ts";

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Server as Acceptor } from "node:net";
 import process from "node:process";
 import { getRequestListener, RequestError } from "@hono/node-server";
-import { BODY_TIMES } from "../../src/node/node-config.ts";
+import { BODY_TIMES } from "../../src/config/node-config.ts";
 import {
   clientConnectionsMax,
   nameOpenFiles,

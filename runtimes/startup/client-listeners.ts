@@ -4,17 +4,17 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ServeConfig } from "../../src/config/config.ts";
 import type { ListenAddress } from "../../src/config/config-values.ts";
 import type { Logger } from "../../src/env/logger.ts";
+import { type ChannelEnd, SHARED_PORT } from "../../src/machine/channel/channel-end.ts";
 import { type GyreNode, KEYS_PATH, WATCH_PATH } from "../../src/node.ts";
 import { listenHttps } from "../http-server/listen-node.ts";
 import type { ClientFetch } from "../http-server/listener.ts";
-import { SHARED_PORT, type SiblingChannel } from "../siblings/sibling-channel.ts";
 import type { HttpsCertificate } from "../tls/https-certificate.ts";
 import { inBackground, listening, type Opened, together } from "./opened.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 
 /**
  * Only Linux spreads the connections over the sockets that share a port. Elsewhere one of them would get all, or the
- * runtime refuses. There member 0 listens alone, and passes requests to its siblings as it does everywhere.
+ * runtime refuses. There member 0 listens alone, and passes requests to the others as it does everywhere.
  */
 const CAN_SHARE_PORTS = process.platform === "linux";
 const ADMISSION_POLL_MS = 50;
@@ -25,7 +25,7 @@ export interface ClientSide {
   readonly fetch: ClientFetch;
   readonly logger: Logger;
   readonly https: HttpsCertificate | null;
-  readonly siblings?: Pick<SiblingChannel, "leavePort"> | undefined;
+  readonly localChannel?: Pick<ChannelEnd, "leavePort"> | undefined;
 }
 
 /** Yields each resource as it opens, so that the caller can close it if a later one fails. */
@@ -41,13 +41,13 @@ export async function* clientListeners(
     secure: ListenAddress | null,
     how: { readonly fetch: ClientFetch; readonly reusePort: boolean },
   ): Promise<void> => {
-    const siblings = how.reusePort ? side.siblings : undefined;
+    const localChannel = how.reusePort ? side.localChannel : undefined;
     const optionsOf = (port: number) => ({
       ...how,
       logger,
       cores: config.node.cores,
       fastPath: [KEYS_PATH, WATCH_PATH],
-      whenPortIsClosed: siblings && (() => siblings.leavePort(port)),
+      whenPortIsClosed: localChannel && (() => localChannel.leavePort(port)),
     });
     if (plain !== null) {
       const options = optionsOf(SHARED_PORT.http);
@@ -66,10 +66,10 @@ export async function* clientListeners(
   const fetch: ClientFetch = (request, info) => side.fetch(request, { ...info, isOwnPort: true });
   await open(member.ownListen, member.ownHttpsListen, { fetch, reusePort: false });
   if (member.index === 0) return await openShared();
-  // Once it is removed, a surplus member could only refuse the clients that it has. Its siblings pass requests to it.
+  // Once it is removed, a surplus member could only refuse the clients that it has. The others pass requests to it.
   if (!CAN_SHARE_PORTS || member.isLeaving) return;
   if (node.keysWhileWaiting() === null) return await openShared();
-  // A new member would take clients from siblings that serve them better, for as long as it waits for the operator.
+  // A new member would take clients from others that serve them better, for as long as it waits for the operator.
   yield inBackground(async (isStopping) => {
     while (node.keysWhileWaiting() !== null && !isStopping()) await sleep(ADMISSION_POLL_MS);
     if (isStopping()) return;

@@ -1,15 +1,15 @@
-/** The channel between a member and the monitor of its supervisor (src/node/machine/), at either end. */
+/** The channel between a member and the monitor of its supervisor (src/machine/monitor/), at either end. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { ServeConfig } from "../../src/config/config.ts";
 import type { Env } from "../../src/env/env.ts";
-import { ENDS, type MemberId, type Siblings } from "../../src/env/siblings.ts";
-import { SiblingChannel } from "../siblings/sibling-channel.ts";
-import { connectSiblings } from "../siblings/sibling-sockets.ts";
+import { ENDS, type LocalChannel, type MemberId } from "../../src/env/local-channel.ts";
+import { ChannelEnd } from "../../src/machine/channel/channel-end.ts";
 import { makeDirectory } from "../system/make-directory.ts";
+import { connectChannel } from "./channel-sockets.ts";
 
 export interface MonitorChannel {
-  readonly channel: Siblings;
+  readonly channel: LocalChannel;
   /** REQUIRES: the handlers are set. @throws Error if it cannot listen. */
   connect(): Promise<void>;
   close(): void;
@@ -39,7 +39,7 @@ function directoryOf(runDirectory: string, index: number): string {
 
 function channelAt(directory: string, end: keyof typeof ENDS, world: World): MonitorChannel {
   const ignore = (): void => undefined;
-  const channel = new SiblingChannel({
+  const channel = new ChannelEnd({
     index: ENDS[end],
     count: 2,
     // Neither end is ever looked up by its id.
@@ -57,7 +57,7 @@ function channelAt(directory: string, end: keyof typeof ENDS, world: World): Mon
   return {
     channel,
     connect: async () => {
-      ({ close } = await connectSiblings(channel, directory));
+      ({ close } = await connectChannel(channel, directory));
     },
     close: () => close(),
   };

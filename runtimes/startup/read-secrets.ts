@@ -32,7 +32,7 @@ function readSecretFile(files: Files, path: string): Uint8Array | undefined {
   }
 }
 
-/** Member 0 has created it, because its siblings first start after it. After a restore, the supervisor has. */
+/** Member 0 has created it, because the other members first start after it. After a restore, the supervisor has. */
 function secretIn(files: Files, root: string): Uint8Array {
   const secret = files.read(`${root}/secret`);
   if (secret !== undefined && secret.length >= SECRET_BYTES_MIN) return secret;

@@ -27,8 +27,8 @@ import { type HttpsCertificate, openHttpsCertificate } from "../tls/https-certif
 import { urlNamedBy } from "../tls/https-credentials.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import { clientListeners } from "./client-listeners.ts";
+import { channelOf, type MemberChannel } from "./member-channel.ts";
 import { channelToSupervisor } from "./monitor-channel.ts";
-import { channelOf, type MemberChannel } from "./open-siblings.ts";
 import { inBackground, listening, type Opened, takeDown } from "./opened.ts";
 import { readSecrets } from "./read-secrets.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
@@ -112,7 +112,7 @@ export async function runNode(
       coreWaitMs,
       diskFault: volume.fault,
       logged: logger,
-      siblings: channel?.siblings,
+      localChannel: channel?.localChannel,
       supervisor: monitor?.channel,
       ...(tls !== null && { tls }),
       ...(https !== null && { https }),
@@ -329,11 +329,11 @@ async function* listeners(
     fetch,
     logger,
     https,
-    siblings: channel?.siblings,
+    localChannel: channel?.localChannel,
   });
   // A stream never ends by itself, so the listener would wait for its whole grace period.
   yield { stop: () => node.endWatches() };
-  if (channel !== undefined) yield { stop: () => channel.siblings.beginStop() };
+  if (channel !== undefined) yield { stop: () => channel.localChannel.beginStop() };
 }
 
 /** Peers must stop forwarding puts before their connections close: a put in transit then would be indeterminate. */

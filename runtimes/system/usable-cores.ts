@@ -4,7 +4,7 @@ import { readIfThere } from "./read-if-there.ts";
 
 /**
  * The lowest of the affinity and the CPU quotas of the process's control group and its ancestors. A quota is rounded
- * down, because a member that is throttled delays the requests of its siblings too. Runtimes differ in whether
+ * down, because a member that is throttled delays the requests of the others too. Runtimes differ in whether
  * `availableParallelism` knows quotas, so they are read here.
  */
 export function usableCores(read = readIfThere, affinity = availableParallelism()): number {

@@ -1,6 +1,6 @@
 import type { Plant } from "./plant.ts";
 
-/** Upward and sibling imports between layers. Caught by TypeScript project references. */
+/** Upward and sideways imports between layers. Caught by TypeScript project references. */
 export function layers(): Plant[] {
   const upward = (rule: string, file: string, from: string): Plant => ({
     rule,
@@ -17,13 +17,13 @@ export function layers(): Plant[] {
       "../storage/contract/record-store.ts",
     ),
     upward(
-      "storage imports its sibling",
-      "src/storage/planted-sibling.ts",
+      "storage imports its neighbour",
+      "src/storage/planted-sideways.ts",
       "../cluster/members/membership.ts",
     ),
     upward(
-      "cluster imports its sibling",
-      "src/cluster/planted-sibling.ts",
+      "cluster imports its neighbour",
+      "src/cluster/planted-sideways.ts",
       "../storage/contract/record-store.ts",
     ),
     upward(
@@ -37,7 +37,7 @@ export function layers(): Plant[] {
       "../service/time-slice.ts",
     ),
     upward("the service imports http", "src/service/planted-upward.ts", "../http/message/paths.ts"),
-    upward("http imports the node", "src/http/planted-upward.ts", "../node/node-config.ts"),
+    upward("http imports the node", "src/http/planted-upward.ts", "../node/late.ts"),
     upward("the client imports the server", "src/client/planted-server.ts", "../env/clock.ts"),
     upward("an adapter imports the server", "src/adapters/planted-server.ts", "../env/clock.ts"),
     upward(
@@ -45,20 +45,30 @@ export function layers(): Plant[] {
       "src/client/planted-adapter.ts",
       "../adapters/planted-host.ts",
     ),
-    ...["program", "backup", "import", "setup"].map((layer) =>
+    ...["program", "backup", "import", "setup", "machine"].map((layer) =>
       upward(`${layer} imports the CLI`, `src/${layer}/planted-cli.ts`, "../cli/kit/arguments.ts"),
     ),
     upward("program imports setup", "src/program/planted-upward.ts", "../setup/paths.ts"),
     upward(
-      "backup imports its sibling",
-      "src/backup/planted-sibling.ts",
+      "backup imports its neighbour",
+      "src/backup/planted-sideways.ts",
       "../import/formats/bulk-fields.ts",
     ),
-    upward("import imports its sibling", "src/import/planted-sibling.ts", "../setup/paths.ts"),
+    upward("import imports its neighbour", "src/import/planted-sideways.ts", "../setup/paths.ts"),
     upward(
-      "setup imports its sibling",
-      "src/setup/planted-sibling.ts",
+      "setup imports its neighbour",
+      "src/setup/planted-sideways.ts",
       "../import/formats/bulk-fields.ts",
+    ),
+    upward(
+      "the node imports the supervisor",
+      "src/node/planted-upward.ts",
+      "../machine/supervisor/machine-plan.ts",
+    ),
+    upward(
+      "the local channel imports the service",
+      "src/machine/channel/planted-upward.ts",
+      "../../service/time-slice.ts",
     ),
     upward("a source imports a test", "src/env/planted-test.ts", "../../test/planted-cycle-a.ts"),
   ];
@@ -80,6 +90,7 @@ export function platformApis(): Plant[] {
     ambient("console", `console.log("x")`, "replication"),
     ambient("crypto", "crypto.subtle", "cluster"),
     ambient("performance", "performance.now()", "replication"),
+    ambient("Buffer", "Buffer.alloc(1)", "machine/channel"),
     ambient("Response", "new Response()", "service"),
     {
       rule: "core imports a platform module",
@@ -129,6 +140,13 @@ export function skips(): Plant[] {
       "backup skips to storage",
       "src/backup/planted-skip.ts",
       "../storage/contract/record-store.ts",
+    ),
+    skip("config imports the node", "src/config/planted-node.ts", "../node/late.ts"),
+    skip("offline imports the node", "src/offline/planted-node.ts", "../node.ts"),
+    skip(
+      "the supervisor skips to storage",
+      "src/machine/supervisor/planted-skip.ts",
+      "../../storage/contract/record-store.ts",
     ),
     skip("runtimes import a command", "runtimes/planted-command.ts", "../src/cli/keys/get.ts"),
     skip("runtimes skip to core", "runtimes/planted-skip.ts", "../src/core/base/ids.ts"),

@@ -81,7 +81,7 @@ export class SupervisedMember {
   }
 
   /**
-   * Orders the leave of this node and of its surplus siblings, and gives those that stay their new weights. Repeat it
+   * Orders the leave of this and the other surplus members, and gives those that stay their new weights. Repeat it
    * until the node is removed: that is harmless, and an operator may have stopped the rebalance.
    * REQUIRES: this node's stripe is not below its `cores`.
    */
@@ -121,20 +121,20 @@ export class SupervisedMember {
     };
   }
 
-  /** This node's options stand for those of its siblings, which may not have been heard since the restart. */
+  /** This node's options stand for its machine's other members, which may not have been heard since the restart. */
   #shrunk(document: LayoutDocument): TargetLayout {
     const { members, own } = this.#parts;
     const { id: self, machine, cores, weight, role } = own();
-    const siblings = stayingMembers(document).flatMap((member): LayoutMember | [] => {
+    const onMachine = stayingMembers(document).flatMap((member): LayoutMember | [] => {
       if (member.id === self || member.machine !== machine || member.role !== role) return [];
       const declared = members.get(member.id)?.entry ?? member;
       return declared.cores === undefined
         ? []
         : { ...member, stripe: declared.stripe, cores, weight };
     });
-    const leavers = [self, ...siblings.filter(isSurplus).map(({ id }) => id)];
+    const leavers = [self, ...onMachine.filter(isSurplus).map(({ id }) => id)];
     return {
-      members: siblings.filter((member) => !isSurplus(member)),
+      members: onMachine.filter((member) => !isSurplus(member)),
       leaves: leavers.map((id) => ({ id, successor: null, isLost: false })),
     };
   }

@@ -1,8 +1,8 @@
 /** Derives the configuration of each member of a machine from that of the machine. Pure. */
 import { WEIGHT_MIN } from "../core/layout/layout-checks.ts";
-import type { NodeConfig } from "../node/node-config.ts";
 import { ConfigError } from "./config-error.ts";
 import { isWildcard, type ListenAddress } from "./config-values.ts";
+import type { NodeConfig } from "./node-config.ts";
 
 const PORT_MAX = 65_535;
 

@@ -5,7 +5,7 @@ import { environmentName, SERVE_OPTION_KEYS } from "./config-options.ts";
 
 /**
  * The variables that, added to the environment, stand for the flags and the file. A member that is restarted weeks
- * later thus has the options of its siblings, whatever the file says by then. REQUIRES: the sources are valid.
+ * later thus has the options of the others, whatever the file says by then. REQUIRES: the sources are valid.
  */
 export function optionsAsVariables(sources: ConfigSources): Record<string, string> {
   const file = sources.file === null ? {} : parseFile(sources.file);

@@ -2,7 +2,6 @@
 
 import { hexToBytes } from "../core/base/bytes.ts";
 import type { LogFields } from "../env/logger.ts";
-import type { NodeConfig } from "../node/node-config.ts";
 import { ConfigError } from "./config-error.ts";
 import { parseFile } from "./config-file.ts";
 import { type HttpsConfig, httpsOf } from "./config-https.ts";
@@ -21,6 +20,7 @@ import { type PeerTlsOptions, peerTlsOf } from "./config-peer-tls.ts";
 import { explainSlip, findPathSlip, findSlip, type Slip } from "./config-slips.ts";
 import { isWildcard, type ListenAddress, urlOf } from "./config-values.ts";
 import { isLoopback } from "./loopback.ts";
+import type { NodeConfig } from "./node-config.ts";
 import { encodingFault } from "./text-encoding.ts";
 
 /** Everything needed to start a node, except the secrets, which the runtime reads from their file. */

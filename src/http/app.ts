@@ -23,6 +23,8 @@ import {
   refuseCloudflare,
   serveCloudflare,
 } from "./cloudflare/cloudflare-routes.ts";
+import { RequestPasser } from "./machine/pass-requests.ts";
+import { type RequestState, servePassedRequests } from "./machine/serve-passed.ts";
 import type { HttpDeps } from "./message/deps.ts";
 import { WireHeaderReader } from "./message/header-reader.ts";
 import {
@@ -60,8 +62,6 @@ import { tokenRoutes } from "./routes/token-routes.ts";
 import { transactionRoute } from "./routes/transaction-route.ts";
 import { namespaceUsageRoute, usageRoutes } from "./routes/usage-routes.ts";
 import { watchRoute } from "./routes/watch-route.ts";
-import { RequestPasser } from "./siblings/pass-requests.ts";
-import { type RequestState, servePassedRequests } from "./siblings/serve-passed.ts";
 
 export interface HttpApp {
   /**
@@ -115,7 +115,7 @@ export function createApp(given: HttpDeps): HttpApp {
   const { machine } = deps.service;
   if (machine === undefined) return app;
 
-  // The end of `fetch`, which does not call this, so that a node without siblings pays nothing for them.
+  // The end of `fetch`, which does not call this, so that a single node pays nothing for passing.
   const serve = (req: HttpRequest): Response | Promise<Response> => {
     if (isCloudflare(req)) return serveCloudflare(parts, req);
     return req.path.startsWith(KV_PREFIX) ? kv.handle(req) : routed(req);

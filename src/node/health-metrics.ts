@@ -88,7 +88,7 @@ function machineMetrics(self: NodeId, members: readonly MemberStatus[]): Metric[
   if (members.every(({ machine }) => machine === undefined)) return [];
   const machines = [...membersByMachine(members).values()];
   const byState = (["up", "degraded", "down"] as const).map((state) => {
-    const count = machines.filter((siblings) => machineState(siblings) === state).length;
+    const count = machines.filter((onMachine) => machineState(onMachine) === state).length;
     return gauge("machines", "Machines, as this node sees them.", count, { state });
   });
   const own = members.flatMap(({ id, machine }) =>
@@ -96,12 +96,12 @@ function machineMetrics(self: NodeId, members: readonly MemberStatus[]): Metric[
       ? gauge("machine_info", "Always 1. The label names this node's machine.", 1, { machine })
       : [],
   );
-  const down = machines.flatMap((siblings) => {
-    const machine = siblings[0]?.machine;
-    if (machine === undefined || machineState(siblings) !== "down") return [];
+  const down = machines.flatMap((onMachine) => {
+    const machine = onMachine[0]?.machine;
+    if (machine === undefined || machineState(onMachine) !== "down") return [];
     return gauge("machine_down", "1 for each labelled machine whose members are all down.", 1, {
       machine,
-      reason: siblings.every(({ isStopped }) => isStopped) ? "stopped" : "failed",
+      reason: onMachine.every(({ isStopped }) => isStopped) ? "stopped" : "failed",
     });
   });
   const ofDown = members.flatMap(({ id, state, machine }) => {

@@ -1,5 +1,6 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
+import type { NodeConfig } from "../config/node-config.ts";
 import { RECEIPT_LIMITS } from "../core/atomic/ledger.ts";
 import { parseRegionId } from "../core/base/ids.ts";
 import { GRACE_DEFAULT_MS, HINT_AGE_MAX_MS, MESSAGE_LIFE_MS } from "../core/base/limits.ts";
@@ -22,7 +23,6 @@ import { singleTimes } from "../replication/routing/single-times.ts";
 import { RESTORED_SIDE_TABLE } from "../storage/contract/side-tables.ts";
 import type { DataDirectory } from "../storage/directory/data-directory.ts";
 import type { Store } from "../storage/store.ts";
-import type { NodeConfig } from "./node-config.ts";
 
 export interface ReplicationParts {
   readonly config: NodeConfig;

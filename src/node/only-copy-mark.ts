@@ -1,15 +1,9 @@
-import type { NodeId } from "../core/base/ids.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import type { Logger } from "../env/logger.ts";
 import type { Worker } from "../env/worker.ts";
+import type { NodeData } from "../offline/node-data.ts";
 import { isOnlyCopy } from "../replication/routing/held-elsewhere.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
-
-export interface OnlyCopyData {
-  readonly nodeId: NodeId;
-  /** As DataDirectory.setOnlyCopy. Undefined where there are no files. */
-  readonly setOnlyCopy?: (isOnlyCopy: boolean) => void;
-}
 
 /** The retry interval after a full disk. An attempt costs two small writes. */
 const AGAIN_MS = 10_000;
@@ -20,7 +14,7 @@ const AGAIN_MS = 10_000;
  * REQUIRES: the cluster is not started yet, because the worker must see the layout that it announces at its start.
  */
 export function onlyCopyWorkers(
-  { nodeId, setOnlyCopy }: OnlyCopyData,
+  { nodeId, setOnlyCopy }: Pick<NodeData, "nodeId" | "setOnlyCopy">,
   logger: Logger,
   cluster: { onLayout(listener: (layout: ActiveLayout) => void): void },
   isDiskStalled: () => boolean = () => false,

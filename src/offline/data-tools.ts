@@ -2,10 +2,10 @@
 
 import { decodeLayout } from "../cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
+import { VERSION } from "../config/node-config.ts";
 import { orNull } from "../core/base/or-null.ts";
 import { shellWord } from "../core/text/shell-word.ts";
 import { SqliteError } from "../env/sqlite.ts";
-import { VERSION } from "../node/node-config.ts";
 import { type BackupParts, makeBackup } from "../storage/directory/backup.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";

@@ -60,7 +60,7 @@ function examine(
   const held = new ShardSet();
   const incomplete = new ShardSet();
   const lacking = new ShardSet();
-  const siblings = siblingsIn(document, node);
+  const others = othersOnMachine(document, node);
   const ownedByMachine = new ShardSet();
   for (const [policy, partition] of shardsOf(layout)) {
     const { writes, all } = layout.owners(policy, partition);
@@ -70,7 +70,7 @@ function examine(
     const isHeld = hasArrived && !isGap;
     (isHeld ? held : lacking).add(policy, partition, layout.partitions);
     if (isOwner && !isHeld) incomplete.add(policy, partition, layout.partitions);
-    if (all.some((owner) => siblings.has(owner)))
+    if (all.some((owner) => others.has(owner)))
       ownedByMachine.add(policy, partition, layout.partitions);
   }
   const holdings: Holdings = {
@@ -80,13 +80,13 @@ function examine(
     shards: held.size + lacking.size,
     held: held.list(),
     incomplete: incomplete.list(),
-    ...(siblings.size > 0 && { ownedByMachine: ownedByMachine.list() }),
+    ...(others.size > 0 && { ownedByMachine: ownedByMachine.list() }),
   };
   return { holdings, lacking };
 }
 
 /** The members of the node's machine, itself included. Empty unless it is in the layout, and runs with `--cores`. */
-function siblingsIn({ members }: LayoutDocument, node: NodeId): ReadonlySet<NodeId> {
+function othersOnMachine({ members }: LayoutDocument, node: NodeId): ReadonlySet<NodeId> {
   const supervised = members.filter(({ cores }) => cores !== undefined);
   const self = supervised.find(({ id }) => id === node);
   if (self === undefined) return new Set();
@@ -95,7 +95,7 @@ function siblingsIn({ members }: LayoutDocument, node: NodeId): ReadonlySet<Node
 
 /**
  * What the backups of a machine's members hold together. A member that has lost its directory has a new id and owns
- * nothing, so its own backup misses nothing. Only its siblings know the shards of its earlier id, which are incomplete
+ * nothing, so its own backup misses nothing. Only the others know the shards of its earlier id, which are incomplete
  * here like those of a member that is rebuilding. Undefined if no member has a layout.
  */
 export function machineHoldings(members: readonly Holdings[]): Holdings | undefined {

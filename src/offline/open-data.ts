@@ -6,12 +6,12 @@ import { DiskFullError } from "../env/disk.ts";
 import type { Env } from "../env/env.ts";
 import { IN_MEMORY, type SqliteDriver } from "../env/sqlite.ts";
 import type { ValueFiles } from "../env/value-files.ts";
-import type { NodeData } from "../node.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/directory/data-directory.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
 import { IDENTITY_FILES } from "../storage/directory/identity-file.ts";
 import { openSqliteDisk } from "../storage/sqlite/open-sqlite-disk.ts";
 import { holdingsOf } from "./holdings.ts";
+import type { NodeData } from "./node-data.ts";
 
 /** Small files that a node never locks, so that it may read them to see whether its disk works. */
 export const PROBED_FILES: readonly string[] = IDENTITY_FILES;

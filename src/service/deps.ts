@@ -5,8 +5,8 @@ import type { NamespaceSettingsStore } from "../cluster/settings/namespace-setti
 import type { NamespaceId } from "../core/base/ids.ts";
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
+import type { LocalChannel } from "../env/local-channel.ts";
 import type { DurabilityBarrier } from "../env/meta-store.ts";
-import type { Siblings } from "../env/siblings.ts";
 import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
 import type { Watches } from "../replication/watch/events.ts";
 import type { AdmissionSignals } from "./admission/admission.ts";
@@ -17,7 +17,7 @@ export interface ServiceDeps {
   readonly store: ReplicatedStore;
   readonly watches: Watches;
   /** The other members of its machine, with which it shares rate limits. */
-  readonly siblings?: Siblings | undefined;
+  readonly localChannel?: LocalChannel | undefined;
   readonly membership: Pick<
     Membership,
     "layout" | "lacksNamespaces" | "refusesWrites" | "knowsWindows"

@@ -10,7 +10,7 @@ import { type Buckets, SharedRateLimits } from "./metering/shared-rate-limits.ts
 import { type ClientOperation, callerOf, type Operation } from "./operation.ts";
 import { type Refusal, rateLimited } from "./refusal.ts";
 
-type Deps = Pick<ServiceDeps, "env" | "membership" | "settings" | "siblings">;
+type Deps = Pick<ServiceDeps, "env" | "membership" | "settings" | "localChannel">;
 
 const ZEROS = countsOf(() => 0);
 
@@ -47,7 +47,7 @@ export class NamespaceLimiter {
   readonly #deps: Deps;
   readonly #accounts = new Map<NamespaceId, Account>();
   readonly #sampler = new HotSpotSampler();
-  /** Null on a node without siblings. */
+  /** Null on a single node. */
   readonly #shared: SharedRateLimits | null;
   /** When the two periods began, by the monotonic clock. */
   #previousMs: number;
@@ -55,9 +55,9 @@ export class NamespaceLimiter {
 
   constructor(deps: Deps) {
     this.#deps = deps;
-    const { siblings, env } = deps;
-    const hasSiblings = siblings !== undefined && siblings.count > 1;
-    this.#shared = hasSiblings ? new SharedRateLimits(siblings, env.clock, this.#buckets()) : null;
+    const { localChannel, env } = deps;
+    const isShared = localChannel !== undefined && localChannel.count > 1;
+    this.#shared = isShared ? new SharedRateLimits(localChannel, env.clock, this.#buckets()) : null;
     this.#currentMs = deps.env.clock.monotonicMs();
     this.#previousMs = this.#currentMs;
   }

@@ -33,6 +33,7 @@ import type {
 import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
 import { listOperation, listPage, type Page } from "./list.ts";
 import { listValues, type ValuePage, type ValueRenderer } from "./list-values.ts";
+import { type MachineDeps, MachineService } from "./machine-service.ts";
 import { OperationMetrics } from "./metrics.ts";
 import { NamespaceLimiter } from "./namespace-limiter.ts";
 import {
@@ -60,7 +61,6 @@ import { checkQuota, isRefusableEarly } from "./quota.ts";
 import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
-import { type SiblingDeps, SiblingService } from "./sibling-service.ts";
 import { type AgedOutcome, StaleCache } from "./stale-cache.ts";
 import {
   findNamespace,
@@ -93,10 +93,10 @@ export interface Steps extends Pick<Service, "get" | "put" | "delete"> {
 /** Operations return refusals. They throw only for a bug, or an error of the interface's own input. */
 export class Service {
   readonly #parts: ServiceParts;
-  /** The same, unless siblings run the operations of batches. */
+  /** The same, unless home members run the operations of batches. */
   readonly #batchParts: ServiceParts;
-  /** Undefined for a node without siblings. */
-  readonly machine: SiblingService | undefined;
+  /** Undefined for a node that is its machine's only member. */
+  readonly machine: MachineService | undefined;
   /** Seals the sessions of outcomes, for interfaces that pass them to clients. */
   readonly sealer: Pick<Sealer, "ofSession">;
   readonly metrics: OperationMetrics;
@@ -111,7 +111,7 @@ export class Service {
   /** Waits for this node's tokens, settings and layout to be durable. False if a request's timeout passes first. */
   readonly whenDurable: () => Promise<boolean> | null;
 
-  constructor(deps: ServiceDeps, siblings?: SiblingDeps) {
+  constructor(deps: ServiceDeps, machine?: MachineDeps) {
     this.whenDurable = () => deps.barrier?.(deps.requestTimeoutMs) ?? null;
     const sealer = new Sealer(deps.env, deps.keyring, deps.confirmedWallMs);
     const staleCache = new StaleCache(deps);
@@ -129,7 +129,7 @@ export class Service {
     const entry = new Entry(admission, this.limiter);
     const alone = { ...deps, entry, audit: this.audit, sealer, staleCache, resentAdds };
     const own = { staleCache, admission, limiter: this.limiter };
-    this.machine = siblings && new SiblingService(siblings, alone, own);
+    this.machine = machine && new MachineService(machine, alone, own);
     this.#parts = this.machine?.parts ?? alone;
     this.#batchParts = this.machine?.batchParts ?? alone;
     this.sealer = sealer;

@@ -129,7 +129,7 @@ async function checkNames(): Promise<void> {
   // These need machine labels, which would replace the alerts of members. test/cli/doctor/machines.test.ts checks them.
   for (const name of ["gyre_machine_info", "gyre_machine_down", "gyre_member_down_info"])
     names.delete(name);
-  // These need --cores. test/node/machine/machine-monitor.test.ts checks them.
+  // These need --cores. test/machine/monitor/machine-monitor.test.ts checks them.
   for (const name of names) if (name.startsWith("gyre_stripe_")) names.delete(name);
   for (const name of names)
     assert.notDeepEqual(await query(`count_over_time(${name}[1h])`), [], name);

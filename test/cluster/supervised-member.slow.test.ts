@@ -178,10 +178,10 @@ describe("--cores", () => {
     expect(await verdictOf(first)).toEqual({ status: "allowed" });
   });
 
-  test("on a node without a label waits for one plan, which labels it and admits its siblings", async () => {
+  test("on a node without a label waits for one plan, which labels it and admits the other members", async () => {
     const { world, first, last } = await withData(3, QUICK);
     restartWith(world, [last], "c", 2);
-    const [sibling] = start(world, "c", 2, {}, [1]) as [TestNode];
+    const [newcomer] = start(world, "c", 2, {}, [1]) as [TestNode];
     await world.runFor(8_000);
     expect([layoutOf(first).members.length, reasonsAt(first)]).toEqual([
       3,
@@ -189,7 +189,7 @@ describe("--cores", () => {
     ]);
     await order(world, first, TAKE_IN);
     await settled(world, first, 4);
-    expect([shapeOf(first, "c"), shardsOf(sibling)]).toEqual(["0/2:0.5 1/2:0.5", 8]);
+    expect([shapeOf(first, "c"), shardsOf(newcomer)]).toEqual(["0/2:0.5 1/2:0.5", 8]);
   });
 
   test("raised on a labelled machine admits the new members together, with the new weights", async () => {

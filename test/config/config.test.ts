@@ -7,7 +7,7 @@ import {
   type ServeConfig,
 } from "../../src/config/config.ts";
 import { environmentName, flagName, SERVE_OPTION_KEYS } from "../../src/config/config-options.ts";
-import { VERSION } from "../../src/node/node-config.ts";
+import { VERSION } from "../../src/config/node-config.ts";
 
 function resolve(sources: Partial<ConfigSources>): ServeConfig {
   return resolveServeConfig({ flags: {}, environment: {}, file: null, ...sources });

@@ -7,7 +7,7 @@ import process from "node:process";
 import { Ajv } from "ajv";
 import { parse, parseAllDocuments } from "yaml";
 import { resolveServeConfig } from "../../src/config/config.ts";
-import { VERSION } from "../../src/node/node-config.ts";
+import { VERSION } from "../../src/config/node-config.ts";
 import { CHART, type Part, type Pod, planPods, readParts, renderChart } from "./kubernetes-pods.ts";
 
 const hasHelm = spawnSync("helm", ["version"]).status === 0;

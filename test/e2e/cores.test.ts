@@ -1,4 +1,4 @@
-/** What only real processes show of `gyre serve --cores`. test/cli/supervisor/ has the supervisor's decisions. */
+/** What only real processes show of `gyre serve --cores`. test/machine/supervisor/ has the supervisor's decisions. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { VERSION } from "../../src/node/node-config.ts";
+import { VERSION } from "../../src/config/node-config.ts";
 import { gyreCommand } from "../harness/dev-cluster.ts";
 import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
 import { ask, until } from "../harness/requests.ts";

@@ -5,7 +5,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";
 import process from "node:process";
-import { VERSION } from "../../src/node/node-config.ts";
+import { VERSION } from "../../src/config/node-config.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { codeOf, type Digests, digestsOf, readProduct } from "./digests.ts";
 import { execute, stopAll } from "./execute.ts";

@@ -17,6 +17,7 @@ const REPLICATION = [
   "src/cluster/",
   "src/replication/",
   "src/node",
+  "src/config/node-config.ts",
   "runtimes/peer-transport/",
 ];
 const STORAGE = ["src/storage/", "src/offline/", "runtimes/sqlite/", "runtimes/system/"];
@@ -30,14 +31,16 @@ const FORMATS = [
   "src/storage/directory/",
 ];
 const BACKUPS = ["src/replication/backup/", "src/backup/", "src/cli/backup/"];
-const COMMANDS = ["src/cli/", "src/backup/", "src/import/", "src/setup/", "src/program/"];
-const API = ["src/http/", "src/service/", "src/client/", "src/adapters/", "runtimes/http-server/"];
-const MACHINES = [
-  "src/cli/supervisor/",
-  "runtimes/supervisor/",
-  "runtimes/siblings/",
-  "runtimes/startup/",
+const COMMANDS = [
+  "src/cli/",
+  "src/backup/",
+  "src/import/",
+  "src/setup/",
+  "src/machine/",
+  "src/program/",
 ];
+const API = ["src/http/", "src/service/", "src/client/", "src/adapters/", "runtimes/http-server/"];
+const MACHINES = ["src/machine/", "runtimes/machine/", "runtimes/startup/"];
 const INSTALLATION = ["src/setup/", "deploy/", ...MACHINES];
 const SIMULATED = [...REPLICATION, ...STORAGE, "src/service/"];
 

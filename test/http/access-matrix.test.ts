@@ -382,7 +382,7 @@ describe("access to routes", () => {
     const making = readdirSync(root, { recursive: true, encoding: "utf8" })
       .filter((name) => /^(?:http|service)\/.*\.ts$/.test(name))
       .filter((name) => readFileSync(new URL(name, root), "utf8").includes("makeKey"));
-    // The first only decodes a key that a sibling has made in the second, and has sent over the local channel.
-    expect(making.sort()).toEqual(["service/sibling-operations.ts", "service/targets.ts"]);
+    // The first only decodes a key that another member has made in the second, and has sent over the local channel.
+    expect(making.sort()).toEqual(["service/machine-operations.ts", "service/targets.ts"]);
   });
 });

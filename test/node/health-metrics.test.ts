@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import { VERSION } from "../../src/config/node-config.ts";
 import { renderMetrics } from "../../src/http/response/metrics-text.ts";
-import { VERSION } from "../../src/node/node-config.ts";
 import { ProcessMetrics } from "../../src/node/process-metrics.ts";
 import { DistantCluster } from "../support/distant-cluster.ts";
 

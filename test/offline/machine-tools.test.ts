@@ -213,7 +213,7 @@ test("a restore that is cut off at any copy leaves a directory that is refused",
   expect(seen.length).toBe(3);
 });
 
-test("a single node's backup restores as member 0 beside its siblings, and a machine's does not", async () => {
+test("a single node's backup restores as member 0 beside the other members, and a machine's does not", async () => {
   await gyre("backup", "--data", data, "--to", backup);
   for (const name of readdirSync(data)) {
     if (name !== "members" && name !== "machine.json")

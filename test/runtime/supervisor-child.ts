@@ -5,10 +5,10 @@
 import { spawn } from "node:child_process";
 import { writeSync } from "node:fs";
 import process from "node:process";
+import { notePid } from "../../runtimes/machine/orphans.ts";
+import { reservePorts } from "../../runtimes/machine/reserve-ports.ts";
+import { lockRunDirectory } from "../../runtimes/machine/run-directory.ts";
 import { watchSupervisor } from "../../runtimes/startup/supervisor-link.ts";
-import { notePid } from "../../runtimes/supervisor/orphans.ts";
-import { reservePorts } from "../../runtimes/supervisor/reserve-ports.ts";
-import { lockRunDirectory } from "../../runtimes/supervisor/run-directory.ts";
 
 const [role, root = "", port] = process.argv.slice(2);
 const ignore = (): void => undefined;

@@ -6,12 +6,12 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { discardMember } from "../../runtimes/supervisor/discards.ts";
-import type { HeldSocket } from "../../runtimes/supervisor/held-socket.ts";
-import { spawnMember } from "../../runtimes/supervisor/member-process.ts";
-import { endOrphans } from "../../runtimes/supervisor/orphans.ts";
-import { reservePorts } from "../../runtimes/supervisor/reserve-ports.ts";
-import { lockRunDirectory } from "../../runtimes/supervisor/run-directory.ts";
+import { discardMember } from "../../runtimes/machine/discards.ts";
+import type { HeldSocket } from "../../runtimes/machine/held-socket.ts";
+import { spawnMember } from "../../runtimes/machine/member-process.ts";
+import { endOrphans } from "../../runtimes/machine/orphans.ts";
+import { reservePorts } from "../../runtimes/machine/reserve-ports.ts";
+import { lockRunDirectory } from "../../runtimes/machine/run-directory.ts";
 import { createSystemFiles } from "../../runtimes/system/system-files.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import type { MemberReport } from "../../src/program/platform/supervision.ts";

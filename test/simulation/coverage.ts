@@ -374,7 +374,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "cores raised": "a supervisor gets more cores",
       "cores lowered": "a supervisor gets fewer cores",
       "cores changed in a round": "either, during a rebalance round",
-      "sibling started": "a supervisor starts a new member",
+      "later member started": "a supervisor starts a new member",
       "leave of a surplus member ordered": "a surplus member orders its leave",
       "member replaced on its machine": "a new member takes the stripe of a dead one",
       "machines with equally many stripes": "two machines end with equally many stripes",

@@ -4,12 +4,12 @@
  */
 
 import type { RebalanceControl } from "../../src/cluster/rebalance/control.ts";
+import type { NodeConfig } from "../../src/config/node-config.ts";
 import { utf8Encode } from "../../src/core/base/bytes.ts";
 import type { Hasher } from "../../src/core/base/hasher.ts";
 import { DiskFullError } from "../../src/env/disk.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { LogFields, Logger } from "../../src/env/logger.ts";
-import type { NodeConfig } from "../../src/node/node-config.ts";
 import { createNode, type GyreNode } from "../../src/node.ts";
 import { ACTOR_META, RESTORED_MARK, RESTORED_META } from "../../src/storage/contract/meta-names.ts";
 import { persistLog } from "../../src/storage/sqlite/log-file.ts";

@@ -2,8 +2,8 @@
 import { type ClientOptions, createClient, type GyreClient } from "../../src/client/client.ts";
 import type { LockClock } from "../../src/client/coordination/lock.ts";
 import { unlessAborted } from "../../src/client/transport/signals.ts";
+import type { NodeConfig } from "../../src/config/node-config.ts";
 import { sleep } from "../../src/env/worker.ts";
-import type { NodeConfig } from "../../src/node/node-config.ts";
 import type { Sent } from "./client-world.ts";
 import { seededRandom } from "./cluster-world.ts";
 import { DistantCluster } from "./distant-cluster.ts";

@@ -13,13 +13,13 @@ import {
   type WireFields,
 } from "../../src/cluster/peers/wire/peer-channel.ts";
 import { IDLE_WORK, type RebalanceWork } from "../../src/cluster/rebalance/work.ts";
+import { VERSION } from "../../src/config/node-config.ts";
 import { type ClusterId, type NodeId, parseNodeId } from "../../src/core/base/ids.ts";
 import { DiskFullError } from "../../src/env/disk.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import type { MetaStore, MetaValues } from "../../src/env/meta-store.ts";
 import type { Random } from "../../src/env/random.ts";
-import { VERSION } from "../../src/node/node-config.ts";
 import {
   byName,
   type HandlersByName,

@@ -1,7 +1,8 @@
 /** Whole nodes in virtual time, with a delay between regions, for tests that count round trips and commits. */
+
+import type { NodeConfig } from "../../src/config/node-config.ts";
 import { TransportError } from "../../src/env/transport.ts";
 import { sleep } from "../../src/env/worker.ts";
-import type { NodeConfig } from "../../src/node/node-config.ts";
 import { seededRandom } from "./cluster-world.ts";
 import { LiveCluster, type Surroundings } from "./live-cluster.ts";
 import { VirtualClock } from "./virtual-clock.ts";

@@ -1,12 +1,13 @@
 /** Three machines in virtual time. Nodes 0 and 1 are the members of the first, and 2 and 3 are single nodes. */
-import type { SiblingChannel } from "../../runtimes/siblings/sibling-channel.ts";
+
 import { READER_SILENCE_MAX_MS } from "../../src/core/base/limits.ts";
 import type { Clock } from "../../src/env/clock.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import type { RequestInfo } from "../../src/http/message/http-request.ts";
+import type { ChannelEnd } from "../../src/machine/channel/channel-end.ts";
 import type { GyreNode, NodeOptions } from "../../src/node.ts";
 import { DistantCluster } from "./distant-cluster.ts";
-import { MemorySiblings } from "./memory-siblings.ts";
+import { MemoryChannel } from "./memory-channel.ts";
 
 const CORES = 2;
 /** More than pings take during one request, and less than its response. */
@@ -31,8 +32,8 @@ export interface Reply {
 
 export class StripedCluster {
   readonly cluster: DistantCluster;
-  readonly channel: MemorySiblings;
-  readonly members: SiblingChannel[] = [];
+  readonly channel: MemoryChannel;
+  readonly members: ChannelEnd[] = [];
   readonly audits: LogFields[] = [];
   /** How the disk of a member of the first machine fails. */
   readonly diskFaults = new Map<number, string>();
@@ -47,7 +48,7 @@ export class StripedCluster {
   }
 
   private constructor() {
-    let channel: MemorySiblings | undefined;
+    let channel: MemoryChannel | undefined;
     const adjust = (options: NodeOptions, index: number): NodeOptions => {
       const { config, env, data } = options;
       if (index >= CORES) return options;
@@ -55,9 +56,9 @@ export class StripedCluster {
         ...options,
         config: { ...config, machine: "m", stripe: index, cores: CORES },
       };
-      channel ??= new MemorySiblings(env.clock, CORES);
-      const siblings = channel.join(index, data.nodeId);
-      this.members.push(siblings);
+      channel ??= new MemoryChannel(env.clock, CORES);
+      const localChannel = channel.join(index, data.nodeId);
+      this.members.push(localChannel);
       const audit = (_: string, fields: LogFields): void => void this.audits.push(fields);
       const diskFault = (): string | null => this.diskFaults.get(index) ?? null;
       const own = {
@@ -65,11 +66,11 @@ export class StripedCluster {
         clock: memberClock(env.clock, () => (index === 0 ? this.firstSleptMs : 0)),
         logger: { ...env.logger, audit },
       };
-      return { ...member, siblings, diskFault, env: own };
+      return { ...member, localChannel, diskFault, env: own };
     };
     const config = { bootstrapExpect: 3, corsOrigins: ["https://app.example"] };
     this.cluster = new DistantCluster(new Array(CORES + 2).fill("eu"), 0, config, adjust);
-    this.channel = channel as MemorySiblings;
+    this.channel = channel as MemoryChannel;
   }
 
   /** Sends a request to a node, and lets no time pass. */

@@ -1,6 +1,6 @@
 /** Whole nodes in virtual time, and readers that parse the raw stream of `GET /v1/watch`. */
 
-import type { NodeConfig } from "../../src/node/node-config.ts";
+import type { NodeConfig } from "../../src/config/node-config.ts";
 import type { GyreNode } from "../../src/node.ts";
 import { DistantCluster } from "./distant-cluster.ts";
 

@@ -10,14 +10,14 @@ import { createSystemEnv } from "../../runtimes/system/system-env.ts";
 import { createSystemFiles } from "../../runtimes/system/system-files.ts";
 import type { ClientWorld } from "../../src/client/contract/http.ts";
 import { memberSettings } from "../../src/config/config-members.ts";
+import type { NodeConfig } from "../../src/config/node-config.ts";
 import type { Files } from "../../src/env/files.ts";
 import type { SqliteDriver, SqliteStatement } from "../../src/env/sqlite.ts";
 import type { PeerHandler, Transport } from "../../src/env/transport.ts";
-import type { NodeConfig } from "../../src/node/node-config.ts";
 import { createNode, type GyreNode } from "../../src/node.ts";
 import { openData } from "../../src/offline/open-data.ts";
 import { SeededRandom } from "../simulation/seeded-random.ts";
-import { MemorySiblings } from "../support/memory-siblings.ts";
+import { MemoryChannel } from "../support/memory-channel.ts";
 import { WorkClock } from "./work-clock.ts";
 
 const CLIENTS = 64;
@@ -71,9 +71,9 @@ export class WorkCluster {
     for (const [index, region] of REGIONS.entries()) {
       const machine = configOf(index, region);
       const configs = cores === undefined ? [machine] : membersOf(machine, index, cores);
-      // As in open-siblings.ts, a sole member has no channel.
+      // As in member-channel.ts, a sole member has no channel.
       const channel =
-        configs.length > 1 ? new MemorySiblings(this.#clock, configs.length) : undefined;
+        configs.length > 1 ? new MemoryChannel(this.#clock, configs.length) : undefined;
       for (const [stripe, config] of configs.entries()) {
         const logger = { debug: ignore, info: ignore, warn: ignore, error: console.error };
         const random = new SeededRandom(this.#nodes.length + 1);
@@ -85,7 +85,7 @@ export class WorkCluster {
           env: { ...env, transport: this.#transport },
           data,
           config,
-          siblings: channel?.join(stripe, data.nodeId),
+          localChannel: channel?.join(stripe, data.nodeId),
         });
         this.#peers.set(config.peerUrl, node.peer);
         this.#nodes.push(node);

@@ -23,7 +23,7 @@ export function machineFindings(examined: Examined): Finding[] {
   ];
 }
 
-/** A member that has never reached the cluster, or has left it, is in no list. Only its siblings tell of it. */
+/** A member that has never reached the cluster, or has left it, is in no list. Only its machine tells of it. */
 function missingMembers({ cluster }: Examined): Finding[] {
   return [...nodesByLabel(cluster.nodes, supervisorOf)].flatMap(([label, nodes]) => {
     const running = nodes.filter(({ state }) => state !== "down");

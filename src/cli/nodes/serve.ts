@@ -4,14 +4,14 @@ import { flagName, SERVE_OPTION_KEYS, SERVE_OPTIONS } from "../../config/config-
 import { findPathSlip } from "../../config/config-slips.ts";
 import { optionsAsVariables } from "../../config/config-variables.ts";
 import { sleep } from "../../env/worker.ts";
+import { runMachine } from "../../machine/supervisor/run-machine.ts";
+import { watchForStop } from "../../machine/supervisor/stop-requests.ts";
 import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkSuspiciousPath, clusterDirectoryWarnings } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { STOP_TIMEOUT_MS } from "../../program/platform/supervision.ts";
 import { type ArgDef, type ArgsDef, booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { runMachine } from "../supervisor/run-machine.ts";
-import { watchForStop } from "../supervisor/stop-requests.ts";
 
 export const serveCommand = makeCommand({
   name: "serve",

@@ -31,8 +31,8 @@ export function nodeTable(cluster: ClusterView, listsMembers: boolean): string {
   );
   const isWholeMachine = (node: NodeView): boolean =>
     node.cores === 1 && nodes.filter((each) => labelOf(each) === labelOf(node)).length === 1;
-  const urlOf = ([node, ...siblings]: Row): string =>
-    siblings.length > 0 || (!listsMembers && isWholeMachine(node))
+  const urlOf = ([node, ...others]: Row): string =>
+    others.length > 0 || (!listsMembers && isWholeMachine(node))
       ? node.url
       : (node.ownUrl ?? node.url);
   const addresses = rows.map((row) => ({ url: urlOf(row), peerUrl: row[0].peerUrl }));

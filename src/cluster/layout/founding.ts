@@ -165,7 +165,7 @@ export class Founding {
     return FOUNDERS_POLL_MS;
   }
 
-  /** A supervised founder must not create a cluster without its label, because its siblings could never join that. */
+  /** A supervised founder must not create a cluster without its label: the rest of its machine could never join. */
   #judge(replies: readonly Reply[]): Verdict {
     const verdict = judgeFounders(replies);
     const needsLabels = this.#parts.config.cores !== undefined;

@@ -82,7 +82,7 @@ export class JoinAdmission {
   /** Those of them that have responded during the pause, and when. */
   readonly #reachedAtMs = new Map<NodeId, number>();
   #probeAtMs = 0;
-  /** Since when each node that asks to join has been seen waiting for its siblings. */
+  /** Since when each node that asks to join has been seen waiting for the rest of its machine. */
   #gatheringSinceMs = new Map<NodeId, number>();
 
   constructor(parts: JoinAdmissionParts) {

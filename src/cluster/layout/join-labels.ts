@@ -24,7 +24,8 @@ export function takesLabels(
 
 /**
  * Why the newcomer must wait for an operator, or null. One that is alone on its machine loses nothing by joining
- * without its label. One with a sibling would get copies of the sibling's keys, unless the layout has both labels.
+ * without its label. One that shares a machine would get copies of the other member's keys, unless the layout has
+ * both labels.
  *
  * @param others the members that stay, and the other nodes that ask to join.
  */
@@ -37,8 +38,9 @@ export function labelWait(
   if (machine === undefined) return null;
   const inLayout = membersNotLost(document).filter((member) => member.machine === machine);
   // Newcomers that disagree about a new machine wait, or the layout would refuse them with all others that ask.
-  const siblings = inLayout.length > 0 ? inLayout : others.filter((one) => one.machine === machine);
-  const elsewhere = siblings.find((one) => one.region !== region || one.zone !== zone);
+  const onMachine =
+    inLayout.length > 0 ? inLayout : others.filter((one) => one.machine === machine);
+  const elsewhere = onMachine.find((one) => one.region !== region || one.zone !== zone);
   if (elsewhere !== undefined) {
     return `Its machine ${machine} is in zone ${elsewhere.zone} of region ${elsewhere.region}, and a machine lies in one zone. Correct its --machine, --zone or --region`;
   }
@@ -47,13 +49,13 @@ export function labelWait(
     const member = document.members.find((one) => one.id === node);
     return member === undefined ? usesMachines(document) : member.machine === machine;
   };
-  const sibling = others.find(
+  const sharer = others.find(
     (one) =>
       one.id !== id && one.role === "storage" && one.machine === machine && !isLabelled(one.id),
   );
-  if (sibling === undefined) return null;
+  if (sharer === undefined) return null;
   return (
-    `It shares the machine ${machine} with node ${idPrefix(sibling.id)}, and that label is not in effect yet. ` +
+    `It shares the machine ${machine} with node ${idPrefix(sharer.id)}, and that label is not in effect yet. ` +
     "Once all nodes support machine labels, apply them with gyre cluster plan"
   );
 }

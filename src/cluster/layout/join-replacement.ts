@@ -78,10 +78,10 @@ function replacedMembers(
     return `that matches ${nodes.map((node) => describeNode(node, nodes)).join(", ")}. Give an id in --replace`;
   }
   if (cores === undefined) return named;
-  const siblings = storage.filter(isOnMachine);
-  if (newcomers.length >= cores) return siblings;
+  const onMachine = storage.filter(isOnMachine);
+  if (newcomers.length >= cores) return onMachine;
   // The supervisor's other members still have their directories.
-  const lost = siblings.filter(({ stripe }) => newcomers.some((one) => one.stripe === stripe));
+  const lost = onMachine.filter(({ stripe }) => newcomers.some((one) => one.stripe === stripe));
   return lost.length > 0
     ? lost
     : "no member of that machine has its stripe. Start it without --replace";

@@ -10,13 +10,13 @@ import { labelWait } from "./join-labels.ts";
 import { replacement } from "./join-replacement.ts";
 import { type KnownMembers, stayingEntries } from "./known-members.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
-import { siblingWait, stripeWait, withSupervisorOf } from "./supervised-joins.ts";
+import { otherMembersWait, stripeWait, withSupervisorOf } from "./supervised-joins.ts";
 
 export type JoinTerms =
   | { readonly act: "add" }
   /** `document` is the next layout. */
   | { readonly act: "replace"; readonly document: LayoutDocument }
-  /** It `gather`s its siblings, which takes a moment, or it `wait`s for an operator, for whom `reason` is worded. */
+  /** It `gather`s its machine, which takes a moment, or it `wait`s for an operator, for whom `reason` is worded. */
   | { readonly act: "gather" | "wait"; readonly reason: string };
 
 export function joinTerms(
@@ -26,7 +26,7 @@ export function joinTerms(
 ): JoinTerms {
   const { document } = current;
   const group = joiningWith(newcomer, known);
-  // The `--replace` of one member speaks for its siblings.
+  // The `--replace` of one member speaks for its whole machine.
   const name = group.find(({ replaces }) => replaces !== "")?.replaces;
   if (name !== undefined) return replacing(current, name, group, known);
   // A cluster that is still forming takes no orders, so no operator could admit the node.
@@ -45,10 +45,8 @@ export function joinTerms(
 /** The newcomer and those of its supervisor's members that also ask to join, in the order of their stripes. */
 function joiningWith(newcomer: MemberEntry, known: KnownMembers): [MemberEntry, ...MemberEntry[]] {
   if (newcomer.cores === undefined) return [newcomer];
-  const siblings = withSupervisorOf(newcomer, known.askers()).filter(
-    ({ id }) => id !== newcomer.id,
-  );
-  const group: [MemberEntry, ...MemberEntry[]] = [newcomer, ...siblings];
+  const others = withSupervisorOf(newcomer, known.askers()).filter(({ id }) => id !== newcomer.id);
+  const group: [MemberEntry, ...MemberEntry[]] = [newcomer, ...others];
   return group.sort((a, b) => (a.stripe ?? 0) - (b.stripe ?? 0));
 }
 
@@ -83,7 +81,7 @@ function gathering(
   newcomer: MemberEntry,
   known: KnownMembers,
 ): JoinTerms | null {
-  const reason = siblingWait(document, newcomer, known);
+  const reason = otherMembersWait(document, newcomer, known);
   return reason === null ? null : { act: "gather", reason };
 }
 

@@ -205,7 +205,7 @@ export class Recovery {
    * Asks one witness. Null if it does not respond, or has a newer document, which is then adopted. Also fetches
    * namespace settings: without them a strict namespace would be served with the defaults.
    *
-   * The members of a machine lose their databases together, and then the sole voter's siblings wait for it. So it does
+   * The members of a machine lose their databases together, and then the others wait for the sole voter. So it does
    * not wait for them in turn: one that is recovering and has nothing newer has forgotten as much as the voter has.
    */
   async #askWitness(
@@ -223,8 +223,9 @@ export class Recovery {
       return report;
     } catch (error) {
       env.logger.debug("recovery-no-testimony", { node, error: String(error) });
-      const isSibling = active.machineOf(node) === active.machineOf(self);
-      const waitsForThis = isSibling && isSoleVoter(document, self) && hasCode(error, "not_ready");
+      const isOnOwnMachine = active.machineOf(node) === active.machineOf(self);
+      const waitsForThis =
+        isOnOwnMachine && isSoleVoter(document, self) && hasCode(error, "not_ready");
       return waitsForThis && (await this.#hasNothingNewer(node)) ? "recovering" : null;
     }
   }

@@ -23,8 +23,8 @@ export function withSupervisorOf<Node extends LayoutMember>(
   );
 }
 
-/** For which of its siblings the newcomer waits. Null if each is a member that is up, or asks to join too. */
-export function siblingWait(
+/** For whom on its machine the newcomer waits. Null if each is a member that is up, or asks to join too. */
+export function otherMembersWait(
   document: LayoutDocument,
   newcomer: MemberEntry,
   known: KnownMembers,
@@ -73,7 +73,7 @@ export function stripeWait(
 /**
  * The members that must change for their machines to match their supervisors, once `joiners` are admitted. Other
  * options than `--cores`, and a member's first label, need a plan. Only a cluster that is still forming takes no plans,
- * and so labels a joiner's siblings by itself.
+ * and so labels the other members of a joiner's machine by itself.
  */
 export function resizedMembers(
   document: LayoutDocument,
@@ -102,8 +102,8 @@ export function resizedMembers(
 }
 
 /** The supervised members of a machine, if they are exactly those that its supervisor wants. Otherwise none. */
-function wholeSupervisor(siblings: readonly LayoutMember[]): readonly NodeId[] {
-  const supervised = siblings.filter(({ cores }) => cores !== undefined);
+function wholeSupervisor(onMachine: readonly LayoutMember[]): readonly NodeId[] {
+  const supervised = onMachine.filter(({ cores }) => cores !== undefined);
   const { length } = supervised;
   const isWhole =
     supervised.every(({ cores }) => cores === length) &&

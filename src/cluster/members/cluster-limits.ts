@@ -80,7 +80,7 @@ export const JOIN_QUIET_MS = 2_000;
 export const JOIN_PAUSE_MS = 30_000;
 /** The first joiner waits at most this many pauses, however many others arrive. */
 export const JOIN_PAUSES_MAX = 4;
-/** The members of a supervisor start seconds apart. One that waits longer for its siblings is reported as blocked. */
+/** The members of a supervisor start seconds apart. One that waits longer for the others is reported as blocked. */
 export const JOIN_GATHER_MS = 30_000;
 /** A joiner that is silent this long is left out of the change. It will ask again. */
 export const JOINER_FRESH_MS = 5_000;

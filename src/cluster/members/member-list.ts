@@ -151,7 +151,7 @@ export function draw<T>({ random }: Env, pool: T[], count: number): T[] {
 }
 
 /**
- * The candidates who may testify on whether `own` reaches `other`. The siblings of both share their network and their
+ * The candidates who may testify on whether `own` reaches `other`. Their machines' members share their network and their
  * fate, so they are asked only if there is no third machine.
  */
 export function witnessesAmong(

@@ -107,7 +107,7 @@ export function crowded(
   return [...Map.groupBy(receivers, ({ id }) => diskOf(id, entryOf))].flatMap(([disk, sharing]) => {
     const first = sharing[0] as PlannedMember;
     const free = Math.max(...sharing.map(({ id }) => freeBytesOf(id)));
-    // What a sibling gives up is freed only after it has been copied.
+    // What another member of the machine gives up is freed only after it has been copied.
     const more = sharing.reduce((sum, one) => sum + one.bytesAfter - one.bytesBefore, 0);
     if (free === 0 || more <= free * DISK_PART_MAX) return [];
     const who =

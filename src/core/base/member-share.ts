@@ -1,5 +1,5 @@
 /**
- * One member's part of a budget that is for its whole machine. `cores` is absent on a node without siblings. A member
+ * One member's part of a budget that is for its whole machine. `cores` is absent on a single node. A member
  * gets `least` however many there are, so that the largest request still fits.
  */
 export function memberShare(total: number, cores: number | undefined, least = 1): number {

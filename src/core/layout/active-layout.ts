@@ -36,7 +36,7 @@ export interface ActiveLayout {
   machineOf(node: NodeId): MachineKey;
   /**
    * The member of `node`'s machine that should handle the shard: its owner there, or else the one that the stripe rule
-   * picks. `node` itself if it has no siblings, or is not a member. After the first call, it allocates nothing.
+   * picks. `node` itself if it is alone there, or is not a member. After the first call, it allocates nothing.
    */
   memberFor(node: NodeId, policy: string, partition: PartitionId): NodeId;
   namespaceByName(name: string): NamespaceEntry | undefined;
@@ -164,14 +164,14 @@ class CompiledLayout implements ActiveLayout {
     return machine.members[machine.table[partition] as number] as NodeId;
   }
 
-  /** By member, for those that have siblings. The rule picks leavers only where no member stays. */
+  /** By member, for those that share a machine. The rule picks leavers only where no member stays. */
   #stripeMachines(): ReadonlyMap<NodeId, StripedMachine> {
     const striped = new Map<NodeId, StripedMachine>();
-    for (const siblings of stripeGroups(this.document.members)) {
-      if (siblings.length === 1) continue;
-      const staying = siblings.filter(({ id }) => !this.#leaving.has(id));
-      const machine = stripedMachine(staying.length > 0 ? staying : siblings, this.partitions);
-      for (const { id } of siblings) striped.set(id, machine);
+    for (const onMachine of stripeGroups(this.document.members)) {
+      if (onMachine.length === 1) continue;
+      const staying = onMachine.filter(({ id }) => !this.#leaving.has(id));
+      const machine = stripedMachine(staying.length > 0 ? staying : onMachine, this.partitions);
+      for (const { id } of onMachine) striped.set(id, machine);
     }
     return striped;
   }

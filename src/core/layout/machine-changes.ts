@@ -37,7 +37,7 @@ function beginsRelabelling(current: LayoutDocument, next: LayoutDocument): boole
     members.flatMap(({ id }) => before.get(id) ?? []);
   if (current.relabelling !== undefined) return !isSameGrouping(formerly(after), after);
   return [...membersByMachine(after).values()].some(
-    (siblings) => new Set(formerly(siblings).map(machineOf)).size > 1,
+    (onMachine) => new Set(formerly(onMachine).map(machineOf)).size > 1,
   );
 }
 

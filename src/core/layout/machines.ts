@@ -36,7 +36,7 @@ export function withoutLabel({ id, region, zone, weight, role }: LayoutMember): 
 export function isSameGrouping(a: readonly OnMachine[], b: readonly OnMachine[]): boolean {
   const text = (members: readonly OnMachine[]): string =>
     [...membersByMachine(members).values()]
-      .map((siblings) => siblings.map(({ id }) => id).join())
+      .map((onMachine) => onMachine.map(({ id }) => id).join())
       .join(" ");
   return text(a) === text(b);
 }
@@ -48,9 +48,9 @@ export function membersByMachine<Member extends OnMachine>(
   const machines = new Map<MachineKey, Member[]>();
   for (const member of members) {
     const key = machineOf(member);
-    const siblings = machines.get(key);
-    if (siblings === undefined) machines.set(key, [member]);
-    else siblings.push(member);
+    const onMachine = machines.get(key);
+    if (onMachine === undefined) machines.set(key, [member]);
+    else onMachine.push(member);
   }
   return machines;
 }
@@ -64,7 +64,7 @@ export function isMajorityOfMembers(
   isCounted: (node: NodeId) => boolean,
 ): boolean {
   const machines = [...membersByMachine(members).values()];
-  return holdsForMost(machines, (siblings) => holdsForMost(siblings, ({ id }) => isCounted(id)));
+  return holdsForMost(machines, (onMachine) => holdsForMost(onMachine, ({ id }) => isCounted(id)));
 }
 
 function holdsForMost<Item>(items: readonly Item[], holds: (item: Item) => boolean): boolean {

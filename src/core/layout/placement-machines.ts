@@ -18,10 +18,10 @@ export interface StorageMachine extends LayoutMember {
 
 /** Sorted by id. REQUIRES: each machine lies in one zone (checkMachineZones). */
 export function storageMachines(members: readonly LayoutMember[]): readonly StorageMachine[] {
-  return Array.from(membersByMachine(storageMembers(members)).values(), (siblings) => {
+  return Array.from(membersByMachine(storageMembers(members)).values(), (onMachine) => {
     let weight = 0;
-    for (const sibling of siblings) weight += sibling.weight;
-    return { ...(siblings[0] as LayoutMember), weight, members: siblings };
+    for (const member of onMachine) weight += member.weight;
+    return { ...(onMachine[0] as LayoutMember), weight, members: onMachine };
   });
 }
 

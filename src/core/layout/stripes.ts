@@ -12,12 +12,12 @@ export interface StripedMachine {
   readonly table: Uint16Array;
 }
 
-/** REQUIRES: the siblings are sorted by id, and there is one at least. */
+/** REQUIRES: the members are sorted by id, and there is one at least. */
 export function stripedMachine(
-  siblings: readonly LayoutMember[],
+  onMachine: readonly LayoutMember[],
   partitions: number,
 ): StripedMachine {
-  const dealt = [...deal(siblings, [({ stripe }) => stripe])].sort(([a], [b]) => a - b);
+  const dealt = [...deal(onMachine, [({ stripe }) => stripe])].sort(([a], [b]) => a - b);
   const stripes = dealt.map(([stripe]) => stripe);
   return { members: dealt.map(([, id]) => id), table: stripeTable(stripes, partitions) };
 }
@@ -54,10 +54,10 @@ export function withStripes(
     return leaver && former.get(leaver.id)?.stripe;
   };
   const stripes = new Map<NodeId, number | undefined>();
-  for (const siblings of stripeGroups(next.members)) {
-    const staying = siblings.filter(({ id }) => !leavers.has(id));
+  for (const onMachine of stripeGroups(next.members)) {
+    const staying = onMachine.filter(({ id }) => !leavers.has(id));
     const dealt = deal(staying, [confirmed, declared, held, inherited]);
-    for (const member of siblings) stripes.set(member.id, held(member) ?? member.stripe ?? 0);
+    for (const member of onMachine) stripes.set(member.id, held(member) ?? member.stripe ?? 0);
     for (const [stripe, id] of dealt) stripes.set(id, stripe);
   }
   return next.members.map((member) => {
@@ -69,13 +69,13 @@ export function withStripes(
 /** The stripe that a member asks for, if any. */
 type Claim = (member: LayoutMember) => number | undefined;
 
-/** Gives each sibling one stripe. An earlier kind of claim beats a later one, and the rest get the lowest free ones. */
+/** Gives each member one stripe. An earlier kind of claim beats a later one, and the rest get the lowest free ones. */
 function deal(
-  siblings: readonly LayoutMember[],
+  onMachine: readonly LayoutMember[],
   claims: readonly Claim[],
 ): ReadonlyMap<number, NodeId> {
   const dealt = new Map<number, NodeId>();
-  const waiting = new Set(siblings);
+  const waiting = new Set(onMachine);
   for (const claim of claims) {
     for (const member of waiting) {
       const stripe = claim(member);
@@ -100,9 +100,9 @@ export function asSingleNode(member: LayoutMember): LayoutMember {
 /** The stripes below `cores` that none of a machine's members declares. */
 export function missingStripes(
   cores: number,
-  siblings: readonly LayoutMember[],
+  onMachine: readonly LayoutMember[],
 ): readonly number[] {
-  const present = new Set(siblings.map((one) => (one.cores === undefined ? -1 : one.stripe)));
+  const present = new Set(onMachine.map((one) => (one.cores === undefined ? -1 : one.stripe)));
   return Array.from({ length: cores }, (_, stripe) => stripe).filter((one) => !present.has(one));
 }
 
@@ -113,8 +113,8 @@ export function missingStripes(
 export function countTowardsExpect(members: readonly LayoutMember[]): number {
   const storage = members.filter(({ role }) => role === "storage");
   const supervised = storage.filter(({ cores }) => cores !== undefined);
-  const complete = [...membersByMachine(supervised).values()].filter((siblings) =>
-    siblings.some(({ cores = 1 }) => missingStripes(cores, siblings).length === 0),
+  const complete = [...membersByMachine(supervised).values()].filter((onMachine) =>
+    onMachine.some(({ cores = 1 }) => missingStripes(cores, onMachine).length === 0),
   );
   return storage.length - supervised.length + complete.length;
 }

@@ -72,9 +72,9 @@ function paired(
   const givers = [...gone];
   const takers: NodeId[] = [];
   for (const to of come) {
-    const sibling = givers.findIndex((from) => machines.get(from) === machines.get(to));
-    if (sibling < 0) takers.push(to);
-    else pairs.push({ from: givers.splice(sibling, 1)[0] ?? null, to });
+    const localGiver = givers.findIndex((from) => machines.get(from) === machines.get(to));
+    if (localGiver < 0) takers.push(to);
+    else pairs.push({ from: givers.splice(localGiver, 1)[0] ?? null, to });
   }
   for (let slot = 0; slot < Math.max(givers.length, takers.length); slot++) {
     pairs.push({ from: givers[slot] ?? null, to: takers[slot] ?? null });

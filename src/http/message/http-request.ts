@@ -53,7 +53,7 @@ export interface RequestInfo {
   readonly isDirect?: boolean;
   /** It came to the HTTPS listener, which needs an access token even on an open node, and serves any host name. */
   readonly isHttps?: boolean;
-  /** It came to a member's own port, and not to the address that it shares with its siblings. */
+  /** It came to a member's own port, and not to the address that it shares with the machine's other members. */
   readonly isOwnPort?: boolean;
 }
 

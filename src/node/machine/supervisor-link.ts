@@ -1,7 +1,7 @@
 /** A member's end of the channel to its supervisor: it reports on this member, and asks about the whole machine. */
 import type { Metric } from "../../core/base/metrics.ts";
 import type { Clock } from "../../env/clock.ts";
-import type { Siblings } from "../../env/siblings.ts";
+import type { LocalChannel } from "../../env/local-channel.ts";
 import { within } from "../../env/worker.ts";
 import { createApp, type HttpApp } from "../../http/app.ts";
 import type { HttpDeps, Machine, MadeBackup, Readiness } from "../../http/message/deps.ts";
@@ -21,7 +21,7 @@ const UNSUPERVISED: Readiness = { ready: false, reason: "the supervisor does not
  * `isSpare` is described in MemberHealth.
  */
 export function createSupervisedApp(
-  channel: Siblings,
+  channel: LocalChannel,
   deps: HttpDeps,
   isSpare: () => boolean,
 ): HttpApp {
@@ -45,13 +45,13 @@ export function createSupervisedApp(
 }
 
 class SupervisorLink implements Machine {
-  readonly #channel: Siblings;
+  readonly #channel: LocalChannel;
   readonly #clock: Clock;
   /** When the supervisor last showed that it runs. It asks for this member's health every second. */
   #heardMs: number;
   #lastReady = UNSUPERVISED;
 
-  constructor(channel: Siblings, clock: Clock) {
+  constructor(channel: LocalChannel, clock: Clock) {
     this.#channel = channel;
     this.#clock = clock;
     this.#heardMs = clock.monotonicMs();

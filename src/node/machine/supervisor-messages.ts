@@ -4,7 +4,7 @@
  */
 import { decode, encode } from "@msgpack/msgpack";
 import type { Metric } from "../../core/base/metrics.ts";
-import type { Siblings } from "../../env/siblings.ts";
+import type { LocalChannel } from "../../env/local-channel.ts";
 import type { MadeBackup, Readiness } from "../../http/message/deps.ts";
 import type { Manifest } from "../../storage/directory/manifest.ts";
 
@@ -51,10 +51,10 @@ const KINDS: Readonly<Record<keyof Calls, number>> = {
 
 /**
  * Calls the other end, and waits for as long as its process runs.
- * @throws SiblingError if it is not connected, exits, or is silent for HUNG_MS.
+ * @throws ChannelError if it is not connected, exits, or is silent for HUNG_MS.
  */
 export async function ask<Name extends keyof Calls>(
-  channel: Siblings,
+  channel: LocalChannel,
   name: Name,
   request: Calls[Name][0],
 ): Promise<Calls[Name][1]> {
@@ -64,7 +64,7 @@ export async function ask<Name extends keyof Calls>(
 }
 
 export function serve<Name extends keyof Calls>(
-  channel: Siblings,
+  channel: LocalChannel,
   name: Name,
   handler: (request: Calls[Name][0]) => Calls[Name][1] | Promise<Calls[Name][1]>,
 ): void {

@@ -2,21 +2,21 @@
  * Makes the members of a machine share each namespace's rate limit.
  *
  * Dividing the limit would leave a hot key only its member's part, and asking one keeper would delay every request.
- * So each member has a copy of the whole bucket, decides alone, and tells its siblings what it has let in, for which
+ * So each member has a copy of the whole bucket, decides alone, and tells the others what it has let in, for which
  * token. They add that to their copies. What members let in before they hear of each other overfills the bucket, and
  * delays the next operations as a large batch does, so the average stays at the limit.
  *
- * A member that has missed some of this, by a restart or a pause, would see space sooner than its siblings for as long
+ * A member that has missed some of this, by a restart or a pause, would see space sooner than the others for as long
  * as the bucket stays full, and take all of it. Its next message therefore asks for their debts.
  */
 import { decode, encode } from "@msgpack/msgpack";
 import type { Caller } from "../../core/access/fair-shares.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
-import type { Siblings } from "../../env/siblings.ts";
+import type { LocalChannel } from "../../env/local-channel.ts";
 import type { Debt } from "./rate-limit.ts";
 
 const TAKEN = 23;
-/** A member tells its siblings once it has let in this share of one second's allowance, or after this long. */
+/** A member tells the others once it has let in this share of one second's allowance, or after this long. */
 const UNTOLD_SHARE = 0.01;
 const UNTOLD_MAX_MS = 50;
 /** A bucket holds one second's allowance, so time has paid for what was let in before that. */
@@ -35,7 +35,7 @@ interface Taken {
 }
 
 export class SharedRateLimits {
-  readonly #siblings: Siblings;
+  readonly #localChannel: LocalChannel;
   readonly #clock: Clock;
   readonly #buckets: Buckets;
   /** By namespace, and by token id. */
@@ -44,11 +44,11 @@ export class SharedRateLimits {
   #isDue = false;
   #hasMissed = true;
 
-  constructor(siblings: Siblings, clock: Clock, buckets: Buckets) {
-    this.#siblings = siblings;
+  constructor(localChannel: LocalChannel, clock: Clock, buckets: Buckets) {
+    this.#localChannel = localChannel;
     this.#clock = clock;
     this.#buckets = buckets;
-    siblings.handle(TAKEN, (bytes, { ageMs }) => {
+    localChannel.handle(TAKEN, (bytes, { ageMs }) => {
       const { debts, wantsDebts } = decode(bytes) as Taken;
       if (ageMs > OUTDATED_MS) this.#hasMissed = true;
       else for (const debt of debts) buckets.charge(debt);
@@ -79,12 +79,12 @@ export class SharedRateLimits {
     );
     this.#untold.clear();
     const bytes = encode({ debts, wantsDebts: this.#hasMissed } satisfies Taken);
-    const siblings = this.#siblings;
-    for (let index = 0; index < siblings.count; index++) {
-      if (index === siblings.index || siblings.nodeIdOf(index) === undefined) continue;
+    const localChannel = this.#localChannel;
+    for (let index = 0; index < localChannel.count; index++) {
+      if (index === localChannel.index || localChannel.nodeIdOf(index) === undefined) continue;
       this.#hasMissed = false;
-      // A sibling that hangs gets messages until it would find the first one outdated, and so knows of its gap.
-      const called = siblings.call(index, TAKEN, bytes, 0, { silenceMs: 2 * OUTDATED_MS });
+      // A member that hangs gets messages until it would find the first one outdated, and so knows of its gap.
+      const called = localChannel.call(index, TAKEN, bytes, 0, { silenceMs: 2 * OUTDATED_MS });
       called.then(this.#adopt, () => undefined);
     }
   };

@@ -32,7 +32,7 @@ async function killMember(machines: Machines, machine: number, stripe: number): 
     return (members.get(stripe) ?? before[stripe]) === before[stripe] ? undefined : members;
   });
   if (before.some((pid, other) => other !== stripe && after.get(other) !== pid))
-    throw new Error(`The kill of member ${stripe} has ended a sibling`);
+    throw new Error(`The kill of member ${stripe} has ended another member`);
 }
 
 async function killSupervisor(machines: Machines, machine: number): Promise<void> {

@@ -2,9 +2,9 @@
 
 import { expect, test } from "bun:test";
 import type { Finding } from "../../../src/cli/doctor/finding.ts";
+import type { NodeConfig } from "../../../src/config/node-config.ts";
 import type { DiskPages } from "../../../src/env/disk.ts";
 import { NO_EXPIRY_MS } from "../../../src/env/peer-tls-status.ts";
-import type { NodeConfig } from "../../../src/node/node-config.ts";
 import { Reaper } from "../../../src/replication/reaping/reaper.ts";
 import { SimDisk } from "../../simulation/sim-disk.ts";
 import { SimValueFiles } from "../../simulation/sim-value-files.ts";

@@ -1,7 +1,7 @@
 /** What the commands and the metrics show of machines, on whole nodes in virtual time. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import type { NodeConfig } from "../../../src/node/node-config.ts";
+import type { NodeConfig } from "../../../src/config/node-config.ts";
 import { type Adjust, start } from "../../support/examined-cluster.ts";
 
 const each =

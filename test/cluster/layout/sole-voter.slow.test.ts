@@ -111,21 +111,21 @@ describe("a sole voter whose machine has lost all its databases", () => {
   const areServing = (nodes: readonly TestNode[]): boolean =>
     nodes.every(({ cluster }) => !cluster.refusesWrites());
 
-  test("recovers with its sibling, once every member of the other machine has responded", async () => {
+  test("recovers with the rest of its machine, once every member of the other machine has responded", async () => {
     const world = await twoMachines();
-    const [voter, sibling, , other] = world.nodes as [TestNode, TestNode, TestNode, TestNode];
+    const [voter, second, , other] = world.nodes as [TestNode, TestNode, TestNode, TestNode];
     world.kill(other);
-    for (const node of [voter, sibling]) world.restart(node, true);
+    for (const node of [voter, second]) world.restart(node, true);
     await world.runFor(20_000);
     expect(voter.cluster.layout()).toBeUndefined();
     world.restart(other);
     await world.until(() => areServing(world.nodes), 30_000, "recovered");
   });
 
-  test("waits for a sibling that is down, which may know a newer layout", async () => {
+  test("waits for a member of its machine that is down, which may know a newer layout", async () => {
     const world = await twoMachines();
-    const [voter, sibling] = world.nodes as [TestNode, TestNode];
-    world.kill(sibling);
+    const [voter, second] = world.nodes as [TestNode, TestNode];
+    world.kill(second);
     world.restart(voter, true);
     await world.runFor(20_000);
     expect(voter.cluster.layout()).toBeUndefined();

@@ -120,15 +120,15 @@ describe("labels", () => {
 });
 
 describe("a labelled newcomer", () => {
-  test("joins a cluster without labels unlabelled, unless it has a sibling", async () => {
+  test("joins a cluster without labels unlabelled, unless it shares its machine", async () => {
     const { world, first } = await withData(3, EU);
     await restartAs(world, "abc");
     world.add({ ...EU, machine: "d" });
-    const sibling = world.add({ ...EU, machine: "a" });
+    const sharer = world.add({ ...EU, machine: "a" });
     await world.runFor(10_000);
     expect(labelsOf(first)).toBe("----");
     expect((await viewOf(world, first)).newcomers).toMatchObject([
-      { id: sibling.id, takenInMs: null, reason: expect.stringContaining("gyre cluster plan") },
+      { id: sharer.id, takenInMs: null, reason: expect.stringContaining("gyre cluster plan") },
     ]);
     await apply(world, first);
     expect(labelsOf(first)).toBe("abcda");
@@ -146,7 +146,7 @@ describe("a labelled newcomer", () => {
     }
   });
 
-  test("joins an empty labelled cluster with its siblings, but not from another zone", async () => {
+  test("joins an empty labelled cluster with the rest of its machine, but not from another zone", async () => {
     const world = await formedWorld(1, 1, { ...EU, machine: "a" });
     const [first] = world.nodes as [TestNode];
     for (const machine of "abbcc") world.add({ ...EU, machine });
@@ -263,7 +263,7 @@ test("the witnesses of a suspicion are on a third machine", async () => {
   expect(witnesses).toEqual([6]);
 });
 
-test("a member behind a firewall is unreachable, although its siblings reach it", async () => {
+test("a member behind a firewall is unreachable, although the others on its machine reach it", async () => {
   const world = new ClusterWorld();
   for (const machine of "abccc") world.add({ ...EU, machine, bootstrapExpect: 5 });
   await world.runFor(5_000);

@@ -19,8 +19,8 @@ function mixed(members: readonly LayoutMember[], assignment: Assignment): number
 
 function expectEven(members: readonly LayoutMember[], assignment: Assignment): void {
   const loads = loadsOf(assignment);
-  for (const siblings of membersByMachine(members).values()) {
-    const own = siblings.map(({ id }) => loads.get(id) ?? 0);
+  for (const onMachine of membersByMachine(members).values()) {
+    const own = onMachine.map(({ id }) => loads.get(id) ?? 0);
     const mean = own.reduce((sum, load) => sum + load, 0) / own.length;
     for (const load of own) expect(Math.abs(load - mean)).toBeLessThanOrEqual(0.04 * mean);
   }

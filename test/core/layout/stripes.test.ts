@@ -75,14 +75,14 @@ describe("a machine's member for a shard", () => {
   const byRule = (stripes: readonly number[], partition: PartitionId): number =>
     stripes[stripeTable(stripes, document.partitions)[partition] as number] as number;
 
-  test("is its owner there, or else the one that the rule picks, whichever sibling asks", () => {
+  test("is its owner there, or else the one that the rule picks, whichever member asks", () => {
     // During a rebalance, the owners are not those of the rule.
     const growing = compileLayout(ordered(document, { members: supervised([4]) }));
     for (const p of partitionsOf(document)) {
-      const siblings = [0, 1, 2, 3].map(nodeId);
-      const owner = growing.owners("default", p).reads.find((id) => siblings.includes(id));
+      const onMachine = [0, 1, 2, 3].map(nodeId);
+      const owner = growing.owners("default", p).reads.find((id) => onMachine.includes(id));
       const expected = owner ?? nodeId(byRule([0, 1, 2, 3], p));
-      for (const node of siblings) expect(growing.memberFor(node, "default", p)).toBe(expected);
+      for (const node of onMachine) expect(growing.memberFor(node, "default", p)).toBe(expected);
     }
   });
 

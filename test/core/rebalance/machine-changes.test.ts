@@ -142,7 +142,7 @@ describe("a machine in two zones", () => {
 });
 
 describe("a member of a machine", () => {
-  test("that votes and leaves is followed by its sibling", () => {
+  test("that votes and leaves is followed by another member of its machine", () => {
     const before = pairs();
     const voter = before.voters.includes(nodeId(0)) ? 0 : 1;
     const { current, end } = settle(ordered(before, { leaves: [leaver(voter)] }));
@@ -164,7 +164,7 @@ describe("a member of a machine", () => {
     expect(ownerLabels(settle(replaced).current)).toEqual(["abc"]);
   });
 
-  test("is forecast to receive its shards from a sibling", () => {
+  test("is forecast to receive its shards from another member of its machine", () => {
     const members = ["a", "b", "c"].map((name, i) => onMachine(member(3 + i), name));
     const target = ordered(founded(machines({ a: 1, b: 1, c: 1 })), { members });
     const ends = forecast(target).moves.map(({ from, to }) =>

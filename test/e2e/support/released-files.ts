@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { buildSync } from "esbuild";
-import { VERSION } from "../../../src/node/node-config.ts";
+import { VERSION } from "../../../src/config/node-config.ts";
 import { ask } from "../../harness/requests.ts";
 import { ServeCluster } from "../../harness/serve-cluster.ts";
 

@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parse } from "yaml";
-import { VERSION } from "../../../src/node/node-config.ts";
+import { VERSION } from "../../../src/config/node-config.ts";
 import { gyreCommand } from "../../harness/dev-cluster.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");

@@ -61,7 +61,7 @@ test("a machine that returns with an empty disk replaces itself", () => {
   const lost = A.map((member) => ({ ...member, state: "down" }));
   const waiting = machine("db1", 1, "c", 2, false);
   expect(pairs("db1", "db1", [...lost, ...waiting])).toEqual(["a0>c0", "a1>c1"]);
-  // A repetition must not replace the member that has joined with its sibling.
+  // A repetition must not replace the member that has joined with another of its machine.
   const half = [...machine("db1", 1, "c", 1), ...waiting.slice(1)];
   expect(pairs("db1", "db1", half, lost)).toEqual(["a0>c0"]);
 });

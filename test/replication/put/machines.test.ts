@@ -20,8 +20,8 @@ function cluster(machines: number, nodesEach = 3) {
   const { owners, others } = world.positions("k");
   const labelOf = (node: FakeNode) => labels[world.nodes.indexOf(node)];
   const [a, b, c] = owners.map((owner) => {
-    const siblings = others.filter((node) => labelOf(node) === labelOf(owner));
-    return { owner, others: siblings, all: [owner, ...siblings] };
+    const onMachine = others.filter((node) => labelOf(node) === labelOf(owner));
+    return { owner, others: onMachine, all: [owner, ...onMachine] };
   }) as unknown as [Machine, Machine, Machine];
   const spare = others.filter((node) => owners.every((owner) => labelOf(owner) !== labelOf(node)));
   return { world, a, b, c, spare };

@@ -1,6 +1,6 @@
 /** Watches on whole nodes in virtual time. The simulator checks the promises under faults. */
 import { afterEach, describe, expect, test } from "bun:test";
-import type { NodeConfig } from "../../../src/node/node-config.ts";
+import type { NodeConfig } from "../../../src/config/node-config.ts";
 import {
   decodeId,
   encodeId,

@@ -4,7 +4,7 @@ import { parseNodeId } from "../../../src/core/base/ids.ts";
 import { NamespaceLimiter } from "../../../src/service/namespace-limiter.ts";
 import type { ClientOperation } from "../../../src/service/operation.ts";
 import { createHttpWorld, settingsWith } from "../../support/http-world.ts";
-import { MemorySiblings } from "../../support/memory-siblings.ts";
+import { MemoryChannel } from "../../support/memory-channel.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 
 const MEMBERS = 4;
@@ -17,14 +17,14 @@ async function createMachine(perSecond: number | null) {
   const world = await createHttpWorld();
   world.settings.set(1, settingsWith({ requestsPerSecondPerNode: perSecond }));
   const clock = new VirtualClock();
-  const channel = new MemorySiblings(clock, MEMBERS);
+  const channel = new MemoryChannel(clock, MEMBERS);
   const limiters: NamespaceLimiter[] = [];
   const start = (index: number): void => {
-    const siblings = channel.join(index, parseNodeId(String(index + 1).repeat(32)));
+    const localChannel = channel.join(index, parseNodeId(String(index + 1).repeat(32)));
     limiters[index] = new NamespaceLimiter({
       ...world.deps,
       env: { ...world.env, clock },
-      siblings,
+      localChannel,
     });
   };
   for (let index = 0; index < MEMBERS; index++) start(index);
@@ -65,7 +65,7 @@ for (const [perSecond, gets] of [
   test(`all members together get a limit of ${perSecond} once`, async () => {
     const { run } = await createMachine(perSecond);
     const total = sum(await run(2_000, everywhere(gets)));
-    // The bucket's content, and two seconds' allowance. Each sibling may add what it has not told yet, and one step's.
+    // The bucket's content, and two seconds' allowance. Each member may add what it has not told yet, and one step's.
     expect(total).toBeGreaterThan(2.97 * perSecond);
     expect(total).toBeLessThanOrEqual(3 * perSecond + (MEMBERS - 1) * (perSecond / 100 + gets));
   });

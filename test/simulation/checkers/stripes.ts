@@ -36,12 +36,12 @@ export function undeclared(member: LayoutMember, node: SimNode): string | null {
 export function misstriping(members: readonly Member[], assignment: Assignment): string | null {
   const labelled = members.filter(({ role, machine }) => role === "storage" && machine);
   const divisions: Division[] = [];
-  for (const [machine, siblings] of Map.groupBy(labelled, (one) => String(one.machine))) {
-    const stripes = [...new Set(siblings.flatMap(({ stripe }) => stripe ?? []))];
-    if (stripes.length < siblings.length) {
-      return `the members of ${machine} have the stripes ${siblings.map(({ stripe }) => String(stripe)).join(" ")}`;
+  for (const [machine, onMachine] of Map.groupBy(labelled, (one) => String(one.machine))) {
+    const stripes = [...new Set(onMachine.flatMap(({ stripe }) => stripe ?? []))];
+    if (stripes.length < onMachine.length) {
+      return `the members of ${machine} have the stripes ${onMachine.map(({ stripe }) => String(stripe)).join(" ")}`;
     }
-    const owners = assignment.map((ids) => siblings.find(({ id }) => ids.includes(id))?.stripe);
+    const owners = assignment.map((ids) => onMachine.find(({ id }) => ids.includes(id))?.stripe);
     const division = { machine, stripes: stripes.sort((a, b) => a - b), owners };
     const faults = [unevenness(division), ...divisions.map((one) => disagreement(one, division))];
     const fault = faults.find((one) => one !== null);

@@ -4,6 +4,7 @@
  */
 import { decode } from "@msgpack/msgpack";
 import { decodeLayout } from "../../../src/cluster/layout/layout-codec.ts";
+import type { NodeConfig } from "../../../src/config/node-config.ts";
 import { bytesToHex } from "../../../src/core/base/bytes.ts";
 import type { Hasher } from "../../../src/core/base/hasher.ts";
 import { type ClusterId, type NodeId, parseNodeId } from "../../../src/core/base/ids.ts";
@@ -11,8 +12,8 @@ import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
 import type { Env } from "../../../src/env/env.ts";
 import type { LogFields } from "../../../src/env/logger.ts";
 import type { Transport } from "../../../src/env/transport.ts";
-import type { NodeConfig } from "../../../src/node/node-config.ts";
-import { createNode, type NodeData } from "../../../src/node.ts";
+import { createNode } from "../../../src/node.ts";
+import type { NodeData } from "../../../src/offline/node-data.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 import type { Violation } from "../checkers/report.ts";
 import { observedDisk } from "../observed-disk.ts";

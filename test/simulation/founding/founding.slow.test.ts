@@ -1,7 +1,7 @@
 /** The schedules and a few random worlds of `npm run campaign -- sim-founders`, and what a waiting node tells its operator. */
 import { expect, test } from "bun:test";
 import { FOUNDERS_LISTEN_MS } from "../../../src/cluster/members/cluster-limits.ts";
-import type { NodeConfig } from "../../../src/node/node-config.ts";
+import type { NodeConfig } from "../../../src/config/node-config.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { peerUrlOf } from "../sim-network.ts";
 import { type FoundingOptions, FoundingWorld } from "./founding-world.ts";

@@ -33,8 +33,8 @@ export function drawSupervised(
   const founders = machines.slice(0, founding);
   const spares = machines.slice(founding);
   for (const [machine, count] of cores.entries()) {
-    const siblings = machine < founding && !grows ? founders : spares;
-    for (let stripe = 1; stripe < count; stripe++) siblings.push(machine);
+    const group = machine < founding && !grows ? founders : spares;
+    for (let stripe = 1; stripe < count; stripe++) group.push(machine);
   }
   if (ring === null) return { founders, spares, supervisors: { cores, resizeMs: 0 } };
   for (const machine of machines.filter((one) => cores[one] !== 0)) {

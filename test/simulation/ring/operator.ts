@@ -16,7 +16,7 @@ import type { SimNode } from "../sim-node.ts";
 import type { World } from "../world.ts";
 import { ClosedPorts } from "./closed-ports.ts";
 import { Labelling } from "./labelling.ts";
-import { isSibling, Supervisors } from "./supervisors.ts";
+import { isLaterMember, Supervisors } from "./supervisors.ts";
 
 const RESPONSE_LIMIT_MS = 8_000;
 const AGAIN_MS = 700;
@@ -166,7 +166,7 @@ export class Operator {
   }
 
   get #spares(): readonly SimNode[] {
-    return this.#world.nodes.filter((node) => node.part === "spare" && !isSibling(node));
+    return this.#world.nodes.filter((node) => node.part === "spare" && !isLaterMember(node));
   }
 
   #spare(): SimNode | null {

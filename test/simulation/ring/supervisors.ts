@@ -115,7 +115,7 @@ export class Supervisors {
     const poll = async (): Promise<void> => {
       const hasMore = isSurplus(node)
         ? await this.#orderLeave(node, process)
-        : await this.#startSiblings(node, process);
+        : await this.#startLaterMembers(node, process);
       if (hasMore && process.alive) later();
     };
     const later = (): void => {
@@ -128,18 +128,18 @@ export class Supervisors {
     later();
   }
 
-  /** Resolves to true if the siblings must go on waiting. */
-  async #startSiblings({ machine }: SimNode, process: SimProcess): Promise<boolean> {
+  /** Resolves to true if the later members must go on waiting. */
+  async #startLaterMembers({ machine }: SimNode, process: SimProcess): Promise<boolean> {
     if (unstartedOn(machine).length === 0) return false;
     const verdict = await process.node?.supervised.stripeVerdict();
     if (verdict?.status !== "allowed") return true;
     // Not inside the turn of the process that was asked.
     this.#world.clock.after(0, () => {
       if (!process.alive) return;
-      for (const sibling of unstartedOn(machine)) {
-        this.#world.count("sibling started");
-        sibling.part = "here";
-        this.#world.boot(sibling.index);
+      for (const member of unstartedOn(machine)) {
+        this.#world.count("later member started");
+        member.part = "here";
+        this.#world.boot(member.index);
       }
     });
     return false;
@@ -154,26 +154,26 @@ export class Supervisors {
       this.#kit.trace(`supervisor: leave ${node.index}: ${outcome?.status}`);
       if (outcome?.status === "ordered") this.#onLeave(node);
       // Any other refusal must pass, or the rebalance misses its deadline.
-      if (outcome?.status === "refused" && !this.#hasStayingSibling(node)) this.keep(node);
+      if (outcome?.status === "refused" && !this.#hasStayingMember(node)) this.keep(node);
     });
     return true;
   }
 
-  #hasStayingSibling({ machine }: SimNode): boolean {
+  #hasStayingMember({ machine }: SimNode): boolean {
     const { members = [], change = null } = this.#world.ring?.newest?.document ?? {};
     const stays = ({ id }: SimNode): boolean =>
       members.some((member) => member.id === id) &&
       change?.leaving.some((leaver) => leaver.id === id) !== true;
-    return membersOn(machine).some((sibling) => !isSurplus(sibling) && stays(sibling));
+    return membersOn(machine).some((member) => !isSurplus(member) && stays(member));
   }
 }
 
 /** True for a spare node that only its supervisor starts. */
-export function isSibling(node: SimNode): boolean {
+export function isLaterMember(node: SimNode): boolean {
   return node.machine.supervisor !== null && node !== node.machine.nodes[0];
 }
 
-/** True if the node's supervisor wants it, and one of its siblings has left or died. */
+/** True if the node's supervisor wants it, and another of its members has left or died. */
 export function lacksMember(node: SimNode): boolean {
   const { supervision, machine } = node;
   if (supervision === null || isSurplus(node)) return false;

@@ -1,0 +1,248 @@
+/** A supervisor's monitor and the apps of its members, joined by the local channel in memory. */
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import type { Cluster } from "../../../src/cluster/cluster.ts";
+import { counter, gauge } from "../../../src/core/base/metrics.ts";
+import { ENDS } from "../../../src/env/local-channel.ts";
+import { startWorker } from "../../../src/env/worker.ts";
+import type { HttpApp } from "../../../src/http/app.ts";
+import { MachineMonitor } from "../../../src/machine/monitor/machine-monitor.ts";
+import { createSupervisedApp } from "../../../src/node/machine/supervisor-link.ts";
+import { isSpare } from "../../../src/node/node-readiness.ts";
+import { ProcessMetrics } from "../../../src/node/process-metrics.ts";
+import {
+  createHttpWorld,
+  type HttpWorld,
+  NODE_A,
+  NODE_B,
+  ORIGIN,
+} from "../../support/http-world.ts";
+import { MemoryChannel } from "../../support/memory-channel.ts";
+import { VirtualClock } from "../../support/virtual-clock.ts";
+
+interface Member {
+  readonly world: HttpWorld;
+  readonly app: HttpApp;
+  isSpare: boolean;
+}
+
+const STATS = { cpuSeconds: 1, residentBytes: 1, startedAtMs: 0, openFiles: 1, openFilesMax: 9 };
+
+async function createMachine(count = 2) {
+  const clock = new VirtualClock();
+  const { logger } = (await createHttpWorld()).env;
+  const pipes = Array.from({ length: count }, () => new MemoryChannel(clock, 2));
+  const pipe = (index: number) => pipes[index] as MemoryChannel;
+  const members: Member[] = [];
+  const killed: number[] = [];
+  const backups: string[] = [];
+  const monitor = new MachineMonitor({
+    clock,
+    logger,
+    processStats: () => STATS,
+    backup: async (sources) => {
+      for (const { index, backupTo } of sources) await backupTo(`/backup/${index}`);
+      return { path: "/backup", manifest: {} };
+    },
+  });
+  const start = async (index: number): Promise<Member> => {
+    monitor.started(index, () => killed.push(index));
+    const world = await createHttpWorld();
+    const backup = async (path = `own ${index}`) => {
+      backups.push(path);
+      await new Promise<void>((resolve) => clock.after(100, resolve));
+      return { path, manifest: {} };
+    };
+    const deps = {
+      ...world.deps,
+      backup,
+      config: { ...world.deps.config, cores: count },
+      env: { ...world.env, clock },
+    };
+    const channel = pipe(index).join(ENDS.member, NODE_B);
+    const app = createSupervisedApp(channel, deps, () => member.isSpare);
+    const member: Member = { world, app, isSpare: false };
+    members[index] = member;
+    await pass(10);
+    return member;
+  };
+  const exit = (index: number, wasRemoved = false): void => {
+    pipe(index).kill(ENDS.member);
+    monitor.exited(index, wasRemoved);
+  };
+  const pass = (ms: number) => clock.run(clock.monotonicMs() + ms);
+  const settle = async (pending: Response | Promise<Response>) => {
+    let result: string | undefined;
+    void Promise.resolve(pending).then(async (response) => {
+      const text = await response.text();
+      result = `${response.status} ${response.ok ? text.trim() : JSON.parse(text).detail}`;
+    });
+    await clock.runUntil(() => result !== undefined, 20_000, "a response");
+    return result as string;
+  };
+  const member = (index: number) => members[index] as Member;
+  const send = (index: number, path: string, isOwnPort = false) => {
+    const method = path === "/v1/backups" ? "POST" : "GET";
+    return member(index).app.fetch(new Request(ORIGIN + path, { method }), { isOwnPort });
+  };
+  for (let index = 0; index < count; index++) {
+    monitor.add(index, pipe(index).join(ENDS.supervisor, NODE_A));
+  }
+  for (let index = 0; index < count; index++) await start(index);
+  const worker = startWorker(clock, logger, monitor, 0);
+  await pass(10);
+  return {
+    ...{ monitor, worker, killed, backups, pipe, member, start, exit, pass, send, settle },
+    shared: (index: number, path: string) => settle(send(index, path)),
+    own: (index: number, path: string) => settle(send(index, path, true)),
+    health: (path: string) => settle(monitor.fetch(new Request(ORIGIN + path))),
+  };
+}
+
+test("a machine is ready only while each member is, whoever is asked", async () => {
+  const m = await createMachine();
+  expect(await m.shared(0, "/readyz")).toBe("200 ok");
+  m.member(1).world.readiness = { ready: false, reason: "its disk fails" };
+  expect(await m.shared(0, "/readyz")).toBe("503 its disk fails (member 1)");
+  expect(await m.health("/readyz")).toBe("503 its disk fails (member 1)");
+  expect(await m.own(0, "/readyz")).toBe("200 ok");
+  m.member(0).world.readiness = { ready: false, reason: "waiting for founders" };
+  expect(await m.shared(1, "/readyz")).toBe("503 waiting for founders");
+});
+
+test("a machine is alive but not ready while a member restarts, and not ready once it stops", async () => {
+  const m = await createMachine();
+  m.exit(1);
+  expect(await m.shared(0, "/readyz")).toBe("503 member 1 has exited");
+  m.monitor.started(1, () => m.killed.push(1));
+  // A check of the database may take any time.
+  await m.pass(100_000);
+  expect(await m.shared(0, "/readyz")).toBe("503 member 1 is starting");
+  expect(await m.shared(0, "/livez")).toBe("200 ok");
+  expect(m.killed).toEqual([]);
+  await m.start(1);
+  expect(await m.health("/readyz")).toBe("200 ok");
+  m.monitor.stopping();
+  expect(await m.shared(1, "/readyz")).toBe("503 the machine is stopping");
+});
+
+test("members that wait for a plan, or were removed, do not count, unless all wait", async () => {
+  const m = await createMachine(3);
+  const wait = (index: number): void => {
+    m.member(index).world.readiness = { ready: false, reason: "not in the layout yet" };
+    m.member(index).isSpare = true;
+  };
+  wait(1);
+  m.exit(2, true);
+  expect(await m.shared(1, "/readyz")).toBe("200 ok");
+  wait(0);
+  expect(await m.shared(1, "/readyz")).toBe("503 not in the layout yet");
+});
+
+test("a new member whose start has to wait delays readiness for 15 s, and no backup", async () => {
+  const m = await createMachine(1);
+  m.monitor.add(1, new MemoryChannel(new VirtualClock(), 2).join(ENDS.supervisor, NODE_A));
+  expect(await m.health("/readyz")).toBe("503 member 1 has not started yet");
+  expect(await m.shared(0, "/v1/backups")).toMatch(/^201/);
+  await m.pass(17_000);
+  expect(await m.health("/readyz")).toBe("200 ok");
+});
+
+test("a member is not spare while the layout has its predecessor, or is unknown", () => {
+  const among = (members?: object[]) => {
+    const layout = () => members && { document: { members } };
+    return isSpare(
+      { self: NODE_A, layout } as unknown as Cluster,
+      { machine: "m", stripe: 1 } as never,
+    );
+  };
+  expect(among([{ id: NODE_B, machine: "m", stripe: 0 }])).toBe(true);
+  expect(among([{ id: NODE_B, machine: "m", stripe: 1 }])).toBe(false);
+  expect(among([{ id: NODE_A }])).toBe(false);
+  expect(among()).toBe(false);
+});
+
+test("a member that hangs keeps its readiness for 15 s, and is killed after 60 s", async () => {
+  const m = await createMachine();
+  m.pipe(1).freeze(ENDS.member);
+  await m.pass(10_000);
+  expect(await m.shared(0, "/readyz")).toBe("200 ok");
+  await m.pass(10_000);
+  expect(await m.shared(0, "/readyz")).toMatch(/^503 member 1 has been unresponsive for 2\d s$/);
+  expect(await m.health("/metrics")).toContain('gyre_stripe_up{stripe="1"} 0');
+  expect(m.killed).toEqual([]);
+  await m.pass(100_000);
+  expect(m.killed).toEqual([1]);
+  expect(await m.shared(0, "/livez")).toBe("200 ok");
+});
+
+test("a machine whose supervisor hangs is not alive, and shows no member's counters as its own", async () => {
+  const m = await createMachine();
+  m.pipe(0).freeze(ENDS.supervisor);
+  await m.pass(16_000);
+  for (const path of ["/livez", "/readyz", "/metrics"]) {
+    expect(await m.shared(0, path)).toMatch(/^503 .*supervisor/);
+    expect(await m.own(0, path)).toMatch(/^200/);
+  }
+  m.pipe(0).thaw(ENDS.supervisor);
+  expect(await m.shared(0, "/livez")).toBe("200 ok");
+});
+
+test("the machine's counters never fall, whichever member is asked, is slow or restarts", async () => {
+  const m = await createMachine();
+  const count = (index: number, puts: number): void => {
+    m.member(index).world.metrics = [counter("puts", "", puts), gauge("ready", "", 1)];
+  };
+  count(0, 10);
+  count(1, 5);
+  expect(await m.shared(0, "/metrics")).toContain("\ngyre_puts_total 15\n");
+  expect(await m.own(1, "/metrics")).toContain("\ngyre_puts_total 5\n");
+  m.pipe(0).freeze(ENDS.member);
+  count(1, 6);
+  expect(await m.shared(1, "/metrics")).toContain("\ngyre_puts_total 16\n");
+  m.exit(0);
+  expect(await m.health("/metrics")).toContain("\ngyre_ready 0\n");
+  await m.start(0);
+  count(0, 1);
+  const text = await m.health("/metrics");
+  expect(text).toContain("\ngyre_puts_total 17\n");
+  expect(text).toContain('gyre_stripe_restarts_total{stripe="0"} 1\n');
+  expect(text).toContain('gyre_stripe_restarts_total{stripe="1"} 0');
+  expect(text.match(/^gyre_ready .*/gm)).toEqual(["gyre_ready 1"]);
+});
+
+test("a scrape of the health listener needs the token that a member demands", async () => {
+  const m = await createMachine(1);
+  m.member(0).world.access.state = "closed";
+  expect(await m.health("/metrics")).toMatch(/^401/);
+});
+
+test("a backup on the shared address covers all members, runs alone, and needs them all", async () => {
+  const m = await createMachine();
+  const first = m.send(0, "/v1/backups");
+  await m.pass(50);
+  expect(await m.shared(1, "/v1/backups")).toBe("503 A backup is already running");
+  expect(await m.settle(first)).toBe('201 {"path":"/backup"}');
+  expect(await m.own(1, "/v1/backups")).toBe('201 {"path":"own 1"}');
+  expect(m.backups).toEqual(["/backup/0", "/backup/1", "own 1"]);
+  m.exit(1);
+  expect(await m.shared(0, "/v1/backups")).toMatch(/^503 Cannot back up now: member 1 has exited/);
+});
+
+test("no member shows its quarantine as that of the machine", async () => {
+  const m = await createMachine();
+  expect(await m.shared(1, "/v1/quarantine")).toMatch(/^400 .* own port/);
+  expect(await m.own(1, "/v1/quarantine")).toMatch(/^200/);
+});
+
+test("a machine shows each metric of members that the alerts and the dashboard use", async () => {
+  const m = await createMachine(1);
+  m.member(0).world.metrics = new ProcessMetrics(new VirtualClock(), () => STATS).collect();
+  const shown = (await m.health("/metrics")).match(/^gyre_stripe_\w+/gm);
+  const used = ["alerts.yaml", "grafana.json"].flatMap((name) => {
+    const file = new URL(`../../../deploy/monitoring/${name}`, import.meta.url);
+    return readFileSync(file, "utf8").match(/gyre_stripe_\w+/g) ?? [];
+  });
+  expect(used.length).toBeGreaterThan(3);
+  expect(used.filter((name) => !shown?.includes(name))).toEqual([]);
+});
