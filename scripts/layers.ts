@@ -19,7 +19,7 @@ import { tmpdir } from "node:os";
 import { basename, join, relative, resolve } from "node:path";
 import { layers, platformApis, skips } from "./layers/boundaries.ts";
 import type { Plant } from "./layers/plant.ts";
-import { forms, nondeterminism, sizes } from "./layers/style.ts";
+import { forms, messageFields, nondeterminism, sizes } from "./layers/style.ts";
 import { deadCode, tidiness } from "./layers/tidiness.ts";
 
 const ROOT = resolve(import.meta.dirname, "..");
@@ -37,6 +37,7 @@ function main(): void {
       skips,
       sizes,
       forms,
+      messageFields,
       nondeterminism,
       deadCode,
       tidiness,

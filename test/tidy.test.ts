@@ -295,6 +295,13 @@ describe("source", () => {
     expect(found(others, /\bassignments\b/)).toEqual([]);
   });
 
+  test("the code of machines and members calls no process a sibling, except in released log events", () => {
+    const code = FILES.filter((path) =>
+      /^(?:runtimes|src\/(?:machine|cluster|config|(?:http|node)\/machine))\/.*\.ts$/.test(path),
+    );
+    expect(found(code, /^(?!.*"sibling-).*sibling/i)).toEqual([]);
+  });
+
   test("no comment is wider than 120 columns: the formatter does not wrap them", () => {
     const source = FILES.filter((path) => /^(?:src|runtimes)\/.*\.tsx?$/.test(path));
     expect(found(source, /^(?=.{121})\s*(?:\/\/|\/?\*)/)).toEqual([]);

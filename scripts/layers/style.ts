@@ -93,6 +93,25 @@ export function forms(): Plant[] {
   ];
 }
 
+/** Fields that would not survive the JSON of the local channel. */
+export function messageFields(): Plant[] {
+  const types = {
+    bytes: "Uint8Array",
+    map: "ReadonlyMap<string, number>",
+    bigint: "bigint",
+    unknown: "unknown",
+    hole: "readonly (number | undefined)[]",
+    nested: "readonly { readonly inner?: string | Uint8Array }[] | null",
+  };
+  return Object.entries(types).map(([name, type]) => ({
+    rule: `a message on the local channel has a field of ${type}`,
+    file: `src/service/planted-message-${name}.ts`,
+    text: `import { messageCodec } from "./machine-messages.ts";\n\nexport const planted = messageCodec<{ op: "a" } | { op: "b"; field: ${type} }>();\n`,
+    tool: "tsc",
+    expected: /TS2344/,
+  }));
+}
+
 /** Time, randomness and math functions whose results vary between runs or runtimes. */
 export function nondeterminism(): Plant[] {
   const uses: readonly [string, RegExp, string][] = [

@@ -121,7 +121,7 @@ export class SupervisedMember {
     };
   }
 
-  /** This node's options stand for its machine's other members, which may not have been heard since the restart. */
+  /** This node's options stand for those of the others, which may not have been heard since the restart. */
   #shrunk(document: LayoutDocument): TargetLayout {
     const { members, own } = this.#parts;
     const { id: self, machine, cores, weight, role } = own();

@@ -9,7 +9,7 @@ import { CHANNEL_HUNG_MS } from "../env/local-channel.ts";
 import { within } from "../env/worker.ts";
 import type { GetOutcome, GetRequest } from "../replication/replica/requests.ts";
 import type { ServiceDeps } from "./deps.ts";
-import { CHANNEL_CALL, decodeMessage, encodeMessage } from "./machine-messages.ts";
+import { CHANNEL_CALL, messageCodec } from "./machine-messages.ts";
 import type { HomeRouter } from "./machine-router.ts";
 import type { AgedOutcome, StaleCache } from "./stale-cache.ts";
 
@@ -17,6 +17,7 @@ type Deps = Pick<ServiceDeps, "env" | "store" | "membership">;
 
 /** An eviction is queued even for a hung member, which reads it as soon as it runs again. */
 const UNTIL_READ = { silenceMs: Number.POSITIVE_INFINITY };
+const KEY_IDS = messageCodec<readonly string[]>();
 const DONE = new Uint8Array(0);
 
 export class MachineCache {
@@ -37,7 +38,7 @@ export class MachineCache {
     this.#router = router;
     this.#own = own;
     router.localChannel.handle(CHANNEL_CALL.evict, (bytes) => {
-      for (const id of decodeMessage<string[]>(bytes).head) own.evict({ id });
+      for (const id of KEY_IDS.decode(bytes).head) own.evict({ id });
       return DONE;
     });
     router.localChannel.handle(CHANNEL_CALL.clear, () => {
@@ -94,7 +95,7 @@ export class MachineCache {
 
   #sendEvictions(): void {
     for (const [index, ids] of this.#unsent) {
-      this.#send(index, CHANNEL_CALL.evict, encodeMessage(ids));
+      this.#send(index, CHANNEL_CALL.evict, KEY_IDS.encode(ids));
     }
     this.#unsent.clear();
   }

@@ -1,6 +1,7 @@
 /** The calls by which the members of a machine pass work to each other (docs/internals/channel.md). */
 import { utf8Decode, utf8Encode, utf8Write } from "../core/base/bytes.ts";
 import { bodyBytes } from "../core/base/slab.ts";
+import type { JsonParts } from "../core/encoding/json-data.ts";
 import { CHANNEL_HUNG_MS } from "../env/local-channel.ts";
 
 export const CHANNEL_CALL = { request: 1, operation: 2, evict: 3, clear: 4 } as const;
@@ -30,11 +31,21 @@ export interface ChannelMessage<Head> {
   readonly body: Uint8Array;
 }
 
+/** Writes and reads the messages with one type of head. Both ends of a call use the same codec. */
+export interface MessageCodec<Head> {
+  encode(head: Head, ...body: readonly Uint8Array[]): Uint8Array;
+  decode(bytes: Uint8Array): ChannelMessage<Head>;
+}
+
+/** The head travels as JSON, so it compiles only for a type that survives that. Bytes belong in the body. */
+export function messageCodec<Head extends JsonParts<Head>>(): MessageCodec<Head> {
+  return { encode: encodeMessage, decode: decodeMessage };
+}
+
 const LENGTH_BYTES = 4;
 const scratch = new Uint8Array(16_384);
 
-/** REQUIRES: `head` is plain JSON data. */
-export function encodeMessage<Head>(head: Head, ...body: readonly Uint8Array[]): Uint8Array {
+function encodeMessage(head: unknown, ...body: readonly Uint8Array[]): Uint8Array {
   const json = JSON.stringify(head);
   const fits = 3 * json.length <= scratch.length;
   const text = fits ? scratch.subarray(0, utf8Write(scratch, 0, json)) : utf8Encode(json);
@@ -49,8 +60,8 @@ export function encodeMessage<Head>(head: Head, ...body: readonly Uint8Array[]):
   return bytes;
 }
 
-/** Checks nothing: the sender is this program. */
-export function decodeMessage<Head>(bytes: Uint8Array): ChannelMessage<Head> {
+/** Checks nothing: the sender is this program, with the same codec. */
+function decodeMessage<Head>(bytes: Uint8Array): ChannelMessage<Head> {
   let length = 0;
   for (let i = 0; i < LENGTH_BYTES; i++) length = length * 256 + (bytes[i] as number);
   const end = LENGTH_BYTES + length;

@@ -16,7 +16,7 @@ export type JoinTerms =
   | { readonly act: "add" }
   /** `document` is the next layout. */
   | { readonly act: "replace"; readonly document: LayoutDocument }
-  /** It `gather`s its machine, which takes a moment, or it `wait`s for an operator, for whom `reason` is worded. */
+  /** It `gather`s its machine's members, which is brief, or it `wait`s for an operator, for whom `reason` is worded. */
   | { readonly act: "gather" | "wait"; readonly reason: string };
 
 export function joinTerms(

@@ -151,8 +151,8 @@ export function draw<T>({ random }: Env, pool: T[], count: number): T[] {
 }
 
 /**
- * The candidates who may testify on whether `own` reaches `other`. Their machines' members share their network and their
- * fate, so they are asked only if there is no third machine.
+ * The candidates who may testify on whether `own` reaches `other`. Members on the machine of either share its network
+ * and its fate, so they are asked only if there is no third machine.
  */
 export function witnessesAmong(
   candidates: readonly Member[],

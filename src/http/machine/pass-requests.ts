@@ -10,7 +10,7 @@ import {
   PASSED_BODIES_ARRIVING_BYTES_MAX,
 } from "../../core/base/limits.ts";
 import type { ChannelError } from "../../env/local-channel.ts";
-import { CHANNEL_CALL, encodeMessage } from "../../service/machine-messages.ts";
+import { CHANNEL_CALL } from "../../service/machine-messages.ts";
 import type { MachineService } from "../../service/machine-service.ts";
 import { Refusal } from "../../service/refusal.ts";
 import { isCloudflare, refuseCloudflare } from "../cloudflare/cloudflare-routes.ts";
@@ -24,7 +24,7 @@ import {
   problemResponse,
   thrownResponse,
 } from "../message/http-request.ts";
-import { FLAG, type RequestHead, STREAM_END } from "./passed-messages.ts";
+import { FLAG, PASSED_REQUEST, type RequestHead, STREAM_END } from "./passed-messages.ts";
 import { RelayedResponse } from "./relayed-response.ts";
 import { requestedKey, writeLabelOf } from "./requested-key.ts";
 
@@ -103,7 +103,7 @@ export class RequestPasser {
     const { env, config } = this.#deps;
     const { localChannel, counts } = this.#machine.router;
     const passedMs = env.clock.monotonicMs();
-    const message = encodeMessage(this.#headOf(req, passedMs, isAtomic), body);
+    const message = PASSED_REQUEST.encode(this.#headOf(req, passedMs, isAtomic), body);
     return new Promise((resolve) => {
       const relayed = new RelayedResponse(req, config.requestTimeoutMs, resolve);
       const fallBack = (): void => {

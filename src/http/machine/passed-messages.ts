@@ -1,4 +1,5 @@
 /** The heads of a passed request and of its response (docs/internals/channel.md). */
+import { messageCodec } from "../../service/machine-messages.ts";
 import type { WireHeaders } from "../message/header-reader.ts";
 import type { HeaderRecord } from "../message/http-request.ts";
 
@@ -16,6 +17,11 @@ export type RequestHead = readonly [
   flags: number,
 ];
 
+/** Where a RequestHead has its flags. */
+export const FLAGS_INDEX = 8;
+
+export const PASSED_REQUEST = messageCodec<RequestHead>();
+
 export const FLAG = {
   isHttps: 1,
   isHost: 2,
@@ -32,6 +38,8 @@ export type ResponseHead = readonly [
   /** "" for the usual one. */
   reasonPhrase: string,
 ];
+
+export const PASSED_RESPONSE = messageCodec<ResponseHead>();
 
 /** A streamed response travels in parts: its head, then its chunks. The call's response is one of these. */
 export const STREAM_END = { whole: Uint8Array.of(1), broken: Uint8Array.of(0) } as const;

@@ -2,20 +2,22 @@
 import { utf8Encode } from "../../core/base/bytes.ts";
 import { BODY_BYTES_UNTIMED } from "../../core/base/limits.ts";
 import type { ChannelCall } from "../../env/local-channel.ts";
-import {
-  CHANNEL_CALL,
-  DECLINED,
-  decodeMessage,
-  encodeMessage,
-  isOverdue,
-} from "../../service/machine-messages.ts";
+import { CHANNEL_CALL, DECLINED, isOverdue } from "../../service/machine-messages.ts";
 import type { MachineService } from "../../service/machine-service.ts";
 import type { KeyDeps } from "../message/deps.ts";
 import { WireHeaderReader } from "../message/header-reader.ts";
 import type { Bodies, HeaderRecord, HttpRequest, Respond } from "../message/http-request.ts";
 import type { PauseBacklog } from "../message/pause-backlog.ts";
 import type { Serve } from "./pass-requests.ts";
-import { FLAG, type RequestHead, type ResponseHead, STREAM_END } from "./passed-messages.ts";
+import {
+  FLAG,
+  FLAGS_INDEX,
+  PASSED_REQUEST,
+  PASSED_RESPONSE,
+  type RequestHead,
+  type ResponseHead,
+  STREAM_END,
+} from "./passed-messages.ts";
 
 /** What this member's own requests share. */
 export interface RequestState {
@@ -46,8 +48,9 @@ export function servePassedRequests(
 ): void {
   const { localChannel, counts } = machine.router;
   localChannel.handle(CHANNEL_CALL.request, (bytes, call) => {
-    const { head, body } = decodeMessage<RequestHead>(bytes);
-    const isCallerBetter = (head[8] & FLAG.isCallerReady) !== 0 && !machine.isReady();
+    const { head, body } = PASSED_REQUEST.decode(bytes);
+    const isCallerReady = (head[FLAGS_INDEX] & FLAG.isCallerReady) !== 0;
+    const isCallerBetter = isCallerReady && !machine.isReady();
     if (isCallerBetter || isOverdue(call.ageMs, deps.config.requestTimeoutMs)) return DECLINED;
     counts.served++;
     const req = requestOf(deps, state, head, body, call);
@@ -122,9 +125,11 @@ function send(
 ): Uint8Array | Promise<Uint8Array> {
   const { status, headers, body } = response as unknown as ResponseParts;
   const head: ResponseHead = [status, headers, body !== null, req.statusLine?.statusMessage ?? ""];
-  if (body === null) return encodeMessage(head);
-  if (typeof body === "string") return encodeMessage(head, utf8Encode(body));
-  return body instanceof Uint8Array ? encodeMessage(head, body) : sendStream(head, body, call);
+  if (body === null) return PASSED_RESPONSE.encode(head);
+  if (typeof body === "string") return PASSED_RESPONSE.encode(head, utf8Encode(body));
+  return body instanceof Uint8Array
+    ? PASSED_RESPONSE.encode(head, body)
+    : sendStream(head, body, call);
 }
 
 async function sendStream(
@@ -136,7 +141,7 @@ async function sendStream(
   // The stream fails by itself if the client reads nothing for too long.
   const failed = new Promise<false>((resolve) => reader.closed.catch(() => resolve(false)));
   try {
-    let part = encodeMessage(head);
+    let part = PASSED_RESPONSE.encode(head);
     while (await Promise.race([call.sendPart(part), failed])) {
       const next = await reader.read();
       if (next.done) return STREAM_END.whole;

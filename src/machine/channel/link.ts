@@ -101,7 +101,7 @@ export class Link {
   #isClosed = false;
   #timer: Timer | null = null;
   #wasHeard = false;
-  /** Counted in checks, not by the clock: after a pause of this process, the other end's frames may be waiting unread. */
+  /** Counted in checks, not by the clock: after a pause of this process, the other's frames may be waiting unread. */
   #silentMs = 0;
   #unansweredPings = 0;
   /**

@@ -4,6 +4,7 @@
  */
 import { decode, encode } from "@msgpack/msgpack";
 import type { Metric } from "../../core/base/metrics.ts";
+import type { JsonData } from "../../core/encoding/json-data.ts";
 import type { LocalChannel } from "../../env/local-channel.ts";
 import type { MadeBackup, Readiness } from "../../http/message/deps.ts";
 import type { Manifest } from "../../storage/directory/manifest.ts";
@@ -27,7 +28,8 @@ export interface PlainResponse {
 /** A failure that the operator should read. */
 export type Failure = { readonly failure: string };
 
-interface Calls {
+/** MessagePack keeps at least what JSON does. */
+type Calls = JsonData<{
   health: [request: null, response: MemberHealth];
   metrics: [request: null, response: readonly Metric[]];
   /** A scrape of `--health-listen`. Only a member can check its access token. */
@@ -37,7 +39,7 @@ interface Calls {
   machineHealth: [request: null, response: Readiness];
   machineMetrics: [request: null, response: readonly Metric[]];
   machineBackup: [request: null, response: MadeBackup | Failure | "busy"];
-}
+}>;
 
 const KINDS: Readonly<Record<keyof Calls, number>> = {
   health: 16,

@@ -11,6 +11,7 @@
  */
 import { decode, encode } from "@msgpack/msgpack";
 import type { Caller } from "../../core/access/fair-shares.ts";
+import type { JsonData } from "../../core/encoding/json-data.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { LocalChannel } from "../../env/local-channel.ts";
 import type { Debt } from "./rate-limit.ts";
@@ -29,10 +30,11 @@ export interface Buckets {
   debts(): Debt[];
 }
 
-interface Taken {
+/** MessagePack keeps at least what JSON does. */
+type Taken = JsonData<{
   readonly debts: readonly Debt[];
   readonly wantsDebts: boolean;
-}
+}>;
 
 export class SharedRateLimits {
   readonly #localChannel: LocalChannel;
