@@ -60,7 +60,7 @@ function examine(
   const held = new ShardSet();
   const incomplete = new ShardSet();
   const lacking = new ShardSet();
-  const others = othersOnMachine(document, node);
+  const onMachine = machineMembersOf(document, node);
   const ownedByMachine = new ShardSet();
   for (const [policy, partition] of shardsOf(layout)) {
     const { writes, all } = layout.owners(policy, partition);
@@ -70,7 +70,7 @@ function examine(
     const isHeld = hasArrived && !isGap;
     (isHeld ? held : lacking).add(policy, partition, layout.partitions);
     if (isOwner && !isHeld) incomplete.add(policy, partition, layout.partitions);
-    if (all.some((owner) => others.has(owner)))
+    if (all.some((owner) => onMachine.has(owner)))
       ownedByMachine.add(policy, partition, layout.partitions);
   }
   const holdings: Holdings = {
@@ -80,13 +80,13 @@ function examine(
     shards: held.size + lacking.size,
     held: held.list(),
     incomplete: incomplete.list(),
-    ...(others.size > 0 && { ownedByMachine: ownedByMachine.list() }),
+    ...(onMachine.size > 0 && { ownedByMachine: ownedByMachine.list() }),
   };
   return { holdings, lacking };
 }
 
 /** The members of the node's machine, itself included. Empty unless it is in the layout, and runs with `--cores`. */
-function othersOnMachine({ members }: LayoutDocument, node: NodeId): ReadonlySet<NodeId> {
+function machineMembersOf({ members }: LayoutDocument, node: NodeId): ReadonlySet<NodeId> {
   const supervised = members.filter(({ cores }) => cores !== undefined);
   const self = supervised.find(({ id }) => id === node);
   if (self === undefined) return new Set();

@@ -1,6 +1,7 @@
 /** A member's end of the local channel: a link to each connected member, and their common stop. It does no I/O. */
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
+import type { JsonData } from "../../core/encoding/json-data.ts";
 import type { Clock } from "../../env/clock.ts";
 import {
   type ChannelCallOptions,
@@ -32,11 +33,11 @@ const LEAVE_PORT_MS_MAX = 2_500;
 const STOP_POLL_MS = 10;
 const NO_OPTIONS: ChannelCallOptions = {};
 
-interface Hello {
+type Hello = JsonData<{
   readonly version: number;
   readonly index: number;
   readonly nodeId: NodeId;
-}
+}>;
 
 export class ChannelEnd implements LocalChannel {
   readonly index: number;
