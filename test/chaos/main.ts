@@ -16,7 +16,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { RELEASE_0_1, RELEASES, takeReleased } from "../harness/released-program.ts";
+import { RELEASE_0_1, takeReleased } from "../harness/released-program.ts";
 import { COMMITS, commitOf } from "../harness/versions.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { type KeptRun, keepRun, keptRuns } from "./kept-runs.ts";
@@ -37,10 +37,10 @@ const values = await readCommandLine({
       description: "Which faults, one run for each",
     },
     released: {
-      type: "choices",
-      of: ["none", ...Object.keys(COMMITS), ...RELEASES],
+      type: "text",
+      hint: "VERSION,...",
       default: "none",
-      description: "The release that one node in each region still runs, one run for each",
+      description: `The release that one node in each region still runs, one run for each: ${Object.keys(COMMITS).join(", ")}, or its commit`,
     },
     runs: { type: "count", default: 1, description: "Runs of each" },
     seconds: {
@@ -93,6 +93,7 @@ function chosen(): readonly { readonly nemesis: Nemesis; readonly release: Relea
     ({ name }) => values.nemesis.includes("all") || values.nemesis.includes(name),
   );
   return values.released
+    .split(",")
     .map(commitOf)
     .map(releaseOf)
     .flatMap((release) =>
@@ -142,7 +143,7 @@ async function campaign(): Promise<boolean> {
   );
 }
 
-if (values.nemesis.includes("stall") && values.released.join() !== "none") {
+if (values.nemesis.includes("stall") && values.released !== "none") {
   console.error(
     "npm run campaign -- chaos: --nemesis stall runs only today's program, so leave out --released",
   );

@@ -1,4 +1,4 @@
-/** Today's adapters beside those of the last release, on a node of that release. */
+/** Today's adapters beside those of 0.2.0+watch, on a node of that release. */
 import { expect, test } from "bun:test";
 import { createRequire } from "node:module";
 import { createSecondaryStorage } from "../../src/adapters/better-auth.ts";

@@ -2,12 +2,15 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createRequire } from "node:module";
 import type { createClient, WatchEvent, WatchSync } from "../../src/client/client.ts";
-import { RELEASE_KINDS, RELEASES, takeReleased } from "../harness/released-program.ts";
+import { RELEASE_0_6, RELEASE_KINDS, RELEASES, takeReleased } from "../harness/released-program.ts";
+import { until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { COMMITS } from "../harness/versions.ts";
 
 const WITH_WATCH = RELEASES.slice(RELEASES.indexOf(RELEASE_KINDS));
+const WITH_TRANSACTIONS = RELEASES.slice(RELEASES.indexOf(RELEASE_0_6));
 const NAMESPACES = {
+  ledger: { kind: "atomic", transactions: true },
   exact: { kind: "atomic" },
   counted: { kind: "counters", windowSeconds: 3_600 },
 };
@@ -33,11 +36,11 @@ for (const [version, commit] of Object.entries(COMMITS)) {
   const withHistory = test.skipIf(released === null);
   afterAll(() => released?.remove());
 
+  // Not import(), which the test runner would transform.
+  const load = (path: string) =>
+    createRequire(import.meta.url)(`${released?.root}src/client/${path}.ts`);
   const clientOf = (namespace: string) => {
-    // Not import(), which the test runner would transform.
-    const old: { createClient: typeof createClient } = createRequire(import.meta.url)(
-      `${released?.root}src/client/client.ts`,
-    );
+    const old: { createClient: typeof createClient } = load("client");
     return old.createClient({ endpoints: cluster.node(0).url, namespace });
   };
 
@@ -129,6 +132,61 @@ for (const [version, commit] of Object.entries(COMMITS)) {
       mirror.close();
     }
   });
+
+  if (!WITH_TRANSACTIONS.includes(commit)) continue;
+
+  withHistory(
+    `the client of ${version} commits transactions, and reads keys together`,
+    async () => {
+      const client = clientOf("ledger");
+      const [from, to] = [`${commit}/from`, `${commit}/to`];
+      const transfer = () => client.transaction().add(from, -3, { min: 0 }).add(to, 3).commit();
+      await client.put(from, "5");
+      expect(await transfer()).toMatchObject({ ok: true, revision: expect.any(Number) });
+      expect(await transfer()).toMatchObject({ ok: false, key: from });
+      const swapped = await client.transact([from, to], ([first, second], transaction) => {
+        transaction.put(from, second.value?.text() ?? "").put(to, first.value?.text() ?? "");
+      });
+      expect(swapped).toMatchObject({ ok: true });
+      const balances = await client.getTogether([from, to]);
+      expect(balances.map(({ value }) => value?.text())).toEqual(["3", "2"]);
+    },
+  );
+
+  withHistory(
+    `the routing client of ${version} sends requests to each member of a machine`,
+    async () => {
+      const machine = new ServeCluster({
+        nodes: 1,
+        cores: 2,
+        regions: ["eu"],
+        flags: ["--durability", "process", "--partitions", "16"],
+      });
+      try {
+        await machine.start();
+        const unused = new Set([machine.ownUrlOf(0, 0), machine.ownUrlOf(0, 1)]);
+        const send = (url: string, init: RequestInit): Promise<Response> => {
+          const { origin, pathname } = new URL(url);
+          if (pathname.startsWith("/v1/kv/")) unused.delete(origin);
+          return fetch(url, init);
+        };
+        const client = load("client").createClient({
+          endpoints: machine.node(0).url,
+          routing: load("routing/routing").routing,
+          world: { fetch: send },
+        });
+        let count = 0;
+        await until("requests to both members", async () => {
+          const key = `key-${count++}`;
+          await client.put(key, key);
+          expect(await client.getText(key)).toBe(key);
+          return unused.size === 0 || undefined;
+        });
+      } finally {
+        await machine.close();
+      }
+    },
+  );
 }
 
 /** The last event is the first `sync`. */

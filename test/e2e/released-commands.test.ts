@@ -5,6 +5,7 @@ import { promisify } from "node:util";
 import {
   RELEASE_0_2,
   RELEASE_0_3,
+  RELEASE_0_6,
   RELEASE_KINDS,
   RELEASES,
   takeReleased,
@@ -52,6 +53,18 @@ function examplesOf(name: string): readonly Example[] {
     { line: `backup --cluster ${name}.backup`, prints: /: \d+ keys,/, since: RELEASE_KINDS },
     { line: "doctor", prints: "Examined 3 members: 0 serious", since: RELEASE_0_3 },
     { line: "top", prints: /^[\d. ]+default$/m, since: RELEASE_0_3 },
+    {
+      line: `namespace create ${name}-ledger --kind atomic --transactions true`,
+      prints: "created",
+      since: RELEASE_0_6,
+    },
+    {
+      line: `transaction -n ${name}-ledger [{"op":"add","key":"a","by":-1},{"op":"add","key":"b","by":1}]`,
+      prints: "committed as revision",
+      since: RELEASE_0_6,
+    },
+    { line: `get a -n ${name}-ledger`, prints: /^-1$/, since: RELEASE_0_6 },
+    { line: `backup --cluster ${name}-ledger.backup`, prints: /: \d+ keys,/, since: RELEASE_0_6 },
   ];
 }
 
@@ -66,7 +79,7 @@ for (const [version, commit] of Object.entries(COMMITS)) {
       cwd: cluster.directory,
       env: { ...process.env, GYRE_URL: cluster.node(0).url },
     };
-    for (const { line, prints, since = commit } of examplesOf(`of-${commit}`)) {
+    for (const { line, prints, since = commit } of examplesOf(`of-${commit.slice(0, 8)}`)) {
       if (RELEASES.indexOf(since) > RELEASES.indexOf(commit)) continue;
       const argv = [...entry, ...line.split(" ")];
       const { stdout, stderr } = await promisify(execFile)(command, argv, options);

@@ -6,8 +6,14 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_0_3, RELEASE_KINDS, RELEASES, takeReleased } from "../harness/released-program.ts";
-import { askWhenReady, until } from "../harness/requests.ts";
+import {
+  RELEASE_0_3,
+  RELEASE_0_6,
+  RELEASE_KINDS,
+  RELEASES,
+  takeReleased,
+} from "../harness/released-program.ts";
+import { askWhenReady, jsonOf, until } from "../harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 import { COMMITS } from "../harness/versions.ts";
 
@@ -18,6 +24,7 @@ type Program = ReturnType<typeof gyreCommand>;
 const today = gyreCommand(E2E_RUNTIME);
 const WITH_BACKUPS = RELEASES.slice(RELEASES.indexOf(RELEASE_KINDS));
 const WITH_POINTS = RELEASES.slice(RELEASES.indexOf(RELEASE_0_3));
+const WITH_TRANSACTIONS = RELEASES.slice(RELEASES.indexOf(RELEASE_0_6));
 
 for (const [version, commit] of Object.entries(COMMITS)) {
   if (!WITH_BACKUPS.includes(commit)) continue;
@@ -27,7 +34,11 @@ for (const [version, commit] of Object.entries(COMMITS)) {
   afterAll(() => released?.remove());
 
   withHistory(`a single backup of ${version} is verified, and restored into today's node`, () =>
-    withNode(old, (source) => withNode(today, (target) => restoreSingle(old, source, target))),
+    withNode(old, (source) =>
+      withNode(today, (target) =>
+        restoreSingle(old, source, target, WITH_TRANSACTIONS.includes(commit)),
+      ),
+    ),
   );
 
   if (WITH_POINTS.includes(commit))
@@ -70,11 +81,16 @@ async function restoreSingle(
   old: Program,
   source: ServeCluster,
   target: ServeCluster,
+  transactions: boolean,
 ): Promise<void> {
   const values = { "default/small": "a", "default/large": "b".repeat(300_000), "exact/n": "7" };
   const write = (path: string, body: string) =>
     askWhenReady(`${source.node(0).url}/v1/${path}`, { method: "PUT", body });
-  await write("namespaces/exact", '{"kind":"atomic"}');
+  // A backup with transactions has a version of its own. Older nodes refuse the field.
+  await write(
+    "namespaces/exact",
+    JSON.stringify({ kind: "atomic", ...(transactions && { transactions }) }),
+  );
   for (const [path, value] of Object.entries(values)) await write(`kv/${path}`, value);
   const backup = join(source.directory, "backup");
   await runnerIn(source)(old, "backup", "--cluster", backup);
@@ -86,6 +102,10 @@ async function restoreSingle(
     const { body } = await askWhenReady(`${target.node(0).url}/v1/kv/${path}`, {});
     expect(Buffer.from(body).toString()).toBe(value);
   }
+  const settings = jsonOf<{ transactions?: boolean }>(
+    await askWhenReady(`${target.node(0).url}/v1/namespaces/exact`),
+  );
+  expect(settings.transactions === true).toBe(transactions);
 }
 
 async function takeOverRepository(old: Program, cluster: ServeCluster): Promise<void> {

@@ -1,34 +1,42 @@
 /** A short upgrade from each release, under load. `npm run campaign -- upgrade` runs more steps. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { upgrade } from "../campaigns/upgrade/main.ts";
-import { takeReleased } from "../harness/released-program.ts";
+import { RELEASE_0_6, RELEASES, takeReleased } from "../harness/released-program.ts";
 import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 import { COMMITS } from "../harness/versions.ts";
 
 setDefaultTimeout(600_000);
 
+const WITH_TRANSACTIONS_AND_CORES = RELEASES.slice(RELEASES.indexOf(RELEASE_0_6));
+const STEPS = [
+  { node: 0, by: "SIGTERM" },
+  { node: 1, by: "SIGKILL" },
+  { node: 2, by: "SIGTERM" },
+] as const;
+
 for (const [version, commit] of Object.entries(COMMITS)) {
-  // Only the oldest cluster grows afterwards, to save time. test/released rebalances the data of the newer releases.
-  const grows = version === "0.1.0";
   const released = takeReleased(commit);
+  const withHistory = test.skipIf(released === null);
+  const isRecent = WITH_TRANSACTIONS_AND_CORES.includes(commit);
   afterAll(() => released?.remove());
 
-  test.skipIf(released === null)(
+  const expectUpgrade = async (options: { grows?: boolean; cores?: number }): Promise<void> => {
+    if (released === null) return;
+    const figures = await upgrade({ released, runtime: E2E_RUNTIME, steps: STEPS, ...options });
+    expect(figures.faults).toEqual([]);
+    expect(figures.acknowledged).toBeGreaterThan(0);
+    expect(figures.transfers > 0).toBe(isRecent);
+  };
+
+  // Only the oldest cluster grows afterwards, to save time. test/released rebalances the data of the newer releases.
+  withHistory(
     `a cluster of ${version} is upgraded node by node under load and loses no write`,
-    async () => {
-      if (released === null) return;
-      const { acknowledged, faults } = await upgrade({
-        released,
-        runtime: E2E_RUNTIME,
-        grows,
-        steps: [
-          { node: 0, by: "SIGTERM" },
-          { node: 1, by: "SIGKILL" },
-          { node: 2, by: "SIGTERM" },
-        ],
-      });
-      expect(faults).toEqual([]);
-      expect(acknowledged).toBeGreaterThan(0);
-    },
+    () => expectUpgrade({ grows: version === "0.1.0" }),
   );
+
+  if (isRecent)
+    withHistory(
+      `machines of ${version} with two cores are upgraded under load and lose no write`,
+      () => expectUpgrade({ cores: 2 }),
+    );
 }

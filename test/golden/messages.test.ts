@@ -4,8 +4,9 @@ import type { WireFields } from "../../src/cluster/peers/wire/peer-channel.ts";
 import { decodeWire } from "../../src/cluster/peers/wire/peer-codec.ts";
 import { bytesToHex, hexToBytes } from "../../src/core/base/bytes.ts";
 import { EMPTY_RECORD } from "../../src/core/records/record.ts";
-import { identityOf } from "../../src/replication/messages/data-messages.ts";
-import { type AnyMessage, declaredKinds, type GoldenExchange, goldenNames, headingOf, LATER, readGolden } from "../support/golden-messages.ts";
+import { identityOf, type WriteMessage } from "../../src/replication/messages/data-messages.ts";
+import { RELEASE_KINDS } from "../harness/released-program.ts";
+import { type AnyMessage, declaredKinds, type GoldenExchange, goldenNames, headingOf, readGolden } from "../support/golden-messages.ts";
 import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
 
 const kinds = await declaredKinds();
@@ -13,13 +14,13 @@ const hasher = await createSystemHasher();
 /** A decoded large value names the node that holds it. Only one that names none can be encoded again. */
 const NO_PEER = null as never;
 
-/** The fields that this code appends to a list in a released request, and the position of that list. */
+/** The fields that this code appends to a list in a request of 0.2.0+watch, and the position of that list. */
 const APPENDED: Readonly<Record<string, readonly [at: number, fields: WireFields]>> = {
   // The write's `ttlMs`.
   pass: [7, [0]],
 };
 
-/** The fields that this code appends to a released response. */
+/** The fields that this code appends to a response of 0.2.0+watch. */
 const APPENDED_TO_RESPONSE: Readonly<Record<string, WireFields>> = {
   // `isCleared`.
   join: [false],
@@ -41,7 +42,7 @@ test.each(kinds)("$name keeps its number and its rule for a full disk", (kind) =
 test.each(kinds)("$name decodes its golden bytes, and encodes them again", (kind) => {
   for (const exchange of readGolden(kind.name)?.exchanges ?? []) {
     const request = kind.request.decode(fieldsOf(exchange.request), hasher, NO_PEER);
-    expect(hexOf(kind.request.encode(request))).toBe(expectedRequest(kind, exchange));
+    expect(hexOf(fieldsAsSent(kind, request))).toBe(expectedRequest(kind, exchange));
 
     const fields = fieldsOf(exchange.response);
     const asked = withSendersState(request, fields);
@@ -50,9 +51,16 @@ test.each(kinds)("$name decodes its golden bytes, and encodes them again", (kind
   }
 });
 
+/** `sendRecord` appends the flag of a background write to the encoded fields. */
+function fieldsAsSent(kind: AnyMessage, request: unknown): WireFields {
+  const fields = kind.request.encode(request);
+  const isBackground = kind.name === "write" && (request as WriteMessage).isBackground === true;
+  return isBackground ? [...fields, true] : fields;
+}
+
 function expectedRequest({ name }: AnyMessage, { origin, request }: GoldenExchange): string {
   const [at, appended] = APPENDED[name] ?? [];
-  if (origin === LATER || at === undefined || appended === undefined) return request;
+  if (origin !== RELEASE_KINDS || at === undefined || appended === undefined) return request;
   const fields = fieldsOf(request);
   const list = fields[at];
   return Array.isArray(list) ? hexOf(fields.with(at, [...list, ...appended])) : request;
@@ -60,7 +68,7 @@ function expectedRequest({ name }: AnyMessage, { origin, request }: GoldenExchan
 
 function expectedResponse({ name }: AnyMessage, { origin, response }: GoldenExchange): string {
   const appended = APPENDED_TO_RESPONSE[name];
-  return origin === LATER || appended === undefined ? response : hexOf([...fieldsOf(response), ...appended]);
+  return origin !== RELEASE_KINDS || appended === undefined ? response : hexOf([...fieldsOf(response), ...appended]);
 }
 
 /**

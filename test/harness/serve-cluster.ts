@@ -85,9 +85,9 @@ export class ServeCluster {
     return this.#setups[this.#nodes.indexOf(node)]?.region ?? "";
   }
 
-  /** The address of the node's peer listener. */
-  peerUrlOf(index: number): string {
-    return `http://127.0.0.1:${this.#setups[index]?.peerPort}`;
+  /** The address of the peer listener of the node, or of one member of the machine. */
+  peerUrlOf(index: number, stripe = 0): string {
+    return `http://127.0.0.1:${(this.#setups[index]?.peerPort ?? 0) + stripe * MEMBER_PORT_STEP}`;
   }
 
   /** The address of the node's HTTPS listener if it has one, or else its plain one. */
@@ -182,9 +182,9 @@ export class ServeCluster {
   /** Resolves when these nodes (all, if none are named) see every member up. */
   async untilAllUp(observers: readonly ServeNode[] = this.#nodes): Promise<void> {
     const members = this.#nodes.reduce((sum, _, index) => sum + (this.#coresOf(index) ?? 1), 0);
-    for (const node of observers) {
-      await until(`${node.name} to see all nodes up`, async () => {
-        const response = await ask(`${node.url}/v1/cluster`);
+    for (const url of observers.flatMap((node) => this.#memberUrlsOf(node))) {
+      await until(`${url} to see all nodes up`, async () => {
+        const response = await ask(`${url}/v1/cluster`);
         // A node that has just started or stalled is catching up on access tokens.
         if (response.status === 503) return undefined;
         const { nodes } = jsonOf<ClusterView>(response);
@@ -192,6 +192,14 @@ export class ServeCluster {
         return up === members ? true : undefined;
       });
     }
+  }
+
+  /** A machine's shared address reaches only one of its members. */
+  #memberUrlsOf(node: ServeNode): string[] {
+    const index = this.#nodes.indexOf(node);
+    const cores = this.#coresOf(index) ?? 1;
+    if (cores === 1) return [node.url];
+    return Array.from({ length: cores }, (_, stripe) => this.ownUrlOf(index, stripe));
   }
 
   /** Ends all processes at once, even stopped ones, and removes their data. */

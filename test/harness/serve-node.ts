@@ -58,6 +58,18 @@ export class ServeNode {
     this.#child.kill(name);
   }
 
+  /** Sends SIGKILL, also to the members of a machine, which would otherwise stop cleanly. They are found in a JSON log. */
+  crash(): void {
+    const members = new Map<number, number>();
+    for (const line of this.#output.split("\n").slice(0, -1)) {
+      if (!line.includes('"node-listening"')) continue;
+      const { memberIndex, pid } = JSON.parse(line) as { memberIndex?: number; pid: number };
+      if (memberIndex !== undefined) members.set(memberIndex, pid);
+    }
+    for (const pid of members.values()) process.kill(pid, "SIGKILL");
+    this.signal("SIGKILL");
+  }
+
   /** Resolves when the node is ready. @throws Error with its output if it exits first or the timeout expires. */
   async ready(timeoutMs: number): Promise<void> {
     const giveUpAt = performance.now() + timeoutMs;

@@ -1,20 +1,33 @@
-/** The commit of each released version, oldest first. The upgrade tests take their programs from these commits. */
+/**
+ * The commit of each released version, oldest first. The upgrade tests take their programs from these commits. The
+ * hashes are full, because a short one can become ambiguous as the history grows.
+ */
 export const COMMITS = {
   /** Storage format 3: no access tokens, and large values are stored in the database. */
-  "0.1.0": "07863ab",
+  "0.1.0": "07863ab58a2fe7ec4e98605efe74c285dd6a5772",
   /** Storage format 4. */
-  "0.2.0": "4469833",
+  "0.2.0": "44698333ae63bd854a462262198e77a4eee7bda2",
   /** Adds atomic keys, counters and watch, and still calls itself 0.2.0. Storage format 5, once a namespace has a kind. */
-  "0.2.0+watch": "6917e790",
+  "0.2.0+watch": "6917e790dde0f737e74e97e2c5268bad53c6ac1d",
   /** Adds partition keys and limits. Storage format 6, once a namespace has a partition key. */
-  "0.3.0": "9f30aa9a",
+  "0.3.0": "9f30aa9a13a7fe1b3fcfffeaba6fc3e7e84f00df",
   /** Adds founders, HTTPS and `gyre setup`, with the storage formats of 0.3.0. */
-  "0.4.0": "b1c74776",
+  "0.4.0": "b1c7477628465b97d1a1635493ff12616b8fdf3d",
   /** Adds passes in key order, read-ahead and a fixed user under systemd, with the storage formats of 0.3.0. */
-  "0.5.0": "bcfb43b9",
+  "0.5.0": "bcfb43b982c280e47d77693ffdec7d03fbc53837",
+  /** Adds machine labels, `--cores` and transactions. Storage format 7, once the layout has a label or transactions. */
+  "0.6.0": "68c6314401ef642d0be25aa4e5b75b28e629dc6b",
 } as const;
 
-/** Returns the commit of a released version, and any other text as it is. */
+/** The shortest abbreviation that git accepts. */
+const SHORT_HASH_LENGTH_MIN = 4;
+
+/** Returns the full hash for a released version or its short hash, and any other text as it is. */
 export function commitOf(versionOrCommit: string): string {
-  return new Map<string, string>(Object.entries(COMMITS)).get(versionOrCommit) ?? versionOrCommit;
+  const isHash = versionOrCommit.length >= SHORT_HASH_LENGTH_MIN;
+  const found = Object.entries(COMMITS).find(
+    ([version, commit]) =>
+      version === versionOrCommit || (isHash && commit.startsWith(versionOrCommit)),
+  );
+  return found?.[1] ?? versionOrCommit;
 }

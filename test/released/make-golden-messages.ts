@@ -1,7 +1,7 @@
 /**
  * Writes the golden files of the peer messages.
  *
- *     node test/released/make-golden-messages.ts 0.2.0+watch   records all kinds again from that release
+ *     node test/released/make-golden-messages.ts VERSION       records all kinds from a release, from 0.2.0+watch on
  *     node test/released/make-golden-messages.ts later NAME    adds the forms of one kind that today's simulator shows
  *                                                              and its file lacks
  *     node test/released/make-golden-messages.ts later NAME REQUEST RESPONSE
@@ -12,7 +12,7 @@ import { fileURLToPath } from "node:url";
 import { encode } from "@msgpack/msgpack";
 import { decodeWire } from "../../src/cluster/peers/wire/peer-codec.ts";
 import { bytesToHex, hexToBytes } from "../../src/core/base/bytes.ts";
-import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
+import { RELEASE_KINDS, RELEASES, takeReleased } from "../harness/released-program.ts";
 import { commitOf } from "../harness/versions.ts";
 import {
   declaredKinds,
@@ -34,7 +34,7 @@ async function recordRelease(origin: string): Promise<void> {
       const others = (readGolden(kind.name)?.exchanges ?? []).filter(
         (one) => one.origin !== origin,
       );
-      const exchanges = [...recorded.map((one) => ({ ...one, origin })), ...others];
+      const exchanges = [...others, ...recorded.map((one) => ({ ...one, origin }))];
       writeGolden(kind.name, { heading: headingOf(kind), exchanges });
     }
   } finally {
@@ -73,7 +73,9 @@ function hexOf(json: string): string {
 }
 
 const [origin, name, request, response] = process.argv.slice(2);
-if (commitOf(origin ?? "") === RELEASE_KINDS) await recordRelease(RELEASE_KINDS);
+const recordable: readonly string[] = RELEASES.slice(RELEASES.indexOf(RELEASE_KINDS));
+const commit = commitOf(origin ?? "");
+if (recordable.includes(commit)) await recordRelease(commit);
 else if (origin === LATER && name !== undefined && request === undefined) await recordLater(name);
 else if (
   origin === LATER &&
@@ -83,8 +85,6 @@ else if (
 ) {
   await addExample(name, request, response);
 } else {
-  console.error(
-    `Usage: make-golden-messages.ts ${RELEASE_KINDS} | ${LATER} NAME [REQUEST RESPONSE]`,
-  );
+  console.error(`Usage: make-golden-messages.ts VERSION | ${LATER} NAME [REQUEST RESPONSE]`);
   process.exitCode = 2;
 }

@@ -3,6 +3,8 @@
  * so run it only to add a scenario or a release.
  *
  *     node test/released/make-released-data.ts FILE...
+ *
+ * A file is named by its release's commit, which may be given as a short hash or as the version.
  */
 import {
   RELEASE_0_1,
@@ -10,14 +12,23 @@ import {
   RELEASE_0_3,
   RELEASE_0_4,
   RELEASE_0_5,
+  RELEASE_0_6,
   RELEASE_KINDS,
   RELEASES,
   type ReleasedProgram,
   takeReleased,
 } from "../harness/released-program.ts";
+import { commitOf } from "../harness/versions.ts";
 import { NAMED_RELEASES, publicNames, writeReleasedNames } from "./public-names.ts";
 import { writeReleasedData } from "./released-data.ts";
-import { makeCluster, makeMemberAndRestored, makeSingleNode, type Release } from "./scenarios.ts";
+import {
+  makeCluster,
+  makeMachine,
+  makeMemberAndRestored,
+  makeSingleNode,
+  makeUnfinished,
+  type Release,
+} from "./scenarios.ts";
 
 const FORMATS = {
   [RELEASE_0_1]: 3,
@@ -26,13 +37,17 @@ const FORMATS = {
   [RELEASE_0_3]: 6,
   [RELEASE_0_4]: 6,
   [RELEASE_0_5]: 6,
+  [RELEASE_0_6]: 7,
 } as const;
 
 async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS): Promise<string> {
   const release: Release = { program, format: FORMATS[commit] };
   const nodes = { sole: await makeSingleNode(release), ...(await makeMemberAndRestored(release)) };
   const cluster = release.format < 4 ? undefined : await makeCluster(release);
-  return `${writeReleasedData(commit, { madeAtMs: Date.now(), nodes, cluster })} bytes`;
+  const unfinished = release.format < 7 ? undefined : await makeUnfinished(release);
+  const machine = release.format < 7 ? undefined : await makeMachine(release);
+  const data = { madeAtMs: Date.now(), nodes, cluster, unfinished, machine };
+  return `${writeReleasedData(commit, data)} bytes`;
 }
 
 /** The paths and identifiers here are those of the released sources. */
@@ -54,14 +69,15 @@ const FIXTURES = [
   ...NAMED_RELEASES.map((commit) => ({ file: `${commit}.names.txt`, commit, make: makeNames })),
 ];
 
-async function main(files: readonly string[]): Promise<number> {
+async function main(names: readonly string[]): Promise<number> {
+  const files = names.map((name) => name.replace(/^.*(?=\.json\.br$|\.names\.txt$)/, commitOf));
   const wanted = FIXTURES.filter(({ file }) => files.includes(file));
   if (wanted.length === 0 || wanted.length < files.length) {
     console.error(`Name the files to generate: ${FIXTURES.map(({ file }) => file).join(", ")}`);
     return 2;
   }
   for (const { file, commit, make } of wanted) {
-    const released = takeReleased(commit);
+    const released = takeReleased(commit, "test");
     if (released === null) {
       console.error(`Cannot generate ${file}: this clone has no commit ${commit}`);
       return 1;

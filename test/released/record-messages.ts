@@ -23,6 +23,8 @@ const SEEDS: readonly (readonly [Profile, number])[] = [
   ["ring-smoke", 6],
   ["atomic", 6],
   ["watch", 4],
+  ["machines", 2],
+  ["transactions", 4],
 ];
 const SCHEDULES = [
   ...["hints-only", "only-copy", "parting-hint", "restore-after-reap", "sliced-reads"],
@@ -57,7 +59,9 @@ export async function recordMessages(root: string): Promise<Map<MessageKind, Rec
   client.send = recording(client.send, recorded);
   client.sendTo = recording(client.sendTo, recorded);
 
-  for (const [profile, seeds] of SEEDS) {
+  const { PROFILES } = await load("test/simulation/profile");
+  // An older tree lacks the later profiles.
+  for (const [profile, seeds] of SEEDS.filter(([name]) => PROFILES.includes(name))) {
     for (let seed = 1; seed <= seeds; seed++) await runSeed(seed, hasher, { profile });
   }
   const schedules: Schedule[] = directed.SCHEDULES.filter(({ name }: Schedule) =>

@@ -9,11 +9,13 @@ import { makeKey } from "../../src/core/base/key.ts";
 import { bytesOfValue } from "../../src/core/records/large-value.ts";
 import type { Sibling } from "../../src/core/records/version.ts";
 import { restoreData, verifyData } from "../../src/offline/data-tools.ts";
+import { readMachine } from "../../src/offline/machine-directory.ts";
 import { dotText } from "../../src/replication/get/explain.ts";
 import type { Store } from "../../src/storage/store.ts";
 import { HEADER_BYTES, readFileHeader } from "../../src/storage/values/piece-format.ts";
 import { RELEASES } from "../harness/released-program.ts";
 import { until } from "../harness/requests.ts";
+import { createFakePlatform } from "../support/cli-platform.ts";
 import { openTestDirectory } from "../support/data-directories.ts";
 import { createTestHasher } from "../support/hasher.ts";
 import {
@@ -33,6 +35,15 @@ import {
 } from "./released-data.ts";
 import { HINTED_KEYS, hintedValue } from "./sample-data.ts";
 import { COUNTER, NUMBER } from "./sample-kinds.ts";
+import {
+  ledgerPathOf,
+  pendingRowsIn,
+  TRANSACTION_PATH,
+  TRANSFER,
+  transactionOf,
+  UNFINISHED,
+  unfinishedKeysOf,
+} from "./sample-transactions.ts";
 import { clockAfter, type GetWithToken, ORIGIN, TodaysNodes } from "./todays-nodes.ts";
 
 /** Five nodes share one thread in the cluster test. It takes seconds, but a minute on an overloaded machine. */
@@ -104,6 +115,19 @@ async function expectAddsGoOn(send: GetWithToken, responses: Responses): Promise
   }
 }
 
+/** Commits a transfer, if the release stored any. It must go on from the old balances. */
+async function expectTransfersGoOn(send: GetWithToken, responses: Responses): Promise<void> {
+  if (!(ledgerPathOf("ann") in responses)) return;
+  const response = await send(TRANSACTION_PATH, undefined, transactionOf(TRANSFER));
+  expect(await response.json()).toMatchObject({ revision: expect.any(Number) });
+  const textAt = async (key: string) => (await send(ledgerPathOf(key))).text();
+  expect([await textAt("ann"), await textAt("bob")]).toEqual(["4", "6"]);
+}
+
+function isBackedUp(path: string): boolean {
+  return path.startsWith("/v1/kv/") && !path.includes("key=after");
+}
+
 /** The fields of `/v1/cluster/change` and `/v1/cluster` that say whether background work is left. */
 interface Progress {
   readonly state?: string;
@@ -141,111 +165,169 @@ describe.each(
   releases.flatMap((release) =>
     drivers.map((driver) => ({ ...release, driver, name: driver.name })),
   ),
-)("data of $commit, opened with $name", ({ madeAtMs, nodes, cluster, driver }) => {
-  const { sole, member, restored } = nodes;
-  const world = { driver, hasher, clock: clockAfter(madeAtMs), files: createSystemFiles(driver) };
-  const today = new TodaysNodes(world);
+)(
+  "data of $commit, opened with $name",
+  ({ madeAtMs, nodes, cluster, unfinished, machine, driver }) => {
+    const { sole, member, restored } = nodes;
+    const world = { driver, hasher, clock: clockAfter(madeAtMs), files: createSystemFiles(driver) };
+    const today = new TodaysNodes(world);
 
-  let directory: TemporaryDirectory;
+    let directory: TemporaryDirectory;
 
-  beforeEach(() => {
-    directory = temporaryDirectory();
-  });
-  afterEach(async () => {
-    await today.stop();
-    directory.remove();
-  });
+    beforeEach(() => {
+      directory = temporaryDirectory();
+    });
+    afterEach(async () => {
+      await today.stop();
+      directory.remove();
+    });
 
-  test.each([
-    ...Object.entries(nodes),
-    ...(cluster?.nodes ?? []).map((node, i): [string, ReleasedNode] => [`cluster node ${i}`, node]),
-  ])("verify finds no damage in %s, and counts the same", async (_, node) => {
-    unpack(node, directory.path);
-    const report = await verifyData(world, directory.path, () => Promise.resolve());
-    expect(report.findings.filter(({ kind }) => kind === "damage")).toEqual([]);
-    expect(report.database).toMatchObject(node.figures);
-  });
+    test.each([
+      ...Object.entries({ ...nodes, ...(unfinished && { unfinished }) }),
+      ...(cluster?.nodes ?? []).map((node, i): [string, ReleasedNode] => [
+        `cluster node ${i}`,
+        node,
+      ]),
+    ])("verify finds no damage in %s, and counts the same", async (_, node) => {
+      unpack(node, directory.path);
+      const report = await verifyData(world, directory.path, () => Promise.resolve());
+      expect(report.findings.filter(({ kind }) => kind === "damage")).toEqual([]);
+      expect(report.database).toMatchObject(node.figures);
+    });
 
-  test("a killed node serves the same values and honours the same tokens", async () => {
-    unpack(sole, directory.path);
-    const get = waitingForReady(today.start(directory.path, sole));
-    await expectResponses(get, sole.answers);
-    await expectAddsGoOn(get, sole.answers);
-    await expectAccess(get, sole.access);
-  });
-
-  if (NUMBER.path in sole.answers)
-    test("a late copy of an add that the release applied is refused", async () => {
+    test("a killed node serves the same values and honours the same tokens", async () => {
       unpack(sole, directory.path);
-      const send = waitingForReady(today.start(directory.path, sole));
-      const headers = {
-        "idempotency-key": "dated",
-        "gyre-issued": String(madeAtMs - GENERATION_MS),
+      const get = waitingForReady(today.start(directory.path, sole));
+      await expectResponses(get, sole.answers);
+      await expectAddsGoOn(get, sole.answers);
+      await expectTransfersGoOn(get, sole.answers);
+      await expectAccess(get, sole.access);
+    });
+
+    if (NUMBER.path in sole.answers)
+      test("a late copy of an add that the release applied is refused", async () => {
+        unpack(sole, directory.path);
+        const send = waitingForReady(today.start(directory.path, sole));
+        const headers = {
+          "idempotency-key": "dated",
+          "gyre-issued": String(madeAtMs - GENERATION_MS),
+        };
+        const response = await send(`${NUMBER.path}&add=1`, undefined, { method: "POST", headers });
+        expect(await response.json()).toMatchObject({ code: "receipt_dropped" });
+      });
+
+    test("a cluster member keeps its rows, and its hints for a node that is down", async () => {
+      unpack(member, directory.path);
+      // Without its peers a restarted node serves no rows, so those are read from its store.
+      const rows = where(member.answers, (path) => path.startsWith(EXPLAIN));
+      const others = where(member.answers, (path) => !(path in rows));
+      await expectResponses(today.start(directory.path, member), others);
+      await today.stop();
+      const opened = openTestDirectory(driver, directory.path);
+      const { store, key, values } = storeOver(hasher, opened.disk, { valueFiles: opened.values });
+      const found = Object.keys(rows).map((path) => [
+        path,
+        storedRow(store, opened.nodeId, member, path),
+      ]);
+      expect(Object.fromEntries(found)).toEqual(rows);
+      const hinted = HINTED_KEYS.map((name) => {
+        const [hint] = store.sideRowsOf(key(name));
+        return hint?.state === "record" ? hint.record.siblings.map(textOf) : values(name);
+      });
+      expect(hinted).toEqual(HINTED_KEYS.map((name) => [hintedValue(name)]));
+      store.close();
+      opened.close();
+    });
+
+    test("a restored node without peers keeps its rows in the side table", async () => {
+      unpack(restored, directory.path);
+      await expectResponses(today.start(directory.path, restored), restored.answers);
+    });
+
+    test("a backup restores the values and tokens that it was made of", async () => {
+      const source = join(directory.path, "source");
+      unpack(sole, source);
+      const [name = ""] = world.files.list(`${source}/backups`);
+      const data = join(directory.path, "data");
+      await restoreData(world, { backup: `${source}/backups/${name}`, data, wholeCluster: true });
+      const get = waitingForReady(today.start(data, sole));
+      await expectResponses(get, where(sole.answers, isBackedUp));
+      await expectAccess(get, sole.access);
+    });
+
+    if (unfinished !== undefined)
+      test("an interrupted transaction is completed if it was decided, and otherwise undone", async () => {
+        unpack(unfinished, directory.path);
+        const get = waitingForReady(today.start(directory.path, unfinished));
+        for (const { name, endsAs } of UNFINISHED) {
+          for (const key of unfinishedKeysOf(name))
+            expect([key, await (await get(ledgerPathOf(key))).text()]).toEqual([key, endsAs]);
+        }
+        await expectResponses(get, unfinished.answers);
+        await until("the decision to be swept", async () =>
+          pendingRowsIn(await (await get("/metrics")).text()) === 0 ? true : undefined,
+        );
+      });
+
+    if (machine !== undefined) {
+      const gyre = async (...args: string[]) => {
+        const platform = Object.assign(createFakePlatform(), { openDataWorld: async () => world });
+        expect([await platform.run(...args, "--json"), platform.errText()]).toMatchObject({ 0: 0 });
+        return JSON.parse(platform.outText());
       };
-      const response = await send(`${NUMBER.path}&add=1`, undefined, { method: "POST", headers });
-      expect(await response.json()).toMatchObject({ code: "receipt_dropped" });
-    });
+      const record = { label: machine.label, cores: machine.members.length };
 
-  test("a cluster member keeps its rows, and its hints for a node that is down", async () => {
-    unpack(member, directory.path);
-    // Without its peers a restarted node serves no rows, so those are read from its store.
-    const rows = where(member.answers, (path) => path.startsWith(EXPLAIN));
-    const others = where(member.answers, (path) => !(path in rows));
-    await expectResponses(today.start(directory.path, member), others);
-    await today.stop();
-    const opened = openTestDirectory(driver, directory.path);
-    const { store, key, values } = storeOver(hasher, opened.disk, { valueFiles: opened.values });
-    const found = Object.keys(rows).map((path) => [
-      path,
-      storedRow(store, opened.nodeId, member, path),
-    ]);
-    expect(Object.fromEntries(found)).toEqual(rows);
-    const hinted = HINTED_KEYS.map((name) => {
-      const [hint] = store.sideRowsOf(key(name));
-      return hint?.state === "record" ? hint.record.siblings.map(textOf) : values(name);
-    });
-    expect(hinted).toEqual(HINTED_KEYS.map((name) => [hintedValue(name)]));
-    store.close();
-    opened.close();
-  });
+      test("a killed machine is sound, and each member serves the same values", async () => {
+        unpack(machine, directory.path);
+        expect(readMachine(world.files, directory.path)).toEqual(record);
+        expect(await gyre("verify", directory.path)).toMatchObject({
+          sound: true,
+          members: machine.members.map(({ figures }) => ({ database: figures })),
+        });
+        const gets = today.startMembers(directory.path, machine).map(waitingForReady);
+        for (const get of gets) {
+          await expectResponses(get, machine.answers);
+          await expectAccess(get, machine.access);
+        }
+        for (const get of gets.slice(-1)) await expectTransfersGoOn(get, machine.answers);
+      });
 
-  test("a restored node without peers keeps its rows in the side table", async () => {
-    unpack(restored, directory.path);
-    await expectResponses(today.start(directory.path, restored), restored.answers);
-  });
-
-  test("a backup restores the values and tokens that it was made of", async () => {
-    const source = join(directory.path, "source");
-    unpack(sole, source);
-    const [name = ""] = world.files.list(`${source}/backups`);
-    const data = join(directory.path, "data");
-    await restoreData(world, { backup: `${source}/backups/${name}`, data, wholeCluster: true });
-    const get = waitingForReady(today.start(data, sole));
-    const isBackedUp = (path: string) => path.startsWith("/v1/kv/") && !path.includes("key=after");
-    await expectResponses(get, where(sole.answers, isBackedUp));
-    await expectAccess(get, sole.access);
-  });
-
-  // The tests above cover the other drivers.
-  if (cluster === undefined || driver !== drivers[0]) return;
-
-  test("a cluster killed during a rebalance finishes it, and delivers its hints", async () => {
-    const gets = cluster.nodes.map((node, index) => {
-      const path = join(directory.path, String(index));
-      unpack(node, path);
-      return waitingForReady(today.start(path, node, cluster.adminToken));
-    });
-    for (const get of gets) await untilSettled(get);
-    for (const get of gets) {
-      const { members = [] } = (await (await get("/v1/cluster/change")).json()) as Progress;
-      expect(members.filter(({ units }) => units > 0)).toHaveLength(gets.length);
-      await expectAccess(get, cluster.access);
+      test("a machine's backup restores all its members", async () => {
+        const source = join(directory.path, "source");
+        unpack(machine, source);
+        const [name = ""] = world.files.list(`${source}/backups`);
+        const data = join(directory.path, "data");
+        await gyre("restore", `${source}/backups/${name}`, "--data", data, "--whole-cluster");
+        expect(readMachine(world.files, data)).toEqual(record);
+        for (const get of today.startMembers(data, machine).map(waitingForReady))
+          await expectResponses(get, where(machine.answers, isBackedUp));
+      });
     }
-    // The last two are the node that was down and the one that was joining.
-    for (const get of gets.slice(-2)) await expectResponses(get, cluster.responses);
-    for (const get of gets.slice(-1)) await expectAddsGoOn(get, cluster.responses);
-  });
-});
+
+    // The tests above cover the other drivers.
+    if (cluster === undefined || driver !== drivers[0]) return;
+
+    test("a cluster killed during a rebalance finishes it, and delivers its hints", async () => {
+      const gets = cluster.nodes.map((node, index) => {
+        const path = join(directory.path, String(index));
+        unpack(node, path);
+        return waitingForReady(today.start(path, node, cluster.adminToken));
+      });
+      for (const get of gets) await untilSettled(get);
+      for (const get of gets) {
+        const { members = [] } = (await (await get("/v1/cluster/change")).json()) as Progress;
+        expect(members.filter(({ units }) => units > 0)).toHaveLength(gets.length);
+        await expectAccess(get, cluster.access);
+      }
+      // The last two are the node that was down and the one that was joining.
+      for (const get of gets.slice(-2)) await expectResponses(get, cluster.responses);
+      for (const get of gets.slice(-1)) {
+        await expectAddsGoOn(get, cluster.responses);
+        await expectTransfersGoOn(get, cluster.responses);
+      }
+    });
+  },
+);
 
 // Only recovery from damage reads these headers, so the tests above would not notice a change.
 test("the header of every large value's file names its key", () => {

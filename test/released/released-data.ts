@@ -28,6 +28,10 @@ export interface ReleasedData {
   readonly nodes: Readonly<Record<"sole" | "member" | "restored", ReleasedNode>>;
   /** Since format 4. */
   readonly cluster?: ReleasedCluster | undefined;
+  /** Since format 7. Its `answers` are those of the release after a restart. */
+  readonly unfinished?: ReleasedNode | undefined;
+  /** Since format 7. */
+  readonly machine?: ReleasedMachine | undefined;
 }
 
 /** The summary of each response, by the path that was requested. */
@@ -47,6 +51,16 @@ export interface ReleasedNode {
   readonly access?: readonly AccessCheck[];
   /** Of a node that is started together with its peers. */
   readonly place?: { readonly region: string; readonly zone: string; readonly peerUrl: string };
+}
+
+/** The directory of `--cores 2`, with a backup in `backups/`. */
+export interface ReleasedMachine extends ReleasedNode {
+  readonly label: string;
+  /** By stripe. */
+  readonly members: readonly {
+    readonly peerUrl: string;
+    readonly figures: ReleasedNode["figures"];
+  }[];
 }
 
 export interface ReleasedCluster {

@@ -1,6 +1,7 @@
 /** Runs a released program until it has left the data directories that released-data.ts describes. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { TrapFiles } from "../chaos/transactions/traps.ts";
 import { freePorts } from "../harness/ports.ts";
 import type { ReleasedProgram } from "../harness/released-program.ts";
 import { ask, type ClusterView, jsonOf, until } from "../harness/requests.ts";
@@ -12,6 +13,7 @@ import {
   type AccessCheck,
   filesOf,
   type ReleasedCluster,
+  type ReleasedMachine,
   type ReleasedNode,
   type Responses,
   summarize,
@@ -27,6 +29,17 @@ import {
 } from "./sample-data.ts";
 import { writeKinds } from "./sample-kinds.ts";
 import { writeSettings } from "./sample-settings.ts";
+import {
+  ledgerPathOf,
+  pendingRowsIn,
+  putsOf,
+  TRANSACTION_PATH,
+  transactionOf,
+  UNFINISHED,
+  UNFINISHED_ROWS,
+  unfinishedKeysOf,
+  writeTransactions,
+} from "./sample-transactions.ts";
 
 const FLAGS = ["--partitions", "16", "--request-timeout-ms", "3000"];
 const REGIONS = ["eu", "us"];
@@ -38,9 +51,9 @@ export interface Release {
   readonly program: ReleasedProgram;
   /**
    * Format 4 added files for large values, access tokens and rebalancing. Format 5 added atomic keys and counters, and
-   * format 6 partition keys and limits.
+   * format 6 partition keys and limits. Format 7 added transactions and machines.
    */
-  readonly format: 3 | 4 | 5 | 6;
+  readonly format: 3 | 4 | 5 | 6 | 7;
 }
 
 /** A cluster of one on Node, backed up and then killed, so that its last writes are only in the WAL. */
@@ -57,7 +70,7 @@ export async function makeSingleNode({ program, format }: Release): Promise<Rele
     const node = cluster.node(0);
     const writer = new Writer(node.url);
     await writeSampleData(writer);
-    const kinds = format >= 5 ? await writeKinds(writer) : [];
+    const kinds = await writeKindsOf(format, writer);
     const lists = [...LISTS, ...(format >= 6 ? await writeSettings(writer) : [])];
     let access: AccessCheck[] = [];
     if (format >= 4) {
@@ -160,7 +173,7 @@ export async function makeCluster({ program, format }: Release): Promise<Release
     const writer = new Writer(node.url);
     await writeSampleData(writer);
     await writeLargeValues(writer);
-    const kinds = format >= 5 ? await writeKinds(writer) : [];
+    const kinds = await writeKindsOf(format, writer);
     const lists = [...LISTS, ...(format >= 6 ? await writeSettings(writer) : [])];
     const body = JSON.stringify({ policy: { regions: { eu: 1, us: 1 } } });
     await writer.send("/v1/namespaces/regional", 201, { method: "PUT", body });
@@ -193,6 +206,106 @@ export async function makeCluster({ program, format }: Release): Promise<Release
   }
 }
 
+/** A cluster of one that is killed in the middle of two transactions. REQUIRES: format 7 or later. */
+export async function makeUnfinished({ program }: Release): Promise<ReleasedNode> {
+  const [runtime] = program.command("node");
+  // The traps change the classes of the sources, so they would miss a bundle.
+  const preload = ["--import", `${program.root}test/chaos/transactions/trap-preload.ts`];
+  const cluster = new ServeCluster({
+    nodes: 1,
+    regions: ["eu"],
+    flags: FLAGS,
+    program: () => [runtime, ...preload, `${program.root}runtimes/node.ts`],
+    environment: { GYRE_CHAOS_CONTROL: "{data}.control" },
+  });
+  try {
+    await cluster.start();
+    const traps = new TrapFiles(cluster.directory);
+    const paths = await stopTransactions(new Writer(cluster.node(0).url), traps);
+    await kill(cluster.nodes);
+    const kept = await keep(program, cluster, cluster.dataOf(0), {});
+    traps.arm([]);
+    return { ...kept, answers: await read(await cluster.restart(0), paths) };
+  } finally {
+    await cluster.close();
+  }
+}
+
+/** Returns the paths that read their keys. */
+async function stopTransactions(writer: Writer, traps: TrapFiles): Promise<string[]> {
+  const untilPending = (rows: number) =>
+    until(`${rows} pending rows`, async () => {
+      const { body } = await writer.send("/metrics", 200);
+      return pendingRowsIn(body.toString()) === rows || undefined;
+    });
+  await writeTransactions(writer);
+  const ambushes = UNFINISHED.map(({ name, stopsBefore: step }) => {
+    const keys = unfinishedKeysOf(name);
+    const trapped = step === "commit" ? keys.slice(0, 1) : keys.slice(1);
+    return { keys, traps: trapped.map((key) => ({ key, step, when: "before" as const })) };
+  });
+  const allKeys = ambushes.flatMap(({ keys }) => keys);
+  await writer.send(TRANSACTION_PATH, 200, transactionOf(putsOf(allKeys, "old")));
+  await untilPending(0);
+  traps.sweeps = false;
+  traps.arm(ambushes);
+  for (const { keys } of ambushes) {
+    // The node may be killed before it responds.
+    writer.send(TRANSACTION_PATH, 200, transactionOf(putsOf(keys, "new"))).catch(() => undefined);
+  }
+  await until("the traps", () => ambushes.every((each) => traps.hasSprung(each)) || undefined);
+  await untilPending(UNFINISHED_ROWS);
+  return allKeys.map(ledgerPathOf);
+}
+
+/** A cluster of one machine with `--cores 2`, backed up and then killed. REQUIRES: format 7 or later. */
+export async function makeMachine({ program, format }: Release): Promise<ReleasedMachine> {
+  const command = program.command("node");
+  const cluster = new ServeCluster({
+    nodes: 1,
+    cores: 2,
+    regions: ["eu"],
+    flags: FLAGS,
+    program: () => command,
+  });
+  try {
+    await cluster.start();
+    const node = cluster.node(0);
+    await untilSettled(node.url, 2);
+    const writer = new Writer(node.url);
+    await writeSampleData(writer);
+    await writeLargeValues(writer);
+    const kinds = await writeKindsOf(format, writer);
+    const lists = [...LISTS, ...(await writeSettings(writer))];
+    writer.token = await createAdminToken(command, cluster);
+    const access = await writeTokens(writer);
+    await writer.send("/v1/backups", 201, { method: "POST" });
+    await writer.put("after-the-backup", "in the log");
+    const gets = [...writer.keys].map((key) => `/v1/kv/${key}&conflict=siblings`);
+    const responses = await read(node, [...gets, ...kinds, ...lists, "/v1/tokens"], writer.token);
+    await kill([node]);
+    const data = cluster.dataOf(0);
+    const kept = await keep(program, cluster, data, responses);
+    const report = JSON.parse(await runGyre(command, "verify", data, "--json"));
+    const members = report.members.map(({ database }: { database: object }, stripe: number) => ({
+      peerUrl: cluster.peerUrlOf(0, stripe),
+      figures: database,
+    }));
+    const { label } = JSON.parse(readFileSync(join(data, "machine.json"), "utf8"));
+    return { ...kept, label, members, adminToken: writer.token, access };
+  } finally {
+    await cluster.close();
+  }
+}
+
+/** Stores the atomic keys, counters and transactions that the format has. Returns the paths that read them back. */
+async function writeKindsOf(format: Release["format"], writer: Writer): Promise<string[]> {
+  return [
+    ...(format >= 5 ? await writeKinds(writer) : []),
+    ...(format >= 7 ? await writeTransactions(writer) : []),
+  ];
+}
+
 async function addNode(cluster: ServeCluster, copyBytesPerSecond?: number): Promise<void> {
   const first = cluster.node(0);
   const added = cluster.add();
@@ -210,7 +323,7 @@ async function untilChangeShows(node: ServeNode, pattern: RegExp): Promise<void>
 }
 
 async function kill(nodes: readonly ServeNode[]): Promise<void> {
-  for (const node of nodes) node.signal("SIGKILL");
+  for (const node of nodes) node.crash();
   await Promise.all(nodes.map((node) => node.ended));
 }
 

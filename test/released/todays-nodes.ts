@@ -4,6 +4,9 @@ import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
 import { createSystemFiles } from "../../runtimes/system/system-files.ts";
 import { createSystemRandom } from "../../runtimes/system/system-random.ts";
 import { parseSecrets } from "../../src/config/config.ts";
+import { memberDirectory } from "../../src/config/config-members.ts";
+import type { NodeConfig } from "../../src/config/node-config.ts";
+import { parseMachineId } from "../../src/core/base/ids.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { type Transport, TransportError } from "../../src/env/transport.ts";
@@ -11,7 +14,7 @@ import { createNode, type GyreNode } from "../../src/node.ts";
 import { openData } from "../../src/offline/open-data.ts";
 import type { Asked } from "../harness/requests.ts";
 import { recordingLogger } from "../support/store-bench.ts";
-import type { ReleasedNode } from "./released-data.ts";
+import type { ReleasedMachine, ReleasedNode } from "./released-data.ts";
 
 export const ORIGIN = "http://127.0.0.1:7070";
 const HOUR_MS = 3_600_000;
@@ -49,6 +52,35 @@ export class TodaysNodes {
 
   /** Requests carry `defaultToken` unless they name another. */
   start(path: string, released: ReleasedNode, defaultToken = released.adminToken): GetWithToken {
+    return this.#start(path, released, defaultToken, {});
+  }
+
+  /** Starts each member of the machine in `root`, without a supervisor. They talk to each other as peers. */
+  startMembers(root: string, machine: ReleasedMachine): GetWithToken[] {
+    const cores = machine.members.length;
+    const first = machine.members.slice(0, 1).map(({ peerUrl }) => peerUrl);
+    return machine.members.map(({ peerUrl }, stripe) =>
+      this.#start(
+        memberDirectory(root, stripe),
+        { ...machine, place: { ...ALONE, zone: "z0", peerUrl } },
+        machine.adminToken,
+        {
+          machine: parseMachineId(machine.label),
+          stripe,
+          cores,
+          weight: 1 / cores,
+          join: stripe === 0 ? [] : first,
+        },
+      ),
+    );
+  }
+
+  #start(
+    path: string,
+    released: ReleasedNode,
+    defaultToken: string | undefined,
+    asMember: Partial<NodeConfig>,
+  ): GetWithToken {
     const { clock, hasher, driver } = this.#world;
     const place = released.place ?? ALONE;
     const env: Env = {
@@ -82,6 +114,7 @@ export class TodaysNodes {
         gossipIntervalMs: 500,
         open: false,
         loopbackOnly: true,
+        ...asMember,
       },
       env,
       data: openData({ ...env, path, files, driver, durability: "power" }),

@@ -2,7 +2,6 @@
 import { spawnSync } from "node:child_process";
 import { ask, jsonOf, until } from "../../harness/requests.ts";
 import type { ServeCluster } from "../../harness/serve-cluster.ts";
-import { runGyre } from "../../released/operator.ts";
 
 const KINDS = {
   locks: { kind: "atomic" },
@@ -10,11 +9,6 @@ const KINDS = {
   hits: { kind: "counters", windowSeconds: 31_622_400 },
 } as const;
 const REFUSAL_MS = 60_000;
-
-export async function hasKinds(program: readonly string[]): Promise<boolean> {
-  const help = await runGyre(program, "namespace", "create", "--help").catch(() => "");
-  return help.includes("--kind");
-}
 
 function headersOf(admin: string | undefined): Record<string, string> {
   return admin === undefined ? {} : { authorization: `Bearer ${admin}` };

@@ -5,8 +5,9 @@
  * counters, its client and today's use them throughout. Otherwise they are refused until the last node is upgraded, and then work,
  * and the release must refuse the data directory. At the end a fourth node joins and takes its share of the data. Watches work
  * from the time when a majority is upgraded. Partition keys and limits that the release has set hold at every node after each step.
+ * If it has transactions, transfers commit before, during and after each restart.
  *
- *     npm run campaign -- upgrade [--runtime node|bun|deno] [--from COMMIT]
+ *     npm run campaign -- upgrade [--runtime node|bun|deno] [--from VERSION]
  */
 import process from "node:process";
 import { releasedLibrary } from "../../chaos/atomic/library.ts";
@@ -25,12 +26,15 @@ import {
   untilSettled,
 } from "../../harness/ring-orders.ts";
 import { ServeCluster } from "../../harness/serve-cluster.ts";
+import { COMMITS } from "../../harness/versions.ts";
 import { readCommandLine } from "../../support/command-line.ts";
 import { UpgradeAtomic } from "./atomic.ts";
-import { checkKinds, checkKindsRefused, checkOldProgramRefuses, hasKinds } from "./kinds.ts";
+import { type Features, featuresOf } from "./features.ts";
+import { checkKinds, checkKindsRefused, checkOldProgramRefuses } from "./kinds.ts";
 import { UpgradeLoad } from "./load.ts";
-import { hasPartitionKeys, UpgradeSettings } from "./settings.ts";
-import { ALLOW_ANONYMOUS, hasTokens, UpgradeTokens } from "./tokens.ts";
+import { UpgradeSettings } from "./settings.ts";
+import { ALLOW_ANONYMOUS, UpgradeTokens } from "./tokens.ts";
+import { UpgradeTransfers } from "./transfers.ts";
 import { UpgradeWatch } from "./watch.ts";
 
 const NODES = 3;
@@ -62,19 +66,26 @@ export interface UpgradeOptions {
   readonly steps?: readonly Step[];
   /** Adds a fourth node at the end. */
   readonly grows?: boolean;
+  /**
+   * Each node is a machine with this `--cores`. Its processes leave the processor time for the plain load and the
+   * transfers only. REQUIRES: the release has the option, and the cluster does not grow.
+   */
+  readonly cores?: number;
   readonly say?: (line: string) => void;
 }
 
 export interface UpgradeFigures {
   readonly steps: number;
   readonly acknowledged: number;
+  /** The transactions that have committed. */
+  readonly transfers: number;
   readonly faults: readonly string[];
 }
 
 /** @throws Error when a node does not start. */
 export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> {
   const command = options.released.command(options.runtime);
-  const run = new Upgrade(options, await hasTokens(command), await hasKinds(command));
+  const run = new Upgrade(options, await featuresOf(command));
   try {
     return await run.whole();
   } finally {
@@ -84,8 +95,7 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
 
 class Upgrade {
   readonly #options: UpgradeOptions;
-  readonly #hasTokens: boolean;
-  readonly #hasKinds: boolean;
+  readonly #release: Features;
   readonly #cluster: ServeCluster;
   /** The nodes that start with today's program. */
   readonly #upgraded = new Set<number>();
@@ -95,75 +105,98 @@ class Upgrade {
   #watch: UpgradeWatch | undefined;
   #atomic: UpgradeAtomic | undefined;
   #settings: UpgradeSettings | undefined;
+  #transfers: UpgradeTransfers | undefined;
 
-  constructor(options: UpgradeOptions, withTokens: boolean, withKinds: boolean) {
-    const { released, runtime } = options;
+  constructor(options: UpgradeOptions, release: Features) {
+    const { released, runtime, cores } = options;
     this.#options = options;
-    this.#hasTokens = withTokens;
-    this.#hasKinds = withKinds;
+    this.#release = release;
     this.#cluster = new ServeCluster({
       nodes: NODES + 1,
       founders: NODES,
+      ...(cores !== undefined && { cores }),
       regions: ["eu", "us", "ap"],
       program: (node) =>
         node === NODES || this.#upgraded.has(node)
           ? gyreCommand(runtime)
           : released.command(runtime),
-      flags: withTokens ? [...LONG_DEADLINE, ALLOW_ANONYMOUS] : LONG_DEADLINE,
+      flags: release.hasTokens ? [...LONG_DEADLINE, ALLOW_ANONYMOUS] : LONG_DEADLINE,
     });
   }
 
   async whole(): Promise<UpgradeFigures> {
-    const { released, runtime, steps = STEPS, grows } = this.#options;
+    const { released, steps = STEPS, grows, cores } = this.#options;
     const [cluster, load] = [this.#cluster, this.#load];
     await cluster.start();
+    if (cores !== undefined) await untilSettled(cluster.node(0).url, NODES * cores);
     const urls = cluster.nodes.map(({ url }) => url);
     for (const url of urls) load.add(url);
+    if (cores === undefined) await this.#startOtherLoads(urls);
+    if (this.#release.hasTransactions)
+      this.#transfers = await UpgradeTransfers.start(urls, releasedLibrary(released.root));
+    await load.start(await this.#tokens?.issue(0));
+    for (const step of steps) await this.#step(step);
+    this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
+    if (!this.#release.hasKinds) this.#atomic = await UpgradeAtomic.start(urls);
+    this.#atomic?.noteAllUpgraded();
+    if (grows === true) await this.#grow();
+    await Promise.all([load.untilAnswered(RESPONSES_BETWEEN), this.#transfers?.untilCommitted()]);
+    await this.#verify();
+    return {
+      steps: steps.length,
+      acknowledged: load.acknowledged,
+      transfers: this.#transfers?.committed ?? 0,
+      faults: this.#faults,
+    };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([
+      this.#load.stop(),
+      this.#atomic?.stop(),
+      this.#transfers?.stop(),
+      this.#watch?.close(),
+    ]);
+    await this.#cluster.close();
+  }
+
+  async #startOtherLoads(urls: readonly string[]): Promise<void> {
+    const { released, runtime } = this.#options;
     this.#watch = await UpgradeWatch.start(urls);
-    if (this.#hasKinds)
+    if (this.#release.hasKinds)
       this.#atomic = await UpgradeAtomic.start(urls, {
         library: releasedLibrary(released.root),
         hasReleasedNodes: true,
       });
-    if (this.#hasTokens)
-      this.#tokens = await UpgradeTokens.create(released.command(runtime), cluster);
-    if (await hasPartitionKeys(released.command(runtime)))
-      this.#settings = await UpgradeSettings.create(cluster, this.#tokens?.admin);
-    await load.start(await this.#tokens?.issue(0));
-    for (const step of steps) await this.#step(step);
-    this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
-    this.#atomic ??= await UpgradeAtomic.start(urls);
-    this.#atomic.noteAllUpgraded();
-    if (grows === true) await this.#grow();
-    await load.untilAnswered(RESPONSES_BETWEEN);
-    await this.#verify();
-    return { steps: steps.length, acknowledged: load.acknowledged, faults: this.#faults };
-  }
-
-  async close(): Promise<void> {
-    await Promise.all([this.#load.stop(), this.#atomic?.stop(), this.#watch?.close()]);
-    await this.#cluster.close();
+    if (this.#release.hasTokens)
+      this.#tokens = await UpgradeTokens.create(released.command(runtime), this.#cluster);
+    if (this.#release.hasPartitionKeys)
+      this.#settings = await UpgradeSettings.create(this.#cluster, this.#tokens?.admin);
   }
 
   async #step({ node, by }: Step): Promise<void> {
     const [cluster, load, tokens] = [this.#cluster, this.#load, this.#tokens];
     const faultsBefore = load.faults.length;
-    await load.untilAnswered(RESPONSES_BETWEEN);
+    await Promise.all([load.untilAnswered(RESPONSES_BETWEEN), this.#transfers?.untilCommitted()]);
     this.#upgraded.add(node);
     const restart = async (): Promise<void> => {
       await load.whileRestarting(node, async () => {
-        cluster.node(node).signal(by);
+        if (by === "SIGKILL") cluster.node(node).crash();
+        else cluster.node(node).signal(by);
+        await cluster.node(node).ended;
+        await this.#transfers?.untilCommitted();
         await cluster.restart(node);
       });
       await cluster.untilAllUp();
     };
     await (this.#atomic?.whileRestarting(node, restart) ?? restart());
-    if (!this.#hasKinds && this.#upgraded.size < NODES)
+    if (!this.#release.hasKinds && this.#upgraded.size < NODES)
       this.#faults.push(...(await checkKindsRefused(cluster, node, tokens?.admin)));
     if (this.#upgraded.size === NODES - 1) await this.#watch?.checkProgress();
     await tokens?.exchange(node, (node + 1) % NODES);
     await tokens?.check();
     await this.#settings?.check();
+    await this.#transfers?.check();
     await load.untilAnswered(RESPONSES_BETWEEN);
     this.#options.say?.(
       `node ${node} runs today's program after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
@@ -177,6 +210,7 @@ class Upgrade {
     await grow(this.#cluster, load);
     this.#faults.push(...(await checkKinds(this.#cluster, this.#tokens?.admin, NODES)));
     await this.#settings?.check();
+    await this.#transfers?.check();
     this.#options.say?.(
       `${NODES + 1} nodes share the data: ${load.answered} responses so far, fallbacks counted for ` +
         `${load.fallbackPuts} puts, ${load.faults.length - faultsBefore} faults`,
@@ -187,6 +221,7 @@ class Upgrade {
     const { released, runtime, grows, say } = this.#options;
     const [cluster, load, faults] = [this.#cluster, this.#load, this.#faults];
     await load.stop();
+    faults.push(...((await this.#transfers?.finish()) ?? []));
     for (const { checker, key, text } of (await this.#atomic?.finish(say)) ?? [])
       faults.push(`${checker}, ${key}: ${text}`);
     faults.push(...((await this.#watch?.finish()) ?? []));
@@ -198,7 +233,7 @@ class Upgrade {
     faults.push(...load.faults, ...(this.#tokens?.faults ?? []), ...(this.#settings?.faults ?? []));
     if (load.batched === 0) faults.push("no item of a batch succeeded");
     if (grows === true) faults.push(...(await faultsInFiles(cluster)));
-    if (!this.#hasKinds)
+    if (!this.#release.hasKinds)
       faults.push(...(await checkOldProgramRefuses(cluster, released.command(runtime))));
   }
 }
@@ -242,8 +277,8 @@ async function main(): Promise<number> {
       },
       from: {
         type: "text",
-        hint: "COMMIT",
-        description: `Instead of ${RELEASES.join(", ")}`,
+        hint: "VERSION",
+        description: `A release or a commit, instead of ${Object.keys(COMMITS).join(", ")}`,
       },
     },
   });

@@ -2,7 +2,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { askWhenReady, jsonOf, type Problem, type Reply, until } from "../../harness/requests.ts";
 import type { ServeCluster } from "../../harness/serve-cluster.ts";
-import { runGyre } from "../../released/operator.ts";
 
 const USERS = 4;
 const SETTINGS = {
@@ -12,11 +11,6 @@ const SETTINGS = {
 } as const;
 /** Far more than `slow` lets in, however busy the machine is. */
 const BURST = 20;
-
-export async function hasPartitionKeys(program: readonly string[]): Promise<boolean> {
-  const help = await runGyre(program, "namespace", "create", "--help").catch(() => "");
-  return help.includes("--partition-key-delimiter");
-}
 
 export class UpgradeSettings {
   readonly faults: string[] = [];

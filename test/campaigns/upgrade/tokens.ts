@@ -2,17 +2,13 @@
 
 import { type Asked, ask, jsonOf, until } from "../../harness/requests.ts";
 import type { ServeCluster } from "../../harness/serve-cluster.ts";
-import { createAdminToken, runGyre } from "../../released/operator.ts";
+import { createAdminToken } from "../../released/operator.ts";
 
 /** The helpers that watch a cluster send no token. Nodes with this flag still check every token that is sent. */
 export const ALLOW_ANONYMOUS = "--insecure-allow-anonymous";
 /** The load has written this key. */
 const ALLOWED = "/v1/kv/default/listed-00";
 const FORBIDDEN = "/v1/namespaces/other";
-
-export async function hasTokens(program: readonly string[]): Promise<boolean> {
-  return (await runGyre(program, "--help")).includes("token");
-}
 
 interface Token {
   readonly id: string;
