@@ -269,6 +269,7 @@ export function refusalOfFailure(
         indeterminate,
         needed,
         acks,
+        ...(failure.isContended && { contended: true }),
       });
     }
     case "session-not-reached":

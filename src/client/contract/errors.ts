@@ -45,6 +45,8 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
   declare readonly requestId: string | null;
   /** True if the write may have taken effect, or still may. Read the key to find out, or repeat the same write. */
   declare readonly indeterminate: boolean;
+  /** True if transactions held a key of the request until its deadline. The node is healthy, and so no other helps. */
+  declare readonly contended: boolean;
   /** The Retry-After header as seconds from now, also if the server sent a date. */
   declare readonly retryAfterSeconds: number | null;
   /** True if no Gyre route responded: the endpoint has an extra path, or is not a Gyre server. */
@@ -76,6 +78,7 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
     this.code = code;
     this.requestId = headers.get("x-request-id");
     this.indeterminate = problem["indeterminate"] === true;
+    this.contended = problem["contended"] === true;
     this.retryAfterSeconds = readRetryAfter(headers);
     this.wrongAddress = wrongAddress;
     this.problem = problem;

@@ -18,6 +18,9 @@ export function problemDetails({ text, int, flag } = primitives()) {
   const nodes = list({ id: text, url: text }).describe("Nodes that a revocation has not closed.");
   return optional({
     indeterminate: flag,
+    contended: flag.describe(
+      "With `quorum_not_reached`: transactions held a key until the deadline. Another node would wait too.",
+    ),
     index: int.describe("The position in `ops` of the operation that caused the error, from 0."),
     acks: ackCounts(),
     needed: int,
