@@ -4,27 +4,30 @@
  *
  *     npm run bench -- in-process [--nodes 1|3] [--ops 40000] [--keys 10000]
  */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { loadBetterSqlite } from "../runtimes/sqlite/sqlite-better.ts";
 import { createSystemEnv } from "../runtimes/system/system-env.ts";
 import { createSystemFiles } from "../runtimes/system/system-files.ts";
 import type { PeerHandler, Transport } from "../src/env/transport.ts";
 import { createNode, type GyreNode } from "../src/node.ts";
 import { openData } from "../src/offline/open-data.ts";
+import { readCommandLine } from "../test/support/command-line.ts";
 
-const { values } = parseArgs({
+const values = await readCommandLine({
+  name: "npm run bench -- in-process",
+  description: "Measures puts and gets on nodes in one process, without sockets.",
   options: {
-    nodes: { type: "string", default: "3" },
-    ops: { type: "string", default: "40000" },
-    keys: { type: "string", default: "10000" },
+    nodes: { type: "count", default: 3, description: "Nodes: 1 or 3" },
+    ops: { type: "count", default: 40_000, description: "Puts, and as many gets" },
+    keys: { type: "count", default: 10_000, description: "Distinct keys" },
   },
 });
-const NODES = Number(values.nodes);
-const OPS = Number(values.ops);
-const KEYS = Number(values.keys);
+const NODES = values.nodes;
+const OPS = values.ops;
+const KEYS = values.keys;
 const WORKERS = 64;
 const CLIENT_URL = "http://127.0.0.1:1";
 const BODY = "x".repeat(100);

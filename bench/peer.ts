@@ -1,9 +1,10 @@
 /**
  * Measures the cost of a peer message: client and server in one process, over loopback HTTP, with auth on and 64
- * messages in flight. `npm run bench -- peer-message [seconds]`. The file also runs on Bun and Deno.
+ * messages in flight. `npm run bench -- peer-message [--seconds 5]`. The file also runs on Bun and Deno.
  *
  * Reports the CPU time of both ends together, which bounds the throughput of a cluster on few cores.
  */
+
 import process from "node:process";
 import { listenPeer } from "../runtimes/peer-transport/listen-peer.ts";
 import { createNetTransport } from "../runtimes/peer-transport/transport-net.ts";
@@ -23,11 +24,18 @@ import {
 } from "../src/core/base/limits.ts";
 import type { DeadlineEnv } from "../src/env/env.ts";
 import { WakefulClock } from "../src/env/wakeful-clock.ts";
+import { readCommandLine } from "../test/support/command-line.ts";
 import { MESSAGES } from "../test/support/peer-messages.ts";
 
 const OUTSTANDING = 64;
 const WARM_UP_SECONDS = 2;
-const seconds = Number(process.argv[2] ?? 5);
+const { seconds } = await readCommandLine({
+  name: "npm run bench -- peer-message",
+  description: "Measures the cost of a peer message.",
+  options: {
+    seconds: { type: "count", default: 5, description: "How long to measure" },
+  },
+});
 
 const silent = (): void => undefined;
 const transport = createNetTransport({ responseBytesMax: PEER_BODY_BYTES_MAX });

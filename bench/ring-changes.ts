@@ -2,13 +2,21 @@
  * The cost of a rebalance (docs/internals/placement.md): `npm run bench -- ring-changes`. For clusters of 3 to 100 nodes,
  * prints how much data is copied and in how many rounds. The output is deterministic.
  */
+
 import { parseClusterId, parseRegionId, parseZoneId } from "../src/core/base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "../src/core/layout/layout.ts";
 import { firstLayout } from "../src/core/layout/layout-rules.ts";
 import { nextStep } from "../src/core/rebalance/next-step.ts";
 import { type TargetLayout, withTargetLayout } from "../src/core/rebalance/target-layout.ts";
+import { readCommandLine } from "../test/support/command-line.ts";
 import { withMembers } from "../test/support/layout-at-once.ts";
 import { loadsOf, movedSlots, nodeId } from "../test/support/placement-cases.ts";
+
+await readCommandLine({
+  name: "npm run bench -- ring-changes",
+  description: "Prints how much data a rebalance copies, and in how many rounds.",
+  options: {},
+});
 
 /** The driver's default number of shards per rebalance round. */
 const SHARDS_MAX = 256;

@@ -3,14 +3,22 @@
  * from their shares, and how many slots ten alternating joins and leaves move, relative to the minimum. Deterministic
  * except for timings. Exits with 1 if a goal is missed.
  */
+
 import { parseRegionId, parseZoneId } from "../src/core/base/ids.ts";
 import type { Assignment, LayoutMember, PlacementPolicy } from "../src/core/layout/layout.ts";
 import { assign } from "../src/core/layout/placement.ts";
 import { canonicalPolicyText } from "../src/core/layout/placement-policy.ts";
 import { shapeOf } from "../src/core/layout/placement-shape.ts";
+import { readCommandLine } from "../test/support/command-line.ts";
 import { exactSharesOf } from "../test/support/exact-shares.ts";
 import { leastMoves, ownerSets } from "../test/support/least-moves.ts";
 import { loadsOf, movedSlots, nodeId } from "../test/support/placement-cases.ts";
+
+await readCommandLine({
+  name: "npm run bench -- ring",
+  description: "Prints the balance of placement, and how much joins and leaves move.",
+  options: {},
+});
 
 interface Row {
   readonly nodes: number;

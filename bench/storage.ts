@@ -11,7 +11,6 @@ import { copyFileSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { parseArgs } from "node:util";
 import { systemClock } from "../runtimes/system/system-clock.ts";
 import { createSystemHasher } from "../runtimes/system/system-hasher.ts";
 import { createSystemRandom } from "../runtimes/system/system-random.ts";
@@ -26,19 +25,22 @@ import { Scheduler } from "../src/env/scheduler.ts";
 import { openSqliteDisk } from "../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../src/storage/sqlite/sqlite-disk.ts";
 import { Store } from "../src/storage/store.ts";
+import { readCommandLine } from "../test/support/command-line.ts";
 import { systemDriver } from "../test/support/sqlite-drivers.ts";
 
 const NAMESPACE = parseNamespaceId(1);
 
-const { values: options } = parseArgs({
+const options = await readCommandLine({
+  name: "npm run bench -- storage",
+  description: "Measures the store without HTTP and peers.",
   options: {
-    rows: { type: "string", default: "100000" },
-    "value-bytes": { type: "string", default: "100" },
-    directory: { type: "string" },
+    rows: { type: "count", default: 100_000, description: "Rows to write" },
+    "value-bytes": { type: "count", default: 100, min: 0, description: "The size of each value" },
+    directory: { type: "text", hint: "DIR", description: "Where to keep the database" },
   },
 });
-const rows = Number(options.rows);
-const valueBytes = Number(options["value-bytes"]);
+const rows = options.rows;
+const valueBytes = options["value-bytes"];
 const driver = await systemDriver();
 const hasher = await createSystemHasher();
 const directory = options.directory ?? mkdtempSync(join(tmpdir(), "gyre-bench-"));

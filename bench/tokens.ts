@@ -5,19 +5,26 @@
  *
  *     npm run bench -- tokens [--seconds 20]        or: bun bench/tokens.ts
  */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { systemCrypto } from "../runtimes/system/system-crypto.ts";
 import { createSystemEnv } from "../runtimes/system/system-env.ts";
 import { createSystemFiles } from "../runtimes/system/system-files.ts";
 import { createNode, type GyreNode } from "../src/node.ts";
 import { sealFirstToken } from "../src/offline/first-token.ts";
 import { openData } from "../src/offline/open-data.ts";
+import { readCommandLine } from "../test/support/command-line.ts";
 
-const { values } = parseArgs({ options: { seconds: { type: "string", default: "20" } } });
-const SECONDS = Number(values.seconds);
+const values = await readCommandLine({
+  name: "npm run bench -- tokens",
+  description: "Measures the cost of the access token check per get.",
+  options: {
+    seconds: { type: "count", default: 20, description: "How long to measure" },
+  },
+});
+const SECONDS = values.seconds;
 /** For the JIT. */
 const WARMUP_SECONDS = 5;
 const GETS_PER_BURST = 100;

@@ -1,18 +1,23 @@
 /** `npm run campaign -- import`: imports from a real redis-server into a cluster, and compares every value and expiry. */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
-import { parseCount } from "../../src/program/remote/connection.ts";
 import { DevCluster, freeDevPort, gyreCommand } from "../harness/dev-cluster.ts";
 import { differences } from "../harness/imported-values.ts";
 import { fillRedis, REDIS_PASSWORD, startRedis } from "../harness/redis-server.ts";
 import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+import { readCommandLine } from "../support/command-line.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";
 
-const { values } = parseArgs({ options: { keys: { type: "string" }, nodes: { type: "string" } } });
-const keys = parseCount("--keys", values.keys, 1, 10_000_000) ?? 100_000;
-const nodes = parseCount("--nodes", values.nodes, 1, 9) ?? 3;
+const { keys, nodes } = await readCommandLine({
+  name: "npm run campaign -- import",
+  description: "Imports from a real redis-server, and compares every value and expiry.",
+  options: {
+    keys: { type: "count", default: 100_000, description: "Keys in Redis" },
+    nodes: { type: "count", default: 3, description: "Nodes of the cluster, at most 9" },
+  },
+});
 const directory = temporaryDirectory();
 const redis = await startRedis(directory.path);
 const cluster = new DevCluster({
