@@ -4,13 +4,15 @@
  */
 import { Worker } from "node:worker_threads";
 import {
-  HEALTH_THREAD,
   type HealthMessage,
   type HealthQuestion,
   type HealthResponse,
   type HealthThreadData,
-} from "./health-thread.ts";
-import { type ClientFetch, type Listener, urlOf } from "./listener.ts";
+  PHASES,
+  type Phase,
+} from "./health-protocol.ts";
+import { HEALTH_SCRIPT } from "./health-script.generated.ts";
+import type { ClientFetch, Listener } from "./listener.ts";
 
 /** A node that makes no progress for this long is stuck. Machine and disk stalls are shorter. */
 const SILENCE_MAX_MS = 15_000;
@@ -21,7 +23,6 @@ const READY_MAX_MS = 500;
 const METRICS_MAX_MS = 9_000;
 /** The thread needs almost no memory, but V8 would give it as much as the node. */
 const MEMORY = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 64 } as const;
-const PHASES = ["serving", "opening", "checking", "repairing"] as const;
 
 /** A heartbeat that shows the thread that the node is making progress. */
 export class SignsOfLife {
@@ -33,7 +34,7 @@ export class SignsOfLife {
   }
 
   /** Only a serving node is ready. One that checks or repairs is alive without heartbeats. */
-  enter(phase: (typeof PHASES)[number]): void {
+  enter(phase: Phase): void {
     this.give();
     Atomics.store(this.#signs, 1, PHASES.indexOf(phase));
   }
@@ -65,24 +66,23 @@ export async function listenHealth(options: HealthListenOptions): Promise<Listen
     host,
     port,
     signsOfLife: signs.shared,
-    phases: PHASES,
     silenceMaxMs,
     readyMaxMs: READY_MAX_MS,
     metricsMaxMs: METRICS_MAX_MS,
   };
   // An empty `execArgv` keeps this process's loaders out of the thread.
-  const thread = new Worker(HEALTH_THREAD, {
+  const thread = new Worker(HEALTH_SCRIPT, {
     eval: true,
     workerData,
     resourceLimits: MEMORY,
     execArgv: [],
   });
-  const taken = await new Promise<number>((resolve, reject) => {
+  const url = await new Promise<string>((resolve, reject) => {
     // If the thread dies after it has started listening, the failing checks reveal it.
     thread.on("error", reject);
     thread.on("message", (message: HealthMessage) => {
       if ("question" in message) void respond(message);
-      else if ("port" in message) resolve(message.port);
+      else if ("url" in message) resolve(message.url);
       else reject(new Error(message.failure));
     });
   }).catch(async (error: unknown) => {
@@ -92,7 +92,7 @@ export async function listenHealth(options: HealthListenOptions): Promise<Listen
   thread.unref();
   const beat = setInterval(() => signs.give(), SIGN_MS);
   return {
-    url: urlOf(host, taken),
+    url,
     close: async () => {
       clearInterval(beat);
       await thread.terminate();

@@ -10,7 +10,6 @@ import { Worker } from "node:worker_threads";
 import { type Checkpointer, SqliteError } from "../../src/env/sqlite.ts";
 import { endBeforeExit } from "../system/exit.ts";
 import {
-  CHECKPOINT_SCRIPT,
   type CheckpointCommand,
   type CheckpointMessage,
   type CheckpointScriptData,
@@ -18,7 +17,8 @@ import {
   RUN,
   type ThreadLibrary,
   WORD,
-} from "./checkpoint-script.ts";
+} from "./checkpoint-protocol.ts";
+import { CHECKPOINT_SCRIPT } from "./checkpoint-script.generated.ts";
 import type { FileId } from "./close-unwritten.ts";
 import { type OpenUri, openWitness, sharedUri, type Witness } from "./shared-file.ts";
 

@@ -2,18 +2,11 @@ import { mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import type { ThreadLibrary } from "./checkpoint-script.ts";
+import type { ThreadLibrary } from "./checkpoint-protocol.ts";
 
 /** The names under which scripts/build-node.ts embeds better-sqlite3's binary, and its JavaScript for a thread. */
 const ASSET = "better_sqlite3.node";
 const SCRIPT_ASSET = "better_sqlite3.cjs";
-
-/** The loader recognizes a file that it has loaded by its inode, so the thread gets the same copy of SQLite. */
-const LOAD_IN_THREAD = `const addon = { exports: {} };
-process.dlopen(addon, "/dev/fd/" + data.descriptor);
-const library = { exports: {} };
-new Function("module", "require", data.script)(library, require);
-return (uri) => new library.exports(uri, { timeout: 0, nativeBinding: addon.exports });`;
 
 /** Whether this program is a single executable. */
 export function hasEmbeddedAddon(): boolean {
@@ -34,8 +27,12 @@ export function loadEmbeddedAddon(): { readonly addon: object; readonly library:
     writeFileSync(file, addon, { mode: 0o700 });
     const module = { exports: {} };
     process.dlopen(module, file);
-    const data = { descriptor: openSync(file, "r"), script: sea.getAsset(SCRIPT_ASSET, "utf8") };
-    return { addon: module.exports, library: { load: LOAD_IN_THREAD, data } };
+    const library: ThreadLibrary = {
+      kind: "embedded better-sqlite3",
+      descriptor: openSync(file, "r"),
+      script: sea.getAsset(SCRIPT_ASSET, "utf8"),
+    };
+    return { addon: module.exports, library };
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

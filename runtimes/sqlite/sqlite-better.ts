@@ -2,7 +2,7 @@ import { createRequire } from "node:module";
 import process from "node:process";
 import type BetterSqlite3 from "better-sqlite3";
 import type { SqliteDriver, SqlValue } from "../../src/env/sqlite.ts";
-import type { ThreadLibrary } from "./checkpoint-script.ts";
+import type { ThreadLibrary } from "./checkpoint-protocol.ts";
 import { hasEmbeddedAddon, loadEmbeddedAddon } from "./embedded-addon.ts";
 import { Flush } from "./flush.ts";
 import type { LibraryDatabase, LibraryStatement } from "./library.ts";
@@ -15,9 +15,6 @@ const NODE_API_MIN = 10;
 export function canLoadBetterSqlite(nodeApi = process.versions["napi"]): boolean {
   return Number(nodeApi ?? 0) >= NODE_API_MIN;
 }
-
-const LOAD_IN_THREAD = `const Database = require(data);
-return (uri) => new Database(uri, { timeout: 0 });`;
 
 /**
  * The driver on Node. REQUIRES canLoadBetterSqlite().
@@ -53,7 +50,8 @@ export async function loadBetterSqlite({ ownsProcess }: DriverOptions = {}): Pro
 
 /** A thread without a file would resolve the name from the working directory. */
 function installedLibrary(): ThreadLibrary {
-  return { load: LOAD_IN_THREAD, data: createRequire(import.meta.url).resolve("better-sqlite3") };
+  const path = createRequire(import.meta.url).resolve("better-sqlite3");
+  return { kind: "installed better-sqlite3", path };
 }
 
 /**

@@ -13,9 +13,6 @@ const SQLITE_OK = 0;
 /** SQLITE_OPEN_READWRITE, SQLITE_OPEN_CREATE and SQLITE_OPEN_URI. */
 const OPEN_URI = 0x02 | 0x04 | 0x40;
 
-const LOAD_IN_THREAD = `const { Database } = process.getBuiltinModule("bun:sqlite");
-return (uri) => new Database(uri, ${OPEN_URI});`;
-
 /** The driver on Bun. It has no incremental backup. */
 export function loadBunSqlite({ ownsProcess }: DriverOptions = {}): Promise<SqliteDriver> {
   // Not an import, which would fail when an application is bundled for Node.
@@ -26,7 +23,7 @@ export function loadBunSqlite({ ownsProcess }: DriverOptions = {}): Promise<Sqli
   };
   const openUri = (uri: string): LibraryDatabase =>
     wrap(new Database(uri, OPEN_URI), isUriOfFile(uri));
-  const sharing = { openUri, library: { load: LOAD_IN_THREAD } };
+  const sharing = { openUri, library: { kind: "bun:sqlite", openFlags: OPEN_URI } } as const;
   return Promise.resolve(createDriver("bun:sqlite", open, ownsProcess ? sharing : undefined));
 }
 

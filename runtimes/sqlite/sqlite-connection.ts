@@ -11,7 +11,7 @@ import {
   type SqlValue,
 } from "../../src/env/sqlite.ts";
 import { hasSpaceBeside, lacksInodesFor } from "../system/free-space.ts";
-import type { ThreadLibrary } from "./checkpoint-script.ts";
+import type { ThreadLibrary } from "./checkpoint-protocol.ts";
 import { CheckpointThread, obstructed } from "./checkpoint-thread.ts";
 import { closeUnwritten, type FileId, fileIdOf, isLogEmpty } from "./close-unwritten.ts";
 import type { LibraryDatabase, LibraryStatement } from "./library.ts";

@@ -2,9 +2,6 @@ import process from "node:process";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { createDriver, type DriverOptions } from "./sqlite-connection.ts";
 
-const LOAD_IN_THREAD = `const { DatabaseSync } = require("node:sqlite");
-return (uri) => new DatabaseSync(uri);`;
-
 /**
  * The driver on Deno, and the fallback on Node where better-sqlite3 does not load.
  * @throws Error where the runtime has no node:sqlite (Node before 22.5).
@@ -26,6 +23,6 @@ export async function loadNodeSqlite({ ownsProcess }: DriverOptions = {}): Promi
   // Its own backup is not used: it runs on another thread with the same connection, and a concurrent write sometimes
   // makes it fail with "not an error" (Node 24.21).
   const open = (path: string, readOnly = false): Database => new Database(path, { readOnly });
-  const sharing = { openUri: open, library: { load: LOAD_IN_THREAD } };
+  const sharing = { openUri: open, library: { kind: "node:sqlite" } } as const;
   return createDriver("node:sqlite", open, ownsProcess ? sharing : undefined);
 }

@@ -4,41 +4,17 @@ import process from "node:process";
 import { Worker } from "node:worker_threads";
 import type { Logger } from "../../src/env/logger.ts";
 import { type MemberReport, STOP_TIMEOUT_MS } from "../../src/program/platform/supervision.ts";
+import { WATCHDOG_SCRIPT } from "./watchdog-script.generated.ts";
+import type { WatchdogData } from "./watchdog-script.ts";
 
 const STDOUT = 1;
-
-/**
- * A member stops when its supervisor's pipe closes, but not if its event loop hangs. This thread then kills it. It is a
- * string because a single executable has no second file to start a thread from.
- */
-const WATCHDOG_THREAD = `
-"use strict";
-const { parentPort, workerData } = require("node:worker_threads");
-const { parent, graceMs } = workerData;
-const { readFileSync } = require("node:fs");
-function currentParent() {
-  if (process.platform !== "linux") return process.ppid;
-  try {
-    return Number(/^PPid:\\s+(\\d+)/m.exec(readFileSync("/proc/self/status", "latin1"))[1]);
-  } catch {
-    // Out of file descriptors.
-    return process.ppid;
-  }
-}
-const poll = setInterval(() => {
-  if (currentParent() === parent) return;
-  clearInterval(poll);
-  setTimeout(() => process.kill(process.pid, "SIGKILL"), graceMs);
-}, 1000);
-parentPort.postMessage("watching");
-`;
 const WATCHDOG_MEMORY = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 32 } as const;
 
 /** Once it has resolved, the process outlives its parent by little more than `graceMs`. Never rejects. */
 export function watchSupervisor(logger: Logger, graceMs = STOP_TIMEOUT_MS): Promise<void> {
-  const thread = new Worker(WATCHDOG_THREAD, {
+  const thread = new Worker(WATCHDOG_SCRIPT, {
     eval: true,
-    workerData: { parent: process.ppid, graceMs },
+    workerData: { parent: process.ppid, graceMs } satisfies WatchdogData,
     resourceLimits: WATCHDOG_MEMORY,
     execArgv: [],
   });

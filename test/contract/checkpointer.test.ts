@@ -1,7 +1,7 @@
 /** The contract of Checkpointer (src/env/sqlite.ts), on real threads. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, readdirSync, renameSync } from "node:fs";
+import { copyFileSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import process from "node:process";
@@ -151,9 +151,11 @@ function faultyDriver(inThread: string, rename = (uri: string): string => uri): 
   const openBy = new Function("require", "uri", `return ${OPEN}`);
   const openUri = (uri: string): LibraryDatabase =>
     openBy(createRequire(import.meta.url), rename(uri));
+  const path = join(temporary.path, "faulty.cjs");
+  writeFileSync(path, `module.exports = function (uri) { ${inThread} };`);
   return createDriver("faulty", openUri, {
     openUri,
-    library: { load: `return (uri) => { ${inThread} }` },
+    library: { kind: "installed better-sqlite3", path },
   });
 }
 
