@@ -44,6 +44,8 @@ export async function createNode(options: NodeOptions = {}): Promise<EmbeddedNod
     // Not shared, so that the client throws the error classes of the caller's copy of the modules.
     client: (clientOptions) =>
       createClient({
+        // A call within the process needs no connection.
+        connections: Number.POSITIVE_INFINITY,
         ...withInherited(clientOptions ?? {}),
         endpoints: HERE,
         world: { fetch: fetchHere(node) },

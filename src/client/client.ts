@@ -8,6 +8,7 @@ import { withInherited } from "./encoding/inherited.ts";
 import { DEFAULT_TIMEOUT_MS } from "./encoding/writes.ts";
 import { Client } from "./operations/methods.ts";
 import { WriteIds } from "./operations/write-ids.ts";
+import { pooledSender } from "./pool/pool.ts";
 import { WrittenKeys } from "./transport/caching.ts";
 import { sharedHealth } from "./transport/health.ts";
 import { createIssueClock } from "./transport/issue-clock.ts";
@@ -44,6 +45,9 @@ export function createClient(options: ClientOptions): GyreClient {
     throw wrongType("routing", routing, "the export of gyre/client/routing");
   if (writeFailover !== "probe" && writeFailover !== "strict")
     throw wrongType("writeFailover", writeFailover, '"probe" or "strict"');
+  const { connections } = options;
+  if (connections !== undefined && !(connections >= 1 && Math.floor(connections) === connections))
+    throw wrongType("connections", connections, "a whole number from 1, or Infinity");
   warnOfUnknown("createClient", options, CLIENT_OPTIONS);
   const world = { ...systemWorld(), ...withInherited(options.world ?? {}) };
   const clock = createIssueClock(world);
@@ -57,6 +61,7 @@ export function createClient(options: ClientOptions): GyreClient {
     },
     world: { ...world, fetch: clock.fetch },
     health: sharedHealth(options.world ?? {}),
+    sender: pooledSender(options.world ?? {}, world.nowMs, connections),
     isStrict: writeFailover === "strict",
   };
   // Routing adds `route` for the requester, and `sendBatch` for the methods.

@@ -27,9 +27,9 @@ function shippedBytes(contents: string): number {
 
 const CLIENT = 'export * from "./client.ts";';
 
-test("a bundler ships about 22 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(22_900);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(58_000);
+test("a bundler ships about 27 KiB of the client, and nothing of a runtime", () => {
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(28_000);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(72_000);
 });
 
 test("coalescing adds less than 4 KiB", () => {

@@ -33,7 +33,7 @@ export function bundledCommand(runtime: Runtime, root = ROOT): readonly [string,
   return commandOf(runtime, bundleOf(runtime, root));
 }
 
-function commandOf(runtime: Runtime, entry: string): readonly [string, ...string[]] {
+export function commandOf(runtime: Runtime, entry: string): readonly [string, ...string[]] {
   const program = `${ROOT}node_modules/.bin/${runtime}`;
   return runtime === "deno" ? [program, "run", "-A", entry] : [program, entry];
 }

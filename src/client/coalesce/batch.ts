@@ -4,10 +4,10 @@ import { GyreConnectionError } from "../contract/errors.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import { randomId } from "../contract/wire.ts";
 import { WRITE_ID } from "../operations/write-ids.ts";
-import { type Attempt, exchange } from "../transport/attempt.ts";
+import type { Attempt, exchange } from "../transport/attempt.ts";
 import type { Outgoing } from "../transport/upload.ts";
-import type { Operation } from "./operation.ts";
-import { itemsOf, responseOf, sharesFailure, wasLeftOut } from "./results.ts";
+import { needsBatchId, type Operation } from "./operation.ts";
+import { executedNothing, itemsOf, responseOf, sharesFailure, wasLeftOut } from "./results.ts";
 import type { BatchSizes } from "./sizes.ts";
 
 /** A node may delay or refuse a body above 256 KiB for lack of memory. This leaves room for keys beyond ASCII. */
@@ -18,7 +18,9 @@ export interface Member {
   readonly request: Outgoing;
   readonly operation: Operation;
   readonly attempt: Attempt;
-  /** False if the client never retries. */
+  /** The caller has not asked for batches, so a refusal of one is never its result. */
+  readonly isPooled?: true;
+  /** False if an operation that the node has left out should go alone, and not be retried. */
   readonly hasRetries: boolean;
   /** Set when the member is sent. */
   batch?: Batch;
@@ -86,16 +88,25 @@ export class Batch {
     if (this.#waiting.size === 0) this.#controller?.abort();
   }
 
-  /** Settles every member. */
-  send(world: ClientWorld): void {
-    this.ended = this.#send(world);
+  get endpoint(): string {
+    return this.#first.attempt.endpoint;
   }
 
-  async #send(world: ClientWorld): Promise<void> {
-    if (this.#waiting.size === 1) return this.#first.resolve(null);
+  /** Sends every member alone. */
+  disband(): void {
+    for (const member of this.#waiting.keys()) member.resolve(null);
+  }
+
+  /** Settles every member. */
+  send(world: ClientWorld, send: typeof exchange): void {
+    this.ended = this.#send(world, send);
+  }
+
+  async #send(world: ClientWorld, send: typeof exchange): Promise<void> {
+    if (this.#waiting.size === 1) return this.disband();
     let response: HttpResponse;
     try {
-      response = await this.#exchange(world);
+      response = await this.#exchange(world, send);
     } catch (error) {
       // Other errors come before anything is sent. Alone, each call gets its own, as Next.js needs to stop a prerender.
       for (const member of this.#waiting.keys()) {
@@ -106,10 +117,12 @@ export class Batch {
     }
     this.#sizes.learn(this.#first.request.subject?.namespace, response);
     const items = itemsOf(response, this.#operations.size);
+    const goesAlone = !items && this.#first.isPooled && executedNothing(response);
     for (const [{ request, hasRetries, resolve, reject }, index] of this.#waiting) {
       const item = items?.[index];
       try {
-        if (item === undefined) resolve(sharesFailure(request, response) ? response : null);
+        if (goesAlone) resolve(null);
+        else if (item === undefined) resolve(sharesFailure(request, response) ? response : null);
         // Coalescing must not fail a call. But a retry is better, because it waits and keeps to the budget.
         else if (!hasRetries && wasLeftOut(item)) resolve(null);
         else resolve(responseOf(request, item, response));
@@ -122,12 +135,12 @@ export class Batch {
   /** A new id, which would override the idempotency key of a caller, and so is given only if there is none. */
   #writeId(): Record<string, string> {
     const writes = [...this.#waiting.keys()].filter(({ request }) => request.method !== "GET");
-    const needsId = writes.length > 0 && writes.every(({ request }) => request.headers?.[WRITE_ID]);
+    const needsId = writes.length > 0 && writes.every(({ request }) => needsBatchId(request));
     const issuedMs = writes[0]?.request.headers?.[WRITE_ID]?.split(".")[2];
     return needsId ? { [WRITE_ID]: `${randomId()}.1.${issuedMs}` } : {};
   }
 
-  #exchange(world: ClientWorld): Promise<HttpResponse> {
+  #exchange(world: ClientWorld, send: typeof exchange): Promise<HttpResponse> {
     const { attempt, operation } = this.#first;
     let leftMs = 0;
     for (const member of this.#waiting.keys()) leftMs = Math.max(leftMs, member.attempt.leftMs);
@@ -150,6 +163,6 @@ export class Batch {
       this.hasResponded = true;
       return response;
     };
-    return exchange({ ...world, fetch }, request, { ...attempt, leftMs, hedge: undefined });
+    return send({ ...world, fetch }, request, { ...attempt, leftMs, hedge: undefined });
   }
 }

@@ -40,8 +40,16 @@ function isJsonNumber(text: string): boolean {
   return /^\d/.test(text) && String(Number(text)) === text;
 }
 
-/** Null if the request must travel alone, as it does with any option or header that is not listed here. */
-export function operationOf(request: Outgoing): Operation | null {
+/** A write that will not be repeated can do with the id of its batch. */
+export function needsBatchId({ headers, repeatable }: Outgoing): boolean {
+  return !repeatable && headers?.[WRITE_ID] !== undefined;
+}
+
+/**
+ * Null if the request must travel alone, as it does with any option or header that is not listed here.
+ * `keepsWriteId` admits a write to an atomic key. REQUIRES then: no operation of its batch `needsBatchId`.
+ */
+export function operationOf(request: Outgoing, keepsWriteId = false): Operation | null {
   const { method, subject, body } = request;
   const op = OPS[method];
   const key = subject?.keys[0];
@@ -53,11 +61,18 @@ export function operationOf(request: Outgoing): Operation | null {
     fields["value"] = toBase64(body);
   }
   for (const [name, value] of Object.entries(request.headers ?? {})) {
-    // A write that will not be repeated can do with the id of its batch.
-    if (name === "accept" || (name === WRITE_ID && !request.repeatable)) continue;
+    if (name === "accept" || name === WRITE_ID) continue;
     const field = op === "get" ? undefined : WRITE_FIELDS.get(name);
     if (field === undefined || !isPlainHeader(value)) return null;
     fields[field] = field === "metadataText" ? decodeURIComponent(value) : value;
+  }
+  const writeId = request.headers?.[WRITE_ID];
+  if (writeId !== undefined && !needsBatchId(request)) {
+    if (!keepsWriteId) return null;
+    // These fields name the same receipt as the header, so a retry finds it whichever way it travels. A namespace that
+    // is not atomic after all refuses them.
+    const [idempotencyKey, sequence, issued] = writeId.split(".");
+    Object.assign(fields, { idempotencyKey, sequence: Number(sequence), issued: Number(issued) });
   }
   let query = "";
   for (const option of request.target.split("?")[1]?.split("&") ?? []) {

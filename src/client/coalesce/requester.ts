@@ -6,7 +6,7 @@
 import { checkCall } from "../contract/checks.ts";
 import { GyreConnectionError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
-import { type Attempt, exchange, HEDGE_MS, headerTimeoutMs } from "../transport/attempt.ts";
+import { type Attempt, exchange } from "../transport/attempt.ts";
 import { createEndpoints } from "../transport/endpoints.ts";
 import {
   createRequester,
@@ -18,6 +18,7 @@ import { onAbort } from "../transport/signals.ts";
 import { type Outgoing, Upload } from "../transport/upload.ts";
 import { type Batch, batchesOf, type Member } from "./batch.ts";
 import { KeyOrder } from "./key-order.ts";
+import { type OnTimeout, watchMember } from "./member.ts";
 import { altersRequests, type Operation, operationOf } from "./operation.ts";
 import { BatchSizes } from "./sizes.ts";
 import type { TickEnd } from "./tick.ts";
@@ -46,6 +47,7 @@ export class CoalescingRequester implements Requester, Pacer {
   readonly #options: RequesterOptions;
   readonly #tickEnd: TickEnd;
   readonly #retrying: Requester;
+  readonly #send: typeof exchange;
   readonly #canBatch: boolean;
   readonly #sizes: BatchSizes;
   /** Named in the error of a call that times out before its turn. */
@@ -60,6 +62,7 @@ export class CoalescingRequester implements Requester, Pacer {
     this.#options = options;
     this.#tickEnd = tickEnd;
     this.#retrying = retrying;
+    this.#send = options.sender?.send ?? exchange;
     this.#sizes = new BatchSizes(retrying.countdown);
     this.#canBatch = !Object.keys(options.headers).some(altersRequests);
     this.#firstEndpoint = createEndpoints(options.endpoints, () => 0).order(true)[0] as string;
@@ -108,12 +111,12 @@ export class CoalescingRequester implements Requester, Pacer {
 
   async #attempt(call: Call, attempt: Attempt): Promise<HttpResponse> {
     const { world } = this.#options;
-    if (!call.operation) return await exchange(world, call, attempt);
+    if (!call.operation) return await this.#send(world, call, attempt);
     const leftMs = this.countdown(attempt.leftMs);
     const response = await this.#inBatch(call, call.operation, attempt);
     if (response !== null) return response;
     call.batch = undefined;
-    return await exchange(world, call, { ...attempt, leftMs: leftMs() });
+    return await this.#send(world, call, { ...attempt, leftMs: leftMs() });
   }
 
   /** Fails like `exchange`. Null if the call must travel alone after all. */
@@ -123,32 +126,18 @@ export class CoalescingRequester implements Requester, Pacer {
     const hasRetries = this.#options.retries > 0;
     const member: Member = { request: call, operation, attempt, hasRetries, resolve, reject };
     members.add(member);
-    const leave = (error: unknown): void => {
-      reject(error);
-      members.delete(member);
-      member.batch?.leave(member);
-    };
-    const timeOut = (cause: unknown): void =>
-      leave(new GyreConnectionError(attempt.endpoint, { cause }));
-    const { leftMs, othersLeft, hedge } = attempt;
-    const stops = [onAbort(call.signal, leave), this.#onTimeout(leftMs, timeOut)];
-    const waitMs = headerTimeoutMs(call, leftMs, othersLeft);
-    if (waitMs < leftMs)
-      stops.push(this.#onTimeout(waitMs, (cause) => member.batch?.hasResponded || timeOut(cause)));
     let hasLost = false;
-    if (hedge) {
-      stops.push(this.#onTimeout(HEDGE_MS, () => member.batch?.hasResponded || hedge.onSlow()));
-      hedge.cancel = () => {
-        hasLost = true;
-        timeOut(undefined);
-      };
-    }
+    const onTimeout: OnTimeout = (delayMs, act) => this.#onTimeout(delayMs, act);
+    const stop = watchMember(member, onTimeout, (isLoser) => {
+      hasLost = isLoser;
+      members.delete(member);
+    });
     try {
       return await promise;
     } finally {
       // The next call on the key need not wait for a get that has lost its race.
       if (!hasLost) call.batch = member.batch;
-      for (const stop of stops) stop();
+      stop();
     }
   }
 
@@ -160,6 +149,13 @@ export class CoalescingRequester implements Requester, Pacer {
     const signal = timeouts.get(deadlineMs) ?? world.timeout(Math.max(1, Math.ceil(delayMs)));
     timeouts.set(deadlineMs, signal);
     return onAbort(signal, act);
+  }
+
+  /** A batch never waits for a connection, because its members would blame the node. They wait singly instead. */
+  #sendBatch(batch: Batch): void {
+    const { world, sender } = this.#options;
+    if (sender?.hasRoom(batch.endpoint) === false) batch.disband();
+    else batch.send(world, this.#send);
   }
 
   #currentTick(): Tick {
@@ -174,7 +170,7 @@ export class CoalescingRequester implements Requester, Pacer {
     const tick: Tick = { order, members: new Set(), timeouts: new Map(), ended, activity: 0 };
     const end = (): void => {
       this.#tick = undefined;
-      for (const batch of batchesOf(tick.members, this.#sizes)) batch.send(this.#options.world);
+      for (const batch of batchesOf(tick.members, this.#sizes)) this.#sendBatch(batch);
       resolve();
     };
     this.#tickEnd(end, () => tick.activity);

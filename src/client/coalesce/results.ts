@@ -11,6 +11,7 @@ import {
   LAYOUT,
   toBytes,
 } from "../contract/wire.ts";
+import { errorOf, mayBeExecuted } from "../transport/failures.ts";
 import type { Outgoing } from "../transport/upload.ts";
 import { isPlainHeader } from "./operation.ts";
 
@@ -53,6 +54,11 @@ export function sharesFailure({ method }: Outgoing, { status }: HttpResponse): b
   if (status < 300) return method !== "GET";
   // Other refusals may concern only the batch: its size, its route or its method.
   return status >= 500 || status === 408 || status === 429;
+}
+
+/** For a batch that failed as a whole. A node that hits a bug may have got anywhere. */
+export function executedNothing(response: HttpResponse): boolean {
+  return response.status >= 400 && response.status !== 500 && !mayBeExecuted(errorOf(response));
 }
 
 /** Null if the request must be sent again alone. That is only so for a read, or a write that was not executed. */

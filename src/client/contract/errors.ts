@@ -225,6 +225,15 @@ function nodeSyscallOf({ syscall, path }: Cause): unknown {
   return path ? undefined : syscall;
 }
 
+/** True if the process, or its machine, has run out of file descriptors. Deno says so only in the message. */
+export function lacksFiles({ cause }: ClientError): boolean {
+  return withCauses(cause).some(isOutOfFiles);
+}
+
+function isOutOfFiles({ code, message }: Cause): boolean {
+  return code === "EMFILE" || code === "ENFILE" || /too many open files/i.test(String(message));
+}
+
 /** True if the last thing that the runtime tried was to connect. */
 export function failedToConnect(error: unknown): boolean {
   return (
@@ -233,6 +242,7 @@ export function failedToConnect(error: unknown): boolean {
       (cause) =>
         !nodeSyscallOf(cause) &&
         (NOT_CONNECTED_CODES.includes(cause.code) ||
+          isOutOfFiles(cause) ||
           NOT_CONNECTED_MESSAGES.test(String(cause.message))),
     )
   );

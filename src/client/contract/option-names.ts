@@ -31,6 +31,7 @@ export const CLIENT_OPTIONS: Known<ClientOptions> = {
   atomic: true,
   timeoutMs: true,
   retries: true,
+  connections: true,
   writeFailover: true,
   headers: true,
   numbers: true,

@@ -50,6 +50,11 @@ export interface ClientOptions {
    * digits. `notation`, for programs that copy data, also preserves numbers that JavaScript would reformat, like 1.0.
    */
   readonly numbers?: KeptNumbers;
+  /**
+   * On Node, Bun and Deno: how many requests the process may have in flight to each endpoint. Further calls wait, and
+   * travel as batches where they can. Default: 240, and fewer if over two endpoints are in use. `Infinity` sets no bound.
+   */
+  readonly connections?: number | undefined;
   /** Pass `coalesce` of `gyre/client/coalesce` to send the gets, puts and deletes of one tick as one batch. */
   readonly coalesce?: Coalescer | false | undefined;
   /**

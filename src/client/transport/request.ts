@@ -29,6 +29,7 @@ import { createRace, type Race } from "./hedge.ts";
 import { confirmUnreachable, probeAvoided, requireUp } from "./probe.ts";
 import { type Allowance, createRetryBudget } from "./retry-budget.ts";
 import { unlessAborted } from "./signals.ts";
+import { unsentReasonOf } from "./unsent.ts";
 import { canResend, type Outgoing, Upload } from "./upload.ts";
 
 export interface Requester {
@@ -44,6 +45,13 @@ export interface Pacer {
   pause(attempt: number, signal: AbortSignal | undefined): Promise<void>;
 }
 
+/** Makes attempts within a bound on connections. */
+export interface Sender {
+  readonly send: typeof exchange;
+  /** Whether an attempt would leave at once. */
+  hasRoom(endpoint: string): boolean;
+}
+
 export interface RequesterOptions {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
@@ -53,6 +61,8 @@ export interface RequesterOptions {
   readonly world: ClientWorld;
   /** Default: shared with nobody. */
   readonly health?: Health;
+  /** Default: every attempt leaves at once. */
+  readonly sender?: Sender | undefined;
   /** See `writeFailover` in ClientOptions. */
   readonly isStrict?: boolean;
   /** Routing substitutes the servers of one request, and the way to send to them. */
@@ -69,7 +79,7 @@ const BORROW_ROUNDS_MAX = 14;
 /** Coalescing substitutes its own `send`, which makes one attempt. */
 export function createRequester(
   options: RequesterOptions,
-  send: typeof exchange = exchange,
+  send: typeof exchange = options.sender?.send ?? exchange,
 ): Requester & Pacer {
   const { world } = options;
   const endpoints = createEndpoints(options.endpoints, world.nowMs, options.health);
@@ -171,6 +181,7 @@ async function sendWithRetries(
       // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
       if (!isRetryable(error)) throw uncertain ? asIndeterminate(error) : error;
       const final = uncertain ?? error;
+      if (unsentReasonOf(error) === "late") throw final;
       // Only the timeout ends the wait for a rate limit: the server sets the pace, and refusing costs it little.
       if (retries && isRateLimited(error)) {
         kept = error.endpoint;

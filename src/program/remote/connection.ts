@@ -105,6 +105,8 @@ export async function connect(
     return createClient({
       // Commands write out what they read, so numbers must keep their notation.
       numbers: "notation",
+      // Each command limits its own concurrency, and `gyre bench` must send what it reports.
+      connections: Number.POSITIVE_INFINITY,
       endpoints,
       namespace: namespaceOf(platform, flags),
       ...(timeoutMs === undefined ? {} : { timeoutMs }),

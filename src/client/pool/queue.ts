@@ -1,0 +1,217 @@
+/** The requests in flight to one endpoint, and the attempts that wait for one of them to end. */
+
+import { BatchSizes } from "../coalesce/sizes.ts";
+import type { ClientWorld, HttpResponse } from "../contract/http.ts";
+import { type Attempt, exchange } from "../transport/attempt.ts";
+import { onAbort } from "../transport/signals.ts";
+import { type UnsentReason, unsentError } from "../transport/unsent.ts";
+import type { Outgoing } from "../transport/upload.ts";
+import { Durations, NEED_MS_MAX } from "./durations.ts";
+import { type Flow, Flows, type Place } from "./flows.ts";
+import { gather } from "./gather.ts";
+import { attemptNow, type Kind, kindOf, type Waiter } from "./waiter.ts";
+
+/** How often the waiting attempts are checked. A timer for each would cost as much as the rest of its call. */
+const CHECK_MS = 100;
+/**
+ * After this many checks without any response, attempts that have another endpoint go there. Checks are counted instead
+ * of time, because a process that is busy making calls reads no responses.
+ */
+const SILENT_CHECKS_MAX = 20;
+/** A request of the kind `open` stops counting against the bound after this long. */
+const OPEN_MS_MAX = 1_000;
+
+/** What a queue needs of the pool that it belongs to. */
+export interface QueueHost {
+  hasRoom(queue: Queue, connections: number): boolean;
+  /** A request has begun (1) or ended (-1). */
+  count(change: 1 | -1): void;
+  /** Calls `act` once the runtime can reuse the connection of a request that has just ended. */
+  afterReuse(act: () => void): void;
+}
+
+interface Slot {
+  readonly kind: Kind;
+  readonly startMs: number;
+}
+
+export class Queue {
+  /** When the last request began or ended. */
+  usedMs: number;
+  readonly #host: QueueHost;
+  readonly #nowMs: () => number;
+  readonly #slots = new Set<Slot>();
+  readonly #flows = new Flows();
+  readonly #durations = new Durations();
+  readonly #sizes: BatchSizes;
+  #stopChecks: (() => void) | undefined;
+  #silentChecks = 0;
+  /** When an attempt last ran out of time here. */
+  #lateMs = Number.NEGATIVE_INFINITY;
+
+  constructor(host: QueueHost, nowMs: () => number) {
+    this.#host = host;
+    this.#nowMs = nowMs;
+    this.usedMs = nowMs();
+    this.#sizes = new BatchSizes((lengthMs = 0) => {
+      const endMs = nowMs() + lengthMs;
+      return () => endMs - nowMs();
+    });
+  }
+
+  get inFlight(): number {
+    return this.#slots.size;
+  }
+
+  get waiting(): number {
+    return this.#flows.size;
+  }
+
+  /** Sends an attempt for which there is room. */
+  async send(world: ClientWorld, request: Outgoing, attempt: Attempt): Promise<HttpResponse> {
+    // When a burst runs out of time the queue empties, but the commits of its last reads are just as late.
+    const isAfterBurst = request.isChange && this.#nowMs() - this.#lateMs < NEED_MS_MAX;
+    if (isAfterBurst && attempt.leftMs < this.#durations.needMs("write", this.#nowMs()))
+      throw unsentError(attempt.endpoint, "late");
+    return await this.#exchange(kindOf(request), world, request, attempt);
+  }
+
+  /** Settles the waiter in the end. */
+  add(waiter: Waiter, mayBatch = true): void {
+    const { request, attempt, world } = waiter;
+    if (request.signal?.aborted) {
+      waiter.reject(request.signal.reason);
+      return;
+    }
+    const place = this.#flows.add(waiter, mayBatch);
+    if (request.signal)
+      place.stops.push(onAbort(request.signal, (why) => this.#take(place) && waiter.reject(why)));
+    if (attempt.hedge) attempt.hedge.cancel = () => this.#refuse(place, "moved");
+    this.#watchDeadline(place);
+    if (!this.#stopChecks && this.waiting > 0) this.#checkLater(world);
+  }
+
+  /** Sends as many waiting attempts as there is room for. */
+  drain(): void {
+    const hasRoom = (connections: number): boolean => this.#host.hasRoom(this, connections);
+    for (let flow = this.#flows.next(hasRoom); flow; flow = this.#flows.next(hasRoom)) {
+      const needMs = this.#durations.needMs(flow.kind, this.#nowMs());
+      if (flow.kind === "batch" && flow.places.size > 1) this.#sendBatch(flow, needMs);
+      else this.#sendFirst(flow, needMs);
+    }
+  }
+
+  #sendFirst(flow: Flow, needMs: number): void {
+    const [place] = this.#inTime(flow, needMs);
+    if (!place) return;
+    this.#take(place);
+    const { waiter } = place;
+    const { world, request, resolve, reject } = waiter;
+    this.#exchange(flow.kind, world, request, attemptNow(waiter, needMs)).then(resolve, reject);
+  }
+
+  #sendBatch(flow: Flow, needMs: number): void {
+    const [first] = this.#inTime(flow, needMs);
+    const batch = gather(this.#inTime(flow, needMs), {
+      sizes: this.#sizes,
+      needMs,
+      take: (place) => this.#take(place),
+      sendAlone: (waiter) => this.add(waiter, false),
+    });
+    if (!(first && batch)) return;
+    flow.batches++;
+    batch.send(first.waiter.world, (...sent) => this.#exchange("batch", ...sent));
+    void batch.ended?.then(() => {
+      flow.batches--;
+      this.#host.afterReuse(() => this.drain());
+    });
+  }
+
+  /** The places of a flow, in order. Refuses those that would be broken off, which leaves a write's outcome unknown. */
+  *#inTime(flow: Flow, needMs: number): Generator<Place> {
+    for (const place of flow.places) {
+      const { deadlineMs, attempt, request } = place.waiter;
+      // The estimate comes from other calls, so it does not refuse one that has hardly waited. But the timeout of a
+      // commit is only what its read has left.
+      const leastMs = request.isChange ? needMs : Math.min(needMs, attempt.leftMs / 2);
+      if (deadlineMs - this.#nowMs() > leastMs) yield place;
+      else this.#refuse(place, "late");
+    }
+  }
+
+  async #exchange(kind: Kind, ...sent: Parameters<typeof exchange>): Promise<HttpResponse> {
+    this.usedMs = this.#nowMs();
+    const slot = { kind, startMs: this.usedMs };
+    this.#slots.add(slot);
+    this.#host.count(1);
+    try {
+      const response = await exchange(...sent);
+      const nowMs = this.#nowMs();
+      this.#silentChecks = 0;
+      if (kind !== "open") this.#durations.note(kind, nowMs - slot.startMs, nowMs);
+      return response;
+    } finally {
+      if (this.waiting === 0) this.#release(slot);
+      else this.#host.afterReuse(() => this.#release(slot));
+    }
+  }
+
+  #release(slot: Slot): void {
+    this.usedMs = this.#nowMs();
+    if (this.#slots.delete(slot)) this.#host.count(-1);
+  }
+
+  /** False if its wait has already ended. */
+  #take(place: Place): boolean {
+    const isTaken = this.#flows.remove(place);
+    if (this.waiting === 0) {
+      this.#stopChecks?.();
+      this.#stopChecks = undefined;
+      this.#silentChecks = 0;
+    }
+    return isTaken;
+  }
+
+  #refuse(place: Place, reason: UnsentReason): void {
+    if (!this.#take(place)) return;
+    if (reason === "late") this.#lateMs = this.#nowMs();
+    place.waiter.reject(unsentError(place.waiter.attempt.endpoint, reason));
+  }
+
+  /** Gives a place a timer of its own if its deadline comes before the next check. */
+  #watchDeadline(place: Place): void {
+    const { world, deadlineMs } = place.waiter;
+    const leftMs = deadlineMs - this.#nowMs();
+    if (leftMs > CHECK_MS || place.hasTimer) return;
+    place.hasTimer = true;
+    if (leftMs <= 0) this.#refuse(place, "late");
+    else
+      place.stops.push(
+        onAbort(world.timeout(Math.ceil(leftMs)), () => this.#refuse(place, "late")),
+      );
+  }
+
+  #checkLater(world: ClientWorld): void {
+    this.#stopChecks = onAbort(world.timeout(CHECK_MS), () => {
+      this.#check();
+      if (this.waiting === 0) return;
+      this.#stopChecks?.();
+      this.#checkLater(world);
+    });
+  }
+
+  #check(): void {
+    for (const slot of [...this.#slots]) {
+      if (slot.kind !== "open" || this.#nowMs() - slot.startMs < OPEN_MS_MAX) continue;
+      this.#silentChecks = 0;
+      this.#release(slot);
+    }
+    const isSilent = ++this.#silentChecks >= SILENT_CHECKS_MAX;
+    for (const place of this.#flows.all()) {
+      if (isSilent && place.waiter.attempt.othersLeft > 0) this.#refuse(place, "moved");
+      else this.#watchDeadline(place);
+    }
+    // The bound rises when another endpoint falls out of use.
+    this.drain();
+  }
+}

@@ -1,0 +1,27 @@
+/** The failure of an attempt that has ended in the client's own queue, and so says nothing about its node. */
+import { GyreConnectionError } from "../contract/errors.ts";
+
+const unsent = new WeakMap<object, UnsentReason>();
+
+/** `late`: too little time is left for any attempt. `moved`: another node should get the request. */
+export type UnsentReason = "late" | "moved";
+
+export function unsentError(endpoint: string, reason: UnsentReason): GyreConnectionError {
+  const isLate = reason === "late";
+  const why = isLate
+    ? "too little time was left after waiting for a connection. Make fewer calls at once, or raise timeoutMs"
+    : "the requests ahead of it got no response";
+  const cause = { name: isLate ? "TimeoutError" : "AbortError", message: why };
+  const error = new GyreConnectionError(endpoint, { cause: Object.assign(new Error(), cause) });
+  const before = error.message;
+  const message = `The request was not sent to ${endpoint}: ${why}`;
+  // An uncaught error is printed from its stack, which has a copy of the message.
+  error.stack &&= error.stack.replace(before, () => message);
+  unsent.set(error, reason);
+  return Object.assign(error, { message, maybeSent: false });
+}
+
+/** Undefined for any other error. */
+export function unsentReasonOf(error: object): UnsentReason | undefined {
+  return unsent.get(error);
+}

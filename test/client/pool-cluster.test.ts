@@ -1,0 +1,52 @@
+/** Calls that the bound on connections has put into a batch get from whole nodes what they would get alone. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { ClientCluster } from "../support/client-cluster.ts";
+
+let cluster: ClientCluster;
+
+beforeAll(async () => {
+  cluster = await ClientCluster.start();
+});
+afterAll(() => cluster.stop());
+
+const isBatch = ({ target }: { readonly target: string }): boolean => target.includes("/batch/");
+
+test("atomic writes whose batch has lost its response find their receipts, also alone", () =>
+  cluster.run(async () => {
+    const client = cluster.client(0, { connections: 1, atomic: true });
+    let batches = 0;
+    client.intercept = async (request, deliver) => {
+      if (!isBatch(request)) return await deliver();
+      if (++batches > 1) return new Response("", { status: 403 });
+      await deliver();
+      throw new TypeError("fetch failed", { cause: new Error("reset") });
+    };
+    const keys = ["a", "b", "c", "d"];
+    // A second execution would fail the condition.
+    const options = { ifNoneMatch: "*", ttl: 60, metadata: { é: 1 } };
+    const written = await Promise.all(keys.map((key) => client.put(key, key, options)));
+    expect(batches).toBeGreaterThan(0);
+    for (const [i, key] of keys.entries())
+      expect(await client.get(key)).toMatchObject({ revision: written[i]?.revision });
+  }));
+
+test("a failed condition in a batch is the error of its own call", () =>
+  cluster.run(async () => {
+    const client = cluster.client(0, { connections: 1, atomic: true });
+    await client.put("taken", "v");
+    const put = (key: string) => client.put(key, "v", { ifNoneMatch: "*" }).catch((error) => error);
+    expect(await Promise.all(["first", "taken", "free"].map(put))).toMatchObject([
+      { siblings: 1 },
+      { status: 412, reason: "exists", indeterminate: false },
+      { siblings: 1 },
+    ]);
+    expect(client.sent.map(isBatch)).toEqual([false, false, true]);
+  }));
+
+test("writes to a namespace that is wrongly taken for atomic succeed", () =>
+  cluster.run(async () => {
+    const client = cluster.client(0, { connections: 1, atomic: true, namespace: "default" });
+    const keys = ["a", "b", "c"];
+    await Promise.all(keys.map((key) => client.put(key, key)));
+    expect(await Promise.all(keys.map((key) => client.getText(key)))).toEqual(keys);
+  }));

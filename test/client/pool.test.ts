@@ -1,0 +1,273 @@
+/** The bound on connections: who waits, who shares a batch, and how a wait ends. */
+import { beforeEach, describe, expect, test } from "bun:test";
+import { type ClientOptions, createClient, type GyreClient } from "../../src/client/client.ts";
+import { coalesce } from "../../src/client/coalesce/coalesce.ts";
+import type { ClientWorld } from "../../src/client/contract/http.ts";
+import { unlessAborted } from "../../src/client/transport/signals.ts";
+import { VirtualClock } from "../support/virtual-clock.ts";
+
+interface Seen {
+  readonly url: URL;
+  readonly init: RequestInit;
+  /** Of a batch. */
+  readonly ops: readonly { readonly op: string; readonly key: string }[] | undefined;
+  readonly atMs: number;
+}
+
+const [A, B, C] = ["http://a", "http://b", "http://c"];
+
+let clock: VirtualClock;
+let world: ClientWorld;
+let seen: Seen[];
+let inFlight: number;
+let inFlightMax: number;
+let delayOf: (request: Seen) => number;
+let respond: (request: Seen) => Response;
+
+function succeed({ init, ops }: Seen): Response {
+  if (ops) return Response.json({ results: ops.map(() => ({ status: 204 })) });
+  return init.method === "POST" || init.method === "GET"
+    ? new Response("1", { headers: { "gyre-siblings": "1" } })
+    : new Response(null, { status: 204 });
+}
+
+function problem(status: number, code: string, more = {}): Response {
+  return Response.json({ type: `/docs#${code}`, code, detail: code, ...more }, { status });
+}
+
+beforeEach(() => {
+  clock = new VirtualClock();
+  [seen, inFlight, inFlightMax, delayOf, respond] = [[], 0, 0, () => 150, succeed];
+  const sleep = (ms: number) => new Promise<void>((resolve) => clock.after(ms, resolve));
+  world = {
+    nowMs: () => clock.monotonicMs(),
+    sleep,
+    chance: () => 0.5,
+    timeout: (ms) => {
+      const controller = new AbortController();
+      clock.after(ms, () => controller.abort(new DOMException("timed out", "TimeoutError")));
+      return controller.signal;
+    },
+    fetch: async (url, init) => {
+      const ops = url.includes("/v1/batch/") ? JSON.parse(String(init.body)).ops : undefined;
+      const request = { url: new URL(url), init, ops, atMs: clock.monotonicMs() };
+      seen.push(request);
+      inFlightMax = Math.max(inFlightMax, ++inFlight);
+      await unlessAborted(sleep(delayOf(request)), init.signal ?? undefined).finally(
+        () => inFlight--,
+      );
+      return respond(request);
+    },
+  };
+});
+
+function clientWith(options: Partial<ClientOptions> = {}): GyreClient {
+  return createClient({ endpoints: A, world, ...options });
+}
+
+function times<T>(count: number, call: (key: string, index: number) => T): T[] {
+  return Array.from({ length: count }, (_, i) => call(`k${i}`, i));
+}
+
+/** The errors of the calls, with undefined for a success. */
+async function errorsOf(calls: readonly Promise<unknown>[]): Promise<unknown[]> {
+  let errors: unknown[] | undefined;
+  void Promise.allSettled(calls).then((all) => {
+    errors = all.map((each) => (each.status === "rejected" ? each.reason : undefined));
+  });
+  await clock.runUntil(() => errors !== undefined, 120_000, "the calls");
+  return errors ?? [];
+}
+
+async function succeeds(calls: readonly Promise<unknown>[]): Promise<void> {
+  expect((await errorsOf(calls)).filter(Boolean).slice(0, 1)).toEqual([]);
+}
+
+/** Of each request: the number of its operations, or 1. */
+const sizes = (): number[] => seen.map(({ ops }) => ops?.length ?? 1);
+const NOT_SENT = { name: "GyreConnectionError", maybeSent: false };
+
+describe("the bound", () => {
+  test("below it, each call is a request of its own, sent at once", async () => {
+    const client = clientWith();
+    const calls = times(240, (key) => client.put(key, "v"));
+    expect(sizes()).toEqual(times(240, () => 1));
+    await succeeds(calls);
+  });
+
+  test("it holds over all clients, whose calls share batches", async () => {
+    await succeeds(times(2_000, (key) => clientWith().put(key, "v")));
+    expect(inFlightMax).toBe(240);
+    expect(sizes().slice(240)).toEqual([...times(6, () => 256), 224]);
+  });
+
+  test.each([
+    [3, 3],
+    [Number.POSITIVE_INFINITY, 300],
+  ])("with connections: %d, %d adds are in flight", async (connections, expected) => {
+    const client = clientWith({ connections, timeoutMs: 60_000 });
+    await succeeds(times(300, (key) => client.add(key)));
+    expect(inFlightMax).toBe(expected);
+  });
+
+  test.each([0, -1, 1.5, Number.NaN, "8", null])("connections: %p is refused", (connections) => {
+    expect(() => clientWith({ connections: connections as number })).toThrow(TypeError);
+  });
+
+  test("many endpoints share the open files of a process", async () => {
+    const clients = times(16, (host) => clientWith({ endpoints: `http://${host}` }));
+    await succeeds(clients.map((client) => client.add("k")));
+    await succeeds(clients.flatMap((client) => times(100, (key) => client.add(key))));
+    expect(inFlightMax).toBeLessThanOrEqual(640);
+  });
+
+  test("2,000 calls that cannot be batched succeed at 600 ms each", async () => {
+    delayOf = () => 600;
+    const client = clientWith({ endpoints: [A, B, C] });
+    await succeeds(times(2_000, (key) => client.add(key)));
+    expect(seen.length).toBe(2_000);
+  });
+
+  test("it holds for a client that coalesces", async () => {
+    const client = clientWith({ coalesce, connections: 2 });
+    const calls = times(2_000, (key) => client.put(key, "v"));
+    // A tick ends in real time.
+    await new Promise((resolve) => setImmediate(resolve));
+    await succeeds(calls);
+    expect([inFlightMax, seen.length]).toEqual([2, 8]);
+  });
+
+  test("a lock's renewal does not wait", async () => {
+    const client = clientWith({ connections: 1 });
+    const calls = times(3, (key) => client.add(key));
+    calls.push(client.put("lease", "v", { urgent: true } as object) as never);
+    expect(seen.map(({ init }) => init.method)).toEqual(["POST", "PUT"]);
+    await succeeds(calls);
+  });
+
+  test("unread streams and long waits do not use it up", async () => {
+    const client = clientWith({ connections: 1 });
+    delayOf = ({ url }) => (url.pathname === "/wait" ? 50_000 : 150);
+    const wait = { method: "GET", target: "/wait", repeatable: true, accept: [200] } as const;
+    await succeeds([client.getStream("a"), client.getStream("b")]);
+    await succeeds([client.send({ ...wait, timeoutMs: 60_000 }), client.put("k", "v")]);
+  });
+
+  test("the writes of one contended key do not starve another call", async () => {
+    const client = clientWith({ connections: 2 });
+    delayOf = ({ url }) => (url.pathname.endsWith("hot") ? 2_000 : 10);
+    const hot = times(100, () => client.add("hot"));
+    expect((await errorsOf([client.add("cold"), ...hot]))[0]).toBeUndefined();
+  });
+});
+
+describe("batches", () => {
+  test("only calls with the same token and headers share one", async () => {
+    const variants = [{ token: "a" }, { token: "b" }, { token: "a", headers: { "x-app": "1" } }];
+    const calls = times(10, (key, i) =>
+      clientWith({ connections: 1, ...variants[i % 3] }).put(`${i % 3}/${key}`, "v"),
+    );
+    await succeeds(calls);
+    const batches = seen.slice(1).map(({ init, ops }) => {
+      const headers = new Headers(init.headers);
+      return [
+        headers.get("authorization"),
+        headers.get("x-app"),
+        ops?.map(({ key }) => key[0]).join(""),
+      ];
+    });
+    expect(batches).toEqual([
+      ["Bearer b", null, "111"],
+      ["Bearer a", "1", "222"],
+      ["Bearer a", null, "000"],
+    ]);
+  });
+
+  test("two writes of one key never share one", async () => {
+    const client = clientWith({ connections: 1 });
+    await succeeds(["x", "a", "b", "a"].map((key) => client.put(key, "v")));
+    expect(sizes()).toEqual([1, 2, 1]);
+  });
+
+  test.each([
+    ["a proxy", () => new Response("no", { status: 403 })],
+    ["a rate limit", () => problem(429, "rate_limited")],
+    ["an overloaded node", () => problem(503, "overloaded")],
+  ])("the calls of one that %s refuses go singly, without a retry", async (_, refuse) => {
+    respond = (request) => (request.ops ? refuse() : succeed(request));
+    const client = clientWith({ connections: 1, retries: 0 });
+    await succeeds(times(4, (key) => client.put(key, "v")));
+    expect([sizes(), inFlightMax]).toEqual([[1, 3, 1, 1, 1], 1]);
+  });
+
+  test("the writes of one that may have been executed are not sent again", async () => {
+    respond = (request) => (request.ops ? new Response("", { status: 502 }) : succeed(request));
+    const client = clientWith({ connections: 1 });
+    const errors = await errorsOf(times(3, (key) => client.put(key, "v")));
+    expect(errors).toMatchObject([undefined, { indeterminate: true }, { indeterminate: true }]);
+    expect(sizes()).toEqual([1, 2]);
+  });
+});
+
+describe("a call that waits", () => {
+  test("keeps its bytes when the caller reuses the buffer", async () => {
+    const client = clientWith({ connections: 1 });
+    const bytes = new Uint8Array(20_000);
+    await succeeds(times(3, (key, i) => client.put(key, bytes.fill(i))));
+    expect(seen.slice(1).map(({ init }) => (init.body as Uint8Array)[0])).toEqual([1, 2]);
+  });
+
+  test("is reported as not sent when too little time is left, and blames no node", async () => {
+    delayOf = () => 900;
+    const client = clientWith({ endpoints: [A, B], connections: 1 });
+    const errors = (await errorsOf(times(20, (key) => client.add(key)))).filter(Boolean);
+    expect(errors).toMatchObject(times(10, () => NOT_SENT));
+    expect(String(errors[0])).not.toContain("Cannot reach");
+    await succeeds([client.get("k")]);
+    expect(seen.map(({ url }) => url.origin)).toEqual(times(11, () => A));
+  });
+
+  test("ends at its own deadline or abort, and is never sent", async () => {
+    delayOf = () => 5_000;
+    const client = clientWith({ connections: 1 });
+    const controller = new AbortController();
+    const first = client.add("first");
+    const aborted = client.add("aborted", 1, { signal: controller.signal });
+    controller.abort("stop");
+    const errors = await errorsOf([aborted, client.put("short", "v", { timeoutMs: 250 })]);
+    expect([...errors, clock.monotonicMs()]).toMatchObject(["stop", NOT_SENT, 250]);
+    await succeeds([first]);
+    expect(seen.length).toBe(1);
+  });
+
+  test("stays uncertain if an earlier attempt may have been executed", async () => {
+    delayOf = ({ url }) => (url.pathname.endsWith("slow") ? 20_000 : 150);
+    respond = (request) =>
+      request.init.method === "PUT"
+        ? problem(503, "quorum_not_reached", { indeterminate: true })
+        : succeed(request);
+    const client = clientWith({ connections: 1 });
+    const put = client.put("k", "v", { idempotencyKey: "once" });
+    const errors = await errorsOf([put, client.get("slow", { timeoutMs: 30_000 })]);
+    expect(errors).toMatchObject([{ indeterminate: true }, undefined]);
+  });
+
+  test("leaves a node that responds to nothing, even if it is a plain write", async () => {
+    delayOf = ({ url }) => (url.origin === A ? 60_000 : 150);
+    const client = clientWith({ endpoints: [A, B], connections: 2 });
+    const errors = await errorsOf(times(50, (key) => client.put(key, "v")));
+    expect(errors.filter(Boolean)).toMatchObject([{ maybeSent: true }, { maybeSent: true }]);
+  });
+});
+
+test("a lack of file descriptors is not sent, and is no evidence against a node", async () => {
+  const cause = Object.assign(new Error("connect EMFILE"), { code: "EMFILE", syscall: "connect" });
+  respond = () => {
+    throw new TypeError("fetch failed", { cause });
+  };
+  const client = clientWith({ endpoints: [A, B], retries: 0 });
+  expect(await errorsOf([client.put("k", "v")])).toMatchObject([NOT_SENT]);
+  respond = succeed;
+  await succeeds([client.put("k", "v")]);
+  expect(seen.map(({ url }) => url.origin)).toEqual([A, A]);
+});
