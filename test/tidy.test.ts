@@ -85,6 +85,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     watch: ["contract", "transport", "encoding"],
     operations: ["contract", "transport", "encoding", "watch"],
     coalesce: ["contract", "transport", "operations"],
+    pool: ["contract", "transport", "coalesce"],
     routing: ["contract", "transport", "encoding", "operations"],
     coordination: ["contract", "transport", "operations", "coalesce"],
   },

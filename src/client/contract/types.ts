@@ -52,7 +52,7 @@ export interface ClientOptions {
   readonly numbers?: KeptNumbers;
   /**
    * On Node, Bun and Deno: how many requests the process may have in flight to each endpoint. Further calls wait, and
-   * travel as batches where they can. Default: 240, and fewer if over two endpoints are in use. `Infinity` sets no bound.
+   * travel as batches where they can. Default: 240, or fewer with over two endpoints. `Infinity` sets no bound.
    */
   readonly connections?: number | undefined;
   /** Pass `coalesce` of `gyre/client/coalesce` to send the gets, puts and deletes of one tick as one batch. */

@@ -29,8 +29,8 @@ const { setImmediate } = globalThis as { setImmediate?: (act: () => void) => unk
 const byFetch = new WeakMap<object, WeakMap<object, Pool>>();
 
 /**
- * Undefined where requests are not bounded. In a Worker, one request must not wait for the I/O of another, and a browser
- * has a bound of its own. Clients share a pool if they have the same `fetch` and `nowMs`, as they share health.
+ * Undefined where requests are not bounded. In a Worker, one request must not wait for the I/O of another, and a
+ * browser has a bound of its own. Clients share a pool if they have the same `fetch` and `nowMs`, as they share health.
  */
 export function pooledSender(
   given: Partial<ClientWorld>,
