@@ -1,5 +1,6 @@
 /** A client for the native HTTP API. It needs only fetch, so it runs on every runtime and in browsers. */
 
+import { isServerRuntime } from "./coalesce/tick.ts";
 import { checkTimeout, wrongType } from "./contract/checks.ts";
 import { CLIENT_OPTIONS } from "./contract/option-names.ts";
 import type { ClientOptions, GyreClient } from "./contract/types.ts";
@@ -7,6 +8,7 @@ import { warnOfUnknown } from "./contract/warnings.ts";
 import { withInherited } from "./encoding/inherited.ts";
 import { DEFAULT_TIMEOUT_MS } from "./encoding/writes.ts";
 import { Client } from "./operations/methods.ts";
+import { Turns } from "./operations/turns.ts";
 import { WriteIds } from "./operations/write-ids.ts";
 import { pooledSender } from "./pool/pool.ts";
 import { WrittenKeys } from "./transport/caching.ts";
@@ -75,6 +77,7 @@ export function createClient(options: ClientOptions): GyreClient {
     ...transport,
     namespace,
     ids,
+    turns: isServerRuntime(globalThis) ? new Turns(world) : undefined,
     numbers: options.numbers ?? "value",
     hasTimeout: options.timeoutMs !== undefined,
     kindOf: (name, isChange) => (isChange || (atomic && name === namespace) ? "atomic" : "plain"),

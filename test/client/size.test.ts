@@ -27,9 +27,9 @@ function shippedBytes(contents: string): number {
 
 const CLIENT = 'export * from "./client.ts";';
 
-test("a bundler ships about 27 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(28_000);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(72_000);
+test("a bundler ships about 29 KiB of the client, and nothing of a runtime", () => {
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(29_300);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(75_800);
 });
 
 test("coalescing adds less than 4 KiB", () => {

@@ -1,6 +1,10 @@
 /** transaction, getTogether and transact, against three whole nodes. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { type ClientOptions, createClient } from "../../src/client/client.ts";
+import {
+  type ClientOptions,
+  createClient,
+  type TransactionOperations,
+} from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
 import { ClientCluster, type WatchedClient } from "../support/client-cluster.ts";
 import { broken, createNet, EU, refusal } from "../support/client-net.ts";
@@ -34,6 +38,17 @@ function onCommits(
   };
 }
 const loseResponse = (deliver: () => Promise<Response>) => deliver().then(broken);
+
+/** Each operation, with options that its type may forbid. */
+const OPERATIONS = Object.fromEntries(
+  Object.entries({ check: [null], put: ["v"], putJson: [1], delete: [], add: [1] }).map(
+    ([name, args]) => [
+      name,
+      <Open extends object>(open: Open, key: string, options: object): Open =>
+        Reflect.apply(Reflect.get(open, name) as () => Open, open, [key, ...args, options]),
+    ],
+  ),
+);
 
 claim("a commit writes every key with one revision, and getTogether shows all fields", async () => {
   const client = connect();
@@ -111,6 +126,67 @@ claim("a mistake that would lose a write, a check or an expiry is a TypeError", 
   expect(client.sent).toEqual([]);
   const early = client.transact(["k"], (_, open) => (open as ReturnType<typeof begin>).commit());
   expect(await reasonOf(early)).toBeInstanceOf(TypeError);
+});
+
+claim("an operation that is added after transact's function has finished throws", async () => {
+  const kept: TransactionOperations[] = [];
+  const client = connect();
+  await client.transact(["late:1"], (_, open) => kept.push(open.add("late:1")));
+  await client.transact(["late:1"], (_, open) => kept.push(open));
+  await reasonOf(client.transact(["late:1"], (_, open) => Promise.reject(kept.push(open))));
+  expect(kept).toHaveLength(3);
+  for (const open of kept)
+    for (const add of Object.values(OPERATIONS))
+      expect(() => add(open, "late:2", {})).toThrow(/after the function of transact/);
+});
+
+claim("a builder takes operations for its next commit, and warns if one is under way", async () => {
+  const transaction = connect().transaction().add("reuse:1");
+  const quiet = await firstWarningsOf(async () => {
+    await transaction.commit();
+    transaction.add("reuse:2");
+  });
+  const warned = await firstWarningsOf(async () => {
+    const committed = transaction.commit();
+    transaction.add("reuse:3");
+    await committed;
+  });
+  await transaction.commit();
+  expect([quiet, warned]).toEqual([[], [expect.stringContaining("not part of that commit")]]);
+  expect(await textsOf("reuse:1", "reuse:2", "reuse:3")).toEqual(["3", "2", "1"]);
+});
+
+for (const [name, add] of Object.entries(OPERATIONS))
+  claim(`a transaction's ${name} may name only the namespace of its commit`, async () => {
+    const client = connect(0, { namespace: "default" });
+    const key = `named:${name}`;
+    const app = { namespace: "app" };
+    const build = (options: object) => add(client.transaction().add("named:n"), key, options);
+    for (const other of [{ namespace: "default" }, Object.create({ namespace: "default" })]) {
+      expect(await reasonOf(build(other).commit(app))).toBeInstanceOf(TypeError);
+      const call = client.transact(["named:n"], (_, open) => add(open, key, other), app);
+      expect(await reasonOf(call)).toBeInstanceOf(TypeError);
+    }
+    expect(await reasonOf(build(app).commit())).toBeInstanceOf(TypeError);
+    expect(client.sent.filter(({ headers }) => headers.has("gyre-write-id"))).toEqual([]);
+    const lines = await firstWarningsOf(async () => {
+      expect(await build(app).commit(app)).toMatchObject({ ok: true });
+      await client.transact(["named:n"], (_, open) => add(open.add("named:n"), key, app), app);
+    });
+    expect(lines).toEqual([]);
+  });
+
+claim("an operation of a batch may name only the batch's namespace", async () => {
+  const client = connect();
+  const deletion = { op: "delete", key: "batch:1" } as const;
+  const other = { namespace: "default" };
+  for (const operation of [
+    { ...deletion, ...other },
+    Object.assign(Object.create(other), deletion),
+  ])
+    expect(await reasonOf(client.batch([operation]))).toBeInstanceOf(TypeError);
+  expect(client.sent).toEqual([]);
+  expect(await client.batch([{ ...deletion, ...other }], other)).toMatchObject([{ status: 204 }]);
 });
 
 claim("each call warns once of an unknown option", async () => {

@@ -104,3 +104,11 @@ function refuse(given: object, foreign: Foreign, harmless?: string): void {
       throw new TypeError(`Gyre has no option ${name}: use ${instead}`);
   }
 }
+
+/** `named` is the namespace that one operation of a transaction or a batch names, if any. */
+export function checkNamespace(named: unknown, namespace: string): void {
+  if ((named ?? namespace) !== namespace)
+    throw cannotUse(
+      `the namespace ${JSON.stringify(named)} for one operation: all of them act on ${JSON.stringify(namespace)}`,
+    );
+}

@@ -1,5 +1,5 @@
 /** Implements GyreClient.batch. */
-import { wrongType } from "../contract/checks.ts";
+import { checkNamespace, wrongType } from "../contract/checks.ts";
 import { type GyreError, isClientError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { BATCH_OPTIONS } from "../contract/option-names.ts";
@@ -25,7 +25,11 @@ export async function runBatch(
   if (!Array.isArray(given as unknown)) throw wrongType("operations", given, "an array");
   warnOfUnknown("batch", options, BATCH_OPTIONS);
   // Encoded once, because the caller may reuse its buffers.
-  const operations = given.map(wireOperation) as BatchOperation[];
+  const operations = given.map((operation) => {
+    const { namespace: _, ...encoded } = wireOperation(operation) as BatchOptions;
+    checkNamespace((operation as BatchOptions).namespace, options.namespace ?? defaults.namespace);
+    return encoded as BatchOperation;
+  });
   return await (defaults.sendBatch ?? sendBatch)(defaults, sender, operations, options);
 }
 

@@ -401,8 +401,9 @@ export class Client implements GyreClient {
     // Other clients take a callback or options here.
     if (unexpected !== undefined)
       throw cannotUse("an argument: call transact(keys, change), or transaction().commit(options)");
-    return new TransactionBuilder((operations, options) =>
-      commit(this.#defaults, this, operations, options),
+    return new TransactionBuilder(
+      (operations, options) => commit(this.#defaults, this, operations, options),
+      { operations: new Map(), namespace: this.namespace, mayMove: true },
     );
   }
 
@@ -441,7 +442,7 @@ export class Client implements GyreClient {
   #updater(): Updater {
     return {
       client: this,
-      pacer: this.#defaults.pacer,
+      defaults: this.#defaults,
       read: async (key, options) => {
         const response = await this.#get(key, options, { forUpdate: true });
         return [this.#parse(response, options), response];

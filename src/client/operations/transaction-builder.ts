@@ -1,5 +1,11 @@
 /** Collects the operations of a transaction, in their wire form. */
-import { cannotUse, checkString, checkWrite, wrongType } from "../contract/checks.ts";
+import {
+  cannotUse,
+  checkNamespace,
+  checkString,
+  checkWrite,
+  wrongType,
+} from "../contract/checks.ts";
 import { TRANSACTION_ADD_OPTIONS, TRANSACTION_PUT_OPTIONS } from "../contract/option-names.ts";
 import type {
   CommitOptions,
@@ -9,7 +15,7 @@ import type {
   TransactionResult,
 } from "../contract/transaction-types.ts";
 import type { PutValue } from "../contract/value.ts";
-import { type Known, warnOfUnknown } from "../contract/warnings.ts";
+import { type Known, warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import { JSON_TYPE, toBase64, toBytes } from "../contract/wire.ts";
 import { pickKnown } from "../encoding/inherited.ts";
 
@@ -20,22 +26,35 @@ export interface WireOperation {
   readonly ifNoneMatch?: string;
 }
 
-/** By key, because the server takes each key once. A check is merged into the write of its key. */
-export type Operations = Map<string, WireOperation>;
+/** What a builder fills, and its maker controls. */
+export interface Draft {
+  /** By key, because the server takes each key once. A check is merged into the write of its key. */
+  readonly operations: Map<string, WireOperation>;
+  readonly namespace: string;
+  /** The options of `commit` may name another namespace, so those of the operations are only checked then. */
+  readonly mayMove?: true;
+  /** No commit would include a further operation. */
+  isClosed?: true;
+}
 
 type Commit = (operations: WireOperation[], options: CommitOptions) => Promise<TransactionResult>;
 
 export class TransactionBuilder implements Transaction {
   readonly #commit: Commit;
-  readonly #operations: Operations;
+  readonly #draft: Draft;
+  readonly #operations: Draft["operations"];
+  /** The namespaces that the options of operations have named. */
+  readonly #named = new Set<unknown>();
+  #commitsInFlight = 0;
 
-  constructor(commit: Commit, operations: Operations = new Map()) {
+  constructor(commit: Commit, draft: Draft) {
     this.#commit = commit;
-    this.#operations = operations;
+    this.#draft = draft;
+    this.#operations = draft.operations;
   }
 
-  check(key: string, etag: string | null): this {
-    checkString("a key", key);
+  check(key: string, etag: string | null, options?: unknown): this {
+    this.#admit(key, options);
     // Undefined is usually an accident, and must not turn into "missing" or into no check.
     if (etag !== null && typeof etag !== "string")
       throw wrongType("an ETag", etag, "a string, or null for a missing key");
@@ -49,31 +68,55 @@ export class TransactionBuilder implements Transaction {
 
   put(key: string, value: PutValue, options: TransactionPutOptions = {}): this {
     const fields = optionFields("put", options, TRANSACTION_PUT_OPTIONS);
-    return this.#write("put", key, { ...fields, value: toBase64(toBytes(value)) });
+    return this.#write("put", key, options, { ...fields, value: toBase64(toBytes(value)) });
   }
 
   putJson(key: string, value: unknown, options: TransactionPutOptions = {}): this {
     const fields = optionFields("putJson", options, TRANSACTION_PUT_OPTIONS);
     const contentType = options.contentType ?? JSON_TYPE;
-    return this.put(key, JSON.stringify(value), { ...fields, contentType });
+    const encoded = toBase64(toBytes(JSON.stringify(value)));
+    return this.#write("put", key, options, { ...fields, contentType, value: encoded });
   }
 
   delete(key: string, options: object = {}): this {
-    return this.#write("delete", key, optionFields("delete", options, {}));
+    return this.#write("delete", key, options, optionFields("delete", options, {}));
   }
 
   add(key: string, by = 1, options: TransactionAddOptions = {}): this {
     if (typeof by !== "number") throw wrongType("the amount", by, "a number");
     const fields = optionFields("add", options, TRANSACTION_ADD_OPTIONS);
-    return this.#write("add", key, { ...fields, by });
+    return this.#write("add", key, options, { ...fields, by });
   }
 
-  commit(options: CommitOptions = {}): Promise<TransactionResult> {
-    return this.#commit([...this.#operations.values()], options);
+  async commit(options: CommitOptions = {}): Promise<TransactionResult> {
+    for (const named of this.#named)
+      checkNamespace(named, options?.namespace ?? this.#draft.namespace);
+    this.#commitsInFlight++;
+    try {
+      return await this.#commit([...this.#operations.values()], options);
+    } finally {
+      this.#commitsInFlight--;
+    }
   }
 
-  #write(op: WireOperation["op"], key: string, fields: object): this {
+  /** @throws TypeError for an operation that would be lost, or would act on another key than its caller means. */
+  #admit(key: string, options: unknown): void {
     checkString("a key", key);
+    const { isClosed, mayMove, namespace } = this.#draft;
+    if (isClosed)
+      throw cannotUse(
+        `${JSON.stringify(key)} after the function of transact has finished: await all that adds operations`,
+      );
+    // Not an error, because a builder may be committed again.
+    if (this.#commitsInFlight > 0)
+      warnOnce("An operation that is added after commit() is not part of that commit");
+    const named = (options as CommitOptions | undefined)?.namespace;
+    if (mayMove) this.#named.add(named);
+    else checkNamespace(named, namespace);
+  }
+
+  #write(op: WireOperation["op"], key: string, options: object, fields: object): this {
+    this.#admit(key, options);
     const earlier = this.#operations.get(key);
     if (earlier && earlier.op !== "check") throw usedTwice("writes", key);
     this.#operations.set(key, { ...earlier, op, key, ...fields });
@@ -90,6 +133,6 @@ function optionFields(method: string, options: object, known: Known): object {
   checkWrite(options);
   for (const name of ["ifMatch", "ifNoneMatch", "context"])
     if (name in options) throw cannotUse(`${name} in a transaction: use check(key, etag)`);
-  warnOfUnknown(`a transaction's ${method}`, options, known);
+  warnOfUnknown(`a transaction's ${method}`, options, { ...known, namespace: false });
   return pickKnown(options, known);
 }

@@ -18,12 +18,16 @@ import { warnOfUnknown } from "../contract/warnings.ts";
 import { JSON_TYPE } from "../contract/wire.ts";
 import { pickKnown, withInherited } from "../encoding/inherited.ts";
 import { liveValues } from "../encoding/responses.ts";
-import type { Pacer } from "../transport/request.ts";
+import { Attempts } from "./attempts.ts";
+import type { Defaults } from "./defaults.ts";
 import { fetchNamespace } from "./namespaces.ts";
+
+/** Each takes one round trip between replicas. */
+const READS_PER_WRITE = 1;
 
 export interface Updater {
   readonly client: GyreClient;
-  readonly pacer: Pacer;
+  readonly defaults: Defaults;
   /** A get that also returns its response. */
   read(key: string, options: ReadOptions): Promise<readonly [GetResult, HttpResponse]>;
 }
@@ -64,25 +68,44 @@ export async function updateKey<Given, Next>(
   checkWrite(options);
   checkCall(options);
   warnOfUnknown(format.method, options, UPDATE_OPTIONS);
-  const { client, pacer } = updater;
+  const attempts = new Attempts(updater.defaults, options, READS_PER_WRITE);
+  try {
+    return await repeatUpdate(updater, attempts, format, key, change, options);
+  } finally {
+    attempts.end();
+  }
+}
+
+async function repeatUpdate<Given, Next>(
+  { client, defaults, read }: Updater,
+  attempts: Attempts,
+  format: Format<Given, Next>,
+  key: string,
+  change: (given: Given) => Changed<Next>,
+  options: UpdateOptions,
+): Promise<UpdateResult<Next> | undefined> {
   const { namespace, signal, consistency, resolve, ifUnchanged } = withInherited(options);
   const write = pickKnown(options, PUT_OPTIONS);
   const conflict = format.conflict ?? (resolve ? "siblings" : options.conflict);
-  const leftMs = pacer.countdown(options.timeoutMs);
-  const call = () => ({ namespace, signal, consistency, timeoutMs: leftMs() });
+  const call = () => ({ namespace, signal, consistency, timeoutMs: attempts.leftMs() });
   // On an atomic key the context is a condition. The caller's own condition would fail again, and the
   // caller's idempotency key is used up by a refusal.
   const mayLose =
     ifUnchanged || (write.ifMatch ?? write.ifNoneMatch ?? write.idempotencyKey) === undefined;
   /** A refusal of the write that may only mean that the value which was read has expired since. */
   let refused: { readonly etag: string; readonly error: unknown } | undefined;
-  for (let attempt = 0; ; attempt++) {
-    const [got, response] = await updater.read(key, { ...call(), resolve, conflict, fresh: true });
+  for (;;) {
+    const [got, response] = await attempts.read(() =>
+      read(key, { ...call(), resolve, conflict, fresh: true }),
+    );
     const etag = got.status === "missing" ? undefined : got.etag;
     if (refused && refused.etag === etag) throw refused.error;
     const values = liveValues(got);
     const value = await change(format.decode(values));
     if (value === undefined) return undefined;
+    // Elsewhere the write becomes a sibling, and is never refused.
+    const isConditional = ifUnchanged || defaults.ids.atomic.has(namespace ?? client.namespace);
+    if (!(await attempts.mayWrite(mayLose && isConditional ? [key] : []))) continue;
     const condition = etag === undefined ? { ifNoneMatch: "*" } : { ifMatch: etag };
     const wanted = {
       ...write,
@@ -91,28 +114,31 @@ export async function updateKey<Given, Next>(
     };
     let expires: number | undefined;
     try {
-      // The options may have a `ttl` for the other outcome. The server refuses that on a delete.
-      if (value === null)
-        return {
-          ...(await client.delete(key, { ...pickKnown(wanted, WRITE_OPTIONS), ...call() })),
-          value: null,
-        };
+      if (value === null) {
+        // The options may have a `ttl` for the other outcome. The server refuses that on a delete.
+        const deletion = { ...pickKnown(wanted, WRITE_OPTIONS), ...call() };
+        return { ...(await attempts.write(() => client.delete(key, deletion))), value: null };
+      }
       const [old] = values;
       expires = await keptExpiry(client, old, response, { ...write, ...call() });
       const { contentType = old?.contentType ?? format.contentType, metadata = old?.metadata } =
         write;
-      const fields = { contentType, metadata, expires: expires ?? write.expires };
-      return {
-        ...(await client.put(key, format.encode(value), { ...wanted, ...fields, ...call() })),
-        value,
+      const put = {
+        ...wanted,
+        contentType,
+        metadata,
+        expires: expires ?? write.expires,
+        ...call(),
       };
+      return { ...(await attempts.write(() => client.put(key, format.encode(value), put))), value };
     } catch (error) {
       // After an attempt that may be stored, calling `change` again could apply it twice.
       if (!(error instanceof GyreError) || error.indeterminate) throw error;
-      if (error.status === 400 && expires && etag !== undefined) refused = { etag, error };
-      else if (mayLose && error.code === "precondition_failed") await pacer.pause(attempt, signal);
+      if (error.status === 400 && expires && etag !== undefined && attempts.leftMs() > 0)
+        refused = { etag, error };
+      else if (mayLose && error.code === "precondition_failed")
+        await attempts.afterConflict({ ...error.problem, key }, key);
       else throw error;
-      if (leftMs() <= 0) throw error;
     }
   }
 }

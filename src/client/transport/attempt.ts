@@ -12,7 +12,7 @@ import { onAbort, unlessAborted } from "./signals.ts";
 import { type Outgoing, Upload } from "./upload.ts";
 
 /** A healthy server responds within its own 5 s timeout, if only to report a missed quorum. */
-const SERVER_RESPONDS_MS = 6_000;
+export const SERVER_RESPONDS_MS = 6_000;
 /** With a timeout too short for that, a server gets this share of the time that is left. */
 const SERVER_SHARE = 0.6;
 /** The slowest upload that the server tolerates (64 KiB/s). The client does not fail over sooner. */
