@@ -17,13 +17,13 @@ import { castVote, durableVote, showRow, type Voter } from "./atomic/vote.ts";
 import { encodeVote, VOTE, type VoteMessage } from "./atomic/vote-message.ts";
 import type { DataGuard } from "./data-guard.ts";
 import { notFormed, notReady, tooOld } from "./messages/refusals.ts";
-import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
+import { deadlineOf, handedOverMs } from "./messages/travel-time.ts";
 import type { Needs } from "./replica/context.ts";
 import { isUnsynced } from "./replica/rows.ts";
 import { DELEGATE, type Delegated, type Delegation } from "./transactions/delegate-message.ts";
 import type { Transactions } from "./transactions/transactions.ts";
 
-type Deps = Voter & Needs<"env" | "membership">;
+type Deps = Voter & Needs<"env" | "membership" | "peerTimes">;
 
 interface Runners {
   readonly atomic: AtomicKeys;
@@ -70,20 +70,21 @@ export class AtomicService {
   }
 
   async #pass(message: PassMessage, context: MessageContext): Promise<JobOutcome> {
-    const { clock } = this.#r.env;
     const { layoutVersion, key, id, operation, isBulk, hops } = message;
     const deadlineMs = this.#accept(id, context);
     const fetching = this.#guard.admit(layoutVersion, context.from, key.namespace);
     if (fetching !== null) await fetching;
     this.#guard.refuseIfCopy();
-    this.#guard.owner(key);
+    const { owners } = this.#guard.owner(key);
     if (!message.insists && !this.#keys.isFit) throw notReady("another owner should write");
-    const timeoutMs = (deadlineMs - clock.monotonicMs()) * HOP_SHARE;
-    return await this.#keys.run({ key, operation, timeoutMs, isBulk, hops });
+    const timeoutMs = this.#timeoutMs(deadlineMs, context);
+    // An owner passes because another one is writing the key.
+    const isContended = owners.reads.includes(context.from);
+    return await this.#keys.run({ key, operation, timeoutMs, isBulk, hops, isContended });
   }
 
   async #arbitrate(message: Delegation, context: MessageContext): Promise<Delegated> {
-    const { clock, hasher } = this.#r.env;
+    const { hasher } = this.#r.env;
     const { layoutVersion, namespace, id, work } = message;
     const deadlineMs = this.#accept(id, context);
     const fetching = this.#guard.admit(layoutVersion, context.from, namespace);
@@ -92,13 +93,18 @@ export class AtomicService {
     const isBusy = this.#delegated >= COORDINATED_MAX;
     if (isBusy || !this.#keys.isFit) throw notReady("the sender should run it");
     const keys = message.keys.map((text) => makeKey(hasher, namespace, text));
-    const timeoutMs = (deadlineMs - clock.monotonicMs()) * HOP_SHARE;
+    const timeoutMs = this.#timeoutMs(deadlineMs, context);
     this.#delegated++;
     try {
       return await this.#transactions.arbitrate(keys, work, timeoutMs);
     } finally {
       this.#delegated--;
     }
+  }
+
+  #timeoutMs(deadlineMs: number, { from }: MessageContext): number {
+    const { env, peerTimes } = this.#r;
+    return handedOverMs(deadlineMs - env.clock.monotonicMs(), peerTimes.distanceMs(from));
   }
 
   /** Returns the monotonic deadline of work that another node has handed over. @throws PeerError */

@@ -174,7 +174,7 @@ function restAfterAdd(old: Sibling, { expiresAtMs }: Add): Rest {
   return old.deleted ? { contentType: NUMBER_CONTENT_TYPE, metadata: "", expiresAtMs } : old;
 }
 
-function conditionFailed({ deleted, stamp }: Sibling): OperationFailure {
+export function conditionFailed({ deleted, stamp }: Sibling): OperationFailure {
   return { status: "precondition-failed", revision: deleted ? 0 : stamp };
 }
 

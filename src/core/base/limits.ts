@@ -182,6 +182,8 @@ export const DECISIONS_BYTES_MAX = 16 * KIB;
 export const MARKS_MAX = 64;
 /** The least time that an intent may stay without progress. Then whoever waits for it aborts its attempt. */
 export const INTENT_STALL_MIN_MS = 1_000;
+/** The same if nobody waits for it, and for a decision. Then the key's owners sweep it. */
+export const INTENT_SWEEP_MIN_MS = REQUEST_TIMEOUT_DEFAULT_MS;
 /** Bytes of an expired ledger that stay in the row until its next write. Larger: the reaper removes the ledger. */
 export const LEDGER_KEPT_BYTES_MAX = 512;
 /** How far an issue time may lead the agreed time. Further: its receipt shares half of a pool, and is never evicted. */

@@ -8,6 +8,8 @@ export interface Ticket {
   readonly exclusive: readonly string[];
   /** The id of its primary, or null. Commits take no lock, so those of one key can share a round. */
   readonly shared: string | null;
+  /** The ids of the keys that it only reads. Any number of readers share a turn. */
+  readonly reads: readonly string[];
   /** Called once, when its turn has come, with what the ticket before it gave to `leave`. It must not use the queue. */
   start(tooShortMs: number): void;
 }
@@ -55,17 +57,28 @@ export class KeyQueue {
     return true;
   }
 
-  /** The tickets that may use the key now: the first, or the first ones that share it. */
+  /**
+   * The tickets that may use the key now: the first, or the first ones that share it in the same way. A reader behind a
+   * writer waits, so readers cannot starve it.
+   */
   #frontOf(id: string): Ticket[] {
     const front: Ticket[] = [];
     for (const ticket of this.#queues.get(id) ?? []) {
-      if (ticket.shared !== id) return front.length === 0 ? [ticket] : front;
-      if (front.push(ticket) === this.#sharersMax) break;
+      const use = useOf(ticket, id);
+      const [first = ticket] = front;
+      if (use !== useOf(first, id)) break;
+      front.push(ticket);
+      if (use === "exclusive" || (use === "primary" && front.length === this.#sharersMax)) break;
     }
     return front;
   }
 }
 
-function keysOf({ exclusive, shared }: Ticket): readonly string[] {
-  return shared === null ? exclusive : [shared, ...exclusive];
+function useOf({ shared, reads }: Ticket, id: string): "primary" | "read" | "exclusive" {
+  if (shared === id) return "primary";
+  return reads.includes(id) ? "read" : "exclusive";
+}
+
+function keysOf({ exclusive, shared, reads }: Ticket): readonly string[] {
+  return [...(shared === null ? [] : [shared]), ...exclusive, ...reads];
 }

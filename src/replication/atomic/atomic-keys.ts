@@ -49,8 +49,8 @@ export class AtomicKeys {
     this.#r = single;
     this.#router = new Router(single, bulk);
     this.#lanes = new LaneLender(byteString(single.env.random.bytes(16)));
-    const { env, membership, deadlines } = single;
-    this.#jobs = { env, membership, deadlines, isClosed: () => this.#isClosed };
+    const { env, membership, deadlines, peerTimes, self } = single;
+    this.#jobs = { env, membership, deadlines, peerTimes, self, isClosed: () => this.#isClosed };
     this.intents = new Intents(single, {
       read: (request) => this.#read(request),
       run: (request) => this.run(request),
@@ -180,11 +180,12 @@ export class AtomicKeys {
       mayHaveApplied ||= outcome.mayHaveApplied === true;
       const hasTime: boolean = await wait.after(outcome.result.holder);
       outcome = hasTime
-        ? await this.run({ ...job, timeoutMs: dueMs - r.env.clock.monotonicMs() })
+        ? await this.run({
+            ...job,
+            timeoutMs: dueMs - r.env.clock.monotonicMs(),
+            isContended: true,
+          })
         : contentionTimeout(r, job.key);
-    }
-    if (outcome.status === "quorum-not-reached" && this.intents.isOver(budget)) {
-      outcome = { ...outcome, isContended: true };
     }
     const isReceipt = outcome.status === "decided" && !lacksReceipt(outcome.result);
     return mayHaveApplied && !isReceipt ? indeterminate(r, job.key, outcome) : outcome;

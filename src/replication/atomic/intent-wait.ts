@@ -3,9 +3,11 @@ import type { Key } from "../../core/base/key.ts";
 import { INTENT_STALL_MIN_MS } from "../../core/base/limits.ts";
 import type { Holder } from "../../core/intents/attempt.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
+import { LATE } from "../replica/deadlines.ts";
 import type { Failure } from "../replica/requests.ts";
 import { routeOf } from "../routing/route.ts";
 import { slowResponseMs } from "./backoff.ts";
+import { seemsAvailable } from "./estimates.ts";
 import type { Budget, IntentDeps, Intents, Read } from "./intents.ts";
 import type { JobFailure, JobOutcome } from "./job.ts";
 
@@ -16,6 +18,11 @@ const POLL_FIRST_MS = 1;
 const POLL_MAX_MS = 64;
 /** A coordinator needs about this many responses from its lock to its finish. */
 const STALL_RESPONSES = 4;
+/**
+ * And about this many rounds. A sudden load slows the waiter's polls as much as the holder's rounds, long before the
+ * measured response times show it.
+ */
+const STALL_POLLS = 5;
 
 /**
  * Rule 8, for one operation on one key. A write polls by repeating itself. With a get as the poll, the next transaction
@@ -28,6 +35,8 @@ export class IntentWait {
   #holder: Holder | null = null;
   /** When that holder was first seen with its present progress, monotonic. */
   #sinceMs = 0;
+  /** The polls since then. */
+  #polls = 0;
   #pauseMs = POLL_FIRST_MS;
 
   constructor(intents: Intents, key: Key, budget: Budget) {
@@ -49,8 +58,10 @@ export class IntentWait {
     if (holder.id !== this.#holder?.id || holder.progress > this.#holder.progress) {
       this.#holder = holder;
       this.#sinceMs = nowMs;
+      this.#polls = 0;
     }
     const isStalled =
+      this.#polls++ >= STALL_POLLS &&
       nowMs - this.#sinceMs >= Math.max(INTENT_STALL_MIN_MS, attemptMs(r, this.#key));
     if (isStalled && (await intents.resolve(holder, [this.#key], this.#budget)) !== null) {
       r.counters.intentsAborted++;
@@ -70,9 +81,9 @@ export function attemptMs(r: IntentDeps, key: Key): number {
   return STALL_RESPONSES * Math.max(0, ...peers.map((owner) => slowResponseMs(r, owner)));
 }
 
-/** The deadline has passed while transactions held the key. */
+/** The time has run out while others held the key. Without a majority they did so in vain, and that is the cause. */
 export function contentionTimeout(r: IntentDeps, key: Key): MissedQuorum {
-  return { ...missedQuorum(r, key), isContended: true };
+  return { ...missedQuorum(r, key), ...(seemsAvailable(r, key) && { isContended: true }) };
 }
 
 /** The failure of a write that may have taken effect. Every other kind would say that nothing was stored. */
@@ -125,11 +136,13 @@ export async function readPastIntent(
   intents: Intents,
   key: Key,
   met: Holder,
-  budget: Budget,
+  given: Budget,
 ): Promise<JobOutcome<Read>> {
+  const budget = { ...given, isContended: true };
   intents.r.counters.intentReads++;
   for (let holder = met; ; ) {
-    const primary = await intents.read(intents.keyBeside(key, holder.primary), budget);
+    const primary = await readPrimary(intents, key, holder, budget);
+    if (primary.status === "passed") return primary.read;
     if (primary.status !== "decided") return primary;
     const decision = primary.result.pending?.decisions.find(({ id }) => id === holder.id);
     const unfinished = decision && (await intents.finish([key], holder.id, decision, budget));
@@ -145,5 +158,28 @@ export async function readPastIntent(
     const next = again.status === "decided" && again.result.pending?.holder;
     if (!next) return again;
     holder = next;
+  }
+}
+
+/**
+ * Reads the holder's primary. While that is slow, and when it fails, the key itself is read again: the intent may have
+ * been dropped, and then the primary is not needed. Such a read is right for the same reason as the second read above.
+ */
+async function readPrimary(
+  intents: Intents,
+  key: Key,
+  holder: Holder,
+  budget: Budget,
+): Promise<JobOutcome<Read> | { readonly status: "passed"; readonly read: JobOutcome<Read> }> {
+  const { r } = intents;
+  const reading = intents.read(intents.keyBeside(key, holder.primary), budget);
+  const pauseMs = Math.max(POLL_MAX_MS, attemptMs(r, key) / STALL_RESPONSES);
+  for (;;) {
+    const primary = await r.deadlines.until(r.env.clock.monotonicMs() + pauseMs, reading);
+    if (primary !== LATE && primary.status === "decided") return primary;
+    const read = await intents.read(key, budget);
+    const hasPassed = read.status === "decided" && read.result.pending?.holder?.id !== holder.id;
+    if (hasPassed && !read.result.isOverdue) return { status: "passed", read };
+    if (primary !== LATE) return primary;
   }
 }

@@ -26,6 +26,8 @@ export interface Budget {
   readonly isBulk?: boolean;
   /** See JobRequest. */
   readonly takesTerms?: boolean;
+  /** See JobRequest. */
+  readonly isContended?: boolean;
 }
 
 /** Single operations on keys, whose results show intents as they are. */
@@ -158,8 +160,8 @@ export class Intents {
   }
 
   #requestOf(key: Key, operation: AtomicOperation, budget: Budget): JobRequest {
-    const { dueMs, isBulk = false, takesTerms = false } = budget;
+    const { dueMs, isBulk = false, takesTerms = false, isContended = false } = budget;
     const timeoutMs = dueMs - this.r.env.clock.monotonicMs();
-    return { key, operation, timeoutMs, isBulk, hops: 0, takesTerms };
+    return { key, operation, timeoutMs, isBulk, hops: 0, takesTerms, isContended };
   }
 }

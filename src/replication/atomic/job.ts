@@ -9,8 +9,9 @@ import type { Needs } from "../replica/context.ts";
 import type { Waiting } from "../replica/deadlines.ts";
 import type { Failure } from "../replica/requests.ts";
 import { type Route, routeOf } from "../routing/route.ts";
+import { type EstimateDeps, seemsAvailable } from "./estimates.ts";
 
-export interface JobDeps extends Needs<"env" | "membership" | "deadlines"> {
+export interface JobDeps extends EstimateDeps, Needs<"env" | "deadlines"> {
   /** The node is stopping, and its store may be closed. */
   readonly isClosed: () => boolean;
 }
@@ -27,6 +28,8 @@ export interface JobRequest {
   readonly hops: number;
   /** This node is about to write the key often, so it takes the term from another owner rather than pass. */
   readonly takesTerms?: boolean;
+  /** Its request has already competed with others for a key. */
+  readonly isContended?: boolean;
 }
 
 /** The result of a won round. */
@@ -80,6 +83,8 @@ export class Job implements Waiting {
   wasKeptWaiting = false;
   /** It has lost a round here to another owner. */
   wasOutvoted = false;
+  /** It has waited for other operations on its key, or lost a round to them. */
+  isContended: boolean;
   /** Full owners have refused it, and it has one more try, in their reserve. See reserve.ts. */
   needsReserve = false;
   /** Of the last lost round. */
@@ -91,6 +96,7 @@ export class Job implements Waiting {
   constructor(r: JobDeps, request: JobRequest) {
     this.#r = r;
     this.request = request;
+    this.isContended = request.isContended === true;
     this.dueMs = r.env.clock.monotonicMs() + request.timeoutMs;
     this.outcome = this.#settle.promise;
     r.deadlines.add(this);
@@ -108,6 +114,17 @@ export class Job implements Waiting {
   /** Ends the job if its deadline has passed. A write that started later could undo what its client did next. */
   isLive(nowMs: number): boolean {
     if (nowMs >= this.dueMs || this.#r.isClosed()) this.giveUp();
+    return !this.isOver;
+  }
+
+  /**
+   * Ends the job if its next step, which takes at least `minMs`, cannot end by the deadline. Under contention a write
+   * needs `likelyMs`, as long as it is certain that nothing was stored: a clear timeout is better than an unknown outcome.
+   */
+  hasTimeFor(minMs: number, likelyMs: number): boolean {
+    const isCautious = this.isContended && this.isWrite && !this.#mayHaveApplied;
+    const leftMs = this.dueMs - this.#r.env.clock.monotonicMs();
+    if (leftMs < (isCautious ? likelyMs : minMs)) this.giveUp();
     return !this.isOver;
   }
 
@@ -142,15 +159,25 @@ export class Job implements Waiting {
     if (++this.setbacks >= SETBACKS_MAX && !this.#mayHaveApplied) this.giveUp();
   }
 
+  /** Another owner has had this job's time, and lost it to contention. */
+  noteContention(): void {
+    this.isContended = true;
+    if (!this.#mayHaveApplied) this.giveUp();
+  }
+
   giveUp(): void {
     if (this.isOver) return;
     const layout = this.#r.membership.layout();
     const owners = layout === undefined ? undefined : routeOf(layout, this.request.key)?.owners;
+    // Jobs also wait for each other where too few owners respond. Their clients should try another node.
+    const isContended =
+      this.isContended && this.setbacks === 0 && seemsAvailable(this.#r, this.request.key);
     this.#end({
       status: "quorum-not-reached",
       acks: this.acks ?? { primary: 0, fallback: 0, of: owners?.all.length ?? 0 },
       needed: majorityOf(owners?.reads.length ?? 0),
       indeterminate: this.#mayHaveApplied,
+      ...(isContended && { isContended }),
     });
   }
 

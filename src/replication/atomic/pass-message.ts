@@ -165,7 +165,7 @@ const outcome = union<"status", JobOutcome>(
       acks,
       mayHaveApplied: onlyTrue,
     },
-    "quorum-not-reached": { acks, needed: count, indeterminate: boolean },
+    "quorum-not-reached": { acks, needed: count, indeterminate: boolean, isContended: onlyTrue },
     "disk-full": { disk: text(1024) },
     "not-formed": {},
     overloaded: {},

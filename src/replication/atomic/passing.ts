@@ -5,9 +5,10 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { NO_POSITION } from "../../core/collections/roster.ts";
 import type { Route } from "../routing/route.ts";
 import { slowResponseMs } from "./backoff.ts";
+import { seemsUp, withMarginMs } from "./estimates.ts";
 import type { Job, JobOutcome } from "./job.ts";
 import { PASS, PASS_OUTCOME } from "./pass-message.ts";
-import { type RoundDeps, seemsUp } from "./round.ts";
+import type { RoundDeps } from "./round.ts";
 import type { Terms } from "./terms.ts";
 
 /** To an owner, and from there to the first owner. */
@@ -32,6 +33,11 @@ export class Passing {
 
   pass(r: RoundDeps, job: Job, route: Route, node: NodeId): void {
     const { key, operation, isBulk, hops } = job.request;
+    const distanceMs = r.peerTimes.distanceMs(node);
+    const isOwner = route.owners.reads.includes(r.self);
+    // An owner passes because another one is writing the key.
+    job.isContended ||= isOwner;
+    if (!job.hasTimeFor(distanceMs, withMarginMs(distanceMs))) return;
     const fields = PASS.request.encode({
       layoutVersion: route.layout.version,
       key,
@@ -45,7 +51,8 @@ export class Passing {
     const nowMs = r.env.clock.monotonicMs();
     const timeoutMs = job.dueMs - nowMs;
     const overdueMs = r.peerTimes.overdueMs(node);
-    const slowMs = slowResponseMs(r, node, timeoutMs / PATIENCE_FACTOR);
+    // A short timeout does not make a distant owner respond sooner, and a second writer would compete with it.
+    const slowMs = Math.max(slowResponseMs(r, node, timeoutMs / PATIENCE_FACTOR), 2 * distanceMs);
     const endMs = nowMs + PATIENCE_FACTOR * Math.min(slowMs, overdueMs);
     const untilOverdueMs = overdueMs - r.peerTimes.waitedMs(node);
     // An owner that responds to other messages may be busy with this one. One that does not is left early.
@@ -72,7 +79,6 @@ export class Passing {
     r.channel.send(node, PASS, fields, options).then(
       (response) => {
         const outcome = outcomeOf(response);
-        const isOwner = route.owners.reads.includes(r.self);
         if (isOwner && outcome?.status === "decided") this.#terms.served(key);
         responded(job, outcome);
         moveOn();
@@ -108,7 +114,8 @@ function responded(job: Job, outcome: JobOutcome | null): void {
   else if (outcome.status === "quorum-not-reached") {
     // That owner may be cut off from the others, so another one gets a try.
     job.acks = outcome.acks;
-    job.noteSetback();
+    if (outcome.isContended) job.noteContention();
+    else job.noteSetback();
   }
 }
 

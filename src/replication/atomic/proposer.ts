@@ -17,6 +17,7 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Route } from "../routing/route.ts";
 import { contentionMs, setbackMs } from "./backoff.ts";
+import { roundMinMs, withMarginMs } from "./estimates.ts";
 import { type Job, lacksReceipt } from "./job.ts";
 import { mayMakeRow, mayRetryInReserve } from "./reserve.ts";
 import { type LostRound, type Question, type RoundDeps, runRound } from "./round.ts";
@@ -55,6 +56,8 @@ export class KeyProposer {
   #setbacks = 0;
   /** The jobs that the last round would have served from the reserve. */
   #triedReserve: readonly Job[] = [];
+  /** How long the last won round took. Null until the first round has begun. */
+  #roundMs: number | null = null;
 
   constructor(host: ProposerHost, key: Key) {
     this.#host = host;
@@ -65,6 +68,7 @@ export class KeyProposer {
   }
 
   add(job: Job): void {
+    job.isContended ||= this.#roundMs !== null;
     this.#queue.push(job);
   }
 
@@ -78,7 +82,9 @@ export class KeyProposer {
         }
         const row = ownRow(this.#r, this.#key);
         if (this.#host.terms.yieldIfTaken(this.#key, row)) break;
-        const footing = this.#heldFooting(row) ?? (await this.#prepare(route, time));
+        const held = this.#heldFooting(row);
+        if (held === null && !this.#keepJobsWithTimeFor(2)) continue;
+        const footing = held ?? (await this.#prepare(route, time));
         const lost = "status" in footing ? footing : await this.#write(footing);
         if (lost !== null) await this.#rest(lost, route);
       }
@@ -98,6 +104,17 @@ export class KeyProposer {
     const route = this.#queue[0]?.route() ?? null;
     if (route === null || !may.showRows || membership.refusesWrites()) return null;
     return route.owners.reads.includes(self) ? route : null;
+  }
+
+  /**
+   * Drops the jobs that these rounds would carry past their deadlines. A write's outcome would be unknown, and a round
+   * that ends with its jobs loses the term. False if no job is left.
+   */
+  #keepJobsWithTimeFor(rounds: number): boolean {
+    const oneMs = roundMinMs(this.#r, this.#key);
+    const likelyMs = (rounds - 1) * oneMs + withMarginMs(Math.max(oneMs, this.#roundMs ?? 0));
+    this.#queue = this.#queue.filter((job) => job.hasTimeFor(rounds * oneMs, likelyMs));
+    return this.#queue.length > 0;
   }
 
   /** Null if this node does not hold the term, or has used up its steps. */
@@ -132,6 +149,11 @@ export class KeyProposer {
       choiceOf: ({ before }) => (before < term ? term : null),
     });
     if (round.status !== "won") return round;
+    // A rival's promise has arrived meanwhile. A write round would be lost, and leave the outcome of its jobs unknown.
+    const highestPromise = promiseOf(ownRow(r, this.#key));
+    if (highestPromise > term) {
+      return { status: "outvoted", acks: round.acks, highestPromise, full: [] };
+    }
     const newest = round.votes.reduce((a, b) => (b.ballot > a.ballot ? b : a));
     const base = newest.ballot === ballotOf(own) ? own : newest.record;
     assert(ballotOf(base) === newest.ballot, "a vote must show a row that the proposer lacks");
@@ -143,7 +165,7 @@ export class KeyProposer {
     const { counters, env, graceMs, receipts } = this.#r;
     const route = this.#nextRoute();
     const time = route === null ? null : this.#r.time.now(route.owners.all);
-    if (route === null || time === null) return null;
+    if (route === null || time === null || !this.#keepJobsWithTimeFor(1)) return null;
     const batch = this.#takeBatch();
     this.#batch = batch;
     const { record, results } = applyOperations(
@@ -186,7 +208,7 @@ export class KeyProposer {
     return batch;
   }
 
-  #ask(
+  async #ask(
     jobs: readonly Job[],
     route: Route,
     record: CausalRecord,
@@ -194,7 +216,9 @@ export class KeyProposer {
     question: Pick<Question, "knownBallot" | "choiceOf" | "isThrifty">,
   ): ReturnType<typeof runRound> {
     const r = jobs.every(({ request }) => request.isBulk) ? this.#host.bulk : this.#r;
-    return runRound(r, {
+    const startMs = r.env.clock.monotonicMs();
+    this.#roundMs ??= 0;
+    const round = await runRound(r, {
       key: this.#key,
       route,
       proposal: { record, head: encodeHead(record), needsReserve },
@@ -202,6 +226,8 @@ export class KeyProposer {
       deadlineMs: jobs.reduce((latestMs, { dueMs }) => Math.max(latestMs, dueMs), 0),
       setbacks: this.#setbacks,
     });
+    if (round.status === "won") this.#roundMs = r.env.clock.monotonicMs() - startMs;
+    return round;
   }
 
   /** Gives up the term, waits, and then has each job routed again. */
@@ -214,6 +240,7 @@ export class KeyProposer {
     for (const job of this.#queue) {
       job.acks = lost.acks;
       if (lost.status === "outvoted") job.wasOutvoted = true;
+      job.isContended ||= job.wasOutvoted;
       if (lost.status === "unavailable") job.noteSetback();
       if (lost.status === "disk-full") this.#refused(job, lost);
       // With one owner down, a single full one costs the majority.

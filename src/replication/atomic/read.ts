@@ -64,7 +64,10 @@ export async function readInOneRound(r: RoundDeps, job: Job): Promise<void> {
     }
     r.counters.atomicRoundsLost++;
     job.acks = round.acks;
-    if (round.status === "outvoted") return;
+    if (round.status === "outvoted") {
+      job.isContended = true;
+      return;
+    }
     if (round.status === "new-layout") continue;
     job.noteSetback();
     if (!job.isOver) await sleep(r.env.clock, setbackMs(job.setbacks - 1));

@@ -11,6 +11,7 @@ import type { Needs } from "../replica/context.ts";
 import type { Waiting } from "../replica/deadlines.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { growthOf, slowResponseMs } from "./backoff.ts";
+import { seemsUp } from "./estimates.ts";
 import { castVote, durableVote, type Proposal, showRow, type Vote, type Voter } from "./vote.ts";
 import { decodeVote, encodeVoteMessage, VOTE } from "./vote-message.ts";
 import { type Choice, VoteTally } from "./vote-tally.ts";
@@ -59,11 +60,6 @@ export type RoundResult = WonRound | LostRound;
 /** This node's own vote is cast before this returns. */
 export function runRound(r: RoundDeps, question: Question): Promise<RoundResult> {
   return new Promise((resolve, reject) => new VoteRound(r, question, resolve, reject).start());
-}
-
-/** Whether a message to the node is likely to get a response. It is only an opinion, and never affects safety. */
-export function seemsUp(r: Needs<"membership" | "peerTimes">, node: NodeId): boolean {
-  return r.membership.liveness(node) === "up" && !r.peerTimes.isSilent(node);
 }
 
 /** A spare is asked after this many times the usual response time. */

@@ -6,10 +6,11 @@ import { sleep } from "../../env/worker.ts";
 import type { Needs } from "../replica/context.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { setbackMs } from "./backoff.ts";
+import { seemsUp } from "./estimates.ts";
 import type { Job } from "./job.ts";
 import { HOPS_MAX, Passing } from "./passing.ts";
 import { KeyProposer, type ProposerHost } from "./proposer.ts";
-import { type RoundDeps, seemsUp } from "./round.ts";
+import type { RoundDeps } from "./round.ts";
 import { Terms } from "./terms.ts";
 import { ownRow } from "./vote.ts";
 

@@ -12,6 +12,8 @@ const PATIENCE_BYTES_PER_MS = 10_000;
 
 /** A node that runs a request for another gets this share of the time, so that the sender still waits for it. */
 export const HOP_SHARE = 0.9;
+/** A deadline may be noticed 20 ms late. */
+const RESPONSE_MARGIN_MS = 25;
 /** A request waits for read-ahead for at most this share of its time, so that it can still succeed without. */
 export const READ_AHEAD_SHARE = 0.25;
 /** Clock drift can make a message seem this much older than it is. See PEER_SESSION_LIFE_MS. */
@@ -22,6 +24,15 @@ export function deadlineOf(context: MessageContext, nowMs: number, lifeMs: numbe
   // The message may have waited in the socket while this process was paused.
   const ageMs = nowMs - (context.diesMs - lifeMs);
   return ageMs > context.timeoutMs + AGE_ERROR_MS ? null : nowMs + context.timeoutMs;
+}
+
+/**
+ * The time for an atomic operation that another node waits for. Its response must be back before that node gives up,
+ * even if it only says that the time ran out: otherwise the outcome is unknown.
+ */
+export function handedOverMs(leftMs: number, roundTripMs: number): number {
+  const ownMs = Math.max(0, leftMs - roundTripMs);
+  return Math.min(HOP_SHARE * ownMs, ownMs - Math.min(RESPONSE_MARGIN_MS, ownMs / 4));
 }
 
 /** The timeout of a background transfer, which must succeed on slow links too. */

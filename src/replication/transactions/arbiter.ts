@@ -8,8 +8,8 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { ATOMIC_TERMS_MAX } from "../../core/base/limits.ts";
 import { RecentMap } from "../../core/collections/recent-map.ts";
+import { seemsUp, withMarginMs } from "../atomic/estimates.ts";
 import type { Budget } from "../atomic/intents.ts";
-import { seemsUp } from "../atomic/round.ts";
 import type { AtomicDeps } from "../atomic/router.ts";
 import { LATE } from "../replica/deadlines.ts";
 import { routeOf } from "../routing/route.ts";
@@ -63,7 +63,11 @@ export class Arbiter {
     work: Work,
     { dueMs }: Budget,
   ): Promise<WorkOutcome | Undelegated> {
-    const { counters, env, deadlines } = this.#r;
+    const { counters, env, deadlines, peerTimes } = this.#r;
+    // A response that cannot arrive in time would leave the outcome unknown.
+    if (dueMs - env.clock.monotonicMs() < withMarginMs(peerTimes.distanceMs(node))) {
+      return { status: "undelegated", mayHaveApplied: false };
+    }
     counters.transactionsDelegated++;
     const response = this.#send(node, keys, work, dueMs - env.clock.monotonicMs());
     do {

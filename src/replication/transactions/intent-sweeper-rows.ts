@@ -24,6 +24,9 @@ const PENDING_ROWS_MAX = 16_384;
 export interface Sighting {
   readonly id: string;
   readonly sinceMs: number;
+  /** The intent's highest progress, and when that was first seen. A decision has 0. */
+  readonly progress: number;
+  readonly progressMs: number;
 }
 
 export interface PendingRow {

@@ -3,10 +3,10 @@
  *
  * The local row only says where to look. It may have lost its round, or be behind the other owners, so a sweep acts on
  * what a round among them shows. A sweep is safe at any time, also beside the coordinator or another owner's sweep: the
- * waits here only save work.
+ * waits here only keep it from taking a key's term from a live coordinator.
  */
 import type { Key } from "../../core/base/key.ts";
-import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
+import { INTENT_SWEEP_MIN_MS, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import { gauge, type Metric } from "../../core/base/metrics.ts";
 import type { Decision, Holder } from "../../core/intents/attempt.ts";
 import { isPending, pendingOf } from "../../core/intents/pending-rows.ts";
@@ -103,13 +103,22 @@ export class IntentSweeper implements Worker {
     // An orphaned row goes to the new owners, who sweep it. It stays known, because its shard may come back.
     const pending = rank === null ? null : pendingOf(stored.record);
     const nowMs = env.clock.monotonicMs();
-    row.intent = sighted(row.intent, pending?.holder?.id, nowMs);
-    row.decision = sighted(row.decision, pending?.decisions[0]?.id, nowMs);
+    row.intent = sighted(row.intent, pending?.holder, nowMs);
+    row.decision = sighted(row.decision, pending?.decisions[0], nowMs);
     if (pending?.holder && this.#isStalled(row.intent)) this.#logStalled(row.key, pending.holder);
-    const sinceMs = Math.min(row.intent?.sinceMs ?? nowMs, row.decision?.sinceMs ?? nowMs);
+    const sinceMs = Math.min(row.intent?.progressMs ?? nowMs, row.decision?.progressMs ?? nowMs);
     // The owners take turns, or their sweeps would contend for the key.
-    const isDue = nowMs - sinceMs >= POLL_MS * (1 + 2 * (rank ?? 0));
+    const isDue = nowMs - sinceMs >= this.#patienceMs(row.key) + 2 * POLL_MS * (rank ?? 0);
     if (isDue && !this.#running.has(row)) this.#waiting.add(row);
+  }
+
+  /**
+   * An attempt with the default timeout has ended by then, and one with a longer timeout has shown progress (locks.ts).
+   * None outlives a message.
+   */
+  #patienceMs(key: Key): number {
+    const { r } = this.#parts;
+    return Math.min(Math.max(INTENT_SWEEP_MIN_MS, attemptMs(r, key)), r.lifeMs);
   }
 
   /** The number of owners before this node that seem up. Null if it is no owner. */
@@ -181,8 +190,14 @@ export class IntentSweeper implements Worker {
   }
 }
 
-/** The earlier sighting, if the row still holds the same. */
-function sighted(earlier: Sighting | null, id: string | undefined, nowMs: number): Sighting | null {
-  if (id === undefined) return null;
-  return earlier?.id === id ? earlier : { id, sinceMs: nowMs };
+/** Continues the earlier sighting, if the row still holds the same. */
+function sighted(
+  earlier: Sighting | null,
+  held: { readonly id: string; readonly progress?: number } | null | undefined,
+  nowMs: number,
+): Sighting | null {
+  if (!held) return null;
+  const { id, progress = 0 } = held;
+  if (earlier?.id !== id) return { id, sinceMs: nowMs, progress, progressMs: nowMs };
+  return progress > earlier.progress ? { ...earlier, progress, progressMs: nowMs } : earlier;
 }

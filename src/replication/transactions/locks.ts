@@ -2,13 +2,15 @@
 import type { KeyOperation } from "../../core/atomic/steps.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { Key } from "../../core/base/key.ts";
-import { INTENT_STALL_MIN_MS } from "../../core/base/limits.ts";
+import { INTENT_STALL_MIN_MS, INTENT_SWEEP_MIN_MS } from "../../core/base/limits.ts";
 import type { Attempt, Holder } from "../../core/intents/attempt.ts";
 import {
   judgeLocks,
   type LockJudgement,
   type LockResponse,
 } from "../../core/transactions/rules.ts";
+import type { Timer } from "../../env/clock.ts";
+import { roundMinMs, seemsAvailable, withMarginMs } from "../atomic/estimates.ts";
 import { contentionTimeout, IntentWait } from "../atomic/intent-wait.ts";
 import type { Budget, Intents } from "../atomic/intents.ts";
 import type { JobFailure } from "../atomic/job.ts";
@@ -35,6 +37,8 @@ export type LockOutcome =
 
 /** Well below the time after which those who wait take the attempt for stalled. */
 const PROGRESS_EVERY_MS = INTENT_STALL_MIN_MS / 3;
+/** The same for the owners' sweep. */
+const HEARTBEAT_MS = INTENT_SWEEP_MIN_MS / 2;
 
 export class Locks {
   readonly attempt: Attempt;
@@ -48,6 +52,9 @@ export class Locks {
   readonly #renewals = new Map<Part, Promise<unknown>>();
   readonly #waits = new Map<Part, IntentWait>();
   #progress = 0;
+  #heartbeat: Timer | null = null;
+  /** How long the last round of locks took. */
+  #lockMs = 0;
 
   constructor(intents: Intents, plan: Plan, attempt: Attempt) {
     this.#intents = intents;
@@ -57,10 +64,14 @@ export class Locks {
 
   /** Locks all other keys. Meanwhile it takes the primary's term, and sees whether a commit would meet an intent. */
   async acquire(): Promise<LockOutcome> {
-    const { primary, others } = this.#plan;
+    const { primary, others, budget } = this.#plan;
     let left = others.length === 0 ? [] : [primary, ...others];
+    const { clock } = this.#intents.r.env;
+    if (left.length > 0 && budget.dueMs > clock.monotonicMs() + INTENT_SWEEP_MIN_MS) this.#beat();
     for (;;) {
+      const startMs = clock.monotonicMs();
       const answers = await Promise.all(left.map((part) => this.#ask(part)));
+      this.#lockMs = clock.monotonicMs() - startMs;
       const responses: LockResponse[] = [];
       for (const answer of answers) {
         if ("status" in answer) return { next: "fail", failure: answer };
@@ -76,6 +87,16 @@ export class Locks {
     }
   }
 
+  /**
+   * The time that a commit must leave for finishing the keys. A lock can be slow by chance, so without contention only
+   * their distance counts.
+   */
+  finishMs(isContended: boolean): number {
+    const minMs = Math.max(0, ...this.#keys.map((key) => roundMinMs(this.#intents.r, key)));
+    const isPadded = isContended && this.#keys.length > 0;
+    return isPadded ? withMarginMs(Math.max(minMs, this.#lockMs)) : minMs;
+  }
+
   /** Rule 8, between two polls of a key. False at the deadline. */
   waitAt(part: Part, holder: Holder): Promise<boolean> {
     const wait =
@@ -87,6 +108,7 @@ export class Locks {
 
   /** Resolves when no lock is under way. One that arrived after its key's finish would leave an intent behind. */
   async settled(): Promise<void> {
+    this.#heartbeat?.cancel();
     await Promise.all(this.#renewals.values());
   }
 
@@ -156,6 +178,15 @@ export class Locks {
     }
   }
 
+  /** The owners do not know this node's timeout. An attempt that may outlast their patience shows that it is alive. */
+  #beat(): void {
+    this.#heartbeat = this.#intents.r.env.clock.after(HEARTBEAT_MS, () => {
+      if (this.#intents.isOver(this.#plan.budget)) return;
+      this.#showProgress();
+      this.#beat();
+    });
+  }
+
   #sendLock({ key, operation }: Part) {
     const step = {
       step: "lock",
@@ -165,4 +196,22 @@ export class Locks {
     } as const;
     return this.#intents.send(key, step, this.#plan.budget);
   }
+}
+
+/**
+ * Rule 3: reads the keys that seem to lack a majority, and returns the failure of one that does. A transaction on it
+ * must lock nothing, because gets of its other keys would then fail too.
+ */
+export async function unavailable(
+  intents: Intents,
+  doubtful: readonly Key[],
+  budget: Budget,
+): Promise<JobFailure | null> {
+  const answers = await Promise.all(doubtful.map((key) => intents.read(key, budget)));
+  return answers.find((answer) => answer.status !== "decided") ?? null;
+}
+
+/** The keys to read before any lock. A transaction of one key takes none. */
+export function doubtfulOf({ r }: Intents, keys: readonly Key[]): Key[] {
+  return keys.length === 1 ? [] : keys.filter((key) => !seemsAvailable(r, key));
 }

@@ -3,15 +3,23 @@ import { assert } from "../../core/base/assert.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { AtomicKeys } from "../atomic/atomic-keys.ts";
 import type { Budget, Read } from "../atomic/intents.ts";
-import type { Decided, JobFailure } from "../atomic/job.ts";
+import type { Decided, JobFailure, JobOutcome } from "../atomic/job.ts";
 
 export type ReadOutcome =
   { readonly status: "read"; readonly reads: readonly Decided<Read>[] } | JobFailure;
 
+type Reads = readonly Decided<Read>[];
+
 /**
- * Repeats the gets until two passes show the same revisions. A revision never returns, so each key had its value from
- * its first get to its second, and all had theirs between the passes. Null if they still differ after `passesMax`, or
- * at the deadline.
+ * Repeats the gets until a pass is a snapshot. Null if none is after `passesMax`, or at the deadline.
+ *
+ * A key that shows the same revision in two gets had its value all the time between them. Every change raises the
+ * revision, also a delete or an expiry. It returns to 0 only when the row is reaped, which needs the row to be
+ * unchanged for longer than any request lasts.
+ *
+ * So if two passes agree, all keys had their values between the passes. If they differ in one key, the others are read
+ * a third time. If these still agree, they had their values throughout the second pass, and so at the instant at which
+ * that pass read the one key.
  */
 export async function readTogether(
   atomic: AtomicKeys,
@@ -19,20 +27,33 @@ export async function readTogether(
   budget: Budget,
   passesMax: number,
 ): Promise<ReadOutcome | null> {
-  let before: readonly Decided<Read>[] | null = null;
+  const contended = { ...budget, isContended: true };
+  let before: Reads | null = null;
+  /** The only key in which the last two passes differ. This pass keeps its read. */
+  let kept: number | undefined;
   for (let passes = 0; passes < passesMax; passes++) {
-    const outcomes = await Promise.all(keys.map((key) => atomic.committed(key, budget)));
+    const outcomes: JobOutcome<Read>[] = await Promise.all(
+      keys.map(
+        (key, at) =>
+          (at === kept && before?.[at]) || atomic.committed(key, passes < 2 ? budget : contended),
+      ),
+    );
     const failure = outcomes.find((outcome) => outcome.status !== "decided");
-    if (failure !== undefined) return passes > 1 && atomic.intents.isOver(budget) ? null : failure;
+    if (failure !== undefined) return passes > 0 && atomic.intents.isOver(budget) ? null : failure;
     const reads = outcomes.filter((outcome) => outcome.status === "decided");
-    const isStable = before !== null && haveSameRevisions(before, reads);
-    if (isStable || keys.length === 1) return { status: "read", reads };
+    const changed: number[] | null = before && changesBetween(before, reads);
+    if (changed?.length === 0 || keys.length === 1) return { status: "read", reads };
+    // A kept read is from before this pass, so the pass cannot be the middle one for another key.
+    kept = kept === undefined && changed?.length === 1 ? changed[0] : undefined;
     before = reads;
   }
   return null;
 }
 
-function haveSameRevisions(a: readonly Decided<Read>[], b: readonly Decided<Read>[]): boolean {
-  assert(a.length === b.length, "each pass must read all keys");
-  return a.every(({ result }, at) => result.value.stamp === b[at]?.result.value.stamp);
+/** The indexes of the keys whose revisions differ. */
+function changesBetween(a: Reads, b: Reads): number[] {
+  assert(a.length === b.length, "each pass must have all keys");
+  return a.flatMap(({ result }, at) =>
+    result.value.stamp === b[at]?.result.value.stamp ? [] : at,
+  );
 }

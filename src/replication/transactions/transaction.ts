@@ -12,18 +12,22 @@ import type { Key } from "../../core/base/key.ts";
 import { ATTEMPT_ID_BYTES, type Attempt, type Holder } from "../../core/intents/attempt.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { type Age, mayWait } from "../../core/transactions/rules.ts";
+import { roundMinMs, seemsAvailable, withMarginMs } from "../atomic/estimates.ts";
 import { contentionTimeout, indeterminate, outlast } from "../atomic/intent-wait.ts";
-import type { Intents } from "../atomic/intents.ts";
-import type { JobFailure } from "../atomic/job.ts";
+import type { Budget, Intents } from "../atomic/intents.ts";
+import type { JobFailure, JobOutcome } from "../atomic/job.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Committed, OperationRefused } from "../replica/transaction-requests.ts";
-import { Locks, type Plan } from "./locks.ts";
+import { doubtfulOf, Locks, type Plan, unavailable } from "./locks.ts";
 
 export interface TransactionPlan extends Plan {
   readonly retry: RetryId;
   readonly age: Age;
-  /** Called when the request has left its keys, which may be before or after its outcome. Perhaps more than once. */
-  release(): void;
+  /**
+   * Called when the request has left its keys, which may be before or after its outcome. Perhaps more than once.
+   * @param hasRunOut it had too little time left to commit.
+   */
+  release(hasRunOut?: boolean): void;
   /** Offers the request to another coordinator. Null if it stays here. REQUIRES: no commit was sent. */
   handOver(): Promise<WriteOutcome> | null;
 }
@@ -43,6 +47,7 @@ export class Transaction {
   /** The highest fence that the primary has reported. */
   #fence = 0;
   #hasMetIntent = false;
+  #hasRunOut = false;
   #hasSentCommit = false;
   /**
    * A commit has an unknown effect. Only a receipt settles that: an abort does not, as the decision may be forgotten.
@@ -61,13 +66,24 @@ export class Transaction {
 
   async run(): Promise<WriteOutcome> {
     const { primary, budget } = this.#plan;
-    while (!this.#intents.isOver(budget)) {
+    while (!this.#isTooLate()) {
+      const doubtful = doubtfulOf(this.#intents, this.#keys);
+      const failure = doubtful.length > 0 && (await unavailable(this.#intents, doubtful, budget));
+      if (failure) {
+        this.#plan.release();
+        return this.#failure(failure);
+      }
       const outcome = await this.#attempt(new Locks(this.#intents, this.#plan, this.#newAttempt()));
       if (outcome !== AGAIN) return outcome;
       this.#r.counters.transactionRestarts++;
     }
     this.#plan.release();
     return this.#failure(contentionTimeout(this.#intents.r, primary.key));
+  }
+
+  /** Ends the request without a lock. REQUIRES: a get within the request has shown this failure. */
+  refuse(index: number, failure: OperationFailure): Promise<WriteOutcome> {
+    return this.#reject(this.#newAttempt(), index, failure);
   }
 
   #newAttempt(): Attempt {
@@ -102,12 +118,11 @@ export class Transaction {
 
   /** Rule 4. From its first message on, the intents may go only when the primary has ruled out the commit. */
   async #commit(locks: Locks): Promise<WriteOutcome | typeof AGAIN> {
-    const intents = this.#intents;
-    const { primary, others, budget } = this.#plan;
+    const { primary, others } = this.#plan;
     const step = commitOf(this.#plan, locks);
     for (;;) {
       this.#hasSentCommit = true;
-      const answer = await intents.send(primary.key, step, budget);
+      const answer = await this.#sendCommit(step, locks.finishMs(this.#isContended));
       if (answer.status !== "decided") {
         this.#leaveAfter(locks.abort());
         return this.#failure(answer);
@@ -129,6 +144,50 @@ export class Transaction {
     }
   }
 
+  /**
+   * A commit whose keys cannot be finished in time would have an unknown outcome. So it gets an earlier deadline, and
+   * its job begins no round that would miss that. Only a commit that may have applied uses the rest of the time.
+   */
+  async #sendCommit(step: Commit, finishMs: number): Promise<JobOutcome<CommitResult>> {
+    const intents = this.#intents;
+    const { key } = this.#plan.primary;
+    const whole = this.#budget;
+    const early = { ...whole, dueMs: whole.dueMs - finishMs };
+    if (!this.#mayHaveApplied) {
+      const answer = await intents.send(key, step, early);
+      if (answer.status !== "quorum-not-reached") return answer;
+      this.#hasRunOut = answer.isContended === true || intents.isOver(early);
+      if (!answer.indeterminate) return answer;
+      this.#mayHaveApplied = true;
+      const wasCutShort = intents.isOver({ dueMs: early.dueMs - 2 * finishMs });
+      if (!wasCutShort || intents.isOver(whole)) return answer;
+    }
+    return await intents.send(key, step, whole);
+  }
+
+  /** Under contention, an attempt that cannot end in time would only hold up the others. */
+  #isTooLate(): boolean {
+    const { r } = this.#intents;
+    const { others, budget } = this.#plan;
+    if (!this.#isContended) return this.#intents.isOver(budget);
+    const roundMs = Math.max(...this.#keys.map((key) => roundMinMs(r, key)));
+    const neededMs =
+      withMarginMs(roundMs) + (others.length === 0 ? 0 : roundMs + withMarginMs(roundMs));
+    return this.#intents.isOver({ dueMs: budget.dueMs - neededMs });
+  }
+
+  get #keys(): Key[] {
+    return [this.#plan.primary, ...this.#plan.others].map(({ key }) => key);
+  }
+
+  get #isContended(): boolean {
+    return this.#hasMetIntent || this.#plan.budget.isContended === true;
+  }
+
+  get #budget(): Budget {
+    return { ...this.#plan.budget, isContended: this.#isContended };
+  }
+
   /** The primary has replied to a commit. If the decision is not this attempt's, its intents are void. */
   async #conclude(locks: Locks, reply: Reply, acks: AckCounts): Promise<WriteOutcome> {
     const isOwn = reply.status === "committed" && reply.decision?.id === locks.attempt.id;
@@ -144,9 +203,9 @@ export class Transaction {
 
   /** Only a receipt is a result: the check may have failed because an earlier attempt has committed. */
   async #reject(attempt: Attempt, index: number, failure: OperationFailure): Promise<WriteOutcome> {
-    const { primary, retry, budget } = this.#plan;
+    const { primary, retry } = this.#plan;
     const step: Reject = { step: "reject", attempt, retry, index, failure };
-    const answer = await this.#intents.send(primary.key, step, budget);
+    const answer = await this.#intents.send(primary.key, step, this.#budget);
     if (answer.status !== "decided") return this.#failure(answer);
     const { result } = answer;
     assert(result.status !== "aborted" && result.status !== "locked", "a reject must not wait");
@@ -187,11 +246,14 @@ export class Transaction {
   #failure(failure: JobFailure | LedgerRefusal): WriteOutcome {
     if (failure.status === "quorum-not-reached") {
       // The deadline may fall into a poll, which then looks like a missed quorum.
-      const isContended = this.#hasMetIntent && this.#intents.isOver(this.#plan.budget);
+      const isContended =
+        this.#isContended &&
+        this.#isTooLate() &&
+        this.#keys.every((key) => seemsAvailable(this.#intents.r, key));
       return {
         ...failure,
         ...(isContended && { isContended }),
-        indeterminate: this.#hasSentCommit,
+        indeterminate: this.#mayHaveApplied,
       };
     }
     return this.#mayHaveApplied
@@ -205,7 +267,7 @@ export class Transaction {
   }
 
   #leaveAfter(cleanup: Promise<void>): void {
-    this.#intents.inBackground(cleanup.finally(() => this.#plan.release()));
+    this.#intents.inBackground(cleanup.finally(() => this.#plan.release(this.#hasRunOut)));
   }
 }
 

@@ -5,13 +5,13 @@ import { byteString } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { DECISIONS_MAX } from "../../core/base/limits.ts";
-import { KeyQueue } from "../../core/transactions/key-queue.ts";
+import { KeyQueue, type Ticket } from "../../core/transactions/key-queue.ts";
 import { primaryOf } from "../../core/transactions/rules.ts";
 import { type AtomicKeys, foundOf } from "../atomic/atomic-keys.ts";
+import { seemsAvailable, withMarginMs } from "../atomic/estimates.ts";
 import { contentionTimeout, indeterminate } from "../atomic/intent-wait.ts";
 import type { Budget } from "../atomic/intents.ts";
 import type { AtomicDeps } from "../atomic/router.ts";
-import { LATE } from "../replica/deadlines.ts";
 import type {
   GetTogetherOutcome,
   GetTogetherRequest,
@@ -21,6 +21,8 @@ import type {
 import { routeOf } from "../routing/route.ts";
 import { Arbiter } from "./arbiter.ts";
 import type { Delegated, Work, WorkOutcome } from "./delegate-message.ts";
+import { doubtfulOf, type Part, unavailable } from "./locks.ts";
+import { ConditionWatcher, type Outdated } from "./outdated.ts";
 import { readTogether } from "./read-together.ts";
 import { Transaction, type TransactionPlan, type WriteOutcome } from "./transaction.ts";
 
@@ -44,13 +46,20 @@ interface Task {
 /** A place at the front of the queue. */
 interface Turn {
   readonly hasWaited: boolean;
-  release(): void;
+  /** @param hasRunOut its time was too short, although the deadline may not have passed. */
+  release(hasRunOut?: boolean): void;
 }
+
+/** How a wait in the queue ends. Null if the turn does not come while there is time to run. */
+type Waited = Turn | Outdated | null;
+
+type Write = Extract<Work, { readonly kind: "write" }>;
 
 export class Transactions {
   readonly #r: AtomicDeps;
   readonly #atomic: AtomicKeys;
   readonly #arbiter: Arbiter;
+  readonly #conditions: ConditionWatcher;
   readonly #queue = new KeyQueue(SHARERS_MAX);
   /** Made for the first transaction. */
   #lanes: LaneLender | null = null;
@@ -59,6 +68,7 @@ export class Transactions {
     this.#r = r;
     this.#atomic = atomic;
     this.#arbiter = new Arbiter(r);
+    this.#conditions = new ConditionWatcher(r, atomic);
   }
 
   async transact(request: TransactRequest): Promise<TransactOutcome> {
@@ -90,7 +100,7 @@ export class Transactions {
     let outcome: WorkOutcome | null = await readTogether(this.#atomic, keys, budget, PASSES_MAX);
     if (outcome === null) {
       this.#arbiter.noteContention(keys);
-      outcome = await this.#route({ keys, work: { kind: "read" }, budget });
+      outcome = await this.#route(contended({ keys, work: { kind: "read" }, budget }));
     }
     assert(outcome.status !== "committed" && outcome.status !== "refused", "a read writes nothing");
     return outcome.status === "read"
@@ -100,9 +110,10 @@ export class Transactions {
 
   /** Runs a request for another node. It is never delegated again. */
   async arbitrate(keys: readonly Key[], work: Work, timeoutMs: number): Promise<Delegated> {
-    const task = { keys, work, budget: { ...this.#budgetOf({ timeoutMs }), takesTerms: true } };
+    const budget = { ...this.#budgetOf({ timeoutMs }), takesTerms: true, isContended: true };
+    const task = { keys, work, budget };
     const turn = await this.#turnOf(task);
-    if (turn === null) return { outcome: this.#timeoutOf(task), hasWaited: true };
+    if (!isTurn(turn)) return { outcome: await this.#withoutTurn(task, turn), hasWaited: true };
     if (turn.hasWaited) this.#arbiter.noteContention(keys);
     return { outcome: await this.#run(task, turn), hasWaited: turn.hasWaited };
   }
@@ -111,11 +122,16 @@ export class Transactions {
    * Runs the task here, unless its keys are contended: when it arrives, when its turn has come, or when it gives way.
    */
   async #route(task: Task): Promise<WorkOutcome> {
+    // In the queue, a transaction without a majority would hold up those that share its other keys.
+    const { intents } = this.#atomic;
+    const doubtful = task.work.kind === "write" ? doubtfulOf(intents, task.keys) : [];
+    const failure = doubtful.length > 0 && (await unavailable(intents, doubtful, task.budget));
+    if (failure) return failure;
     const atOnce = this.#handOver(task, null);
     if (atOnce !== null) return await atOnce;
     const turn = await this.#turnOf(task);
-    if (turn === null) return this.#timeoutOf(task);
     const budget = { ...task.budget, takesTerms: this.#arbiter.of(task.keys) === this.#r.self };
+    if (!isTurn(turn)) return await this.#withoutTurn({ ...task, budget }, turn);
     return await (this.#handOver(task, turn) ?? this.#run({ ...task, budget }, turn, true));
   }
 
@@ -124,7 +140,7 @@ export class Transactions {
     const arbiter = this.#arbiter.of(task.keys);
     if (arbiter === null || arbiter === this.#r.self) return null;
     turn?.release();
-    return this.#delegate(arbiter, task);
+    return this.#delegate(arbiter, contended(task));
   }
 
   async #delegate(arbiter: NodeId, task: Task): Promise<WorkOutcome> {
@@ -140,7 +156,7 @@ export class Transactions {
   /** The arbiter has failed, or may be cut off from the owners. If it may have applied, only a receipt is clear. */
   async #takeBack(task: Task, mayHaveApplied: boolean): Promise<WorkOutcome> {
     const turn = await this.#turnOf(task);
-    const outcome = turn === null ? this.#timeoutOf(task) : await this.#run(task, turn);
+    const outcome = await (isTurn(turn) ? this.#run(task, turn) : this.#withoutTurn(task, turn));
     const { status } = outcome;
     const isReceipt =
       status === "committed" || status === "refused" || status === "idempotency-mismatch";
@@ -149,38 +165,60 @@ export class Transactions {
   }
 
   /**
-   * Null if the turn does not come while there is time to run. Otherwise, under overload, each request would start just
-   * before its deadline, hold the keys in vain, and end without a clear result.
+   * A request leaves the queue when too little time is left to run. Otherwise, under overload, each would start just
+   * before its deadline, and hold the keys in vain.
    *
-   * The estimate of that time knows nothing of slow disks. So a request also gives up if it has no more time than the
+   * The estimate of that time knows nothing of slow disks. So a request also gives up if it has little more time than the
    * one before it, which ran out. The queue then empties, and the next request to arrive has its whole timeout.
    */
-  async #turnOf({ keys, work, budget }: Task): Promise<Turn | null> {
+  async #turnOf({ keys, work, budget }: Task): Promise<Waited> {
     const r = this.#r;
-    const shared = work.kind === "write" ? keyAt(keys, primaryOf(work.operations)).id : null;
-    const exclusive = keys.map(({ id }) => id).filter((id) => id !== shared);
     const { promise, resolve } = Promise.withResolvers<number>();
-    const ticket = { exclusive, shared, start: resolve };
+    const ticket = ticketOf(keys, work, resolve);
     const leftMs = (): number => budget.dueMs - r.env.clock.monotonicMs();
     const begin = (hasWaited: boolean): Turn => {
       const hadMs = leftMs();
-      return { hasWaited, release: () => this.#queue.leave(ticket, leftMs() > 0 ? 0 : hadMs) };
+      const release = (hasRunOut = false): void =>
+        this.#queue.leave(ticket, hasRunOut || leftMs() <= 0 ? withMarginMs(hadMs) : 0);
+      return { hasWaited, release };
     };
     if (this.#queue.join(ticket)) return begin(false);
     r.counters.transactionsQueued++;
-    const neededMs = Math.min(leftMs() / 2, runningMs(r, keyAt(keys, 0)));
-    const tooShortMs = await r.deadlines.until(budget.dueMs - neededMs, promise);
-    if (tooShortMs !== LATE && leftMs() > tooShortMs) return begin(true);
-    this.#queue.leave(ticket, tooShortMs === LATE ? 0 : tooShortMs);
-    return null;
+    const dueMs = budget.dueMs - Math.min(leftMs() / 2, runningMs(r, keyAt(keys, 0)));
+    const watch = this.#conditions.watch(work.kind === "write" ? partsOf(keys, work) : [], budget);
+    const ended = await r.deadlines
+      .until(dueMs, Promise.race([promise, watch.outdated]))
+      .catch((error: unknown) => {
+        this.#queue.leave(ticket);
+        throw error;
+      })
+      .finally(watch.stop);
+    if (typeof ended === "number" && leftMs() > ended) return begin(true);
+    this.#queue.leave(ticket, typeof ended === "number" ? ended : 0);
+    return typeof ended === "object" ? ended : null;
   }
 
-  async #run(task: Task, turn: Turn, mayHandOver = false): Promise<WorkOutcome> {
+  async #withoutTurn(task: Task, outdated: Outdated | null): Promise<WorkOutcome> {
+    if (outdated === null) return this.#timeoutOf(task);
+    assert(task.work.kind === "write", "a read has no conditions");
+    const place = { release: () => undefined, handOver: () => null };
+    const transaction = this.#transactionOf(contended(task), task.work, place);
+    return await transaction.refuse(outdated.index, outdated.failure);
+  }
+
+  async #run(given: Task, turn: Turn, mayHandOver = false): Promise<WorkOutcome> {
+    const task = turn.hasWaited ? contended(given) : given;
+    const { keys, work } = task;
     const { release } = turn;
     const handOver = () => (mayHandOver && this.#handOver(task, turn)?.then(asWrite)) || null;
     try {
-      if (task.work.kind === "read") return await this.#read(task, release);
-      return await this.#transactionOf(task, task.work, { release, handOver }).run();
+      if (work.kind === "read") return await this.#read(task, release);
+      const outcome = await this.#transactionOf(task, work, { release, handOver }).run();
+      if (outcome.status !== "committed") return outcome;
+      for (const { key, operation } of partsOf(keys, work)) {
+        if (operation.change.op !== "check") this.#conditions.written(key);
+      }
+      return outcome;
     } catch (error) {
       release();
       throw error;
@@ -198,14 +236,11 @@ export class Transactions {
 
   #transactionOf(
     { keys, budget }: Task,
-    { operations, retry, arrivedMs, rank }: Extract<Work, { readonly kind: "write" }>,
+    work: Write,
     place: Pick<TransactionPlan, "release" | "handOver">,
   ): Transaction {
-    const parts = operations.map((operation, index) => ({
-      index,
-      key: keyAt(keys, index),
-      operation,
-    }));
+    const { operations, retry, arrivedMs, rank } = work;
+    const parts = partsOf(keys, work);
     const [primary] = parts.splice(primaryOf(operations), 1);
     assert(primary !== undefined, "a transaction must have a primary");
     return new Transaction(this.#r, this.#atomic.intents, {
@@ -224,8 +259,28 @@ export class Transactions {
   }
 
   #timeoutOf({ keys }: Task): WorkOutcome {
-    return contentionTimeout(this.#r, keyAt(keys, 0));
+    const unavailableKey = keys.find((key) => !seemsAvailable(this.#r, key));
+    return contentionTimeout(this.#r, unavailableKey ?? keyAt(keys, 0));
   }
+}
+
+function isTurn(waited: Waited): waited is Turn {
+  return waited !== null && "release" in waited;
+}
+
+function contended(task: Task): Task {
+  return { ...task, budget: { ...task.budget, isContended: true } };
+}
+
+function partsOf(keys: readonly Key[], { operations }: Write): Part[] {
+  return operations.map((operation, index) => ({ index, key: keyAt(keys, index), operation }));
+}
+
+function ticketOf(keys: readonly Key[], work: Work, start: Ticket["start"]): Ticket {
+  const ids = keys.map(({ id }) => id);
+  if (work.kind === "read") return { exclusive: [], shared: null, reads: ids, start };
+  const shared = keyAt(keys, primaryOf(work.operations)).id;
+  return { exclusive: ids.filter((id) => id !== shared), shared, reads: [], start };
 }
 
 function runningMs(r: AtomicDeps, key: Key): number {

@@ -5,7 +5,12 @@ function queueOf(sharersMax = 8) {
   const queue = new KeyQueue(sharersMax);
   const started: string[] = [];
   const join = (name: string, exclusive: string, shared: string | null = null): Ticket => {
-    const ticket = { exclusive: [...exclusive], shared, start: () => void started.push(name) };
+    const ticket = {
+      exclusive: [...exclusive],
+      shared,
+      reads: [],
+      start: () => void started.push(name),
+    };
     queue.join(ticket);
     return ticket;
   };

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { valueSiblingOf } from "../../../src/core/atomic/columns.ts";
 import type { KeyOperation, Step } from "../../../src/core/atomic/steps.ts";
 import { utf8Decode } from "../../../src/core/base/bytes.ts";
-import { MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
+import { INTENT_SWEEP_MIN_MS, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
 import type { Attempt } from "../../../src/core/intents/attempt.ts";
 import { isPending } from "../../../src/core/intents/pending-rows.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
@@ -100,7 +100,7 @@ describe("the owners", () => {
     startSweepers();
     await pass(2_000);
     if (when === "after") await commit(attempt);
-    await pass(4_000);
+    await pass(INTENT_SWEEP_MIN_MS + 3_000);
     expect([held("a"), held("b")]).toEqual([["new a"], ["new b"]]);
   });
 
@@ -108,7 +108,7 @@ describe("the owners", () => {
     const attempt = create();
     startSweepers();
     await send("b", lockOf(attempt, put("new b")));
-    await pass(6_000);
+    await pass(INTENT_SWEEP_MIN_MS + 5_000);
     expect(held("b")).toEqual(["absent"]);
     expect(await send("a", commitOf(attempt, put("new a"), { keys: ["b"] }))).toMatchObject({
       status: "aborted",
@@ -146,7 +146,7 @@ describe("the owners", () => {
     startSweepers();
     await pass(2_000);
     await lose("b", lockOf(attempt, put("new b")), at);
-    await pass(10_000);
+    await pass(INTENT_SWEEP_MIN_MS + 9_000);
     expect(held("b")).toEqual(["absent"]);
   });
 

@@ -1,6 +1,6 @@
 /**
  * The actions of a schedule about transactions. A is the only owner, so each step and each read of another node is a
- * message that the schedule can delay or drop. A's own sweeper cannot be stopped: it completes a decision within two
+ * message that the schedule can delay or drop. A's own sweeper cannot be stopped: it completes a decision after five
  * seconds, and aborts an attempt a second later. A schedule must be done before that, unless it waits for the sweeper.
  */
 import type { ReceiptLimits } from "../../../src/core/atomic/ledger.ts";

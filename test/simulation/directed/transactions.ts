@@ -120,10 +120,13 @@ const COMMITS = [
   {
     // Every response to the commit is lost. By the deadline, the sweeper has finished and forgotten the transaction.
     name: "commit-unheard",
-    ...withTransactions(async (t) => {
-      t.lose(t.results(B, "commit"));
-      await t.begin(B, put(t.a, "1"), put(t.b, "2")).end();
-    }),
+    ...withTransactions(
+      async (t) => {
+        t.lose(t.results(B, "commit"));
+        await t.begin(B, put(t.a, "1"), put(t.b, "2")).end();
+      },
+      { world: { requestTimeoutMs: 2 * TIMEOUT_MS } },
+    ),
   },
 ] as const satisfies readonly Schedule[];
 

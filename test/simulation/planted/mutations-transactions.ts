@@ -131,8 +131,8 @@ export const TRANSACTION_MUTATIONS: readonly Mutation[] = [
     schedule: "commit-unheard",
     file: TRANSACTION,
     find: "this.#leaveAfter(locks.abort());",
-    replace: `const ended = await intents.resolve(locks.attempt, others.map(({ key }) => key), intents.afterwards());
-      if (ended?.status === "aborted") this.#hasSentCommit = false;
+    replace: `const ended = await this.#intents.resolve(locks.attempt, others.map(({ key }) => key), this.#intents.afterwards());
+      if (ended?.status === "aborted") this.#mayHaveApplied = false;
       this.#plan.release();`,
   },
   {
@@ -221,7 +221,7 @@ export const TRANSACTION_MUTATIONS: readonly Mutation[] = [
     checker: "serializable",
     schedule: "commit-during-read",
     file: "src/replication/transactions/read-together.ts",
-    find: "if (isStable || keys.length === 1) return",
+    find: "if (changed?.length === 0 || keys.length === 1) return",
     replace: "return",
   },
   {
