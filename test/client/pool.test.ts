@@ -128,6 +128,30 @@ describe("the bound", () => {
     expect(seen.length).toBe(2_000);
   });
 
+  test.each([
+    ["rises for a distant node that would otherwise be too slow", 600, 480],
+    ["stays for a node that responds slowly", 1_200, 240],
+  ])("it %s", async (_, delayMs, expected) => {
+    delayOf = () => delayMs;
+    const client = clientWith({ timeoutMs: 60_000 });
+    await succeeds(times(2_000, (key) => client.add(key)));
+    // Bun has a limit of its own.
+    expect(inFlightMax).toBe("Bun" in globalThis ? 240 : expected);
+  });
+
+  test("a Worker has none", async () => {
+    const before = Object.getOwnPropertyDescriptor(globalThis, "navigator") as PropertyDescriptor;
+    const value = { userAgent: "Cloudflare-Workers" };
+    Object.defineProperty(globalThis, "navigator", { value, configurable: true });
+    try {
+      const client = clientWith({ connections: 1 });
+      await succeeds(times(300, (key) => client.put(key, "v")));
+      expect(inFlightMax).toBe(300);
+    } finally {
+      Object.defineProperty(globalThis, "navigator", before);
+    }
+  });
+
   test("it holds for a client that coalesces", async () => {
     const client = clientWith({ coalesce, connections: 2 });
     const calls = times(2_000, (key) => client.put(key, "v"));

@@ -12,6 +12,8 @@ import { Queue, type QueueHost } from "./queue.ts";
 
 /** For each endpoint. With it, 2,000 requests of 600 ms each take half of the default timeout. */
 const CONNECTIONS_DEFAULT = 240;
+/** For an endpoint that is behind. Two more endpoints can then come into use within 1,024 open files. */
+const CONNECTIONS_RAISED = 480;
 /** The endpoints in use share this many by default, which leaves a process with 1,024 open files some of its own. */
 const CONNECTIONS_SHARED = 640;
 /** An endpoint gets this many whatever the others take, so that one that hangs cannot block the rest. */
@@ -93,10 +95,11 @@ class Pool implements QueueHost {
     return queue;
   }
 
-  hasRoom({ inFlight }: Queue, connections: number): boolean {
+  hasRoom({ inFlight, isBehind }: Queue, connections: number): boolean {
     if (connections !== SHARE) return inFlight < connections;
     if (inFlight < CONNECTIONS_LEAST) return true;
-    const share = Math.min(CONNECTIONS_DEFAULT, CONNECTIONS_SHARED / this.#queues.size);
+    const wanted = isBehind ? CONNECTIONS_RAISED : CONNECTIONS_DEFAULT;
+    const share = Math.min(wanted, CONNECTIONS_SHARED / this.#queues.size);
     return inFlight < share && this.#inFlight < IN_FLIGHT_MAX;
   }
 

@@ -21,6 +21,11 @@ const SILENT_CHECKS_MAX = 20;
 /** A request of the kind `open` stops counting against the bound after this long. */
 const OPEN_MS_MAX = 1_000;
 
+/** A backlog that would take longer than this asks for more connections. */
+const BACKLOG_MS_MAX = 3_000;
+/** Slower responses suggest a busy node and not a distant one. More requests would then only time out there. */
+const DISTANT_MS_MAX = 1_000;
+
 /** What a queue needs of the pool that it belongs to. */
 export interface QueueHost {
   hasRoom(queue: Queue, connections: number): boolean;
@@ -38,6 +43,8 @@ interface Slot {
 export class Queue {
   /** When the last request began or ended. */
   usedMs: number;
+  /** True from when the bound alone would make calls late, until the queue is empty or the node slows down. */
+  isBehind = false;
   readonly #host: QueueHost;
   readonly #nowMs: () => number;
   readonly #slots = new Set<Slot>();
@@ -167,6 +174,7 @@ export class Queue {
     if (this.waiting === 0) {
       this.#stopChecks?.();
       this.#stopChecks = undefined;
+      this.isBehind = false;
       this.#silentChecks = 0;
     }
     return isTaken;
@@ -211,7 +219,20 @@ export class Queue {
       if (isSilent && place.waiter.attempt.othersLeft > 0) this.#refuse(place, "moved");
       else this.#watchDeadline(place);
     }
-    // The bound rises when another endpoint falls out of use.
+    this.#checkBacklog();
     this.drain();
+  }
+
+  #checkBacklog(): void {
+    let workMs = 0;
+    let longestMs = 0;
+    for (const { flow } of this.#flows.all()) {
+      if (flow.kind !== "read" && flow.kind !== "write") continue;
+      const durationMs = this.#durations.longestMs(flow.kind, this.#nowMs());
+      workMs += durationMs;
+      longestMs = Math.max(longestMs, durationMs);
+    }
+    this.isBehind ||= workMs > BACKLOG_MS_MAX * this.inFlight;
+    this.isBehind &&= longestMs < DISTANT_MS_MAX;
   }
 }
