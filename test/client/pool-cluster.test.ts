@@ -50,3 +50,21 @@ test("writes to a namespace that is wrongly taken for atomic succeed", () =>
     await Promise.all(keys.map((key) => client.put(key, key)));
     expect(await Promise.all(keys.map((key) => client.getText(key)))).toEqual(keys);
   }));
+
+test("a burst keeps to a rate limit, and succeeds", () =>
+  cluster.run(async () => {
+    const client = cluster.client(0, { connections: 4, namespace: "limited" });
+    await client.send({
+      method: "PUT",
+      target: "/v1/namespaces/limited",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ requestsPerSecondPerNode: 50 }),
+      repeatable: true,
+      accept: [200, 201],
+    });
+    await cluster.sleep(3_000);
+    const startMs = cluster.lockClock.nowMs();
+    await Promise.all(Array.from({ length: 250 }, (_, i) => client.put(`k${i}`, "v")));
+    expect(client.sent.some(isBatch)).toBe(true);
+    expect(cluster.lockClock.nowMs() - startMs).toBeGreaterThan(1_000);
+  }));

@@ -276,6 +276,13 @@ describe("a call that waits", () => {
     expect(errors).toMatchObject([{ indeterminate: true }, undefined]);
   });
 
+  test("stays with a node that is slow but responds to a probe", async () => {
+    delayOf = ({ url }) => (url.pathname === "/readyz" ? 10 : 4_000);
+    const client = clientWith({ endpoints: [A, B], connections: 1, timeoutMs: 60_000 });
+    await succeeds(times(3, (key) => client.put(key, "v")));
+    expect(seen.filter(({ url }) => url.origin === B)).toEqual([]);
+  });
+
   test("leaves a node that responds to nothing, even if it is a plain write", async () => {
     delayOf = ({ url }) => (url.origin === A ? 60_000 : 150);
     const client = clientWith({ endpoints: [A, B], connections: 2 });
@@ -283,6 +290,36 @@ describe("a call that waits", () => {
     expect(errors.filter(Boolean)).toMatchObject([{ maybeSent: true }, { maybeSent: true }]);
   });
 });
+
+test.each([60, 100, 150, 250])(
+  "of 1,000 transactions on a cluster that serves %d requests a second, fewer than ten end unknown",
+  async (perSecond) => {
+    let freeMs = 0;
+    const isRead = ({ init }: Seen): boolean => String(init.body).includes('"get"');
+    // The nodes share their work, and a commit costs three times as much as a read.
+    delayOf = (request) => {
+      if (request.init.method === "GET") return 200;
+      freeMs = Math.max(freeMs, request.atMs) + (isRead(request) ? 500 : 1_500) / perSecond;
+      return freeMs - request.atMs;
+    };
+    respond = (request) => {
+      if (request.init.method === "GET") return Response.json({ name: "default", kind: "atomic" });
+      return Response.json(isRead(request) ? { results: [{ status: 404 }] } : { etag: '"1"' });
+    };
+    const client = clientWith({ endpoints: [A, B, C] });
+    const committing = new Set<number>();
+    const calls = times(1_000, (key, i) =>
+      client.transact([key], (_, tx) => {
+        committing.add(i);
+        tx.put(key, "v");
+      }),
+    );
+    const errors = await errorsOf(calls);
+    const unknown = errors.filter((error, i) => committing.has(i) && Object(error).maybeSent);
+    expect(unknown.length).toBeLessThan(10);
+    expect(errors).toContain(undefined);
+  },
+);
 
 test("a lack of file descriptors is not sent, and is no evidence against a node", async () => {
   const cause = Object.assign(new Error("connect EMFILE"), { code: "EMFILE", syscall: "connect" });

@@ -1,4 +1,4 @@
-/** Bursts of the default client, from a process with 1,024 open files, on real nodes. */
+/** Bursts of calls, from a process with 1,024 open files, on real nodes. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";

@@ -16,11 +16,13 @@ export class Durations {
     this.#longest.set(kind, { durationMs: longestMs, atMs: nowMs });
   }
 
-  /** 0 if nothing is known. */
-  needMs(kind: Kind, nowMs: number): number {
-    // A crowded write takes no less than any other.
-    const otherMs = kind === "crowded" ? this.longestMs("write", nowMs) : 0;
-    return Math.min(NEED_MS_MAX, MARGIN * Math.max(otherMs, this.longestMs(kind, nowMs)));
+  /** `openMs` is the age of the oldest request in flight, which stands in while no request of the kind has ended. */
+  needMs(kind: Kind, nowMs: number, openMs: number): number {
+    const ownMs = this.longestMs(kind, nowMs) || (kind === "open" ? 0 : openMs);
+    // A write takes no less than a read, and a crowded one no less than any other.
+    const readMs = kind === "write" || kind === "crowded" ? this.longestMs("read", nowMs) : 0;
+    const writeMs = kind === "crowded" ? this.longestMs("write", nowMs) : 0;
+    return Math.min(NEED_MS_MAX, MARGIN * Math.max(ownMs, readMs, writeMs));
   }
 
   /** 0 if nothing is known. An estimate expires, or one that refuses every request would never be corrected. */

@@ -8,6 +8,7 @@ import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import { type Attempt, exchange } from "../transport/attempt.ts";
 import type { Sender } from "../transport/request.ts";
 import type { Outgoing } from "../transport/upload.ts";
+import { NEED_MS_MAX } from "./durations.ts";
 import { Queue, type QueueHost } from "./queue.ts";
 
 /** For each endpoint. With it, 2,000 requests of 600 ms each take half of the default timeout. */
@@ -101,6 +102,12 @@ class Pool implements QueueHost {
     const wanted = isBehind ? CONNECTIONS_RAISED : CONNECTIONS_DEFAULT;
     const share = Math.min(wanted, CONNECTIONS_SHARED / this.#queues.size);
     return inFlight < share && this.#inFlight < IN_FLIGHT_MAX;
+  }
+
+  isInBurst(): boolean {
+    for (const { waiting, waitedMs } of this.#queues.values())
+      if (waiting > 0 || this.#nowMs() - waitedMs < NEED_MS_MAX) return true;
+    return false;
   }
 
   count(change: 1 | -1): void {

@@ -3,21 +3,24 @@
 import { BatchSizes } from "../coalesce/sizes.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import { type Attempt, exchange } from "../transport/attempt.ts";
+import { isDown } from "../transport/failures.ts";
+import { probe } from "../transport/probe.ts";
 import { onAbort } from "../transport/signals.ts";
 import { type UnsentReason, unsentError } from "../transport/unsent.ts";
 import type { Outgoing } from "../transport/upload.ts";
-import { Durations, NEED_MS_MAX } from "./durations.ts";
+import { Durations } from "./durations.ts";
 import { type Flow, Flows, type Place } from "./flows.ts";
 import { gather } from "./gather.ts";
-import { attemptNow, type Kind, kindOf, type Waiter } from "./waiter.ts";
+import { attemptNow, type Kind, kindOf, type Waiter, withTime } from "./waiter.ts";
 
 /** How often the waiting attempts are checked. A timer for each would cost as much as the rest of its call. */
 const CHECK_MS = 100;
 /**
- * After this many checks without any response, attempts that have another endpoint go there. Checks are counted instead
+ * After this many checks without any response, a probe tells a busy node from a frozen one. Checks are counted instead
  * of time, because a process that is busy making calls reads no responses.
  */
-const SILENT_CHECKS_MAX = 20;
+const SILENT_CHECKS_MAX = 10;
+const PROBE_MS = 2_000;
 /** A request of the kind `open` stops counting against the bound after this long. */
 const OPEN_MS_MAX = 1_000;
 
@@ -31,6 +34,8 @@ export interface QueueHost {
   hasRoom(queue: Queue, connections: number): boolean;
   /** A request has begun (1) or ended (-1). */
   count(change: 1 | -1): void;
+  /** Whether attempts are waiting for any endpoint, or were a moment ago. */
+  isInBurst(): boolean;
   /** Calls `act` once the runtime can reuse the connection of a request that has just ended. */
   afterReuse(act: () => void): void;
 }
@@ -43,6 +48,8 @@ interface Slot {
 export class Queue {
   /** When the last request began or ended. */
   usedMs: number;
+  /** When the queue last became empty. */
+  waitedMs = Number.NEGATIVE_INFINITY;
   /** True from when the bound alone would make calls late, until the queue is empty or the node slows down. */
   isBehind = false;
   readonly #host: QueueHost;
@@ -53,8 +60,6 @@ export class Queue {
   readonly #sizes: BatchSizes;
   #stopChecks: (() => void) | undefined;
   #silentChecks = 0;
-  /** When an attempt last ran out of time here. */
-  #lateMs = Number.NEGATIVE_INFINITY;
 
   constructor(host: QueueHost, nowMs: () => number) {
     this.#host = host;
@@ -76,11 +81,13 @@ export class Queue {
 
   /** Sends an attempt for which there is room. */
   async send(world: ClientWorld, request: Outgoing, attempt: Attempt): Promise<HttpResponse> {
-    // When a burst runs out of time the queue empties, but the commits of its last reads are just as late.
-    const isAfterBurst = request.isChange && this.#nowMs() - this.#lateMs < NEED_MS_MAX;
-    if (isAfterBurst && attempt.leftMs < this.#durations.needMs("write", this.#nowMs()))
-      throw unsentError(attempt.endpoint, "late");
-    return await this.#exchange(kindOf(request), world, request, attempt);
+    const kind = kindOf(request);
+    if (!(request.isChange && this.#host.isInBurst()))
+      return await this.#exchange(kind, world, request, attempt);
+    // A commit that finds room has still lost the time for which its read has waited.
+    const needMs = this.#needMs(kind);
+    if (attempt.leftMs <= needMs) throw unsentError(attempt.endpoint, "late");
+    return await this.#exchange(kind, world, request, withTime(attempt, attempt.leftMs, needMs));
   }
 
   /** Settles the waiter in the end. */
@@ -102,10 +109,17 @@ export class Queue {
   drain(): void {
     const hasRoom = (connections: number): boolean => this.#host.hasRoom(this, connections);
     for (let flow = this.#flows.next(hasRoom); flow; flow = this.#flows.next(hasRoom)) {
-      const needMs = this.#durations.needMs(flow.kind, this.#nowMs());
+      const needMs = this.#needMs(flow.kind);
       if (flow.kind === "batch" && flow.places.size > 1) this.#sendBatch(flow, needMs);
       else this.#sendFirst(flow, needMs);
     }
+  }
+
+  #needMs(kind: Kind): number {
+    const [oldest] = this.#slots;
+    const nowMs = this.#nowMs();
+    const openMs = oldest && oldest.kind !== "open" ? nowMs - oldest.startMs : 0;
+    return this.#durations.needMs(kind, nowMs, openMs);
   }
 
   #sendFirst(flow: Flow, needMs: number): void {
@@ -171,7 +185,8 @@ export class Queue {
   /** False if its wait has already ended. */
   #take(place: Place): boolean {
     const isTaken = this.#flows.remove(place);
-    if (this.waiting === 0) {
+    if (isTaken && this.waiting === 0) {
+      this.waitedMs = this.#nowMs();
       this.#stopChecks?.();
       this.#stopChecks = undefined;
       this.isBehind = false;
@@ -182,7 +197,6 @@ export class Queue {
 
   #refuse(place: Place, reason: UnsentReason): void {
     if (!this.#take(place)) return;
-    if (reason === "late") this.#lateMs = this.#nowMs();
     place.waiter.reject(unsentError(place.waiter.attempt.endpoint, reason));
   }
 
@@ -214,13 +228,23 @@ export class Queue {
       this.#silentChecks = 0;
       this.#release(slot);
     }
-    const isSilent = ++this.#silentChecks >= SILENT_CHECKS_MAX;
-    for (const place of this.#flows.all()) {
-      if (isSilent && place.waiter.attempt.othersLeft > 0) this.#refuse(place, "moved");
-      else this.#watchDeadline(place);
-    }
+    if (++this.#silentChecks === SILENT_CHECKS_MAX) void this.#leaveIfFrozen();
+    for (const place of this.#flows.all()) this.#watchDeadline(place);
     this.#checkBacklog();
     this.drain();
+  }
+
+  /** Attempts that have another endpoint go there. To leave a node that is only busy would multiply the load. */
+  async #leaveIfFrozen(): Promise<void> {
+    const movable = (): Place[] =>
+      this.#flows.all().filter(({ waiter }) => waiter.attempt.othersLeft > 0);
+    const first = movable()[0]?.waiter;
+    const prober = first && { world: first.world, headers: first.attempt.headers };
+    // A probe throws only for a header that cannot be sent, which its call reports.
+    const failure = prober && (await probe(prober, first.attempt.endpoint, PROBE_MS).catch(() => null));
+    const isFrozen = failure && isDown(failure) && this.#silentChecks >= SILENT_CHECKS_MAX;
+    this.#silentChecks = 0;
+    if (isFrozen) for (const place of movable()) this.#refuse(place, "moved");
   }
 
   #checkBacklog(): void {

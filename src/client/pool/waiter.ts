@@ -66,7 +66,10 @@ function textOf(headers: Attempt["headers"]): string | null {
 
 /** The attempt with the time that is left now. */
 export function attemptNow({ world, attempt, deadlineMs }: Waiter, needMs: number): Attempt {
-  const leftMs = deadlineMs - world.nowMs();
+  return withTime(attempt, deadlineMs - world.nowMs(), needMs);
+}
+
+export function withTime(attempt: Attempt, leftMs: number, needMs: number): Attempt {
   // Keeping time for another node would break off an attempt that is about to succeed.
   return { ...attempt, leftMs, othersLeft: leftMs < 2 * needMs ? 0 : attempt.othersLeft };
 }

@@ -34,8 +34,8 @@ interface Prober {
 const confirmations = new WeakMap<ClientError, Promise<boolean>>();
 
 /** Resolves with the failure, or undefined if the node is ready. Rejects only like `exchange` does for an abort. */
-async function probe(
-  { world, headers }: Prober,
+export async function probe(
+  { world, headers }: Omit<Prober, "endpoints">,
   endpoint: string,
   leftMs: number,
   signal?: AbortSignal,

@@ -1,4 +1,4 @@
-/** Makes one burst with the default client, and prints how each call ended. Arguments: the burst, a key prefix, URLs. */
+/** Makes one burst and prints how each call ended. Arguments: the burst, a key prefix, URLs. */
 import process from "node:process";
 import { createClient, GyreConnectionError, GyreError } from "../../../src/client/client.ts";
 
@@ -14,7 +14,9 @@ export interface BurstReport {
 
 const [burst, prefix, ...endpoints] = process.argv.slice(2);
 const namespace = burst === "plain" ? "default" : "atomic";
-const client = createClient({ endpoints, namespace, atomic: burst === "atomic" });
+// Whether 10,000 puts fit into the default timeout depends on the machine. Transactions may run out of time.
+const timeout = burst === "transactions" ? {} : { timeoutMs: 60_000 };
+const client = createClient({ endpoints, namespace, atomic: burst === "atomic", ...timeout });
 const errors: Record<string, number> = {};
 
 function call(key: string): Promise<unknown> {
