@@ -27,7 +27,9 @@ export async function coalescingToPlain({ servers, seconds, rounds }: Bench): Pr
     await Promise.all(Array.from({ length: CALLERS }, caller));
     return (done * 1000) / (performance.now() - startMs);
   };
-  const [plain, coalescing] = [createClient({ endpoints }), createClient({ endpoints, coalesce })];
+  // With a bound on its connections, the plain client would send batches too.
+  const plain = createClient({ endpoints, connections: Number.POSITIVE_INFINITY });
+  const coalescing = createClient({ endpoints, coalesce });
   const off: number[] = [];
   const on: number[] = [];
   for (let round = 0; round <= rounds; round++) {

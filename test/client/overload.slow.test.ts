@@ -47,6 +47,8 @@ class Scene {
     this.server = server;
     this.client = createClient({
       endpoints: ["http://a:1", "http://b:1", "http://c:1"],
+      // The budgets are counted in requests, so each call must be one.
+      connections: Number.POSITIVE_INFINITY,
       world: {
         fetch: (url, init) => this.#fetch(url, init),
         nowMs: () => clock.monotonicMs(),

@@ -64,7 +64,7 @@ test("a burst keeps to a rate limit, and succeeds", () =>
     });
     await cluster.sleep(3_000);
     const startMs = cluster.lockClock.nowMs();
-    await Promise.all(Array.from({ length: 250 }, (_, i) => client.put(`k${i}`, "v")));
+    await Promise.all(Array.from({ length: 400 }, (_, i) => client.put(`k${i}`, "v")));
     expect(client.sent.some(isBatch)).toBe(true);
     expect(cluster.lockClock.nowMs() - startMs).toBeGreaterThan(1_000);
   }));

@@ -1,7 +1,12 @@
 /** Today's client batches the calls that wait for a connection, against the servers of earlier releases. */
 import { expect, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
-import { RELEASE_0_1, RELEASE_0_3, RELEASE_0_6, takeReleased } from "../harness/released-program.ts";
+import {
+  RELEASE_0_1,
+  RELEASE_0_3,
+  RELEASE_0_6,
+  takeReleased,
+} from "../harness/released-program.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 
 const KEYS = ["a", "b", "c", "d"];
@@ -18,7 +23,9 @@ async function findsReceipts(endpoints: string): Promise<void> {
   const lossy = async (url: string, init: RequestInit): Promise<Response> => {
     if (!url.includes("/batch/")) return await fetch(url, init);
     if (statuses.length > 0) return new Response("", { status: 403 });
-    const { results } = (await (await fetch(url, init)).json()) as { results: { status: number }[] };
+    const { results } = (await (await fetch(url, init)).json()) as {
+      results: { status: number }[];
+    };
     statuses.push(...results.map(({ status }) => status));
     throw new TypeError("fetch failed", { cause: new Error("reset") });
   };

@@ -241,7 +241,8 @@ export class Queue {
     const first = movable()[0]?.waiter;
     const prober = first && { world: first.world, headers: first.attempt.headers };
     // A probe throws only for a header that cannot be sent, which its call reports.
-    const failure = prober && (await probe(prober, first.attempt.endpoint, PROBE_MS).catch(() => null));
+    const failure =
+      prober && (await probe(prober, first.attempt.endpoint, PROBE_MS).catch(() => null));
     const isFrozen = failure && isDown(failure) && this.#silentChecks >= SILENT_CHECKS_MAX;
     this.#silentChecks = 0;
     if (isFrozen) for (const place of movable()) this.#refuse(place, "moved");
