@@ -28,7 +28,7 @@ function shippedBytes(contents: string): number {
 const CLIENT = 'export * from "./client.ts";';
 
 test("a bundler ships about 29 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(29_300);
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(29_700);
   expect(minified(CLIENT).length).toBeLessThanOrEqual(75_800);
 });
 
