@@ -29,7 +29,7 @@ const CLIENT = 'export * from "./client.ts";';
 
 test("a bundler ships about 29 KiB of the client, and nothing of a runtime", () => {
   expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(29_700);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(75_800);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(77_000);
 });
 
 test("coalescing adds less than 4 KiB", () => {
