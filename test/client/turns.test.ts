@@ -90,7 +90,8 @@ for (const [name, change] of Object.entries(CHANGES))
         call.status === "rejected" ? [call.reason] : [],
       );
       expect(nowMs() - startMs).toBeLessThanOrEqual(2_001);
-      expect(errors.length).toBeWithin(15, 26);
+      expect(errors.length).toBeGreaterThanOrEqual(15);
+      expect(errors.length).toBeLessThan(26);
       for (const error of errors) expect(error).toMatchObject({ ...OUT_OF_TIME, status: 412 });
       expect(await client.getJson<number>(key)).toBe(30 - errors.length);
     });
@@ -117,7 +118,8 @@ for (const [name, change] of Object.entries(CHANGES))
         tookMs(client.transact([key], (_, open) => open.add(`${key}:checked`))),
         tookMs(client.updateJson(key, () => 1, { namespace: "atomic" })),
       ]);
-      expect(writer).toBeWithin(TURN_MS_MAX, TURN_MS_MAX + 5 * DELAY_MS);
+      expect(writer).toBeGreaterThanOrEqual(TURN_MS_MAX);
+      expect(writer).toBeLessThan(TURN_MS_MAX + 5 * DELAY_MS);
       expect(Math.max(...others)).toBeLessThan(5 * DELAY_MS);
     });
 

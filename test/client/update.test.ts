@@ -146,7 +146,7 @@ test("an update gives up at its timeout, and at once on any other error", async 
   expect(await refused.update("n", () => "1", options).catch(({ code }) => code)).toBe(
     "precondition_failed",
   );
-  expect(nowMs).toBeGreaterThanOrEqual(1_000);
+  expect(nowMs).toBeGreaterThanOrEqual(950);
   const before = world.store.puts.length;
   const bad = refused.update("n", () => "1", { ...options, ttl: -1 });
   expect(await bad.catch(({ code }) => code)).toBe("bad_request");

@@ -55,6 +55,8 @@ export function operationOf(request: Outgoing, keepsWriteId = false): Operation 
   const key = subject?.keys[0];
   if (op === undefined || subject === undefined || key === undefined || request.streamed)
     return null;
+  // A batch may have to wait for a connection.
+  if (request.urgent) return null;
   const fields: Record<string, string | number> = { op, key };
   if (body !== undefined) {
     if (!(body instanceof Uint8Array) || body.length > VALUE_BYTES_MAX) return null;

@@ -16,6 +16,7 @@ export interface TransactionMethods {
    * Read-modify-write for several keys: reads them together, and commits the operations that `change` adds, provided
    * that none of these keys has changed. Otherwise it calls `change` again, until the timeout. Resolves with undefined
    * if `change` adds nothing, and with a refusal only for a check or a bound that `change` itself has added.
+   * Adding an operation after `change` has finished throws TypeError. At the timeout, the error has `contended`.
    */
   transact<const Keys extends readonly string[]>(
     keys: Keys,

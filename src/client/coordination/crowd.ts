@@ -5,7 +5,7 @@ import type { Call } from "./algorithm.ts";
 
 /**
  * Such a key takes about 1,024 writes of one issue time, and refuses the others without effect. The client dates them
- * again only a few times, which a large burst uses up. This goes on for as long as the call has time.
+ * again only a few times, which a large burst uses up. This goes on while the call has time for another.
  */
 export async function outlastCrowd<T>(
   call: Call,
@@ -13,11 +13,12 @@ export async function outlastCrowd<T>(
 ): Promise<T> {
   for (;;) {
     try {
-      return await write(call());
+      return await write(call("write"));
     } catch (error) {
       const isCrowded =
         error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
-      if (!isCrowded || (call().timeoutMs ?? 0) <= 1) throw error;
+      // With `contended`, the client has found that another attempt would not be answered in time.
+      if (!isCrowded || error.contended || (call().timeoutMs ?? 0) <= 1) throw error;
     }
   }
 }

@@ -1,6 +1,6 @@
 /** An exact fixed window: a number that expires with the window, changed by bounded adds. */
 import type { Decision } from "../../core/atomic/window-log.ts";
-import { GyreError } from "../contract/errors.ts";
+import { GyreConnectionError, GyreError } from "../contract/errors.ts";
 import type { AddOptions, GyreClient, GyreValue } from "../contract/types.ts";
 import type { Algorithm, Call } from "./algorithm.ts";
 import { outlastCrowd } from "./crowd.ts";
@@ -50,12 +50,12 @@ export class FixedWindow implements Algorithm {
       this.#keys.remember(key, isExpected && at === key ? decision.resetMs : 0);
       if (isExpected || isLast) return decision;
       // The add met a new window, which may be another limiter's, or a key that has lost its expiry.
-      count = await this.#open(key, call, true);
+      count = await this.#open(key, call, true).catch(failAfter(decision));
       if (count.at === at) {
         const endMs = count.resetMs ?? this.#window.nowMs() + this.#window.windowMs;
         return ends ? decision : { ...decision, resetMs: endMs };
       }
-      if (decision.allowed) await this.#subtract(at, cost, call);
+      if (decision.allowed) await this.#subtract(at, cost, call).catch(failAfter(decision));
       decision = undefined;
     }
   }
@@ -70,9 +70,13 @@ export class FixedWindow implements Algorithm {
     if (this.#keys.wasDisplaced) return { count: await this.#open(key, call, true) };
     // A negative count must be mended first.
     const added = this.#add(key, cost, call, { ifMatch: "*", min: cost });
-    const [decision, count] = await Promise.all([added, this.#open(key, call, true, added)]);
+    const opened = this.#open(key, call, true, added);
+    // The add's error comes first, because only it can say that the request may have counted.
+    opened.catch(() => undefined);
+    const decision = await added;
+    const count = await opened.catch(failAfter(decision));
     if (count.at === key) return { count, decision };
-    if (decision?.allowed) await this.#subtract(key, cost, call);
+    if (decision?.allowed) await this.#subtract(key, cost, call).catch(failAfter(decision));
     return { count };
   }
 
@@ -182,6 +186,17 @@ export class FixedWindow implements Algorithm {
       }
     }
   }
+}
+
+/** For `catch`: once an add has counted the request, a later error must not say that nothing was written. */
+function failAfter(decision: Decision | undefined): (error: unknown) => never {
+  return (error) => {
+    if (decision?.allowed && error instanceof GyreError)
+      throw Object.assign(error, { indeterminate: true });
+    if (decision?.allowed && error instanceof GyreConnectionError)
+      throw Object.assign(error, { maybeSent: true });
+    throw error;
+  };
 }
 
 /** NaN for any other value. */

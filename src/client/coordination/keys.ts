@@ -1,5 +1,5 @@
 /** The keys that locks and limiters keep beside the one that their caller names. */
-import { GyreError } from "../contract/errors.ts";
+import { GyreConnectionError, GyreError } from "../contract/errors.ts";
 import type { CallOptions, GetResult, GyreClient } from "../contract/types.ts";
 
 export type Found = Extract<GetResult, { readonly status: "found" }>;
@@ -26,6 +26,15 @@ export async function read(
 
 export function isConflict(error: unknown): error is GyreError {
   return error instanceof GyreError && error.status === 412;
+}
+
+/** An outage, overload or contention: a later attempt may succeed. */
+export function isTransient(error: unknown): error is GyreConnectionError | GyreError {
+  if (error instanceof GyreConnectionError) return true;
+  return (
+    error instanceof GyreError &&
+    (error.status >= 500 || error.status === 429 || error.indeterminate)
+  );
 }
 
 /** Undefined if the write's condition does not hold. */

@@ -2,6 +2,7 @@
 import { type Disposes, disposable } from "../contract/disposal.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
 import { isConflict, msOf, read, unlessConflict } from "./keys.ts";
+import { urgently } from "./urgency.ts";
 
 /** The lease has ended, or may have, so somebody else may hold the lock. */
 export class LockLostError extends Error {
@@ -204,24 +205,26 @@ class Lease {
   async #release(): Promise<boolean> {
     const wasHeld = !this.signal.aborted;
     this.#end("it was released");
-    const [isTakenAway] = await Promise.all([this.#free(), this.#withdrawn]);
+    const { namespace } = this.#claim;
+    const freed = urgently((urgency) => this.#free({ namespace, ...urgency }));
+    const [isTakenAway] = await Promise.all([freed, this.#withdrawn]);
     if (wasHeld && isTakenAway) this.#lose(TAKEN_AWAY);
     return wasHeld && !isTakenAway;
   }
 
   /** Deletes the key if it is this holder's. True if somebody else has changed it during the lease. Never rejects. */
-  async #free(): Promise<boolean> {
-    const { client, clock, namespace, key } = this.#claim;
+  async #free(call: CallOptions): Promise<boolean> {
+    const { client, clock, key } = this.#claim;
     for (let attempt = 0; attempt < RELEASE_ATTEMPTS_MAX; attempt++) {
       try {
-        await client.delete(key, { namespace, ifMatch: this.#etag });
+        await client.delete(key, { ...call, ifMatch: this.#etag });
         break;
       } catch (error) {
         // The lease is no longer renewed, so the lock frees itself.
         if (!isConflict(error)) break;
         // An earlier copy of the delete, or the lease's end while it was under way, also fails the condition.
         const isUnexplained = !error.indeterminate && clock.nowMs() < this.#endMs;
-        const isOurs = await this.#isStillOurs({ namespace }).catch(() => undefined);
+        const isOurs = await this.#isStillOurs(call).catch(() => undefined);
         if (!isOurs) return isUnexplained && (isOurs === false || !this.#isEtagUncertain);
       }
     }

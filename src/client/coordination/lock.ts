@@ -1,12 +1,12 @@
 /** The entry point of gyre/client/lock: locks with a lease and a fencing token (decision 75). */
 import { checkCall, checkFunction } from "../contract/checks.ts";
-import { GyreConnectionError, GyreError, retryAfterMs } from "../contract/errors.ts";
+import { GyreError, retryAfterMs } from "../contract/errors.ts";
 import { CALL_OPTIONS } from "../contract/option-names.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
 import { type Known, warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import { Contender, holderOf } from "./contender.ts";
-import { read } from "./keys.ts";
+import { isTransient, read } from "./keys.ts";
 import { checkKind, explain } from "./kinds.ts";
 import type { Held, Lock, LockClock, LockHolder } from "./lease.ts";
 import { checkWhole, TIMER_MS_MAX } from "./numbers.ts";
@@ -190,7 +190,10 @@ async function poll(
       const lease = await contender.attempt(timeoutMs, leftMs() > 0);
       if (lease !== undefined) return lease;
     } catch (error) {
-      if (leftMs() <= 0 || !isOutage(error)) throw error;
+      if (!isTransient(error)) throw error;
+      // A key that is busy with other waiters is no outage. The caller gives up as it would for a holder.
+      const isBusy = error instanceof GyreError && error.contended && !error.indeterminate;
+      if (leftMs() <= 0 && !isBusy) throw error;
       askedMs = retryAfterMs(error) * (1 + Math.random() / 2);
     }
     if (leftMs() <= 0) throw await timeoutOf(contender, waitMs, signal);
@@ -241,14 +244,6 @@ async function orGiveUp<T>(contender: Contender, acquired: Promise<T>): Promise<
       cancel();
     }
   }
-}
-
-function isOutage(error: unknown): error is GyreConnectionError | GyreError {
-  if (error instanceof GyreConnectionError) return true;
-  return (
-    error instanceof GyreError &&
-    (error.status >= 500 || error.status === 429 || error.indeterminate)
-  );
 }
 
 async function sleep(

@@ -2,9 +2,11 @@
  * The next turn at a lock (decision 75). A waiter reserves it in a side key, and others leave the lock alone.
  * Only fairness depends on this, never mutual exclusion.
  */
+import { isRateLimited } from "../contract/errors.ts";
 import type { CallOptions } from "../contract/types.ts";
-import { type Found, read, sideKeyOf, unlessConflict } from "./keys.ts";
+import { type Found, isTransient, read, sideKeyOf, unlessConflict } from "./keys.ts";
 import type { Claim } from "./lease.ts";
+import { urgently } from "./urgency.ts";
 
 /** A shorter wait writes nothing. */
 const PATIENCE_MS = 100;
@@ -55,7 +57,7 @@ export class Reservation {
     const options = { ...call, ...condition, signal: undefined, ttl: TTL_SECONDS };
     const written = client.put(this.#key, `waiter ${this.#id} ${waitedMs}`, options);
     this.#writing = written.catch(() => undefined);
-    this.#isOurs = (await unlessConflict(written)) !== undefined;
+    this.#isOurs = (await unlessConflict(written).catch(ignoreTransient)) !== undefined;
   }
 
   /** Undefined if there is nothing to withdraw. Never rejects: the reservation expires instead. */
@@ -66,11 +68,13 @@ export class Reservation {
 
   async #withdraw(): Promise<void> {
     const { client, namespace } = this.#claim;
-    const call = { namespace, timeoutMs: TTL_SECONDS * 1000 };
     await this.#writing;
-    await this.isTaken(call);
-    if (this.#isOurs && this.#key !== undefined)
-      await client.delete(this.#key, { ...call, ifMatch: this.#seen?.etag });
+    await urgently(async (urgency) => {
+      const call = { namespace, timeoutMs: TTL_SECONDS * 1000, ...urgency };
+      await this.isTaken(call);
+      if (this.#isOurs && this.#key !== undefined)
+        await client.delete(this.#key, { ...call, ifMatch: this.#seen?.etag });
+    });
   }
 
   /** How long this waiter must have waited for its next write. */
@@ -85,4 +89,9 @@ export class Reservation {
     const value = this.#seen?.value;
     return value?.expires ? FORMAT.exec(value.text()) : null;
   }
+}
+
+/** The node has just shown that the lock is taken. A reservation that fails must not turn that into an outage. */
+function ignoreTransient(error: unknown): undefined {
+  if (!isTransient(error) || isRateLimited(error)) throw error;
 }

@@ -63,10 +63,11 @@ export async function decideByAdds(round: Round, waiters: readonly Waiter[]): Pr
 /**
  * Whether an add was refused where a compare-and-swap may work. Nodes up to 0.5.0 know no `windowMs` (400). A 409 means
  * that a member is that old, that another window has just taken the key, or that the namespace is above its quota.
- * After an attempt that may have counted, a swap could count the request again.
+ * After an attempt that may have counted, a swap could count the request again. After contention, no time is left.
  */
 export function needsSwap(error: unknown): error is GyreError {
-  return error instanceof GyreError && !error.indeterminate && [400, 409].includes(error.status);
+  if (!(error instanceof GyreError) || error.indeterminate || error.contended) return false;
+  return [400, 409].includes(error.status);
 }
 
 /** In order, each call that the log has room for after the ones before it. */

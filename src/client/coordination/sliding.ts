@@ -98,7 +98,7 @@ export class SlidingWindow implements Algorithm {
       const latest = served.at(-1);
       if (latest === undefined) break;
       try {
-        const call = () => ({ ...latest.call(), signal: undefined });
+        const call: Call = (purpose) => ({ ...latest.call(purpose), signal: undefined });
         swapsFirst = !(await this.#update(key, served, queue, call, swapsFirst));
         for (const waiter of served) if (waiter.isWaiting) waiter.startTimer();
       } catch (error) {
@@ -124,6 +124,7 @@ export class SlidingWindow implements Algorithm {
     let finish: (at: string) => unknown = () => undefined;
     const change = (stored: GyreValue | undefined): string | null | undefined => {
       for (const waiter of queue.splice(0)) served.push(waiter);
+      for (const waiter of served) refuseIfLate(waiter);
       const log = new WindowLog(stored?.json(), windowMs, Math.floor(nowMs()));
       const isFirst = attempts++ === 0;
       // A lost swap is a reason to ask again: after an upgrade, it could lose to the adds of others every time.
@@ -156,6 +157,15 @@ export class SlidingWindow implements Algorithm {
       if (isOld) this.#addsFromMs = nowMs() + OLD_CLUSTER_MS;
       return false;
     }
+  }
+}
+
+/** The write has the deadline of the latest call. An earlier one could time out during it, and still be counted. */
+function refuseIfLate(waiter: Queued): void {
+  try {
+    waiter.call("write");
+  } catch (error) {
+    waiter.reject(error);
   }
 }
 

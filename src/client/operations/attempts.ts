@@ -10,6 +10,9 @@ import type { Ticket, Timing } from "./turns.ts";
 const REPEAT_MARGIN = 2;
 /** A slow read has mostly waited in some queue, which says little about the write. It reserves no more than this. */
 const READ_RESERVES_MS_MAX = 2_000;
+/** See `reserveMs`. */
+const RESERVE_SHARE = 0.05;
+const RESERVE_MS_MAX = 500;
 /** A call that waits for its turn reads no more often than it would with backoff alone. */
 const REREAD_MS = 1_000;
 
@@ -20,6 +23,7 @@ export class Attempts {
   readonly #namespace: string;
   readonly #signal: AbortSignal | undefined;
   readonly #readsPerWrite: number;
+  readonly #reserveMs: number;
   /** The keys on which this call takes turns, each after its namespace. */
   readonly #contested = new Set<string>();
   /** Set while this call has a turn or waits for one. */
@@ -39,6 +43,7 @@ export class Attempts {
     this.#namespace = options.namespace ?? defaults.namespace;
     this.#signal = options.signal;
     this.#readsPerWrite = readsPerWrite;
+    this.#reserveMs = reserveMs(this.leftMs());
   }
 
   async read<T>(send: () => Promise<T>): Promise<T> {
@@ -157,7 +162,8 @@ export class Attempts {
     const { readMs, writeMs } = this.#timing;
     const margin = this.#setback ? REPEAT_MARGIN : 1;
     const byReadMs = Math.min(READ_RESERVES_MS_MAX, margin * this.#readsPerWrite * readMs);
-    return this.leftMs() > Math.max(byReadMs, Math.min(SERVER_RESPONDS_MS, margin * writeMs));
+    const byWriteMs = Math.min(SERVER_RESPONDS_MS, margin * writeMs);
+    return this.leftMs() > Math.max(byReadMs, byWriteMs, this.#setback ? this.#reserveMs : 0);
   }
 
   /** A write that its timeout cuts off has an unknown outcome, whereas one that is never sent has a clear one. */
@@ -168,17 +174,29 @@ export class Attempts {
 
   #timedOut(): GyreError {
     const setback = this.#setback;
-    const why = setback
-      ? `other calls keep changing ${JSON.stringify(setback["key"])}`
-      : "the read and the callback have left too little time";
-    const status = setback ? 412 : 503;
-    return ownError(status, this.#defaults.endpoints[0] as string, {
+    const endpoint = this.#defaults.endpoints[0] as string;
+    if (!setback) return tooLate(endpoint);
+    return ownError(412, endpoint, {
       ...setback,
-      code: setback ? "precondition_failed" : "quorum_not_reached",
-      detail: `Cannot write before the timeout: ${why}. Nothing was written`,
+      code: "precondition_failed",
+      detail: `Cannot write before the timeout: other calls keep changing ${JSON.stringify(setback["key"])}. Nothing was written`,
       contended: true,
     });
   }
+}
+
+/** The end of a timeout in which no further write begins: quick responses so far do not rule out a slower one. */
+export function reserveMs(timeoutMs: number): number {
+  return Math.min(RESERVE_MS_MAX, timeoutMs * RESERVE_SHARE);
+}
+
+/** The error for a write that is not sent, because the steps before it have used up the time. */
+export function tooLate(endpoint: string): GyreError {
+  return ownError(503, endpoint, {
+    code: "quorum_not_reached",
+    detail: "Cannot write before the timeout: too little of it is left. The write was not sent",
+    contended: true,
+  });
 }
 
 /** Whether the client, or the node on its behalf, has stopped waiting. */

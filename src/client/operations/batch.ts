@@ -14,7 +14,7 @@ import type { Requester } from "../transport/request.ts";
 import type { Outgoing } from "../transport/upload.ts";
 import type { Defaults } from "./defaults.ts";
 import { inNamespace } from "./namespaces.ts";
-import { REDATES_MAX } from "./write-ids.ts";
+import { fitsAgain, REDATES_MAX } from "./write-ids.ts";
 
 export async function runBatch(
   defaults: Defaults,
@@ -58,6 +58,7 @@ export async function sendBatch(
     const sent = needsId ? ids.send(sender, namespace, request, issuedMs) : sender.send(request);
     return inNamespace(sent, defaults.kindOf(namespace, request.isChange));
   };
+  let hadMs = leftMs();
   const response = await send(operations);
   const results = readBatch(response, numbers, operations);
   for (let redated = 0; needsId; redated++) {
@@ -67,7 +68,8 @@ export async function sendBatch(
       horizonMs = Math.max(horizonMs, Number(error?.["horizonMs"] ?? 0));
     }
     const again = redatable(operations, results);
-    if (again.length === 0 || redated === REDATES_MAX || leftMs() <= 0) break;
+    if (again.length === 0 || redated === REDATES_MAX || !fitsAgain(hadMs, leftMs())) break;
+    hadMs = leftMs();
     const rest = again.map((i) => operations[i] as BatchOperation);
     try {
       const next = readBatch(await send(rest, horizonMs + 1), numbers, rest);

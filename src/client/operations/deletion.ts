@@ -16,7 +16,9 @@ const FAULT_RETRIES_MAX = 2;
 /** The result of one delete. */
 export interface Outcome {
   readonly status: number;
-  readonly error?: { readonly code?: unknown; readonly detail?: unknown } | undefined;
+  readonly error?:
+    | { readonly code?: unknown; readonly detail?: unknown; readonly contended?: unknown }
+    | undefined;
 }
 
 /**
@@ -90,9 +92,11 @@ function isTransient({ status }: Pick<Outcome, "status">): boolean {
   return status >= 500 || status === 408 || status === 429;
 }
 
+/** Contention counts too: the cluster is healthy, and the key only busy. */
 function isOverload(failure: unknown): boolean {
-  const code = failure instanceof GyreError ? failure.code : (failure as Outcome).error?.code;
-  return code === "overloaded" || isRateLimited(failure);
+  const { code, contended } =
+    (failure instanceof GyreError ? failure : (failure as Outcome).error) ?? {};
+  return code === "overloaded" || contended === true || isRateLimited(failure);
 }
 
 /** Waits out overload, and a short fault. REQUIRES: requests throw the client's errors. */

@@ -5,6 +5,7 @@
 import { GyreError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { ISSUED, randomId } from "../contract/wire.ts";
+import { limitsOf } from "../encoding/inherited.ts";
 import type { IssueClock } from "../transport/issue-clock.ts";
 import type { Pacer, Requester } from "../transport/request.ts";
 import { canResend, IS_BROWSER, type Outgoing } from "../transport/upload.ts";
@@ -14,6 +15,16 @@ export const WRITE_ID = "gyre-write-id";
 
 /** A new issue time can be out of date again when it arrives. */
 export const REDATES_MAX = 5;
+/** Enough for a repeat however long the refusal took, which has then mostly waited in the queues of a burst. */
+const AMPLE_MS = 2_000;
+
+/**
+ * Whether a write that was refused can be answered once more. It began with `hadMs` left. A repeat that the timeout
+ * cuts off would turn a clear refusal into an unknown outcome.
+ */
+export function fitsAgain(hadMs: number, leftMs: number): boolean {
+  return leftMs > AMPLE_MS || leftMs > Math.max(1, 2 * (hadMs - leftMs));
+}
 
 /** One write at a time uses a lane. A key keeps one receipt for each lane, however many writes it has carried. */
 interface Lane {
@@ -42,7 +53,7 @@ export class WriteIds {
     firstIssuedMs = this.clock.nowMs(),
   ): Promise<HttpResponse> {
     const confirmAtomic: Outgoing["confirmAtomic"] = (timeoutMs, signal) =>
-      fetchNamespace(this.#plain, namespace, { timeoutMs, signal }).then(
+      fetchNamespace(this.#plain, namespace, { ...limitsOf(request), timeoutMs, signal }).then(
         ({ kind, endpoint }) => (kind === "atomic" ? endpoint : undefined),
         () => undefined,
       );
@@ -61,6 +72,7 @@ export class WriteIds {
           ...request.headers,
           [WRITE_ID]: `${lane.id}.${lane.sequence}.${issuedMs}`,
         };
+        const hadMs = leftMs();
         try {
           return await sender.send({
             ...request,
@@ -76,10 +88,12 @@ export class WriteIds {
           // The key has refused the time on this client's clock, and no attempt has taken effect or is still open.
           const isRefused =
             error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
-          if (!isRefused || redated === REDATES_MAX || !canResend(request)) throw error;
+          if (!isRefused || !canResend(request)) throw error;
+          timeoutMs = leftMs();
+          if (!fitsAgain(hadMs, timeoutMs)) throw Object.assign(error, { contended: true });
+          if (redated === REDATES_MAX) throw error;
           issuedMs = Number(error.horizonMs) + 1;
           this.clock.refused(error.problem);
-          timeoutMs = leftMs();
         }
       }
     } finally {

@@ -30,6 +30,8 @@ export class SessionRequester implements Requester {
 
   async send(request: Outgoing): Promise<HttpResponse> {
     checkCall(request);
+    // A lock's key is atomic, so its reads are current without a token.
+    if (request.urgent) return await this.#plain.send({ ...request, fresh: true });
     const response = this.#last.then(async () => {
       const headers = { ...request.headers, [HEADER]: this.#token ?? BEGIN };
       const sent = await this.#plain.send({ ...request, headers, fresh: true });
