@@ -307,19 +307,19 @@ test.each([60, 100, 150, 250])(
       return Response.json(isRead(request) ? { results: [{ status: 404 }] } : { etag: '"1"' });
     };
     const client = clientWith({ endpoints: [A, B, C] });
-    const committing = new Set<number>();
-    const calls = times(1_000, (key, i) =>
-      client.transact([key], (_, tx) => {
-        committing.add(i);
-        tx.put(key, "v");
-      }),
-    );
+    const calls = times(1_000, (key) => client.transact([key], (_, tx) => tx.put(key, "v")));
     const errors = await errorsOf(calls);
-    const unknown = errors.filter((error, i) => committing.has(i) && Object(error).maybeSent);
+    const unknown = errors.filter((error) => Object(error).maybeSent);
     expect(unknown.length).toBeLessThan(10);
     expect(errors).toContain(undefined);
   },
 );
+
+test("a transaction whose read is lost has no unknown outcome", async () => {
+  delayOf = () => 60_000;
+  const call = clientWith().transact(["k"], (_, tx) => tx.put("k", "v"));
+  expect(await errorsOf([call])).toMatchObject([NOT_SENT]);
+});
 
 test("a lack of file descriptors is not sent, and is no evidence against a node", async () => {
   const cause = Object.assign(new Error("connect EMFILE"), { code: "EMFILE", syscall: "connect" });

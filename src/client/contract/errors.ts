@@ -183,7 +183,7 @@ export class GyreMirrorError extends Error {
 export class GyreConnectionError extends Error {
   override readonly name = "GyreConnectionError";
   declare readonly endpoint: string;
-  /** False only if the server certainly received nothing. If true, a write may be stored. */
+  /** False only if the server certainly received no write of the call. If true, a write may be stored. */
   declare readonly maybeSent: boolean;
 
   constructor(endpoint: string, options: { readonly cause: unknown }) {

@@ -1,5 +1,6 @@
 /** Read-modify-write for several keys: implements GyreClient.transact. */
 import { cannotUse, checkFunction } from "../contract/checks.ts";
+import { GyreConnectionError } from "../contract/errors.ts";
 import { CALL_OPTIONS } from "../contract/option-names.ts";
 import type {
   Entries,
@@ -38,7 +39,9 @@ export async function transact<Keys extends readonly string[]>(
   let refused: { readonly etags: string; readonly result: TransactionResult } | undefined;
   try {
     for (;;) {
-      const entries = await attempts.read(() => readTogether(defaults, sender, keys, call(), true));
+      const entries = await attempts.read(() =>
+        readTogether(defaults, sender, keys, call(), true).catch(failBeforeCommit),
+      );
       const etags = entries.map(({ etag }) => etag).join();
       if (refused?.etags === etags) return refused.result;
       const draft: Draft = { operations: new Map(), namespace };
@@ -64,6 +67,11 @@ export async function transact<Keys extends readonly string[]>(
   } finally {
     attempts.end();
   }
+}
+
+/** A lost read leaves no doubt about the outcome: no commit is open, and any earlier one was refused. */
+function failBeforeCommit(error: unknown): never {
+  throw error instanceof GyreConnectionError ? Object.assign(error, { maybeSent: false }) : error;
 }
 
 function refuseCommit(): never {
