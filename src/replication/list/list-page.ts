@@ -27,6 +27,17 @@ type Deps = Needs<"clock" | "env">;
 
 export type Get = (request: GetRequest) => Promise<GetOutcome>;
 
+/** Reads that one page runs at a time, so that it does not crowd out other requests. Further keys wait for them. */
+const READS_MAX = 64;
+
+/** A key that needs a read of its own: its row is unreadable, uncommitted or older than the session, or may be. */
+interface Undecided {
+  readonly key: Key;
+  readonly demand: SessionDemand | null;
+  /** How many keys were listed before it, without the other undecided ones. */
+  readonly place: number;
+}
+
 export class Page {
   readonly keys: ListedKey[] = [];
   /** The last key that was examined, listed or not. */
@@ -63,10 +74,19 @@ export class Page {
    * REQUIRES: the scans cover every shard, and their next rows are the first after `lastKey`.
    */
   async fill(scans: readonly NodeScan[]): Promise<Failure | null> {
+    for (;;) {
+      const undecided = this.#consume(scans);
+      if (undecided.length === 0) return null;
+      const failure = await this.#confirm(undecided);
+      if (failure !== null || this.exhausted || this.isLate()) return failure;
+    }
+  }
+
+  /** Lists the keys that their rows decide, and returns the others. Each of those may yet take a place in the page. */
+  #consume(scans: readonly NodeScan[]): readonly Undecided[] {
     const { namespace, reverse, session } = this.#request;
-    let hasAskedAlone = false;
-    while (this.missingKeys > 0 && !scans.some(hasRunOut)) {
-      if (hasAskedAlone && this.isLate()) break;
+    const undecided: Undecided[] = [];
+    while (undecided.length < Math.min(this.missingKeys, READS_MAX) && !scans.some(hasRunOut)) {
       const next = nextKey(scans, reverse ? -1 : 1);
       if (next === null) {
         this.exhausted = true;
@@ -76,13 +96,27 @@ export class Page {
       const key = keyOf(this.#r, namespace.id, next.bytes);
       const demand = key === null || session === null ? null : demandOf(session, key.hash);
       if (key !== null && !this.#decide(key, demand, scans, next.holders)) {
-        hasAskedAlone = true;
-        const failure = await this.#askAlone(key, demand);
-        if (failure !== null) return failure;
+        undecided.push({ key, demand, place: this.keys.length });
       }
       for (const scan of next.holders) scan.consumed++;
       this.lastKey = next.bytes;
       this.examined++;
+    }
+    return undecided;
+  }
+
+  /** Reads the keys in parallel, and inserts the live ones at their places. */
+  async #confirm(undecided: readonly Undecided[]): Promise<Failure | null> {
+    const reads = await Promise.all(
+      undecided.map(async (one) => ({ ...one, outcome: await this.#read(one) })),
+    );
+    let inserted = 0;
+    for (const { key, place, outcome } of reads) {
+      if (outcome.status !== "ok") return outcome;
+      const listed: ListedKey[] = [];
+      pushListed(listed, key.text, outcome.chosen);
+      this.keys.splice(place + inserted, 0, ...listed);
+      inserted += listed.length;
     }
     return null;
   }
@@ -131,24 +165,18 @@ export class Page {
     return true;
   }
 
-  /**
-   * Decides by a read of its own when a row is unreadable, uncommitted or older than the session, or may be. The read
-   * is strict, because a fallback's hint may be older than what a majority has acknowledged.
-   */
-  async #askAlone(key: Key, session: SessionDemand | null): Promise<Failure | null> {
+  /** The read is strict, because a fallback's hint may be older than what a majority has acknowledged. */
+  #read({ key, demand }: Undecided): Promise<GetOutcome> {
     const { namespace, conflict, level = "quorum" } = this.#request;
-    const outcome = await this.#get({
+    return this.#get({
       key,
       namespace,
       consistency: { level },
       sloppy: false,
       conflict,
       timeoutMs: Math.max(1, this.#deadlineMs - this.#r.env.clock.monotonicMs()),
-      session,
+      session: demand,
     });
-    if (outcome.status !== "ok") return outcome;
-    pushListed(this.keys, key.text, outcome.chosen);
-    return null;
   }
 }
 
