@@ -7,7 +7,8 @@
  *   is asked at a follower. The write and the get use one key, and the first write a new key each time.
  * - `counter`: the same for an add to a counter at `consistency=one`.
  * - `transactions`: the same for transactions, of which each row sends 15 in turn.
- * - `contention`: 12 clients, four in each region, transfer between random pairs of ten keys. They do not retry.
+ * - `contention`: 12 clients, four in each region, transfer between random pairs of ten keys. Gyre's are the
+ *   default client, with its retries. Failures are clear refusals and unknown outcomes, but not failed checks.
  * - `hot`: successful increments of one key by 64 clients. Gyre gets `add=1`. etcd has no such operation, so each
  *   client repeats a compare-and-swap, and its failures are the lost races.
  * - `many`: puts by 64 clients to 10,000 keys, through any node, so most atomic puts need a new term. Plain puts
@@ -127,7 +128,7 @@ async function contention(ours: readonly Server[], theirs: readonly Server[]): P
   const members = theirs.map(({ port }) => new EtcdTransactor(port));
   const checked = (stores: readonly Transactor[]) =>
     stores.length === 0 ? NOT_MEASURED : contend(stores, "checked", values.contend, readAndMove);
-  const title = (how: string) => `timeouts of 12 clients on ten keys: ${how}`;
+  const title = (how: string) => `failures of 12 clients on ten keys: ${how}`;
   // Both stores at once, because they mostly wait.
   const cells = await Promise.all([checked(nodes), checked(members)]);
   row(title("a read, then two checked puts"), "1 %", ...cells);

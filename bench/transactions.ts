@@ -1,7 +1,11 @@
 /**
- * Transactions over several keys, in Gyre's protocol and in etcd's. Both get JSON from `fetch`, whose cost is small
- * beside a round trip between regions.
+ * Transactions over several keys. Gyre gets them from its default client, with its retries and hedges. etcd gets JSON
+ * from `fetch`, whose cost is small beside a round trip between regions.
  */
+import { createClient, type GyreClient } from "../src/client/client.ts";
+import { GyreError, isClientError } from "../src/client/contract/errors.ts";
+import type { Transaction } from "../src/client/contract/transaction-types.ts";
+import { mayBeExecuted } from "../src/client/transport/failures.ts";
 import { CliError } from "../src/program/platform/errors.ts";
 import { median } from "./usual.ts";
 
@@ -23,16 +27,17 @@ interface Write {
   readonly read?: Account | undefined;
 }
 
-type Outcome = "committed" | "conflict" | "timeout";
+/** `conflict` is a failed check. After any other `refused`, too, nothing was written. `unknown` may have committed. */
+type Outcome = "committed" | "conflict" | "refused" | "unknown";
 
 export interface Transactor {
   /** At one instant. */
-  read(keys: readonly string[]): Promise<Account[] | "timeout">;
+  read(keys: readonly string[]): Promise<Account[] | "refused">;
   write(writes: readonly Write[]): Promise<Outcome>;
 }
 
-/** Any 503 counts as a timeout. @throws CliError for a status that no contention explains. */
-async function post<Body>(url: string, body: object): Promise<Body | "conflict" | "timeout"> {
+/** @throws CliError for a status that no contention explains. */
+async function post<Body>(url: string, body: object): Promise<Body | "unknown"> {
   try {
     const response = await fetch(url, {
       method: "POST",
@@ -42,52 +47,63 @@ async function post<Body>(url: string, body: object): Promise<Body | "conflict" 
     });
     const text = await response.text();
     if (response.ok) return JSON.parse(text);
-    if (response.status === 412) return "conflict";
-    if (response.status === 503) return "timeout";
+    if (response.status === 503) return "unknown";
     throw new CliError(`${url} responds with ${response.status}: ${text}`);
   } catch (error) {
-    if (error instanceof Error && error.name === "TimeoutError") return "timeout";
+    if (error instanceof Error && error.name === "TimeoutError") return "unknown";
     throw error;
   }
 }
 
 const numberIn = (base64 = ""): number => Number(atob(base64));
 
+/** @throws an error that no contention explains. */
+function outcomeOf(error: unknown): Outcome {
+  if (!isClientError(error)) throw error;
+  if (mayBeExecuted(error)) return "unknown";
+  if (!(error instanceof GyreError) || error.status === 503) return "refused";
+  if (error.status === 412) return "conflict";
+  throw new CliError(`A transaction failed with ${error.status}: ${error.message}`);
+}
+
 export class GyreTransactor implements Transactor {
-  readonly #url: string;
+  readonly #client: GyreClient;
 
   constructor(port: number, namespace: string) {
-    this.#url = `http://127.0.0.1:${port}/v1/transaction/${namespace}`;
+    this.#client = createClient({ endpoints: `http://127.0.0.1:${port}`, namespace });
   }
 
-  async read(keys: readonly string[]): Promise<Account[] | "timeout"> {
-    const ops = keys.map((key) => ({ op: "get", key }));
-    const body = await post<{ results: { value?: string; etag?: string }[] }>(this.#url, { ops });
-    if (typeof body === "string") return "timeout";
-    return body.results.map(({ value, etag }) => ({ number: numberIn(value), version: etag }));
+  async read(keys: readonly string[]): Promise<Account[] | "refused"> {
+    try {
+      const entries = await this.#client.getTogether(keys);
+      return entries.map(({ value, etag }) => ({
+        number: Number(value?.text() ?? 0),
+        version: etag ?? undefined,
+      }));
+    } catch (error) {
+      // Only to rethrow the unexpected: a failed read has written nothing.
+      outcomeOf(error);
+      return "refused";
+    }
   }
 
   write(writes: readonly Write[]): Promise<Outcome> {
-    return this.#commit(
-      writes.map(({ key, number, read }) => {
-        const condition = read?.version ? { ifMatch: read.version } : { ifNoneMatch: "*" };
-        return { op: "put", key, value: btoa(String(number)), ...(read && condition) };
-      }),
-    );
+    const transaction = this.#client.transaction();
+    for (const { key, number, read } of writes) {
+      if (read !== undefined) transaction.check(key, read.version ?? null);
+      transaction.put(key, String(number));
+    }
+    return commit(transaction);
   }
 
   /** A transfer without a read. etcd has no such operation. */
   move(from: string, to: string): Promise<Outcome> {
-    return this.#commit([
-      { op: "add", key: from, by: -1 },
-      { op: "add", key: to, by: 1 },
-    ]);
+    return commit(this.#client.transaction().add(from, -1).add(to, 1));
   }
+}
 
-  async #commit(ops: readonly object[]): Promise<Outcome> {
-    const body = await post<object>(this.#url, { ops });
-    return typeof body === "string" ? body : "committed";
-  }
+function commit(transaction: Transaction): Promise<Outcome> {
+  return transaction.commit().then(() => "committed", outcomeOf);
 }
 
 interface EtcdResponse {
@@ -102,10 +118,10 @@ export class EtcdTransactor implements Transactor {
     this.#url = `http://127.0.0.1:${port}/v3/kv/txn`;
   }
 
-  async read(keys: readonly string[]): Promise<Account[] | "timeout"> {
+  async read(keys: readonly string[]): Promise<Account[] | "refused"> {
     const success = keys.map((key) => ({ requestRange: { key: btoa(key) } }));
     const body = await post<EtcdResponse>(this.#url, { success });
-    if (typeof body === "string") return "timeout";
+    if (typeof body === "string") return "refused";
     return body.responses.map(({ response_range: { kvs } }) => ({
       number: numberIn(kvs?.[0]?.value),
       version: kvs?.[0]?.mod_revision,
@@ -138,8 +154,8 @@ export async function medianMs(
   for (let turn = 0; turn < count; turn++) {
     const beganMs = performance.now();
     const outcome = await request(turn);
-    if (outcome === "conflict" || outcome === "timeout")
-      throw new CliError(`A transaction without contention ended in a ${outcome}`);
+    if (typeof outcome === "string" && outcome !== "committed")
+      throw new CliError(`A transaction without contention ended as "${outcome}"`);
     times.push(performance.now() - beganMs);
   }
   return median(times);
@@ -148,7 +164,7 @@ export async function medianMs(
 /** Reads both accounts, and writes them if neither has changed. */
 export async function readAndMove(store: Transactor, from: string, to: string): Promise<Outcome> {
   const accounts = await store.read([from, to]);
-  if (accounts === "timeout") return accounts;
+  if (accounts === "refused") return accounts;
   const [payer, payee] = accounts;
   return store.write([
     { key: from, number: (payer?.number ?? 0) - 1, read: payer },
@@ -167,7 +183,7 @@ export async function contend<Store extends Transactor>(
   transfer: (store: Store, from: string, to: string) => Promise<Outcome>,
 ): Promise<string> {
   const keys = keysOf(prefix, ACCOUNTS);
-  const counts = { committed: 0, conflict: 0, timeout: 0 };
+  const counts = { committed: 0, conflict: 0, refused: 0, unknown: 0 };
   const times: number[] = [];
   const startMs = performance.now();
   const work = async (store: Store): Promise<void> => {
@@ -188,9 +204,10 @@ export async function contend<Store extends Transactor>(
     ? accounts.reduce((a, { number }) => a + number, 0)
     : accounts;
   if (sum !== 0) throw new CliError(`The sum of the accounts is ${sum}, want 0`);
-  const share = ((100 * counts.timeout) / times.length).toFixed(1);
+  const share = ((100 * (counts.refused + counts.unknown)) / times.length).toFixed(1);
   return (
-    `**${share} %**: ${counts.timeout} timeouts and ${counts.conflict} conflicts in ${times.length}; ` +
+    `**${share} %**: of ${times.length}, ${counts.committed} committed, ${counts.conflict} conflicts, ` +
+    `${counts.refused} clearly refused and ${counts.unknown} with an unknown outcome; ` +
     `${perSecond.toFixed(1)} commits a second; median ${median(times).toFixed(0)} ms, ` +
     `longest ${Math.max(...times).toFixed(0)} ms`
   );
