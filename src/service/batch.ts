@@ -18,7 +18,14 @@ import type {
   Options,
   ValueFields,
 } from "./inputs.ts";
-import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
+import {
+  atomicPut,
+  checkWrite,
+  hasWriteId,
+  refuseIfLate,
+  retriedBytesMaxOf,
+  valueBytesMaxOf,
+} from "./kinds.ts";
 import type { AuditedClient, KeyOperation, Sender } from "./operation.ts";
 import {
   type Changed,
@@ -30,6 +37,7 @@ import {
 } from "./outcomes.ts";
 import type { ServiceParts } from "./parts.ts";
 import { checkQuota } from "./quota.ts";
+import { refuseChange, refusePut } from "./receipts.ts";
 import { invalid, overloaded, Refusal, refusalOf } from "./refusal.ts";
 import {
   findNamespace,
@@ -265,10 +273,11 @@ class BatchRun<Result> {
     checkWrite(view, kind, item);
     if (kind === "delete") return this.#write(target, item, null);
     const needsDigest = (item.idempotencyKey ?? null) !== null || hasWriteId(view, item);
-    const intake = running.hold(
-      new ValueIntake(this.#parts, target, valueBytesMaxOf(view), needsDigest),
-    );
     const { value = [] } = item;
+    const bytesMax = needsDigest
+      ? retriedBytesMaxOf(view, value instanceof Uint8Array ? value.length : 0)
+      : valueBytesMaxOf(view);
+    const intake = running.hold(new ValueIntake(this.#parts, target, bytesMax, needsDigest));
     const received =
       value instanceof Uint8Array ? intake.whole(value) : this.#receive(intake, value);
     return this.#write(target, item, received);
@@ -330,7 +339,9 @@ class BatchRun<Result> {
       target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, fields) : plain;
     refuseIfLate(request, this.#batch.source);
     const quota = received === null ? null : checkQuota(parts, target);
-    const done = await (quota ?? parts.store).put(request);
+    const done = await (target.deferred === null
+      ? (quota ?? parts.store).put(request)
+      : refusePut(parts.store, request, target.deferred));
     this.#noteUnsettled(target, done);
     return this.#finish(writeOutcome(parts, target, this.#session, request, done));
   }
@@ -344,7 +355,9 @@ class BatchRun<Result> {
     // A value that was taken must be delivered, even beyond the limit. So a take is refused before it starts, or never.
     if (fields.kind === "take" && this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
     refuseIfLate(request, source);
-    const done = await parts.resentAdds.change(request, fields, checkQuota(parts, target));
+    const done = await (target.deferred === null
+      ? parts.resentAdds.change(request, fields, checkQuota(parts, target))
+      : refuseChange(parts.store, request, target.deferred));
     if (done.status === "taken") {
       this.#responseBytes +=
         RESULT_OVERHEAD_BYTES + source.valueCost(done.value.length) + 2 * done.metadata.length;

@@ -14,6 +14,7 @@ import {
 } from "./kinds.ts";
 import type { ServiceParts } from "./parts.ts";
 import { allowKey } from "./permissions.ts";
+import { defer } from "./receipts.ts";
 import { invalid, Refusal } from "./refusal.ts";
 import { slidingAddOf } from "./sliding-adds.ts";
 import type { KeyTarget, NamespaceView } from "./targets.ts";
@@ -67,7 +68,7 @@ export function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeF
   const { kind, by = null, min = null, max = null, expiry = null } = fields;
   const { defaultTtlSeconds } = target.settings;
   const expiresAtMs = (): number =>
-    expiresAtMsOf(parts, expiry, defaultTtlSeconds, target.session?.newestStamp ?? 0);
+    expiresAtMsOf(parts, target, expiry, target.session?.newestStamp ?? 0);
   if (kind !== "add" && (by ?? min ?? max) !== null) {
     throw invalid(`Cannot take an amount, min or max for a ${kind}: they belong to an add`);
   }
@@ -80,11 +81,8 @@ export function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeF
       if (expiry === null) return { op: "take" };
       throw invalid("Cannot take a ttl or an expiry for a take, which deletes the key");
     case "touch":
-      if (expiry !== null || defaultTtlSeconds > 0)
-        return { op: "touch", expiresAtMs: expiresAtMs() };
-      throw invalid(
-        "A touch needs ttl or expires, because the namespace has no default TTL. A ttl of 0 removes the expiry",
-      );
+      if (expiry === null && defaultTtlSeconds === 0) defer(target, touchWithoutExpiry());
+      return { op: "touch", expiresAtMs: expiresAtMs() };
     case "add": {
       if (by === null) throw invalid("An add needs an amount");
       checkInteger("an amount", by);
@@ -92,7 +90,7 @@ export function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeF
       checkInteger("max", max);
       const isCounter = target.entry.kind === "counters";
       if (isCounter && isSliding) throw notForCounters("windowMs or atMs");
-      if (isSliding) return slidingAddOf(parts, by, fields);
+      if (isSliding) return slidingAddOf(parts, target, by, fields);
       if (isCounter && (min ?? max) !== null) throw notForCounters("min or max");
       if (min !== null && max !== null && min > max) {
         throw invalid(`Cannot take min=${min} with max=${max}: no sum is in that range`);
@@ -100,4 +98,10 @@ export function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeF
       return { op: "add", by, min, max, expiresAtMs: isCounter ? 0 : expiresAtMs() };
     }
   }
+}
+
+function touchWithoutExpiry(): Refusal {
+  return invalid(
+    "A touch needs ttl or expires, because the namespace has no default TTL. A ttl of 0 removes the expiry",
+  );
 }

@@ -21,6 +21,15 @@ export function valueBytesMaxOf({ entry, settings }: NamespaceView): number {
   return Math.min(settings.valueBytesMax, ATOMIC_VALUE_BYTES_MAX);
 }
 
+/**
+ * How much of a value to receive if the write may be a retry. The namespace's limit may have been higher at its first
+ * attempt, and its receipt is found by the digest of the whole value. `knownBytes` is 0 if the length is unknown.
+ */
+export function retriedBytesMaxOf(view: NamespaceView, knownBytes: number): number {
+  const mayHaveReceipt = view.entry.kind === "atomic" && knownBytes <= ATOMIC_VALUE_BYTES_MAX;
+  return mayHaveReceipt ? ATOMIC_VALUE_BYTES_MAX : valueBytesMaxOf(view);
+}
+
 /** Whether the write has an id that only an atomic key acts on. Its retries are then told apart by a digest. */
 export function hasWriteId({ entry }: NamespaceView, fields: WriteFields): boolean {
   return entry.kind === "atomic" && (fields.writeId ?? null) !== null;
@@ -121,7 +130,13 @@ export function retryOf(
   const text = JSON.stringify([...asked, ...conditionsAsked(conditions)]);
   const digest = digest128(env, utf8Encode(text));
   const { sequence, issuedMs } = id ?? fields;
-  return { lane, sequence: sequence ?? 0, digest, issuedMs: issuedMs ?? null };
+  return {
+    lane,
+    sequence: sequence ?? 0,
+    digest,
+    issuedMs: issuedMs ?? null,
+    spansCalls: id === null,
+  };
 }
 
 export function conditionsAsked({ context, ifMatch, ifNoneMatch }: Conditions): readonly unknown[] {

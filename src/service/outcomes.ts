@@ -19,8 +19,13 @@ import type {
 import type { TransactOutcome } from "../replication/replica/transaction-requests.ts";
 import type { AuditLog } from "./audit.ts";
 import type { ServiceParts } from "./parts.ts";
-import { atomicConditionsHold } from "./quota.ts";
-import { quotaWasExceeded, type Refusal, refusalOfFailure } from "./refusal.ts";
+import { atomicConditionsHold } from "./receipts.ts";
+import {
+  type Refusal,
+  refusalOfFailure,
+  refusalOfWrite,
+  refusedAtAnotherAttempt,
+} from "./refusal.ts";
 import type { Sealer } from "./sealer.ts";
 import { holdersOfWrite, isRingStill } from "./session-holders.ts";
 import type { KeyTarget } from "./targets.ts";
@@ -169,12 +174,12 @@ export function failedWrite(
   failure: Failure,
 ): ConditionFailed | Refusal {
   if (failure.status !== "precondition-failed")
-    return refusalOfFailure(failure, entry.name, entry.kind);
+    return refusalOfWrite(failure, entry, request.retry);
   const { etag } = failure;
   const { context, ifMatch, ifNoneMatch, retry } = request;
-  // The condition that failed was not the client's, but the one by which quota.ts refused an earlier attempt.
+  // The condition that failed was not the client's, but the one by which receipts.ts refused an earlier attempt.
   if (retry !== undefined && atomicConditionsHold(request, etag))
-    return quotaWasExceeded(entry.name);
+    return refusedAtAnotherAttempt(entry.name);
   const failed = { kind: "condition-failed", etag, ifMatch, ifNoneMatch } as const;
   if (entry.kind !== "atomic" || context === null) return failed;
   const seen = context.newestStamp === SEEN_ABSENT ? null : etagOfRevision(context.newestStamp);

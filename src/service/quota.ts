@@ -3,13 +3,11 @@
  * working there. Size is judged last: a retry gets the result of its first attempt, and a failed condition gets 412.
  * Each check costs a read, so it runs only above the quota.
  */
-import { conditionsHold } from "../core/atomic/register.ts";
 import { etagOfRevision } from "../core/atomic/revision.ts";
 import { utf8Length } from "../core/base/bytes.ts";
 import { LARGE_VALUE_BYTES, RECEIPT_LIFE_MS } from "../core/base/limits.ts";
 import { covers } from "../core/records/context.ts";
 import { liveSiblings } from "../core/records/record.ts";
-import type { Sibling } from "../core/records/version.ts";
 import {
   firstAttempt,
   isConditional,
@@ -32,24 +30,20 @@ import type {
   TransactRequest,
 } from "../replication/replica/transaction-requests.ts";
 import type { PutInput } from "./inputs.ts";
-import type { Conditions } from "./kinds.ts";
 import type { ServiceParts } from "./parts.ts";
 import {
-  atOperation,
-  NOT_ADMITTED,
-  quotaExceeded,
-  type Refusal,
-  refusalOfFailure,
-} from "./refusal.ts";
-import { CONSISTENCIES, type NamespaceView } from "./targets.ts";
+  atomicConditionsHold,
+  atomicRead,
+  refuseByReceipt,
+  refuseTransaction,
+} from "./receipts.ts";
+import { NOT_ADMITTED, quotaExceeded, type Refusal, refusalOfFailure } from "./refusal.ts";
+import type { NamespaceView } from "./targets.ts";
 import type { ValueAllowance } from "./value-intake.ts";
 
 type Parts = Pick<ServiceParts, "env" | "store" | "usedBytes" | "nowForExpiryMs" | "receiptLifeMs">;
 type Write = Omit<PutRequest, "content">;
 type Refuse = (indeterminate?: boolean) => Refusal;
-
-/** No value has one of these tags. */
-const NEVER_HOLDS = { ifMatch: { tags: [] } } as const;
 
 /** Null unless the namespace is above its quota. */
 export function checkQuota(parts: Parts, { entry, settings }: NamespaceView): QuotaGuard | null {
@@ -67,16 +61,6 @@ export function isRefusableEarly({ entry }: NamespaceView, put: PutInput): boole
   if (entry.kind !== undefined) return false;
   if ((put.idempotencyKey ?? put.ifMatch ?? put.ifNoneMatch ?? null) !== null) return false;
   return (put.announcedBytes ?? Number.POSITIVE_INFINITY) > LARGE_VALUE_BYTES;
-}
-
-/** Whether the conditions of an atomic write hold for the value with this tag. Null means that there is no value. */
-export function atomicConditionsHold(write: Conditions, etag: string | null): boolean {
-  const seenRevision = write.context?.newestStamp ?? null;
-  return conditionsHold({ ...write, seenRevision }, valueWithTag(etag));
-}
-
-function valueWithTag(etag: string | null): Pick<Sibling, "deleted" | "stamp"> {
-  return { deleted: etag === null, stamp: Number(etag?.slice(1, -1) ?? 0) };
 }
 
 /** Takes the store's place for one write. Its reads count against the write's timeout. All methods throw a Refusal. */
@@ -142,10 +126,7 @@ class QuotaGuard {
     return await this.#refuseAtomic(request, found, (write) => store.change(write));
   }
 
-  /**
-   * A transaction is refused if it would enlarge any key, even if it frees more elsewhere. As in `#refuseAtomic`, that
-   * operation is sent under a condition that never holds, so a retry gets the result of its first attempt.
-   */
+  /** A transaction is refused if it would enlarge any key, even if it frees more elsewhere. */
   async transact(request: TransactRequest): Promise<TransactOutcome> {
     const { env, store } = this.#parts;
     const startMs = env.clock.monotonicMs();
@@ -154,24 +135,18 @@ class QuotaGuard {
     const failure = growth.find((one) => typeof one !== "boolean");
     if (failure !== undefined) return failure;
     const index = growth.indexOf(true);
-    const growing = request.operations[index];
-    if (growing === undefined) return await store.transact(this.#inTimeLeft(request));
-    const operations = request.operations.with(index, { ...growing, ...NEVER_HOLDS });
-    const done = await store.transact(this.#inTimeLeft({ ...request, operations }));
-    if (done.status !== "refused" || done.index !== index) return done;
-    if (done.failure.status !== "precondition-failed") return done;
-    if (!conditionsHold(growing, valueWithTag(done.failure.etag))) return done;
-    throw atOperation(this.#refuse(), index);
+    const rest = this.#inTimeLeft(request);
+    if (index < 0) return await store.transact(rest);
+    return await refuseTransaction(this.#parts, rest, index, this.#refuse());
   }
 
   async #grows(
-    { namespace, timeoutMs }: TransactRequest,
+    request: TransactRequest,
     { key, change }: TransactionOperation,
   ): Promise<boolean | Failure> {
     if (change.op === "check" || change.op === "delete") return false;
     if (change.op === "add" && !mayGrow({ change })) return false;
-    const terms = { consistency: CONSISTENCIES.quorum, sloppy: false, conflict: "latest" } as const;
-    const read = { key, namespace, timeoutMs, session: null, ...terms };
+    const read = atomicRead(request, key);
     const found = await this.#parts.store.get(read);
     if (found.status !== "ok") return found;
     if (change.op === "add") return found.chosen.length === 0;
@@ -179,24 +154,19 @@ class QuotaGuard {
     return bytes > this.#replacedBytes({ ...read, context: null }, found);
   }
 
-  /**
-   * Only a write can look up a receipt, so this one is sent under a condition that never holds. That returns the result
-   * of an earlier attempt. If there was none, it leaves a receipt that refuses the attempts still under way.
-   */
   async #refuseAtomic<Request extends Write, Outcome extends PutOutcome | ChangeOutcome>(
     request: Request,
     found: GetFound,
     send: (request: Request) => Promise<Outcome>,
   ): Promise<Outcome | Failure> {
+    if (this.#needsReceipt(request, found)) {
+      return await refuseByReceipt(this.#inTimeLeft(request), send, this.#refuse());
+    }
+    // Without a receipt, nothing stops an attempt that is still under way.
     const [value] = found.chosen;
     const etag = value === undefined ? null : etagOfRevision(value.stamp);
-    const outcome: Outcome | Failure = this.#needsReceipt(request, found)
-      ? await send(this.#inTimeLeft({ ...request, ...NEVER_HOLDS }))
-      : { status: "precondition-failed", etag };
-    if (outcome.status === "precondition-failed" && atomicConditionsHold(request, outcome.etag)) {
-      throw this.#refuse();
-    }
-    return outcome;
+    if (atomicConditionsHold(request, etag)) throw this.#refuse(request.retry?.spansCalls);
+    return { status: "precondition-failed", etag };
   }
 
   /** A key without a revision has stored no recent write. A receipt would add a row for each refused key. */

@@ -30,7 +30,14 @@ import type {
   PutInput,
   WatchInput,
 } from "./inputs.ts";
-import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
+import {
+  atomicPut,
+  checkWrite,
+  hasWriteId,
+  refuseIfLate,
+  retriedBytesMaxOf,
+  valueBytesMaxOf,
+} from "./kinds.ts";
 import { listOperation, listPage, type Page } from "./list.ts";
 import { listValues, type ValuePage, type ValueRenderer } from "./list-values.ts";
 import { type MachineDeps, MachineService } from "./machine-service.ts";
@@ -58,6 +65,7 @@ import { pacedReader } from "./paced-reader.ts";
 import type { ServiceParts } from "./parts.ts";
 import { authorizeUsage } from "./permissions.ts";
 import { checkQuota, isRefusableEarly } from "./quota.ts";
+import { refuseChange, refusePut } from "./receipts.ts";
 import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
@@ -256,7 +264,11 @@ export class Service {
         const isLarge = (put.announcedBytes ?? 0) > LARGE_VALUE_BYTES;
         if (isLarge && parts.membership.refusesWrites()) throw notFormed();
         const needsDigest = draft.idempotencyKey !== "" || hasWriteId(target, put);
-        const intake = new ValueIntake(parts, target, valueBytesMaxOf(target), needsDigest);
+        if (target.deferred !== null && !needsDigest) throw target.deferred;
+        const bytesMax = needsDigest
+          ? retriedBytesMaxOf(target, put.announcedBytes ?? 0)
+          : valueBytesMaxOf(target);
+        const intake = new ValueIntake(parts, target, bytesMax, needsDigest);
         if (quota !== null && isRefusableEarly(target, put)) {
           const allowance = await quota.allowance(keyRequest(target, terms, timeoutMs), context);
           intake.restrict(allowance, put.announcedBytes ?? 0);
@@ -276,7 +288,9 @@ export class Service {
       const request =
         target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, input) : plain;
       refuseIfLate(request, input);
-      const done = await (quota ?? parts.store).put(request);
+      const done = await (target.deferred === null
+        ? (quota ?? parts.store).put(request)
+        : refusePut(parts.store, request, target.deferred));
       return writeOutcome(parts, target, target.session, request, done);
     } catch (error) {
       return refused(error);
@@ -306,7 +320,9 @@ export class Service {
       const finished = input.finish?.();
       if (finished !== undefined) await finished;
       refuseIfLate(request, input);
-      const done = await parts.resentAdds.change(request, input, checkQuota(parts, target));
+      const done = await (target.deferred === null
+        ? parts.resentAdds.change(request, input, checkQuota(parts, target))
+        : refuseChange(parts.store, request, target.deferred));
       return changeOutcome(parts, target, target.session, request, done);
     } catch (error) {
       return neededFor(refused(error), input.named ?? null);

@@ -13,7 +13,7 @@ import type { Running } from "./entry.ts";
 import type { NamespaceInput, Options } from "./inputs.ts";
 import type { KeyOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
-import { invalid, namespaceNotFound, notFormed, notReady } from "./refusal.ts";
+import { invalid, namespaceNotFound, notFormed, notReady, type Refusal } from "./refusal.ts";
 
 /** A namespace as this node currently knows it. */
 export interface NamespaceView {
@@ -26,6 +26,8 @@ export interface KeyTarget extends NamespaceView {
   readonly key: Key;
   /** The session as the request brought it. */
   readonly session: Session | null;
+  /** Why the write is refused, unless it has a receipt. See receipts.ts. */
+  deferred: Refusal | null;
 }
 
 /** @throws Refusal */
@@ -60,7 +62,8 @@ export function keyTarget(
   { operation }: Running<KeyOperation>,
   session: Session | null,
 ): KeyTarget {
-  return { operation, key: makeKey(env.hasher, entry.id, operation.key), entry, settings, session };
+  const key = makeKey(env.hasher, entry.id, operation.key);
+  return { operation, key, entry, settings, session, deferred: null };
 }
 
 /**

@@ -12,9 +12,9 @@ import {
   type Conditions,
   conditionsAsked,
   expiryAsked,
+  retriedBytesMaxOf,
   retryOf,
   ttlMsOf,
-  valueBytesMaxOf,
 } from "./kinds.ts";
 import type { KeyOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
@@ -141,7 +141,7 @@ function transactionChangeOf(
       const draft = new PutDraft(parts, target, context, item);
       const { value: given = [] } = item;
       const value = given instanceof Uint8Array ? given : concatBytes(...given);
-      const bytesMax = valueBytesMaxOf(target);
+      const bytesMax = retriedBytesMaxOf(target, value.length);
       if (value.length > bytesMax) throw valueTooLarge(bytesMax);
       const { contentType, metadata, expiresAtMs } = draft.complete({ value, bodyDigest: "" });
       return { op: "put", value, contentType, metadata, expiresAtMs };

@@ -23,7 +23,15 @@ import type { Sender } from "./operation.ts";
 import { auditWrite, type ConditionFailed, failedWrite, type Read } from "./outcomes.ts";
 import type { ServiceParts } from "./parts.ts";
 import { checkQuota } from "./quota.ts";
-import { atOperation, NOT_ADMITTED, notReady, Refusal, refusalOfFailure } from "./refusal.ts";
+import { refuseTransaction } from "./receipts.ts";
+import {
+  atOperation,
+  NOT_ADMITTED,
+  notReady,
+  Refusal,
+  refusalOfFailure,
+  refusalOfWrite,
+} from "./refusal.ts";
 import {
   findNamespace,
   type KeyTarget,
@@ -187,7 +195,7 @@ async function transact(parts: ServiceParts, admitted: Admitted): Promise<Transa
   refuseIfLate(request, source);
   let done: TransactOutcome;
   try {
-    done = await (checkQuota(parts, view) ?? parts.store).transact(request);
+    done = await send(parts, admitted, request);
   } finally {
     // Also after a failure, and for checks: the writes may be stored all the same, or a key has been seen to differ.
     for (const { key } of targets) parts.staleCache.evict(key);
@@ -197,8 +205,22 @@ async function transact(parts: ServiceParts, admitted: Admitted): Promise<Transa
     for (const target of written) auditWrite(parts.audit, target, done, { transaction: true });
   }
   if (done.status === "refused") return failedOperation(request, prepared, done);
-  if (done.status !== "committed") return refusalOfFailure(done, view.entry.name, "atomic");
+  if (done.status !== "committed") return refusalOfWrite(done, view.entry, request.retry);
   return { kind: "committed", revision: done.revision, etag: done.etag, session };
+}
+
+/** @throws Refusal */
+function send(
+  parts: ServiceParts,
+  { view, targets }: Admitted,
+  request: TransactRequest,
+): Promise<TransactOutcome> {
+  for (const [index, { deferred }] of targets.entries()) {
+    if (deferred === null) continue;
+    if (request.retry === undefined) throw atOperation(deferred, index);
+    return refuseTransaction(parts, request, index, deferred);
+  }
+  return (checkQuota(parts, view) ?? parts.store).transact(request);
 }
 
 /** A receipt has the digest of the request, so its index is that of the same operation, whose rights were checked. */

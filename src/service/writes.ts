@@ -1,4 +1,4 @@
-/** The rules for what a put or delete writes. Everything here throws a Refusal when one is broken. */
+/** The rules for what a put or delete writes. A broken one throws a Refusal, or defers it (receipts.ts). */
 import { utf8Encode, utf8Length } from "../core/base/bytes.ts";
 import { checkContentType, checkMetadataText } from "../core/base/key-rules.ts";
 import {
@@ -11,10 +11,11 @@ import type { Env } from "../env/env.ts";
 import type { PutContent } from "../replication/replica/requests.ts";
 import type { Expiry, ValueFields, WriteFields } from "./inputs.ts";
 import type { ServiceParts } from "./parts.ts";
+import { defer } from "./receipts.ts";
 import { invalid, notReady, Refusal } from "./refusal.ts";
 import type { ContextValue } from "./sealer.ts";
 import type { KeyTarget } from "./targets.ts";
-import { digest128, type ReceivedValue } from "./value-intake.ts";
+import { digest128, type ReceivedValue, valueTooLarge } from "./value-intake.ts";
 
 export const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 const NOTHING = new Uint8Array(0);
@@ -45,27 +46,27 @@ export function tombstone(env: Env, fields: WriteFields): PutContent {
 /** The checked fields of a put, waiting for its value. */
 export class PutDraft {
   readonly #parts: ServiceParts;
+  readonly #target: KeyTarget;
   readonly #seen: Stamp;
   readonly #contentType: string;
   readonly metadata: string;
   readonly #expiry: Expiry | null;
-  readonly #defaultTtlSeconds: number;
   /** A digest; "" for none. */
   readonly idempotencyKey: string;
 
   constructor(
     parts: ServiceParts,
-    { session, settings }: KeyTarget,
+    target: KeyTarget,
     context: ContextValue | null,
     fields: ValueFields,
   ) {
     this.#parts = parts;
-    this.#seen = Math.max(session?.newestStamp ?? 0, context?.newestStamp ?? 0);
+    this.#target = target;
+    this.#seen = Math.max(target.session?.newestStamp ?? 0, context?.newestStamp ?? 0);
     this.idempotencyKey = idempotencyDigest(parts.env, fields);
     this.#contentType = checkedContentType(fields.contentType ?? "");
     this.metadata = checkedMetadata(fields.metadata ?? null);
     this.#expiry = fields.expiry ?? null;
-    this.#defaultTtlSeconds = settings.defaultTtlSeconds;
   }
 
   /** Refuses an impossible expiry before the value is received. */
@@ -75,6 +76,10 @@ export class PutDraft {
 
   /** The TTL starts now that the value is complete, so a slow upload does not shorten it. */
   complete({ value, bodyDigest }: ReceivedValue): PutContent {
+    const { valueBytesMax } = this.#target.settings;
+    if (value instanceof Uint8Array && value.length > valueBytesMax) {
+      defer(this.#target, valueTooLarge(valueBytesMax));
+    }
     return {
       deleted: false,
       value,
@@ -87,21 +92,21 @@ export class PutDraft {
   }
 
   #expiresAtMs(): number {
-    return expiresAtMsOf(this.#parts, this.#expiry, this.#defaultTtlSeconds, this.#seen);
+    return expiresAtMsOf(this.#parts, this.#target, this.#expiry, this.#seen);
   }
 }
 
 /** In ms since 1970; 0 for never. `seen` is the newest stamp that the client has seen. */
 export function expiresAtMsOf(
   parts: ServiceParts,
+  target: KeyTarget,
   expiry: Expiry | null,
-  defaultTtlSeconds: number,
   seen: Stamp,
 ): number {
   if (expiry !== null && "unixSeconds" in expiry) {
-    return checkedExpiry(Math.floor(expiry.unixSeconds * 1000), parts.nowForExpiryMs(seen));
+    return checkedExpiry(target, Math.floor(expiry.unixSeconds * 1000), parts.nowForExpiryMs(seen));
   }
-  const seconds = expiry?.ttlSeconds ?? defaultTtlSeconds;
+  const seconds = expiry?.ttlSeconds ?? target.settings.defaultTtlSeconds;
   if (seconds === 0) return 0;
   if (seconds < 0) throw invalid(`Cannot take a ttl of ${seconds} seconds: want 0 or more`);
   // Counted from the wrong one of two times, the TTL would be over at once or last far too long.
@@ -115,15 +120,18 @@ export function expiresAtMsOf(
   const nowMs = parts.nowForStartMs(seen);
   // A TTL below a millisecond must not end before it begins: round up, and add at least 1 ms, because the smallest
   // ones vanish in the floating-point sum.
-  return checkedExpiry(Math.max(Math.ceil(nowMs + seconds * 1000), Math.floor(nowMs) + 1), nowMs);
+  const endMs = Math.max(Math.ceil(nowMs + seconds * 1000), Math.floor(nowMs) + 1);
+  return checkedExpiry(target, endMs, nowMs);
 }
 
-function checkedExpiry(expiresAtMs: number, nowMs: number): number {
-  if (expiresAtMs > EXPIRES_AT_LAST_MS) {
-    throw invalid("The value would expire after the year 9999: omit ttl and expires for never");
-  }
-  if (expiresAtMs > nowMs) return expiresAtMs;
-  throw invalid("The value would expire before it is stored: want a time in the future");
+function checkedExpiry(target: KeyTarget, expiresAtMs: number, nowMs: number): number {
+  if (expiresAtMs > nowMs && expiresAtMs <= EXPIRES_AT_LAST_MS) return expiresAtMs;
+  const fault =
+    expiresAtMs > EXPIRES_AT_LAST_MS
+      ? "The value would expire after the year 9999: omit ttl and expires for never"
+      : "The value would expire before it is stored: want a time in the future";
+  defer(target, invalid(fault));
+  return 0;
 }
 
 function checkedContentType(type: string): string {

@@ -32,6 +32,7 @@ import {
   type JobRequest,
   lacksReceipt,
 } from "./job.ts";
+import { keptReceipt } from "./kept-receipt.ts";
 import { GET } from "./pass-message.ts";
 import { readInOneRound } from "./read.ts";
 import { type AtomicDeps, Router } from "./router.ts";
@@ -153,6 +154,9 @@ export class AtomicKeys {
       const dueMs = this.#r.env.clock.monotonicMs() + timeoutMs;
       let outcome = await this.run(job);
       if (isLocked(outcome)) outcome = await this.#writePastIntent(job, outcome, dueMs);
+      if (outcome.status === "disk-full" && request.retry !== undefined) {
+        outcome = (await keptReceipt(this.#r, this, { key, retry }, { dueMs, isBulk })) ?? outcome;
+      }
       if (outcome.status === "quorum-not-reached" && outcome.indeterminate) {
         this.#r.counters.putsIndeterminate++;
       }

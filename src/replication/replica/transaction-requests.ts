@@ -1,7 +1,7 @@
 /** The requests for several keys of one atomic namespace, and their outcomes (docs/internals/transactions.md). */
 
 import type { AtomicWrite } from "../../core/atomic/apply.ts";
-import type { RetryId } from "../../core/atomic/operations.ts";
+import type { OperationFailure as ReceiptFailure, RetryId } from "../../core/atomic/operations.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
@@ -22,6 +22,8 @@ export interface TransactRequest {
   readonly operations: readonly TransactionOperation[];
   /** Covers the whole request. Without it, the node lends a lane. */
   readonly retry?: RetryId;
+  /** The request locks and commits nothing. Unless it has a receipt, it gets one with this failure. */
+  readonly rejection?: { readonly index: number; readonly failure: ReceiptFailure };
   /** Time left for the whole request, in ms. */
   readonly timeoutMs: number;
 }

@@ -11,6 +11,7 @@ import { type AtomicKeys, foundOf } from "../atomic/atomic-keys.ts";
 import { seemsAvailable, withMarginMs } from "../atomic/estimates.ts";
 import { contentionTimeout, indeterminate } from "../atomic/intent-wait.ts";
 import type { Budget } from "../atomic/intents.ts";
+import { keptCommit } from "../atomic/kept-receipt.ts";
 import type { AtomicDeps } from "../atomic/router.ts";
 import type {
   GetTogetherOutcome,
@@ -83,7 +84,15 @@ export class Transactions {
     const work: Work = { kind: "write", arrivedMs, rank, retry, operations };
     counters.transactions++;
     try {
-      const outcome = asWrite(await this.#route({ keys, work, budget: this.#budgetOf(request) }));
+      const task = { keys, work, budget: this.#budgetOf(request) };
+      const { rejection } = request;
+      let outcome = asWrite(
+        await (rejection === undefined ? this.#route(task) : this.#withoutTurn(task, rejection)),
+      );
+      if (outcome.status === "disk-full" && request.retry !== undefined) {
+        const write = { key: primary, retry };
+        outcome = (await keptCommit(this.#r, this.#atomic, write, task.budget)) ?? outcome;
+      }
       if (outcome.status === "committed") counters.transactionsCommitted++;
       if (outcome.status !== "quorum-not-reached") return outcome;
       if (outcome.indeterminate) counters.putsIndeterminate++;

@@ -157,6 +157,41 @@ describe("when all owners are full", () => {
     expect(await c.text(0, "k")).toBe("old");
   });
 
+  // Regression: the retry needed a new term, which full disks refuse, and was told that nothing was stored.
+  test("a retry gets its receipt, and a new write leaves none", async () => {
+    const c = await clusterWith("p", "k", "n");
+    const commit = (at: number, lane: string) =>
+      c.transact(at, [c.set("p", lane), c.set("k", lane)], { retry: laneOf(lane) });
+    const add = (at: number, lane: string) => {
+      const terms = {
+        consistency: { level: "quorum" },
+        sloppy: false,
+        conflict: "latest",
+      } as const;
+      const unconditional = { session: null, context: null, ifMatch: null, ifNoneMatch: null };
+      const change = { op: "add", by: 1, min: null, max: null, expiresAtMs: 0 } as const;
+      const write = { key: c.key("n"), namespace: c.namespace, change, retry: laneOf(lane) };
+      const request = { ...terms, ...unconditional, ...write, timeoutMs: 5_000 };
+      return c.settle(c.node(at).coordinator.change(request));
+    };
+    await write(c, 0, "n", "1");
+    let isDead = true;
+    c.intercept(0, (step, _key, run) => (isDead && step === "finish" ? NEVER : run()));
+    void c.begin(0, [c.set("p", "first"), c.set("k", "first")], { retry: laneOf("first") });
+    expect(await add(0, "first")).toMatchObject({ status: "added", value: 2 });
+    await c.pass(2_000);
+    isDead = false;
+    fillAllBut(c, null);
+    for (const at of [1, 2]) {
+      expect(await add(at, "first")).toMatchObject({ status: "added", value: 2 });
+      expect(await commit(at, "first")).toMatchObject({ status: "committed" });
+      expect((await c.pending(at, "k"))?.holder ?? null).toBeNull();
+      expect(await add(at, "second")).toMatchObject({ status: "disk-full" });
+      expect(await commit(at, "second")).toMatchObject({ status: "disk-full" });
+    }
+    expect(await c.settle(c.together(0, "p", "k", "n"))).toEqual(["first", "first", "2"]);
+  });
+
   test("no put gets into the reserve beside a get", async () => {
     const c = await clusterWith("k");
     fillAllBut(c, null);

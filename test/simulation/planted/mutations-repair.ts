@@ -237,9 +237,9 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   {
     name: "a batch reports 204 for a failed put",
     file: "src/service/batch.ts",
-    find: "const done = await (quota ?? parts.store).put(request);",
+    find: ": refusePut(parts.store, request, target.deferred));",
     replace:
-      'const done = await (quota ?? parts.store).put(request);\n    if (done.status !== "ok") return this.#finish({ kind: "written", target, deleted: true, done: { context: null } });',
+      ': refusePut(parts.store, request, target.deferred));\n    if (done.status !== "ok") return this.#finish({ kind: "written", target, deleted: true, done: { context: null } });',
     seed: 5,
   },
   {

@@ -1,0 +1,150 @@
+/**
+ * Refuses atomic writes that may have been valid at an earlier attempt (decision 113).
+ *
+ * Only a write can look up a receipt, so the refused one is sent under a condition that never holds. That returns the
+ * result of an earlier attempt. If there was none, it leaves a receipt that refuses the attempts still under way.
+ */
+import { conditionsHold } from "../core/atomic/register.ts";
+import { etagOfRevision } from "../core/atomic/revision.ts";
+import type { Key } from "../core/base/key.ts";
+import type { Sibling } from "../core/records/version.ts";
+import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
+import type {
+  ChangeOutcome,
+  ChangeRequest,
+  Failure,
+  GetRequest,
+  PutOutcome,
+  PutRequest,
+} from "../replication/replica/requests.ts";
+import type {
+  TransactionOperation,
+  TransactOutcome,
+  TransactRequest,
+} from "../replication/replica/transaction-requests.ts";
+import type { ServiceParts } from "./parts.ts";
+import { atOperation, NOT_ADMITTED, type Refusal } from "./refusal.ts";
+import { CONSISTENCIES, type KeyTarget } from "./targets.ts";
+
+type Write = Pick<PutRequest, "context" | "ifMatch" | "ifNoneMatch" | "retry">;
+
+/** No value has one of these tags. */
+const NEVER_HOLDS = { ifMatch: { tags: [] } } as const;
+
+/**
+ * For a rule that depends on the time, a setting or the cluster's members. The checks of an atomic write go on, and its
+ * sender must then refuse it through this file. @throws Refusal for other kinds of key, which keep no receipts.
+ */
+export function defer(target: KeyTarget, refusal: Refusal): void {
+  if (target.entry.kind !== "atomic") throw refusal;
+  target.deferred ??= refusal;
+}
+
+/** The result of an earlier attempt, or a failure of the client's own condition. @throws `refusal` otherwise. */
+export async function refuseByReceipt<
+  Request extends Write,
+  Outcome extends PutOutcome | ChangeOutcome,
+>(
+  request: Request,
+  send: (request: Request) => Promise<Outcome>,
+  refusal: Refusal,
+): Promise<Outcome> {
+  if (request.retry === undefined) throw refusal;
+  const outcome = await send({ ...request, ...NEVER_HOLDS });
+  if (outcome.status !== "precondition-failed") return outcome;
+  if (atomicConditionsHold(request, outcome.etag)) throw refusal;
+  return outcome;
+}
+
+/** As `refuseByReceipt`. It sends no value and no TTL, because those may be what is invalid. */
+export function refusePut(
+  store: ReplicatedStore,
+  request: PutRequest,
+  refusal: Refusal,
+): Promise<PutOutcome> {
+  const content = { ...request.content, value: new Uint8Array(0) };
+  return refuseByReceipt({ ...request, content, ttlMs: 0 }, (put) => store.put(put), refusal);
+}
+
+/** As `refuseByReceipt`. It sends a touch, which owners of every version know. */
+export function refuseChange(
+  store: ReplicatedStore,
+  request: ChangeRequest,
+  refusal: Refusal,
+): Promise<ChangeOutcome> {
+  const touch: ChangeRequest = { ...request, change: { op: "touch", expiresAtMs: 0 }, ttlMs: 0 };
+  return refuseByReceipt(touch, (change) => store.change(change), refusal);
+}
+
+/**
+ * As `refuseByReceipt`, because of the operation at `index`. It locks nothing: reads judge the conditions, and only the
+ * primary is written.
+ */
+export async function refuseTransaction(
+  { env, store }: Pick<ServiceParts, "env" | "store">,
+  request: TransactRequest,
+  index: number,
+  refusal: Refusal,
+): Promise<TransactOutcome> {
+  const dueMs = env.clock.monotonicMs() + request.timeoutMs;
+  const reads = await Promise.all(request.operations.map((one) => revisionOf(store, request, one)));
+  const revisions: number[] = [];
+  for (const read of reads) {
+    if (typeof read !== "number") return read;
+    revisions.push(read);
+  }
+  const failed = request.operations.findIndex(
+    (operation, at) => !conditionsHold(operation, valueAt(revisions[at] ?? 0)),
+  );
+  const blamed = failed < 0 ? index : failed;
+  const revision = revisions[blamed] ?? 0;
+  // Without a retry id there is no other attempt to find or to shut out.
+  if (request.retry === undefined) {
+    if (failed < 0) throw atOperation(refusal, index);
+    const etag = revision === 0 ? null : etagOfRevision(revision);
+    return { status: "refused", index: failed, failure: { status: "precondition-failed", etag } };
+  }
+  const timeoutMs = Math.floor(dueMs - env.clock.monotonicMs());
+  if (timeoutMs <= 0) throw NOT_ADMITTED;
+  const rejection = {
+    index: blamed,
+    failure: { status: "precondition-failed", revision },
+  } as const;
+  const done = await store.transact({ ...request, timeoutMs, rejection });
+  if (done.status !== "refused" || done.failure.status !== "precondition-failed") return done;
+  const operation = request.operations[done.index] as TransactionOperation;
+  if (!conditionsHold(operation, valueWithTag(done.failure.etag))) return done;
+  throw atOperation(refusal, index);
+}
+
+/** The revision by which to judge the operation's conditions. 0 if it has none, or its key has no value. */
+async function revisionOf(
+  store: ReplicatedStore,
+  request: TransactRequest,
+  { key, ifMatch, ifNoneMatch, seenRevision }: TransactionOperation,
+): Promise<number | Failure> {
+  if ((ifMatch ?? ifNoneMatch ?? seenRevision) === null) return 0;
+  const found = await store.get(atomicRead(request, key));
+  if (found.status !== "ok") return found;
+  return found.chosen[0]?.stamp ?? 0;
+}
+
+/** The get of one key of a transaction. */
+export function atomicRead({ namespace, timeoutMs }: TransactRequest, key: Key): GetRequest {
+  const terms = { consistency: CONSISTENCIES.quorum, sloppy: false, conflict: "latest" } as const;
+  return { key, namespace, timeoutMs, session: null, ...terms };
+}
+
+/** Whether the conditions of an atomic write hold for the value with this tag. Null means that there is no value. */
+export function atomicConditionsHold(write: Write, etag: string | null): boolean {
+  const seenRevision = write.context?.newestStamp ?? null;
+  return conditionsHold({ ...write, seenRevision }, valueWithTag(etag));
+}
+
+function valueWithTag(etag: string | null): Pick<Sibling, "deleted" | "stamp"> {
+  return valueAt(Number(etag?.slice(1, -1) ?? 0));
+}
+
+function valueAt(revision: number): Pick<Sibling, "deleted" | "stamp"> {
+  return { deleted: revision === 0, stamp: revision };
+}
