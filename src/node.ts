@@ -59,6 +59,7 @@ import { giveWayTo } from "./replication/recovery/set-apart.ts";
 import { type Counters, coordinatedOf, requestsOf } from "./replication/replica/counters.ts";
 import { hintUsage } from "./replication/replica/hint-rows.ts";
 import { isHeldElsewhere } from "./replication/routing/held-elsewhere.ts";
+import { majorityState } from "./replication/routing/majority.ts";
 import type { AdmissionSignals } from "./service/admission/admission.ts";
 import type { ServiceDeps } from "./service/deps.ts";
 import { Service } from "./service/service.ts";
@@ -479,6 +480,7 @@ function createHttpApp(
     }),
     acceptGaps: () => plane.gapCheck.accept(),
     ready,
+    majority: () => majorityState(replication),
     backup: backup === undefined ? null : (into) => backup(VERSION, () => store.commitNow(), into),
     clusterBackup: {
       syncAll: () => cluster.syncAll(),

@@ -32,6 +32,7 @@ import {
   problemResponse,
   type RequestInfo,
   respondPlainly,
+  TIMEOUT_HEADER,
   thrownResponse,
 } from "./message/http-request.ts";
 import {
@@ -44,6 +45,7 @@ import {
 import { PauseBacklog } from "./message/pause-backlog.ts";
 import { HttpProblem } from "./message/problem.ts";
 import { targetOf } from "./request/target.ts";
+import { parseTimeout } from "./request/timeout.ts";
 import { Representations } from "./response/representation.ts";
 import { administer, attemptOf } from "./routes/administer.ts";
 import { backupRoute } from "./routes/backup-routes.ts";
@@ -268,6 +270,7 @@ function createRequestOpener(deps: HttpDeps, { bodies, backlog }: RequestState):
   const guard = createOriginGuard({
     ownUrl: config.url,
     checksHost: config.checksHost,
+    requestTimeoutMs: config.requestTimeoutMs,
     corsOrigins: allowedOrigins(env.logger, config.corsOrigins),
   });
   // The prefix makes ids unique across nodes and restarts, the number within this process.
@@ -314,6 +317,8 @@ function createRequestOpener(deps: HttpDeps, { bodies, backlog }: RequestState):
         wire === undefined ? request.headers.get(LAYOUT_HEADER) : wire[LAYOUT_HEADER];
       if (typeof routedBy === "string" && method !== "OPTIONS")
         req.cors = withNewerLayout(deps, routedBy, req.cors);
+      const timeout = req.headers.get(TIMEOUT_HEADER);
+      if (timeout !== null) parseTimeout(timeout);
       if (method !== "OPTIONS" || req.cors === null) return req;
       return new Response(null, { status: 204, headers: guard.preflightHeaders(req.cors) });
     } catch (error) {

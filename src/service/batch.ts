@@ -130,7 +130,9 @@ export async function runBatch<Result>(
   parent.chargeItems(operations.length);
   const { requestTimeoutMs, env } = parts;
   const timeoutMs =
-    bytes > LARGE_VALUE_BYTES ? timeoutForBytesMs(requestTimeoutMs, bytes) : requestTimeoutMs;
+    bytes > LARGE_VALUE_BYTES
+      ? timeoutForBytesMs(requestTimeoutMs, bytes)
+      : parent.timeoutMs(requestTimeoutMs);
   const deadlineMs = env.clock.monotonicMs() + timeoutMs - waitedMs - lookupMs;
   const startByMs = deadlineMs - (1 - START_SHARE) * timeoutMs;
   const client = {

@@ -5,6 +5,7 @@
 import { assert } from "../core/base/assert.ts";
 import type { Admission, AdmissionDemand } from "./admission/admission.ts";
 import type { Ticket } from "./admission/concurrency-limit.ts";
+import { timeoutFor } from "./admission/timeout.ts";
 import { admissionDemandOf, jointDemandOf } from "./demand.ts";
 import type { NamespaceLimiter, Usage } from "./namespace-limiter.ts";
 import type { KeyOperation, ListOperation, Operation } from "./operation.ts";
@@ -49,6 +50,17 @@ class Running<Op extends Operation = Operation> {
    */
   get waitedMs(): number {
     return ((this.#ticket?.waitedMs ?? 0) + this.#lookupMs) | 0;
+  }
+
+  /** The timeout of the whole operation, given the node's own. */
+  timeoutMs(ownMs: number): number {
+    const operation: Operation = this.operation;
+    return operation.kind === "admin" ? ownMs : timeoutFor(operation.client, ownMs);
+  }
+
+  /** What the queue and lookups have left of that. */
+  leftMs(ownMs: number): number {
+    return this.timeoutMs(ownMs) - this.waitedMs;
   }
 
   noteLookup(tookMs: number): void {

@@ -88,7 +88,7 @@ export async function listPage(
       limit: limit - keys.length,
       level,
       conflict,
-      timeoutMs: parts.requestTimeoutMs - running.waitedMs,
+      timeoutMs: running.leftMs(parts.requestTimeoutMs),
       session,
     });
     if (outcome.status !== "ok") throw refusalOfFailure(outcome, entry.name);

@@ -159,7 +159,7 @@ export class Service {
     return parts.entry.run(keyOperation("get", permit, input), parent, (running) => {
       const located = locateKey(parts, running, input);
       parts.store.noteSingleRequest();
-      const timeoutMs = parts.requestTimeoutMs - running.waitedMs;
+      const timeoutMs = running.leftMs(parts.requestTimeoutMs);
       if (!(located instanceof Promise)) return this.#read(parts, located, input, timeoutMs);
       return located.then((target) => this.#read(parts, target, input, timeoutMs)).catch(refused);
     });
@@ -253,7 +253,7 @@ export class Service {
       checkWrite(target, put === null ? "delete" : "put", input);
       const context = contextOf(parts, target, input);
       const { ifMatch = null, ifNoneMatch = null } = input;
-      let timeoutMs = parts.requestTimeoutMs - running.waitedMs;
+      let timeoutMs = running.leftMs(parts.requestTimeoutMs);
       const quota = put === null ? null : checkQuota(parts, target);
       let content: PutContent;
       if (put === null) content = tombstone(parts.env, input);
@@ -314,7 +314,7 @@ export class Service {
       parts.store.noteSingleRequest();
       const target = located instanceof Promise ? await located : located;
       demandChanges(target);
-      const timeoutMs = parts.requestTimeoutMs - running.waitedMs;
+      const timeoutMs = running.leftMs(parts.requestTimeoutMs);
       const head = keyRequest(target, termsOf(input.options, target, "w"), timeoutMs);
       const request = changeRequest(parts, permit, target, head, input);
       const finished = input.finish?.();
@@ -463,7 +463,7 @@ export class Service {
     const parts = this.#parts;
     const explain = async (running: Running<KeyOperation>): Promise<Explanation> => {
       const target = await locateKey(parts, running, { namespace: input.namespace });
-      return await parts.store.explain(target.key, parts.requestTimeoutMs - running.waitedMs);
+      return await parts.store.explain(target.key, running.leftMs(parts.requestTimeoutMs));
     };
     const explained = await parts.entry.run(keyOperation("explain", permit, input), null, explain);
     if (explained instanceof Refusal) throw explained;

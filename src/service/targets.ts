@@ -97,7 +97,7 @@ export async function findNamespace(
 export async function refreshInTime(parts: ServiceParts, running?: Running): Promise<boolean> {
   const { clock } = parts.env;
   const startMs = clock.monotonicMs();
-  const leftMs = parts.requestTimeoutMs - (running?.waitedMs ?? 0);
+  const leftMs = running?.leftMs(parts.requestTimeoutMs) ?? parts.requestTimeoutMs;
   const tookMs = await within(
     clock,
     leftMs,

@@ -114,8 +114,9 @@ export async function runTransaction(
   // for a contended key then keeps no batch from starting.
   parent.receiving();
   const items = await source.receive({ namespace: view.entry.name, tokenId: permit.id });
-  const deadlineMs = clock.monotonicMs() + parts.requestTimeoutMs - parent.waitedMs;
-  const startByMs = deadlineMs - (parts.requestTimeoutMs * ADMISSION_FINISH_PERCENT) / 100;
+  const deadlineMs = clock.monotonicMs() + parent.leftMs(parts.requestTimeoutMs);
+  const startByMs =
+    deadlineMs - (parent.timeoutMs(parts.requestTimeoutMs) * ADMISSION_FINISH_PERCENT) / 100;
   const client = {
     waitMaxMs: () => startByMs - clock.monotonicMs(),
     isGone: () => input.isGone?.() === true,

@@ -141,7 +141,12 @@ claim("a hedged add counts once although its first copy arrives, and a counter w
     ["counters", 1],
   ] as const) {
     const client = cluster.client(0, { namespace, atomic: true });
-    client.onNextWrite((deliver) => cluster.sleep(3_000).then(deliver));
+    // The way to the first node holds the add and the probes.
+    let writes = 0;
+    client.intercept = ({ method, target }, deliver) =>
+      target === "/readyz" || (method !== "GET" && writes++ === 0)
+        ? cluster.sleep(3_000).then(deliver)
+        : deliver();
     await client.add("hedged");
     await cluster.sleep(4_000);
     expect([await client.getText("hedged"), writesOf(client).length]).toEqual(["1", copies]);

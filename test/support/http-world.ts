@@ -278,6 +278,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     }),
     acceptGaps: () => Promise.resolve(null),
     ready: () => world.readiness,
+    majority: () => "reached",
     counters: [() => world.metrics],
     traffic: () => {
       const own = { incarnation: 4, uptimeMs: env.clock.monotonicMs(), roundTrips: [] };

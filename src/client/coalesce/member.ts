@@ -1,7 +1,7 @@
 /** One attempt of one call in a batch, which keeps its own signal, timeouts and hedge. */
 
 import { GyreConnectionError } from "../contract/errors.ts";
-import { HEDGE_MS, headerTimeoutMs } from "../transport/attempt.ts";
+import { headerTimeoutMs, slowAfterMs } from "../transport/attempt.ts";
 import { onAbort } from "../transport/signals.ts";
 import type { Member } from "./batch.ts";
 
@@ -31,7 +31,7 @@ export function watchMember(
   if (waitMs < leftMs)
     stops.push(onTimeout(waitMs, (cause) => member.batch?.hasResponded || timeOut(cause)));
   if (hedge) {
-    stops.push(onTimeout(HEDGE_MS, () => member.batch?.hasResponded || hedge.onSlow()));
+    stops.push(onTimeout(slowAfterMs(leftMs), () => member.batch?.hasResponded || hedge.onSlow()));
     hedge.cancel = () => timeOut(undefined, true);
   }
   return () => {

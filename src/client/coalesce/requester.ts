@@ -15,6 +15,7 @@ import {
   type RequesterOptions,
 } from "../transport/request.ts";
 import { onAbort } from "../transport/signals.ts";
+import { sharedTimers } from "../transport/system-world.ts";
 import { type Outgoing, Upload } from "../transport/upload.ts";
 import { type Batch, batchesOf, type Member } from "./batch.ts";
 import { KeyOrder } from "./key-order.ts";
@@ -28,7 +29,7 @@ interface Tick {
   readonly order: KeyOrder;
   readonly members: Set<Member>;
   /** By deadline. A timer for each call would cost as much as the rest of it. */
-  readonly timeouts: Map<number, AbortSignal>;
+  readonly timeouts: ReturnType<typeof sharedTimers>;
   readonly ended: Promise<void>;
   activity: number;
 }
@@ -146,9 +147,7 @@ export class CoalescingRequester implements Requester, Pacer {
     const { world } = this.#options;
     const { timeouts } = this.#currentTick();
     const deadlineMs = Math.ceil(world.nowMs() + delayMs);
-    const signal = timeouts.get(deadlineMs) ?? world.timeout(Math.max(1, Math.ceil(delayMs)));
-    timeouts.set(deadlineMs, signal);
-    return onAbort(signal, act);
+    return timeouts(deadlineMs, Math.max(1, Math.ceil(delayMs)), act);
   }
 
   /** A batch never waits for a connection, because its members would blame the node. They wait singly instead. */
@@ -167,7 +166,13 @@ export class CoalescingRequester implements Requester, Pacer {
   #beginTick(): Tick {
     const { promise: ended, resolve } = withResolvers<void>();
     const order = new KeyOrder();
-    const tick: Tick = { order, members: new Set(), timeouts: new Map(), ended, activity: 0 };
+    const tick: Tick = {
+      order,
+      members: new Set(),
+      timeouts: sharedTimers(this.#options.world),
+      ended,
+      activity: 0,
+    };
     const end = (): void => {
       this.#tick = undefined;
       for (const batch of batchesOf(tick.members, this.#sizes)) this.#sendBatch(batch);

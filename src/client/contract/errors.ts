@@ -78,7 +78,10 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
     this.code = code;
     this.requestId = headers.get("x-request-id");
     this.indeterminate = problem["indeterminate"] === true;
-    this.contended = problem["contended"] === true;
+    this.contended =
+      problem["contended"] === true ||
+      // Version 0.6.0 says so only in words.
+      String(detail).startsWith("Other transactions held a key");
     this.retryAfterSeconds = readRetryAfter(headers);
     this.wrongAddress = wrongAddress;
     this.problem = problem;

@@ -1,8 +1,10 @@
 /** Decides when a read-modify-write call may make its next request, and when it must give up (decision 111). */
+
 import { GyreConnectionError, GyreError, isTimeout, ownError } from "../contract/errors.ts";
 import type { CallOptions } from "../contract/types.ts";
 import { SERVER_RESPONDS_MS } from "../transport/attempt.ts";
-import { onAbort, unlessAborted } from "../transport/signals.ts";
+import { unlessAborted } from "../transport/signals.ts";
+import { after } from "../transport/system-world.ts";
 import type { Defaults } from "./defaults.ts";
 import type { Ticket, Timing } from "./turns.ts";
 
@@ -151,8 +153,8 @@ export class Attempts {
   async #wait(promise: Promise<void>): Promise<void> {
     let stop = (): void => undefined;
     const waited = new Promise<void>((resolve, reject) => {
-      const timeout = this.#defaults.world.timeout(Math.max(1, Math.ceil(this.leftMs())));
-      stop = onAbort(timeout, () => reject(this.#timedOut()));
+      const leftMs = Math.max(1, Math.ceil(this.leftMs()));
+      stop = after(this.#defaults.world, leftMs, () => reject(this.#timedOut()));
       promise.then(resolve, reject);
     });
     await unlessAborted(waited, this.#signal).finally(stop);

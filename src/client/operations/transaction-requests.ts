@@ -108,6 +108,7 @@ export function transactionRequest(
     body: JSON.stringify({ ops: operations }),
     repeatable: true,
     isGet,
+    isTransaction: true,
     isChange: !isGet,
     accept: [200],
     subject: { namespace, keys: operations.map(({ key }) => key), forUpdate },

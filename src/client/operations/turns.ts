@@ -2,8 +2,9 @@
  * Queues the read-modify-write calls of one client that compete for a key (decision 111). Only speed depends on this:
  * the node still checks every write. A key has a queue only while a call holds or awaits its turn.
  */
+
 import type { ClientWorld } from "../contract/http.ts";
-import { onAbort } from "../transport/signals.ts";
+import { after } from "../transport/system-world.ts";
 
 /** A turn then passes on, although its call continues. The callback may hang, or wait for a call in the same queue. */
 export const TURN_MS_MAX = 2_000;
@@ -90,7 +91,7 @@ export class Turns {
       timing ??= queue?.timing;
     }
     if (this.#holders.has(ticket)) return;
-    const lapse = onAbort(this.#world.timeout(TURN_MS_MAX), () => this.leave(ticket));
+    const lapse = after(this.#world, TURN_MS_MAX, () => this.leave(ticket));
     this.#holders.set(ticket, lapse);
     ticket.wake(true, timing);
   }

@@ -52,11 +52,13 @@ export class WriteIds {
     request: Outgoing,
     firstIssuedMs = this.clock.nowMs(),
   ): Promise<HttpResponse> {
-    const confirmAtomic: Outgoing["confirmAtomic"] = (timeoutMs, signal) =>
-      fetchNamespace(this.#plain, namespace, { ...limitsOf(request), timeoutMs, signal }).then(
+    const confirmAtomic: Outgoing["confirmAtomic"] = (timeoutMs, signal, avoided) => {
+      const send: Requester["send"] = (lookup) => this.#plain.send({ ...lookup, avoided });
+      return fetchNamespace({ send }, namespace, { ...limitsOf(request), timeoutMs, signal }).then(
         ({ kind, endpoint }) => (kind === "atomic" ? endpoint : undefined),
         () => undefined,
       );
+    };
     if (request.headers?.[ISSUED]) return await sender.send({ ...request, confirmAtomic });
     const repeatable = request.isChange || this.atomic.has(namespace);
     // The CORS policy of nodes up to version 0.2.0 does not allow the header.

@@ -5,7 +5,7 @@ import { type OnTimeout, watchMember } from "../coalesce/member.ts";
 import type { Operation } from "../coalesce/operation.ts";
 import type { BatchSizes } from "../coalesce/sizes.ts";
 import type { ClientWorld } from "../contract/http.ts";
-import { onAbort } from "../transport/signals.ts";
+import { sharedTimers } from "../transport/system-world.ts";
 import type { Place } from "./flows.ts";
 import { attemptNow, type Waiter } from "./waiter.ts";
 
@@ -48,18 +48,16 @@ export function gather(places: Iterable<Place>, gathering: Gathering): Batch | u
     if (batch && !batch.add(member)) break;
     batch ??= new Batch(member, gathering.sizes);
     gathering.take(place);
-    onTimeout ??= sharedTimers(waiter.world);
+    onTimeout ??= roundedTimers(waiter.world);
     stop = watchMember(member, onTimeout);
   }
   return batch;
 }
 
-function sharedTimers(world: ClientWorld): OnTimeout {
-  const signals = new Map<number, AbortSignal>();
+function roundedTimers(world: ClientWorld): OnTimeout {
+  const timers = sharedTimers(world);
   return (delayMs, act) => {
     const roundedMs = Math.ceil(delayMs / TIMER_STEP_MS) * TIMER_STEP_MS;
-    const signal = signals.get(roundedMs) ?? world.timeout(roundedMs);
-    signals.set(roundedMs, signal);
-    return onAbort(signal, act);
+    return timers(roundedMs, roundedMs, act);
   };
 }

@@ -6,6 +6,7 @@ import { type Attempt, exchange } from "../transport/attempt.ts";
 import { isDown } from "../transport/failures.ts";
 import { probe } from "../transport/probe.ts";
 import { onAbort } from "../transport/signals.ts";
+import { after } from "../transport/system-world.ts";
 import { type UnsentReason, unsentError } from "../transport/unsent.ts";
 import type { Outgoing } from "../transport/upload.ts";
 import { Durations } from "./durations.ts";
@@ -207,14 +208,11 @@ export class Queue {
     if (leftMs > CHECK_MS || place.hasTimer) return;
     place.hasTimer = true;
     if (leftMs <= 0) this.#refuse(place, "late");
-    else
-      place.stops.push(
-        onAbort(world.timeout(Math.ceil(leftMs)), () => this.#refuse(place, "late")),
-      );
+    else place.stops.push(after(world, Math.ceil(leftMs), () => this.#refuse(place, "late")));
   }
 
   #checkLater(world: ClientWorld): void {
-    this.#stopChecks = onAbort(world.timeout(CHECK_MS), () => {
+    this.#stopChecks = after(world, CHECK_MS, () => {
       this.#check();
       if (this.waiting === 0) return;
       this.#stopChecks?.();

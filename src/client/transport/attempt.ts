@@ -7,9 +7,11 @@ import {
   isOpaque,
 } from "../contract/errors.ts";
 import type { ClientWorld, HttpRequest, HttpResponse } from "../contract/http.ts";
+import { TIMEOUT } from "../contract/wire.ts";
 import { cacheOptions } from "./caching.ts";
 import { onAbort, unlessAborted } from "./signals.ts";
-import { type Outgoing, Upload } from "./upload.ts";
+import { after } from "./system-world.ts";
+import { IS_BROWSER, type Outgoing, Upload } from "./upload.ts";
 
 /** A healthy server responds within its own 5 s timeout, if only to report a missed quorum. */
 export const SERVER_RESPONDS_MS = 6_000;
@@ -17,8 +19,11 @@ export const SERVER_RESPONDS_MS = 6_000;
 const SERVER_SHARE = 0.6;
 /** The slowest upload that the server tolerates (64 KiB/s). The client does not fail over sooner. */
 const UPLINK_BYTES_PER_MS = 64;
-/** How long a server may take to send its response headers before the next one is asked too. */
+/** How long a server may take to send its response headers before it counts as slow. */
 export const HEDGE_MS = 1_000;
+
+/** Longer than the timeout of any node. A call may have no timeout at all. */
+const TIMEOUT_HEADER_MS_MAX = 3_600_000;
 
 /** Their fetch resends a request when a kept-alive connection dies, unless the body is a stream. */
 const RESENDS = "Bun" in globalThis || "Deno" in globalThis;
@@ -38,6 +43,8 @@ export interface Attempt {
   /** How many more servers may be tried after this one. */
   readonly othersLeft: number;
   readonly hedge?: Hedge | undefined;
+  /** The server has shown that it accepts the header Gyre-Timeout. */
+  readonly takesTimeout?: boolean;
 }
 
 /** Links an attempt to the race that it is part of. */
@@ -63,10 +70,13 @@ export async function exchange(
   const abort = (reason: unknown): void => controller.abort(reason);
   const leftMs = Math.max(1, Math.ceil(attempt.leftMs));
   const waitMs = headerTimeoutMs(request, leftMs, attempt.othersLeft);
-  const stopTimeout = onAbort(world.timeout(leftMs), abort);
-  const stopHeaderTimeout = onAbort(waitMs < leftMs ? world.timeout(waitMs) : undefined, abort);
+  // In a browser the header needs a preflight, which a get does not have otherwise, and which 0.6.0 would refuse.
+  if (!upload && (!IS_BROWSER || (attempt.takesTimeout && request.method !== "GET")))
+    headers.set(TIMEOUT, String(Math.min(waitMs, leftMs, TIMEOUT_HEADER_MS_MAX)));
+  const stopTimeout = after(world, leftMs, abort);
+  const stopHeaderTimeout = waitMs < leftMs ? after(world, waitMs, abort) : undefined;
   const stopSignal = onAbort(signal, abort);
-  const stopHedge = hedge && onAbort(world.timeout(HEDGE_MS + uploadMs(request)), hedge.onSlow);
+  const stopHedge = hedge && after(world, slowAfterMs(leftMs) + uploadMs(request), hedge.onSlow);
   if (hedge) hedge.cancel = abort;
   let hasResponded = false;
   const failure = (error: unknown): unknown => {
@@ -92,7 +102,7 @@ export async function exchange(
         : bodyOptions(body as HttpRequest["body"], request.isChange)),
     });
     hasResponded = true;
-    stopHeaderTimeout();
+    stopHeaderTimeout?.();
     stopHedge?.();
     if (upload?.failure) throw upload.failure.error;
     const { status } = response;
@@ -109,7 +119,7 @@ export async function exchange(
   } catch (error) {
     throw failure(error);
   } finally {
-    stopHeaderTimeout();
+    stopHeaderTimeout?.();
     stopHedge?.();
     stopTimeout();
     if (!stream) stopSignal();
@@ -145,8 +155,15 @@ function guarded(
  */
 export function headerTimeoutMs(request: Outgoing, leftMs: number, othersLeft: number): number {
   if (!request.repeatable || request.body instanceof Upload) return leftMs;
-  const healthyMs = Math.min(SERVER_RESPONDS_MS, leftMs * SERVER_SHARE);
+  // A hedge leaves a silent server without ending its attempt, which may still succeed.
+  const share = request.isGet || request.confirmAtomic ? 1 : SERVER_SHARE;
+  const healthyMs = Math.min(SERVER_RESPONDS_MS, leftMs * share);
   return Math.ceil(Math.max(leftMs / (othersLeft + 1), uploadMs(request), healthyMs));
+}
+
+/** When an attempt counts as slow. With a short timeout, half of it is kept for another server. */
+export function slowAfterMs(leftMs: number): number {
+  return Math.min(HEDGE_MS, Math.ceil(leftMs / 2));
 }
 
 /** REQUIRES: the body is no stream. */

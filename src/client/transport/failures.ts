@@ -49,7 +49,8 @@ function isUnhealthy(error: ClientError): boolean {
 export function noteOutcome(endpoints: Endpoints, endpoint: string, error?: ClientError): void {
   // The request has not left this process.
   if (error && (unsentReasonOf(error) || lacksFiles(error))) return;
-  if (error && isUnhealthy(error)) endpoints.failed(endpoint, isDown(error));
+  if (error && isUnhealthy(error) && !(error as GyreError).contended)
+    endpoints.failed(endpoint, isDown(error));
   else endpoints.succeeded(endpoint);
 }
 

@@ -35,8 +35,22 @@ export function sharedHealth(world: Partial<ClientWorld>): Health {
   return health;
 }
 
-export function remember(health: Health, endpoint: string, coolDown: CoolDown): void {
-  health.delete(endpoint);
-  if (health.set(endpoint, coolDown).size > FAILED_ENDPOINTS_MAX)
-    health.delete(health.keys().next().value as string);
+export function remember<T>(entries: Map<string, T>, key: string, entry: T): void {
+  entries.delete(key);
+  if (entries.set(key, entry).size > FAILED_ENDPOINTS_MAX)
+    entries.delete(entries.keys().next().value as string);
+}
+
+/** More state that is shared wherever health is, with the same bound. The result finds or creates an entry. */
+export function sharedWith<T>(create: () => T): (health: Health, key: string) => T {
+  const byHealth = new WeakMap<Health, Map<string, T>>();
+  return (health, key) => {
+    const known = byHealth.get(health)?.get(key);
+    if (known) return known;
+    const entries = byHealth.get(health) ?? new Map<string, T>();
+    const entry = create();
+    byHealth.set(health, entries);
+    remember(entries, key, entry);
+    return entry;
+  };
 }

@@ -1,82 +1,133 @@
-/** Hedged requests (Dean and Barroso, "The Tail at Scale", 2013). Decision 63 says which requests, and why. */
+/** Hedged requests (Dean and Barroso, "The Tail at Scale", 2013). Decisions 63 and 109 say which requests, and when. */
 
 import { type GyreError, isRateLimited } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
-import type { Hedge } from "./attempt.ts";
-import type { Endpoints } from "./endpoints.ts";
+import { HEDGE_MS, type Hedge } from "./attempt.ts";
+import { isWorking, livenessOf, monitor, noteFailure, takesTurns } from "./liveness.ts";
+import type { Prober } from "./probe.ts";
 import { TOKENS_MAX, TOKENS_PER_CALL } from "./retry-budget.ts";
+import type { Outgoing } from "./upload.ts";
+
+/** Limits hedges to a tenth of the races, so that a slow cluster does not get twice the load. */
+export interface HedgeBudget {
+  tokens: number;
+}
+
+/** One call, as its races see it. */
+export interface Entrant {
+  readonly request: Outgoing;
+  leftMs(): number;
+  /** Makes one attempt. */
+  send(endpoint: string, hedge: Hedge): Promise<HttpResponse>;
+  /** Calls `start` if another server may be asked. Never rejects. `over` aborts when the race ends. */
+  askNext(start: (endpoint: string) => void, over: AbortSignal): Promise<void>;
+  /** Whether an error holds whatever the open attempts do. */
+  isVerdict(error: unknown): boolean;
+}
+
+interface OpenAttempt extends Hedge {
+  readonly endpoint: string;
+  readonly startMs: number;
+  /** Set once the attempt is slow. */
+  stopMonitor?: () => void;
+}
 
 /**
  * Settles with the first response or verdict, or else with the error of the last attempt to end. Cancels the others.
  *
- * @param send makes one attempt.
- * @param askNext calls `start` if another server may be asked. Never rejects. `over` aborts when the race ends.
- * @param isVerdict says whether an error holds whatever the open attempts do.
- * @param isUrgent hedges even if the budget is spent.
+ * A slow get is hedged at once, and a request that takes turns only if its node is in doubt. Leaving a node that has
+ * failed is free. Any other hedge takes a token, and returns it if it wins while the first server responds to nobody.
+ * Winning alone proves nothing, because an overloaded node serves its newest requests first.
  */
-export type Race = (
-  endpoints: Endpoints,
+export function race(
+  prober: Prober,
+  budget: HedgeBudget,
   first: string,
-  send: (endpoint: string, hedge: Hedge) => Promise<HttpResponse>,
-  askNext: (start: (endpoint: string) => void, over: AbortSignal) => Promise<void>,
-  isVerdict: (error: unknown) => boolean,
-  isUrgent: boolean | undefined,
-) => Promise<HttpResponse>;
-
-/**
- * Hedges are limited to a tenth of the races, so that a slow cluster does not get twice the load. One is free only if
- * it wins while the first server responds to no other race: a paused server may hold any number of calls. Winning alone
- * proves nothing, because an overloaded node serves its newest requests first.
- */
-export function createRace(): Race {
-  let tokens = TOKENS_MAX;
-  /** The attempt that each server has responded to last. */
-  const heard = new Map<string, Hedge>();
-  return (endpoints, first, send, askNext, isVerdict, isUrgent) =>
-    new Promise((resolve, reject) => {
-      const open = new Set<Hedge>();
-      const over = new AbortController();
-      const heardBefore = heard.get(first);
-      const isAlive = (): boolean => heard.get(first) !== heardBefore;
-      let isHedged = false;
-      let unpaid = 0;
-      const end = (hasFailed?: boolean): void => {
-        if (hasFailed || isAlive()) tokens -= unpaid;
-        unpaid = 0;
-        if (isHedged) over.abort();
-        for (const each of open) each.cancel?.();
+  call: Entrant,
+): Promise<HttpResponse> {
+  const { request } = call;
+  const firstNode = livenessOf(prober.health, first);
+  const { responses } = firstNode;
+  const open = new Set<OpenAttempt>();
+  let over: AbortController | undefined;
+  let paid = 0;
+  budget.tokens = Math.min(TOKENS_MAX, budget.tokens + TOKENS_PER_CALL);
+  return new Promise((resolve, reject) => {
+    const end = (isServed: boolean): void => {
+      if (isServed && firstNode.responses === responses) budget.tokens += paid;
+      over?.abort();
+      for (const loser of open) {
+        loser.stopMonitor?.();
+        if (isServed && hasLetDown(prober, loser, request)) noteFailure(prober, loser.endpoint);
+        loser.cancel?.();
+      }
+      open.clear();
+    };
+    const widen = (isFree?: boolean): boolean => {
+      const price = isFree || request.urgent ? 0 : 1;
+      if (budget.tokens < price) return false;
+      budget.tokens -= price;
+      paid += price;
+      over ??= new AbortController();
+      void call.askNext(start, over.signal);
+      return true;
+    };
+    const start = (endpoint: string): void => {
+      const onSlow = (): void => {
+        if (!open.has(attempt)) return;
+        const isHedged = (request.urgent || !takesTurns(request)) && widen();
+        const onDoubt = (hasFailed: boolean): boolean => isHedged || widen(hasFailed);
+        attempt.stopMonitor = monitor(prober, endpoint, request, call.leftMs(), onDoubt);
       };
-      const widen = (): void => {
-        if ((tokens < 1 && !isUrgent) || over.signal.aborted) return;
-        isHedged = true;
-        if (isAlive()) tokens--;
-        else unpaid++;
-        void askNext(start, over.signal);
-      };
-      const start = (endpoint: string): void => {
-        const hedge: Hedge = {
-          onSlow: () => {
-            endpoints.failed(endpoint);
-            widen();
-          },
-        };
-        open.add(hedge);
-        send(endpoint, hedge).then(
-          (response) => {
-            open.delete(hedge);
-            heard.set(endpoint, hedge);
-            resolve(open.size ? { ...response, isRepeat: true } : response);
-            end();
-          },
-          (error) => {
-            open.delete(hedge);
-            if (open.size && !isVerdict(error)) return isRateLimited(error) || widen();
+      const attempt: OpenAttempt = { endpoint, startMs: prober.world.nowMs(), onSlow };
+      open.add(attempt);
+      call.send(endpoint, attempt).then(
+        (response) => {
+          attempt.stopMonitor?.();
+          if (!open.delete(attempt)) return;
+          resolve(open.size ? { ...response, isRepeat: true } : response);
+          end(true);
+        },
+        (error?: GyreError) => {
+          attempt.stopMonitor?.();
+          if (!open.delete(attempt)) return;
+          if (!open.size || call.isVerdict(error)) {
             reject(error);
-            end((error as GyreError | undefined)?.status !== 412);
-          },
-        );
-      };
-      tokens = Math.min(TOKENS_MAX, tokens + TOKENS_PER_CALL);
-      start(first);
-    });
+            end(error?.status === 412);
+          } else if (!(isRateLimited(error) || error?.contended)) widen();
+        },
+      );
+    };
+    start(first);
+  });
+}
+
+/** Whether the node of an attempt that has lost its race should be avoided. */
+function hasLetDown(prober: Prober, loser: OpenAttempt, request: Outgoing): boolean {
+  const wasSilent = !!loser.stopMonitor && prober.world.nowMs() - loser.startMs >= HEDGE_MS;
+  return wasSilent && !isWorking(prober, loser.endpoint, request);
+}
+
+/** One attempt of a call that cannot be hedged. It still warns later calls of a node that is in doubt. */
+export async function sendMonitored(
+  prober: Prober,
+  endpoint: string,
+  call: Entrant,
+): Promise<HttpResponse> {
+  const { world, endpoints } = prober;
+  const startMs = world.nowMs();
+  const onDoubt = (): boolean => {
+    const isSilent = world.nowMs() - startMs >= HEDGE_MS;
+    if (isSilent) endpoints.failed(endpoint);
+    return isSilent;
+  };
+  let stop: (() => void) | undefined;
+  const onSlow = (): void => {
+    stop = monitor(prober, endpoint, call.request, Infinity, onDoubt);
+  };
+  try {
+    return await call.send(endpoint, { onSlow });
+  } finally {
+    stop?.();
+  }
 }

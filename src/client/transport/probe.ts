@@ -1,13 +1,14 @@
 /**
- * Asks whether a node is there, on behalf of a write that must not be repeated (decision 63). No probe is sent while
- * the endpoints are healthy.
+ * Asks whether a node is there, on behalf of a write that must not be repeated (decision 63), or of a call that is slow
+ * (liveness.ts). No probe is sent while the endpoints respond promptly.
  */
 
-import { type ClientError, GyreConnectionError, isTimeout } from "../contract/errors.ts";
-import type { ClientWorld } from "../contract/http.ts";
+import { type ClientError, GyreConnectionError, isTimeout, ownError } from "../contract/errors.ts";
+import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import { exchange } from "./attempt.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { isDown, noteOutcome, serverErrorOf } from "./failures.ts";
+import type { Health } from "./health.ts";
 import { unlessAborted } from "./signals.ts";
 
 /** Nodes of every version serve this without a token, and to the origins that they allow. */
@@ -24,7 +25,8 @@ const CONFIRM_MS_MAX = 5_000;
 /** A probe that no call waits for keeps a process from exiting for at most this long. */
 const BACKGROUND_MS = 2_000;
 
-interface Prober {
+export interface Prober {
+  readonly health: Health;
   readonly world: ClientWorld;
   readonly endpoints: Endpoints;
   readonly headers: Readonly<Record<string, string>>;
@@ -33,16 +35,36 @@ interface Prober {
 /** By the error, so that the calls of a coalesced batch share one probe. They all belong to one request of a Worker. */
 const confirmations = new WeakMap<ClientError, Promise<boolean>>();
 
+/** It never waits for a connection of the pool. @throws as `exchange` does. */
+export function sendProbe(
+  { world, headers }: Pick<Prober, "world" | "headers">,
+  endpoint: string,
+  leftMs: number,
+  signal?: AbortSignal,
+): Promise<HttpResponse> {
+  return exchange(world, { ...PROBE, signal }, { endpoint, headers, leftMs, othersLeft: 0 });
+}
+
+/** What the response to a probe says about the node's peers. Null up to version 0.6.0. */
+export function majorityOf({ headers }: HttpResponse): string | null {
+  return headers.get("gyre-majority");
+}
+
+export function isCutOff(response: HttpResponse): boolean {
+  return majorityOf(response) === "lost";
+}
+
 /** Resolves with the failure, or undefined if the node is ready. Rejects only like `exchange` does for an abort. */
 export async function probe(
-  { world, headers }: Omit<Prober, "endpoints">,
+  prober: Pick<Prober, "world" | "headers">,
   endpoint: string,
   leftMs: number,
   signal?: AbortSignal,
 ): Promise<ClientError | undefined> {
   try {
-    const attempt = { endpoint, headers, leftMs, othersLeft: 0 };
-    return serverErrorOf(await exchange(world, { ...PROBE, signal }, attempt));
+    const response = await sendProbe(prober, endpoint, leftMs, signal);
+    if (!isCutOff(response)) return serverErrorOf(response);
+    return ownError(503, endpoint, { type: "/docs#not_ready", code: "not_ready" });
   } catch (error) {
     if (error instanceof GyreConnectionError) return error;
     throw error;

@@ -8,13 +8,22 @@ import {
   failedToConnect,
   GyreError,
   isClientError,
+  isFromGyre,
   isRateLimited,
+  isTimeout,
   ownError,
   retryAfterMs,
 } from "../contract/errors.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import { ISSUED } from "../contract/wire.ts";
-import { type Attempt, exchange, type Hedge, hidesRefusal } from "./attempt.ts";
+import {
+  type Attempt,
+  exchange,
+  HEDGE_MS,
+  type Hedge,
+  hidesRefusal,
+  slowAfterMs,
+} from "./attempt.ts";
 import { createEndpoints, type Endpoints } from "./endpoints.ts";
 import {
   errorOf,
@@ -24,10 +33,11 @@ import {
   noteOutcome,
   serverErrorOf,
 } from "./failures.ts";
-import type { Health } from "./health.ts";
-import { createRace, type Race } from "./hedge.ts";
+import { type Health, sharedWith } from "./health.ts";
+import { type Entrant, type HedgeBudget, race, sendMonitored } from "./hedge.ts";
+import { isWorking, livenessOf, noteResponse, takesTurns } from "./liveness.ts";
 import { confirmUnreachable, probeAvoided, requireUp } from "./probe.ts";
-import { type Allowance, createRetryBudget } from "./retry-budget.ts";
+import { type Allowance, createRetryBudget, TOKENS_MAX } from "./retry-budget.ts";
 import { unlessAborted } from "./signals.ts";
 import { unsentReasonOf } from "./unsent.ts";
 import { canResend, type Outgoing, Upload } from "./upload.ts";
@@ -76,141 +86,247 @@ const BACKOFF_CAP_MS = 2_000;
 /** How often a call looks for a free token. With the backoff, that takes about as long as the default timeout. */
 const BORROW_ROUNDS_MAX = 14;
 
+/** A refused call is sent again only with this much time left, or a quarter of its timeout if that is less. */
+const ATTEMPT_MIN_MS = 1_000;
+
+/** By the set of endpoints, so that the failures of one cluster do not spend the budget of another. */
+const budgetsOf = sharedWith(() => ({
+  retries: createRetryBudget(),
+  hedges: { tokens: TOKENS_MAX },
+}));
+
 /** Coalescing substitutes its own `send`, which makes one attempt. */
 export function createRequester(
   options: RequesterOptions,
   send: typeof exchange = options.sender?.send ?? exchange,
 ): Requester & Pacer {
-  const { world } = options;
-  const endpoints = createEndpoints(options.endpoints, world.nowMs, options.health);
+  const { world, health = new Map() } = options;
+  const endpoints = createEndpoints(options.endpoints, world.nowMs, health);
   const countdown = (timeoutMs: number | undefined): (() => number) => {
     const endMs = world.nowMs() + (timeoutMs ?? options.timeoutMs);
     return () => endMs - world.nowMs();
   };
-  const context = { ...options, endpoints, send, race: createRace() };
-  const budget = createRetryBudget();
+  const { retries: budget, hedges } = budgetsOf(
+    health,
+    [...endpoints.order(true)].sort().join(" "),
+  );
+  const context = { ...options, health, endpoints, send, hedges };
   return {
     send: async (request) => {
       checkCall(request);
       const allowance = budget();
       try {
-        const sent = await sendWithRetries(
-          request,
-          options.route?.(request, context) ?? context,
-          countdown(request.timeoutMs),
-          allowance,
-        );
+        const routed = options.route?.(request, context) ?? context;
+        const sent = await new Call(request, routed, countdown(request.timeoutMs), allowance).run();
         allowance.close(true);
         return sent;
       } catch (error) {
-        allowance.close(isClientError(error) && !isRetryable(error));
+        allowance.close(isClientError(error) && isFinal(error));
         throw error;
       }
     },
     countdown,
-    pause: (attempt, signal) => unlessAborted(world.sleep(backoffMs(world, attempt)), signal),
+    pause: (attempt, signal) =>
+      unlessAborted(world.sleep(backoffMs(world, attempt), signal), signal),
   };
 }
 
 export interface SendContext extends Omit<RequesterOptions, "endpoints"> {
   readonly endpoints: Endpoints;
   readonly send: typeof exchange;
-  readonly race: Race;
+  readonly health: Health;
+  readonly hedges: HedgeBudget;
 }
 
-async function sendWithRetries(
-  request: Outgoing,
-  context: SendContext,
-  leftMs: () => number,
-  allowance: Allowance,
-): Promise<HttpResponse> {
-  const { world, endpoints, headers, retries } = context;
-  const { confirmAtomic, signal, urgent } = request;
+/** One call with all its attempts. */
+class Call implements Entrant {
+  readonly request: Outgoing;
+  readonly leftMs: () => number;
+  readonly #context: SendContext;
+  readonly #allowance: Allowance;
+  readonly #timeoutMs: number;
   /** The Retry-After of each server tried, in ms; least recently tried first. */
-  const tried = new Map<string, number>();
-  const leastBusy = (): readonly [string, number] => leastBusyOf(tried, endpoints);
-  const untried = (): string[] =>
-    endpoints.order(isSafeToRepeat(request)).filter((each) => !tried.has(each));
-  let attempts = 0;
+  readonly #tried = new Map<string, number>();
+  #attempts = 0;
+  /** How long the last failed attempt took. */
+  #tookMs = 0;
   /** The error of an attempt that may have been executed. */
-  let uncertain: ClientError | undefined;
+  #uncertain: ClientError | undefined;
   /** The server that has confirmed that the namespace is atomic. */
-  let witness: string | undefined;
-  const othersLeft = (): number => Math.min(untried().length, retries - attempts + 1);
-  // Only an atomic key's 412 speaks for all attempts, because the key keeps a receipt of each outcome.
-  const isVerdict = (error: unknown): boolean =>
-    !isClientError(error) || (!!witness && (error as GyreError).status === 412);
-  const send = async (endpoint: string, hedge?: Hedge): Promise<HttpResponse> => {
-    attempts++;
-    tried.set(endpoint, 0);
-    try {
-      const attempt = { endpoint, headers, leftMs: leftMs(), othersLeft: othersLeft(), hedge };
-      const response = await attemptAt(context, request, attempt, leftMs);
-      return uncertain ? { ...response, isRepeat: true } : response;
-    } catch (error) {
-      if (!isClientError(error)) throw error;
-      noteOutcome(endpoints, endpoint, error);
-      tried.delete(endpoint);
-      tried.set(endpoint, retryAfterMs(error));
-      if (request.method !== "GET" && !request.isGet && mayBeExecuted(error))
-        uncertain = asIndeterminate(error);
-      throw error;
-    }
-  };
-  const askNext = async (start: (endpoint: string) => void, over: AbortSignal): Promise<void> => {
-    // A write goes only to a server that has just responded. One that is paused would keep a copy for later.
-    const endpoint = confirmAtomic ? await confirmAtomic(leftMs(), over) : untried()[0];
-    if (!endpoint || over.aborted || attempts > retries || tried.has(endpoint)) return;
-    if (confirmAtomic) witness = endpoint;
-    start(endpoint);
-  };
-  const mayHedge = (request.isGet || confirmAtomic) && !(request.body instanceof Upload);
-  /** The server that has said when to come back. */
-  let kept: string | undefined;
-  if (!isSafeToRepeat(request)) probeAvoided(context);
-  for (;;) {
-    const endpoint: string = kept ?? untried()[0] ?? leastBusy()[0];
-    kept = undefined;
-    try {
-      return await (mayHedge && othersLeft() > 1
-        ? context.race(endpoints, endpoint, send, askNext, isVerdict, urgent)
-        : send(endpoint, warningOf(request, endpoints, endpoint)));
-    } catch (thrown) {
-      if (isVerdict(thrown)) throw thrown;
-      const error = thrown as ClientError;
-      // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
-      if (!isRetryable(error)) throw uncertain ? asIndeterminate(error) : error;
-      const final = uncertain ?? error;
-      if (unsentReasonOf(error) === "late") throw final;
-      // Only the timeout ends the wait for a rate limit: the server sets the pace, and refusing costs it little.
-      if (retries && isRateLimited(error)) {
-        kept = error.endpoint;
-        attempts--;
+  #witness: string | undefined;
+
+  constructor(request: Outgoing, context: SendContext, leftMs: () => number, allowance: Allowance) {
+    this.request = request;
+    this.leftMs = leftMs;
+    this.#context = context;
+    this.#allowance = allowance;
+    this.#timeoutMs = request.timeoutMs ?? context.timeoutMs;
+  }
+
+  async run(): Promise<HttpResponse> {
+    if (!isSafeToRepeat(this.request)) probeAvoided(this.#context);
+    /** The server that has said when to come back. */
+    let kept: string | undefined;
+    for (;;) {
+      try {
+        return await this.#start(kept ?? this.#untried()[0] ?? this.#leastBusy()[0]);
+      } catch (error) {
+        if (this.isVerdict(error)) throw error;
+        kept = await this.#prepareRetry(error as ClientError);
       }
-      const isFailover = !kept && othersLeft() > 0;
-      // Leaving a server that is down adds no load.
-      const isFree = urgent || kept || (isFailover && !isLoad(error));
-      if (attempts > retries || !canResend(request) || (!isFree && allowance.isSpent()))
-        throw final;
-      let { repeatable } = request;
-      if (confirmAtomic && uncertain) {
-        witness ??= await confirmAtomic(leftMs(), signal);
-        if (signal?.aborted) throw signal.reason;
-        // The caller's own idempotency key allows a repeat in a plain namespace too.
-        repeatable = !!(witness ?? request.headers?.[ISSUED]);
-      }
-      if (
-        !mayRetry(repeatable, error) &&
-        !(isFailover && (await mayMoveOn(context, request, error, leftMs())))
-      )
-        throw final;
-      // Retry-After plus up to half as much, so that refused calls do not return together.
-      const askedMs = kept ? retryAfterMs(error) : leastBusy()[1];
-      const jitterMs = (world.chance() * Math.min(askedMs, leftMs() - askedMs)) / 2;
-      const pauseMs = isFailover ? 0 : Math.max(backoffMs(world, attempts - 1), askedMs + jitterMs);
-      if (!(await awaitTurn(world, request, pauseMs, leftMs, !isFree && allowance))) throw final;
     }
   }
+
+  /** Only an atomic key's 412 speaks for all attempts, because the key keeps a receipt of each outcome. */
+  isVerdict(error: unknown): boolean {
+    return !isClientError(error) || (!!this.#witness && (error as GyreError).status === 412);
+  }
+
+  async send(endpoint: string, hedge?: Hedge): Promise<HttpResponse> {
+    const { request, leftMs } = this;
+    const context = this.#context;
+    this.#attempts++;
+    this.#tried.set(endpoint, 0);
+    const attempt = {
+      endpoint,
+      headers: context.headers,
+      leftMs: leftMs(),
+      othersLeft: this.#othersLeft(),
+      hedge,
+      takesTimeout: livenessOf(context.health, endpoint).takesTimeout,
+    };
+    try {
+      const response = await attemptAt(context, request, attempt, leftMs);
+      return this.#uncertain ? { ...response, isRepeat: true } : response;
+    } catch (error) {
+      if (!isClientError(error)) throw error;
+      this.#tookMs = attempt.leftMs - leftMs();
+      if (isEvidence(context, request, attempt, error, this.#tookMs))
+        noteOutcome(context.endpoints, endpoint, error);
+      this.#tried.delete(endpoint);
+      this.#tried.set(endpoint, retryAfterMs(error));
+      if (request.method !== "GET" && !request.isGet && mayBeExecuted(error))
+        this.#uncertain = asIndeterminate(error);
+      throw error;
+    }
+  }
+
+  async askNext(start: (endpoint: string) => void, over: AbortSignal): Promise<void> {
+    const { confirmAtomic } = this.request;
+    const tried = this.#tried;
+    if (this.#othersLeft() < 1) return;
+    // A write goes only to a server that has just responded. One that is paused would keep a copy for later.
+    const endpoint = confirmAtomic
+      ? await confirmAtomic(this.leftMs(), over, [...tried.keys()])
+      : this.#untried()[0];
+    if (!endpoint || over.aborted || this.#othersLeft() < 1 || tried.has(endpoint)) return;
+    if (confirmAtomic) this.#witness = endpoint;
+    start(endpoint);
+  }
+
+  #start(endpoint: string): Promise<HttpResponse> {
+    const { isGet, confirmAtomic, body } = this.request;
+    const context = this.#context;
+    // A stream is slow by nature.
+    if (body instanceof Upload || context.endpoints.order(true).length < 2)
+      return this.send(endpoint);
+    return (isGet || confirmAtomic) && this.#othersLeft() > 1
+      ? race(context, context.hedges, endpoint, this)
+      : sendMonitored(context, endpoint, this);
+  }
+
+  /** Waits until the next attempt may start. Returns its server, if it must be the same. @throws the call's error. */
+  async #prepareRetry(error: ClientError): Promise<string | undefined> {
+    const { request, leftMs } = this;
+    const { world, retries } = this.#context;
+    const allowance = this.#allowance;
+    // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
+    if (isFinal(error)) throw this.#uncertain ? asIndeterminate(error) : error;
+    const final = this.#uncertain ?? error;
+    if (unsentReasonOf(error) === "late") throw final;
+    // Only the timeout ends the wait for a rate limit: the server sets the pace, and refusing costs it little.
+    const kept = retries && isRateLimited(error) ? error.endpoint : undefined;
+    if (kept) this.#attempts--;
+    const isFailover = !kept && this.#othersLeft() > 0;
+    // Leaving a server that is down adds no load.
+    const isFree = request.urgent || kept || (isFailover && !isLoad(error));
+    if (this.#attempts > retries || !canResend(request) || (!isFree && allowance.isSpent()))
+      throw final;
+    const neededMs = this.#neededMs(error);
+    const spareMs = (): number => leftMs() - neededMs;
+    if (spareMs() <= 0 || !(await this.#mayRepeat(error, isFailover))) throw final;
+    // Retry-After plus up to half as much, so that refused calls do not return together.
+    const askedMs = kept ? retryAfterMs(error) : this.#leastBusy()[1];
+    const jitterMs = (world.chance() * Math.min(askedMs, spareMs() - askedMs)) / 2;
+    const pauseMs = isFailover
+      ? 0
+      : Math.max(backoffMs(world, this.#attempts - 1), askedMs + Math.max(0, jitterMs));
+    if (!(await awaitTurn(world, request, pauseMs, spareMs, !isFree && allowance))) throw final;
+    return kept;
+  }
+
+  /** The time that the next attempt needs. With less, its timeout would replace a node's response with silence. */
+  #neededMs(error: ClientError): number {
+    const { request } = this;
+    if (request.urgent || !(error instanceof GyreError && isFromGyre(error.problem))) return 0;
+    // A node up to 0.6.0 ignores the client's timeout, and may be as slow again. But that does not hold for the next
+    // node if this one has lost its peers, which a request that takes turns has found out by a hedge.
+    const mayBeAsSlow =
+      !livenessOf(this.#context.health, error.endpoint).takesTimeout &&
+      (error.code !== "quorum_not_reached" || (takesTurns(request) && !this.#uncertain));
+    return Math.max(Math.min(ATTEMPT_MIN_MS, this.#timeoutMs / 4), mayBeAsSlow ? this.#tookMs : 0);
+  }
+
+  async #mayRepeat(error: ClientError, isFailover: boolean): Promise<boolean> {
+    const { request, leftMs } = this;
+    const { confirmAtomic, signal } = request;
+    let { repeatable } = request;
+    if (confirmAtomic && this.#uncertain) {
+      this.#witness ??= await confirmAtomic(leftMs(), signal, [...this.#tried.keys()]);
+      if (signal?.aborted) throw signal.reason;
+      // The caller's own idempotency key allows a repeat in a plain namespace too.
+      repeatable = !!(this.#witness ?? request.headers?.[ISSUED]);
+    }
+    return (
+      mayRetry(repeatable, error) ||
+      (isFailover && (await mayMoveOn(this.#context, request, error, leftMs())))
+    );
+  }
+
+  #untried(): string[] {
+    const { avoided } = this.request;
+    const all = this.#context.endpoints
+      .order(isSafeToRepeat(this.request))
+      .filter((each) => !this.#tried.has(each));
+    return avoided ? all.sort((a, b) => +avoided.includes(a) - +avoided.includes(b)) : all;
+  }
+
+  #othersLeft(): number {
+    return Math.min(this.#untried().length, this.#context.retries - this.#attempts + 1);
+  }
+
+  #leastBusy(): readonly [string, number] {
+    return leastBusyOf(this.#tried, this.#context.endpoints);
+  }
+}
+
+/** After contention, every node would send the request to the end of the same queue. */
+function isFinal(error: ClientError): boolean {
+  return !isRetryable(error) || (error as GyreError).contended;
+}
+
+/** False if an attempt has only run out of time, here or on its node, and that says nothing about the node. */
+function isEvidence(
+  context: SendContext,
+  request: Outgoing,
+  { endpoint, leftMs }: Attempt,
+  error: ClientError,
+  tookMs: number,
+): boolean {
+  const isMissedQuorum = (error as GyreError).code === "quorum_not_reached";
+  // A node that knows that its peers are down says so at once.
+  const isLate = isTimeout(error.cause) || (isMissedQuorum && tookMs >= slowAfterMs(leftMs));
+  return !isLate || (tookMs >= HEDGE_MS && !isWorking(context, endpoint, request));
 }
 
 /** A server that is down has asked for no pause, but one that has refused the request is the better bet. */
@@ -244,6 +360,7 @@ async function attemptAt(
     request,
     mustProbe ? { ...attempt, leftMs: leftMs() } : attempt,
   );
+  noteResponse(context, request, response);
   if (!request.accept.includes(response.status)) throw errorOf(response);
   noteOutcome(endpoints, endpoint, serverErrorOf(response));
   return response;
@@ -264,12 +381,6 @@ async function mayMoveOn(
   return await confirmUnreachable(context, error, leftMs, signal);
 }
 
-/** A call that cannot be hedged still warns later ones of a server that is slow. A stream is slow by nature. */
-function warningOf({ body }: Outgoing, endpoints: Endpoints, endpoint: string): Hedge | undefined {
-  const isUseless = body instanceof Upload || endpoints.order(true).length < 2;
-  return isUseless ? undefined : { onSlow: () => endpoints.failed(endpoint) };
-}
-
 /** Waits for `pauseMs`, and then for a token if an allowance is given. False if the call must give up instead. */
 async function awaitTurn(
   world: ClientWorld,
@@ -280,7 +391,7 @@ async function awaitTurn(
 ): Promise<boolean> {
   let delayMs = urgent ? Math.min(pauseMs, leftMs() / 4) : pauseMs;
   for (let round = 0; round < BORROW_ROUNDS_MAX && delayMs < leftMs(); round++) {
-    if (delayMs > 0) await unlessAborted(world.sleep(delayMs), signal);
+    if (delayMs > 0) await unlessAborted(world.sleep(delayMs, signal), signal);
     if (!allowance || allowance.borrow()) return true;
     if (allowance.isSpent()) break;
     delayMs = backoffMs(world, round);

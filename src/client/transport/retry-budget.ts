@@ -5,7 +5,7 @@
 export const TOKENS_MAX = 10;
 export const TOKENS_PER_CALL = 0.1;
 
-/** One call's access to the budget of its client. */
+/** One call's access to the budget. */
 export interface Allowance {
   /** Forfeits the token of the failed attempt, if it had one. True if none is left and retries have been failing. */
   isSpent(): boolean;

@@ -17,7 +17,28 @@ export function systemWorld(): ClientWorld {
         }, delayMs);
         const stopSignal = onAbort(signal, () => clearTimeout(timer));
       }),
-    timeout: (delayMs) => AbortSignal.timeout(Math.min(delayMs, TIMEOUT_MS_MAX)),
+    timeout,
     chance: Math.random,
   };
+}
+
+function timeout(delayMs: number): AbortSignal {
+  return AbortSignal.timeout(Math.min(delayMs, TIMEOUT_MS_MAX));
+}
+
+/**
+ * Calls `act` with a TimeoutError after the delay. The result cancels that. Use it instead of `world.timeout`, whose
+ * timer cannot be cleared, counts against a Worker's 10,000, and costs several times as much.
+ */
+export function after(
+  world: ClientWorld,
+  delayMs: number,
+  act: (reason: unknown) => void,
+): () => void {
+  if (world.timeout !== timeout) return onAbort(world.timeout(delayMs), act);
+  const timer = setTimeout(
+    () => act(new DOMException("The operation timed out", "TimeoutError")),
+    Math.min(delayMs, TIMEOUT_MS_MAX),
+  );
+  return () => clearTimeout(timer);
 }

@@ -25,6 +25,10 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
   readonly mayBeCounter?: boolean;
   /** A get, or a batch of gets. It may be sent to several servers at once. */
   readonly isGet?: boolean;
+  /** A commit or a `getTogether`. */
+  readonly isTransaction?: true;
+  /** These endpoints are tried last. */
+  readonly avoided?: readonly string[];
   /** The renewal of a lease. No budget limits it, and no pause takes more than a quarter of its remaining time. */
   readonly urgent?: true | undefined;
   /**
@@ -34,6 +38,7 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
   readonly confirmAtomic?: (
     leftMs: number,
     signal: AbortSignal | undefined,
+    avoided: readonly string[],
   ) => Promise<string | undefined>;
 }
 

@@ -67,6 +67,13 @@ export const LIST_LIMIT_MAX = 1000;
 export const VALUES_PAGE_BYTES = 4 * MIB;
 /** Timeout of a request that sets none; it shrinks at each hop. Then: 503, and a write is indeterminate. */
 export const REQUEST_TIMEOUT_DEFAULT_MS = 5000;
+
+/** A request ends this long before its client's timeout, which also covers the way to the node and back. */
+export const RESPONSE_MARGIN_MIN_MS = 250;
+export const RESPONSE_MARGIN_PERCENT = 10;
+
+/** No client shortens a timeout below this. Messages to distant peers would expire, and make these look slow. */
+export const SHORTENED_TIMEOUT_MIN_MS = 500;
 /**
  * Minimum upload rate of a request body. A slow phone manages it, and it makes holding a connection open cost an
  * attacker something. A client that falls behind by the request timeout gets 408.

@@ -1,14 +1,14 @@
 import type { HeaderReader } from "../message/header-reader.ts";
-import type { HeaderRecord } from "../message/http-request.ts";
+import { type HeaderRecord, TIMEOUT_HEADER } from "../message/http-request.ts";
 import { BINDING_HEADER } from "../message/paths.ts";
 import { HttpProblem } from "../message/problem.ts";
 
 /** Listed explicitly: `*` does not cover requests with credentials, and old browsers do not support it. */
 const EXPOSED_HEADERS =
-  "Accept-Ranges, Age, Content-Length, Content-Range, Date, ETag, Gyre-Cluster, Gyre-Context, Gyre-Layout, Gyre-Rate-Limit, Gyre-Revision, Gyre-Session, Gyre-Siblings, Gyre-Deleted-Siblings, Gyre-Acks, Gyre-Metadata, Gyre-Expires, Gyre-Default-TTL, Gyre-Durability, Gyre-Tokens, Last-Modified, Retry-After, Server-Timing, WWW-Authenticate, X-Request-Id";
+  "Accept-Ranges, Age, Content-Length, Content-Range, Date, ETag, Gyre-Cluster, Gyre-Context, Gyre-Layout, Gyre-Majority, Gyre-Rate-Limit, Gyre-Revision, Gyre-Session, Gyre-Siblings, Gyre-Deleted-Siblings, Gyre-Acks, Gyre-Metadata, Gyre-Expires, Gyre-Default-TTL, Gyre-Durability, Gyre-Timeout, Gyre-Tokens, Last-Modified, Retry-After, Server-Timing, WWW-Authenticate, X-Request-Id";
 const ALLOWED_METHODS = "GET, HEAD, PUT, DELETE, POST";
 const ALLOWED_HEADERS =
-  "Accept, Authorization, Content-Type, Gyre-Context, Gyre-Issued, Gyre-Layout, Gyre-Metadata, Gyre-Sequence, Gyre-Session, Gyre-Write-Id, Idempotency-Key, If-Match, If-Modified-Since, If-None-Match, If-Range, If-Unmodified-Since, Last-Event-ID, Range";
+  "Accept, Authorization, Content-Type, Gyre-Context, Gyre-Issued, Gyre-Layout, Gyre-Metadata, Gyre-Sequence, Gyre-Session, Gyre-Timeout, Gyre-Write-Id, Idempotency-Key, If-Match, If-Modified-Since, If-None-Match, If-Range, If-Unmodified-Since, Last-Event-ID, Range";
 const PREFLIGHT_MAX_AGE_SECONDS = "600";
 
 /** An IP address, which DNS cannot redirect. */
@@ -32,6 +32,7 @@ export function createOriginGuard(options: {
   readonly ownUrl: string;
   readonly checksHost?: boolean | undefined;
   readonly corsOrigins: readonly string[];
+  readonly requestTimeoutMs: number;
 }): OriginGuard {
   const ownHost = authorityOf(options.ownUrl);
   const checksNames = options.checksHost ?? isLocalName(hostnameOf(ownHost));
@@ -59,6 +60,8 @@ export function createOriginGuard(options: {
   const corsHeaders = (origin: string): HeaderRecord => ({
     "access-control-allow-origin": anyOrigin ? "*" : origin,
     "access-control-expose-headers": EXPOSED_HEADERS,
+    // A page cannot read the response to a preflight, so this tells it that it may send the header.
+    [TIMEOUT_HEADER]: String(options.requestTimeoutMs),
   });
 
   return {

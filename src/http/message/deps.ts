@@ -1,4 +1,5 @@
 /** Everything of the node that the HTTP layer may use. */
+
 import type { ClientAccess } from "../../cluster/access/client-access.ts";
 import type { Membership } from "../../cluster/members/membership.ts";
 import type { RebalanceControl } from "../../cluster/rebalance/control.ts";
@@ -15,6 +16,7 @@ import type { BackupPageOutcome } from "../../replication/backup/merge-page.ts";
 import type { QuarantinePage } from "../../replication/reaping/quarantine.ts";
 import type { ReapingView } from "../../replication/reaping/reaping.ts";
 import type { RestoreView } from "../../replication/recovery/gap-check.ts";
+import type { Majority } from "../../replication/routing/majority.ts";
 import type { ServiceDeps } from "../../service/deps.ts";
 import type { Service } from "../../service/service.ts";
 
@@ -99,6 +101,7 @@ export interface HttpDeps extends KeyDeps {
   readonly settings: NamespaceSettingsStore;
   readonly nodeInfo: () => NodeInfo;
   readonly ready: () => Readiness;
+  readonly majority: () => Majority;
   /** Absent without a supervisor. */
   readonly machine?: Machine;
   readonly counters: readonly MetricSource[];

@@ -138,6 +138,15 @@ export function isGone(req: HttpRequest): boolean {
   return req.isGone?.() ?? req.raw.signal.aborted;
 }
 
+/** In a request, how long the client will wait. In a response, the node's own timeout. Both are in ms. */
+export const TIMEOUT_HEADER = "gyre-timeout";
+
+/** What is left of the client's timeout, if it has named one. REQUIRES: the header was checked when `req` was opened. */
+export function clientTimeoutMs(req: HttpRequest): number | undefined {
+  const header = req.headers.get(TIMEOUT_HEADER);
+  return header === null ? undefined : Number(header) - (req.passingMs ?? 0);
+}
+
 /** Enough for a few proxies. */
 const FORWARDED_CHARACTERS_MAX = 128;
 
@@ -153,7 +162,12 @@ export function remoteOf(req: HttpRequest): Remote {
 
 /** The request as admission control sees it. A malformed length is refused when the body is read. */
 export function senderOf(req: HttpRequest): Required<Sender> {
-  return { isGone: () => isGone(req), remote: () => remoteOf(req), announcedBytes: lengthOf(req) };
+  return {
+    isGone: () => isGone(req),
+    timeoutMs: () => clientTimeoutMs(req),
+    remote: () => remoteOf(req),
+    announcedBytes: lengthOf(req),
+  };
 }
 
 export function lengthOf({ headers }: HttpRequest): number | undefined {
@@ -297,6 +311,8 @@ export function problemResponse(
   auditRefusal(req, problem);
   const headers = plainHeaders(req, "application/problem+json");
   Object.assign(headers, problem.headers, moreHeaders);
+  // It tells the client that a retry with little time left will get a response too.
+  if (problem.status === 503) headers[TIMEOUT_HEADER] = String(req.bodies.timeoutMs);
   const body = `${JSON.stringify(problemDocument(req, problem))}\n`;
   return respond(req, problem.status, headers, body);
 }

@@ -31,9 +31,19 @@ const READ_TERMS = [
   "conflict",
   "stale",
   "session",
+  "timeout",
   "layout",
 ];
-const WRITE_TERMS = ["keyOption", "consistency", "w", "sloppy", "conflict", "session", "layout"];
+const WRITE_TERMS = [
+  "keyOption",
+  "consistency",
+  "w",
+  "sloppy",
+  "conflict",
+  "session",
+  "layout",
+  "timeout",
+];
 const READ_CONDITIONS = ["wantedTag", "wantedSince", "knownTag", "knownSince"];
 const RANGE = ["range", "ifRange"];
 const LIST_RANGE = ["prefix", "start", "end", "reverse"];
@@ -344,6 +354,7 @@ const MULTI_KEY_OPERATIONS: Operations = {
       "conflict",
       "listValues",
       "session",
+      "timeout",
     ],
     responses: {
       200: response(
@@ -370,6 +381,7 @@ const MULTI_KEY_OPERATIONS: Operations = {
       "sloppy",
       "conflict",
       "session",
+      "timeout",
       "layout",
       "writeId",
     ],
@@ -393,6 +405,7 @@ const MULTI_KEY_OPERATIONS: Operations = {
       "sloppy",
       "conflict",
       "session",
+      "timeout",
       "layout",
       "idempotencyKey",
       "sequence",

@@ -172,6 +172,11 @@ export const PARAMETERS: Json = {
     "Atomic keys: a number that rises with each new write under one Idempotency-Key.",
     { ...INTEGER, minimum: 0 },
   ),
+  timeout: header(
+    "Gyre-Timeout",
+    "How long the client will wait, in ms. The node shortens its own timeout, so that it responds before that.",
+    { ...INTEGER, minimum: 1 },
+  ),
   writeId: header(
     "Gyre-Write-Id",
     "`LANE.SEQUENCE.ISSUED`. On atomic keys it replaces Idempotency-Key, Gyre-Sequence and Gyre-Issued. Every kind of namespace accepts it.",
@@ -191,6 +196,10 @@ export const HEADERS: Json = {
   "Content-Security-Policy": text("Keeps a browser from running stored content."),
   "Cross-Origin-Opener-Policy": text("`same-origin`."),
   Expiration: text("Unix seconds, if the value expires."),
+  "Gyre-Majority": text("Whether the node reaches most members: `reached`, `uncertain` or `lost`."),
+  "Gyre-Timeout": text(
+    "The node's own timeout in ms. It shows that a request may have this header.",
+  ),
   "Referrer-Policy": text("`no-referrer`."),
   "Retry-After": text("Seconds to wait, if a retry may succeed."),
   Vary: text("The request headers that the response depends on."),

@@ -12,6 +12,7 @@ import { metadataTooLong } from "../../service/writes.ts";
 import { announcedBytes, BodyStream } from "../body/body-stream.ts";
 import { readValue } from "../body/value-body.ts";
 import {
+  clientTimeoutMs,
   type HttpRequest,
   isGone,
   lengthOf,
@@ -50,6 +51,10 @@ export class HttpKeyInput implements KeyInput {
 
   isGone(): boolean {
     return isGone(this.req);
+  }
+
+  timeoutMs(): number | undefined {
+    return clientTimeoutMs(this.req);
   }
 
   passingMs(): number | undefined {

@@ -7,6 +7,7 @@ import { invalid } from "../../service/refusal.ts";
 import { acceptedForm } from "../batch/batch-codec.ts";
 import { addRead } from "../batch/read-result.ts";
 import {
+  clientTimeoutMs,
   type HttpRequest,
   isGone,
   jsonResponse,
@@ -80,6 +81,7 @@ function listInput(req: HttpRequest, query: Query): ListInput {
     namespace: pathTail(req, KEYS_PREFIX),
     session: req.headers.get(SESSION_HEADER),
     isGone: () => isGone(req),
+    timeoutMs: () => clientTimeoutMs(req),
     prefix: query.get("prefix") ?? null,
     start: query.get("start") ?? null,
     end: query.get("end") ?? null,

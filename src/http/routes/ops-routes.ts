@@ -56,7 +56,10 @@ async function readReady(deps: HttpDeps, req: HttpRequest): Promise<Response> {
   const machine = machineFor(deps, req);
   const { ready, reason } = machine === undefined ? deps.ready() : await machine.ready();
   if (!ready) throw notReady(reason ?? "The node has not finished starting");
-  return respond(req, 200, plainHeaders(req, TEXT), "ok\n");
+  const headers = plainHeaders(req, TEXT);
+  // The status stays 200, because a node that is cut off still serves what needs no majority.
+  headers["gyre-majority"] = deps.majority();
+  return respond(req, 200, headers, "ok\n");
 }
 
 async function readMetrics(deps: HttpDeps, req: HttpRequest): Promise<Response> {

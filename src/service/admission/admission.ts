@@ -10,6 +10,7 @@ import type { DeadlineClock } from "../../env/clock.ts";
 import { AdmissionMetrics, OTHER } from "./admission-metrics.ts";
 import { ConcurrencyLimit, Ticket } from "./concurrency-limit.ts";
 import type { Client, Tenant, Work } from "./tenant.ts";
+import { timeoutFor } from "./timeout.ts";
 import { WORK_CLASSES, type WorkClass } from "./work-classes.ts";
 
 /** A shorter wait is the work of the peers or of the disk, which the lowest limit covers. */
@@ -75,7 +76,7 @@ export class Admission {
       this.noteRefused(tenant.namespace.name);
       return null;
     }
-    const waitMaxMs = client.waitMaxMs?.() ?? this.#waitMaxMs(workClass);
+    const waitMaxMs = client.waitMaxMs?.() ?? this.#waitMaxMs(workClass, client);
     return limit.wait(tenant, demand, { client, isContinuation, waitMaxMs });
   }
 
@@ -131,8 +132,8 @@ export class Admission {
   }
 
   /** A write that started with less time left would risk an unknown outcome. */
-  #waitMaxMs(workClass: WorkClass): number {
-    const timeoutMs = this.#options.requestTimeoutMs;
+  #waitMaxMs(workClass: WorkClass, client: Client): number {
+    const timeoutMs = timeoutFor(client, this.#options.requestTimeoutMs);
     const finishMs =
       (timeoutMs * ADMISSION_FINISH_PERCENT) / 100 + ROUND_TRIPS * this.#idleMs(workClass);
     return Math.max(timeoutMs - finishMs, (timeoutMs * ADMISSION_WAIT_MIN_PERCENT) / 100);

@@ -11,6 +11,8 @@ const FILL_DECAY = 7 / 8;
 export interface Client {
   /** True once nobody waits any more. Absent if that cannot be known. */
   isGone?(): boolean;
+  /** How long it waits in all, if it has said so. */
+  timeoutMs?(): number | undefined;
 }
 
 export interface Work {
