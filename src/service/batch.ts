@@ -102,7 +102,7 @@ interface Batch<Result> {
   /** Monotonic. No operation starts after it, because the client has given up by then. */
   readonly deadlineMs: number;
   /** Of each item. */
-  readonly client: Required<Patience & AuditedClient>;
+  readonly client: Required<Omit<Patience & AuditedClient, "timeoutMs">>;
 }
 
 /**

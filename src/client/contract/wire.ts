@@ -11,9 +11,9 @@ export const ISSUED = "gyre-issued";
 /** Only the responses of atomic keys have this header. */
 export const REVISION = "gyre-revision";
 
-/** In a request, the layout version by which it was routed. In a response, a newer one. */
 /** How long the client will wait, in ms. In a response, it shows that the node accepts the header. */
 export const TIMEOUT = "gyre-timeout";
+/** In a request, the layout version by which it was routed. In a response, a newer one. */
 export const LAYOUT = "gyre-layout";
 
 export const CONTENT_TYPE = "content-type";

@@ -136,6 +136,8 @@ const REQUEST_FIELDS: Known<Outgoing> = {
   urgent: false,
   confirmAtomic: false,
   mayBeCounter: false,
+  isTransaction: false,
+  avoided: false,
 };
 
 export class Client implements GyreClient {

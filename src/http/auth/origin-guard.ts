@@ -1,3 +1,4 @@
+import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { HeaderReader } from "../message/header-reader.ts";
 import { type HeaderRecord, TIMEOUT_HEADER } from "../message/http-request.ts";
 import { BINDING_HEADER } from "../message/paths.ts";
@@ -32,7 +33,7 @@ export function createOriginGuard(options: {
   readonly ownUrl: string;
   readonly checksHost?: boolean | undefined;
   readonly corsOrigins: readonly string[];
-  readonly requestTimeoutMs: number;
+  readonly requestTimeoutMs?: number;
 }): OriginGuard {
   const ownHost = authorityOf(options.ownUrl);
   const checksNames = options.checksHost ?? isLocalName(hostnameOf(ownHost));
@@ -61,7 +62,7 @@ export function createOriginGuard(options: {
     "access-control-allow-origin": anyOrigin ? "*" : origin,
     "access-control-expose-headers": EXPOSED_HEADERS,
     // A page cannot read the response to a preflight, so this tells it that it may send the header.
-    [TIMEOUT_HEADER]: String(options.requestTimeoutMs),
+    [TIMEOUT_HEADER]: String(options.requestTimeoutMs ?? REQUEST_TIMEOUT_DEFAULT_MS),
   });
 
   return {

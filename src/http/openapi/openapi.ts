@@ -313,7 +313,7 @@ const PROBLEM_HEADERS: Readonly<Record<number, readonly string[]>> = {
   412: ["ETag"],
   416: ["Content-Range"],
   429: ["Retry-After"],
-  503: ["Retry-After"],
+  503: ["Retry-After", "Gyre-Timeout"],
 };
 
 /** One response per error status, listing its codes. */
