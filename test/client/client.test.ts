@@ -94,8 +94,8 @@ describe("several servers", () => {
   );
 
   test("a server that hangs gets its share of the timeout, then the next one responds", async () => {
-    net.servers.set(EU, silent(net)).set(US, value);
-    expect(await client.get("k", { timeoutMs: 16_000 })).toMatchObject({ status: "found" });
+    net.servers.set(EU, silent(net)).set(US, stored);
+    await client.put("k", "v", { idempotencyKey: "once", timeoutMs: 16_000 });
     expect(net.calls).toEqual([EU, US]);
     expect(net.nowMs).toBe(8_000);
   });

@@ -18,7 +18,7 @@ const dropped = refusal(409, "receipt_dropped", { horizonMs: 1_000 });
 async function hedged<T>(write: (client: GyreClient) => Promise<T>) {
   const net = new HeldNet({ atomic: true });
   const result = write(net.client).catch((error: unknown) => error);
-  await net.pass(1_001);
+  await net.failProbes();
   await net.at(1).respond(atomic);
   return { net, result };
 }
@@ -132,12 +132,13 @@ test("a page of a list is hedged like a get", async () => {
   expect([(await page).complete, net.at(1).line]).toEqual([true, "us GET /v1/keys/default"]);
 });
 
-test("a plain put is never hedged, but after a second the next one goes elsewhere", async () => {
+test("a plain put is never hedged, but after a failed probe the next one goes elsewhere", async () => {
   const net = new HeldNet();
   void net.client.put("a", "v");
-  await net.pass(999);
+  await net.pass(1_000);
+  await net.pass(749);
   void net.client.put("b", "v");
-  await net.pass(2);
+  await net.pass(1);
   void net.client.put("c", "v");
   await net.pass(0);
   expect(net.lines.map((line) => line.replace(" PUT /v1/kv/default/", " "))).toEqual([
@@ -165,7 +166,11 @@ describe("the load", () => {
     const net = new HeldNet();
     const all = Array.from({ length: 50 }, () => net.client.getText("k"));
     await net.pass(1_000);
-    await Promise.all(net.requests.slice(50).map((each) => each.respond(value)));
+    // The budget allows ten hedges. The first one that wins shows that the server has failed.
+    expect(net.requests).toHaveLength(60);
+    await net.at(50).respond(value);
+    await net.pass(100);
+    await Promise.all(net.requests.slice(51).map((each) => each.respond(value)));
     expect(net.requests).toHaveLength(100);
     expect(new Set(await Promise.all(all))).toEqual(new Set(["v"]));
   });
@@ -180,7 +185,7 @@ describe("a dated write", () => {
   ])("goes with the same %s to the server that says it is atomic", async (header, options) => {
     const net = new HeldNet();
     const added = net.client.add("k", 1, options);
-    await net.pass(1_000);
+    await net.failProbes();
     await net.pass(1_000);
     await net.at(2).respond(atomic);
     expect(net.lines).toEqual([`eu ${ADD}`, `us ${LOOKUP}`, `ap ${LOOKUP}`, `ap ${ADD}`]);
@@ -192,9 +197,9 @@ describe("a dated write", () => {
   test.each(["counters", "plain", undefined])("stays alone if the kind is %p", async (kind) => {
     const net = new HeldNet({ atomic: true });
     const added = net.client.add("k");
-    await net.pass(1_000);
+    await net.failProbes();
     await net.at(1).respond(json({ kind }));
-    await net.pass(4_000);
+    await net.pass(3_000);
     await net.at(0).respond(sum);
     await added;
     expect(net.lines).toEqual([`eu ${ADD}`, `us ${LOOKUP}`]);
@@ -203,7 +208,7 @@ describe("a dated write", () => {
   test("ends its lookup when the first server responds", async () => {
     const net = new HeldNet();
     const added = net.client.add("k");
-    await net.pass(1_000);
+    await net.failProbes();
     await net.at(0).respond(sum);
     await added;
     await net.pass(1_000);

@@ -18,9 +18,9 @@ test("a date is compared with the server's Date header, or with our clock withou
   const client = createClient({ endpoints: EU, world: net.world });
   net.servers.set(EU, busy({ "retry-after": later, date: DATE }));
   expect(await rejection(client.get("k"))).toMatchObject({ retryAfterSeconds: 3 });
-  // The jitter, which is a quarter here, leaves no time for a third pause.
+  // The jitter, which is a quarter here, leaves no time for a third pause. The second keeps a second for its attempt.
   expect(net.calls).toHaveLength(3);
-  expect(net.sleptMs).toBe(7_500);
+  expect(net.sleptMs).toBe(7_312.5);
   const problem = { code: "overloaded" };
   const headers = new Headers({ "retry-after": "Fri, 01 Jan 2999 00:00:00 GMT" });
   const error = new GyreError({ status: 503, headers, endpoint: EU }, problem);

@@ -16,12 +16,12 @@ export interface HeldRequest {
 export class HeldNet {
   readonly client: GyreClient;
   readonly requests: HeldRequest[] = [];
-  readonly #net: Net = createNet();
+  readonly net: Net = createNet();
 
   constructor(options: Partial<ClientOptions> = {}) {
     for (const origin of [EU, US, AP])
-      this.#net.servers.set(origin, (target, init) => this.#hold(origin, target, init));
-    this.client = createClient({ endpoints: [EU, US, AP], world: this.#net.world, ...options });
+      this.net.servers.set(origin, (target, init) => this.#hold(origin, target, init));
+    this.client = createClient({ endpoints: [EU, US, AP], world: this.net.world, ...options });
   }
 
   get lines(): string[] {
@@ -37,8 +37,15 @@ export class HeldNet {
 
   async pass(delayMs: number): Promise<void> {
     await idle();
-    this.#net.pass(delayMs);
+    this.net.pass(delayMs);
     await idle();
+  }
+
+  /** Lets the open requests become slow, and their servers fail a probe. */
+  async failProbes(): Promise<void> {
+    await this.pass(1_000);
+    await this.pass(750);
+    await this.pass(100);
   }
 
   #hold(origin: string, target: string, init: RequestInit): Promise<Response> {

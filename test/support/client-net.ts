@@ -9,6 +9,10 @@ export interface Net {
   readonly servers: Map<string, (target: string, init: RequestInit) => Promise<Response>>;
   /** Origins in the order they were called. */
   readonly calls: string[];
+  /** The origin of each probe that a slow call has sent. These are not among `calls`. */
+  readonly probes: string[];
+  /** Serves those probes. By default they get no response, as from a frozen node. */
+  onProbe: (target: string, init: RequestInit) => Promise<Response>;
   nowMs: number;
   sleptMs: number;
   /** Moves the clock, and fires the time-outs that are due. */
@@ -20,9 +24,12 @@ export const US = "http://us:1";
 
 export function createNet(): Net {
   const timeouts = new Map<AbortController, number>();
+  let isInTimer = false;
   const net: Net = {
     servers: new Map(),
     calls: [],
+    probes: [],
+    onProbe: (_target, init) => held(init),
     nowMs: 0,
     sleptMs: 0,
     pass: (delayMs) => {
@@ -30,12 +37,18 @@ export function createNet(): Net {
       for (const [timeout, atMs] of timeouts) {
         if (atMs > net.nowMs) continue;
         timeouts.delete(timeout);
+        isInTimer = true;
         timeout.abort(new DOMException("timed out", "TimeoutError"));
+        isInTimer = false;
       }
     },
     world: {
       fetch: async (url, init) => {
         const { origin } = new URL(url);
+        if (isInTimer && url.endsWith("/readyz")) {
+          net.probes.push(origin);
+          return await net.onProbe("/readyz", init);
+        }
         net.calls.push(origin);
         const server = net.servers.get(origin);
         if (server === undefined) throw connectionRefused(url);
@@ -79,10 +92,22 @@ export const broken = () =>
   Promise.reject(new TypeError("fetch failed", { cause: new Error("socket hang up") }));
 
 /** Accepts the request and never responds. Time passes until the client gives up. */
-export const silent = (net: Net) => (_target: string, init: RequestInit) => {
-  while (init.signal?.aborted === false) net.pass(100);
-  return Promise.reject(init.signal?.reason);
+export const silent = (net: Net) => async (_target: string, init: RequestInit) => {
+  while (init.signal?.aborted === false) {
+    net.pass(100);
+    // The client may get a response from another server meanwhile.
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  throw init.signal?.reason;
 };
+
+function held({ signal }: RequestInit): Promise<Response> {
+  return new Promise((_, reject) => signal?.addEventListener("abort", () => reject(signal.reason)));
+}
+
+/** The response to a probe. Nodes up to 0.6.0 say nothing of their majority. */
+export const ready = (majority?: string) => () =>
+  Promise.resolve(new Response("ok", { headers: majority ? { "gyre-majority": majority } : {} }));
 
 /** What the client rejects with. @throws Error for anything else, and for success. */
 export async function rejection(

@@ -42,3 +42,25 @@ export function after(
   );
   return () => clearTimeout(timer);
 }
+
+/** Like `after`, but calls with the same `key` share one timer, which is cleared when the last of them cancels. */
+export function sharedTimers(
+  world: ClientWorld,
+): (key: number, delayMs: number, act: (reason: unknown) => void) => () => void {
+  const timers = new Map<number, readonly [Set<(reason: unknown) => void>, () => void]>();
+  return (key, delayMs, act) => {
+    const known = timers.get(key);
+    const acts = (known?.[0] ?? new Set()).add(act);
+    const fire = (reason: unknown): void => {
+      timers.delete(key);
+      for (const each of acts) each(reason);
+    };
+    const timer = known ?? [acts, after(world, delayMs, fire)];
+    timers.set(key, timer);
+    return () => {
+      if (!acts.delete(act) || acts.size > 0) return;
+      timer[1]();
+      if (timers.get(key) === timer) timers.delete(key);
+    };
+  };
+}

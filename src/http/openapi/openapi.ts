@@ -225,7 +225,7 @@ function opsPaths(): Json {
         200: response(
           summary,
           { [type]: { schema: { type: type === "application/json" ? "object" : "string" } } },
-          type === "text/html" ? PAGE_HEADERS : [],
+          type === "text/html" ? PAGE_HEADERS : id === "readyz" ? ["Gyre-Majority"] : [],
         ),
       },
       problems,

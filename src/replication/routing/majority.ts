@@ -1,17 +1,22 @@
 /** Whether this node reaches enough peers, as /readyz tells a client whose request is slow (decision 109). */
+import type { NodeId } from "../../core/base/ids.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { Needs } from "../replica/context.ts";
 
-/** `uncertain`: most members respond, but those that do not could be the majority of some keys. */
+/** `uncertain`: the members that are late could be the majority of some keys. */
 export type Majority = "reached" | "uncertain" | "lost";
 
-/** A silent peer counts long before the failure detector calls it down, because the slow request has just asked it. */
+/** Clients probe after a second, when the peers of a node that is cut off have owed a response for nearly as long. */
+const LATE_MS = 750;
+
 export function majorityState(r: Needs<"membership" | "peerTimes">): Majority {
-  const members = r.membership.layout()?.document.members ?? [];
-  const missing = members.filter(
-    ({ id }) => r.membership.liveness(id) === "down" || r.peerTimes.isSilent(id),
-  ).length;
-  if (missing === 0) return "reached";
-  if (members.length - missing < majorityOf(members.length)) return "lost";
-  return missing === 1 ? "reached" : "uncertain";
+  const { membership, peerTimes } = r;
+  const members = membership.layout()?.document.members.map(({ id }) => id) ?? [];
+  const isMissing = (id: NodeId): boolean =>
+    membership.liveness(id) === "down" || peerTimes.isSilent(id);
+  const isLate = (id: NodeId): boolean =>
+    isMissing(id) || (peerTimes.waitedMs(id) >= LATE_MS && peerTimes.isOverdue(id));
+  const missing = members.filter(isMissing).length;
+  if (missing > 0 && members.length - missing < majorityOf(members.length)) return "lost";
+  return members.filter(isLate).length > 1 ? "uncertain" : "reached";
 }
