@@ -135,7 +135,7 @@ test("a page of a list is hedged like a get", async () => {
 test("a plain put is never hedged, but after a failed probe the next one goes elsewhere", async () => {
   const net = new HeldNet();
   void net.client.put("a", "v");
-  await net.pass(1_000);
+  await net.pass(1_001);
   await net.pass(749);
   void net.client.put("b", "v");
   await net.pass(1);

@@ -43,7 +43,7 @@ export class HeldNet {
 
   /** Lets the open requests become slow, and their servers fail a probe. */
   async failProbes(): Promise<void> {
-    await this.pass(1_000);
+    await this.pass(1_001);
     await this.pass(750);
     await this.pass(100);
   }
