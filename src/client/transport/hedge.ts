@@ -21,6 +21,8 @@ export interface Entrant {
   send(endpoint: string, hedge: Hedge): Promise<HttpResponse>;
   /** Calls `start` if another server may be asked. Never rejects. `over` aborts when the race ends. */
   askNext(start: (endpoint: string) => void, over: AbortSignal): Promise<void>;
+  /** Whether a server that has not failed is still untried. */
+  hasHealthyLeft(): boolean;
   /** Whether an error holds whatever the open attempts do. */
   isVerdict(error: unknown): boolean;
 }
@@ -36,8 +38,8 @@ interface OpenAttempt extends Hedge {
  * Settles with the first response or verdict, or else with the error of the last attempt to end. Cancels the others.
  *
  * A slow get is hedged at once, and a request that takes turns only if its node is in doubt. Leaving a node that has
- * failed is free. Any other hedge takes a token, and returns it if it wins while the first server responds to nobody.
- * Winning alone proves nothing, because an overloaded node serves its newest requests first.
+ * failed for one that has not is free. Any other hedge takes a token, and returns it if it wins while the first server
+ * responds to nobody. Winning alone proves nothing: an overloaded node serves its newest requests first.
  */
 export function race(
   prober: Prober,
@@ -76,7 +78,7 @@ export function race(
       const onSlow = (): void => {
         if (!open.has(attempt)) return;
         const isHedged = (request.urgent || !takesTurns(request)) && widen();
-        const onDoubt = (hasFailed: boolean): boolean => isHedged || widen(hasFailed);
+        const onDoubt = (hasFailed: boolean): boolean => isHedged || widen(hasFailed && call.hasHealthyLeft());
         attempt.stopMonitor = monitor(prober, endpoint, request, call.leftMs(), onDoubt);
       };
       const attempt: OpenAttempt = { endpoint, startMs: prober.world.nowMs(), onSlow };

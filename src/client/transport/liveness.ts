@@ -116,10 +116,10 @@ export function monitor(
   const poll = (): void => {
     const nowMs = world.nowMs();
     const condition = conditionOf(node, nowMs);
-    const { probedMs, judgedMs, respondedMs } = node;
+    const { probedMs, judgedMs, respondedMs, decidedMs } = node;
     const isDue =
       probedMs === undefined
-        ? nowMs - judgedMs >= PROBE_INTERVAL_MS
+        ? nowMs - Math.max(judgedMs, decidedMs) >= PROBE_INTERVAL_MS
         : nowMs - probedMs >= PROBE_LOST_MS;
     if (isDue) void probeOnce(prober, endpoint, node);
     const isSilent = nowMs >= patientUntilMs && nowMs - respondedMs >= patienceMs;

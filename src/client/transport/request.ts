@@ -224,6 +224,10 @@ class Call implements Entrant {
     start(endpoint);
   }
 
+  hasHealthyLeft(): boolean {
+    return this.#untried().some((endpoint) => !this.#context.health.has(endpoint));
+  }
+
   #start(endpoint: string): Promise<HttpResponse> {
     const { isGet, confirmAtomic, body } = this.request;
     const context = this.#context;
