@@ -34,6 +34,7 @@ const refusing: Server = () => [200, overloaded];
 class Scene {
   readonly clock = new VirtualClock();
   readonly sent: Sent[] = [];
+  readonly probes: Sent[] = [];
   readonly client: GyreClient;
   readonly lockClock = {
     nowMs: () => this.clock.monotonicMs(),
@@ -98,7 +99,7 @@ class Scene {
     const operations = url.includes("/v1/batch/") ? JSON.parse(body as string).ops.length : 1;
     const atMs = this.clock.monotonicMs();
     const request = { host: new URL(url).hostname, method, atMs, operations, signal };
-    this.sent.push(request);
+    (url.endsWith("/readyz") ? this.probes : this.sent).push(request);
     const [delayMs, respond] = this.server(request);
     await new Promise<void>((resolve, reject) => {
       this.clock.after(delayMs, resolve);
@@ -177,6 +178,8 @@ describe("if all servers are slow", () => {
     await scene.gets(500, 500);
     // A tenth for hedges, a tenth for failover, and the calls that were open before the first one failed.
     expect(scene.sent.length).toBeLessThanOrEqual(620);
+    // Each server gets one probe at a time, and then a pause.
+    expect(scene.probes.length).toBeLessThanOrEqual((3 * scene.clock.monotonicMs()) / 1_250);
     expect(scene.sent.filter(({ signal }) => !signal.aborted)).toEqual([]);
   });
 
@@ -186,6 +189,7 @@ describe("if all servers are slow", () => {
     const scene = new Scene(() => [++count % 2 === 0 ? 20 : 3_000, value]);
     expect(await scene.gets(500, 50)).toBe(500);
     expect(scene.sent.length).toBeLessThanOrEqual(570);
+    expect(scene.probes.length).toBeLessThanOrEqual(scene.clock.monotonicMs() / 500);
   });
 });
 

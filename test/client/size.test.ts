@@ -27,9 +27,9 @@ function shippedBytes(contents: string): number {
 
 const CLIENT = 'export * from "./client.ts";';
 
-test("a bundler ships about 29 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(29_700);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(77_000);
+test("a bundler ships about 31 KiB of the client, and nothing of a runtime", () => {
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(31_600);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(83_000);
 });
 
 test("coalescing adds less than 4 KiB", () => {
