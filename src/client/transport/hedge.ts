@@ -37,9 +37,9 @@ interface OpenAttempt extends Hedge {
 /**
  * Settles with the first response or verdict, or else with the error of the last attempt to end. Cancels the others.
  *
- * A slow get is hedged at once, and a request that takes turns only if its node is in doubt. Leaving a node that has
- * failed for one that has not is free. Any other hedge takes a token, and returns it if it wins while the first server
- * responds to nobody. Winning alone proves nothing: an overloaded node serves its newest requests first.
+ * A slow get is hedged at once, and a request that takes turns only if its node is in doubt. A hedge costs a token,
+ * unless it wins while the first server responds to nobody. Winning alone proves nothing, because an overloaded node
+ * serves its newest requests first. A frozen node may hold any number of calls, so those that leave it pay afterwards.
  */
 export function race(
   prober: Prober,
@@ -53,10 +53,12 @@ export function race(
   const open = new Set<OpenAttempt>();
   let over: AbortController | undefined;
   let paid = 0;
+  let owed = 0;
+  const isFirstSilent = (): boolean => firstNode.responses === responses;
   budget.tokens = Math.min(TOKENS_MAX, budget.tokens + TOKENS_PER_CALL);
   return new Promise((resolve, reject) => {
     const end = (isServed: boolean): void => {
-      if (isServed && firstNode.responses === responses) budget.tokens += paid;
+      budget.tokens += isServed && isFirstSilent() ? paid : -owed;
       over?.abort();
       for (const loser of open) {
         loser.stopMonitor?.();
@@ -65,11 +67,13 @@ export function race(
       }
       open.clear();
     };
-    const widen = (isFree?: boolean): boolean => {
-      const price = isFree || request.urgent ? 0 : 1;
-      if (budget.tokens < price) return false;
-      budget.tokens -= price;
-      paid += price;
+    const widen = (isRescue?: boolean): boolean => {
+      if (isRescue || request.urgent) owed++;
+      else if (budget.tokens < 1) return false;
+      else {
+        budget.tokens--;
+        paid++;
+      }
       over ??= new AbortController();
       void call.askNext(start, over.signal);
       return true;
@@ -78,7 +82,8 @@ export function race(
       const onSlow = (): void => {
         if (!open.has(attempt)) return;
         const isHedged = (request.urgent || !takesTurns(request)) && widen();
-        const onDoubt = (hasFailed: boolean): boolean => isHedged || widen(hasFailed && call.hasHealthyLeft());
+        const onDoubt = (hasFailed: boolean): boolean =>
+          isHedged || widen(hasFailed && isFirstSilent() && call.hasHealthyLeft());
         attempt.stopMonitor = monitor(prober, endpoint, request, call.leftMs(), onDoubt);
       };
       const attempt: OpenAttempt = { endpoint, startMs: prober.world.nowMs(), onSlow };

@@ -70,6 +70,7 @@ export const REQUEST_TIMEOUT_DEFAULT_MS = 5000;
 
 /** A request ends this long before its client's timeout, which also covers the way to the node and back. */
 export const RESPONSE_MARGIN_MIN_MS = 250;
+/** Or this share of the client's timeout before it, if that is more. */
 export const RESPONSE_MARGIN_PERCENT = 10;
 
 /** No client shortens a timeout below this. Messages to distant peers would expire, and make these look slow. */
