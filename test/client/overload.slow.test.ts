@@ -189,7 +189,7 @@ describe("if all servers are slow", () => {
     const scene = new Scene(() => [++count % 2 === 0 ? 20 : 3_000, value]);
     expect(await scene.gets(500, 50)).toBe(500);
     expect(scene.sent.length).toBeLessThanOrEqual(570);
-    expect(scene.probes.length).toBeLessThanOrEqual(scene.clock.monotonicMs() / 500);
+    expect(scene.probes.length).toBeLessThanOrEqual((3 * scene.clock.monotonicMs()) / 500);
   });
 });
 

@@ -8,9 +8,14 @@ import type { Prober } from "./probe.ts";
 import { TOKENS_MAX, TOKENS_PER_CALL } from "./retry-budget.ts";
 import type { Outgoing } from "./upload.ts";
 
-/** Limits hedges to a tenth of the races, so that a slow cluster does not get twice the load. */
+/** Limits hedges to a tenth of the calls, so that a slow cluster does not get twice the load. */
 export interface HedgeBudget {
   tokens: number;
+}
+
+/** Call once for each call that may be hedged. */
+export function earnToken(budget: HedgeBudget): void {
+  budget.tokens = Math.min(TOKENS_MAX, budget.tokens + TOKENS_PER_CALL);
 }
 
 /** One call, as its races see it. */
@@ -55,7 +60,6 @@ export function race(
   let paid = 0;
   let owed = 0;
   const isFirstSilent = (): boolean => firstNode.responses === responses;
-  budget.tokens = Math.min(TOKENS_MAX, budget.tokens + TOKENS_PER_CALL);
   return new Promise((resolve, reject) => {
     const end = (isServed: boolean): void => {
       budget.tokens += isServed && isFirstSilent() ? paid : -owed;

@@ -7,6 +7,7 @@
 import { GyreConnectionError, type GyreError, lacksFiles } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { TIMEOUT } from "../contract/wire.ts";
+import { SERVER_RESPONDS_MS } from "./attempt.ts";
 import { errorOf } from "./failures.ts";
 import { type Health, sharedWith } from "./health.ts";
 import { isCutOff, majorityOf, type Prober, sendProbe } from "./probe.ts";
@@ -112,6 +113,8 @@ export function monitor(
   // A call with a short timeout cannot wait for the probe to fail.
   const patienceMs = Math.ceil(Math.min(PROBE_TIMEOUT_MS, leftMs / 4));
   const patientUntilMs = world.nowMs() + patienceMs;
+  // By then a node would have responded, if only with a refusal. So the connection may be dead.
+  const overdueMs = world.nowMs() + SERVER_RESPONDS_MS;
   let stop: (() => void) | undefined;
   const poll = (): void => {
     const nowMs = world.nowMs();
@@ -124,7 +127,7 @@ export function monitor(
     if (isDue) void probeOnce(prober, endpoint, node);
     const isSilent = nowMs >= patientUntilMs && nowMs - respondedMs >= patienceMs;
     const isDoubtful = (condition || isSilent) && !isWorking(prober, endpoint, request);
-    if (isDoubtful && onDoubt(condition === "failed")) return;
+    if ((isDoubtful || nowMs >= overdueMs) && onDoubt(condition === "failed")) return;
     const delayMs = condition === "healthy" && !isDue ? PROBE_INTERVAL_MS / 2 : POLL_MS;
     stop = after(world, Math.max(1, Math.min(delayMs, patienceMs)), poll);
   };

@@ -34,7 +34,7 @@ import {
   serverErrorOf,
 } from "./failures.ts";
 import { type Health, sharedWith } from "./health.ts";
-import { type Entrant, type HedgeBudget, race, sendMonitored } from "./hedge.ts";
+import { type Entrant, earnToken, type HedgeBudget, race, sendMonitored } from "./hedge.ts";
 import { isWorking, livenessOf, noteResponse, takesTurns } from "./liveness.ts";
 import { confirmUnreachable, probeAvoided, requireUp } from "./probe.ts";
 import { type Allowance, createRetryBudget, TOKENS_MAX } from "./retry-budget.ts";
@@ -234,9 +234,10 @@ class Call implements Entrant {
     // A stream is slow by nature.
     if (body instanceof Upload || context.endpoints.order(true).length < 2)
       return this.send(endpoint);
-    return (isGet || confirmAtomic) && this.#othersLeft() > 1
-      ? race(context, context.hedges, endpoint, this)
-      : sendMonitored(context, endpoint, this);
+    if (!(isGet || confirmAtomic) || this.#othersLeft() < 2)
+      return sendMonitored(context, endpoint, this);
+    if (this.#attempts === 0) earnToken(context.hedges);
+    return race(context, context.hedges, endpoint, this);
   }
 
   /** Waits until the next attempt may start. Returns its server, if it must be the same. @throws the call's error. */

@@ -1,0 +1,84 @@
+/**
+ * The client's own processor time for a call, beside bare fetch and the client of 0.6.0, and the size of a Worker's
+ * bundle. A stand-in process responds, so that no node competes for the processor.
+ *
+ *     npm run bench -- client [--runtimes node,bun,deno] [--rounds 5] [--calls 3000] [--burst 3000] [--only get]
+ */
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { gzipSync } from "node:zlib";
+import { buildSync } from "esbuild";
+import { gyreCommand, type Runtime } from "../../test/harness/dev-cluster.ts";
+import { RELEASE_0_6, takeReleased } from "../../test/harness/released-program.ts";
+import type { Figures, Job } from "./caller.ts";
+
+const { values } = parseArgs({
+  options: {
+    runtimes: { type: "string", default: "node,bun,deno" },
+    rounds: { type: "string", default: "5" },
+    calls: { type: "string", default: "3000" },
+    burst: { type: "string", default: "3000" },
+    only: { type: "string", default: "" },
+  },
+});
+
+function countOf(name: "rounds" | "calls" | "burst"): number {
+  if (/^[1-9]\d*$/.test(values[name])) return Number(values[name]);
+  throw new Error(`Cannot read "${values[name]}" as --${name}: want a whole number above 0`);
+}
+
+function median(figures: readonly number[] = []): number {
+  return figures.toSorted((a, b) => a - b)[figures.length >> 1] ?? Number.NaN;
+}
+
+/** A Worker that imports only `createClient`. */
+function bundleBytes(root: string): number {
+  const { outputFiles } = buildSync({
+    stdin: { contents: 'export { createClient } from "./src/client/client.ts";', resolveDir: root },
+    bundle: true,
+    format: "esm",
+    minify: true,
+    platform: "neutral",
+    write: false,
+  });
+  return gzipSync(outputFiles[0]?.contents ?? "", { level: 9 }).length;
+}
+
+function measure(runtime: Runtime, job: Job): void {
+  const [program, ...flags] = gyreCommand(runtime);
+  const script = join(import.meta.dirname, "caller.ts");
+  const output = execFileSync(program, [...flags.slice(0, -1), script, JSON.stringify(job)], {
+    encoding: "utf8",
+    env: { ...process.env, DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1" },
+  });
+  for (const [name, row] of Object.entries(JSON.parse(output) as Figures)) {
+    const bare = median(row["fetch"]);
+    const released = median(row["released"]);
+    const current = median(row["current"]);
+    const times = [bare, released, current].map((each) => each.toFixed(0));
+    const ratios = [current / bare, current / released].map((each) => each.toFixed(2));
+    console.log(`| ${[runtime, name, ...times, ...ratios].join(" | ")} |`);
+  }
+}
+
+const counts = { rounds: countOf("rounds"), calls: countOf("calls"), burst: countOf("burst") };
+const released = takeReleased(RELEASE_0_6);
+if (released === null) throw new Error("Cannot take 0.6.0 from the git history: use a full clone");
+const server = spawn(process.execPath, [join(import.meta.dirname, "stand-in.ts")], {
+  stdio: ["pipe", "pipe", "inherit"],
+});
+try {
+  const url = `http://127.0.0.1:${Number(String(await once(server.stdout, "data")))}`;
+  console.log("Microseconds of the client's process for a call with 100 bytes, as medians.\n");
+  console.log("| runtime | call | fetch | 0.6.0 | this version | to fetch | to 0.6.0 |");
+  console.log("|---|---|---|---|---|---|---|");
+  for (const runtime of values.runtimes.split(","))
+    measure(runtime as Runtime, { ...counts, url, only: values.only, releasedRoot: released.root });
+  const [now, before] = [join(import.meta.dirname, "../.."), released.root].map(bundleBytes);
+  console.log(`\nA Worker's bundle has ${now} bytes gzipped, and ${before} with 0.6.0.`);
+} finally {
+  server.stdin.end();
+  released.remove();
+}
