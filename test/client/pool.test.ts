@@ -207,6 +207,25 @@ describe("batches", () => {
     ]);
   });
 
+  test("10,000 puts fit into the default timeout at 600 ms a request", async () => {
+    delayOf = () => 600;
+    const client = clientWith();
+    await succeeds(times(10_000, (key) => client.put(key, "v")));
+  });
+
+  test("a slow node gets no more of them than it can serve within its own timeout", async () => {
+    let freeMs = 0;
+    let longestMs = 0;
+    delayOf = ({ ops, atMs }) => {
+      freeMs = Math.max(freeMs, atMs) + 5 * (ops?.length ?? 1);
+      longestMs = Math.max(longestMs, freeMs - atMs);
+      return freeMs - atMs;
+    };
+    const client = clientWith({ timeoutMs: 60_000 });
+    await succeeds(times(3_000, (key) => client.put(key, "v")));
+    expect(longestMs).toBeLessThan(5_000);
+  });
+
   test("two writes of one key never share one", async () => {
     const client = clientWith({ connections: 1 });
     await succeeds(["x", "a", "b", "a"].map((key) => client.put(key, "v")));

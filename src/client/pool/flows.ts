@@ -5,8 +5,11 @@
 import type { Operation } from "../coalesce/operation.ts";
 import { batchingOf, type Kind, kindOf, type Waiter } from "./waiter.ts";
 
-/** Of one flow. More would only wait on the node, where their time runs out less clearly. */
+/** In flight, of one flow. More would only wait on the node, where their time runs out less clearly. */
+const BATCHES_FIRST = 2;
 const BATCHES_MAX = 8;
+/** A flow keeps as many batches in flight as its node serves in this time, which is well within the node's timeout. */
+const BATCH_TARGET_MS = 2_000;
 
 export interface Flow {
   readonly name: string;
@@ -15,6 +18,17 @@ export interface Flow {
   readonly places: Set<Place>;
   /** In flight. */
   batches: number;
+  batchesMax: number;
+}
+
+/** Counts a batch as in flight. Call the result with its duration when it has ended. */
+export function beginBatch(flow: Flow): (durationMs: number) => void {
+  const concurrent = ++flow.batches;
+  return (durationMs) => {
+    // Little's law: the throughput is the number in flight over their duration.
+    const served = (Math.max(concurrent, flow.batches--) * BATCH_TARGET_MS) / durationMs;
+    flow.batchesMax = Math.max(1, Math.min(BATCHES_MAX, Math.floor(served)));
+  };
 }
 
 export interface Place {
@@ -49,6 +63,7 @@ export class Flows {
       connections,
       places: new Set(),
       batches: 0,
+      batchesMax: BATCHES_FIRST,
     };
     const place: Place = { waiter, flow, operation: batching?.operation, stops: [] };
     this.#flows.set(name, flow);
@@ -71,7 +86,7 @@ export class Flows {
     for (const flow of this.#flows.values()) {
       if (flow.places.size === 0) {
         if (flow.batches === 0) this.#flows.delete(flow.name);
-      } else if (flow.batches < BATCHES_MAX && hasRoom(flow.connections)) {
+      } else if (flow.batches < flow.batchesMax && hasRoom(flow.connections)) {
         this.#flows.delete(flow.name);
         this.#flows.set(flow.name, flow);
         return flow;

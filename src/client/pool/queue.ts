@@ -10,7 +10,7 @@ import { after } from "../transport/system-world.ts";
 import { type UnsentReason, unsentError } from "../transport/unsent.ts";
 import type { Outgoing } from "../transport/upload.ts";
 import { Durations } from "./durations.ts";
-import { type Flow, Flows, type Place } from "./flows.ts";
+import { beginBatch, type Flow, Flows, type Place } from "./flows.ts";
 import { gather } from "./gather.ts";
 import { attemptNow, type Kind, kindOf, type Waiter, withTime } from "./waiter.ts";
 
@@ -141,10 +141,11 @@ export class Queue {
       sendAlone: (waiter) => this.add(waiter, false),
     });
     if (!(first && batch)) return;
-    flow.batches++;
+    const endBatch = beginBatch(flow);
+    const startMs = this.#nowMs();
     batch.send(first.waiter.world, (...sent) => this.#exchange("batch", ...sent));
     void batch.ended?.then(() => {
-      flow.batches--;
+      endBatch(this.#nowMs() - startMs);
       this.#host.afterReuse(() => this.drain());
     });
   }
