@@ -42,6 +42,7 @@ function bundleBytes(root: string): number {
     minify: true,
     platform: "neutral",
     write: false,
+    logLevel: "error",
   });
   return gzipSync(outputFiles[0]?.contents ?? "", { level: 9 }).length;
 }

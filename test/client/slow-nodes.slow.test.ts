@@ -82,7 +82,8 @@ test("slow commits are not hedged, share their probes, and leave their node in f
   const results = await burst(30, (i) => commit(`a${i}`, `b${i}`));
   expect(results.filter(({ ok }) => ok)).toHaveLength(30);
   expect(sent.filter((line) => line !== "0 probe")).toEqual(new Array(30).fill("0 POST"));
-  expect(countOf("0 probe")).toBeWithin(1, 9);
+  expect(countOf("0 probe")).toBeGreaterThan(0);
+  expect(countOf("0 probe")).toBeLessThan(9);
 });
 
 test.each([
@@ -96,7 +97,8 @@ test.each([
     commit(`a${i}`, "shared", { timeoutMs }).catch((error) => error),
   );
   const errors = results.filter(({ ok }) => !ok);
-  expect(errors.length).toBeWithin(1, 60);
+  expect(errors.length).toBeGreaterThan(0);
+  expect(errors.length).toBeLessThan(60);
   for (const error of errors) expect(error).toMatchObject({ status: 503, contended: true });
   await nodes.settle(client().get("other"));
   expect(sent.filter((line) => line !== "0 probe")).toEqual([
@@ -115,7 +117,8 @@ describe.each(["new", "released"])("with %s nodes", (version) => {
     const results = await burst(30, (i) => commit(`a${i}`, `b${i}`));
     expect(results.filter(({ ok }) => ok)).toHaveLength(30);
     expect(world.nowMs() - startMs).toBeLessThan(2_500);
-    expect(countOf("0 probe")).toBeWithin(1, 4);
+    expect(countOf("0 probe")).toBeGreaterThan(0);
+    expect(countOf("0 probe")).toBeLessThan(4);
     sent = [];
     await nodes.settle(commit("next", "one"));
     expect(sent).toEqual(["1 POST"]);

@@ -16,7 +16,7 @@ test.each([
   expect((await error).name).toBe("GyreConnectionError");
   void held.client.get("k");
   await held.pass(0);
-  expect(held.at(1).line).toStartWith(first);
+  expect(held.at(1).line).toBe(`${first} GET /v1/kv/default/k`);
 });
 
 test("a hedge does not end the attempt of a call with a short timeout", async () => {

@@ -53,7 +53,8 @@ export function withQuery(
   options: Readonly<Record<string, string | number | boolean | undefined>>,
 ): string {
   let result = target;
-  for (const [name, value] of Object.entries(options)) {
+  for (const name of Object.keys(options)) {
+    const value = options[name];
     if (value === undefined) continue;
     result += `${result.includes("?") ? "&" : "?"}${name}=${encodeURIComponent(value)}`;
   }

@@ -22,7 +22,9 @@ export function withInherited<T extends object>(options: T, names?: string): T {
 
 /** These options, also if they are inherited. Absent ones are undefined. */
 export function pick<T, Name extends keyof T>(options: T, ...names: Name[]): Pick<T, Name> {
-  return Object.fromEntries(names.map((name) => [name, options[name]])) as Pick<T, Name>;
+  const picked = {} as Pick<T, Name>;
+  for (const name of names) picked[name] = options[name];
+  return picked;
 }
 
 /** For a call that makes another, which would warn of the same unknown options again. */
@@ -34,6 +36,6 @@ export function pickKnown<T, Names extends Known>(
 }
 
 /** The options that say how long a request may go on. */
-export function limitsOf(options: Limits): Limits {
-  return pick(options, "timeoutMs", "signal", "urgent");
+export function limitsOf({ timeoutMs, signal, urgent }: Limits): Limits {
+  return { timeoutMs, signal, urgent };
 }

@@ -21,7 +21,8 @@ export interface IssueClock {
 export function createIssueClock(world: ClientWorld): IssueClock {
   /** The cluster's time minus the monotonic time, so that a step of the client's clock does not move it. */
   let offsetMs = Number.NaN;
-  let hasDate = false;
+  /** The last Date header that was read. */
+  let date: string | null = null;
   /** Likewise, of the last refusal. */
   let refusalOffsetMs = Number.NEGATIVE_INFINITY;
   const nowMs = (): number => {
@@ -37,11 +38,14 @@ export function createIssueClock(world: ClientWorld): IssueClock {
     fetch: async (url, init) => {
       const response = await world.fetch(url, init);
       const { headers } = response;
-      const dateMs = Date.parse(headers.get("date") ?? "");
-      // A response from a cache has the date of the original.
-      if (dateMs && !headers.get("cache-control")?.includes("max-age")) {
-        offsetMs = dateMs - world.nowMs();
-        hasDate = true;
+      const text = headers.get("date");
+      // The first response of each second is the closest to the cluster's time. One from a cache has an old date.
+      if (text && text !== date && !headers.get("cache-control")?.includes("max-age")) {
+        const dateMs = Date.parse(text);
+        if (dateMs) {
+          offsetMs = dateMs - world.nowMs();
+          date = text;
+        }
       }
       return response;
     },
@@ -49,7 +53,7 @@ export function createIssueClock(world: ClientWorld): IssueClock {
       if (!horizonMs) return;
       refusalOffsetMs = horizonMs - world.nowMs();
       // A browser may hide Date. The horizon is second best, because another client's clock can have moved it.
-      if (!hasDate) offsetMs = refusalOffsetMs;
+      if (!date) offsetMs = refusalOffsetMs;
     },
   };
 }

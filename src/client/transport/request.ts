@@ -307,7 +307,11 @@ class Call implements Entrant {
   }
 
   #othersLeft(): number {
-    return Math.min(this.#untried().length, this.#context.retries - this.#attempts + 1);
+    const { endpoints, retries } = this.#context;
+    let untried = 0;
+    for (const each of endpoints.order(isSafeToRepeat(this.request)))
+      if (!this.#tried.has(each)) untried++;
+    return Math.min(untried, retries - this.#attempts + 1);
   }
 
   #leastBusy(): readonly [string, number] {
