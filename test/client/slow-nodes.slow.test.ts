@@ -99,7 +99,8 @@ test.each([
   const errors = results.filter(({ ok }) => !ok);
   expect(errors.length).toBeGreaterThan(0);
   expect(errors.length).toBeLessThan(60);
-  for (const error of errors) expect(error).toMatchObject({ status: 503, contended: true });
+  for (const error of errors)
+    expect(error).toMatchObject({ status: 503, contended: true, indeterminate: false });
   await nodes.settle(client().get("other"));
   expect(sent.filter((line) => line !== "0 probe")).toEqual([
     ...new Array(60).fill("0 POST"),

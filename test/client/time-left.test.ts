@@ -51,14 +51,14 @@ test("a write with a long timeout is hedged once a healthy node would have respo
   expect(held.at(1).line).toBe("us GET /v1/namespaces/default");
 });
 
-test("contention does not clear the unknown outcome of an earlier attempt", async () => {
+test("after an unknown outcome, contention is retried at the same node and does not clear it", async () => {
   const net = createNet();
   net.servers.set(EU, refusal(503, "quorum_not_reached", { indeterminate: true }));
   net.servers.set(US, refusal(503, "quorum_not_reached", { contended: true }));
   const client = createClient({ endpoints: [EU, US], world: net.world });
   const error = await rejection(client.put("k", "v", { idempotencyKey: "once" }));
   expect(error).toMatchObject({ contended: true, indeterminate: true });
-  expect(net.calls).toEqual([EU, US]);
+  expect(net.calls).toEqual([EU, US, US, US]);
 });
 
 test("new clients share the retry budget of their cluster, and of no other", async () => {

@@ -121,7 +121,7 @@ export function createRequester(
         allowance.close(true);
         return sent;
       } catch (error) {
-        allowance.close(isClientError(error) && isFinal(error));
+        allowance.close(isClientError(error) && !isRetryable(error));
         throw error;
       }
     },
@@ -246,13 +246,16 @@ class Call implements Entrant {
     const { world, retries } = this.#context;
     const allowance = this.#allowance;
     // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
-    if (isFinal(error)) throw this.#uncertain ? asIndeterminate(error) : error;
-    const final = this.#uncertain ?? error;
+    if (!isRetryable(error)) throw this.#uncertain ? asIndeterminate(error) : error;
+    const { contended } = error as GyreError;
+    // Every node would send the request to the end of the same queue. That is worth it only to learn an outcome.
+    if (contended && !this.#uncertain) throw error;
+    const final = contended ? asIndeterminate(error) : (this.#uncertain ?? error);
     if (unsentReasonOf(error) === "late") throw final;
     // Only the timeout ends the wait for a rate limit: the server sets the pace, and refusing costs it little.
     const kept = retries && isRateLimited(error) ? error.endpoint : undefined;
     if (kept) this.#attempts--;
-    const isFailover = !kept && this.#othersLeft() > 0;
+    const isFailover = !kept && !contended && this.#othersLeft() > 0;
     // Leaving a server that is down adds no load.
     const isFree = request.urgent || kept || (isFailover && !isLoad(error));
     if (this.#attempts > retries || !canResend(request) || (!isFree && allowance.isSpent()))
@@ -267,7 +270,7 @@ class Call implements Entrant {
       ? 0
       : Math.max(backoffMs(world, this.#attempts - 1), askedMs + Math.max(0, jitterMs));
     if (!(await awaitTurn(world, request, pauseMs, spareMs, !isFree && allowance))) throw final;
-    return kept;
+    return contended ? error.endpoint : kept;
   }
 
   /** The time that the next attempt needs. With less, its timeout would replace a node's response with silence. */
@@ -278,7 +281,9 @@ class Call implements Entrant {
     // node if this one has lost its peers, which a request that takes turns has found out by a hedge.
     const mayBeAsSlow =
       !livenessOf(this.#context.health, error.endpoint).takesTimeout &&
-      (error.code !== "quorum_not_reached" || (takesTurns(request) && !this.#uncertain));
+      (error.code !== "quorum_not_reached" ||
+        error.contended ||
+        (takesTurns(request) && !this.#uncertain));
     return Math.max(Math.min(ATTEMPT_MIN_MS, this.#timeoutMs / 4), mayBeAsSlow ? this.#tookMs : 0);
   }
 
@@ -317,11 +322,6 @@ class Call implements Entrant {
   #leastBusy(): readonly [string, number] {
     return leastBusyOf(this.#tried, this.#context.endpoints);
   }
-}
-
-/** After contention, every node would send the request to the end of the same queue. */
-function isFinal(error: ClientError): boolean {
-  return !isRetryable(error) || (error as GyreError).contended;
 }
 
 /** False if an attempt has only run out of time, here or on its node, and that says nothing about the node. */

@@ -214,6 +214,8 @@ function clusterPaths(): Json {
   };
 }
 
+const OPS_HEADERS: Readonly<Record<string, string[]>> = { readyz: ["Gyre-Majority"] };
+
 function opsPaths(): Json {
   const read = (id: string, summary: string, type: string, problems: readonly number[]): Json => ({
     get: operation({
@@ -225,7 +227,7 @@ function opsPaths(): Json {
         200: response(
           summary,
           { [type]: { schema: { type: type === "application/json" ? "object" : "string" } } },
-          type === "text/html" ? PAGE_HEADERS : id === "readyz" ? ["Gyre-Majority"] : [],
+          type === "text/html" ? PAGE_HEADERS : (OPS_HEADERS[id] ?? []),
         ),
       },
       problems,
