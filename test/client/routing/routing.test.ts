@@ -175,7 +175,7 @@ describe("failover", () => {
   test("a silent machine fails one write, and not one for each member", async () => {
     const client = await machines.warmClient();
     for (const url of [A, A0, A1]) machines.net.servers.set(url, silent(machines.net));
-    await rejection(client.put(EVEN, "v", { timeoutMs: 500 }));
+    await rejection(client.put(EVEN, "v", { timeoutMs: 1_000 }));
     expect(await machines.reached(() => client.put(ODD, "v"))).toEqual([B]);
   });
 

@@ -149,7 +149,8 @@ export const FEATURE_CASES: Cases = {
     const hanging = await relay({ reads: ["hang"] });
     const gyre = createClient({ endpoints: [hanging.url, nodeUrl], timeoutMs: 1_500 });
     same(await gyre.getText(key), "there");
-    same((await hanging.exchanges()).length, 1);
+    const exchanges = await hanging.exchanges();
+    same(exchanges.filter(({ isProbe }) => !isProbe).length, 1);
   },
 
   "stores keys with U+0000 and with characters that URLs treat specially": async (context) => {

@@ -79,6 +79,7 @@ export const FETCH_ID_HEADER = "accept-language";
 
 /** One request that reached a relay. CORS preflights are left out. */
 export interface Exchange {
+  readonly isProbe: boolean;
   readonly method: string;
   readonly fetchId: string | undefined;
   readonly idempotencyKey: string | undefined;

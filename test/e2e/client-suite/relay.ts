@@ -139,6 +139,7 @@ export class Relay {
     const { method = "", headersDistinct } = incoming;
     const exchange: Exchange = {
       method,
+      isProbe: incoming.url === "/readyz",
       fetchId: headersDistinct[FETCH_ID_HEADER]?.[0],
       idempotencyKey: headersDistinct["idempotency-key"]?.[0],
       lastEventId: headersDistinct["last-event-id"]?.[0],
