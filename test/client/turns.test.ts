@@ -33,6 +33,18 @@ function connect(namespace = "app"): WatchedClient {
   return client;
 }
 
+/** A client finds out its runtime when it is made. */
+function connectInWorker(): WatchedClient {
+  const real = Object.getOwnPropertyDescriptor(globalThis, "navigator") as PropertyDescriptor;
+  const value = { userAgent: "Cloudflare-Workers" };
+  Object.defineProperty(globalThis, "navigator", { value, configurable: true });
+  try {
+    return connect();
+  } finally {
+    Object.defineProperty(globalThis, "navigator", real);
+  }
+}
+
 /** Returns the next count, or undefined to write nothing. */
 type Step = (count: number) => number | undefined | Promise<number | undefined>;
 type Change = (
@@ -121,6 +133,14 @@ for (const [name, change] of Object.entries(CHANGES))
       expect(writer).toBeGreaterThanOrEqual(TURN_MS_MAX);
       expect(writer).toBeLessThan(TURN_MS_MAX + 5 * DELAY_MS);
       expect(Math.max(...others)).toBeLessThan(5 * DELAY_MS);
+    });
+
+    claim("a Worker's call waits for no other", async () => {
+      const client = connectInWorker();
+      await holdTurn(client, `${name}:worker`, hang);
+      const startMs = nowMs();
+      await change(client, `${name}:worker`, increment);
+      expect(nowMs() - startMs).toBeLessThan(5 * DELAY_MS);
     });
 
     claim("a nested call on the same key ends", async () => {
