@@ -88,9 +88,9 @@ export class Intents {
     if (isQueued) this.#forget(key, budget);
     const outcome = await this.#registers[isQueued ? "run" : "read"](request);
     if (outcome.status !== "decided") return outcome;
-    const { result, acks } = outcome;
+    const { result } = outcome;
     assert(result.status === "read", "a get must have a value as its result");
-    return { status: "decided", result, acks };
+    return { ...outcome, result };
   }
 
   /** Rule 5 at each key, or without a verdict only drops the intents. Null if all have responded. */

@@ -42,6 +42,8 @@ export interface Decided<Result = AtomicResult> {
    * repeated only in the same lane, and is indeterminate until it gets a receipt.
    */
   readonly mayHaveApplied?: true | undefined;
+  /** The job had to compete for its key. Only this node is told. */
+  readonly wasContended?: true;
 }
 
 export type JobFailure =
@@ -145,6 +147,7 @@ export class Job implements Waiting {
       return;
     }
     if (this.#mayHaveApplied && lacksReceipt(result)) this.giveUp();
+    else if (this.isContended) this.#end({ status: "decided", result, acks, wasContended: true });
     else this.#end({ status: "decided", result, acks });
   }
 

@@ -29,6 +29,8 @@ export interface Plan {
   readonly budget: Budget;
   /** Called when another attempt holds one of the keys. */
   metIntent(): void;
+  /** Called when a step has waited for other operations on its key. */
+  competed(): void;
 }
 
 export type LockOutcome =
@@ -53,7 +55,7 @@ export class Locks {
   readonly #waits = new Map<Part, IntentWait>();
   #progress = 0;
   #heartbeat: Timer | null = null;
-  /** How long the last round of locks took. */
+  /** How long the slowest lock took. */
   #lockMs = 0;
 
   constructor(intents: Intents, plan: Plan, attempt: Attempt) {
@@ -69,9 +71,7 @@ export class Locks {
     const { clock } = this.#intents.r.env;
     if (left.length > 0 && budget.dueMs > clock.monotonicMs() + INTENT_SWEEP_MIN_MS) this.#beat();
     for (;;) {
-      const startMs = clock.monotonicMs();
       const answers = await Promise.all(left.map((part) => this.#ask(part)));
-      this.#lockMs = clock.monotonicMs() - startMs;
       const responses: LockResponse[] = [];
       for (const answer of answers) {
         if ("status" in answer) return { next: "fail", failure: answer };
@@ -146,16 +146,21 @@ export class Locks {
   async #probe({ key }: Part): Promise<LockResponse["result"] | JobFailure> {
     const answer = await this.#intents.read(key, this.#plan.budget, true);
     if (answer.status !== "decided") return answer;
+    if (answer.wasContended) this.#plan.competed();
     const holder = answer.result.pending?.holder;
     return holder ? { status: "locked", holder } : { status: "held", revision: 0 };
   }
 
   async #lock(part: Part): Promise<LockResponse["result"] | JobFailure> {
+    const { clock } = this.#intents.r.env;
+    const startMs = clock.monotonicMs();
     const answer = await this.#sendLock(part);
     if (answer.status !== "decided") return answer;
+    this.#lockMs = Math.max(this.#lockMs, clock.monotonicMs() - startMs);
+    if (answer.wasContended) this.#plan.competed();
     const { result } = answer;
     if (result.status !== "held") return result;
-    this.#held.set(part, this.#intents.r.env.clock.monotonicMs());
+    this.#held.set(part, clock.monotonicMs());
     this.revision = Math.max(this.revision, result.revision);
     return result;
   }

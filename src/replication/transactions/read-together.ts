@@ -43,8 +43,7 @@ export async function readTogether(
     const reads = outcomes.filter((outcome) => outcome.status === "decided");
     const changed: number[] | null = before && changesBetween(before, reads);
     if (changed?.length === 0 || keys.length === 1) return { status: "read", reads };
-    // A kept read is from before this pass, so the pass cannot be the middle one for another key.
-    kept = kept === undefined && changed?.length === 1 ? changed[0] : undefined;
+    kept = changed?.length === 1 ? changed[0] : undefined;
     before = reads;
   }
   return null;

@@ -20,7 +20,7 @@ import type { Needs } from "../replica/context.ts";
 import type { Committed, OperationRefused } from "../replica/transaction-requests.ts";
 import { doubtfulOf, Locks, type Plan, unavailable } from "./locks.ts";
 
-export interface TransactionPlan extends Plan {
+export interface TransactionPlan extends Omit<Plan, "competed"> {
   readonly retry: RetryId;
   readonly age: Age;
   /**
@@ -43,10 +43,11 @@ const AGAIN = null;
 export class Transaction {
   readonly #r: Needs<"clock" | "counters" | "env">;
   readonly #intents: Intents;
-  readonly #plan: TransactionPlan;
+  readonly #plan: TransactionPlan & Plan;
   /** The highest fence that the primary has reported. */
   #fence = 0;
-  #hasMetIntent = false;
+  /** It has waited for a turn, an intent or other operations on one of its keys. */
+  #isContended: boolean;
   #hasRunOut = false;
   #hasSentCommit = false;
   /**
@@ -57,11 +58,15 @@ export class Transaction {
   constructor(r: Needs<"clock" | "counters" | "env">, intents: Intents, plan: TransactionPlan) {
     this.#r = r;
     this.#intents = intents;
+    this.#isContended = plan.budget.isContended === true;
+    const competed = (): void => {
+      this.#isContended = true;
+    };
     const metIntent = (): void => {
-      this.#hasMetIntent = true;
+      competed();
       plan.metIntent();
     };
-    this.#plan = { ...plan, metIntent };
+    this.#plan = { ...plan, competed, metIntent };
   }
 
   async run(): Promise<WriteOutcome> {
@@ -178,10 +183,6 @@ export class Transaction {
 
   get #keys(): Key[] {
     return [this.#plan.primary, ...this.#plan.others].map(({ key }) => key);
-  }
-
-  get #isContended(): boolean {
-    return this.#hasMetIntent || this.#plan.budget.isContended === true;
   }
 
   get #budget(): Budget {

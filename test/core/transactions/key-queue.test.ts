@@ -14,7 +14,13 @@ function queueOf(sharersMax = 8) {
     queue.join(ticket);
     return ticket;
   };
-  return { queue, started, join };
+  const read = (name: string, keys: string): Ticket => {
+    const start = () => void started.push(name);
+    const ticket = { exclusive: [], shared: null, reads: [...keys], start };
+    queue.join(ticket);
+    return ticket;
+  };
+  return { queue, started, join, read };
 }
 
 test("a ticket waits for all its keys, and nobody overtakes it on any of them", () => {
@@ -51,4 +57,20 @@ test("a ticket that leaves while it waits never starts, and lets those behind it
   queue.leave(impatient);
   queue.leave(first);
   expect(started).toEqual(["first", "third"]);
+});
+
+test.each([
+  ["locks the key", "a", null],
+  ["has it as its primary", "", "a"],
+])("readers share a turn, but do not overtake a writer that %s", (_name, exclusive, shared) => {
+  const { queue, started, join, read } = queueOf(2);
+  const readers = ["1", "2", "3"].map((name) => read(name, "ab"));
+  const writer = join("writer", exclusive, shared);
+  read("4", "ab");
+  read("5", "a");
+  expect(started).toEqual(["1", "2", "3"]);
+  for (const ticket of readers) queue.leave(ticket);
+  expect(started.slice(3)).toEqual(["writer"]);
+  queue.leave(writer);
+  expect(started.slice(4)).toEqual(["4", "5"]);
 });

@@ -3,17 +3,23 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { valueSiblingOf } from "../../../src/core/atomic/columns.ts";
 import type { KeyOperation, Step } from "../../../src/core/atomic/steps.ts";
 import { utf8Decode } from "../../../src/core/base/bytes.ts";
-import { INTENT_SWEEP_MIN_MS, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
+import {
+  INTENT_SWEEP_MIN_MS,
+  MESSAGE_LIFE_MS,
+  REQUEST_TIMEOUT_DEFAULT_MS,
+  REQUEST_TIMEOUT_MAX_MS,
+} from "../../../src/core/base/limits.ts";
 import type { Attempt } from "../../../src/core/intents/attempt.ts";
 import { isPending } from "../../../src/core/intents/pending-rows.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
-import { type RunningWorker, startWorker } from "../../../src/env/worker.ts";
+import { type RunningWorker, sleep, startWorker } from "../../../src/env/worker.ts";
 import { backupPage } from "../../../src/replication/backup/backup-page.ts";
 import { incrementPage } from "../../../src/replication/backup/increment-page.ts";
 import type { BackupPageOutcome } from "../../../src/replication/backup/merge-page.ts";
 import { IntentSweeper } from "../../../src/replication/transactions/intent-sweeper.ts";
 import { AtomicKey, putOf } from "../../support/atomic-key.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
+import { TransactionCluster } from "../../support/transaction-cluster.ts";
 import {
   attemptOf,
   commitOf,
@@ -139,6 +145,31 @@ describe("the owners", () => {
     expect(await send("a", commitOf(attempt, put("a"), { keys: ["b"] }))).toMatchObject({
       status: "committed",
     });
+  });
+
+  test("take no term while the coordinator's default timeout lasts", async () => {
+    const attempt = create();
+    startSweepers();
+    await send("b", lockOf(attempt, put("new b")));
+    const rounds = () => c.nodes.map(({ replication }) => replication.counters.atomicWrites);
+    const before = rounds();
+    await pass(REQUEST_TIMEOUT_DEFAULT_MS - 100);
+    expect(rounds()).toEqual(before);
+  });
+
+  test("leave a live coordinator alone whose timeout is longer than their patience", async () => {
+    const cluster = new TransactionCluster();
+    c = cluster;
+    startSweepers();
+    cluster.intercept(0, async (step, _key, run) => {
+      if (step === "commit") await sleep(c.clock, 3 * INTENT_SWEEP_MIN_MS);
+      return await run();
+    });
+    const operations = [cluster.add("a", 1), cluster.add("b", 1)];
+    const outcome = await cluster.transact(0, operations, { timeoutMs: REQUEST_TIMEOUT_MAX_MS });
+    expect([outcome.status, cluster.total("transactionRestarts")]).toEqual(["committed", 0]);
+    const prepares = c.nodes.map(({ replication }) => replication.counters.atomicPrepares);
+    expect(prepares).toEqual([2, 0, 0]);
   });
 
   test.each([0, 1, 2])("clear an intent that was merged into node %d alone", async (at) => {

@@ -63,6 +63,18 @@ describe("after the coordinator's death", () => {
     expect((await c.pending(1, "b"))?.holder).not.toBeNull();
   });
 
+  test("a get whose primary does not respond ends when the intent is dropped", async () => {
+    const c = await diedBefore("commit");
+    const { intents } = c.node(1).coordinator.atomic;
+    const read = intents.read.bind(intents);
+    intents.read = (key, ...rest) => (key.text === "a" ? NEVER : read(key, ...rest));
+    const id = (await c.pending(2, "b"))?.holder?.id ?? "";
+    const get = c.together(1, "b");
+    await c.pass(500);
+    void intents.finish([c.key("b")], id, null, intents.afterwards());
+    expect(await c.settle(get)).toEqual([null]);
+  });
+
   test("a get finishes a committed key", async () => {
     const c = await diedBefore("finish");
     expect(await c.text(1, "b")).toBe("1");
@@ -234,6 +246,68 @@ describe("under contention", () => {
     expect((await c.put(1, "b", "7")).status).toBe("ok");
     expect((await c.settle(long)).status).toBe("committed");
     expect([c.total("intentsAborted"), await c.text(2, "b")]).toEqual([0, "7"]);
+  });
+
+  test("a waiter whose own polls are slow does not abort an attempt that is as slow", async () => {
+    const c = new TransactionCluster();
+    for (const at of [0, 1]) {
+      const { atomic } = c.node(at).coordinator;
+      const run = atomic.run.bind(atomic);
+      atomic.run = (request) => sleep(c.clock, at === 0 ? 2_000 : 600).then(() => run(request));
+    }
+    const options = { timeoutMs: 20_000 };
+    const slow = c.begin(0, [c.add("a", 1), c.add("b", 1)], { timeoutMs: 4_900 });
+    await c.pass(1_500);
+    const steps: string[] = [];
+    c.intercept(1, (step, _key, run) => {
+      steps.push(step);
+      return run();
+    });
+    void c.node(1).coordinator.put({ ...c.putRequest("b", "7"), ...options });
+    await c.pass(2_400);
+    expect([c.total("intentWaits"), steps]).toEqual([1, []]);
+    await c.settle(slow);
+  });
+
+  test("an outdated condition is rejected at the primary while another request has the turn", async () => {
+    const c = new TransactionCluster();
+    await c.put(0, "b", "1");
+    c.intercept(0, (step, key, run) => (step === "commit" && key === "a" ? NEVER : run()));
+    void c.begin(0, [c.add("a", 1), c.add("b", 1)]);
+    await c.pass(100);
+    const operations = [c.add("c", 1), c.set("b", "2", ABSENT)];
+    const refusal = { status: "refused", index: 1, failure: { status: "precondition-failed" } };
+    const options = { retry: laneOf("x"), timeoutMs: 500 };
+    expect(await c.transact(0, operations, options)).toMatchObject(refusal);
+    // Only the receipt can tell this, because the request alone would now succeed.
+    expect(await c.transact(1, [c.add("c", 1)], options)).toMatchObject(refusal);
+  });
+
+  test("conditions that a commit outdates are rejected without a lock", async () => {
+    const c = new TransactionCluster();
+    let locks = 0;
+    c.intercept(0, (step, _key, run) => {
+      if (step === "lock") locks++;
+      return run();
+    });
+    const all = Array.from({ length: 20 }, (_, i) =>
+      c.begin(0, [c.add(`k${i}`, 1), c.set("b", "", ABSENT)]),
+    );
+    const statuses = (await c.settle(Promise.all(all))).map(({ status }) => status);
+    expect(statuses).toEqual(["committed", ...new Array(19).fill("refused")]);
+    expect(locks).toBeLessThanOrEqual(3);
+  });
+
+  test("a read of several keys succeeds although one of them changes before each get", async () => {
+    const c = new TransactionCluster();
+    await c.put(0, "a", "text");
+    const { atomic } = c.node(1).coordinator;
+    const committed = atomic.committed.bind(atomic);
+    atomic.committed = async (key, budget) => {
+      if (key.text === "n") await c.begin(2, [c.add("n", 1)]);
+      return await committed(key, budget);
+    };
+    expect(await c.settle(c.together(1, "a", "n", "missing"))).toEqual(["text", "2", null]);
   });
 
   test("a read of several keys sees no transaction in part", async () => {

@@ -331,9 +331,60 @@ const READS = [
       await read.end();
     }),
   },
+  {
+    // A whole transaction falls between the two gets of a read's second pass, so only one key seems to have changed.
+    name: "commit-during-second-pass",
+    ...withTransactions(async (t) => {
+      const first = t.hold(responses(t.about(C, t.b)));
+      const read = t.readTogether(C, t.a, t.b);
+      await t.meet(first);
+      const second = t.hold(requests(t.about(C, t.b)));
+      first.lift();
+      await t.meet(second);
+      await t.pass(20);
+      await t.begin(B, put(t.a, "1"), put(t.b, "2")).end();
+      second.lift();
+      await read.end();
+    }),
+  },
+  {
+    // A get waits for the primary of a committed transaction, and meanwhile finds the same intent again.
+    name: "slow-primary-during-get",
+    ...withTransactions(async (t) => {
+      const finish = t.hold(t.steps(B, "finish"));
+      const sent = t.begin(B, put(t.a, "1"), put(t.b, "2"));
+      await t.meet(finish);
+      await t.ask(Z, t.a).end();
+      const primary = t.hold(t.about(C, t.a));
+      const get = t.ask(C, t.b);
+      await t.pass(500);
+      primary.lift();
+      await get.end();
+      finish.lift();
+      await sent.end();
+    }),
+  },
 ] as const satisfies readonly Schedule[];
 
 const CONTENTION = [
+  {
+    // A retry waits for its turn, and finds a condition that its first attempt has outdated.
+    name: "retry-in-queue",
+    ...withTransactions(async (t) => {
+      const finish = t.lose(t.steps(B, "finish"));
+      const sent = t.beginKeyed(B, put(t.a, "1"), create(t.b, "2"));
+      await t.meet(finish);
+      t.kill(B);
+      const lock = t.hold(t.steps(C, "lock"));
+      const ahead = t.begin(C, put(t.c, "3"), put(t.a, "4"));
+      await t.meet(lock);
+      sent.repeat(C);
+      await t.pass(300);
+      lock.lift();
+      await sent.end();
+      await ahead.end();
+    }),
+  },
   {
     // Each of two transactions locks the primary of the other.
     name: "crossed-locks",
