@@ -75,10 +75,15 @@ export class IntentWait {
 
 /** How long a transaction may hold the key if nothing fails. */
 export function attemptMs(r: IntentDeps, key: Key): number {
+  return STALL_RESPONSES * slowestResponseMs(r, key);
+}
+
+/** A slow response of the key's slowest owner. 0 if no other owner is up. */
+export function slowestResponseMs(r: IntentDeps, key: Key): number {
   const layout = r.membership.layout();
   const owners = (layout && routeOf(layout, key)?.owners.all) ?? [];
   const peers = owners.filter((owner) => owner !== r.self && r.membership.liveness(owner) === "up");
-  return STALL_RESPONSES * Math.max(0, ...peers.map((owner) => slowResponseMs(r, owner)));
+  return Math.max(0, ...peers.map((owner) => slowResponseMs(r, owner)));
 }
 
 /** The time has run out while others held the key. Without a majority they did so in vain, and that is the cause. */
@@ -173,7 +178,7 @@ async function readPrimary(
 ): Promise<JobOutcome<Read> | { readonly status: "passed"; readonly read: JobOutcome<Read> }> {
   const { r } = intents;
   const reading = intents.read(intents.keyBeside(key, holder.primary), budget);
-  const pauseMs = Math.max(POLL_MAX_MS, attemptMs(r, key) / STALL_RESPONSES);
+  const pauseMs = Math.max(POLL_MAX_MS, slowestResponseMs(r, key));
   for (;;) {
     const primary = await r.deadlines.until(r.env.clock.monotonicMs() + pauseMs, reading);
     if (primary !== LATE && primary.status === "decided") return primary;

@@ -11,8 +11,8 @@ import {
 } from "../../core/transactions/rules.ts";
 import type { Timer } from "../../env/clock.ts";
 import { roundMinMs, seemsAvailable, withMarginMs } from "../atomic/estimates.ts";
-import { contentionTimeout, IntentWait } from "../atomic/intent-wait.ts";
-import type { Budget, Intents } from "../atomic/intents.ts";
+import { contentionTimeout, IntentWait, slowestResponseMs } from "../atomic/intent-wait.ts";
+import type { Budget, IntentDeps, Intents } from "../atomic/intents.ts";
 import type { JobFailure } from "../atomic/job.ts";
 
 /** One operation of the request. */
@@ -46,6 +46,8 @@ export class Locks {
   readonly attempt: Attempt;
   /** The lowest revision that the commit may have. */
   revision = 0;
+  /** The time that a commit must leave for finishing the keys. */
+  finishMs = 0;
   readonly #intents: Intents;
   readonly #plan: Plan;
   /** For each key that is held: when its intent last showed progress, monotonic. */
@@ -55,8 +57,6 @@ export class Locks {
   readonly #waits = new Map<Part, IntentWait>();
   #progress = 0;
   #heartbeat: Timer | null = null;
-  /** How long the slowest lock took. */
-  #lockMs = 0;
 
   constructor(intents: Intents, plan: Plan, attempt: Attempt) {
     this.#intents = intents;
@@ -85,16 +85,6 @@ export class Locks {
       if (await this.waitAt(blocked, judgement.holder)) continue;
       return { next: "fail", failure: contentionTimeout(this.#intents.r, blocked.key) };
     }
-  }
-
-  /**
-   * The time that a commit must leave for finishing the keys. A lock can be slow by chance, so without contention only
-   * their distance counts.
-   */
-  finishMs(isContended: boolean): number {
-    const minMs = Math.max(0, ...this.#keys.map((key) => roundMinMs(this.#intents.r, key)));
-    const isPadded = isContended && this.#keys.length > 0;
-    return isPadded ? withMarginMs(Math.max(minMs, this.#lockMs)) : minMs;
   }
 
   /** Rule 8, between two polls of a key. False at the deadline. */
@@ -156,7 +146,10 @@ export class Locks {
     const startMs = clock.monotonicMs();
     const answer = await this.#sendLock(part);
     if (answer.status !== "decided") return answer;
-    this.#lockMs = Math.max(this.#lockMs, clock.monotonicMs() - startMs);
+    const tookMs = clock.monotonicMs() - startMs;
+    const isContended = answer.wasContended === true || this.#waits.size > 0;
+    const finishMs = finishMsOf(this.#intents.r, part.key, isContended ? tookMs : null);
+    this.finishMs = Math.max(this.finishMs, finishMs);
     if (answer.wasContended) this.#plan.competed();
     const { result } = answer;
     if (result.status !== "held") return result;
@@ -201,6 +194,15 @@ export class Locks {
     } as const;
     return this.#intents.send(key, step, this.#plan.budget);
   }
+}
+
+/** @param lockMs how long the key's lock took. Null without contention, where a slow lock is only chance. */
+function finishMsOf(r: IntentDeps, key: Key, lockMs: number | null): number {
+  const minMs = roundMinMs(r, key);
+  if (lockMs === null) return minMs;
+  // A longer lock has competed for the term, which the finish need not do again.
+  const mostMs = slowestResponseMs(r, key) || Number.POSITIVE_INFINITY;
+  return withMarginMs(Math.max(minMs, Math.min(lockMs, mostMs)));
 }
 
 /**

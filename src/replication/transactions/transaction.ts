@@ -78,7 +78,8 @@ export class Transaction {
         this.#plan.release();
         return this.#failure(failure);
       }
-      const outcome = await this.#attempt(new Locks(this.#intents, this.#plan, this.#newAttempt()));
+      const plan = { ...this.#plan, budget: this.#budget };
+      const outcome = await this.#attempt(new Locks(this.#intents, plan, this.#newAttempt()));
       if (outcome !== AGAIN) return outcome;
       this.#r.counters.transactionRestarts++;
     }
@@ -127,7 +128,7 @@ export class Transaction {
     const step = commitOf(this.#plan, locks);
     for (;;) {
       this.#hasSentCommit = true;
-      const answer = await this.#sendCommit(step, locks.finishMs(this.#isContended));
+      const answer = await this.#sendCommit(step, locks.finishMs);
       if (answer.status !== "decided") {
         this.#leaveAfter(locks.abort());
         return this.#failure(answer);
