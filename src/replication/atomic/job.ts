@@ -121,7 +121,7 @@ export class Job implements Waiting {
 
   /**
    * Ends the job if its next step, which takes at least `minMs`, cannot end by the deadline. Under contention a write
-   * needs `likelyMs`, as long as it is certain that nothing was stored: a clear timeout is better than an unknown outcome.
+   * needs `likelyMs`, as long as it is certain that nothing was stored.
    */
   hasTimeFor(minMs: number, likelyMs: number): boolean {
     const isCautious = this.isContended && this.isWrite && !this.#mayHaveApplied;

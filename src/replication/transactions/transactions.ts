@@ -177,8 +177,8 @@ export class Transactions {
    * A request leaves the queue when too little time is left to run. Otherwise, under overload, each would start just
    * before its deadline, and hold the keys in vain.
    *
-   * The estimate of that time knows nothing of slow disks. So a request also gives up if it has little more time than the
-   * one before it, which ran out. The queue then empties, and the next request to arrive has its whole timeout.
+   * The estimate of that time knows nothing of slow disks. So a request also gives up if it has little more time than
+   * the one before it, which ran out. The queue then empties, and the next request to arrive has its whole timeout.
    */
   async #turnOf({ keys, work, budget }: Task): Promise<Waited> {
     const r = this.#r;

@@ -332,18 +332,30 @@ const READS = [
     }),
   },
   {
-    // A whole transaction falls between the two gets of a read's second pass, so only one key seems to have changed.
+    // The same in the read's second pass, so only one key seems to have changed.
     name: "commit-during-second-pass",
     ...withTransactions(async (t) => {
-      const first = t.hold(responses(t.about(C, t.b)));
+      const commit = t.hold(t.steps(B, "commit"));
+      const sent = t.begin(B, put(t.a, "1"), put(t.b, "2"));
+      await t.meet(commit);
+      let values = t.hold(responses(t.about(C, t.b)));
       const read = t.readTogether(C, t.a, t.b);
-      await t.meet(first);
-      const second = t.hold(requests(t.about(C, t.b)));
-      first.lift();
-      await t.meet(second);
-      await t.pass(20);
-      await t.begin(B, put(t.a, "1"), put(t.b, "2")).end();
-      second.lift();
+      await t.meet(values);
+      // The first pass reads the locked key twice.
+      for (let reads = 0; reads < 2; reads++) {
+        const next = t.hold(requests(t.about(C, t.b)));
+        values.lift();
+        await t.meet(next);
+        values = t.hold(responses(t.about(C, t.b)));
+        next.lift();
+        await t.meet(values);
+      }
+      const primary = t.hold(requests(t.about(C, t.a)));
+      values.lift();
+      await t.meet(primary);
+      commit.lift();
+      await sent.end();
+      primary.lift();
       await read.end();
     }),
   },
