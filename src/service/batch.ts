@@ -37,7 +37,7 @@ import {
 } from "./outcomes.ts";
 import type { ServiceParts } from "./parts.ts";
 import { checkQuota } from "./quota.ts";
-import { refuseChange, refusePut } from "./receipts.ts";
+import { receiptOr } from "./receipts.ts";
 import { invalid, overloaded, Refusal, refusalOf } from "./refusal.ts";
 import {
   findNamespace,
@@ -343,7 +343,7 @@ class BatchRun<Result> {
     const quota = received === null ? null : checkQuota(parts, target);
     const done = await (target.deferred === null
       ? (quota ?? parts.store).put(request)
-      : refusePut(parts.store, request, target.deferred));
+      : receiptOr(target.deferred, request, (one) => parts.store.put(one)));
     this.#noteUnsettled(target, done);
     return this.#finish(writeOutcome(parts, target, this.#session, request, done));
   }
@@ -359,7 +359,7 @@ class BatchRun<Result> {
     refuseIfLate(request, source);
     const done = await (target.deferred === null
       ? parts.resentAdds.change(request, fields, checkQuota(parts, target))
-      : refuseChange(parts.store, request, target.deferred));
+      : receiptOr(target.deferred, request, (one) => parts.store.change(one)));
     if (done.status === "taken") {
       this.#responseBytes +=
         RESULT_OVERHEAD_BYTES + source.valueCost(done.value.length) + 2 * done.metadata.length;

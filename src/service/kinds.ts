@@ -130,13 +130,7 @@ export function retryOf(
   const text = JSON.stringify([...asked, ...conditionsAsked(conditions)]);
   const digest = digest128(env, utf8Encode(text));
   const { sequence, issuedMs } = id ?? fields;
-  return {
-    lane,
-    sequence: sequence ?? 0,
-    digest,
-    issuedMs: issuedMs ?? null,
-    spansCalls: id === null,
-  };
+  return { lane, sequence: sequence ?? 0, digest, issuedMs: issuedMs ?? null };
 }
 
 export function conditionsAsked({ context, ifMatch, ifNoneMatch }: Conditions): readonly unknown[] {

@@ -20,12 +20,7 @@ import type { TransactOutcome } from "../replication/replica/transaction-request
 import type { AuditLog } from "./audit.ts";
 import type { ServiceParts } from "./parts.ts";
 import { atomicConditionsHold } from "./receipts.ts";
-import {
-  type Refusal,
-  refusalOfFailure,
-  refusalOfWrite,
-  refusedAtAnotherAttempt,
-} from "./refusal.ts";
+import { quotaWasExceeded, type Refusal, refusalOfFailure } from "./refusal.ts";
 import type { Sealer } from "./sealer.ts";
 import { holdersOfWrite, isRingStill } from "./session-holders.ts";
 import type { KeyTarget } from "./targets.ts";
@@ -174,12 +169,12 @@ export function failedWrite(
   failure: Failure,
 ): ConditionFailed | Refusal {
   if (failure.status !== "precondition-failed")
-    return refusalOfWrite(failure, entry, request.retry);
+    return refusalOfFailure(failure, entry.name, entry.kind);
   const { etag } = failure;
   const { context, ifMatch, ifNoneMatch, retry } = request;
-  // The condition that failed was not the client's, but the one by which receipts.ts refused an earlier attempt.
+  // The condition that failed was not the client's, but the one by which the quota refused an earlier attempt.
   if (retry !== undefined && atomicConditionsHold(request, etag))
-    return refusedAtAnotherAttempt(entry.name);
+    return quotaWasExceeded(entry.name);
   const failed = { kind: "condition-failed", etag, ifMatch, ifNoneMatch } as const;
   if (entry.kind !== "atomic" || context === null) return failed;
   const seen = context.newestStamp === SEEN_ABSENT ? null : etagOfRevision(context.newestStamp);

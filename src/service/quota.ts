@@ -162,10 +162,9 @@ class QuotaGuard {
     if (this.#needsReceipt(request, found)) {
       return await refuseByReceipt(this.#inTimeLeft(request), send, this.#refuse());
     }
-    // Without a receipt, nothing stops an attempt that is still under way.
     const [value] = found.chosen;
     const etag = value === undefined ? null : etagOfRevision(value.stamp);
-    if (atomicConditionsHold(request, etag)) throw this.#refuse(request.retry?.spansCalls);
+    if (atomicConditionsHold(request, etag)) throw this.#refuse();
     return { status: "precondition-failed", etag };
   }
 

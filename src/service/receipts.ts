@@ -1,8 +1,9 @@
 /**
  * Refuses atomic writes that may have been valid at an earlier attempt (decision 113).
  *
- * Only a write can look up a receipt, so the refused one is sent under a condition that never holds. That returns the
- * result of an earlier attempt. If there was none, it leaves a receipt that refuses the attempts still under way.
+ * An invalid write only looks its receipt up, so its idempotency key stays usable. A write above the quota is sent
+ * under a condition that never holds. That finds the receipt too, or else leaves one that refuses the attempts still
+ * under way.
  */
 import { conditionsHold } from "../core/atomic/register.ts";
 import { etagOfRevision } from "../core/atomic/revision.ts";
@@ -11,7 +12,6 @@ import type { Sibling } from "../core/records/version.ts";
 import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
 import type {
   ChangeOutcome,
-  ChangeRequest,
   Failure,
   GetRequest,
   PutOutcome,
@@ -33,11 +33,29 @@ const NEVER_HOLDS = { ifMatch: { tags: [] } } as const;
 
 /**
  * For a rule that depends on the time, a setting or the cluster's members. The checks of an atomic write go on, and its
- * sender must then refuse it through this file. @throws Refusal for other kinds of key, which keep no receipts.
+ * sender must then refuse it through `receiptOr`. @throws Refusal for other kinds of key, which keep no receipts.
  */
 export function defer(target: KeyTarget, refusal: Refusal): void {
   if (target.entry.kind !== "atomic") throw refusal;
   target.deferred ??= refusal;
+}
+
+/** The result of an earlier attempt, or why the owners cannot tell. @throws `refusal` if there is no receipt. */
+export async function receiptOr<
+  Request extends Pick<PutRequest, "namespace" | "retry" | "isLookup">,
+  Outcome extends PutOutcome | ChangeOutcome | TransactOutcome,
+>(
+  refusal: Refusal,
+  request: Request,
+  send: (request: Request) => Promise<Outcome>,
+): Promise<Outcome> {
+  if (request.retry === undefined) throw refusal;
+  const outcome = await send({ ...request, isLookup: true });
+  // A mismatch is the receipt of another request.
+  if (outcome.status === "receipt-dropped" || outcome.status === "idempotency-mismatch") {
+    throw refusal;
+  }
+  return outcome;
 }
 
 /** The result of an earlier attempt, or a failure of the client's own condition. @throws `refusal` otherwise. */
@@ -49,31 +67,10 @@ export async function refuseByReceipt<
   send: (request: Request) => Promise<Outcome>,
   refusal: Refusal,
 ): Promise<Outcome> {
-  if (request.retry === undefined) throw refusal;
   const outcome = await send({ ...request, ...NEVER_HOLDS });
   if (outcome.status !== "precondition-failed") return outcome;
   if (atomicConditionsHold(request, outcome.etag)) throw refusal;
   return outcome;
-}
-
-/** As `refuseByReceipt`. It sends no value and no TTL, because those may be what is invalid. */
-export function refusePut(
-  store: ReplicatedStore,
-  request: PutRequest,
-  refusal: Refusal,
-): Promise<PutOutcome> {
-  const content = { ...request.content, value: new Uint8Array(0) };
-  return refuseByReceipt({ ...request, content, ttlMs: 0 }, (put) => store.put(put), refusal);
-}
-
-/** As `refuseByReceipt`. It sends a touch, which owners of every version know. */
-export function refuseChange(
-  store: ReplicatedStore,
-  request: ChangeRequest,
-  refusal: Refusal,
-): Promise<ChangeOutcome> {
-  const touch: ChangeRequest = { ...request, change: { op: "touch", expiresAtMs: 0 }, ttlMs: 0 };
-  return refuseByReceipt(touch, (change) => store.change(change), refusal);
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Why an operation did not succeed. Each interface maps the codes to its own errors. */
-import type { AtomicRefusal, RetryId } from "../core/atomic/operations.ts";
+import type { AtomicRefusal } from "../core/atomic/operations.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { DiskFullError } from "../env/disk.ts";
@@ -131,11 +131,10 @@ export function quotaExceeded(
   );
 }
 
-/** The receipt does not say why, and released nodes report it with this code. */
-export function refusedAtAnotherAttempt(namespace: string): Refusal {
+export function quotaWasExceeded(namespace: string): Refusal {
   return new Refusal(
     "quota_exceeded",
-    `Another attempt of this write was refused: the namespace "${namespace}" was above its quota, or the write was not valid then, as with too large a value or a past expiry. Nothing was stored: send it with a new idempotency key or a higher sequence`,
+    `The namespace "${namespace}" was above its quota at another attempt of this write. Nothing was stored: send it with a new idempotency key or a higher sequence`,
     { indeterminate: false },
   );
 }
@@ -248,18 +247,6 @@ function atomicRefusal(failure: AtomicRefusal): Refusal {
         "The key holds too many idempotency keys. Nothing was done. Retry later, or avoid the limit: use one idempotency key for each worker with a rising sequence (Gyre-Sequence), or send an issue time (Gyre-Issued, issuedMs in gyre/client)",
       );
   }
-}
-
-/** As `refusalOfFailure`, for a write. Full disks take no receipt, so their refusal does not stop other attempts. */
-export function refusalOfWrite(
-  failure: Failure,
-  { name, kind }: NamespaceEntry,
-  retry: RetryId | undefined,
-): Refusal {
-  const refusal = refusalOfFailure(failure, name, kind);
-  if (failure.status !== "disk-full" || retry?.spansCalls !== true) return refusal;
-  const message = `${refusal.message}. If this is a retry, an earlier attempt may still take effect`;
-  return new Refusal(refusal.code, message, { indeterminate: true });
 }
 
 export function refusalOfFailure(

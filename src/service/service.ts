@@ -65,7 +65,7 @@ import { pacedReader } from "./paced-reader.ts";
 import type { ServiceParts } from "./parts.ts";
 import { authorizeUsage } from "./permissions.ts";
 import { checkQuota, isRefusableEarly } from "./quota.ts";
-import { refuseChange, refusePut } from "./receipts.ts";
+import { receiptOr } from "./receipts.ts";
 import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
@@ -290,7 +290,7 @@ export class Service {
       refuseIfLate(request, input);
       const done = await (target.deferred === null
         ? (quota ?? parts.store).put(request)
-        : refusePut(parts.store, request, target.deferred));
+        : receiptOr(target.deferred, request, (one) => parts.store.put(one)));
       return writeOutcome(parts, target, target.session, request, done);
     } catch (error) {
       return refused(error);
@@ -322,7 +322,7 @@ export class Service {
       refuseIfLate(request, input);
       const done = await (target.deferred === null
         ? parts.resentAdds.change(request, input, checkQuota(parts, target))
-        : refuseChange(parts.store, request, target.deferred));
+        : receiptOr(target.deferred, request, (one) => parts.store.change(one)));
       return changeOutcome(parts, target, target.session, request, done);
     } catch (error) {
       return neededFor(refused(error), input.named ?? null);

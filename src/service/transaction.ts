@@ -23,15 +23,8 @@ import type { Sender } from "./operation.ts";
 import { auditWrite, type ConditionFailed, failedWrite, type Read } from "./outcomes.ts";
 import type { ServiceParts } from "./parts.ts";
 import { checkQuota } from "./quota.ts";
-import { refuseTransaction } from "./receipts.ts";
-import {
-  atOperation,
-  NOT_ADMITTED,
-  notReady,
-  Refusal,
-  refusalOfFailure,
-  refusalOfWrite,
-} from "./refusal.ts";
+import { receiptOr } from "./receipts.ts";
+import { atOperation, NOT_ADMITTED, notReady, Refusal, refusalOfFailure } from "./refusal.ts";
 import {
   findNamespace,
   type KeyTarget,
@@ -206,7 +199,7 @@ async function transact(parts: ServiceParts, admitted: Admitted): Promise<Transa
     for (const target of written) auditWrite(parts.audit, target, done, { transaction: true });
   }
   if (done.status === "refused") return failedOperation(request, prepared, done);
-  if (done.status !== "committed") return refusalOfWrite(done, view.entry, request.retry);
+  if (done.status !== "committed") return refusalOfFailure(done, view.entry.name, "atomic");
   return { kind: "committed", revision: done.revision, etag: done.etag, session };
 }
 
@@ -218,8 +211,7 @@ function send(
 ): Promise<TransactOutcome> {
   for (const [index, { deferred }] of targets.entries()) {
     if (deferred === null) continue;
-    if (request.retry === undefined) throw atOperation(deferred, index);
-    return refuseTransaction(parts, request, index, deferred);
+    return receiptOr(atOperation(deferred, index), request, (one) => parts.store.transact(one));
   }
   return (checkQuota(parts, view) ?? parts.store).transact(request);
 }

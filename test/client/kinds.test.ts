@@ -199,6 +199,25 @@ claim("a write is dated again only if no attempt can have taken effect", async (
   expect(await client.getText("dated")).toBe("2");
 });
 
+claim("an invalid retry does not settle an attempt whose response was lost", async () => {
+  const client = cluster.client();
+  // The client repeats a put only once it knows that the namespace is atomic.
+  await client.add("unsettled");
+  const writes = [() => client.put("unsettled", "1"), () => client.add("unsettled")];
+  for (const write of writes) {
+    for (const [status, code] of [
+      [400, "bad_request"],
+      [413, "payload_too_large"],
+    ] as const) {
+      client.onNextWrite((deliver) => {
+        client.onNextWrite(refusal(status, code));
+        return deliver().then(broken);
+      });
+      expect(await reasonOf(write())).toMatchObject({ status, indeterminate: true });
+    }
+  }
+});
+
 claim("a malformed write id is refused, except in a plain namespace", async () => {
   const client = cluster.client();
   const put = (namespace: string) =>

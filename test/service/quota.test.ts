@@ -251,13 +251,9 @@ test("a sliding window may shrink, but neither grow nor begin", async () => {
   expect(statuses).toEqual([409, 409, 200]);
 });
 
-test("a refusal that leaves no receipt is indeterminate for an idempotency key", async () => {
-  const refusalOf = async (headers: object) =>
-    (await send("PUT", "/v1/kv/atomic/unfenced", "x", headers)).json();
-  const id = `lane.1.${Math.floor(cluster.nodes.clock.wallMs())}`;
-  const code = "quota_exceeded";
-  expect(await refusalOf({ "idempotency-key": "k" })).toMatchObject({ code, indeterminate: true });
-  expect(await refusalOf({ "gyre-write-id": id })).toMatchObject({ code, indeterminate: false });
+test("a refusal at a new atomic key is determinate under an idempotency key", async () => {
+  const response = await send("PUT", "/v1/kv/atomic/unfenced", "x", { "idempotency-key": "k" });
+  expect(await response.json()).toMatchObject({ code: "quota_exceeded", indeterminate: false });
 });
 
 test("a late retry on an atomic key without a row is not told that nothing was stored", async () => {

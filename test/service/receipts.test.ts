@@ -98,13 +98,56 @@ describe("a write that has become invalid", async () => {
     expect(await cluster.total("gyre_atomic_write_rounds_total")).toBe(rounds);
   });
 
-  test("stays refused for a copy that finds it valid", async () => {
-    await configure("app", LOOSE);
-    for (const [id, , write] of cases.filter(([name]) => !name.startsWith("expired"))) {
-      expect([id, (await write(`${id}-new`, expires)).status]).toEqual([id, 409]);
-      expect((await send("GET", `kv/app/${id}-new`)).status).toBe(404);
+  test("gives a new key no row", async () => {
+    const before = await cluster.total("gyre_atomic_write_rounds_total");
+    for (const [id, status, write] of cases) {
+      expect([id, (await write(`${id}-rowless`, expires)).status]).toEqual([id, status]);
+    }
+    expect(await cluster.total("gyre_atomic_write_rounds_total")).toBe(before);
+  });
+
+  test("is not called invalid while its receipt is out of reach", async () => {
+    const expired = cases.filter(([id]) => id.startsWith("expired"));
+    cluster.silent.add(0).add(2);
+    const replies: Reply[] = [];
+    for (const [id, , write] of expired) replies.push(await write(id, expires));
+    cluster.silent.clear();
+    await cluster.pass(15_000);
+    for (const { status, text } of replies) {
+      expect([status, text]).toEqual([503, expect.stringContaining('"indeterminate":true')]);
     }
   });
+
+  // Regression: the refusal left a receipt, so the corrected request got 422, and a valid copy 409.
+  test.each(["absent", "present"])("leaves its idempotency key usable (%s key)", async (state) => {
+    await configure("app", TIGHT);
+    for (const [id, status, write] of cases) {
+      if (state === "present") await send("PUT", `kv/app/${id}-${state}`, 1);
+      expect([id, (await write(`${id}-${state}`, expires)).status]).toEqual([id, status]);
+    }
+    await configure("app", LOOSE);
+    for (const [id, , write] of cases) {
+      const isTouchOfNothing = state === "absent" && id.includes("touch");
+      const wanted = isTouchOfNothing ? 404 : (first.get(id) as Reply).status;
+      expect([id, (await write(`${id}-${state}`, soon())).status]).toEqual([id, wanted]);
+    }
+  });
+});
+
+test("a retry that has become invalid gets the receipt of a failed condition, and another request its own error", async () => {
+  const expires = soon();
+  const failing = (value: string) => ({ op: "put", value, expires, ifMatch: '"1"' });
+  const writes = (value: string) =>
+    [batch(() => failing(value)), transaction(() => failing(value))].entries();
+  const statusesOf = async (value: string): Promise<number[]> => {
+    const statuses: number[] = [];
+    for (const [at, write] of writes(value)) statuses.push((await write(`failed${at}`, 0)).status);
+    return statuses;
+  };
+  expect(await statusesOf("")).toEqual([412, 412]);
+  await cluster.pass(10_000);
+  expect(await statusesOf("")).toEqual([412, 412]);
+  expect(await statusesOf(btoa("other"))).toEqual([400, 400]);
 });
 
 test("a transaction above the quota writes only its primary, and only for an idempotency key", async () => {

@@ -10,11 +10,6 @@ export interface RetryId {
   readonly digest: string;
   /** From `Gyre-Issued`: when the client first sent the write, in ms since 1970. Null without the header. */
   readonly issuedMs: number | null;
-  /**
-   * It is an `Idempotency-Key`, which applications repeat in a new call. The sender of a write id knows all attempts.
-   * Only for the node that responds; peers do not get it.
-   */
-  readonly spansCalls?: boolean;
 }
 
 /** An add whose amount counts for `windowMs`. A negative one takes the newest amounts back, down to 0. */

@@ -32,7 +32,7 @@ import {
   type JobRequest,
   lacksReceipt,
 } from "./job.ts";
-import { keptReceipt } from "./kept-receipt.ts";
+import { keptInReserve, keptReceipt, NO_RECEIPT } from "./kept-receipt.ts";
 import { GET } from "./pass-message.ts";
 import { readInOneRound } from "./read.ts";
 import { type AtomicDeps, Router } from "./router.ts";
@@ -103,7 +103,9 @@ export class AtomicKeys {
 
   /** REQUIRES: the value has at most ATOMIC_VALUE_BYTES_MAX. */
   async put(request: PutRequest): Promise<PutOutcome> {
-    const outcome = await this.#write(request, changeOf(request.content));
+    const outcome = await (request.isLookup
+      ? this.#lookUp(request)
+      : this.#write(request, changeOf(request.content)));
     if (outcome.status !== "decided") return outcome;
     const { result, acks } = outcome;
     if (result.status === "written") return putDone(request.content, result, acks);
@@ -111,7 +113,9 @@ export class AtomicKeys {
   }
 
   async change(request: ChangeRequest): Promise<ChangeOutcome> {
-    const outcome = await this.#write(request, request.change);
+    const outcome = await (request.isLookup
+      ? this.#lookUp(request)
+      : this.#write(request, request.change));
     if (outcome.status !== "decided") return outcome;
     const { result, acks } = outcome;
     if (isChangeResult(result)) return { ...result, acks };
@@ -138,6 +142,16 @@ export class AtomicKeys {
     this.#isClosed = true;
   }
 
+  async #lookUp(
+    request: Pick<PutRequest, "key" | "retry" | "timeoutMs" | "isBulk">,
+  ): Promise<JobOutcome<Unlocked> | typeof NO_RECEIPT> {
+    const { key, retry, timeoutMs, isBulk = false } = request;
+    assert(retry !== undefined, "a lookup must have a retry id");
+    const budget = { dueMs: this.#r.env.clock.monotonicMs() + timeoutMs, isBulk };
+    const outcome = await keptReceipt(this.#r, this, { key, retry }, budget);
+    return (outcome as JobOutcome<Unlocked> | null) ?? NO_RECEIPT;
+  }
+
   async #write(
     request: Pick<
       PutRequest,
@@ -155,7 +169,8 @@ export class AtomicKeys {
       let outcome = await this.run(job);
       if (isLocked(outcome)) outcome = await this.#writePastIntent(job, outcome, dueMs);
       if (outcome.status === "disk-full" && request.retry !== undefined) {
-        outcome = (await keptReceipt(this.#r, this, { key, retry }, { dueMs, isBulk })) ?? outcome;
+        outcome =
+          (await keptInReserve(this.#r, this, { key, retry }, { dueMs, isBulk })) ?? outcome;
       }
       if (outcome.status === "quorum-not-reached" && outcome.indeterminate) {
         this.#r.counters.putsIndeterminate++;

@@ -1,6 +1,6 @@
 /**
- * Finds the receipt of a write that full disks have refused. A retry needs a round like any write, so it is refused
- * too, although its first attempt may have been stored before the disks filled.
+ * Finds the receipt of a write without leaving one (decision 113): for a write that is invalid now, or that full disks
+ * have refused. Its first attempt may have been stored all the same.
  */
 import type { AtomicWrite } from "../../core/atomic/apply.ts";
 import type { RetryId } from "../../core/atomic/operations.ts";
@@ -10,8 +10,9 @@ import { RECEIPT_LIFE_MS } from "../../core/base/limits.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Committed } from "../replica/transaction-requests.ts";
 import { indeterminate } from "./intent-wait.ts";
-import type { Budget, Intents, Registers } from "./intents.ts";
-import { type Decided, type JobFailure, lacksReceipt } from "./job.ts";
+import type { Budget, Intents, Read, Registers } from "./intents.ts";
+import { type Decided, type JobFailure, type JobOutcome, lacksReceipt } from "./job.ts";
+import { NEVER_WRITTEN } from "./read.ts";
 
 type Deps = Needs<"clock" | "env">;
 
@@ -19,54 +20,88 @@ interface Keys extends Pick<Registers, "run"> {
   readonly intents: Intents;
 }
 
+interface Write {
+  readonly key: Key;
+  readonly retry: RetryId;
+}
+
+/** What a lookup tells the service if it finds nothing. */
+export const NO_RECEIPT = { status: "receipt-dropped", horizonMs: 0 } as const;
+
 /** A key that has not changed for this long has no receipt of a change. Half of it is the margin for clocks. */
 const CHANGED_WITHIN_MS = 2 * RECEIPT_LIFE_MS;
 
-/**
- * Null if there is none, or the owners cannot tell. It sends a delete, which may use their reserve (reserve.ts). That
- * adds nothing to the key: it is dated behind every horizon, so it is refused unless it finds the receipt.
- */
+/** Dates a write behind every horizon, so that it is refused unless it finds its receipt. */
+export function backdated(retry: RetryId): RetryId {
+  return { ...retry, issuedMs: 0 };
+}
+
+/** Null if there is none. It gives no key a row. */
 export async function keptReceipt(
   r: Deps,
   keys: Keys,
-  write: { readonly key: Key; readonly retry: RetryId },
+  write: Write,
+  budget: Budget,
+): Promise<JobOutcome | null> {
+  const outcome = await lookUp(r, keys, write, budget, (read) => read !== NEVER_WRITTEN);
+  // An earlier attempt may be stored at owners that did not respond.
+  return outcome?.status === "quorum-not-reached" ? { ...outcome, indeterminate: true } : outcome;
+}
+
+/**
+ * The same on full disks, and null also if the owners cannot tell. It asks only at a key that has changed recently.
+ * Otherwise each refused key would take a ledger from the reserve.
+ */
+export async function keptInReserve(
+  r: Deps,
+  keys: Keys,
+  write: Write,
   budget: Budget,
 ): Promise<Decided | null> {
-  const { key, retry } = write;
-  // Otherwise each refused key would take a row or a ledger from the reserve.
+  const hasChanged = ({ value: { stamp } }: Read): boolean =>
+    stamp > 0 && stamp / 1000 >= r.clock.nowForExpiryMs() - CHANGED_WITHIN_MS;
+  const outcome = await lookUp(r, keys, write, budget, hasChanged);
+  return outcome?.status === "decided" ? outcome : null;
+}
+
+/** It sends a delete that cannot apply, because a delete may use the reserve of full owners (reserve.ts). */
+async function lookUp(
+  r: Deps,
+  keys: Keys,
+  { key, retry }: Write,
+  budget: Budget,
+  mayHaveReceipt: (read: Read) => boolean,
+): Promise<JobOutcome | null> {
   const read = await keys.intents.read(key, budget);
-  if (read.status !== "decided") return null;
-  const { stamp } = read.result.value;
-  if (stamp === 0 || stamp / 1000 < r.clock.nowForExpiryMs() - CHANGED_WITHIN_MS) return null;
+  if (read.status !== "decided") return read;
+  if (!mayHaveReceipt(read.result)) return null;
   const operation: AtomicWrite = {
     change: { op: "delete" },
     ifMatch: { tags: [] },
     ifNoneMatch: null,
     seenRevision: null,
-    retry: { ...retry, issuedMs: 0 },
+    retry: backdated(retry),
     ttlMs: 0,
   };
   const timeoutMs = budget.dueMs - r.env.clock.monotonicMs();
   const isBulk = budget.isBulk === true;
   const outcome = await keys.run({ key, operation, timeoutMs, isBulk, hops: 0 });
-  return outcome.status === "decided" && !lacksReceipt(outcome.result) ? outcome : null;
+  return outcome.status === "decided" && lacksReceipt(outcome.result) ? null : outcome;
 }
 
-/** The same at a transaction's primary. As after any commit, success waits until all keys are finished. */
-export async function keptCommit(
-  r: Deps,
-  keys: Keys,
-  write: { readonly key: Key; readonly retry: RetryId },
+/** Null unless the receipt is that of a commit. As after any commit, success waits until all keys are finished. */
+export async function finishedCommit(
+  intents: Intents,
+  primary: Key,
+  { result, acks }: Decided,
   budget: Budget,
 ): Promise<Committed | JobFailure | null> {
-  const { intents } = keys;
-  const receipt = await keptReceipt(r, keys, write, budget);
-  if (receipt?.result.status !== "written") return null;
-  const { revision } = receipt.result;
-  const read = await intents.read(write.key, budget);
-  if (read.status !== "decided") return indeterminate(intents.r, write.key, read);
+  if (result.status !== "written") return null;
+  const { revision } = result;
+  const read = await intents.read(primary, budget);
+  if (read.status !== "decided") return indeterminate(intents.r, primary, read);
   const decision = read.result.pending?.decisions.find((one) => one.revision === revision);
-  const unfinished = decision && (await intents.complete(write.key, decision, budget));
-  if (unfinished) return indeterminate(intents.r, write.key, unfinished);
-  return { status: "committed", revision, etag: etagOfRevision(revision), acks: receipt.acks };
+  const unfinished = decision && (await intents.complete(primary, decision, budget));
+  if (unfinished) return indeterminate(intents.r, primary, unfinished);
+  return { status: "committed", revision, etag: etagOfRevision(revision), acks };
 }

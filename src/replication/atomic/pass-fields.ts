@@ -59,7 +59,7 @@ export function asByteString(field: WireField<Uint8Array>): WireField<string> {
 
 const digest = asByteString(bytes(64));
 
-export const retry = struct<Omit<RetryId, "spansCalls">>(
+export const retry = struct<RetryId>(
   { lane: digest, sequence: count, digest, issuedMs: nullable(count) },
   FIELDS_MAX,
 );

@@ -19,7 +19,8 @@ import type { Job } from "./job.ts";
 import { type RoundDeps, runRound } from "./round.ts";
 import { ownRow, type Vote } from "./vote.ts";
 
-const NEVER_WRITTEN: AtomicResult = { status: "read", value: valueSibling(0, 0, TOMBSTONE) };
+/** The result for a key without a row. */
+export const NEVER_WRITTEN: AtomicResult = { status: "read", value: valueSibling(0, 0, TOMBSTONE) };
 
 /** A higher promise shows that the ballot may have lost: anti-entropy spreads such values too. */
 function choiceOf({ ballot, promise }: Vote): number | null {

@@ -58,6 +58,8 @@ export interface PutRequest extends KeyRequest {
   readonly conflict: ConflictPolicy;
   /** Only for an atomic key, where it replaces `content.idempotencyKey`. */
   readonly retry?: RetryId;
+  /** With `retry`: stores nothing, and gets the result of an earlier attempt or else `receipt-dropped`. */
+  readonly isLookup?: boolean;
   /** Only for an atomic key, whose TTL starts when the write is applied. See AtomicWrite. */
   readonly ttlMs?: number;
   /** Makes it an add to a counter, whose coordinator fills in the content. Only replication sets it. */

@@ -22,6 +22,8 @@ export interface TransactRequest {
   readonly operations: readonly TransactionOperation[];
   /** Covers the whole request. Without it, the node lends a lane. */
   readonly retry?: RetryId;
+  /** See PutRequest. */
+  readonly isLookup?: boolean;
   /** The request locks and commits nothing. Unless it has a receipt, it gets one with this failure. */
   readonly rejection?: { readonly index: number; readonly failure: ReceiptFailure };
   /** Time left for the whole request, in ms. */

@@ -11,7 +11,13 @@ import { type AtomicKeys, foundOf } from "../atomic/atomic-keys.ts";
 import { seemsAvailable, withMarginMs } from "../atomic/estimates.ts";
 import { contentionTimeout, indeterminate } from "../atomic/intent-wait.ts";
 import type { Budget } from "../atomic/intents.ts";
-import { keptCommit } from "../atomic/kept-receipt.ts";
+import {
+  backdated,
+  finishedCommit,
+  keptInReserve,
+  keptReceipt,
+  NO_RECEIPT,
+} from "../atomic/kept-receipt.ts";
 import type { AtomicDeps } from "../atomic/router.ts";
 import type {
   GetTogetherOutcome,
@@ -85,13 +91,16 @@ export class Transactions {
     counters.transactions++;
     try {
       const task = { keys, work, budget: this.#budgetOf(request) };
+      if (request.isLookup) return await this.#lookUp(task, work, primary);
       const { rejection } = request;
       let outcome = asWrite(
         await (rejection === undefined ? this.#route(task) : this.#withoutTurn(task, rejection)),
       );
       if (outcome.status === "disk-full" && request.retry !== undefined) {
-        const write = { key: primary, retry };
-        outcome = (await keptCommit(this.#r, this.#atomic, write, task.budget)) ?? outcome;
+        const { budget } = task;
+        const receipt = await keptInReserve(this.#r, this.#atomic, { key: primary, retry }, budget);
+        const { intents } = this.#atomic;
+        outcome = (receipt && (await finishedCommit(intents, primary, receipt, budget))) ?? outcome;
       }
       if (outcome.status === "committed") counters.transactionsCommitted++;
       if (outcome.status !== "quorum-not-reached") return outcome;
@@ -125,6 +134,21 @@ export class Transactions {
     if (!isTurn(turn)) return { outcome: await this.#withoutTurn(task, turn), hasWaited: true };
     if (turn.hasWaited) this.#arbiter.noteContention(keys);
     return { outcome: await this.#run(task, turn), hasWaited: turn.hasWaited };
+  }
+
+  /** The result of an earlier attempt. It locks nothing, and leaves no receipt. */
+  async #lookUp(task: Task, work: Write, primary: Key): Promise<WriteOutcome> {
+    const { budget } = task;
+    const { retry } = work;
+    const receipt = await keptReceipt(this.#r, this.#atomic, { key: primary, retry }, budget);
+    if (receipt === null) return NO_RECEIPT;
+    if (receipt.status !== "decided") return receipt;
+    const commit = await finishedCommit(this.#atomic.intents, primary, receipt, budget);
+    if (commit !== null) return commit;
+    // Only a transaction's own step is told which operation was rejected. The failure in this one is never stored.
+    const reject = { ...task, work: { ...work, retry: backdated(retry) } };
+    const failure = { status: "precondition-failed", revision: 0 } as const;
+    return asWrite(await this.#withoutTurn(reject, { index: 0, failure }));
   }
 
   /**

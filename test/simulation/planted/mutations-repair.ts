@@ -237,9 +237,9 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   {
     name: "a batch reports 204 for a failed put",
     file: "src/service/batch.ts",
-    find: ": refusePut(parts.store, request, target.deferred));",
+    find: ": receiptOr(target.deferred, request, (one) => parts.store.put(one)));",
     replace:
-      ': refusePut(parts.store, request, target.deferred));\n    if (done.status !== "ok") return this.#finish({ kind: "written", target, deleted: true, done: { context: null } });',
+      ': receiptOr(target.deferred, request, (one) => parts.store.put(one)));\n    if (done.status !== "ok") return this.#finish({ kind: "written", target, deleted: true, done: { context: null } });',
     seed: 5,
   },
   {
