@@ -293,28 +293,78 @@ describe("the guide to transactions", () => {
       ["7", "bob"],
       ["8", "ann"],
     ] as const;
-    await client.putJson("posts/7", { score: 0 });
+    await client.putJson("posts/7", { title: "Tea" });
     const counted = await Promise.all(votes.map(([post, user]) => vote(post, user)));
-    const ported = [
-      counted.filter(Boolean).length,
-      await client.getJson("posts/7"),
-      await client.getJson("stats/votes"),
-    ];
-    expect(ported).toEqual([2, { score: 2 }, 2]);
+    const ported = [counted.filter(Boolean).length, await client.getJson("scores/7")];
+    expect(ported).toEqual([2, 2]);
 
     const guide = readFileSync(join(ROOT, "docs/guides/transactions.md"), "utf8");
     const program = `const kv = await Deno.openKv(":memory:");
       ${/^```javascript\n([\s\S]*?)^```$/m.exec(guide)?.[1]}
       await kv.set(["posts", "7"], { score: 0 });
       const counted = await Promise.all(${JSON.stringify(votes)}.map((each) => vote(...each)));
-      const [post, sum] = await kv.getMany([["posts", "7"], ["stats", "votes"]]);
-      console.log(JSON.stringify([counted.filter(Boolean).length, post.value, Number(sum.value.value)]));`;
+      const post = await kv.get(["posts", "7"]);
+      console.log(JSON.stringify([counted.filter(Boolean).length, post.value.score]));`;
     const said = execFileSync(join(PINNED, "deno"), ["eval", "--unstable-kv", program], {
       cwd: directory,
       encoding: "utf8",
       env: { ...process.env, DENO_NO_UPDATE_CHECK: "1" },
     });
     expect(JSON.parse(said)).toEqual(ported);
+  });
+});
+
+describe("the guide to transactions, between regions 80 ms apart,", () => {
+  const REGIONS = ["eu", "us", "ap"];
+  let distant: ServeCluster;
+  let client: GyreClient;
+  beforeAll(async () => {
+    distant = new ServeCluster({ nodes: 3, regions: REGIONS, wanDelayMs: 40 });
+    await distant.start();
+    client = createClient({ endpoints: distant.node(0).url, namespace: "site" });
+    await client.createNamespace("site", { kind: "atomic", transactions: true });
+  });
+  afterAll(() => distant.close());
+
+  /** Calls the program `count` times at once. It runs once in each region, and the calls are spread over those. */
+  async function burst<Program, Result>(
+    name: string,
+    count: number,
+    call: (program: Program, index: number) => Promise<Result>,
+  ): Promise<Result[]> {
+    const programs: Program[] = [];
+    for (const [index, region] of REGIONS.entries()) {
+      const text = textOf(name)
+        .replace("http://127.0.0.1:7101", distant.node(index).url)
+        .replace("http://127.0.0.1:7102", distant.node((index + 1) % REGIONS.length).url);
+      programs.push(await import(pathToFileURL(build(`${name} in ${region}`, text)).href));
+    }
+    const calls = Array.from({ length: count }, (_, index) =>
+      call(programs[index % programs.length] as Program, index),
+    );
+    return await Promise.all(calls);
+  }
+
+  test("counts 12 votes for one post at once", async () => {
+    await client.putJson("posts/1", { title: "Tea" });
+    const counted = await burst(
+      "A port from Deno KV",
+      12,
+      ({ vote }: { vote(post: string, user: string): Promise<boolean> }, user) =>
+        vote("1", `${user}`),
+    );
+    expect(counted).toEqual(Array(12).fill(true));
+    expect(await client.getJson<number>("scores/1")).toBe(12);
+  });
+
+  test("takes 40 payments to one shop at once", async () => {
+    type Bank = { transfer(id: string, from: string, to: string, cents: number): Promise<string> };
+    await Promise.all(Array.from({ length: 40 }, (_, user) => client.add(`balance:${user}`, 100)));
+    const outcomes = await burst("A transfer", 40, ({ transfer }: Bank, user) =>
+      transfer(`order-${user}`, `${user}`, "shop", 30),
+    );
+    expect(outcomes).toEqual(Array(40).fill("done"));
+    expect(await client.getJson<number>("balance:shop")).toBe(40 * 30);
   });
 });
 
