@@ -116,6 +116,97 @@ for (const algorithm of ["fixed", "sliding"] as const) {
   );
 }
 
+const UNKNOWN = { indeterminate: true, contended: false };
+/** Its timeout runs by the client's clock. */
+const slidingOf = (client: GyreClient, limit = 9) =>
+  createRateLimiter(client, { algorithm: "sliding", limit, windowSeconds: 60, timeoutMs: 1_000 });
+const later = <T>(delayMs: number, act: () => Promise<T>) => cluster.sleep(delayMs).then(act);
+
+claim("a sliding call that times out before any write of its own is contended", async () => {
+  const client = cluster.client();
+  const limiter = slidingOf(client);
+  client.intercept = (_, deliver) => later(400, deliver);
+  const first = limiter.limit("waits");
+  // The second waits for the write of the first. Then it shares a slow read with the third.
+  await cluster.sleep(500);
+  client.intercept = ({ method }, deliver) => later(method === "GET" ? 700 : 0, deliver);
+  const startMs = nowMs();
+  const third = later(290, () => limiter.limit("waits"));
+  expect(await reasonOf(limiter.limit("waits"))).toMatchObject(CLEAR);
+  expect(nowMs() - startMs).toBeLessThanOrEqual(1_001);
+  expect(await Promise.all([first, third])).toMatchObject([{ remaining: 8 }, { remaining: 7 }]);
+});
+
+for (const write of ["add", "swap"]) {
+  const connect = async () => {
+    const client = cluster.client();
+    const limiter = slidingOf(client);
+    if (write === "swap") client.onNextWrite(refusal(409, "members_too_old"));
+    await limiter.limit("warm");
+    const delay = (readMs: number, writeMs: number): void => {
+      client.intercept = ({ method }, deliver) =>
+        later(method === "GET" ? readMs : writeMs, deliver);
+    };
+    return { limiter, delay };
+  };
+
+  claim(`a sliding call that times out in a shared ${write} may have counted`, async () => {
+    const { limiter, delay } = await connect();
+    delay(0, 400);
+    const first = limiter.limit(write);
+    await cluster.sleep(100);
+    delay(100, 650);
+    const early = [limiter.limit(write), limiter.peek(write)].map(reasonOf);
+    const late = later(290, () => limiter.limit(write));
+    expect(await Promise.all(early)).toMatchObject([UNKNOWN, CLEAR]);
+    expect(await Promise.all([first, late])).toMatchObject([{ remaining: 8 }, { remaining: 6 }]);
+  });
+
+  claim(`a sliding call's ${write} does not get the timeout of an earlier call`, async () => {
+    const { limiter, delay } = await connect();
+    delay(450, 560);
+    const early = reasonOf(limiter.limit(`${write}:joined`));
+    const late = later(440, () => limiter.limit(`${write}:joined`));
+    await cluster.sleep(900);
+    delay(0, 0);
+    await early;
+    expect(await late).toMatchObject({ allowed: true });
+  });
+}
+
+claim("each part of a sliding limiter's group gets the error of its own write", async () => {
+  const client = cluster.client();
+  const limiter = slidingOf(client);
+  const responses = [
+    refusal(412, "precondition_failed", { reason: "out_of_range", value: 7, expiresAtMs: 1 }),
+    contended,
+    refusal(403, "forbidden", { indeterminate: true }),
+  ];
+  client.intercept = ({ method }, deliver) =>
+    (method === "GET" ? deliver : (responses.shift() ?? deliver))();
+  const errors = await times(3, () => reasonOf(limiter.limit("parts")));
+  expect(errors.slice(0, 2)).toMatchObject([CLEAR, UNKNOWN]);
+});
+
+claim("a sliding call that is nearly out of time is left out of the parts", async () => {
+  const client = cluster.client();
+  const limiter = slidingOf(client);
+  const full = refusal(412, "precondition_failed", {
+    reason: "out_of_range",
+    value: 7,
+    expiresAtMs: 1,
+  });
+  const endMs = nowMs() + 1_000;
+  let writes = 0;
+  client.intercept = ({ method }, deliver) => {
+    if (method === "GET") return later(300, deliver);
+    return writes++ === 0 ? later(endMs - 20 - nowMs(), full) : later(50, deliver);
+  };
+  const early = reasonOf(limiter.limit("late-part"));
+  const late = later(290, () => limiter.limit("late-part"));
+  expect(await Promise.all([early, late])).toMatchObject([CLEAR, { remaining: 8 }]);
+});
+
 claim("a fixed limiter whose read fails beside its add says that it may have counted", async () => {
   const options = { algorithm: "fixed", limit: 9, windowSeconds: 61, nowMs } as const;
   await createRateLimiter(cluster.client(), options).limit("beside");
@@ -162,3 +253,17 @@ for (const [name, call] of Object.entries(ADAPTERS))
   claim(`${name} serves ${CALLERS} callers of one key, each with its own client`, async () => {
     expect(await times(CALLERS, (i) => call(cluster.client(i), name))).toHaveLength(CALLERS);
   });
+
+claim("unstorage writes 2,000 keys, and reads them together and as a snapshot does", async () => {
+  const client = cluster.client(0, { namespace: "default" });
+  client.intercept = (_, deliver) => later(300, deliver);
+  const driver = createDriver({ client });
+  const items = Array.from({ length: 2_000 }, (_, i) => ({ key: `${10_000 + i}`, value: `${i}` }));
+  await driver.setItems(items);
+  expect(await driver.getItems(items)).toEqual(items);
+  const snapshot = (await driver.getKeys()).map(async (key) => ({
+    key,
+    value: await driver.getItem(key),
+  }));
+  expect(await Promise.all(snapshot)).toEqual(items);
+});

@@ -1,6 +1,6 @@
 /** What limiters do with their keys: peek, refund and reset, lost expiries, and windows that share a key. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { createClient, GyreConnectionError } from "../../src/client/client.ts";
+import { createClient } from "../../src/client/client.ts";
 import { createRateLimiter, type RateLimiter } from "../../src/client/coordination/rate-limit.ts";
 import { ClientCluster } from "../support/client-cluster.ts";
 import { reasonOf } from "../support/client-world.ts";
@@ -190,7 +190,7 @@ test("a call that queues behind one that hangs keeps its timeout, or the client'
     const options = { algorithm: "sliding", limit: 5, windowSeconds: 1, timeoutMs: own } as const;
     const limiter = createRateLimiter(client, options);
     void limiter.limit("k");
-    expect(await reasonOf(limiter.limit("k"))).toBeInstanceOf(GyreConnectionError);
+    expect(await reasonOf(limiter.limit("k"))).toMatchObject({ contended: true });
     expect([...timeouts]).toEqual([1]);
   }
 });

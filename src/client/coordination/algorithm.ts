@@ -1,7 +1,9 @@
 /** What each algorithm of a rate limiter implements. */
 import type { Decision } from "../../core/atomic/window-log.ts";
-import type { CallOptions } from "../contract/types.ts";
+import type { ClientWorld } from "../contract/http.ts";
+import type { CallOptions, GyreClient } from "../contract/types.ts";
 import { reserveMs, tooLate } from "../operations/attempts.ts";
+import { systemWorld } from "../transport/system-world.ts";
 
 /**
  * The options of a call's next request. Its `timeoutMs` is what the call has left.
@@ -13,7 +15,7 @@ export type Call = (purpose?: "write") => CallOptions;
 export function callFor(
   options: Omit<CallOptions, "timeoutMs">,
   timeoutMs: number,
-  steadyMs = () => performance.now(),
+  steadyMs: () => number,
 ): Call {
   const endMs = steadyMs() + timeoutMs;
   return (purpose) => {
@@ -21,6 +23,11 @@ export function callFor(
     if (purpose === "write" && leftMs <= reserveMs(timeoutMs)) throw tooLate("the cluster");
     return { ...options, timeoutMs: leftMs };
   };
+}
+
+/** The client's clock and timers. A program's own wrapper around a client has none, and gets those of the runtime. */
+export function worldOf(client: GyreClient): ClientWorld {
+  return (client as GyreClient & { readonly time?: ClientWorld }).time ?? systemWorld();
 }
 
 /** As in RateLimiter. REQUIRES: 1 <= cost <= limit. */

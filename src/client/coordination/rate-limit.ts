@@ -5,7 +5,7 @@ import { isServerRuntime } from "../coalesce/tick.ts";
 import { checkCall, wrongType } from "../contract/checks.ts";
 import type { GyreClient } from "../contract/types.ts";
 import { type Known, warnOfUnknown } from "../contract/warnings.ts";
-import { type Algorithm, callFor } from "./algorithm.ts";
+import { type Algorithm, callFor, worldOf } from "./algorithm.ts";
 import { FixedWindow } from "./fixed.ts";
 import { explain } from "./kinds.ts";
 import { LocalWindow } from "./local.ts";
@@ -103,7 +103,11 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
     checkCall(given);
     const known = method === "reset" ? { signal: true } : CALL_OPTIONS;
     warnOfUnknown(`A rate limiter's ${method}`, given, known);
-    const call = callFor({ namespace, signal }, timeoutMs, clock);
+    const call = callFor(
+      { namespace, signal },
+      timeoutMs,
+      clock ?? (() => worldOf(client).nowMs()),
+    );
     try {
       return (await algorithm[method](prefix + key, cost, call)) as never;
     } catch (error) {

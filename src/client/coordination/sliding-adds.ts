@@ -9,10 +9,14 @@ import { isConflict, msOf } from "./keys.ts";
 export interface Waiter {
   readonly method: "limit" | "peek" | "refund";
   readonly cost: number;
+  readonly call: Call;
   /** Once it has been resolved or rejected, a call no longer counts. */
   isWaiting: boolean;
+  /** Its cost is in a write that may take effect. */
+  isInWrite: boolean;
   /** A refund ignores the decision. */
   resolve(decision: Decision): void;
+  reject(error: unknown): void;
 }
 
 interface Round {
@@ -42,9 +46,10 @@ export async function decideByAdds(round: Round, waiters: readonly Waiter[]): Pr
     waiters.filter((waiter) => waiter.isWaiting && waiter.method === method);
   const refunds = waiting("refund");
   const refunded = Math.min(costOf(refunds), Number.MAX_SAFE_INTEGER);
-  if (refunded > 0 && log.used > 0) log.catchUp((await add(round, -refunded)).used);
+  if (refunded > 0 && log.used > 0) log.catchUp((await add(round, refunds, -refunded)).used);
   for (const waiter of refunds) waiter.resolve(log.peek(0, limit));
   if (!(await count(round, fitting(round, waiting("limit"))))) {
+    for (const waiter of waiting("limit")) refuseIfLate(waiter);
     const rest = fitting(round, waiting("limit"));
     const size = Math.ceil(rest.length / PARTS_MAX);
     const parts: Promise<boolean>[] = [];
@@ -70,6 +75,15 @@ export function needsSwap(error: unknown): error is GyreError {
   return [400, 409].includes(error.status);
 }
 
+/** The write has the deadline of the latest call. An earlier one could time out during it, and still be counted. */
+export function refuseIfLate(waiter: Waiter): void {
+  try {
+    waiter.call("write");
+  } catch (error) {
+    waiter.reject(error);
+  }
+}
+
 /** In order, each call that the log has room for after the ones before it. */
 function fitting({ log, limit }: Round, waiters: readonly Waiter[]): Waiter[] {
   let room = limit - log.used;
@@ -85,7 +99,7 @@ async function count(round: Round, group: readonly Waiter[]): Promise<boolean> {
   if (group.length === 0) return true;
   const { log, limit } = round;
   const total = costOf(group);
-  const { allowed, used, resetMs } = await add(round, total);
+  const { allowed, used, resetMs } = await add(round, group, total);
   // The responses to parts arrive in any order.
   log.catchUp(Math.max(used, log.used));
   if (!allowed && group.length > 1) return false;
@@ -99,19 +113,27 @@ async function count(round: Round, group: readonly Waiter[]): Promise<boolean> {
 
 async function add(
   { client, key, limit, windowMs, log, call }: Round,
+  group: readonly Waiter[],
   by: number,
 ): Promise<Omit<Decision, "remaining"> & { readonly used: number }> {
   // The log's times are those of the clients, also of 0.5.0, so the node's clock must not date it.
   const options = { max: limit, windowMs, atMs: log.nowMs };
+  for (const waiter of group) waiter.isInWrite = true;
   try {
     const { value, expires } = await outlastCrowd(call, (next) =>
       client.add(key, by, { ...next, ...options }),
     );
     return { allowed: true, used: value, resetMs: msOf(expires) };
   } catch (error) {
-    if (!isConflict(error) || error.reason !== "out_of_range") throw error;
-    const { value, expiresAtMs } = error.problem;
-    return { allowed: false, used: Number(value), resetMs: Number(expiresAtMs) };
+    if (isConflict(error) && error.reason === "out_of_range") {
+      const { value, expiresAtMs } = error.problem;
+      return { allowed: false, used: Number(value), resetMs: Number(expiresAtMs) };
+    }
+    // The error of another part would say nothing about this write.
+    if (!needsSwap(error)) for (const waiter of group) waiter.reject(error);
+    throw error;
+  } finally {
+    for (const waiter of group) waiter.isInWrite = false;
   }
 }
 

@@ -3,19 +3,19 @@
  * Other calls then have the node change it, or change it by compare-and-swap where the node cannot.
  */
 import { type Decision, WindowLog } from "../../core/atomic/window-log.ts";
-import { GyreConnectionError } from "../contract/errors.ts";
+import { type GyreError, ownError } from "../contract/errors.ts";
 import type { GyreClient, GyreValue } from "../contract/types.ts";
+import { reserveMs } from "../operations/attempts.ts";
 import { onAbort } from "../transport/signals.ts";
-import type { Algorithm, Call } from "./algorithm.ts";
+import { after } from "../transport/system-world.ts";
+import { type Algorithm, type Call, worldOf } from "./algorithm.ts";
 import { TIMER_MS_MAX } from "./numbers.ts";
-import { decideByAdds, needsSwap, type Waiter } from "./sliding-adds.ts";
+import { decideByAdds, needsSwap, refuseIfLate, type Waiter } from "./sliding-adds.ts";
 import { type Window, WindowKeys } from "./window-keys.ts";
 
 interface Queued extends Waiter {
-  readonly call: Call;
   /** Makes the call time out by itself, because the update that takes it up may have the deadline of a later one. */
   startTimer(): void;
-  reject(error: unknown): void;
 }
 
 /** After a refusal by a cluster that is too old for adds, a call begins with a swap for this long. */
@@ -55,7 +55,7 @@ export class SlidingWindow implements Algorithm {
   }
 
   #enqueue(key: string, method: Waiter["method"], cost: number, call: Call): Promise<Decision> {
-    let timer: ReturnType<typeof setTimeout> | undefined;
+    let stopTimer: (() => void) | undefined;
     let stop = (): void => undefined;
     return new Promise<Decision>((resolve, reject) => {
       const waiter: Queued = {
@@ -63,9 +63,12 @@ export class SlidingWindow implements Algorithm {
         cost,
         call,
         isWaiting: true,
+        isInWrite: false,
         startTimer: () => {
-          const delayMs = Math.min(call().timeoutMs ?? TIMER_MS_MAX, TIMER_MS_MAX);
-          timer ??= setTimeout(() => waiter.reject(timedOut()), delayMs);
+          if (!waiter.isWaiting) return;
+          stopTimer ??= after(worldOf(this.#client), call().timeoutMs ?? TIMER_MS_MAX, () =>
+            waiter.reject(timedOut(waiter)),
+          );
         },
         resolve: (decision) => {
           waiter.isWaiting = false;
@@ -83,7 +86,7 @@ export class SlidingWindow implements Algorithm {
       waiter.startTimer();
     }).finally(() => {
       stop();
-      clearTimeout(timer);
+      stopTimer?.();
     });
   }
 
@@ -98,9 +101,13 @@ export class SlidingWindow implements Algorithm {
       const latest = served.at(-1);
       if (latest === undefined) break;
       try {
-        const call: Call = (purpose) => ({ ...latest.call(purpose), signal: undefined });
+        // The calls that the update takes up later have more time left.
+        const call: Call = (purpose) => ({
+          ...(served.at(-1) ?? latest).call(purpose),
+          signal: undefined,
+        });
         swapsFirst = !(await this.#update(key, served, queue, call, swapsFirst));
-        for (const waiter of served) if (waiter.isWaiting) waiter.startTimer();
+        for (const waiter of served) waiter.startTimer();
       } catch (error) {
         for (const waiter of served) waiter.reject(error);
       }
@@ -120,25 +127,36 @@ export class SlidingWindow implements Algorithm {
     swapsFirst: boolean,
   ): Promise<boolean> {
     const { limit, windowMs, nowMs } = this.#window;
+    const latest = served.at(-1) as Queued;
     let attempts = 0;
     let finish: (at: string) => unknown = () => undefined;
     const change = (stored: GyreValue | undefined): string | null | undefined => {
-      for (const waiter of queue.splice(0)) served.push(waiter);
-      for (const waiter of served) refuseIfLate(waiter);
       const log = new WindowLog(stored?.json(), windowMs, Math.floor(nowMs()));
       const isFirst = attempts++ === 0;
       // A lost swap is a reason to ask again: after an upgrade, it could lose to the adds of others every time.
       const isOld = log.nowMs < this.#addsFromMs && (isFirst || swapsFirst);
       // The node takes only a log that bears this window's name, which a swap gives it.
       const isUnnamed = stored !== undefined && !this.#keys.owns(stored);
-      if (!(isOld || isUnnamed || (isFirst && swapsFirst))) {
+      const swaps = isOld || isUnnamed || (isFirst && swapsFirst);
+      // An add gets a new timeout. A swap keeps that of its read, and would cut off a call that came much later.
+      const count = swaps
+        ? queue.filter((waiter) => endsWith(waiter, latest)).length
+        : queue.length;
+      takeUp(served, queue.splice(0, count));
+      if (!swaps) {
         const client = this.#client;
         finish = (at) => decideByAdds({ client, key: at, limit, windowMs, log, call }, served);
         return undefined;
       }
       const resolvers = served
         .filter(({ isWaiting }) => isWaiting)
-        .map((waiter) => waiter.resolve.bind(undefined, apply(log, waiter, limit)));
+        .map((waiter) => {
+          const decision = apply(log, waiter, limit);
+          const { method } = waiter;
+          waiter.isInWrite =
+            method === "limit" ? decision.allowed : method === "refund" && log.isChanged;
+          return () => waiter.resolve(decision);
+        });
       finish = () => {
         for (const resolve of resolvers) resolve();
       };
@@ -160,13 +178,20 @@ export class SlidingWindow implements Algorithm {
   }
 }
 
-/** The write has the deadline of the latest call. An earlier one could time out during it, and still be counted. */
-function refuseIfLate(waiter: Queued): void {
-  try {
-    waiter.call("write");
-  } catch (error) {
-    waiter.reject(error);
+/** Precedes each attempt. If there was an earlier one, its swap has been refused, or not sent. */
+function takeUp(served: Queued[], arrived: readonly Queued[]): void {
+  for (const waiter of arrived) served.push(waiter);
+  for (const waiter of served) {
+    waiter.isInWrite = false;
+    refuseIfLate(waiter);
+    if (served.length > 1) waiter.startTimer();
   }
+}
+
+/** Whether a call has about the same deadline as an earlier one. */
+function endsWith({ call }: Queued, earlier: Queued): boolean {
+  const { timeoutMs: leftMs = 0 } = call();
+  return leftMs - (earlier.call().timeoutMs ?? 0) <= reserveMs(leftMs);
 }
 
 function apply(log: WindowLog, { method, cost }: Waiter, limit: number): Decision {
@@ -175,8 +200,15 @@ function apply(log: WindowLog, { method, cost }: Waiter, limit: number): Decisio
   return log.peek(cost, limit);
 }
 
-/** As the client reports a timeout. */
-function timedOut(): GyreConnectionError {
-  const cause = Object.assign(new Error("timed out"), { name: "TimeoutError" });
-  return new GyreConnectionError("the cluster", { cause });
+/** The request that is under way has a later deadline, so this is no sign of an outage. */
+function timedOut({ isInWrite }: Waiter): GyreError {
+  const outcome = isInWrite
+    ? "the write that it shares with other calls has no response yet. It may still take effect"
+    : "it has waited for other calls on its key. Nothing was written";
+  return ownError(503, "the cluster", {
+    code: "quorum_not_reached",
+    detail: `The rate limiter's call timed out: ${outcome}`,
+    indeterminate: isInWrite,
+    contended: !isInWrite,
+  });
 }

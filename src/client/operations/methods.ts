@@ -8,7 +8,7 @@ import {
   checkWrite,
   wrongType,
 } from "../contract/checks.ts";
-import type { HttpResponse } from "../contract/http.ts";
+import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import {
   ADD_OPTIONS,
   CALL_OPTIONS,
@@ -101,7 +101,6 @@ import { runBatch } from "./batch.ts";
 import type { Defaults } from "./defaults.ts";
 import { valuePage } from "./list-values.ts";
 import { inNamespace, makeNamespace } from "./namespaces.ts";
-import type { Time } from "./pace.ts";
 import { listKeys, listRequest, withPageSize } from "./pages.ts";
 import { countKeys, deleteRange } from "./prefix.ts";
 import { transact } from "./transact.ts";
@@ -153,8 +152,8 @@ export class Client implements GyreClient {
     this.#defaults = defaults;
   }
 
-  /** For the adapters, which pace their batches by the client's clock. */
-  get time(): Time {
+  /** For the adapters and limiters, which use the client's clock and timers. */
+  get time(): ClientWorld {
     return this.#defaults.world;
   }
 
