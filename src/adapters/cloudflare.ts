@@ -55,9 +55,12 @@ async function call<T>(method: string, act: () => Promise<T>): Promise<T> {
     return await act();
   } catch (cause) {
     // By name, because a shared client may come from the package's other build, with its own GyreError.
-    const { name, status, message } = Object(cause) as Partial<Refusal | GyreError>;
+    const { name, status, message, indeterminate } = Object(cause) as Partial<
+      Refusal | GyreError
+    > & { readonly indeterminate?: boolean };
     if (name !== "Refusal" && name !== "GyreError") throw cause;
     const shown = NATIVE_STATUSES.has(status) ? 400 : status;
-    throw new Error(`KV ${method} failed: ${shown} ${message}`, { cause });
+    const error = new Error(`KV ${method} failed: ${shown} ${message}`, { cause });
+    throw indeterminate ? Object.assign(error, { indeterminate }) : error;
   }
 }

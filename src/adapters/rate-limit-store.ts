@@ -1,7 +1,7 @@
 /** The entry point of gyre/rate-limit-store: exact fixed windows for express-rate-limit and hono-rate-limiter. */
 import type { AddResult } from "../client/contract/types.ts";
 import { AtomicKeyspace, checkWindow } from "./keyspace/atomic-keyspace.ts";
-import { allowUnmet } from "./keyspace/failures.ts";
+import { allowUnmet, failAfterWrite } from "./keyspace/failures.ts";
 import { writeHotKey } from "./keyspace/hot-keys.ts";
 import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";
 import { ttlOption } from "./keyspace/ttl.ts";
@@ -111,7 +111,7 @@ async function countHit(keys: AtomicKeyspace, name: string, windowMs: number): P
     // Another program has made the counter, as by an add of -1 after the window's end. It would refuse for ever.
     const touched = await writeHotKey(connection, (call) =>
       connection.client.touch(name, { ...call, ttl }),
-    );
+    ).catch(failAfterWrite);
     return { ...counted, expires: touched?.expires ?? (Date.now() + windowMs) / 1000 };
   }
   if (counted.expires * 1000 > Date.now() + windowMs + CLOCK_ERROR_MS)

@@ -9,6 +9,12 @@ const OPERATIONS_MAX = 250;
 /** Leaves room in a body of 64 MiB for one more value of the largest size, in base64. */
 const VALUE_BYTES_MAX = 4 * 1024 * 1024;
 
+interface BatchJob {
+  readonly pace?: Pace | undefined;
+  /** For operations that all write. See `inSteps`. */
+  readonly onWritten?: () => void;
+}
+
 /**
  * Returns the results by key, without those of missing keys. Of several operations on a key only the last runs. Rejects
  * with the first failure; other operations may have taken effect. By default they may use the whole rate limit, because
@@ -17,7 +23,7 @@ const VALUE_BYTES_MAX = 4 * 1024 * 1024;
 export async function runBatches(
   { client, namespace, rateLimit }: Connection,
   operations: readonly BatchOperation[],
-  pace: Pace = rateLimit.pace(1),
+  { pace = rateLimit.pace(1), onWritten }: BatchJob = {},
 ): Promise<Map<string, BatchResult>> {
   const pending = new Map(operations.map((operation) => [operation.key, operation]));
   const done = new Map<string, BatchResult>();
@@ -27,6 +33,7 @@ export async function runBatches(
     const batch = nextBatch(pending.values(), pace.size(sizeMax));
     await pace.turn(batch.length);
     const results = await client.batch(batch, { namespace, conflict: "latest" });
+    if (results.some(mayBeWritten)) onWritten?.();
     const served = results.filter((result) => !wasLeftOut(result)).length;
     const madeProgress = served > 0;
     // Offer a busy node no more than it has just served, and grow again slowly.
@@ -42,6 +49,11 @@ export async function runBatches(
     }
   }
   return done;
+}
+
+/** For the result of a write. */
+export function mayBeWritten({ error }: BatchResult): boolean {
+  return error === undefined || error["indeterminate"] === true;
 }
 
 function nextBatch(operations: Iterable<BatchOperation>, sizeMax: number): BatchOperation[] {

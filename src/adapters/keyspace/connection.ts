@@ -4,10 +4,9 @@ import { type ClientOptions, createClient, type GyreClient } from "../../client/
 import { checkType, wrongType } from "../../client/contract/checks.ts";
 import { CLIENT_OPTIONS } from "../../client/contract/option-names.ts";
 import { type Known, warnOfUnknown } from "../../client/contract/warnings.ts";
+import { worldOf } from "../../client/coordination/algorithm.ts";
 import { pickKnown } from "../../client/encoding/inherited.ts";
-import type { Time } from "../../client/operations/pace.ts";
 import { RateLimitCache } from "../../client/operations/rate-limit-cache.ts";
-import { systemWorld } from "../../client/transport/system-world.ts";
 import { warnOnce } from "./warnings.ts";
 
 /** The options of a new client, or a client to share. */
@@ -47,9 +46,7 @@ export function connect(
     if (name !== "namespace" && Reflect.get(options, name) !== undefined)
       warnOnce(entryPoint, `the option ${name} has no effect with client: pass it to createClient`);
   }
-  // A program's own wrapper around a client has no `time`.
-  const { time = systemWorld() } = client as GyreClient & { readonly time?: Time };
-  return { client, namespace, rateLimit: new RateLimitCache(client, namespace, time) };
+  return { client, namespace, rateLimit: new RateLimitCache(client, namespace, worldOf(client)) };
 }
 
 function connectionOf(options: ConnectionOptions): Omit<Connection, "rateLimit"> {

@@ -19,6 +19,26 @@ export function isUncertain(error: unknown): boolean {
   return indeterminate === true || maybeSent === true || [502, 504].includes(statusOf(error) ?? 0);
 }
 
+/** For `catch` on a step after a write: the step's error must not say that the call has had no effect. */
+export function failAfterWrite(error: unknown): never {
+  const flag = "maybeSent" in Object(error) ? "maybeSent" : "indeterminate";
+  Reflect.set(Object(error), flag, true);
+  throw error;
+}
+
+/** Runs a call of several writes. It calls `onWritten` as soon as one has taken effect, or may have. */
+export async function inSteps(steps: (onWritten: () => void) => Promise<void>): Promise<void> {
+  let hasWritten = false;
+  try {
+    await steps(() => {
+      hasWritten = true;
+    });
+  } catch (error) {
+    if (hasWritten) failAfterWrite(error);
+    throw error;
+  }
+}
+
 export function isTooLarge(error: unknown): boolean {
   return error instanceof RangeError || statusOf(error) === 413;
 }

@@ -1,6 +1,6 @@
 /** Writes to keys that any number of callers may write at once, such as the counters of a rate limiter. */
 import type { CallOptions } from "../../client/contract/types.ts";
-import { callFor } from "../../client/coordination/algorithm.ts";
+import { callFor, worldOf } from "../../client/coordination/algorithm.ts";
 import { outlastCrowd } from "../../client/coordination/crowd.ts";
 import type { Connection } from "./connection.ts";
 
@@ -11,5 +11,6 @@ export function writeHotKey<T>(
 ): Promise<T> {
   // A program's own wrapper around a client may lack `timeoutMs`, as the client of 0.2.0 did.
   if (client.timeoutMs === undefined) return write({ namespace });
-  return outlastCrowd(callFor({ namespace }, client.timeoutMs), write);
+  const call = callFor({ namespace }, client.timeoutMs, () => worldOf(client).nowMs());
+  return outlastCrowd(call, write);
 }

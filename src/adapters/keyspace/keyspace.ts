@@ -6,10 +6,10 @@ import { type Bytes, fromBase64, toBytes } from "../../client/contract/wire.ts";
 import { deleteKeys } from "../../client/operations/deletion.ts";
 import { BULK_SHARE, type Pace } from "../../client/operations/pace.ts";
 import { pagesOf } from "../../client/operations/pages.ts";
-import { runBatches } from "./batches.ts";
+import { mayBeWritten, runBatches } from "./batches.ts";
 import { chunkIn, hostMetadataIn, manifestIn } from "./chunks.ts";
 import { type Connection, type ConnectionOptions, connect } from "./connection.ts";
-import { ignore } from "./failures.ts";
+import { ignore, inSteps } from "./failures.ts";
 import {
   checkPrefix,
   contentOf,
@@ -107,7 +107,7 @@ export class Keyspace {
   async getTexts(keys: readonly string[], pace?: Pace): Promise<(string | undefined)[]> {
     const names = await this.#names(keys);
     const gets = names.map((key): BatchOperation => ({ op: "get", key }));
-    const found = await runBatches(await this.open(), gets, pace);
+    const found = await runBatches(await this.open(), gets, { pace });
     const texts: (string | undefined)[] = [];
     for (const name of names) {
       const { value, metadata } = found.get(name) ?? {};
@@ -150,8 +150,10 @@ export class Keyspace {
       else if (await this.values.needsChunks(value)) large.push(write);
       else small.push({ op: "put", key: name, value, ...write.options });
     }
-    await this.#overwrite(small);
-    for (const write of large) await this.values.write(write);
+    await inSteps(async (onWritten) => {
+      await this.#overwrite(small, onWritten);
+      for (const write of large) await this.values.write(write).then(onWritten);
+    });
   }
 
   /** Returns whether the key existed, if the delete tells. */
@@ -160,7 +162,8 @@ export class Keyspace {
   }
 
   async deleteMany(keys: readonly string[]): Promise<void> {
-    await this.#overwrite((await this.#names(keys)).map((key) => ({ op: "delete", key })));
+    const deletes = (await this.#names(keys)).map((key): BatchOperation => ({ op: "delete", key }));
+    await inSteps((onWritten) => this.#overwrite(deletes, onWritten));
   }
 
   /** The keys that begin with `start`, page by page. */
@@ -183,7 +186,11 @@ export class Keyspace {
   }
 
   /** Deletes the keys that begin with `start`. Keys that are written meanwhile may stay. */
-  async clear(start = ""): Promise<void> {
+  clear(start = ""): Promise<void> {
+    return inSteps((onWritten) => this.#clear(start, onWritten));
+  }
+
+  async #clear(start: string, onWritten: () => void): Promise<void> {
     const isWithin = ({ name }: ListedKey): boolean =>
       (isHashed(name) ? headOfName(name) : name).startsWith(this.prefix + start);
     const { client, namespace, rateLimit } = this.connection;
@@ -194,12 +201,17 @@ export class Keyspace {
       await deleteKeys(names, {
         pace,
         refresh: (keysLeft) => rateLimit.refresh(keysLeft),
-        send: (operations) => client.batch(operations, { namespace }),
+        send: async (operations) => {
+          const results = await client.batch(operations, { namespace });
+          if (results.some(mayBeWritten)) onWritten();
+          return results;
+        },
         // Reading a failed result throws its GyreError.
         onFailed: (_, result) => result.text(),
       });
       const undecided = page.filter((listed) => !isWithin(listed));
-      for (const key of await this.#keysIn(undecided, start)) await this.delete(key);
+      for (const key of await this.#keysIn(undecided, start))
+        await this.delete(key).then(onWritten);
     }
   }
 
@@ -231,10 +243,12 @@ export class Keyspace {
     return Promise.all(keys.map((key) => nameOf(this.prefix, key)));
   }
 
-  async #overwrite(operations: readonly BatchOperation[]): Promise<void> {
+  async #overwrite(operations: readonly BatchOperation[], onWritten: () => void): Promise<void> {
     const connection = await this.open();
     const names = operations.map(({ key }) => key);
-    await this.values.replacing(names, () => runBatches(connection, operations).then(() => true));
+    await this.values.replacing(names, () =>
+      runBatches(connection, operations, { onWritten }).then(() => true),
+    );
   }
 }
 

@@ -7,7 +7,7 @@
  */
 import { isObject } from "../../client/contract/checks.ts";
 import type { AtomicKeyspace } from "./atomic-keyspace.ts";
-import { ignore, isAboveQuota, isUncertain } from "./failures.ts";
+import { failAfterWrite, ignore, inSteps, isAboveQuota, isUncertain } from "./failures.ts";
 import type { Entry } from "./keyspace.ts";
 import { sideName } from "./names.ts";
 
@@ -92,7 +92,8 @@ export class Logouts {
       throw error;
     });
     this.noteLoaded(id, session);
-    if (await isLoggedOut()) await this.#keys.delete(id);
+    if (await isLoggedOut().catch(failAfterWrite))
+      await this.#keys.delete(id).catch(failAfterWrite);
   }
 
   async destroy(id: string): Promise<void> {
@@ -100,9 +101,12 @@ export class Logouts {
     const isUnsent = request?.res?.headersSent === false;
     await this.#creating.get(id);
     const existed = await this.#keys.delete(id);
-    if (!(existed || isUnsent)) await this.#mark(id);
-    // The request that logs out got a new session, because the one of its cookie had not been saved yet.
-    if (cookieId && cookieId !== id) await this.#mark(cookieId);
+    await inSteps(async (onWritten) => {
+      if (existed !== false) onWritten();
+      if (!(existed || isUnsent)) await this.#mark(id).then(onWritten);
+      // The request that logs out got a new session, because the one of its cookie had not been saved yet.
+      if (cookieId && cookieId !== id) await this.#mark(cookieId);
+    });
   }
 
   async #mark(id: string): Promise<void> {
@@ -113,7 +117,7 @@ export class Logouts {
       if (isAboveQuota(error)) await this.#keys.discard(id);
       throw error;
     });
-    await this.#keys.delete(id);
+    await this.#keys.delete(id).catch(failAfterWrite);
   }
 
   async #isMarked(id: string): Promise<boolean> {

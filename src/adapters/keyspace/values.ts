@@ -17,7 +17,7 @@ import {
   writesIn,
 } from "./chunks.ts";
 import type { Connection } from "./connection.ts";
-import { allowUnmet, ignore, isUncertain, statusOf } from "./failures.ts";
+import { allowUnmet, failAfterWrite, ignore, isUncertain, statusOf } from "./failures.ts";
 import { contentOf, headOfName, wrap } from "./names.ts";
 import { sweep } from "./sweep.ts";
 
@@ -254,7 +254,7 @@ export class Values {
     const taken = await client.take(name, { namespace });
     this.#seen.delete(name);
     if (taken === undefined) return undefined;
-    const result = await use(taken);
+    const result = await use(taken).catch(failAfterWrite);
     await this.#deleteChunks(name, writesIn(taken.metadata));
     return result;
   }
@@ -268,7 +268,8 @@ export class Values {
       const touched = await client.touch(name, options).catch(allowUnmet);
       if (touched) return this.#remember(name, { ...seen, etag: touched.etag });
     }
-    if (await client.touch(name, { namespace, ttl })) await this.#touchChunks(name);
+    if (await client.touch(name, { namespace, ttl }))
+      await this.#touchChunks(name).catch(failAfterWrite);
   }
 
   /** Reads the manifest again at the end, because a concurrent touch may have given it a later expiry than ours. */

@@ -7,7 +7,7 @@
  */
 import type { AddResult } from "../../client/contract/types.ts";
 import type { Connection } from "./connection.ts";
-import { allowUnmet } from "./failures.ts";
+import { allowUnmet, failAfterWrite } from "./failures.ts";
 import { writeHotKey } from "./hot-keys.ts";
 import { sideName } from "./names.ts";
 import { ttlOption } from "./ttl.ts";
@@ -37,7 +37,8 @@ export async function countApart(
   let counted: AddResult | undefined;
   // A round is repeated only if another limiter has made or renewed the claim.
   for (;;) {
-    const claim = await client.get(claimName, { namespace, fresh: true });
+    const read = client.get(claimName, { namespace, fresh: true });
+    const claim = await (counted ? read.catch(failAfterWrite) : read);
     if (claim.status !== "found") {
       if (counted) return counted;
       const ttl = ttlOption(2 * windowMs + CLAIM_MARGIN_MS);
@@ -58,7 +59,7 @@ export async function countApart(
     const touched = writeHotKey(connection, (call) =>
       client.touch(claimName, { ...call, ...options }),
     );
-    if (await touched.catch(allowUnmet)) return counted;
+    if (await touched.catch(allowUnmet).catch(failAfterWrite)) return counted;
   }
 }
 
