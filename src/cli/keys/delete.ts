@@ -11,7 +11,7 @@ import { counted, printJson } from "../../program/text/output.ts";
 import { booleanFlag, type ParsedArgs, valueFlag, variadicOperand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { withSession } from "../kit/session.ts";
-import { siblingsNote, WRITE_ARGS, type WriteFlags, write } from "./write.ts";
+import { isIndeterminate, siblingsNote, WRITE_ARGS, type WriteFlags, write } from "./write.ts";
 
 const DELETES_PER_BATCH = 1000;
 const BATCH_TIMEOUT_MS = 60_000;
@@ -143,16 +143,25 @@ async function deletePages(
   const { pace } = guard;
   const counts = { deleted: 0, failed: 0 };
   for await (const keys of pages) {
+    // The refusal of a retry says nothing about an earlier attempt.
+    const uncertain = new Set<string>();
     await deleteKeys(keys, {
       pace,
       retry,
       batchKeys: DELETES_PER_BATCH,
       send: async (operations) => {
         await guard.confirm();
-        const results = await client.batch(operations, {
-          consistency,
-          timeoutMs: BATCH_TIMEOUT_MS,
-        });
+        const results = await client
+          .batch(operations, {
+            consistency,
+            timeoutMs: BATCH_TIMEOUT_MS,
+          })
+          .catch((error: unknown) => {
+            if (isIndeterminate(error)) for (const { key } of operations) uncertain.add(key);
+            throw error;
+          });
+        for (const [index, { key }] of operations.entries())
+          if (results[index]?.error?.["indeterminate"] === true) uncertain.add(key);
         await guard.confirm();
         return results;
       },
@@ -162,7 +171,8 @@ async function deletePages(
       onFailed: (key, { status, error }) => {
         counts.failed += 1;
         const reason = String(error?.["detail"] ?? status);
-        return platform.stderr.write(`not deleted: ${JSON.stringify(key)}: ${reason}\n`);
+        const note = uncertain.has(key) ? " (an attempt may have deleted it, or still may)" : "";
+        return platform.stderr.write(`not deleted: ${JSON.stringify(key)}: ${reason}${note}\n`);
       },
     });
   }

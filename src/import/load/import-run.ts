@@ -1,5 +1,6 @@
 /** The engine of `gyre import`: sends items in batches, with bounded memory and concurrency. */
 
+import { mayBeExecuted } from "../../client/transport/failures.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { createBackoff, isTransient } from "../../program/remote/backoff.ts";
@@ -71,6 +72,8 @@ class ImportRun {
   readonly #throttle: OverloadThrottle;
   readonly #counts: ImportCounts = { imported: 0, resumed: 0, expired: 0, failed: 0 };
   readonly #inFlight = new Set<Promise<void>>();
+  /** Items with an attempt of unknown outcome, about which the refusal of a retry says nothing. */
+  readonly #uncertain = new WeakSet<BulkItem>();
   readonly #keysInFlight = new Set<string>();
   /** Failed items by key. Storing a later item with the same key supersedes them. */
   readonly #failedByKey = new Map<string, BulkItem[]>();
@@ -237,12 +240,14 @@ class ImportRun {
       );
     } catch (error) {
       if (!isRetryable(error)) throw error;
+      if (mayBeExecuted(error)) for (const item of items) this.#uncertain.add(item);
       return { again: items, reason: error.message, failure: error };
     }
     const again: BulkItem[] = [];
     let reason = "";
     for (const [index, item] of items.entries()) {
       const result = results[index];
+      if (result?.error?.["indeterminate"] === true) this.#uncertain.add(item);
       if (result !== undefined && result.status >= 200 && result.status < 300)
         acknowledged.push(item);
       else if (result === undefined || isTransient(result.status)) {
@@ -279,7 +284,8 @@ class ImportRun {
     const earlier = this.#failedByKey.get(item.key);
     if (earlier === undefined) this.#failedByKey.set(item.key, [item]);
     else earlier.push(item);
-    this.#fail({ raw: item.raw, key: item.key, reason }, cause);
+    const note = this.#uncertain.has(item) ? " (an attempt may have stored it)" : "";
+    this.#fail({ raw: item.raw, key: item.key, reason: reason + note }, cause);
   }
 
   #fail(fault: ItemFault, cause: FaultCause): void {

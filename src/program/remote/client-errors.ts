@@ -106,6 +106,8 @@ function sentenceOf(error: GyreError): string {
     return `There is no Gyre at ${endpoint}: give the address without ${endpoint.slice(better.length)}, as --url ${shellWord(better)}`;
   }
   if (code.startsWith("http_")) return foreign + quote;
+  // Its code is also that of an outage.
+  if (error.contended) return `The key is busy, so another node would not help. ${message}`;
   if (code !== "namespace_not_found") return message;
   // Without a command, the advice after the colon is meant for HTTP clients.
   const [fact = ""] = message.split(":");
