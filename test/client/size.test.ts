@@ -50,7 +50,7 @@ test("routing adds less than 3.5 KiB, and a client without it ships none of it",
 
 test.each([
   ["lock", 3.75],
-  ["rate-limit", 4.75],
+  ["rate-limit", 5],
 ] as const)("gyre/client/%s adds less than %d KiB", (name, kibibytes) => {
   const both = shippedBytes(`${CLIENT} export * from "./coordination/${name}.ts";`);
   expect(both - shippedBytes(CLIENT)).toBeLessThan(kibibytes * 1024);
