@@ -69,7 +69,7 @@ class MemberEntry extends Entry {
     if (passingMs === undefined) return super.run(operation, parent, work);
     return super.run(operation, parent, (running) => {
       running.noteLookup(passingMs);
-      if (running.waitedMs >= this.#timeoutMs) throw NOT_ADMITTED;
+      if (running.leftMs(this.#timeoutMs) <= 0) throw NOT_ADMITTED;
       return work(running);
     });
   }

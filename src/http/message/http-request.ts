@@ -141,10 +141,10 @@ export function isGone(req: HttpRequest): boolean {
 /** In a request, how long the client will wait. In a response, the node's own timeout. Both are in ms. */
 export const TIMEOUT_HEADER = "gyre-timeout";
 
-/** What is left of the client's timeout, if it has named one. The header was checked when `req` was opened. */
+/** The client's timeout, if it has named one. The header was checked when `req` was opened. */
 export function clientTimeoutMs(req: HttpRequest): number | undefined {
   const header = req.headers.get(TIMEOUT_HEADER);
-  return header === null ? undefined : Number(header) - (req.passingMs ?? 0);
+  return header === null ? undefined : Number(header);
 }
 
 /** Enough for a few proxies. */

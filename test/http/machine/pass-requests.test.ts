@@ -373,6 +373,30 @@ describe("when the home member", () => {
     await cluster.pass(3_000);
   });
 
+  test("gets a request late, that time counts once against the client's timeout", async () => {
+    const path = await pathOfSecond("counted");
+    for (const other of [2, 3]) cluster.silent.add(other);
+    channel.freeze(1);
+    cluster.clock.after(300, () => channel.thaw(1));
+    const call = { body: "v", headers: { "gyre-timeout": "1250" } };
+    const { status, tookMs } = await timed(`${path}?consistency=all`, call);
+    cluster.silent.clear();
+    await cluster.pass(3_000);
+    expect(status).toBe(503);
+    expect(tookMs).toBeGreaterThan(900);
+    expect(tookMs).toBeLessThan(1_250);
+  });
+
+  test("has used up the client's timeout, the put is refused and stores nothing", async () => {
+    const path = await pathOfSecond("used-up");
+    channel.freeze(1);
+    cluster.clock.after(700, () => channel.thaw(1));
+    const { status, text } = await timed(path, { body: "v", headers: { "gyre-timeout": "750" } });
+    expect([status, JSON.parse(text).code]).toEqual([503, "overloaded"]);
+    await cluster.pass(1_000);
+    expect((await machine.send(0, path)).status).toBe(404);
+  });
+
   test("gets an atomic write that may predate a pause of this member, it refuses it", async () => {
     const path = await pathOfSecond("paused", "atomic");
     machine.firstSleptMs = 2 * LONG_PAUSE_MS;
