@@ -11,7 +11,12 @@ import { putOf, writeOf } from "../../support/atomic-key.ts";
 import type { FakeNode } from "../../support/replication-cluster.ts";
 import { laneOf, NEVER, TransactionCluster } from "../../support/transaction-cluster.ts";
 
+const filled = new WeakSet<FakeNode["store"]>();
+
 function fill({ store }: FakeNode): void {
+  // A second check would not be told of `needsReserve`.
+  if (filled.has(store)) return;
+  filled.add(store);
   const write = store.write.bind(store);
   store.write = (key, record, minted, _head?: Uint8Array, needsReserve = false) => {
     const stored = store.read(key);
@@ -107,6 +112,19 @@ describe.each([0, 1, 2])("when only owner %d has space", (free) => {
       await expectDeletable(c, free, ...keys);
     },
   );
+
+  test("a commit that is sent twice blocks no get", async () => {
+    const c = await clusterWith("p");
+    c.intercept(0, (step, _key, run) => {
+      if (step === "commit") fillAllBut(c, free);
+      return run();
+    });
+    const commit = () => c.transact(0, [c.set("p", "new")], { retry: laneOf("twice") });
+    await commit();
+    await commit();
+    expect(await c.text(free, "p")).toMatch(/^(old|new)$/);
+    await expectDeletable(c, free, "p");
+  });
 
   test("a put that reached it alone blocks no get", async () => {
     const c = await clusterWith("k");
