@@ -351,3 +351,38 @@ test("a lack of file descriptors is not sent, and is no evidence against a node"
   await succeeds([client.put("k", "v")]);
   expect(seen.map(({ url }) => url.origin)).toEqual([A, A]);
 });
+
+describe("a call whose slow batch is refused, and which is slow again alone", () => {
+  beforeEach(() => {
+    delayOf = ({ url }) => (url.pathname === "/readyz" ? 10 : 1_200);
+    respond = (request) => {
+      if (request.url.pathname === "/readyz")
+        return new Response("", { headers: { "gyre-majority": "reached" } });
+      return request.ops ? problem(503, "overloaded") : succeed(request);
+    };
+  });
+
+  test.each([
+    ["a plain write", {}],
+    ["an atomic write", { atomic: true }],
+  ])("sends nothing after it has ended: %s", async (_, options) => {
+    const client = clientWith({ endpoints: [A, B], connections: 1, ...options });
+    await succeeds(times(3, (key) => client.put(key, "v")));
+    const count = seen.length;
+    await succeeds([world.sleep(20_000)]);
+    expect(seen.slice(count).map(({ url }) => url.href)).toEqual([]);
+  });
+});
+
+test("a node that has lost a race, but whose probe was healthy, is not avoided", async () => {
+  delayOf = ({ url }) => (url.pathname === "/readyz" ? 10 : url.origin === A ? 1_500 : 100);
+  respond = (request) =>
+    request.url.pathname === "/readyz"
+      ? new Response("", { headers: { "gyre-majority": "reached" } })
+      : succeed(request);
+  const client = clientWith({ endpoints: [A, B] });
+  await succeeds([client.get("k")]);
+  await succeeds([world.sleep(10)]);
+  await succeeds([client.put("k", "v")]);
+  expect(seen.findLast(({ init }) => init.method === "PUT")?.url.origin).toBe(A);
+});

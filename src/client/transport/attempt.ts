@@ -49,10 +49,12 @@ export interface Attempt {
 
 /** Links an attempt to the race that it is part of. */
 export interface Hedge {
-  /** Called if the response headers are late. */
+  /** Called if the response headers are late. That can happen twice: in a batch, and then alone. */
   onSlow(): void;
   /** Set by the attempt. Ends it, also if it has already returned a stream. */
   cancel?: (reason?: unknown) => void;
+  /** Set by the race if it cancels the attempt, and nothing speaks against its server. */
+  isExcused?: true;
 }
 
 /** Returns a response of any status. @throws GyreConnectionError, GyreHeaderError, or the reason of an abort. */

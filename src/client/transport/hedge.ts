@@ -67,6 +67,7 @@ export function race(
       for (const loser of open) {
         loser.stopMonitor?.();
         if (isServed && hasLetDown(prober, loser, request)) noteFailure(prober, loser.endpoint);
+        else loser.isExcused = true;
         loser.cancel?.();
       }
       open.clear();
@@ -84,7 +85,7 @@ export function race(
     };
     const start = (endpoint: string): void => {
       const onSlow = (): void => {
-        if (!open.has(attempt)) return;
+        if (!open.has(attempt) || attempt.stopMonitor) return;
         const isHedged = (request.urgent || !takesTurns(request)) && widen();
         const onDoubt = (hasFailed: boolean): boolean =>
           isHedged || widen(hasFailed && isFirstSilent() && call.hasHealthyLeft());
@@ -134,7 +135,7 @@ export async function sendMonitored(
   };
   let stop: (() => void) | undefined;
   const onSlow = (): void => {
-    stop = monitor(prober, endpoint, call.request, Infinity, onDoubt);
+    stop ??= monitor(prober, endpoint, call.request, Infinity, onDoubt);
   };
   try {
     return await call.send(endpoint, { onSlow });

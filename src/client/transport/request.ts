@@ -201,7 +201,7 @@ class Call implements Entrant {
     } catch (error) {
       if (!isClientError(error)) throw error;
       this.#tookMs = attempt.leftMs - leftMs();
-      if (isEvidence(context, request, attempt, error, this.#tookMs))
+      if (!hedge?.isExcused && isEvidence(context, request, attempt, error, this.#tookMs))
         noteOutcome(context.endpoints, endpoint, error);
       this.#tried.delete(endpoint);
       this.#tried.set(endpoint, retryAfterMs(error));
