@@ -375,7 +375,8 @@ describe("a call whose slow batch is refused, and which is slow again alone", ()
 });
 
 test("a node that has lost a race, but whose probe was healthy, is not avoided", async () => {
-  delayOf = ({ url }) => (url.pathname === "/readyz" ? 10 : url.origin === A ? 1_500 : 100);
+  const delays: Record<string, number> = { [`${A}/readyz`]: 10, [`${A}/v1/kv/default/k`]: 1_500 };
+  delayOf = ({ url }) => delays[url.href] ?? 100;
   respond = (request) =>
     request.url.pathname === "/readyz"
       ? new Response("", { headers: { "gyre-majority": "reached" } })

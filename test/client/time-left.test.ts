@@ -2,6 +2,9 @@
 import { expect, spyOn, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
+import { GyreConnectionError } from "../../src/client/contract/errors.ts";
+import { createRequester } from "../../src/client/transport/request.ts";
+import { systemWorld } from "../../src/client/transport/system-world.ts";
 import { HeldNet } from "../support/client-held.ts";
 import { createNet, EU, ready, refusal, rejection, US, value } from "../support/client-net.ts";
 
@@ -96,3 +99,43 @@ test.each([{}, { coalesce }, { connections: 2 }])(
     }
   },
 );
+
+test("a browser's write does not fail for Gyre-Timeout where old and new nodes share an address", async () => {
+  const world = { ...systemWorld(), chance: () => 0 };
+  const options = { endpoints: [EU], timeoutMs: 10_000, retries: 1, headers: {}, world };
+  const asked: boolean[] = [];
+  const requester = createRequester(options, async (_, __, { endpoint, takesTimeout }) => {
+    asked.push(!!takesTimeout);
+    // An old node refuses the preflight, and a new one serves the request.
+    if (takesTimeout) throw new GyreConnectionError(endpoint, { cause: new TypeError("Failed") });
+    const headers = new Headers({ "gyre-timeout": "5000" });
+    return { status: 204, headers, body: new Uint8Array(), endpoint, hidesHeaders: true };
+  });
+  for (const repeatable of [false, false, true])
+    await requester.send({ method: "PUT", target: "/", repeatable, accept: [204] });
+  expect(asked).toEqual([false, false, true, false]);
+});
+
+test("an update that times out during its backoff cancels that timer", async () => {
+  const signals: (AbortSignal | undefined)[] = [];
+  const timeouts: AbortController[] = [];
+  const world = {
+    nowMs: () => 0,
+    timeout: () => (timeouts[timeouts.push(new AbortController()) - 1] as AbortController).signal,
+    sleep: (_: number, signal?: AbortSignal) => {
+      signals.push(signal);
+      queueMicrotask(() => timeouts.at(-1)?.abort());
+      return new Promise<void>(() => undefined);
+    },
+    fetch: async (_: string, { method }: RequestInit) =>
+      method === "GET"
+        ? new Response("1", { headers: { "gyre-siblings": "1", etag: '"1"' } })
+        : Response.json(
+            { type: "/docs#precondition_failed", code: "precondition_failed" },
+            { status: 412 },
+          ),
+  };
+  const error = await rejection(createClient({ endpoints: EU, world }).update("k", () => "2"));
+  expect(error).toMatchObject({ contended: true });
+  expect(signals.map((signal) => signal?.aborted)).toEqual([true]);
+});

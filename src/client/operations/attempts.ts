@@ -102,7 +102,10 @@ export class Attempts {
   async afterConflict(problem: GyreError["problem"], written: string | undefined): Promise<void> {
     this.#setback = problem;
     if (written !== undefined) this.#contested.add(this.#idOf(written));
-    await this.#wait(this.#defaults.pacer.pause(this.#conflicts++, this.#signal));
+    // The timeout can end the wait too, and must not leave the pause's timer behind.
+    const over = new AbortController();
+    const paused = this.#defaults.pacer.pause(this.#conflicts++, over.signal);
+    await this.#wait(paused).finally(() => over.abort());
     await this.#takeTurn();
     this.#checkTime();
   }

@@ -43,7 +43,7 @@ export interface Attempt {
   /** How many more servers may be tried after this one. */
   readonly othersLeft: number;
   readonly hedge?: Hedge | undefined;
-  /** The server has shown that it accepts the header Gyre-Timeout. */
+  /** The server has shown that it accepts the header Gyre-Timeout, and the request can be repeated if it does not. */
   readonly takesTimeout?: boolean;
 }
 

@@ -187,13 +187,15 @@ class Call implements Entrant {
     const context = this.#context;
     this.#attempts++;
     this.#tried.set(endpoint, 0);
+    const node = livenessOf(context.health, endpoint);
     const attempt = {
       endpoint,
       headers: context.headers,
       leftMs: leftMs(),
       othersLeft: this.#othersLeft(),
       hedge,
-      takesTimeout: livenessOf(context.health, endpoint).takesTimeout,
+      // Behind a load balancer the next node may be older. A browser reports its refusal like a lost response.
+      takesTimeout: request.repeatable && node.takesTimeout,
     };
     try {
       const response = await attemptAt(context, request, attempt, leftMs);
@@ -201,6 +203,7 @@ class Call implements Entrant {
     } catch (error) {
       if (!isClientError(error)) throw error;
       this.#tookMs = attempt.leftMs - leftMs();
+      if (!(error instanceof GyreError)) node.takesTimeout = false;
       if (!hedge?.isExcused && isEvidence(context, request, attempt, error, this.#tookMs))
         noteOutcome(context.endpoints, endpoint, error);
       this.#tried.delete(endpoint);
