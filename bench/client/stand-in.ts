@@ -37,6 +37,8 @@ function resultsOf(batch: string): string {
   return JSON.stringify({ results: ops.map(({ op }) => (op === "get" ? GET : PUT)) });
 }
 
+// A node closes no connection between two rounds either.
+server.keepAliveTimeout = 0;
 server.listen({ host: "127.0.0.1", port: 0, backlog: BACKLOG }, () =>
   console.log((server.address() as AddressInfo).port),
 );
