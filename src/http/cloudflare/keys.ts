@@ -18,6 +18,7 @@ import { announcedBytes } from "../body/body-stream.ts";
 import { feedBody } from "../body/feed-body.ts";
 import { readValue } from "../body/value-body.ts";
 import {
+  clientTimeoutMs,
   type HeaderRecord,
   isGone,
   lengthOf,
@@ -64,6 +65,7 @@ export function keyInput(call: Call, staleSeconds: number | null = null): KeyInp
     key,
     options,
     isGone: () => isGone(req),
+    timeoutMs: () => clientTimeoutMs(req),
     remote: () => remoteOf(req),
     passingMs: () => req.passingMs,
     mayPredatePause: () => mayPredatePause(req),
@@ -166,6 +168,7 @@ export async function listKeys(call: Call, limit: number): Promise<Page> {
     cursor: query.get("cursor") ?? null,
     limit,
     isGone: () => isGone(req),
+    timeoutMs: () => clientTimeoutMs(req),
     get conflict() {
       return conflictOf(call);
     },
