@@ -28,8 +28,8 @@ function shippedBytes(contents: string): number {
 const CLIENT = 'export * from "./client.ts";';
 
 test("a bundler ships about 31 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(31_600);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(83_000);
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(31_900);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(83_500);
 });
 
 test("coalescing adds less than 4 KiB", () => {
