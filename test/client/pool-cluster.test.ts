@@ -30,6 +30,27 @@ test("atomic writes whose batch has lost its response find their receipts, also 
       expect(await client.get(key)).toMatchObject({ revision: written[i]?.revision });
   }));
 
+test("writes to a namespace that is not known to be atomic take effect once, if their node dies", () =>
+  cluster.run(async () => {
+    const { namespace } = cluster.client(0, { atomic: true });
+    const client = cluster.client(0, { connections: 1, namespace, atomic: false });
+    const other = cluster.client(0, { namespace });
+    const keys = ["w", "x", "y", "z"];
+    let isLost = false;
+    client.intercept = async (request, deliver) => {
+      if (isLost || !isBatch(request)) return await deliver();
+      isLost = true;
+      await deliver();
+      for (const key of keys) await other.put(key, "newer");
+      // Bun has sent the request again by itself, and reports only that.
+      throw Object.assign(new Error("Unable to connect"), { code: "ConnectionRefused" });
+    };
+    await Promise.all(keys.map((key) => client.put(key, "older")));
+    expect(await Promise.all(keys.map((key) => other.getText(key)))).toEqual(
+      keys.map(() => "newer"),
+    );
+  }));
+
 test("a failed condition in a batch is the error of its own call", () =>
   cluster.run(async () => {
     const client = cluster.client(0, { connections: 1, atomic: true });

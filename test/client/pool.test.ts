@@ -1,8 +1,10 @@
 /** The bound on connections: who waits, who shares a batch, and how a wait ends. */
 import { beforeEach, describe, expect, test } from "bun:test";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { type ClientOptions, createClient, type GyreClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
 import type { ClientWorld } from "../../src/client/contract/http.ts";
+import type { TransactionOperations } from "../../src/client/contract/transaction-types.ts";
 import { unlessAborted } from "../../src/client/transport/signals.ts";
 import { VirtualClock } from "../support/virtual-clock.ts";
 
@@ -374,16 +376,118 @@ describe("a call whose slow batch is refused, and which is slow again alone", ()
   });
 });
 
-test("a node that has lost a race, but whose probe was healthy, is not avoided", async () => {
-  const delays: Record<string, number> = { [`${A}/readyz`]: 10, [`${A}/v1/kv/default/k`]: 1_500 };
-  delayOf = ({ url }) => delays[url.href] ?? 100;
-  respond = (request) =>
-    request.url.pathname === "/readyz"
-      ? new Response("", { headers: { "gyre-majority": "reached" } })
-      : succeed(request);
+describe("a node that passes its probe, but loses a race", () => {
+  beforeEach(() => {
+    const delays: Record<string, number> = {
+      [`${A}/readyz`]: 10,
+      [`${A}/v1/kv/default/slow`]: 60_000,
+    };
+    delayOf = ({ url }) => delays[url.href] ?? 100;
+    respond = (request) =>
+      request.url.pathname === "/readyz"
+        ? new Response("", { headers: { "gyre-majority": "reached" } })
+        : succeed(request);
+  });
+
+  test.each([
+    ["keeps its place if it has responded to another call meanwhile", ["slow", "quick"], A],
+    ["is avoided if it has responded to none", ["slow"], B],
+  ])("%s", async (_, keys, expected) => {
+    const client = clientWith({ endpoints: [A, B] });
+    await succeeds([client.get("earlier")]);
+    await succeeds(keys.map((key) => client.get(key)));
+    await succeeds([world.sleep(10)]);
+    await succeeds([client.get("next")]);
+    expect(seen.at(-1)?.url.origin).toBe(expected);
+  });
+});
+
+test.each([
+  ["times out", 0],
+  ["loses a race", 1],
+])("the wait of a call that then %s does not count against its node", async (_, retries) => {
+  const delays: Record<string, number> = { first: 1_400, second: 60_000, readyz: 60_000 };
+  delayOf = ({ url }) => (url.origin === A && delays[url.pathname.split("/").at(-1) ?? ""]) || 10;
+  // A raw request leaves no estimate of durations, and its place is free after a second.
+  const first = { method: "GET", target: "/first", repeatable: false, accept: [200] } as const;
+  const abandoned = new AbortController();
+  const client = clientWith({ endpoints: [A, B], connections: 1, retries });
+  const ahead = client.send({ ...first, signal: abandoned.signal });
+  clock.after(900, () => abandoned.abort());
+  const errors = await errorsOf([ahead, client.get("second", { timeoutMs: 1_700 })]);
+  expect(errors[1] === undefined).toBe(retries > 0);
+  expect(seen.find(({ url }) => url.pathname.endsWith("second"))?.atMs).toBe(900);
+  await succeeds([client.get("next")]);
+  expect(seen.at(-1)?.url.origin).toBe(A);
+});
+
+describe("after a burst", () => {
+  test("an add with a short timeout that finds room is sent", async () => {
+    const client = clientWith({ connections: 1 });
+    await succeeds(times(3, (key) => client.add(key)));
+    await succeeds([client.add("k", 1, { timeoutMs: 200 })]);
+  });
+
+  test("a commit that finds room is not sent if the wait of its read has left too little time", async () => {
+    delayOf = ({ url }) => (url.pathname.endsWith("later") ? 900 : 50);
+    respond = (request) =>
+      request.url.pathname.includes("transaction")
+        ? Response.json({ results: [{ status: 404 }], etag: '"1"' })
+        : succeed(request);
+    const client = clientWith({ connections: 1 });
+    const ahead = client.add("ahead");
+    const change = (_: unknown, tx: TransactionOperations) => {
+      tx.put("k", "v");
+      return world.sleep(8_700);
+    };
+    const later = world.sleep(7_000).then(() => client.add("later"));
+    const errors = await errorsOf([client.transact(["k"], change), ahead, later]);
+    expect(errors).toMatchObject([NOT_SENT, undefined, undefined]);
+  });
+});
+
+describe("the async context of a request", () => {
+  const caller = new AsyncLocalStorage<string>();
+  let strangers: string[];
+
+  beforeEach(() => {
+    strangers = [];
+    delayOf = ({ url, ops }) => {
+      const keys = ops?.map(({ key }) => key) ?? [url.pathname.split("/").at(-1)];
+      if (url.pathname !== "/readyz" && !keys.includes(caller.getStore())) strangers.push(url.href);
+      return ops && url.origin === A ? 1_500 : 150;
+    };
+  });
+
+  test.each<[string, number[], (client: GyreClient, key: string) => Promise<unknown>]>([
+    ["alone", [1, 1, 1, 1], (client, key) => client.add(key)],
+    ["in a batch, and then alone", [1, 3, 1, 1, 1], (client, key) => client.put(key, "v")],
+  ])("is that of its own call, which has waited and travels %s", async (_, expected, call) => {
+    respond = (request) => (request.ops ? problem(503, "overloaded") : succeed(request));
+    const client = clientWith({ connections: 1 });
+    await succeeds(times(4, (key) => caller.run(key, () => call(client, key))));
+    expect([sizes(), strangers]).toEqual([expected, []]);
+  });
+
+  test("is that of its own call for a hedge out of a batch", async () => {
+    const client = clientWith({ endpoints: [A, B], connections: 1 });
+    await succeeds(times(3, (key) => caller.run(key, () => client.get(key))));
+    expect([seen.filter(({ url }) => url.origin === B).length, strangers]).toEqual([2, []]);
+  });
+});
+
+test("a burst of plain puts leaves a dead node in batches, each put under the id that it had there", async () => {
+  respond = (request) => {
+    if (request.url.origin === B) return succeed(request);
+    throw Object.assign(new Error("Unable to connect"), { code: "ConnectionRefused" });
+  };
   const client = clientWith({ endpoints: [A, B] });
-  await succeeds([client.get("k")]);
-  await succeeds([world.sleep(10)]);
-  await succeeds([client.put("k", "v")]);
-  expect(seen.findLast(({ init }) => init.method === "PUT")?.url.origin).toBe(A);
+  await succeeds(times(2_000, (key) => client.put(key, "v")));
+  const writes = seen.flatMap(({ url, init, ops }) => {
+    if (init.method === "GET") return [];
+    const keys = ops?.map(({ key }) => key) ?? [url.pathname.split("/").at(-1)];
+    return keys.map((key) => `${key} ${new Headers(init.headers).get("gyre-write-id")}`);
+  });
+  expect(new Set(writes).size).toBe(2_000);
+  expect(seen.filter(({ url }) => url.origin === B).length).toBeLessThan(800);
 });

@@ -4,7 +4,7 @@ import { createClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
 import { GyreConnectionError } from "../../src/client/contract/errors.ts";
 import { createRequester } from "../../src/client/transport/request.ts";
-import { systemWorld } from "../../src/client/transport/system-world.ts";
+import { realTimers, systemWorld } from "../../src/client/transport/system-world.ts";
 import { HeldNet } from "../support/client-held.ts";
 import { createNet, EU, ready, refusal, rejection, US, value } from "../support/client-net.ts";
 
@@ -84,8 +84,8 @@ test.each([{}, { coalesce }, { connections: 2 }])(
       return Response.json({ results: ops.map(() => ({ status: 404 })) });
     };
     const client = createClient({ endpoints: [EU, US], world: { fetch }, ...more });
-    const set = spyOn(globalThis, "setTimeout");
-    const clear = spyOn(globalThis, "clearTimeout");
+    const set = spyOn(realTimers, "setTimeout");
+    const clear = spyOn(realTimers, "clearTimeout");
     const signals = spyOn(AbortSignal, "timeout");
     try {
       await Promise.all(Array.from({ length: 20 }, (_, i) => client.get(`k${i}`)));
@@ -99,6 +99,17 @@ test.each([{}, { coalesce }, { connections: 2 }])(
     }
   },
 );
+
+test("an application's fake timers do not time out a request in flight", async () => {
+  const client = createClient({ endpoints: EU, retries: 0, world: { fetch: () => value() } });
+  const set = spyOn(globalThis, "setTimeout");
+  try {
+    await client.get("k");
+    expect(set).not.toHaveBeenCalled();
+  } finally {
+    set.mockRestore();
+  }
+});
 
 test("a browser's write does not fail for Gyre-Timeout where old and new nodes share an address", async () => {
   const world = { ...systemWorld(), chance: () => 0 };

@@ -22,6 +22,8 @@ export interface Member {
   readonly isPooled?: true;
   /** False if an operation that the node has left out should go alone, and not be retried. */
   readonly hasRetries: boolean;
+  /** Runs `act` in the async context of the member's call. */
+  readonly resume?: (act: () => void) => void;
   /** Set when the member is sent. */
   batch?: Batch;
   /** Null sends the request alone. Only the first `resolve` or `reject` counts. */
@@ -41,6 +43,11 @@ export function batchesOf(members: Iterable<Member>, sizes: BatchSizes): readonl
     all.push(batch);
   }
   return all;
+}
+
+/** The write id that a member must keep, because an earlier attempt may have left a receipt under it. */
+function fixedIdOf({ request, attempt }: Member): string | undefined {
+  return attempt.isRepeat && needsBatchId(request) ? request.headers?.[WRITE_ID] : undefined;
 }
 
 export class Batch {
@@ -63,8 +70,9 @@ export class Batch {
     this.add(first);
   }
 
-  /** False if the batch is full, or has another operation on the key. */
+  /** False if the batch is full, or has another operation on the key, or cannot have the member's write id. */
   add(member: Member): boolean {
+    if (fixedIdOf(member) !== fixedIdOf(this.#first)) return false;
     const { key, json } = member.operation;
     const { size } = this.#operations;
     let operation = this.#operations.get(key);
@@ -132,12 +140,17 @@ export class Batch {
     }
   }
 
-  /** A new id, which would override the idempotency key of a caller, and so is given only if there is none. */
-  #writeId(): Record<string, string> {
+  /**
+   * An id would override the idempotency key of a caller, and so is given only if there is none. The writes take it as
+   * their own. It names the same receipt without the batch, so a retry finds that whichever way it travels.
+   */
+  #shareWriteId(): Record<string, string> {
     const writes = [...this.#waiting.keys()].filter(({ request }) => request.method !== "GET");
-    const needsId = writes.length > 0 && writes.every(({ request }) => needsBatchId(request));
+    if (writes.length === 0 || !writes.every(({ request }) => needsBatchId(request))) return {};
     const issuedMs = writes[0]?.request.headers?.[WRITE_ID]?.split(".")[2];
-    return needsId ? { [WRITE_ID]: `${randomId()}.1.${issuedMs}` } : {};
+    const header = { [WRITE_ID]: fixedIdOf(this.#first) ?? `${randomId()}.1.${issuedMs}` };
+    for (const { request } of writes) Object.assign(request.headers ?? {}, header);
+    return header;
   }
 
   #exchange(world: ClientWorld, send: typeof exchange): Promise<HttpResponse> {
@@ -151,7 +164,7 @@ export class Batch {
       headers: {
         "content-type": "application/json",
         accept: "application/json",
-        ...this.#writeId(),
+        ...this.#shareWriteId(),
       },
       body: `{"ops":[${Array.from(this.#operations.values(), ({ json }) => json).join()}]}`,
       repeatable: false,

@@ -31,7 +31,9 @@ export function watchMember(
   if (waitMs < leftMs)
     stops.push(onTimeout(waitMs, (cause) => member.batch?.hasResponded || timeOut(cause)));
   if (hedge) {
-    stops.push(onTimeout(slowAfterMs(leftMs), () => member.batch?.hasResponded || hedge.onSlow()));
+    // The timer is shared, but a hedge is a request of this call alone.
+    const onSlow = (): void => (member.resume ? member.resume(hedge.onSlow) : hedge.onSlow());
+    stops.push(onTimeout(slowAfterMs(leftMs), () => member.batch?.hasResponded || onSlow()));
     hedge.cancel = () => timeOut(undefined, true);
   }
   return () => {

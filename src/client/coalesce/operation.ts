@@ -40,7 +40,7 @@ function isJsonNumber(text: string): boolean {
   return /^\d/.test(text) && String(Number(text)) === text;
 }
 
-/** A write that will not be repeated can do with the id of its batch. */
+/** A write to a namespace that may be plain takes the id of its batch, because there an operation cannot have one. */
 export function needsBatchId({ headers, repeatable }: Outgoing): boolean {
   return !repeatable && headers?.[WRITE_ID] !== undefined;
 }

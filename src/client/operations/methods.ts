@@ -136,6 +136,7 @@ const REQUEST_FIELDS: Known<Outgoing> = {
   confirmAtomic: false,
   mayBeCounter: false,
   isTransaction: false,
+  partOf: false,
   avoided: false,
 };
 

@@ -31,6 +31,7 @@ export async function transact<Keys extends readonly string[]>(
   warnOfUnknown("transact", options, CALL_OPTIONS);
   const namespace = options.namespace ?? defaults.namespace;
   const attempts = new Attempts(defaults, options, READS_PER_COMMIT);
+  const steps: Requester = { send: (request) => sender.send({ ...request, partOf: attempts }) };
   const call = () => ({ ...pickKnown(options, CALL_OPTIONS), timeoutMs: attempts.leftMs() });
   /**
    * A refusal of a check or a bound that `change` has added. A node names only one failure, so the keys that were read
@@ -40,7 +41,7 @@ export async function transact<Keys extends readonly string[]>(
   try {
     for (;;) {
       const entries = await attempts.read(() =>
-        readTogether(defaults, sender, keys, call(), true).catch(failBeforeCommit),
+        readTogether(defaults, steps, keys, call(), true).catch(failBeforeCommit),
       );
       const etags = entries.map(({ etag }) => etag).join();
       if (refused?.etags === etags) return refused.result;
@@ -56,7 +57,7 @@ export async function transact<Keys extends readonly string[]>(
       if (all.every(({ op, key }) => op === "check" && keys.includes(key))) return undefined;
       const written = keys.filter((key) => draft.operations.get(key)?.op !== "check");
       if (!(await attempts.mayWrite(written))) continue;
-      const result = await attempts.write(() => commit(defaults, sender, all, call()));
+      const result = await attempts.write(() => commit(defaults, steps, all, call()));
       if (result.ok) return result;
       const { key, reason } = result;
       const isConflict = keys.includes(key) && reason !== "out_of_range";

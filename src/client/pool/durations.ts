@@ -2,7 +2,7 @@
 import type { Kind } from "./waiter.ts";
 
 /** A node responds within its own timeout, so this much time is always enough. */
-export const NEED_MS_MAX = 5_000;
+const NEED_MS_MAX = 5_000;
 /** A request needs this multiple of the longest recent duration. */
 const MARGIN = 1.5;
 /** Each response lowers the longest duration to this share, which halves it after some thirty. */

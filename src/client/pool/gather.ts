@@ -41,6 +41,7 @@ export function gather(places: Iterable<Place>, gathering: Gathering): Batch | u
       attempt: attemptNow(waiter, gathering.needMs),
       isPooled: true,
       hasRetries: false,
+      resume: waiter.resume,
       resolve: (response) =>
         settle(() => (response ? waiter.resolve(response) : gathering.sendAlone(waiter))),
       reject: (error) => settle(() => waiter.reject(error)),

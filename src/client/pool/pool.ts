@@ -8,8 +8,8 @@ import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import { type Attempt, exchange } from "../transport/attempt.ts";
 import type { Sender } from "../transport/request.ts";
 import type { Outgoing } from "../transport/upload.ts";
-import { NEED_MS_MAX } from "./durations.ts";
 import { Queue, type QueueHost } from "./queue.ts";
+import { captureContext } from "./waiter.ts";
 
 /** For each endpoint. With it, 2,000 requests of 600 ms each take half of the default timeout. */
 const CONNECTIONS_DEFAULT = 240;
@@ -58,6 +58,8 @@ class Pool implements QueueHost {
   readonly #queues = new Map<string, Queue>();
   /** The requests that have waited, with a copy of their body, which later attempts send too. */
   readonly #copies = new WeakMap<Outgoing, Outgoing>();
+  /** The calls that have spent some of their time in a queue. */
+  readonly #delayed = new WeakSet<object>();
   #inFlight = 0;
   #prunedMs: number;
 
@@ -77,15 +79,19 @@ class Pool implements QueueHost {
     if (given.urgent) return exchange(world, given, attempt);
     const queue = this.queueOf(attempt.endpoint);
     let request = this.#copies.get(given) ?? given;
-    if (this.hasRoom(queue, connections)) return queue.send(world, request, attempt);
+    const call = given.partOf ?? given;
+    if (this.hasRoom(queue, connections))
+      return queue.send(world, request, attempt, this.#delayed.has(call));
+    this.#delayed.add(call);
     // The caller may reuse its buffer as soon as the call returns, as it may with fetch.
     if (request === given && given.body instanceof Uint8Array) {
       request = { ...given, body: new Uint8Array(given.body) };
       this.#copies.set(given, request);
     }
     const deadlineMs = this.#nowMs() + attempt.leftMs;
+    const resume = captureContext();
     return new Promise((resolve, reject) =>
-      queue.add({ world, request, attempt, connections, deadlineMs, resolve, reject }),
+      queue.add({ world, request, attempt, connections, deadlineMs, resolve, reject, resume }),
     );
   }
 
@@ -102,12 +108,6 @@ class Pool implements QueueHost {
     const wanted = isBehind ? CONNECTIONS_RAISED : CONNECTIONS_DEFAULT;
     const share = Math.min(wanted, CONNECTIONS_SHARED / this.#queues.size);
     return inFlight < share && this.#inFlight < IN_FLIGHT_MAX;
-  }
-
-  isInBurst(): boolean {
-    for (const { waiting, waitedMs } of this.#queues.values())
-      if (waiting > 0 || this.#nowMs() - waitedMs < NEED_MS_MAX) return true;
-    return false;
   }
 
   count(change: 1 | -1): void {

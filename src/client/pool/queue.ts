@@ -35,8 +35,6 @@ export interface QueueHost {
   hasRoom(queue: Queue, connections: number): boolean;
   /** A request has begun (1) or ended (-1). */
   count(change: 1 | -1): void;
-  /** Whether attempts are waiting for any endpoint, or were a moment ago. */
-  isInBurst(): boolean;
   /** Calls `act` once the runtime can reuse the connection of a request that has just ended. */
   afterReuse(act: () => void): void;
 }
@@ -49,8 +47,6 @@ interface Slot {
 export class Queue {
   /** When the last request began or ended. */
   usedMs: number;
-  /** When the queue last became empty. */
-  waitedMs = Number.NEGATIVE_INFINITY;
   /** True from when the bound alone would make calls late, until the queue is empty or the node slows down. */
   isBehind = false;
   readonly #host: QueueHost;
@@ -80,15 +76,21 @@ export class Queue {
     return this.#flows.size;
   }
 
-  /** Sends an attempt for which there is room. */
-  async send(world: ClientWorld, request: Outgoing, attempt: Attempt): Promise<HttpResponse> {
+  /** Sends an attempt for which there is room. `hasWaited`: an earlier request of its call has been in a queue. */
+  async send(
+    world: ClientWorld,
+    request: Outgoing,
+    attempt: Attempt,
+    hasWaited: boolean,
+  ): Promise<HttpResponse> {
     const kind = kindOf(request);
-    if (!(request.isChange && this.#host.isInBurst()))
-      return await this.#exchange(kind, world, request, attempt);
+    if (!(request.isChange && hasWaited))
+      return await this.#inSlot(kind, () => exchange(world, request, attempt));
     // A commit that finds room has still lost the time for which its read has waited.
     const needMs = this.#needMs(kind);
     if (attempt.leftMs <= needMs) throw unsentError(attempt.endpoint, "late");
-    return await this.#exchange(kind, world, request, withTime(attempt, attempt.leftMs, needMs));
+    const timed = withTime(attempt, attempt.leftMs, needMs);
+    return await this.#inSlot(kind, () => exchange(world, request, timed));
   }
 
   /** Settles the waiter in the end. */
@@ -99,6 +101,7 @@ export class Queue {
       return;
     }
     const place = this.#flows.add(waiter, mayBatch);
+    if (attempt.departure) attempt.departure.sentMs = Number.POSITIVE_INFINITY;
     if (request.signal)
       place.stops.push(onAbort(request.signal, (why) => this.#take(place) && waiter.reject(why)));
     if (attempt.hedge) attempt.hedge.cancel = () => this.#refuse(place, "moved");
@@ -126,24 +129,38 @@ export class Queue {
   #sendFirst(flow: Flow, needMs: number): void {
     const [place] = this.#inTime(flow, needMs);
     if (!place) return;
-    this.#take(place);
+    this.#depart(place);
     const { waiter } = place;
-    const { world, request, resolve, reject } = waiter;
-    this.#exchange(flow.kind, world, request, attemptNow(waiter, needMs)).then(resolve, reject);
+    const { world, request, attempt, resolve, reject } = waiter;
+    // Its race may end before the call has resumed.
+    let isCancelled = false;
+    if (attempt.hedge)
+      attempt.hedge.cancel = () => {
+        isCancelled = true;
+      };
+    const send = (): Promise<HttpResponse> =>
+      isCancelled
+        ? Promise.reject(unsentError(attempt.endpoint, "moved"))
+        : exchange(world, request, attemptNow(waiter, needMs));
+    this.#sendAs(waiter, flow.kind, send).then(resolve, reject);
   }
 
   #sendBatch(flow: Flow, needMs: number): void {
-    const [first] = this.#inTime(flow, needMs);
+    const members: Waiter[] = [];
     const batch = gather(this.#inTime(flow, needMs), {
       sizes: this.#sizes,
       needMs,
-      take: (place) => this.#take(place),
+      take: (place) => {
+        members.push(place.waiter);
+        this.#depart(place);
+      },
       sendAlone: (waiter) => this.add(waiter, false),
     });
+    const [first] = members;
     if (!(first && batch)) return;
     const endBatch = beginBatch(flow);
     const startMs = this.#nowMs();
-    batch.send(first.waiter.world, (...sent) => this.#exchange("batch", ...sent));
+    batch.send(first.world, (...sent) => this.#sendAs(first, "batch", () => exchange(...sent)));
     void batch.ended?.then(() => {
       endBatch(this.#nowMs() - startMs);
       this.#host.afterReuse(() => this.drain());
@@ -162,13 +179,22 @@ export class Queue {
     }
   }
 
-  async #exchange(kind: Kind, ...sent: Parameters<typeof exchange>): Promise<HttpResponse> {
+  /** Takes a slot at once, and sends from the async context of the waiter's call. */
+  #sendAs(
+    { resume }: Waiter,
+    kind: Kind,
+    send: () => Promise<HttpResponse>,
+  ): Promise<HttpResponse> {
+    return this.#inSlot(kind, () => new Promise((resolve) => resume(() => resolve(send()))));
+  }
+
+  async #inSlot(kind: Kind, send: () => Promise<HttpResponse>): Promise<HttpResponse> {
     this.usedMs = this.#nowMs();
     const slot = { kind, startMs: this.usedMs };
     this.#slots.add(slot);
     this.#host.count(1);
     try {
-      const response = await exchange(...sent);
+      const response = await send();
       const nowMs = this.#nowMs();
       this.#silentChecks = 0;
       if (kind !== "open") this.#durations.note(kind, nowMs - slot.startMs, nowMs);
@@ -188,13 +214,18 @@ export class Queue {
   #take(place: Place): boolean {
     const isTaken = this.#flows.remove(place);
     if (isTaken && this.waiting === 0) {
-      this.waitedMs = this.#nowMs();
       this.#stopChecks?.();
       this.#stopChecks = undefined;
       this.isBehind = false;
       this.#silentChecks = 0;
     }
     return isTaken;
+  }
+
+  #depart(place: Place): void {
+    this.#take(place);
+    const { departure } = place.waiter.attempt;
+    if (departure) departure.sentMs = this.#nowMs();
   }
 
   #refuse(place: Place, reason: UnsentReason): void {

@@ -21,6 +21,29 @@ export interface Waiter {
   readonly deadlineMs: number;
   readonly resolve: (response: HttpResponse) => void;
   readonly reject: (error: unknown) => void;
+  /** Runs `act` in a microtask, in the async context of the call. */
+  readonly resume: (act: () => void) => void;
+}
+
+/**
+ * Makes `resume` for the current async context, from which a custom `fetch` may take credentials or a trace. A promise
+ * runs its continuation in the context that has registered it, whoever resolves it.
+ */
+export function captureContext(): Waiter["resume"] {
+  const acts: (() => void)[] = [];
+  let wake: () => void;
+  const wait = (): void =>
+    void new Promise<void>((resolve) => {
+      wake = resolve;
+    }).then(() => {
+      wait();
+      for (const act of acts.splice(0)) act();
+    });
+  wait();
+  return (act) => {
+    acts.push(act);
+    wake();
+  };
 }
 
 /**

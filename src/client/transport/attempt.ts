@@ -45,15 +45,24 @@ export interface Attempt {
   readonly hedge?: Hedge | undefined;
   /** The server has shown that it accepts the header Gyre-Timeout, and the request can be repeated if it does not. */
   readonly takesTimeout?: boolean;
+  /** An earlier attempt may have been executed. */
+  readonly isRepeat?: boolean;
+  readonly departure?: Departure;
+}
+
+/** Only the time since an attempt has left the client says something about its server. */
+export interface Departure {
+  /** A queue sets it anew, and to Infinity while the attempt waits. */
+  sentMs: number;
 }
 
 /** Links an attempt to the race that it is part of. */
-export interface Hedge {
+export interface Hedge extends Departure {
   /** Called if the response headers are late. That can happen twice: in a batch, and then alone. */
   onSlow(): void;
   /** Set by the attempt. Ends it, also if it has already returned a stream. */
   cancel?: (reason?: unknown) => void;
-  /** Set by the race if it cancels the attempt, and nothing speaks against its server. */
+  /** Set by the race if it cancels the attempt, and the cancellation must not count against its server. */
   isExcused?: true;
 }
 

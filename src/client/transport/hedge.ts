@@ -34,7 +34,6 @@ export interface Entrant {
 
 interface OpenAttempt extends Hedge {
   readonly endpoint: string;
-  readonly startMs: number;
   /** Set once the attempt is slow. */
   stopMonitor?: () => void;
 }
@@ -66,7 +65,7 @@ export function race(
       over?.abort();
       for (const loser of open) {
         loser.stopMonitor?.();
-        if (isServed && hasLetDown(prober, loser, request)) noteFailure(prober, loser.endpoint);
+        if (isServed) judgeLoser(prober, loser, request);
         else loser.isExcused = true;
         loser.cancel?.();
       }
@@ -91,7 +90,7 @@ export function race(
           isHedged || widen(hasFailed && isFirstSilent() && call.hasHealthyLeft());
         attempt.stopMonitor = monitor(prober, endpoint, request, call.leftMs(), onDoubt);
       };
-      const attempt: OpenAttempt = { endpoint, startMs: prober.world.nowMs(), onSlow };
+      const attempt: OpenAttempt = { endpoint, sentMs: prober.world.nowMs(), onSlow };
       open.add(attempt);
       call.send(endpoint, attempt).then(
         (response) => {
@@ -114,10 +113,18 @@ export function race(
   });
 }
 
-/** Whether the node of an attempt that has lost its race should be avoided. */
-function hasLetDown(prober: Prober, loser: OpenAttempt, request: Outgoing): boolean {
-  const wasSilent = !!loser.stopMonitor && prober.world.nowMs() - loser.startMs >= HEDGE_MS;
-  return wasSilent && !isWorking(prober, loser.endpoint, request);
+/** Records what a lost race says about the node of the attempt. */
+function judgeLoser(prober: Prober, loser: OpenAttempt, request: Outgoing): void {
+  const { endpoint, sentMs } = loser;
+  const wasSilent = !!loser.stopMonitor && prober.world.nowMs() - sentMs >= HEDGE_MS;
+  if (wasSilent && !isWorking(prober, endpoint, request)) {
+    noteFailure(prober, endpoint);
+    return;
+  }
+  loser.isExcused = true;
+  // A node may pass probes while all else hangs. Later calls avoid it, but its open commits may only be waiting for keys.
+  if (wasSilent && livenessOf(prober.health, endpoint).respondedMs <= sentMs)
+    prober.endpoints.failed(endpoint);
 }
 
 /** One attempt of a call that cannot be hedged. It still warns later calls of a node that is in doubt. */
@@ -127,9 +134,8 @@ export async function sendMonitored(
   call: Entrant,
 ): Promise<HttpResponse> {
   const { world, endpoints } = prober;
-  const startMs = world.nowMs();
   const onDoubt = (): boolean => {
-    const isSilent = world.nowMs() - startMs >= HEDGE_MS;
+    const isSilent = world.nowMs() - hedge.sentMs >= HEDGE_MS;
     if (isSilent) endpoints.failed(endpoint);
     return isSilent;
   };
@@ -137,8 +143,9 @@ export async function sendMonitored(
   const onSlow = (): void => {
     stop ??= monitor(prober, endpoint, call.request, Infinity, onDoubt);
   };
+  const hedge: Hedge = { sentMs: world.nowMs(), onSlow };
   try {
-    return await call.send(endpoint, { onSlow });
+    return await call.send(endpoint, hedge);
   } finally {
     stop?.();
   }

@@ -188,12 +188,15 @@ class Call implements Entrant {
     this.#attempts++;
     this.#tried.set(endpoint, 0);
     const node = livenessOf(context.health, endpoint);
+    const departure = hedge ?? { sentMs: context.world.nowMs() };
     const attempt = {
       endpoint,
       headers: context.headers,
       leftMs: leftMs(),
       othersLeft: this.#othersLeft(),
       hedge,
+      departure,
+      isRepeat: !!this.#uncertain,
       // Behind a load balancer the next node may be older. A browser reports its refusal like a lost response.
       takesTimeout: request.repeatable && node.takesTimeout,
     };
@@ -204,7 +207,9 @@ class Call implements Entrant {
       if (!isClientError(error)) throw error;
       this.#tookMs = attempt.leftMs - leftMs();
       if (!(error instanceof GyreError)) node.takesTimeout = false;
-      if (!hedge?.isExcused && isEvidence(context, request, attempt, error, this.#tookMs))
+      const openMs = Math.max(0, context.world.nowMs() - departure.sentMs);
+      const sent = { endpoint, leftMs: leftMs() + openMs };
+      if (!hedge?.isExcused && isEvidence(context, request, sent, error, openMs))
         noteOutcome(context.endpoints, endpoint, error);
       this.#tried.delete(endpoint);
       this.#tried.set(endpoint, retryAfterMs(error));
@@ -327,11 +332,14 @@ class Call implements Entrant {
   }
 }
 
-/** False if an attempt has only run out of time, here or on its node, and that says nothing about the node. */
+/**
+ * False if an attempt has only run out of time, here or on its node, and that says nothing about the node. Both times
+ * count from its departure.
+ */
 function isEvidence(
   context: SendContext,
   request: Outgoing,
-  { endpoint, leftMs }: Attempt,
+  { endpoint, leftMs }: Pick<Attempt, "endpoint" | "leftMs">,
   error: ClientError,
   tookMs: number,
 ): boolean {

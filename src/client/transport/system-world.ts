@@ -5,6 +5,12 @@ import { onAbort } from "./signals.ts";
 /** The longest timer that runtimes support. A longer one would fire at once. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
+/** Captured, so that the fake timers of an application's test do not time out a request in flight. */
+export const realTimers: Pick<typeof globalThis, "setTimeout" | "clearTimeout"> = {
+  setTimeout: globalThis.setTimeout,
+  clearTimeout: globalThis.clearTimeout,
+};
+
 export function systemWorld(): ClientWorld {
   return {
     fetch: (url, init) => fetch(url, init),
@@ -36,6 +42,8 @@ export function after(
   act: (reason: unknown) => void,
 ): () => void {
   if (world.timeout !== timeout) return onAbort(world.timeout(delayMs), act);
+  // Workers and browsers throw "Illegal invocation" if these are called as methods of another object.
+  const { setTimeout, clearTimeout } = realTimers;
   const timer = setTimeout(
     () => act(new DOMException("The operation timed out", "TimeoutError")),
     Math.min(delayMs, TIMEOUT_MS_MAX),

@@ -27,6 +27,8 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
   readonly isGet?: boolean;
   /** A commit or a `getTogether`. */
   readonly isTransaction?: true;
+  /** The same object for all requests of a call that share its timeout. */
+  readonly partOf?: object;
   /** These endpoints are tried last. */
   readonly avoided?: readonly string[];
   /** The renewal of a lease. No budget limits it, and no pause takes more than a quarter of its remaining time. */
