@@ -122,7 +122,7 @@ function judgeLoser(prober: Prober, loser: OpenAttempt, request: Outgoing): void
     return;
   }
   loser.isExcused = true;
-  // A node may pass probes while all else hangs. Later calls avoid it, but its open commits may only be waiting for keys.
+  // A node may pass probes while all else hangs. Its open commits stay, as they may only be waiting for keys.
   if (wasSilent && livenessOf(prober.health, endpoint).respondedMs <= sentMs)
     prober.endpoints.failed(endpoint);
 }
