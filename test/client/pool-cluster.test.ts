@@ -1,5 +1,6 @@
 /** Calls that the bound on connections has put into a batch get from whole nodes what they would get alone. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { coalesce } from "../../src/client/coalesce/coalesce.ts";
 import { ClientCluster } from "../support/client-cluster.ts";
 
 let cluster: ClientCluster;
@@ -49,6 +50,24 @@ test("writes to a namespace that is not known to be atomic take effect once, if 
     expect(await Promise.all(keys.map((key) => other.getText(key)))).toEqual(
       keys.map(() => "newer"),
     );
+  }));
+
+test("so do coalesced writes beside one with an idempotency key", () =>
+  cluster.run(async () => {
+    const client = cluster.client(0, { coalesce });
+    const other = cluster.client();
+    const keys = ["coalesced-a", "coalesced-b"];
+    let isLost = false;
+    client.intercept = async (request, deliver) => {
+      if (isLost || !isBatch(request)) return await deliver();
+      isLost = true;
+      await deliver();
+      for (const key of keys) await other.put(key, "newer");
+      throw Object.assign(new Error("Unable to connect"), { code: "ConnectionRefused" });
+    };
+    const puts = keys.map((key) => client.put(key, "older"));
+    await Promise.all([...puts, client.put("coalesced-c", "", { idempotencyKey: "own" })]);
+    expect(await Promise.all(keys.map((key) => other.getText(key)))).toEqual(["newer", "newer"]);
   }));
 
 test("a failed condition in a batch is the error of its own call", () =>

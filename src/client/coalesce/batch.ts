@@ -35,11 +35,16 @@ export interface Member {
 export function batchesOf(members: Iterable<Member>, sizes: BatchSizes): readonly Batch[] {
   const all: Batch[] = [];
   const open = new Map<string, Batch>();
-  for (const member of members) {
-    const url = member.attempt.endpoint + member.operation.target;
-    if (open.get(url)?.add(member)) continue;
+  const waiting = [...members];
+  const sharesId = waiting.some(({ request }) => needsBatchId(request));
+  for (const member of waiting) {
+    const { request, attempt, operation } = member;
+    // A write with an idempotency key would leave the others of its batch without an id, and so without a receipt.
+    const staysApart = sharesId && request.method !== "GET" && !needsBatchId(request);
+    const group = `${staysApart} ${attempt.endpoint}${operation.target}`;
+    if (open.get(group)?.add(member)) continue;
     const batch = new Batch(member, sizes);
-    open.set(url, batch);
+    open.set(group, batch);
     all.push(batch);
   }
   return all;
