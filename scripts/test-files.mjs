@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 
 /** These test logic on a simulated clock, disk and network, so a second runtime would mostly repeat them. */
-const LOGIC_FOLDERS = ["cluster", "core", "properties", "replication", "service"];
+const LOGIC_FOLDERS = ["bursts", "cluster", "core", "properties", "replication", "service"];
 /** These test the adapters to a runtime's sockets, files, threads and SQLite. */
 const ADAPTER_FOLDERS = ["contract", "runtime"];
 

@@ -1,14 +1,14 @@
 /** What the callers of a burst do, and what must be stored afterwards. */
 import { expect } from "bun:test";
-import type { GyreClient } from "../../../src/client/client.ts";
-import { getLockHolder, type LockClock, withLock } from "../../../src/client/coordination/lock.ts";
-import { createRateLimiter } from "../../../src/client/coordination/rate-limit.ts";
+import type { GyreClient } from "../../src/client/client.ts";
+import { getLockHolder, type LockClock, withLock } from "../../src/client/coordination/lock.ts";
+import { createRateLimiter } from "../../src/client/coordination/rate-limit.ts";
 
 const PLAIN = "default";
 export const ATOMIC = "site";
 
 /** Shorter than the default, because 200 callers that poll for half a minute would take most of the suite's time. */
-const LOCK_WAIT_MS = 5_000;
+const LOCK_WAIT_MS = 3_000;
 const LOCK_HELD_MS = 10;
 /** Fewer than the smallest burst, so that a limiter on one key also has to deny. */
 const RATE_LIMIT = 8;

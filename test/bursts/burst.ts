@@ -1,10 +1,10 @@
 /** Runs bursts of calls through default clients against three healthy nodes, in virtual time. */
-import { type ClientOptions, type GyreClient, GyreError } from "../../../src/client/client.ts";
-import { LockTimeoutError } from "../../../src/client/coordination/lock.ts";
-import { ClientCluster } from "../../support/client-cluster.ts";
-import { seededRandom } from "../../support/cluster-world.ts";
-import { DistantCluster } from "../../support/distant-cluster.ts";
-import { type Geography, RegionalClients } from "../../support/regional-clients.ts";
+import { type ClientOptions, type GyreClient, GyreError } from "../../src/client/client.ts";
+import { LockTimeoutError } from "../../src/client/coordination/lock.ts";
+import { ClientCluster } from "../support/client-cluster.ts";
+import { seededRandom } from "../support/cluster-world.ts";
+import { DistantCluster } from "../support/distant-cluster.ts";
+import { type Geography, RegionalClients } from "../support/regional-clients.ts";
 import { ATOMIC, type KeyLoad, type Surroundings, type Workload } from "./workloads.ts";
 
 /** Long enough for a request that its client has given up to end, and for its intents to be dropped. */
@@ -50,6 +50,7 @@ export class BurstCluster {
   readonly #nodes: DistantCluster;
   readonly #geography: Geography;
   readonly #surroundings: Surroundings;
+  readonly #random = seededRandom(99);
   #bursts = 0;
 
   static async start(geography: Geography): Promise<BurstCluster> {
@@ -74,11 +75,15 @@ export class BurstCluster {
     };
   }
 
-  /** While `body` runs, `Date.now` follows the nodes' clock and `Math.random` is seeded. Writes and locks use them. */
+  /** While `body` runs, `Date.now` follows the nodes' clock and randomness is seeded. Writes and locks use both. */
   async inVirtualTime<T>(body: (clients: RegionalClients) => Promise<T>): Promise<T> {
     const { clock } = this.#nodes;
-    const real = { now: Date.now, random: Math.random };
-    const random = seededRandom(1);
+    const real = { now: Date.now, random: Math.random, fill: crypto.getRandomValues };
+    const random = this.#random;
+    crypto.getRandomValues = ((array: Uint8Array) => {
+      new Uint8Array(array.buffer, array.byteOffset).set(random.bytes(array.byteLength));
+      return array;
+    }) as typeof real.fill;
     Math.random = () => random.below(2 ** 30) / 2 ** 30;
     Date.now = () => Math.floor(clock.wallMs());
     try {
@@ -97,6 +102,7 @@ export class BurstCluster {
     } finally {
       Date.now = real.now;
       Math.random = real.random;
+      crypto.getRandomValues = real.fill;
     }
   }
 
