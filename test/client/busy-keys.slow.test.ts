@@ -175,7 +175,7 @@ for (const write of ["add", "swap"]) {
 }
 
 claim("each part of a sliding limiter's group gets the error of its own write", async () => {
-  const client = cluster.client();
+  const client = cluster.client(0, { retries: 0 });
   const limiter = slidingOf(client);
   const responses = [
     refusal(412, "precondition_failed", { reason: "out_of_range", value: 7, expiresAtMs: 1 }),

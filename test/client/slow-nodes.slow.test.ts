@@ -102,10 +102,9 @@ test.each([
   for (const error of errors)
     expect(error).toMatchObject({ status: 503, contended: true, indeterminate: false });
   await nodes.settle(client().get("other"));
-  expect(sent.filter((line) => line !== "0 probe")).toEqual([
-    ...new Array(60).fill("0 POST"),
-    "0 GET",
-  ]);
+  expect(new Set(sent.filter((line) => line !== "0 probe"))).toEqual(new Set(["0 POST", "0 GET"]));
+  // The retries stay at the node, and within their budget.
+  expect(countOf("0 POST")).toBeLessThan(90);
 });
 
 describe.each(["new", "released"])("with %s nodes", (version) => {

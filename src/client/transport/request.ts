@@ -256,13 +256,13 @@ class Call implements Entrant {
     // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
     if (!isRetryable(error)) throw this.#uncertain ? asIndeterminate(error) : error;
     const { contended } = error as GyreError;
-    // Every node would send the request to the end of the same queue. That is worth it only to learn an outcome.
-    if (contended && !this.#uncertain) throw error;
-    const final = contended ? asIndeterminate(error) : (this.#uncertain ?? error);
+    const final =
+      contended && this.#uncertain ? asIndeterminate(error) : (this.#uncertain ?? error);
     if (unsentReasonOf(error) === "late") throw final;
     // Only the timeout ends the wait for a rate limit: the server sets the pace, and refusing costs it little.
     const kept = retries && isRateLimited(error) ? error.endpoint : undefined;
     if (kept) this.#attempts--;
+    // After contention, every node would send the request to the end of the same queue.
     const isFailover = !kept && !contended && this.#othersLeft() > 0;
     // Leaving a server that is down adds no load.
     const isFree = request.urgent || kept || (isFailover && !isLoad(error));
