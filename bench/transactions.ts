@@ -103,7 +103,7 @@ export class GyreTransactor implements Transactor {
 }
 
 function commit(transaction: Transaction): Promise<Outcome> {
-  return transaction.commit().then(() => "committed", outcomeOf);
+  return transaction.commit().then(({ ok }) => (ok ? "committed" : "conflict"), outcomeOf);
 }
 
 interface EtcdResponse {
