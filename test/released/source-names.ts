@@ -164,13 +164,14 @@ class SourceScan {
     node.forEachChild((child) => this.#visit(child));
   }
 
-  /** A log call is one whose parameter is named `event`; the fields are the next argument. */
+  /** A log call is one whose parameter is named `event`; the fields are in `fields`, or else the next one. */
   #addLogCall(call: ast.CallExpression): void {
     if (!LOG_LEVELS.includes(calleeOf(call)) && !call.arguments.some(mayBeEvent)) return;
     const parameters = this.#checker.getResolvedSignature(call)?.getParameters() ?? [];
     const index = parameters.findIndex(({ name }) => name === "event");
     const event = call.arguments[index];
-    if (event !== undefined) this.#addEvent(event, call.arguments[index + 1]);
+    const named = parameters.findIndex(({ name }) => name === "fields");
+    if (event !== undefined) this.#addEvent(event, call.arguments[named < 0 ? index + 1 : named]);
   }
 
   /** Fields that a helper adds to the events of its callers are listed under the event `*`. */
