@@ -1,6 +1,7 @@
 /** The command line of each release against today's cluster, as on an operator's machine that is upgraded last. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import {
   RELEASE_0_2,
@@ -20,8 +21,30 @@ const cluster = new ServeCluster({
   regions: ["eu", "us", "ap"],
   flags: ["--durability", "process", "--partitions", "16"],
 });
-beforeAll(() => cluster.start());
-afterAll(() => cluster.close());
+const READ_INTERVAL_MS = 200;
+let isOver = false;
+let reading: Promise<void> | undefined;
+
+/** `top` shows only the last seconds, and on a busy machine the commands before it take longer than that. */
+async function keepReading(): Promise<void> {
+  while (!isOver) {
+    await (await fetch(`${cluster.node(0).url}/v1/kv/default/absent`)).arrayBuffer();
+    await sleep(READ_INTERVAL_MS);
+  }
+}
+
+beforeAll(async () => {
+  await cluster.start();
+  reading = keepReading();
+});
+afterAll(async () => {
+  isOver = true;
+  try {
+    await reading;
+  } finally {
+    await cluster.close();
+  }
+});
 
 interface Example {
   readonly line: string;
