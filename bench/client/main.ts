@@ -1,6 +1,6 @@
 /**
  * The client's own processor time for a call, beside bare fetch and the client of 0.6.0, and the size of a Worker's
- * bundle. A stand-in process responds, so that no node competes for the processor.
+ * bundle. A mock node responds, so that no node competes for the processor.
  *
  *     npm run bench -- client [--runtimes node,bun,deno] [--rounds 5] [--calls 3000] [--burst 3000] [--only get]
  */
@@ -67,7 +67,7 @@ function measure(runtime: Runtime, job: Job): void {
 const counts = { rounds: countOf("rounds"), calls: countOf("calls"), burst: countOf("burst") };
 const released = takeReleased(RELEASE_0_6);
 if (released === null) throw new Error("Cannot take 0.6.0 from the git history: use a full clone");
-const server = spawn(process.execPath, [join(import.meta.dirname, "stand-in.ts")], {
+const server = spawn(process.execPath, [join(import.meta.dirname, "mock-node.ts")], {
   stdio: ["pipe", "pipe", "inherit"],
 });
 try {

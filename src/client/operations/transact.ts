@@ -70,7 +70,7 @@ export async function transact<Keys extends readonly string[]>(
   }
 }
 
-/** A lost read leaves no doubt about the outcome: no commit is open, and any earlier one was refused. */
+/** After a lost read the outcome is known: no commit is open, and any earlier one was refused. */
 function failBeforeCommit(error: unknown): never {
   throw error instanceof GyreConnectionError ? Object.assign(error, { maybeSent: false }) : error;
 }

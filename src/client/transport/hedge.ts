@@ -41,7 +41,7 @@ interface OpenAttempt extends Hedge {
 /**
  * Settles with the first response or verdict, or else with the error of the last attempt to end. Cancels the others.
  *
- * A slow get is hedged at once, and a request that takes turns only if its node is in doubt. A hedge costs a token,
+ * A slow get is hedged at once, and a request that takes turns only if its node is suspect. A hedge costs a token,
  * unless it wins while the first server responds to nobody. Winning alone proves nothing, because an overloaded node
  * serves its newest requests first. A frozen node may hold any number of calls, so those that leave it pay afterwards.
  */
@@ -86,9 +86,9 @@ export function race(
       const onSlow = (): void => {
         if (!open.has(attempt) || attempt.stopMonitor) return;
         const isHedged = (request.urgent || !takesTurns(request)) && widen();
-        const onDoubt = (hasFailed: boolean): boolean =>
+        const onSuspect = (hasFailed: boolean): boolean =>
           isHedged || widen(hasFailed && isFirstSilent() && call.hasHealthyLeft());
-        attempt.stopMonitor = monitor(prober, endpoint, request, call.leftMs(), onDoubt);
+        attempt.stopMonitor = monitor(prober, endpoint, request, call.leftMs(), onSuspect);
       };
       const attempt: OpenAttempt = { endpoint, sentMs: prober.world.nowMs(), onSlow };
       open.add(attempt);
@@ -127,21 +127,21 @@ function judgeLoser(prober: Prober, loser: OpenAttempt, request: Outgoing): void
     prober.endpoints.failed(endpoint);
 }
 
-/** One attempt of a call that cannot be hedged. It still warns later calls of a node that is in doubt. */
+/** One attempt of a call that cannot be hedged. It still warns later calls of a node that is suspect. */
 export async function sendMonitored(
   prober: Prober,
   endpoint: string,
   call: Entrant,
 ): Promise<HttpResponse> {
   const { world, endpoints } = prober;
-  const onDoubt = (): boolean => {
+  const onSuspect = (): boolean => {
     const isSilent = world.nowMs() - hedge.sentMs >= HEDGE_MS;
     if (isSilent) endpoints.failed(endpoint);
     return isSilent;
   };
   let stop: (() => void) | undefined;
   const onSlow = (): void => {
-    stop ??= monitor(prober, endpoint, call.request, Infinity, onDoubt);
+    stop ??= monitor(prober, endpoint, call.request, Infinity, onSuspect);
   };
   const hedge: Hedge = { sentMs: world.nowMs(), onSlow };
   try {

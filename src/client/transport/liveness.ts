@@ -98,7 +98,7 @@ export function noteFailure({ world, health, endpoints }: Prober, endpoint: stri
 /**
  * Has the node probed for as long as a request is slow. The result ends that.
  *
- * @param onDoubt is called while nothing shows that the node works, until it returns true. `hasFailed` is false if
+ * @param onSuspect is called while nothing shows that the node works, until it returns true. `hasFailed` is false if
  *   nothing shows the opposite either.
  */
 export function monitor(
@@ -106,7 +106,7 @@ export function monitor(
   endpoint: string,
   request: Outgoing,
   leftMs: number,
-  onDoubt: (hasFailed: boolean) => boolean,
+  onSuspect: (hasFailed: boolean) => boolean,
 ): () => void {
   const { world, health } = prober;
   const node = livenessOf(health, endpoint);
@@ -126,8 +126,8 @@ export function monitor(
         : nowMs - probedMs >= PROBE_LOST_MS;
     if (isDue) void probeOnce(prober, endpoint, node);
     const isSilent = nowMs >= patientUntilMs && nowMs - respondedMs >= patienceMs;
-    const isDoubtful = (condition || isSilent) && !isWorking(prober, endpoint, request);
-    if ((isDoubtful || nowMs >= overdueMs) && onDoubt(condition === "failed")) return;
+    const isSuspect = (condition || isSilent) && !isWorking(prober, endpoint, request);
+    if ((isSuspect || nowMs >= overdueMs) && onSuspect(condition === "failed")) return;
     const delayMs = condition === "healthy" && !isDue ? PROBE_INTERVAL_MS / 2 : POLL_MS;
     stop = after(world, Math.max(1, Math.min(delayMs, patienceMs)), poll);
   };
