@@ -7,27 +7,34 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { gzipSync } from "node:zlib";
 import { buildSync } from "esbuild";
-import { gyreCommand, type Runtime } from "../../test/harness/dev-cluster.ts";
+import { gyreCommand, RUNTIMES, type Runtime } from "../../test/harness/dev-cluster.ts";
 import { RELEASE_0_6, takeReleased } from "../../test/harness/released-program.ts";
+import { readCommandLine } from "../../test/support/command-line.ts";
 import type { Figures, Job } from "./caller.ts";
 
-const { values } = parseArgs({
+const { runtimes, only, ...counts } = await readCommandLine({
+  name: "npm run bench -- client",
+  description: "The client's own processor time for a call, beside bare fetch",
   options: {
-    runtimes: { type: "string", default: "node,bun,deno" },
-    rounds: { type: "string", default: "5" },
-    calls: { type: "string", default: "3000" },
-    burst: { type: "string", default: "3000" },
-    only: { type: "string", default: "" },
+    runtimes: {
+      type: "choices",
+      of: RUNTIMES,
+      default: "node,bun,deno",
+      description: "Runtimes to measure",
+    },
+    rounds: { type: "count", default: 5, description: "Rounds, of which the median is shown" },
+    calls: { type: "count", default: 3000, description: "Single calls in a round" },
+    burst: { type: "count", default: 3000, description: "Calls at once in a burst" },
+    only: {
+      type: "text",
+      hint: "TEXT",
+      default: "",
+      description: "Measures only the rows whose name contains this",
+    },
   },
 });
-
-function countOf(name: "rounds" | "calls" | "burst"): number {
-  if (/^[1-9]\d*$/.test(values[name])) return Number(values[name]);
-  throw new Error(`Cannot read "${values[name]}" as --${name}: want a whole number above 0`);
-}
 
 function median(figures: readonly number[] = []): number {
   return figures.toSorted((a, b) => a - b)[figures.length >> 1] ?? Number.NaN;
@@ -64,7 +71,6 @@ function measure(runtime: Runtime, job: Job): void {
   }
 }
 
-const counts = { rounds: countOf("rounds"), calls: countOf("calls"), burst: countOf("burst") };
 const released = takeReleased(RELEASE_0_6);
 if (released === null) throw new Error("Cannot take 0.6.0 from the git history: use a full clone");
 const server = spawn(process.execPath, [join(import.meta.dirname, "mock-node.ts")], {
@@ -75,8 +81,8 @@ try {
   console.log("Microseconds of the client's process for a call with 100 bytes, as medians.\n");
   console.log("| runtime | call | fetch | 0.6.0 | this version | to fetch | to 0.6.0 |");
   console.log("|---|---|---|---|---|---|---|");
-  for (const runtime of values.runtimes.split(","))
-    measure(runtime as Runtime, { ...counts, url, only: values.only, releasedRoot: released.root });
+  for (const runtime of runtimes)
+    measure(runtime, { ...counts, url, only, releasedRoot: released.root });
   const [now, before] = [join(import.meta.dirname, "../.."), released.root].map(bundleBytes);
   console.log(`\nA Worker's bundle has ${now} bytes gzipped, and ${before} with 0.6.0.`);
 } finally {
