@@ -13,6 +13,8 @@ const STEPS = [
   { node: 1, by: "SIGKILL" },
   { node: 2, by: "SIGTERM" },
 ] as const;
+/** A quarter of the campaign's rate of atomic calls, which saturates two cores and so slows each restart. */
+const SLOWDOWN = 32;
 
 for (const [version, commit] of Object.entries(COMMITS)) {
   const released = takeReleased(commit);
@@ -22,7 +24,13 @@ for (const [version, commit] of Object.entries(COMMITS)) {
 
   const expectUpgrade = async (options: { grows?: boolean; cores?: number }): Promise<void> => {
     if (released === null) return;
-    const figures = await upgrade({ released, runtime: E2E_RUNTIME, steps: STEPS, ...options });
+    const figures = await upgrade({
+      released,
+      runtime: E2E_RUNTIME,
+      steps: STEPS,
+      slowdown: SLOWDOWN,
+      ...options,
+    });
     expect(figures.faults).toEqual([]);
     expect(figures.acknowledged).toBeGreaterThan(0);
     expect(figures.transfers > 0).toBe(isRecent);

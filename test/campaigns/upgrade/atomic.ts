@@ -1,7 +1,7 @@
 /** Atomic keys, locks, limits and counters during an upgrade. The workloads and checks are those of `npm run campaign -- chaos-atomic`. */
 
 import { Availability } from "../../chaos/atomic/availability.ts";
-import { TODAYS_LIBRARY } from "../../chaos/atomic/library.ts";
+import { type Library, TODAYS_LIBRARY } from "../../chaos/atomic/library.ts";
 import { Locks } from "../../chaos/atomic/locks.ts";
 import { Counters, ManagedNumbers } from "../../chaos/atomic/numbers.ts";
 import { OwnKeyNumbers } from "../../chaos/atomic/own-keys.ts";
@@ -12,12 +12,20 @@ import type { Violation } from "../../chaos/checkers/violation.ts";
 /** The plain load runs beside this one, and each step of the upgrade waits for it. */
 const SLOWDOWN = 8;
 
+/** Besides `library`, these are options of `Scene`. */
+interface UpgradeAtomicOptions {
+  /** Half of the workers use it. */
+  readonly library?: Library;
+  readonly hasReleasedNodes?: boolean;
+  readonly losesDisks?: boolean;
+  readonly slowdown?: number | undefined;
+}
+
 export class UpgradeAtomic {
   readonly #scene: Scene;
   readonly #workloads: readonly Workload[];
   readonly #running: Promise<unknown>;
 
-  /** Half of the workers use `library`. The other options are those of `Scene`. */
   static async start(
     urls: readonly string[],
     {
@@ -25,7 +33,7 @@ export class UpgradeAtomic {
       hasReleasedNodes = false,
       losesDisks = false,
       slowdown = SLOWDOWN,
-    } = {},
+    }: UpgradeAtomicOptions = {},
   ): Promise<UpgradeAtomic> {
     const scene = new Scene(urls, Math.random, { libraries: [TODAYS_LIBRARY, library] });
     scene.slowdown = slowdown;

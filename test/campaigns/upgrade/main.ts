@@ -71,6 +71,8 @@ export interface UpgradeOptions {
    * transfers only. REQUIRES: the release has the option, and the cluster does not grow.
    */
   readonly cores?: number;
+  /** Multiplies the pauses of the atomic workers. Each step waits for the plain load, which gets what they leave. */
+  readonly slowdown?: number;
   readonly say?: (line: string) => void;
 }
 
@@ -125,7 +127,7 @@ class Upgrade {
   }
 
   async whole(): Promise<UpgradeFigures> {
-    const { released, steps = STEPS, grows, cores } = this.#options;
+    const { released, slowdown, steps = STEPS, grows, cores } = this.#options;
     const [cluster, load] = [this.#cluster, this.#load];
     await cluster.start();
     if (cores !== undefined) await untilSettled(cluster.node(0).url, NODES * cores);
@@ -137,7 +139,7 @@ class Upgrade {
     await load.start(await this.#tokens?.issue(0));
     for (const step of steps) await this.#step(step);
     this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
-    if (!this.#release.hasKinds) this.#atomic = await UpgradeAtomic.start(urls);
+    if (!this.#release.hasKinds) this.#atomic = await UpgradeAtomic.start(urls, { slowdown });
     this.#atomic?.noteAllUpgraded();
     if (grows === true) await this.#grow();
     await Promise.all([load.untilAnswered(RESPONSES_BETWEEN), this.#transfers?.untilCommitted()]);
@@ -161,12 +163,13 @@ class Upgrade {
   }
 
   async #startOtherLoads(urls: readonly string[]): Promise<void> {
-    const { released, runtime } = this.#options;
+    const { released, runtime, slowdown } = this.#options;
     this.#watch = await UpgradeWatch.start(urls);
     if (this.#release.hasKinds)
       this.#atomic = await UpgradeAtomic.start(urls, {
         library: releasedLibrary(released.root),
         hasReleasedNodes: true,
+        slowdown,
       });
     if (this.#release.hasTokens)
       this.#tokens = await UpgradeTokens.create(released.command(runtime), this.#cluster);
