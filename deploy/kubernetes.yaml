@@ -53,7 +53,7 @@ spec:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
-      # Pods avoid each other's hosts. If they cannot, they share one without Gyre knowing it: see deploy/README.md.
+      # Pods avoid each other's hosts. If they cannot, they share one, and `gyre doctor` warns: see deploy/README.md.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -82,6 +82,9 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            - name: GYRE_HOST_NAME
+              valueFrom:
+                fieldRef: { fieldPath: spec.nodeName }
             # Once the cluster exists, set http://gyre-1.gyre-nodes:7071, so that a lost volume cannot create a second one.
             - { name: FIRST_JOIN, value: "" }
             - {

@@ -413,6 +413,20 @@ tests:
         eval_time: 15m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+  - name: GyreHostShared
+    interval: 1m
+    input_series:
+      - series: 'gyre_shared_host_machines{job="gyre",instance="a",host_region="eu",host="shared"}'
+        values: 2x20 stale _x3 2x20
+      - series: 'gyre_shared_host_machines{job="gyre",instance="b",host_region="eu",host="shared"}'
+        values: 2x20 stale _x3 2x20
+      - series: 'gyre_shared_host_machines{job="gyre",instance="a",host_region="eu",host="left"}'
+        values: 2x10 stale
+    promql_expr_test:
+      - expr: count by (host) (ALERTS{alertname="GyreHostShared",alertstate="firing"})
+        eval_time: 31m
+        exp_samples:
+          - { labels: '{host="shared"}', value: 1 }
   - name: GyreNodeCrashed
     interval: 1m
     input_series:

@@ -172,6 +172,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
           runbook_url: docs/operations/alerts.md#gyrenodenotscraped
+      # Hosts are not reported while a node restarts, so a rollout would otherwise end the alert and raise it again.
+      - alert: GyreHostShared
+        expr: max by (job, host_region, host) (max_over_time(gyre_shared_host_machines[10m])) > 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Host {{ $labels.host }} in {{ $labels.host_region }} runs {{ $value }} of the cluster's machines: its loss may lose acknowledged writes"
+          runbook_url: docs/operations/alerts.md#gyrehostshared
       - alert: GyreNodeCrashed
         # With --cores, the start time is the supervisor's, and the counter rises with each member that has crashed.
         expr: |

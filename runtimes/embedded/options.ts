@@ -32,6 +32,8 @@ export interface NodeOptions {
   readonly zone?: string | undefined;
   /** Nodes with the same machine count as one failure. Default: the node is a machine of its own. */
   readonly machine?: string | undefined;
+  /** The computer that it runs on, only to warn of nodes that share one. Default: from Linux's boot id. */
+  readonly hostName?: string | undefined;
   /** Share of the data relative to the other nodes. Default: 1. */
   readonly weight?: number | undefined;
   /** A `storage` node (the default) holds data; a `gateway` only coordinates requests. */

@@ -29,6 +29,7 @@ import { PeerTls } from "../tls/peer-tls.ts";
 import { clientListeners } from "./client-listeners.ts";
 import { channelOf, type MemberChannel } from "./member-channel.ts";
 import { channelToSupervisor } from "./monitor-channel.ts";
+import { platformOf } from "./node-platform.ts";
 import { inBackground, listening, type Opened, takeDown } from "./opened.ts";
 import { readSecrets } from "./read-secrets.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
@@ -104,7 +105,7 @@ export async function runNode(
     const channel = channelOf(config, data.nodeId, env);
     const monitor = channelToSupervisor(config, env);
     const node = createNode({
-      config: { ...withUrl(config, url), secrets, ...limitsOfMachine(dataDirectory) },
+      config: { ...withUrl(config, url), secrets, ...factsOfMachine(config, dataDirectory) },
       env: { ...env, transport: withWan(transport, env.clock, config) },
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
@@ -293,8 +294,12 @@ function withWan(transport: Transport, clock: Env["clock"], config: ServeConfig)
   return withWanDelay(transport, clock, { region: config.node.region, ...config.wan });
 }
 
-function limitsOfMachine(dataDirectory: string) {
-  return { diskBytes: freeSpaceAt(dataDirectory).bytes, longConnectionsMax: longConnectionsMax() };
+function factsOfMachine({ node }: ServeConfig, dataDirectory: string) {
+  return {
+    ...platformOf(node),
+    diskBytes: freeSpaceAt(dataDirectory).bytes,
+    longConnectionsMax: longConnectionsMax(),
+  };
 }
 
 interface Served {

@@ -72,6 +72,7 @@ export class BackgroundTasks {
     const silent = clusterId === undefined || identity.superseded || layouts.isRemoved;
     if (silent) return options.config.gossipIntervalMs;
     links.tick();
+    this.#parts.platforms.tick();
     return gossip.round();
   }
 

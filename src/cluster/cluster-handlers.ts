@@ -11,6 +11,7 @@ import { DECIDED, decodeLayout } from "./layout/layout-codec.ts";
 import { LAYOUT } from "./layout/recovery.ts";
 import { GOSSIP } from "./members/gossip.ts";
 import { processOf } from "./members/identity.ts";
+import { ownPlatform, PLATFORM } from "./members/member-platforms.ts";
 import { serve } from "./peers/wire/control-message.ts";
 import type { MessageHandlers } from "./peers/wire/peer-channel.ts";
 import { PROBE } from "./peers/wire/probe-message.ts";
@@ -45,6 +46,7 @@ export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
     }),
     serve(SETTINGS, (request) => parts.settings.respond(request)),
     serve(RING, (request, context) => parts.rebalancer.respond(request, context)),
+    serve(PLATFORM, () => ownPlatform(parts.options.config)),
     serve(TOKENS, (request) => parts.access.respond(request)),
     serve(PROPOSE, (proposal, context) => parts.namespaces.respond(proposal, context)),
   ];

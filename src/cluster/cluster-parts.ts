@@ -37,6 +37,7 @@ import { LastBackup } from "./members/last-backup.ts";
 import { LinkMonitor } from "./members/link-monitor.ts";
 import type { MemberEntry } from "./members/member-entry.ts";
 import { MemberList } from "./members/member-list.ts";
+import { MemberPlatforms } from "./members/member-platforms.ts";
 import type { MemberReport } from "./members/member-report.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
 import { Reachability } from "./members/reachability.ts";
@@ -67,6 +68,7 @@ export class ClusterParts {
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
   readonly links: LinkMonitor;
+  readonly platforms: MemberPlatforms;
   readonly clocks: ClockMonitor;
   readonly disk: DiskMonitor;
   readonly lastBackup: LastBackup;
@@ -117,6 +119,7 @@ export class ClusterParts {
     const isMember = (node: NodeId): boolean => layouts.known()?.active.member(node) !== undefined;
     this.reachability = new Reachability({ env, channel, members, isMember, own: this.own });
     this.links = this.#makeLinks();
+    this.platforms = new MemberPlatforms(channel, members);
     // Paxos, and the parts that propose layouts.
     const acceptor = new Acceptor(options, layouts);
     this.acceptor = acceptor;

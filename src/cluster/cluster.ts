@@ -19,6 +19,7 @@ import { saveAddressBook } from "./members/address-book.ts";
 import type { OtherProcess } from "./members/identity.ts";
 import type { LastBackup } from "./members/last-backup.ts";
 import { draw } from "./members/member-list.ts";
+import { ownPlatform } from "./members/member-platforms.ts";
 import type { DiskReport } from "./members/member-report.ts";
 import type {
   CreateNamespaceOutcome,
@@ -206,7 +207,10 @@ export class Cluster implements Membership {
   members(): readonly MemberStatus[] {
     const { members, reachability, layouts } = this.#parts;
     const nowMs = this.#options.env.clock.monotonicMs();
-    const all = memberStatuses(this.#parts.own(), members, reachability, layouts.current(), nowMs);
+    const own = this.#parts.own();
+    const all = memberStatuses(own, members, reachability, layouts.current(), nowMs).map((status) =>
+      this.#withPlatform(status),
+    );
     if (all.every(({ inLayout }) => inLayout)) return all;
     const blocked = this.#parts.waiting().filter(({ takenInMs }) => takenInMs === null);
     const reasons = new Map<NodeId, string | null>(
@@ -218,6 +222,16 @@ export class Cluster implements Membership {
       const notAdmitted = reasons.get(status.id) ?? null;
       return status.inLayout || notAdmitted === null ? status : { ...status, notAdmitted };
     });
+  }
+
+  /** A member that is down may be on its way to another host. */
+  #withPlatform(status: MemberStatus): MemberStatus {
+    const { id, state } = status;
+    const platform =
+      id === this.self ? ownPlatform(this.#options.config) : this.#parts.platforms.of(id);
+    if (platform === undefined || state === "down") return status;
+    const { host, lacksFullFsync } = platform;
+    return { ...status, ...(host !== null && { host }), ...(lacksFullFsync && { lacksFullFsync }) };
   }
 
   /**

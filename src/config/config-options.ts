@@ -1,6 +1,7 @@
 /** Declares each option of `gyre serve` once: flag, environment variable, file key, type, default and help. */
 import { z } from "zod";
 import { ADDRESS_CHARACTERS_MAX, FOUNDERS_MAX } from "../cluster/members/cluster-limits.ts";
+import { HOST_CHARACTERS_MAX } from "../cluster/members/member-platforms.ts";
 import { MACHINE_NAME } from "../core/base/ids.ts";
 import {
   GRACE_DEFAULT_MS,
@@ -107,6 +108,16 @@ export const SERVE_OPTIONS = {
     want: "1 to 63 of a-z, 0-9, dot, _ and -, such as db1",
     hint: "NAME",
     help: "Machine of this node: nodes with the same name count as one failure (default: a machine of its own)",
+    fallback: null,
+  }),
+  hostName: option({
+    schema: z
+      .string()
+      .max(HOST_CHARACTERS_MAX)
+      .regex(/^[\w.:-]+$/),
+    want: `1 to ${HOST_CHARACTERS_MAX} ASCII letters, digits, dots, colons, _ and -, such as worker-1`,
+    hint: "NAME",
+    help: "Computer that this node runs on, only to warn of nodes that share one (default: from Linux's boot id)",
     fallback: null,
   }),
   ...CORES_OPTIONS,

@@ -124,6 +124,7 @@ function configOf(
       region: values.region,
       zone: values.zone,
       ...(values.machine !== undefined && { machine: values.machine }),
+      ...(values.hostName !== undefined && { host: values.hostName }),
       weight: values.weight,
       role: values.role,
       url,

@@ -4,6 +4,7 @@ import type { MemberStatus } from "../cluster/members/membership.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import { counter, gauge, type Metric } from "../core/base/metrics.ts";
 import { membersByMachine } from "../core/layout/machines.ts";
+import { sharedHosts } from "../core/layout/shared-hosts.ts";
 import { versionText } from "../core/text/version-text.ts";
 
 export interface Health {
@@ -42,6 +43,12 @@ export function healthMetrics({
     ...machineMetrics(
       self,
       members.filter(({ inLayout }) => inLayout),
+    ),
+    ...sharedHosts(members).map(({ region, host, machines }) =>
+      gauge("shared_host_machines", "Machines that run on one host, if several.", machines, {
+        host,
+        host_region: region,
+      }),
     ),
     ...linkMetrics(self, members),
   ];

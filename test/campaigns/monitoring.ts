@@ -129,6 +129,8 @@ async function checkNames(): Promise<void> {
   // These need machine labels, which would replace the alerts of members. test/cli/doctor/machines.test.ts checks them.
   for (const name of ["gyre_machine_info", "gyre_machine_down", "gyre_member_down_info"])
     names.delete(name);
+  // Nodes on loopback report no host. test/cli/doctor/hosts.test.ts checks the name.
+  names.delete("gyre_shared_host_machines");
   // These need --cores. test/machine/monitor/machine-monitor.test.ts checks them.
   for (const name of names) if (name.startsWith("gyre_stripe_")) names.delete(name);
   for (const name of names)

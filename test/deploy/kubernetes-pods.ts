@@ -11,7 +11,11 @@ interface Probe {
 interface Container {
   readonly command: readonly string[];
   readonly args: readonly string[];
-  readonly env: readonly { readonly name: string; readonly value?: string }[];
+  readonly env: readonly {
+    readonly name: string;
+    readonly value?: string;
+    readonly valueFrom?: { readonly fieldRef?: { readonly fieldPath: string } };
+  }[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly lifecycle: {
     readonly preStop: { readonly exec: { readonly command: readonly string[] } };
@@ -66,12 +70,18 @@ export function planPods(replicas?: number, parts = readParts()): Pod[] {
   return Array.from({ length: replicas ?? set.spec.replicas }, (_, index) => {
     const name = `${set.metadata.name}-${index}`;
     const environment: Record<string, string> = {};
-    // $(NAME) expands to a variable defined earlier.
-    for (const { name: variable, value = variable === "POD_NAME" ? name : "" } of container.env)
-      environment[variable] = value.replaceAll(
+    const fields: Record<string, string> = {
+      "metadata.name": name,
+      "spec.nodeName": `worker-${index}`,
+    };
+    for (const { name: variable, value, valueFrom } of container.env) {
+      const text = value ?? fields[valueFrom?.fieldRef?.fieldPath ?? ""] ?? "";
+      // $(NAME) expands to a variable defined earlier.
+      environment[variable] = text.replaceAll(
         /\$\((\w+)\)/g,
         (_, given) => environment[given] ?? "",
       );
+    }
     return { name, container, environment };
   });
 }

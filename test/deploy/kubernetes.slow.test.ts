@@ -235,6 +235,15 @@ describe.skipIf(!hasHelm)("the chart", () => {
     expect(variableAtStart(pods(), "GYRE_ZONE", { POD_ZONE: "EU.west_1a" })[0]).toBe("eu-west-1a");
   });
 
+  test("tells each pod its host, as the manifest does, unless its image is too old to ask", () => {
+    const hosts = ["worker-0", "worker-1", "worker-2"];
+    expect(variableAtStart(planPods(), "GYRE_HOST_NAME")).toEqual(hosts);
+    const planned = pods("createCluster=false");
+    expect(variableAtStart(planned, "GYRE_HOST_NAME")).toEqual(hosts);
+    expect(variableAtStart(planned, "GYRE_HOST_NAME", OLD_IMAGE)).toEqual(["", "", ""]);
+    expect(variableAtStart(planned, "GYRE_HOST_NAME", { GYRE_HOST_NAME: "own" })[0]).toBe("own");
+  });
+
   test("holds the alert rules, with its own links and age of backups", () => {
     const values = "monitoring.docsUrl=https://wiki.example/gyre/,monitoring.backupAgeSeconds=3600";
     const rules = readFileSync(join(CHART, "alerts.yaml"), "utf8")

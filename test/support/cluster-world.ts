@@ -491,6 +491,7 @@ function withoutLabels(fields: WireFields): WireFields {
     knowsMachines: false,
     knowsStripes: false,
     knowsTransactions: false,
+    hasPlatform: false,
   });
 }
 

@@ -8,6 +8,7 @@ import { JOIN } from "../../src/cluster/layout/joining.ts";
 import { DECIDED } from "../../src/cluster/layout/layout-codec.ts";
 import { LAYOUT } from "../../src/cluster/layout/recovery.ts";
 import { GOSSIP } from "../../src/cluster/members/gossip.ts";
+import { PLATFORM } from "../../src/cluster/members/member-platforms.ts";
 import { NO_WAIT } from "../../src/cluster/peers/lanes/read-bypass.ts";
 import type {
   MessageHandler,
@@ -113,6 +114,7 @@ export const MESSAGES = kindsOnly({
   delegate: DELEGATE,
   changes: CHANGES,
   confirm: CONFIRM,
+  platform: PLATFORM,
   traffic: TRAFFIC,
   usage: USAGE,
   hotSpots: HOT_SPOTS,

@@ -26,6 +26,8 @@ export const CHECKS = [
   "rebuilding",
   "copies",
   "machines",
+  "hosts",
+  "durability",
   "voters",
   "zones",
   "regions",

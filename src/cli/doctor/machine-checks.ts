@@ -1,6 +1,7 @@
 /** Finds nodes that fail together without the cluster knowing it, and a machine that has most voters. */
 
 import { isLoopback } from "../../config/loopback.ts";
+import { sharedHosts, sharedHostText } from "../../core/layout/shared-hosts.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import type { NodeView } from "../../program/remote/views.ts";
 import { counted } from "../../program/text/output.ts";
@@ -19,7 +20,8 @@ const MACHINES_MIN = 3;
 export function machineFindings(examined: Examined): Finding[] {
   return [
     ...missingMembers(examined),
-    ...[sharedHosts, waitingLabels, voters].flatMap((check) => check(examined) ?? []),
+    ...reportedHosts(examined),
+    ...[sharedAddresses, waitingLabels, voters].flatMap((check) => check(examined) ?? []),
   ];
 }
 
@@ -67,20 +69,39 @@ function hostOf({ peerUrl = "" }: NodeView): string | null {
   return isLoopback(hostname.replace(/^\[|\]$/g, "")) ? null : hostname;
 }
 
-/** The hosts that several storage nodes advertise, of which at least one has no label. */
+/** The hosts that several storage nodes advertise, of which at least one has no label. Reports overrule an address. */
 function unlabelledHosts(examined: Examined): [host: string, nodes: NodeView[]][] {
   return [...Map.groupBy(storageOf(examined), hostOf)].flatMap(([host, nodes]) =>
-    host !== null && nodes.length > 1 && nodes.some((node) => runningMachine(node) === undefined)
+    host !== null &&
+    nodes.length > 1 &&
+    nodes.some((node) => runningMachine(node) === undefined) &&
+    !areOnDistinctHosts(nodes)
       ? [[host, nodes]]
       : [],
   );
 }
 
+function areOnDistinctHosts(nodes: readonly NodeView[]): boolean {
+  return new Set(nodes.flatMap(({ host }) => host ?? [])).size === nodes.length;
+}
+
+/** Never serious: a cluster that passed before its nodes reported their hosts must still pass after its upgrade. */
+function reportedHosts({ members, commandLine }: Examined): Finding[] {
+  return sharedHosts(members).map((shared) => ({
+    check: "hosts",
+    severity: "warning",
+    problem: sharedHostText(shared),
+    advice:
+      "Move them to separate hosts, one at a time; for pods, see docs/operations/kubernetes.md. Nodes that stay on a host for good can share a --machine instead. Before you stop one:",
+    command: commandLine("cluster can-stop NODE"),
+  }));
+}
+
 /** Never serious, because it is a guess: machines behind one NAT gateway share an address too. */
-function sharedHosts(examined: Examined): Finding | null {
-  const hosts = unlabelledHosts(examined).map(
-    ([host, nodes]) => `${host} (${counted(nodes.length, "node")})`,
-  );
+function sharedAddresses(examined: Examined): Finding | null {
+  const hosts = unlabelledHosts(examined)
+    .filter(([, nodes]) => nodes.some(({ host }) => host === undefined))
+    .map(([host, nodes]) => `${host} (${counted(nodes.length, "node")})`);
   if (hosts.length === 0) return null;
   const isTooOld = examined.ring !== null && examined.ring.voters === undefined;
   return {

@@ -27,7 +27,7 @@ export function nodeFindings(examined: Examined): Finding[] {
       ...ofEach(links),
       ...[diskFault, diskSpace, inodes, diskSpeed, reads].flatMap(shared),
       ...ofEach(reaping),
-      ...[clock, expiry, refusedFiles].flatMap(shared),
+      ...[clock, expiry, refusedFiles, durability].flatMap(shared),
       ...ofEach(rebuilding),
     ];
   });
@@ -52,6 +52,18 @@ function stalledIntents({ members, commandLine }: Examined): Finding[] {
       command: commandLine("status"),
     },
   ];
+}
+
+/** Only a warning, like a shared host: the node ran in the same way before it reported this. */
+function durability(node: NodeView, _: Examined, name: string): Finding | null {
+  if (node.lacksFullFsync !== true) return null;
+  return {
+    check: "durability",
+    severity: "warning",
+    problem: `A power cut can lose acknowledged writes of ${name}, despite --durability power: Bun on macOS does not flush the drive's cache`,
+    advice: "Run it on Node, with the same options and data directory. In a checkout:",
+    command: "node runtimes/node.ts serve ...",
+  };
 }
 
 /** `name` is what the finding calls the node. */

@@ -1,6 +1,7 @@
 import type { GyreClient } from "../../client/client.ts";
 import { errorOf } from "../../client/transport/failures.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";
+import { sharedHosts, sharedHostText } from "../../core/layout/shared-hosts.ts";
 import { ownAddress } from "../../core/text/node-names.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { CliError, EXIT } from "../../program/platform/errors.ts";
@@ -172,7 +173,7 @@ function machineLines({ nodes, layout }: ClusterView): string[] {
   if (layout.isRelabelling === true) {
     lines.push("New labels are taking effect: a write may still have its copies on one machine");
   }
-  return lines.map(terminalName);
+  return [...lines, ...sharedHosts(nodes).map(sharedHostText)].map(terminalName);
 }
 
 function backupLines({ lastBackupMs: atMs, backupIntervalMs = null }: ClusterView): string[] {

@@ -14,6 +14,10 @@ export interface ClusterConfig {
   readonly zone: string;
   /** The label that the nodes of one machine share. Default: the node is a machine of its own. */
   readonly machine?: string;
+  /** The computer that it runs on. Unlike `machine`, it is only reported, and may change with any restart. */
+  readonly host?: string;
+  /** As in MemberPlatform. Default: false. */
+  readonly lacksFullFsync?: boolean;
   /** A supervised member's number on its machine. From `cores` upwards, it is to leave. Both need `machine`. */
   readonly stripe?: number;
   /** How many members its supervisor runs (`--cores`). Default: the node has no supervisor. */

@@ -62,6 +62,8 @@ export interface Abilities {
   readonly knowsStripes: boolean;
   /** Supports namespaces with transactions. */
   readonly knowsTransactions: boolean;
+  /** Has something to tell in the message `platform`. */
+  readonly hasPlatform: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
    * add it.
@@ -123,6 +125,7 @@ const ABILITIES = [
   "knowsMachines",
   "knowsStripes",
   "knowsTransactions",
+  "hasPlatform",
 ] as const;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;

@@ -23,6 +23,9 @@ export interface MemberStatus
   readonly machine?: MachineId;
   /** Set if it runs with another label than the layout has, which waits for a plan. Null: it runs with none. */
   readonly pendingMachine?: MachineId | null;
+  /** As in MemberPlatform. Both are absent while it is down, and until it has reported them. */
+  readonly host?: string;
+  readonly lacksFullFsync?: true;
   /** Its number on its machine, and the number of its supervisor's members. Absent without a supervisor. */
   readonly stripe?: number;
   readonly cores?: number;

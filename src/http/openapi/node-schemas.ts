@@ -189,6 +189,8 @@ export function machineLabels({ text, int, flag } = primitives()) {
         "With `--cores`: its own client address. `url` is that of its machine.",
       ),
       knowsStripes: flag.describe("Its version is known to support `--cores`."),
+      host: text.describe("Its `--host-name`. Absent if it is down, or reports none."),
+      lacksFullFsync: flag.describe("Present if its runtime cannot keep `--durability power`."),
     }),
   };
 }

@@ -88,6 +88,8 @@ function nodeJson(deps: HttpDeps, member: MemberStatus): Api<"Cluster">["nodes"]
     zone: member.zone,
     ...(member.machine !== undefined && { machine: member.machine }),
     ...(member.pendingMachine !== undefined && { pendingMachine: member.pendingMachine }),
+    ...(member.host !== undefined && { host: member.host }),
+    ...(member.lacksFullFsync === true && { lacksFullFsync: true }),
     ...(member.cores !== undefined && { stripe: member.stripe ?? 0, cores: member.cores }),
     ...(member.knowsStripes === true && { knowsStripes: true }),
     role: member.role,

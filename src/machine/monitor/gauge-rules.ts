@@ -27,6 +27,7 @@ export const GAUGE_RULES: Readonly<Record<string, GaugeRule>> = {
   gyre_member_down_info: "view",
   gyre_machines: "view",
   gyre_machine_down: "view",
+  gyre_shared_host_machines: "view",
   gyre_namespace_quota_bytes: "view",
   gyre_backup_last_success_timestamp_seconds: "view",
   gyre_backup_interval_seconds: "view",

@@ -51,6 +51,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     knowsMachines: true,
     knowsStripes: true,
     knowsTransactions: true,
+    hasPlatform: true,
     evictsTokens: true,
     ...changes,
   };
@@ -86,6 +87,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       knowsMachines: false,
       knowsStripes: false,
       knowsTransactions: false,
+      hasPlatform: false,
       evictsTokens: false,
     }),
   );

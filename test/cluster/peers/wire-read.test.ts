@@ -94,6 +94,7 @@ describe("member entries", () => {
     knowsMachines: true,
     knowsStripes: true,
     knowsTransactions: true,
+    hasPlatform: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: false,

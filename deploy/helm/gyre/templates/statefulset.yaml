@@ -102,11 +102,10 @@ spec:
           args:
             - |
               export GYRE_ZONE="${GYRE_ZONE:-`echo "${POD_ZONE:-$POD_NAME}" | tr 'A-Z._' 'a-z--'`}"
-              {{- if or $founders $newFlags }}
               # The image may be 0.3.0, which only warns of variables that it does not know.
               help=`gyre serve --help` || exit
               knows() { case "$help" in *"$1 "*) ;; *) false ;; esac; }
-              {{- end }}
+              if knows --host-name; then export GYRE_HOST_NAME="${GYRE_HOST_NAME:-$POD_HOST}"; fi
               {{- range $newFlags }}
               knows {{ . }} || { echo "This image has no {{ . }}, which the chart's values need: use one newer than {{ eq . "--cores" | ternary "0.5.0" "0.3.0" }}" >&2; exit 1; }
               {{- end }}
@@ -125,6 +124,9 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            - name: POD_HOST
+              valueFrom:
+                fieldRef: { fieldPath: spec.nodeName }
             # Since version 1.35, Kubernetes copies this label from the machine to the pod.
             - name: POD_ZONE
               valueFrom:

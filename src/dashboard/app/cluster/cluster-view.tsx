@@ -1,3 +1,4 @@
+import { sharedHosts, sharedHostText } from "../../../core/layout/shared-hosts.ts";
 import { statusOf } from "../kit/api.ts";
 import { NodeName } from "../kit/node-name.tsx";
 import { Facts } from "../kit/parts.tsx";
@@ -26,6 +27,11 @@ export function ClusterView({
     <div class="stack sections">
       <section class="stack">
         <h2>Nodes</h2>
+        {sharedHosts(value.nodes).map((shared) => (
+          <p key={`${shared.region} ${shared.host}`} class="card trouble shared-host">
+            {sharedHostText(shared)}.
+          </p>
+        ))}
         <div id="regions">
           {regionsOf(value.nodes).map(([region, nodes]) => (
             <section key={region} class="stack">
@@ -75,6 +81,7 @@ function Machine(props: {
             rows={{
               address: <Address url={first.url} />,
               role: `${first.role} in zone ${first.zone}`,
+              host: nodes.find(({ host }) => host !== undefined)?.host ?? false,
               keys: `${number(sum(nodes, "keys"))}, ${bytes(sum(nodes, "bytes"))}`,
             }}
           />
@@ -136,6 +143,7 @@ function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: bo
           address: url !== "" && <Address url={url} />,
           role: cores === undefined && `${node.role} in zone ${node.zone}`,
           stripe: cores !== undefined && String(node.stripe),
+          host: cores === undefined && (node.host ?? false),
           machine: node.pendingMachine !== undefined && (
             <span class="trouble">{`${node.pendingMachine ?? "no label"}: waits for a plan`}</span>
           ),
