@@ -25,6 +25,7 @@ import {
 } from "./messages/refusals.ts";
 import { READ_AHEAD_SHARE } from "./messages/travel-time.ts";
 import type { Needs } from "./replica/context.ts";
+import { isOwnedHereAlone } from "./routing/plan.ts";
 import { type Route, routeOf } from "./routing/route.ts";
 
 type Deps = Needs<"env" | "hints" | "may" | "membership" | "refreshLayout" | "self" | "store">;
@@ -217,8 +218,8 @@ export class DataGuard implements Guard {
   ownerOrFallback(key: Key): void {
     const route = this.route(key);
     if (route.owners.all.includes(this.#r.self)) return;
-    if (firstOwnerFor(route.layout, route, route.owners.all, this.#r.self) === null)
-      throw notOwner(route);
+    const owner = firstOwnerFor(route.layout, route, route.owners.all, this.#r.self);
+    if (owner === null || isOwnedHereAlone(this.#r, route)) throw notOwner(route);
     if (this.#r.hints.isFull) throw hintsFull();
   }
 }

@@ -75,7 +75,7 @@ export function putPlanOf(
   const { writes } = route.owners;
   const requirements: Requirement[] = [];
   let needed = Number.POSITIVE_INFINITY;
-  let { sloppy } = request;
+  let sloppy = request.sloppy && !isOwnedHereAlone(r, route);
   for (const set of writes) {
     const consistency = consistencyIn(set, writes, request.consistency);
     const required = requirementFor(r, route, set, consistency);
@@ -86,6 +86,20 @@ export function putPlanOf(
   }
   const prefersOwners = (request.session ?? null) !== null;
   return { route, requirements, needed, sloppy, prefersOwners };
+}
+
+/**
+ * Whether all owners are on this node's machine, which has several nodes. Its clients see one server, so a write gets no
+ * fallback then. That would coordinate without having seen the key: its delete would leave the value as a sibling.
+ */
+export function isOwnedHereAlone(
+  { membership }: Needs<"membership">,
+  { layout, owners }: Route,
+): boolean {
+  if (!layout.hasSharedMachines) return false;
+  const machine = layout.machineOf(membership.self);
+  for (const owner of owners.all) if (layout.machineOf(owner) !== machine) return false;
+  return true;
 }
 
 function routeNow(r: Deps, key: Key): Route | Failure {

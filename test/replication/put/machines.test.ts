@@ -213,10 +213,33 @@ test("a session finds its write in a hint beside an owner that has responded wit
   expect(texts(await world.getAt(a.owner, "k", { session }))).toEqual(["v"]);
 });
 
-test("owners that share a machine count as nodes until their shard has moved", async () => {
-  const world = new HintCluster(undefined, { machines: ["a", "a", "a", "a", "a", "a"] });
-  const [first, ...rest] = world.positions("k").owners as [FakeNode, FakeNode, FakeNode];
-  world.leave(...rest);
-  const put = done(await world.putAt(first, "k", "v", THREE_ACKS));
-  expect(put.acks).toEqual({ primary: 1, fallback: 2, of: 3 });
+describe("owners that share a machine", () => {
+  function oneMachine() {
+    const world = new HintCluster(undefined, { machines: ["a", "a", "a", "a", "a", "a"] });
+    const { owners, others } = world.positions("k");
+    return { world, owners: owners as [FakeNode, FakeNode, FakeNode], beside: others };
+  }
+
+  test("count as nodes until their shard has moved", async () => {
+    const { world, owners } = oneMachine();
+    const put = done(await world.putAt(owners[0], "k", "v", THREE_ACKS));
+    expect(put.acks).toEqual({ primary: 3, fallback: 0, of: 3 });
+  });
+
+  test("get no fallback from a coordinator on that machine", async () => {
+    const { world, owners } = oneMachine();
+    world.leave(owners[1], owners[2]);
+    expect((await world.putAt(owners[0], "k", "v")).status).toBe("quorum-not-reached");
+    expect(world.hints("k")).toEqual([]);
+  });
+
+  test("are waited for by its other nodes, which store nothing", async () => {
+    const { world, owners, beside } = oneMachine();
+    world.leave(...owners);
+    for (const node of beside) {
+      const refused = { status: "quorum-not-reached", indeterminate: false };
+      expect(await world.putAt(node, "k", "v")).toMatchObject(refused);
+    }
+    expect([beside.length, world.hints("k")]).toEqual([3, []]);
+  });
 });
