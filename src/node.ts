@@ -165,6 +165,7 @@ export function createNode(options: NodeOptions): GyreNode {
       scheduler: base.scheduler,
       store,
       client,
+      localChannel: base.localChannel,
       cluster,
       isStopping: () => stopping,
       isOverQuota: (namespace): boolean => usage.isOverQuota(namespace),

@@ -32,6 +32,7 @@ export interface ReplicationParts {
   readonly scheduler: Scheduler;
   readonly client: PeerClient;
   readonly cluster: Cluster;
+  readonly localChannel?: Replication["localChannel"];
   readonly mayBeCopy: () => boolean;
   readonly reapHorizon: Replication["reapHorizon"];
 }
@@ -62,6 +63,7 @@ export function createReplication(parts: ReplicationParts): Replication {
     region: parseRegionId(config.region),
     membership: cluster,
     channel: client,
+    localChannel: parts.localChannel,
     store,
     replica: new Replica({
       store,

@@ -17,6 +17,7 @@ import { isMissedQuorum, withGaps, withOutdated } from "./get/gap-failure.ts";
 import { readHere } from "./get/read-here.ts";
 import { listKeys } from "./list/list.ts";
 import { READ_AHEAD_SHARE } from "./messages/travel-time.ts";
+import { ConditionalForwards } from "./put/conditional-forwards.ts";
 import { withEvictedWrites } from "./put/evicted-condition.ts";
 import { forwardPut } from "./put/forward.ts";
 import type { Replication } from "./replica/context.ts";
@@ -44,6 +45,7 @@ import type {
   TransactRequest,
 } from "./replica/transaction-requests.ts";
 import { bulkPath, type RequestPath, singlePath } from "./request-path.ts";
+import { otherHomeMember } from "./routing/home-member.ts";
 import type { PutPlan } from "./routing/plan.ts";
 import { stillOwns } from "./routing/still-owns.ts";
 import { Transactions } from "./transactions/transactions.ts";
@@ -57,6 +59,7 @@ export class Coordinator implements ReplicatedStore {
   readonly #single: RequestPath;
   readonly #bulk: RequestPath;
   readonly #slices: SliceScheduler;
+  readonly #conditionals: ConditionalForwards;
   readonly singles: SingleRequests;
   readonly atomic: AtomicKeys;
   readonly transactions: Transactions;
@@ -64,6 +67,7 @@ export class Coordinator implements ReplicatedStore {
 
   constructor(r: Replication) {
     this.#r = r;
+    this.#conditionals = new ConditionalForwards(r.env.clock);
     this.singles = new SingleRequests(r);
     this.#single = singlePath(r);
     this.#bulk = bulkPath(r, this.singles);
@@ -266,7 +270,8 @@ export class Coordinator implements ReplicatedStore {
     const plan = putPath.plan(request);
     if ("status" in plan) return plan;
     const { reads } = plan.route.owners;
-    const isOwner = reads.includes(this.#r.self);
+    // Owners share a machine until its labels have taken effect. Then only the home member acts as one.
+    const isOwner = reads.includes(this.#r.self) && otherHomeMember(r, plan.route) === null;
     if (isOwner) {
       const isUnsure = this.#r.clockIsOff() || !this.#r.may.coordinate;
       if (!isUnsure || reads.length === 1) return putPath.coordinate(request, false, plan);
@@ -277,7 +282,7 @@ export class Coordinator implements ReplicatedStore {
     }
     if (isOwner) return this.#delegate(request, plan);
     this.#r.counters.forwards++;
-    return forwardPut(r, request, plan, (put) => putPath.coordinate(put, true));
+    return forwardPut(r, request, plan, this.#conditionals, (put) => putPath.coordinate(put, true));
   }
 
   /** Prefers another owner because this node's clock is off or it has just started. If none accepts, it coordinates. */
@@ -292,7 +297,8 @@ export class Coordinator implements ReplicatedStore {
     if (others.length === 0) return putPath.coordinate(request, false, plan);
     this.#r.counters.forwards++;
     const owners = { ...route.owners, reads: others };
-    const outcome = await forwardPut(r, request, { ...plan, route: { ...route, owners } });
+    const toOthers = { ...plan, route: { ...route, owners } };
+    const outcome = await forwardPut(r, request, toOthers, this.#conditionals);
     const isRefused = outcome.status === "quorum-not-reached" && !outcome.indeterminate;
     const isFull = outcome.status === "overloaded" || outcome.status === "disk-full";
     if (!isRefused && !isFull) return outcome;
@@ -305,6 +311,13 @@ export class Coordinator implements ReplicatedStore {
   coordinateForwarded(request: PutRequest, asFallback: boolean): Promise<PutOutcome> {
     this.#r.counters.puts++;
     return this.#pathOf(request).putPath.coordinate(request, asFallback);
+  }
+
+  /** Runs a put that another member of this machine has forwarded, as if its client had sent it here. */
+  async putAsHomeMember(request: PutRequest): Promise<PutOutcome> {
+    const outcome = await this.put(request);
+    // A forward cannot carry this outcome. The sender finds it again when it refreshes its layout.
+    return outcome.status === "namespace-renewed" ? { status: "namespace-not-found" } : outcome;
   }
 
   async list(request: ListRequest): Promise<ListOutcome> {

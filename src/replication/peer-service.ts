@@ -52,6 +52,7 @@ import { handleIntroduction, INTRODUCE } from "./recovery/introduction.ts";
 import type { LocalRead, Needs, RecordMerge } from "./replica/context.ts";
 import type { PutOutcome } from "./replica/requests.ts";
 import { holdsDurably, isUnsynced } from "./replica/rows.ts";
+import { isHomeMemberFor } from "./routing/home-member.ts";
 import { hasForeignValue, isForeignGiven, takeGiven, withOwnValues } from "./values/own-values.ts";
 import { pieceHandlers } from "./values/piece-messages.ts";
 import { pushHandlers } from "./values/push-handlers.ts";
@@ -59,7 +60,7 @@ import { handleRead } from "./values/read-responses.ts";
 
 type Deps = RecordMerge &
   LocalRead &
-  Needs<"actors" | "clock" | "gaps" | "hints"> &
+  Needs<"actors" | "clock" | "gaps" | "hints" | "localChannel"> &
   Needs<"peerTimes" | "reapHorizon" | "refreshLayout" | "region">;
 
 interface Fetched {
@@ -70,6 +71,8 @@ interface Fetched {
 interface ForwardTerms {
   readonly namespace: NamespaceEntry;
   readonly timeoutMs: number;
+  /** The sender is on this machine, and leaves the choice of the coordinator to this member. */
+  readonly isHomeMember: boolean;
 }
 
 export class PeerService {
@@ -216,16 +219,20 @@ export class PeerService {
       message.request.key.namespace,
     );
     if (admitted !== null) await admitted;
-    const terms = this.#termsOf(message, deadlineMs);
+    const terms = this.#termsOf(message, context.from, deadlineMs);
     this.#remember(message.requestId, context.from);
     if (isForeignGiven(message.request.content.value)) {
-      return this.#forwardLarge(message, deadlineMs);
+      return this.#forwardLarge(message, context.from, deadlineMs);
     }
     return encodeOutcome(await this.#coordinate(message, terms));
   }
 
   /** Fetches the large value, then coordinates the put. */
-  async #forwardLarge(message: ForwardMessage, deadlineMs: number): Promise<WireFields> {
+  async #forwardLarge(
+    message: ForwardMessage,
+    from: NodeId,
+    deadlineMs: number,
+  ): Promise<WireFields> {
     const { key, content } = message.request;
     let taken: TakenValue;
     try {
@@ -235,7 +242,7 @@ export class PeerService {
       return encodeOutcome(diskFull(this.#r.self, error));
     }
     try {
-      const terms = this.#termsOf(message, deadlineMs);
+      const terms = this.#termsOf(message, from, deadlineMs);
       const request = { ...message.request, content: { ...content, value: taken } };
       return encodeOutcome(await this.#coordinate({ ...message, request }, terms));
     } finally {
@@ -245,24 +252,30 @@ export class PeerService {
 
   #coordinate(
     message: ForwardMessage,
-    { namespace, timeoutMs }: ForwardTerms,
+    { namespace, timeoutMs, isHomeMember }: ForwardTerms,
   ): Promise<PutOutcome> {
     const request = { ...message.request, namespace, timeoutMs: timeoutMs * HOP_SHARE };
+    if (isHomeMember) return this.#coordinator.putAsHomeMember(request);
     return this.#coordinator.coordinateForwarded(request, message.asFallback);
   }
 
   /** @throws PeerError when this node may not coordinate the put, or its deadline has passed. */
-  #termsOf({ asFallback, request }: ForwardMessage, deadlineMs: number): ForwardTerms {
+  #termsOf(
+    { asFallback, request }: ForwardMessage,
+    from: NodeId,
+    deadlineMs: number,
+  ): ForwardTerms {
     const timeoutMs = deadlineMs - this.#r.env.clock.monotonicMs();
     if (timeoutMs <= 0) throw tooOld();
+    const isHomeMember = !asFallback && isHomeMemberFor(this.#r, from, request.key);
     if (asFallback && request.sloppy) this.#guard.ownerOrFallback(request.key);
-    else this.#guard.owner(request.key);
+    else if (!isHomeMember) this.#guard.owner(request.key);
     const namespace = this.#r.membership.layout()?.namespaceById(request.key.namespace);
     if (namespace === undefined) throw namespaceNotFound();
     if (this.#r.membership.refusesWrites()) throw notFormed();
     this.#guard.refuseIfCopy();
     if (this.#r.store.isFlooded) throw diskStalled();
-    return { namespace, timeoutMs };
+    return { namespace, timeoutMs, isHomeMember };
   }
 
   #remember(requestId: Uint8Array, from: NodeId): void {

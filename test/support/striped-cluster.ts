@@ -1,4 +1,4 @@
-/** Three machines in virtual time. Nodes 0 and 1 are the members of the first, and 2 and 3 are single nodes. */
+/** Machines in virtual time, by default three. Nodes 0 and 1 are the members of the first, and the rest are single nodes. */
 
 import { READER_SILENCE_MAX_MS } from "../../src/core/base/limits.ts";
 import type { Clock } from "../../src/env/clock.ts";
@@ -40,21 +40,27 @@ export class StripedCluster {
   /** Moves the wall clock of member 0, which takes that for a pause. */
   firstSleptMs = 0;
 
-  static async start(): Promise<StripedCluster> {
-    const striped = new StripedCluster();
+  static async start(machines = 3): Promise<StripedCluster> {
+    const striped = new StripedCluster(machines);
     await striped.cluster.settle(striped.cluster.live.ready());
     await striped.cluster.pass(3_000);
     return striped;
   }
 
-  private constructor() {
+  private constructor(machines: number) {
     let channel: MemoryChannel | undefined;
     const adjust = (options: NodeOptions, index: number): NodeOptions => {
       const { config, env, data } = options;
       if (index >= CORES) return options;
       const member = {
         ...options,
-        config: { ...config, machine: "m", stripe: index, cores: CORES },
+        config: {
+          ...config,
+          machine: "m",
+          stripe: index,
+          cores: CORES,
+          weight: config.weight / CORES,
+        },
       };
       channel ??= new MemoryChannel(env.clock, CORES);
       const localChannel = channel.join(index, data.nodeId);
@@ -68,8 +74,13 @@ export class StripedCluster {
       };
       return { ...member, localChannel, diskFault, env: own };
     };
-    const config = { bootstrapExpect: 3, corsOrigins: ["https://app.example"] };
-    this.cluster = new DistantCluster(new Array(CORES + 2).fill("eu"), 0, config, adjust);
+    const config = { bootstrapExpect: machines, corsOrigins: ["https://app.example"] };
+    this.cluster = new DistantCluster(
+      new Array(CORES + machines - 1).fill("eu"),
+      0,
+      config,
+      adjust,
+    );
     this.channel = channel as MemoryChannel;
   }
 

@@ -4,6 +4,7 @@ import type { Key } from "../../core/base/key.ts";
 import { isSplit } from "../../core/records/clock.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Needs } from "../replica/context.ts";
+import { otherHomeMember } from "../routing/home-member.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { setbackMs } from "./backoff.ts";
 import { seemsUp } from "./estimates.ts";
@@ -14,7 +15,7 @@ import type { RoundDeps } from "./round.ts";
 import { Terms } from "./terms.ts";
 import { ownRow } from "./vote.ts";
 
-export type AtomicDeps = RoundDeps & Needs<"clockIsOff">;
+export type AtomicDeps = RoundDeps & Needs<"clockIsOff" | "localChannel">;
 
 export class Router implements ProposerHost {
   readonly single: AtomicDeps;
@@ -80,6 +81,9 @@ export class Router implements ProposerHost {
       return r.self;
     const untried = reads.filter((owner) => owner !== r.self && !tried.includes(owner));
     if (!mayWrite) {
+      // The home member proposes the machine's other writes of the key, and two proposers would compete.
+      const home = otherHomeMember(r, route);
+      if (home !== null && untried.includes(home)) return home;
       const nearest = nearestFirst(r, route.layout, untried);
       return nearest.find((owner) => seemsUp(r, owner)) ?? nearest[0];
     }

@@ -4,7 +4,7 @@ import type { Reader } from "../get/reader.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Failure, PutRequest } from "../replica/requests.ts";
 import type { PutPlan } from "../routing/plan.ts";
-import { isResponsive } from "./forward.ts";
+import { isResponsive } from "../routing/route.ts";
 
 /**
  * A forwarded put carries only its session's minimum, and 0.5.0 accepts no more. So the node that has the session makes

@@ -1,6 +1,6 @@
 /**
- * Forwards a put to the nearest owner, or to a fallback when no owner is reachable. Another node is tried only if the
- * previous one certainly did not execute the put.
+ * Forwards a put to the key's home member or the nearest owner, or to a fallback when no owner is reachable. Another
+ * node is tried only if the previous one certainly did not execute the put.
  */
 
 import { PeerError, type WireFields } from "../../cluster/peers/wire/peer-channel.ts";
@@ -13,12 +13,15 @@ import type { Needs, RecordSend } from "../replica/context.ts";
 import { isConditional } from "../replica/precondition.ts";
 import type { PutOutcome, PutRequest } from "../replica/requests.ts";
 import { fallbackHealth } from "../routing/fallbacks.ts";
+import { otherHomeMember } from "../routing/home-member.ts";
 import type { PutPlan } from "../routing/plan.ts";
-import { nearestFirst, type Route, routeOf } from "../routing/route.ts";
+import { isResponsive, nearestFirst, type Route, routeOf } from "../routing/route.ts";
 import { VALUE_NOT_FETCHED } from "../values/own-values.ts";
 import { expectTime, wholeValue } from "../values/whole-values.ts";
+import type { ConditionalForwards } from "./conditional-forwards.ts";
 
-type Deps = RecordSend & Needs<"adoptRefusal" | "hints" | "may" | "peerTimes" | "region" | "self">;
+type Deps = RecordSend &
+  Needs<"adoptRefusal" | "hints" | "localChannel" | "may" | "peerTimes" | "region" | "self">;
 
 /** A node that refuses has not executed the put. After these refusals another node may accept it. */
 const TRY_ANOTHER = new Set([
@@ -57,10 +60,6 @@ function bulkGroupOf(r: Deps, { content }: PutRequest, { owners }: Route): strin
   return owners.all.every((owner) => isResponsive(r, owner)) ? "bulk" : "bulk-degraded";
 }
 
-export function isResponsive(r: Needs<"membership" | "peerTimes">, node: NodeId): boolean {
-  return r.membership.liveness(node) !== "down" && !r.peerTimes.isSilent(node);
-}
-
 /** The node fetches a large value in pieces. A node of 0.1.0 cannot, and gets it whole. The caller keeps the value. */
 function sendPut(
   r: Deps,
@@ -95,6 +94,7 @@ export async function forwardPut(
   r: Deps,
   request: PutRequest,
   plan: PutPlan,
+  conditionals: ConditionalForwards,
   fallback: ((request: PutRequest) => Promise<PutOutcome>) | null = null,
 ): Promise<PutOutcome> {
   const deadlineMs = r.env.clock.monotonicMs() + request.timeoutMs;
@@ -111,10 +111,14 @@ export async function forwardPut(
   for (let attempt = 0; attempt < MEMBERS_MAX; attempt++) {
     // A fallback is no help when owners are overloaded or all their disks are full: its hints would only add to that.
     const isFull = route.owners.reads.every((owner) => full.has(owner));
-    const node = nextCoordinator(r, request, route, tried, sloppy && !overloaded && !isFull);
+    const home = otherHomeMember(r, route);
+    const node =
+      settledCoordinator(r, home, conditionals.coordinatorOf(request), route, tried) ??
+      nextCoordinator(r, request, route, tried, sloppy && !overloaded && !isFull);
     const timeoutMs = deadlineMs - r.env.clock.monotonicMs();
     if (node === null || timeoutMs <= 0) break;
     tried.add(node);
+    conditionals.note(request, node, deadlineMs);
     if (node === r.self) {
       if (fallback === null) break;
       const outcome = await fallback({ ...request, timeoutMs });
@@ -124,8 +128,9 @@ export async function forwardPut(
     }
     const { layout, owners } = route;
     const isOwner = owners.reads.includes(node);
+    const asFallback = !isOwner && node !== home;
     try {
-      const encode = (put: PutRequest) => encodeForward(requestId, layout.version, put, !isOwner);
+      const encode = (put: PutRequest) => encodeForward(requestId, layout.version, put, asFallback);
       let group: string | undefined;
       if (request.isBulk === true) group = bulkGroupOf(r, request, route);
       else if (attempt === 0) group = groupOf(r, request, route);
@@ -138,6 +143,8 @@ export async function forwardPut(
       if (!(error instanceof PeerError)) throw error;
       if (error.outcome === "timeout") return notReached(terms, true);
       if (error.outcome === "refused" && !TRY_ANOTHER.has(error.code)) return refusal(error, terms);
+      // The home member responds, and still coordinates the puts that it has accepted.
+      if (node === home && error.code === "overloaded") return { status: "overloaded" };
       overloaded ||= isOwner && error.code === "overloaded";
       if (error.code === "disk_full" || error.code === "namespace_not_found") {
         full.set(node, `node ${node}`);
@@ -155,6 +162,19 @@ export async function forwardPut(
   if (overloaded) return { status: "overloaded" };
   if (full.size === 0) return notReached(terms, false);
   return { status: "disk-full", disk: [...full.values()].join(", ") };
+}
+
+/** The node that decides on the key's other puts, if it can take this one: the home member, or else `earlier`. */
+function settledCoordinator(
+  r: Deps,
+  home: NodeId | null,
+  earlier: NodeId | null,
+  { owners }: Route,
+  tried: ReadonlySet<NodeId>,
+): NodeId | null {
+  if (home !== null && !tried.has(home)) return home;
+  if (earlier === null || tried.has(earlier)) return null;
+  return owners.reads.includes(earlier) && isResponsive(r, earlier) ? earlier : null;
 }
 
 /**

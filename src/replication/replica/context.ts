@@ -9,6 +9,7 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
 import type { Stamp } from "../../core/records/version.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
+import type { LocalChannel } from "../../env/local-channel.ts";
 import type { Scheduler } from "../../env/scheduler.ts";
 import type { WalkedStore } from "../../storage/contract/row-walk.ts";
 import type { ActorBook } from "./actor-book.ts";
@@ -29,6 +30,8 @@ export interface Replication {
   readonly region: RegionId;
   readonly membership: Membership;
   readonly channel: PeerChannel;
+  /** To the other members of a machine with `--cores`. Replication only asks who they are, and whether they respond. */
+  readonly localChannel?: Pick<LocalChannel, "indexOf" | "isReachable"> | undefined;
   readonly store: WalkedStore;
   readonly replica: Replica;
   readonly clock: HybridClock;

@@ -39,6 +39,16 @@ export function votersOf(
   return { owners, holdersMax: moved > 0 ? majorityOf(owners) : owners };
 }
 
+/** The local channel notices that another member of this machine hangs before a peer request has been left unanswered. */
+export function isResponsive(
+  { localChannel, membership, peerTimes }: Needs<"localChannel" | "membership" | "peerTimes">,
+  node: NodeId,
+): boolean {
+  const index = node === membership.self ? undefined : localChannel?.indexOf(node);
+  if (index !== undefined && localChannel?.isReachable(index) === false) return false;
+  return membership.liveness(node) !== "down" && !peerTimes.isSilent(node);
+}
+
 /** Added to the rank of a node in another region, which puts it behind local nodes of the same liveness. */
 const ELSEWHERE = 1;
 /** Above every round trip, so that rank and time fit one number. */

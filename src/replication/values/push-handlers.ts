@@ -6,6 +6,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { PIECE_WINDOW_MAX } from "../../core/base/limits.ts";
 import type { Guard } from "../messages/declaration.ts";
 import type { Receiving } from "../replica/values-under-way.ts";
+import { isHomeMemberFor } from "../routing/home-member.ts";
 import { routeOf } from "../routing/route.ts";
 import { IncomingValue } from "./incoming-value.ts";
 import {
@@ -45,7 +46,8 @@ function begin(r: PushDeps, from: NodeId, start: PushStart, number: number | nul
   const { membership, underWay, store } = r;
   const layout = membership.layout();
   const owners = layout === undefined ? [] : (routeOf(layout, key)?.owners.all ?? []);
-  if (!owners.includes(r.self) || membership.refusesWrites()) {
+  const isExpected = owners.includes(r.self) || (relays && isHomeMemberFor(r, from, key));
+  if (!isExpected || membership.refusesWrites()) {
     throw pushRefused("this node does not store the key");
   }
   if ((number ?? 0) >= PIECE_WINDOW_MAX) throw pushRefused("the start of its value is missing");

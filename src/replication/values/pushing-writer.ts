@@ -20,8 +20,9 @@ import type { Needs, RecordSend } from "../replica/context.ts";
 import type { PieceLease } from "../replica/piece-window.ts";
 import type { UploadWriter } from "../replica/requests.ts";
 import type { Pushed } from "../replica/values-under-way.ts";
+import { otherHomeMember } from "../routing/home-member.ts";
 import { countsTo, putPlanOf } from "../routing/plan.ts";
-import { nearestFirst, routeOf } from "../routing/route.ts";
+import { isResponsive, nearestFirst, type Route, routeOf } from "../routing/route.ts";
 import {
   isTransient,
   PIECE_TRIES,
@@ -39,7 +40,8 @@ import {
   PUSH_RESPONSE,
 } from "./push-messages.ts";
 
-export type PushDeps = RecordSend & Needs<"counters" | "peerTimes" | "region" | "self">;
+export type PushDeps = RecordSend &
+  Needs<"counters" | "localChannel" | "peerTimes" | "region" | "self">;
 
 /** Earlier releases do not support pushes. Such a node is tried again after this long, in case of an upgrade. */
 const UNKNOWN_PAUSE_MS = 60_000;
@@ -48,31 +50,39 @@ const LINK_PUSHES_MIN = 8;
 /** This many pieces cross even a thin link within a put's deadline. */
 const UNCONFIRMED_PIECES_MAX = 4;
 
-/** For a client's upload. An owner pushes to the other owners; any other node to the owner that it will forward to. */
+/** For a client's upload. An owner pushes to the other owners; any other node to the one that it will forward to. */
 export function beginUpload(r: PushDeps, key: Key): UploadWriter {
-  const owners = ownersOf(r, key);
+  const route = routeNow(r, key);
   const writer = r.store.values.begin(key);
-  if (owners.reads.includes(r.self)) return new PushingWriter(r, key, writer, owners.all, false);
-  const nearest = owners.reads.filter((owner) => isResponsive(r, owner)).slice(0, 1);
-  return new PushingWriter(r, key, writer, nearest, true);
+  const home = route === undefined ? null : otherHomeMember(r, route);
+  if (home !== null) return new PushingWriter(r, key, writer, [home], true);
+  return pushOn(r, key, writer, route, route?.owners.reads);
 }
 
-/** For the value of a put that is forwarded to this node. */
+/** For the value of a put that is forwarded to this node. A home member that is no owner forwards it once more. */
 export function beginRelay(r: PushDeps, key: Key): UploadWriter {
-  const writer = r.store.values.begin(key, "replica");
-  return new PushingWriter(r, key, writer, ownersOf(r, key).all, false);
+  const route = routeNow(r, key);
+  return pushOn(r, key, r.store.values.begin(key, "replica"), route, route?.owners.all);
 }
 
-/** `reads` is ordered nearest first. */
-function ownersOf(r: PushDeps, key: Key): Record<"all" | "reads", readonly NodeId[]> {
+/** Pushes to all owners if this node is one of the `coordinators`, and otherwise to the nearest. */
+function pushOn(
+  r: PushDeps,
+  key: Key,
+  writer: NamedWriter,
+  route: Route | undefined,
+  coordinators: readonly NodeId[] = [],
+): UploadWriter {
+  if (route === undefined) return new PushingWriter(r, key, writer, [], true);
+  const { layout, owners } = route;
+  if (coordinators.includes(r.self)) return new PushingWriter(r, key, writer, owners.all, false);
+  const nearest = nearestFirst(r, layout, owners.reads).filter((owner) => isResponsive(r, owner));
+  return new PushingWriter(r, key, writer, nearest.slice(0, 1), true);
+}
+
+function routeNow(r: PushDeps, key: Key): Route | undefined {
   const layout = r.membership.layout();
-  const route = layout === undefined ? undefined : routeOf(layout, key);
-  if (route === undefined) return { all: [], reads: [] };
-  return { all: route.owners.all, reads: nearestFirst(r, route.layout, route.owners.reads) };
-}
-
-function isResponsive(r: PushDeps, node: NodeId): boolean {
-  return r.membership.liveness(node) !== "down" && !r.peerTimes.isSilent(node);
+  return layout === undefined ? undefined : routeOf(layout, key);
 }
 
 function takesPushes(r: PushDeps, node: NodeId): boolean {
