@@ -1,4 +1,4 @@
-/** Machines in virtual time, by default three. Nodes 0 and 1 are the members of the first, and the rest are single nodes. */
+/** Machines in virtual time, by default three. Nodes 0 and 1 form the first, and the rest are single nodes. */
 
 import { READER_SILENCE_MAX_MS } from "../../src/core/base/limits.ts";
 import type { Clock } from "../../src/env/clock.ts";

@@ -89,8 +89,8 @@ export function putPlanOf(
 }
 
 /**
- * Whether all owners are on this node's machine, which has several nodes. Its clients see one server, so a write gets no
- * fallback then. That would coordinate without having seen the key: its delete would leave the value as a sibling.
+ * Whether all owners are on this node's machine, which has several nodes. Its clients see one server, so a write gets
+ * no fallback then. That would coordinate without having seen the key: its delete would leave the value as a sibling.
  */
 export function isOwnedHereAlone(
   { membership }: Needs<"membership">,

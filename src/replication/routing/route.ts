@@ -39,7 +39,7 @@ export function votersOf(
   return { owners, holdersMax: moved > 0 ? majorityOf(owners) : owners };
 }
 
-/** The local channel notices that another member of this machine hangs before a peer request has been left unanswered. */
+/** The local channel notices a hung member of this machine even if no peer request to it is pending. */
 export function isResponsive(
   { localChannel, membership, peerTimes }: Needs<"localChannel" | "membership" | "peerTimes">,
   node: NodeId,
