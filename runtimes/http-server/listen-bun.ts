@@ -7,6 +7,7 @@ import { respondToLong } from "./long-body-bun.ts";
 import { toNative } from "./native-response.ts";
 import { FAILED, problemResponse, UNMET } from "./refusals.ts";
 import { createResponder } from "./respond-bun.ts";
+import { type Routes, refusingRewrittenPaths } from "./rewritten-paths-bun.ts";
 import { deferExcess } from "./short-turns-bun.ts";
 
 /** The parts of Bun used here, declared so that this file compiles without Bun's types. */
@@ -25,6 +26,7 @@ interface BunApi {
     readonly idleTimeout: number;
     readonly maxRequestBodySize: number;
     readonly fetch: (request: Request) => Promise<Response> | Response;
+    readonly routes: Routes;
     readonly error: (error: unknown) => Response;
   }): BunServer;
 }
@@ -68,6 +70,7 @@ function serve(
   fetch: (request: Request) => Promise<Response> | Response,
 ): BunServer {
   const { Bun } = globalThis as unknown as { readonly Bun: BunApi };
+  const handle = deferExcess(fetch);
   return Bun.serve({
     hostname: host,
     port,
@@ -77,7 +80,8 @@ function serve(
     idleTimeout: IDLE_SECONDS,
     // The application rejects oversized bodies. Bun would close the connection before the client read the response.
     maxRequestBodySize: Number.MAX_SAFE_INTEGER,
-    fetch: deferExcess(fetch),
+    routes: refusingRewrittenPaths(handle),
+    fetch: handle,
     error: () => problemResponse(FAILED),
   });
 }

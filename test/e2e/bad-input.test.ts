@@ -99,25 +99,21 @@ describe("keys", () => {
     ]);
   });
 
-  // Bun gives a server the path only after its URL parser has rewritten it (docs, "Keys").
-  test.skipIf(isBunServe)(
-    "with dot segments or a backslash in the path are 400, and reachable by ?key=",
-    async () => {
-      const bad = { status: 400, code: "bad_request" } as const;
-      await refused([
-        { what: "..", target: `${KV}/a/../b`, ...bad },
-        { what: ". at the end", target: `${KV}/a/.`, ...bad },
-        { what: "an encoded ..", target: `${KV}/a/%2e%2E/b`, ...bad },
-        { what: ".. out of the namespace", target: `${KV}/../../../livez`, ...bad },
-        { what: "a backslash", target: `${KV}/a%5cb`, ...bad },
-      ]);
-      const key = encodeURIComponent("a/../b\\c");
-      const put = await ask(`${url}${KV}?key=${key}`, { method: "PUT", body: "dots" });
-      expect(put.status).toBe(204);
-      expect((await ask(`${url}${KV}?key=${key}`)).body.toString()).toBe("dots");
-      expect((await ask(`${url}${KV}/b`)).status).toBe(404);
-    },
-  );
+  test("with dot segments or a backslash in the path are 400, and reachable by ?key=", async () => {
+    const bad = { status: 400, code: "bad_request" } as const;
+    await refused([
+      { what: "..", target: `${KV}/a/../b`, ...bad },
+      { what: ". at the end", target: `${KV}/a/.`, ...bad },
+      { what: "an encoded ..", target: `${KV}/a/%2e%2E/b`, ...bad },
+      { what: ".. out of the namespace", target: `${KV}/../../../livez`, ...bad },
+      { what: "a backslash", target: `${KV}/a%5cb`, ...bad },
+    ]);
+    const key = encodeURIComponent("a/../b\\c");
+    const put = await ask(`${url}${KV}?key=${key}`, { method: "PUT", body: "dots" });
+    expect(put.status).toBe(204);
+    expect((await ask(`${url}${KV}?key=${key}`)).body.toString()).toBe("dots");
+    expect((await ask(`${url}${KV}/b`)).status).toBe(404);
+  });
 
   test("of 512 bytes are accepted, of 513 bytes are 414, in the path and in the query", async () => {
     for (const longest of ["k".repeat(512), "\u{1F600}".repeat(128)]) {

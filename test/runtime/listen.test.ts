@@ -622,6 +622,21 @@ describe(`client listener on ${runtime}`, () => {
     expect(response.status).toBe(413);
   });
 
+  test("a path that a URL parser would rewrite never reaches the application as another", async () => {
+    const { url } = await client(({ url }, { rawTarget }) => new Response(`<${rawTarget ?? url}>`));
+    const send = (path: string, method = "GET") =>
+      raw(url, `${method} ${path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n`);
+    const rewritten = ["/a/../b", "/a/..", "/a/./b", "/a/%2E./b?x=1", "/../b//c", "/a\\b"];
+    for (const path of [...rewritten, "/a\\b%5C", "/a\\b?%5C", `${"/a".repeat(31)}/../b`]) {
+      for (const method of ["GET", "DELETE"]) {
+        const response = await send(path, method);
+        if (!response.includes(`<${path}>`)) expect(response).toContain('"code":"bad_request"');
+      }
+    }
+    const kept = ["/", "/a/", "/a//b", "/a/.../.b", "/a%5Cb%5c", "/%252e", "/%zz", "/a?key=/../b"];
+    for (const path of [...kept, "/a".repeat(200)]) expect(await send(path)).toContain(`${path}>`);
+  });
+
   if (!isBunServe) {
     test("shows the request target as it was on the wire", async () => {
       const targets: (string | undefined)[] = [];
