@@ -104,10 +104,6 @@ export const EXCUSES = {
     section: "docs/reference/api.md#listing",
     accepts: "a 422 for the next page of a list",
   },
-  "founder without a layout": {
-    section: "docs/operations/running.md#while-a-node-waits",
-    accepts: "such a founder does not repeat the first founder's advice, which must still help",
-  },
   "majority of the copies lost": {
     section: "docs/reference/atomic.md#lost-data",
     accepts: "only a minority of a key's copies is damaged, and never the last one of a write",

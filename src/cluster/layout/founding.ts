@@ -104,7 +104,11 @@ export class Founding {
 
   get #isWaiting(): boolean {
     const { clusterId, layouts } = this.#parts;
-    return clusterId() === undefined || layouts.current()?.document.formed === false;
+    // A crash while it joined has left the cluster's id without a layout, and that cluster may be gone since.
+    const isHalfJoined = layouts.known() === undefined && !layouts.recovering;
+    return (
+      clusterId() === undefined || isHalfJoined || layouts.current()?.document.formed === false
+    );
   }
 
   /**

@@ -5,6 +5,7 @@ import type { NodeConfig } from "../../../src/config/node-config.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { peerUrlOf } from "../sim-network.ts";
 import { type FoundingOptions, FoundingWorld } from "./founding-world.ts";
+import { judgeOutcome } from "./outcome.ts";
 import { CALM_FOUNDERS, runFounding } from "./run-founding.ts";
 import { FOUNDING_SCHEDULES } from "./schedules.ts";
 
@@ -30,9 +31,24 @@ test.each(FOUNDING_SCHEDULES.map(({ name }) => name))("the schedule %s passes", 
 });
 
 // In 216, the cluster's only member loses its disk, and only a node outside the list has its layout.
-// In 708, a founder crashes while it joins, and only the first, which has lost its disk, asks for the operator.
-test.each([1, 2, 216, 708])("the random world %d forms one cluster", async (seed) => {
+test.each([1, 2, 216])("the random world %d forms one cluster", async (seed) => {
   expect((await runFounding("random", seed, hasher)).violations).toEqual([]);
+});
+
+// Regression: it said only "no layout yet".
+test("a founder that crashed while it joined names the next step, once the first has lost its disk", async () => {
+  const world = worldOf();
+  world.start(0, 1, 2);
+  await world.run(5_000, () => world.reservationOf(1) !== null, 1);
+  world.crash(2);
+  // It stores the cluster's id, and crashes at the layout.
+  world.at(1).commitsLeft = 1;
+  await world.run(5_000, () => !world.isUp(1));
+  expect([world.at(1).clusterId !== undefined, world.layoutOf(1)]).toEqual([true, null]);
+  world.loseDisk(0);
+  await judgeOutcome(world);
+  expect(world.violations).toEqual([]);
+  expect([...world.reached]).toContain("advice from a founder without a layout");
 });
 
 test("all nodes name the missing founder, and are ready within seconds of its start", async () => {

@@ -1,12 +1,10 @@
 /** Ends the faults of a world of founders, and checks that they form one cluster. */
-import { countNameOf, type ExcuseName } from "../excuses.ts";
 import type { FoundingWorld } from "./founding-world.ts";
 
 const LIMIT_MS = 60_000;
 /** Long enough for a wrong creation. */
 const QUIET_MS = 1_000;
 const POLL_MS = 500;
-const HALF_JOINED: ExcuseName = "founder without a layout";
 
 /**
  * Without a lost disk, every node becomes ready. With one, every node belongs to one formed cluster, in which the
@@ -30,11 +28,7 @@ export async function judgeOutcome(world: FoundingWorld): Promise<void> {
   const haveAdvice = async (): Promise<boolean> =>
     (await reasons())
       .slice(0, world.founders.length)
-      .every(
-        (reason, index) =>
-          reason?.includes("empty their data directories") ||
-          (isHalfJoined(world, index) && reason?.startsWith("no layout yet")),
-      );
+      .every((reason) => reason?.includes("empty their data directories"));
 
   await world.run(LIMIT_MS, async () => (await isDone()) || (await haveAdvice()), POLL_MS);
   if (await haveAdvice()) {
@@ -42,7 +36,7 @@ export async function judgeOutcome(world: FoundingWorld): Promise<void> {
       world.violate("advice", "the founders ask for the operator without need");
     }
     if (world.founders.some(({ index }) => isHalfJoined(world, index))) {
-      world.reached.add(countNameOf(HALF_JOINED));
+      world.reached.add("advice from a founder without a layout");
     }
     followAdvice(world);
   }
