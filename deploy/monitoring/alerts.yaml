@@ -178,7 +178,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "Host {{ $labels.host }} in {{ $labels.host_region }} runs {{ $value }} of the cluster's machines: its loss may lose acknowledged writes"
+          summary: "Host {{ $labels.host }} in region {{ $labels.host_region }} runs {{ $value }} of the cluster's machines: its loss may lose acknowledged writes"
           runbook_url: docs/operations/alerts.md#gyrehostshared
       - alert: GyreNodeCrashed
         # With --cores, the start time is the supervisor's, and the counter rises with each member that has crashed.

@@ -36,6 +36,27 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     expect(await colour(".node.down .swatch")).not.toBe(before);
   });
 
+  test("names a host that nodes share, as text and within the page's width", async () => {
+    const host = `<b>${"w".repeat(250)}`;
+    site.intercept("/v1/cluster", async (pass) => {
+      const body = (await (await pass()).json()) as Partial<Api<"Cluster">>;
+      const [up] = body.nodes ?? [];
+      if (body.layout === undefined || !up) return Response.json(body);
+      const nodes = [host, host, "w2"].map((host, index) => {
+        return { ...up, host, id: String(index + 1).repeat(32) };
+      });
+      return Response.json({ ...body, nodes });
+    });
+    await site.open("/#/cluster");
+    await user.see(".node", "w2");
+    expect(await user.texts(".shared-host")).toEqual([
+      expect.stringContaining(
+        `Host ${host} in region eu runs nodes that count as 2 machines (11111111, 22222222)`,
+      ),
+    ]);
+    expect(await overflow()).toBe(0);
+  });
+
   test("groups the nodes of a machine, and names a machine that is down and a label that waits", async () => {
     site.intercept("/v1/cluster", async (pass) => {
       const body = (await (await pass()).json()) as Partial<Api<"Cluster">>;

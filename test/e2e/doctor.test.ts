@@ -45,10 +45,10 @@ function untilMetric(url: string, line: RegExp): Promise<true> {
   });
 }
 
-test.skipIf(released === null)("a mixed cluster shows its versions", async () => {
+test.skipIf(released === null)("a mixed cluster shows its versions and hosts", async () => {
   const program = (index: number) =>
     (index === 2 ? released?.command(E2E_RUNTIME) : undefined) ?? gyreCommand(E2E_RUNTIME);
-  await withCluster({ program }, async (cluster) => {
+  await withCluster({ program, environment: { GYRE_HOST_NAME: "worker-1" } }, async (cluster) => {
     const [now = "", , old = ""] = cluster.nodes.map(({ url }) => url);
     await untilMetric(now, /^gyre_member_versions\{version="0.2.0 or older"\} 1$/m);
     const versionsAt = (url: string) =>
@@ -56,7 +56,12 @@ test.skipIf(released === null)("a mixed cluster shows its versions", async () =>
     // Sorted by region: ap, eu, us.
     expect(versionsAt(now)).toEqual(["0.2.0 or older", VERSION, VERSION]);
     expect(versionsAt(old)).toEqual(["0.2.0 or older", "unknown", "unknown"]);
+    await until("the hosts of the two newer nodes", async () => {
+      const text = (await ask(`${now}/v1/cluster`)).body.toString();
+      return text.match(/"host":"worker-1"/g)?.length === 2 || undefined;
+    });
     const { status, stdout } = doctor(now);
+    expect(stdout).toMatch(/^Not checked: hosts of \w{8} \S+, which reported none$/m);
     expect(stdout).toMatch(
       /^WARNING \(versions\) .*: 0.2.0 or older on \w{8}; \S+ on \w{8}, \w{8}$/m,
     );

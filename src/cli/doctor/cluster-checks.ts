@@ -34,7 +34,13 @@ export function uncheckedNotes({ cluster, members }: Examined): string[] {
   const linkless = running
     .filter(({ peerTls, links }) => peerTls !== undefined && !links)
     .map(nameOf);
+  const storage = running.filter(({ role }) => role === "storage");
+  const hostless = storage.filter(({ host }) => host === undefined).map(nameOf);
   return [
+    // Where no node reports a host, as in `gyre dev`, the note would only be noise.
+    ...(hostless.length === 0 || hostless.length === storage.length
+      ? []
+      : [`hosts of ${some(hostless)}, which reported none`]),
     ...(linkless.length === 0
       ? []
       : [`links of ${some(linkless)}, because versions up to 0.3.0 neither report nor relay them`]),

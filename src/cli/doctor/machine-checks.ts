@@ -92,7 +92,7 @@ function reportedHosts({ members, commandLine }: Examined): Finding[] {
     severity: "warning",
     problem: sharedHostText(shared),
     advice:
-      "Move them to separate hosts, one at a time; for pods, see docs/operations/kubernetes.md. Nodes that stay on a host for good can share a --machine instead. Before you stop one:",
+      "Move them to separate hosts, one at a time; for pods, see docs/operations/kubernetes.md. Nodes without --cores that never move can share a --machine instead. Before you stop one:",
     command: commandLine("cluster can-stop NODE"),
   }));
 }

@@ -41,7 +41,7 @@ export function sharedHosts<Node extends OnHost>(nodes: readonly Node[]): Shared
 export function sharedHostText({ region, host, nodes, machines }: SharedHost<OnHost>): string {
   const names = new Set(nodes.map(({ id, machine }) => machine ?? id.slice(0, 8)));
   return (
-    `Host ${host} in ${region} runs nodes that count as ${machines} machines (${[...names].sort().join(", ")}): ` +
+    `Host ${host} in region ${region} runs nodes that count as ${machines} machines (${[...names].sort().join(", ")}): ` +
     "its loss may stop requests, and lose acknowledged writes"
   );
 }

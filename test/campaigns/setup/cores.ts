@@ -30,7 +30,7 @@ function expectKeys({ must }: Shell, port: number, members: readonly number[]): 
   const url = `127.0.0.1:${port}/v1/kv/default/key-[1-${KEYS}]?consistency=all`;
   for (const address of ADDRESSES)
     assert.equal(must(address, `curl -fsS '${url}'`), "x".repeat(KEYS));
-  const doctor = `gyre doctor ${at} --ignore disk-space,backup,disk-speed,access`;
+  const doctor = `gyre doctor ${at} --ignore disk-space,backup,disk-speed,access,hosts`;
   assert.match(must(FIRST, doctor), /nothing to mend/);
 }
 

@@ -86,7 +86,7 @@ function followPage(blocks: readonly PageBlock[]): void {
   assert.equal(must(FIRST, `gyre get greeting --url https://${THIRD}:7443`), "hello");
   mustFail(FIRST, `GYRE_TOKEN= gyre get greeting --url https://${THIRD}:7443`, /access token/);
   assert.match(
-    must(THIRD, `gyre doctor ${SECRET} --ignore disk-space,backup,disk-speed`),
+    must(THIRD, `gyre doctor ${SECRET} --ignore disk-space,backup,disk-speed,hosts`),
     /nothing to mend/,
   );
   assert.doesNotMatch(must(FIRST, `grep ^Uid: /proc/$(${PID})/status`), /\s0\s/);

@@ -34,7 +34,8 @@ function expectWhole(shell: Shell): void {
   const { must } = shell;
   assert.match(must(FIRST, "gyre status --wait"), /6 of 6 nodes up on 3 machines/);
   for (const address of ADDRESSES) expectKeys(shell, `${address}:7443`, "shop");
-  const doctor = "gyre doctor --ignore disk-space,backup,disk-speed";
+  // The machines of this campaign are containers of one host.
+  const doctor = "gyre doctor --ignore disk-space,backup,disk-speed,hosts";
   assert.match(must(FIRST, doctor), /6 members: nothing to mend/);
 }
 
