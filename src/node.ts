@@ -42,7 +42,7 @@ import { metricSources } from "./node/metric-sources.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
 import { refusedWrites } from "./node/node-metrics.ts";
 import { createPeerListener } from "./node/node-peer-listener.ts";
-import { isSpare, keysWhileWaiting, readiness } from "./node/node-readiness.ts";
+import { keysWhileWaiting, readiness, standingOf } from "./node/node-readiness.ts";
 import { NodeUsage } from "./node/node-usage.ts";
 import { onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { ProcessMetrics } from "./node/process-metrics.ts";
@@ -496,5 +496,5 @@ function createHttpApp(
   };
   const { supervisor } = options;
   if (supervisor === undefined) return createApp(deps);
-  return createSupervisedApp(supervisor, deps, () => isSpare(cluster, config));
+  return createSupervisedApp(supervisor, deps, () => standingOf(cluster, config));
 }

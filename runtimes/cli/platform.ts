@@ -10,7 +10,7 @@ import { withPriority } from "../system/journal.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { systemCrypto } from "../system/system-crypto.ts";
 import { createSystemRandom } from "../system/system-random.ts";
-import { usableCores } from "../system/usable-cores.ts";
+import { usableCores, usableMemoryBytes } from "../system/usable-cores.ts";
 import { fetchBucket } from "./bucket-fetch.ts";
 import { fetchPatiently } from "./patient-fetch.ts";
 import { pipeOutputOnDeno } from "./pipe-output-deno.ts";
@@ -67,6 +67,7 @@ export function createPlatform(
       return await openMachineHost(commandLine(program, program.runtime), config);
     },
     usableCores: () => usableCores(),
+    usableMemoryBytes: () => usableMemoryBytes(),
     openDataWorld,
     openMachine: async () => (await import("./machine.ts")).createMachine(program),
     spawnGyre: (options) => spawnGyre(program, options),

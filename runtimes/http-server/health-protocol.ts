@@ -1,4 +1,5 @@
 /** What listen-health.ts and its thread, health-script.ts, share: memory and messages. */
+import type { BlockingCalls } from "../system/blocking-calls.ts";
 
 export const PHASES = ["serving", "opening", "checking", "repairing"] as const;
 export type Phase = (typeof PHASES)[number];
@@ -8,6 +9,7 @@ export interface HealthThreadData {
   readonly port: number;
   /** A 32-bit counter that changes whenever the node makes progress, then an index into `PHASES`. */
   readonly signsOfLife: SharedArrayBuffer;
+  readonly calls: BlockingCalls;
   readonly silenceMaxMs: number;
   readonly readyMaxMs: number;
   readonly metricsMaxMs: number;

@@ -2,6 +2,7 @@
 import { Buffer } from "node:buffer";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { parentPort, workerData } from "node:worker_threads";
+import { observeProgress } from "../system/blocking-calls.ts";
 import { bindServer } from "./bind-server.ts";
 import {
   type HealthMessage,
@@ -30,6 +31,9 @@ const data = workerData as HealthThreadData;
 const signs = new Int32Array(data.signsOfLife);
 let signsSeen = -1;
 let signMs = 0;
+const hasProgressed = observeProgress(data.calls);
+/** When a call that blocks the event loop last made progress. */
+let progressMs = 0;
 let questions = 0;
 const waiting = new Map<number, (reply: Reply) => void>();
 /** A busy node keeps its last reported readiness: if all busy nodes counted as unready, none would be left. */
@@ -46,6 +50,11 @@ function silenceMs(): number {
   if (now !== signsSeen) signMs = nowMs;
   signsSeen = now;
   return nowMs - signMs;
+}
+
+function check(): void {
+  // A node that runs its event loop needs no closer look.
+  if (silenceMs() > 0 && hasProgressed()) progressMs = performance.now();
 }
 
 /** A check or repair blocks the event loop for as long as the database requires, and a restart would only repeat it. */
@@ -89,7 +98,9 @@ async function replyTo({ method, url = "", headers }: IncomingMessage): Promise<
   const phase = PHASES[Atomics.load(signs, 1)];
   if (phase !== "serving" && path !== "/livez")
     return notReady(`The node is ${phase} its database`);
-  const silentMs = silenceMs();
+  // Long work makes a node unready, but a restart would only repeat it.
+  const stalledMs = path === "/livez" ? performance.now() - progressMs : Number.POSITIVE_INFINITY;
+  const silentMs = Math.min(silenceMs(), stalledMs);
   if (path !== "/metrics" && silentMs > silenceMaxMsIn(phase)) {
     return notReady(`The node has been unresponsive for ${Math.round(silentMs / 1000)} s`);
   }
@@ -117,7 +128,7 @@ function sendFailure(error: unknown): void {
   send({ failure: (error as Error).message });
 }
 
-setInterval(silenceMs, CHECK_EVERY_MS);
+setInterval(check, CHECK_EVERY_MS);
 parentPort?.on("message", (reply: HealthResponse) => waiting.get(reply.question)?.(reply));
 const server = createServer(
   { headersTimeout: REQUEST_TIMEOUT_MS, requestTimeout: REQUEST_TIMEOUT_MS },

@@ -2,7 +2,8 @@
  * The health check listener. It has its own thread, because a healthy node that is flooded with new clients would miss
  * the checks: Node accepts one connection per event loop turn, and Bun does nothing else while any are pending.
  */
-import { Worker } from "node:worker_threads";
+import { ownBlockingCalls } from "../system/blocking-calls.ts";
+import { startThread } from "../system/start-thread.ts";
 import {
   type HealthMessage,
   type HealthQuestion,
@@ -66,17 +67,12 @@ export async function listenHealth(options: HealthListenOptions): Promise<Listen
     host,
     port,
     signsOfLife: signs.shared,
+    calls: ownBlockingCalls(),
     silenceMaxMs,
     readyMaxMs: READY_MAX_MS,
     metricsMaxMs: METRICS_MAX_MS,
   };
-  // An empty `execArgv` keeps this process's loaders out of the thread.
-  const thread = new Worker(HEALTH_SCRIPT, {
-    eval: true,
-    workerData,
-    resourceLimits: MEMORY,
-    execArgv: [],
-  });
+  const thread = startThread(HEALTH_SCRIPT, workerData, MEMORY);
   const url = await new Promise<string>((resolve, reject) => {
     // If the thread dies after it has started listening, the failing checks reveal it.
     thread.on("error", reject);

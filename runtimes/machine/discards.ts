@@ -6,8 +6,14 @@ import type { Logger } from "../../src/env/logger.ts";
 
 /** A directory with this suffix is being deleted. */
 const DISCARDED = ".drained";
-/** Draining empties only the database in use. These may hold what no other node has. */
-const KEPT = /^(?:backups$|gyre\.db\.(?:damaged|replaced)-)/;
+/**
+ * What is kept of a member, and where in the machine's directory. Draining empties only the database in use, so the
+ * others may hold what no other node has. They stay out of `backups`, which operators delete on a full disk.
+ */
+const KEPT = [
+  { names: /^backups$/, place: "backups" },
+  { names: /^gyre\.db\.(?:damaged|replaced)-/, place: "drained" },
+] as const;
 
 /** After a crash the member's database is either whole or gone. */
 export async function discardMember(
@@ -17,9 +23,10 @@ export async function discardMember(
   logger: Logger,
 ): Promise<void> {
   const path = memberDirectory(root, index);
-  const kept = files.list(path).filter((name) => KEPT.test(name));
-  if (kept.length > 0) {
-    const to = `${root}/backups/member-${index}-${Date.now()}`;
+  for (const { names, place } of KEPT) {
+    const kept = files.list(path).filter((name) => names.test(name));
+    if (kept.length === 0) continue;
+    const to = `${root}/${place}/member-${index}-${Date.now()}`;
     files.makeDirectory(to);
     for (const name of kept) files.rename(`${path}/${name}`, `${to}/${name}`);
     logger.warn("member-files-kept", { memberIndex: index, to });

@@ -42,11 +42,11 @@ export async function openMachineHost(
     run.release();
     throw error;
   }
-  const watch = new MachineWatch({ config, root, channelDirectory: run.shortPath, files, logger });
+  const watch = new MachineWatch({ config, root, channelDirectory: run.path, files, logger });
   return {
     pid: process.pid,
     root,
-    channelDirectory: run.shortPath,
+    channelDirectory: run.path,
     logger,
     files,
     reserve: (listeners) => reservePorts(listeners, held),
@@ -55,6 +55,7 @@ export async function openMachineHost(
       watch.follow(start, (watched) =>
         spawnMember({ command, log, runDirectory: run.path }, watched),
       ),
+    noteStopping: () => watch.noteStopping(),
     discard: (index) => discardMember(files, root, index, logger),
     endAsReplaced: () => {
       logger.flush?.();

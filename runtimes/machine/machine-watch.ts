@@ -68,6 +68,7 @@ export class MachineWatch {
       ...start,
       onReport: (report) => {
         wasRemoved ||= report.kind === "removed";
+        if (report.kind === "working") monitor.progressed(start.index);
         start.onReport(report);
       },
       onExit: (exit) => {
@@ -76,11 +77,11 @@ export class MachineWatch {
       },
     });
     monitor.started(start.index, member.kill);
-    const terminate = (): void => {
-      monitor.stopping();
-      member.terminate();
-    };
-    return { ...member, terminate };
+    return member;
+  }
+
+  noteStopping(): void {
+    this.#monitor.stopping();
   }
 
   close(): Promise<void> {

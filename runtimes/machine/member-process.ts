@@ -60,6 +60,7 @@ export function spawnMember(
   holdBack(child.stderr, () => log.isBehind() && !hasExited);
   // Either means that the member is gone, which "close" reports.
   for (const emitter of [child, child.stdin]) emitter.on("error", () => undefined);
+  if (start.input !== undefined) child.stdin.write(start.input);
   child.once("exit", () => {
     hasExited = true;
     forgetPid();

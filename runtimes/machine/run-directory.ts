@@ -1,21 +1,16 @@
 /** `DATA/supervisor`, which holds the supervisor's lock, its members' pids and the sockets between them. */
-import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
-import { chmodSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { chmodSync, readdirSync, rmSync } from "node:fs";
 import { connect } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { makeDirectory } from "../system/make-directory.ts";
+import { SocketDirectory } from "../system/socket-directory.ts";
 import { type HeldSocket, holdSocket } from "./held-socket.ts";
 
 const LOCK_PREFIX = "supervisor-";
-/** A socket's whole path must fit into 104 bytes on macOS, and 108 on Linux. */
-const SHORT_PATH_BYTES = 72;
 
 export interface RunDirectory {
   readonly path: string;
-  /** Leads to the same directory, and leaves room for the name of a socket. */
-  readonly shortPath: string;
   release(): void;
 }
 
@@ -36,30 +31,26 @@ export async function lockRunDirectory(root: string): Promise<RunDirectory> {
   await attempt(`create data directory ${root}`, advice, () => makeDirectory(root));
   const own = LOCK_PREFIX + randomBytes(6).toString("hex");
   let socket: HeldSocket | null = null;
-  let link: string | null = null;
+  const sockets = new SocketDirectory(path);
   const release = (): void => {
     socket?.close();
     removeIfPossible(join(path, own));
-    if (link !== null) removeIfPossible(link);
+    sockets.close();
   };
-  const lock = async (): Promise<string | null> => {
+  const lock = async (): Promise<boolean> => {
     makeDirectory(path);
     chmodSync(path, 0o700);
-    if (Buffer.byteLength(path) > SHORT_PATH_BYTES) link = mkdtempSync(join(tmpdir(), "gyre-"));
-    const shortPath = link === null ? path : join(link, "run");
-    if (link !== null) symlinkSync(path, shortPath);
-    socket = await holdSocket(join(shortPath, own));
+    socket = await holdSocket(sockets.pathOf(own));
     for (const name of readdirSync(path)) {
       if (!name.startsWith(LOCK_PREFIX) || name === own) continue;
-      if (await isListening(join(shortPath, name))) return null;
+      if (await isListening(sockets.pathOf(name))) return false;
       removeIfPossible(join(path, name));
     }
-    return shortPath;
+    return true;
   };
   try {
     const remedy = "It must be writable for this user, on a file system that can hold sockets.";
-    const shortPath = await attempt(`lock data directory ${root}`, remedy, lock);
-    if (shortPath !== null) return { path, shortPath, release };
+    if (await attempt(`lock data directory ${root}`, remedy, lock)) return { path, release };
     throw new Error(
       `Cannot open data directory ${root}: another process is using it. Stop that one, or choose another directory.`,
     );

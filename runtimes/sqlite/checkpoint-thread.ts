@@ -6,9 +6,11 @@
  * when the thread ends, or when the process exits. So the thread's connection must never be the last.
  * The first connection closes, or gives up its file, only after `end` has returned true.
  */
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import { type Checkpointer, SqliteError } from "../../src/env/sqlite.ts";
+import { beginBlockingCall, CALL, endBlockingCall } from "../system/blocking-calls.ts";
 import { endBeforeExit } from "../system/exit.ts";
+import { startThread } from "../system/start-thread.ts";
 import {
   type CheckpointCommand,
   type CheckpointMessage,
@@ -100,9 +102,7 @@ export class CheckpointThread implements Checkpointer {
       words: this.#words.buffer,
       error: this.#error.buffer,
     };
-    // An empty `execArgv` keeps this process's loaders out of the thread.
-    const options = { eval: true, workerData, resourceLimits: MEMORY, execArgv: [] };
-    const worker = new Worker(CHECKPOINT_SCRIPT, options);
+    const worker = startThread(CHECKPOINT_SCRIPT, workerData, MEMORY);
     worker.on("message", (message: CheckpointMessage) => {
       if (message === "ended") this.#collect();
       else this.#started(message.obstacle);
@@ -143,9 +143,11 @@ export class CheckpointThread implements Checkpointer {
 
   wait(): SqliteError | null {
     if (this.#latest.outcome === undefined) {
+      beginBlockingCall(CALL.wait);
       const hasEnded =
         this.#waitWhile(WORD.run, RUN.requested, BEGIN_SECONDS_MAX) &&
         this.#waitWhile(WORD.run, RUN.running, END_SECONDS_MAX);
+      endBlockingCall();
       if (!hasEnded) {
         this.#cancelRun();
         this.#death ??= new SqliteError("io", "the checkpoint thread has stopped responding");

@@ -10,6 +10,7 @@ import {
   type SqlRow,
   type SqlValue,
 } from "../../src/env/sqlite.ts";
+import { beginBlockingCall, endBlockingCall } from "../system/blocking-calls.ts";
 import { hasSpaceBeside, lacksInodesFor } from "../system/free-space.ts";
 import type { ThreadLibrary } from "./checkpoint-protocol.ts";
 import { CheckpointThread, obstructed } from "./checkpoint-thread.ts";
@@ -119,10 +120,13 @@ class SqliteConnection implements SqliteDatabase {
   }
 
   #translated<Result>(act: () => Result): Result {
+    beginBlockingCall();
     try {
       return act();
     } catch (error) {
       throw this.#shared.translate(error);
+    } finally {
+      endBlockingCall();
     }
   }
 
@@ -195,15 +199,19 @@ class Statement implements SqliteStatement {
 
   run(...values: SqlValue[]): void {
     if (this.#shared.isAbandoned) throw abandonedError();
+    beginBlockingCall();
     try {
       this.#statement.run(...values);
     } catch (error) {
       throw this.#shared.translate(error);
+    } finally {
+      endBlockingCall();
     }
   }
 
   get(...values: SqlValue[]): SqlRow | undefined {
     if (this.#shared.isAbandoned) throw abandonedError();
+    beginBlockingCall();
     try {
       const row = this.#statement.get(...values) as Record<string, SqlValue> | null | undefined;
       if (row === null || row === undefined) return undefined;
@@ -211,17 +219,22 @@ class Statement implements SqliteStatement {
       return row;
     } catch (error) {
       throw this.#shared.translate(error);
+    } finally {
+      endBlockingCall();
     }
   }
 
   all(...values: SqlValue[]): SqlRow[] {
     if (this.#shared.isAbandoned) throw abandonedError();
+    beginBlockingCall();
     try {
       const rows = this.#statement.all(...values) as Record<string, SqlValue>[];
       if (this.#shared.tidyRow !== null) for (const row of rows) this.#shared.tidyRow?.(row);
       return rows;
     } catch (error) {
       throw this.#shared.translate(error);
+    } finally {
+      endBlockingCall();
     }
   }
 }

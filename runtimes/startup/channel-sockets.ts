@@ -2,16 +2,14 @@
  * Connects the members of a machine by Unix domain sockets, one connection for each pair. Each member listens in the
  * machine's private directory, and dials those with a lower index.
  */
-import { Buffer } from "node:buffer";
+import type { Buffer } from "node:buffer";
 import { rmSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
-import { join } from "node:path";
 import type { ChannelEnd } from "../../src/machine/channel/channel-end.ts";
+import { SocketDirectory } from "../system/socket-directory.ts";
 
 /** How soon a restarted member is found. */
 const REDIAL_MS = 100;
-/** The limit of macOS; Linux allows four more. Some runtimes silently cut a longer path. */
-const PATH_BYTES_MAX = 103;
 
 export interface ChannelSockets {
   /** Closes the channel too. */
@@ -26,39 +24,48 @@ export async function connectChannel(
   channel: ChannelEnd,
   directory: string,
 ): Promise<ChannelSockets> {
-  const pathOf = (index: number): string => join(directory, `${index}.sock`);
-  const path = pathOf(channel.index);
+  const sockets = new SocketDirectory(directory);
+  const pathOf = (index: number): string => sockets.pathOf(`${index}.sock`);
   const server = createServer((socket) => attach(channel, socket));
   try {
-    if (Buffer.byteLength(path) > PATH_BYTES_MAX) {
-      throw new Error(`the path of a socket may have at most ${PATH_BYTES_MAX} bytes`);
-    }
+    const path = pathOf(channel.index);
     rmSync(path, { force: true });
     // The listener stays for errors of `accept`, after which the other member dials again.
     await new Promise<void>((resolve, reject) => server.on("error", reject).listen(path, resolve));
   } catch (cause) {
+    sockets.close();
     const reason = cause instanceof Error ? cause.message : String(cause);
-    throw new Error(`Cannot listen for the machine's other members on ${path}: ${reason}`, {
+    throw new Error(`Cannot listen for the machine's other members in ${directory}: ${reason}`, {
       cause,
     });
   }
-  const hangUps = Array.from({ length: channel.index }, (_, index) => dial(channel, pathOf(index)));
+  const hangUps = Array.from({ length: channel.index }, (_, index) =>
+    dial(channel, () => pathOf(index)),
+  );
   return {
     close: () => {
       for (const hangUp of hangUps) hangUp();
       server.close();
       channel.close();
+      sockets.close();
     },
   };
 }
 
-/** Keeps a connection to `path` until the result is called. */
-function dial(channel: ChannelEnd, path: string): () => void {
+/** Keeps a connection to the socket until the result is called. */
+function dial(channel: ChannelEnd, pathOf: () => string): () => void {
   let isStopped = false;
   let timer: ReturnType<typeof setTimeout> | undefined;
-  let socket: Socket;
+  let socket: Socket | undefined;
   const attempt = (): void => {
-    const own = connect(path);
+    let own: Socket;
+    try {
+      own = connect(pathOf());
+    } catch {
+      // A link to the directory cannot be renewed now.
+      timer = setTimeout(attempt, REDIAL_MS);
+      return;
+    }
     socket = own;
     own.once("connect", () => attach(channel, own));
     // That member is down. "close" follows.
@@ -71,7 +78,7 @@ function dial(channel: ChannelEnd, path: string): () => void {
   return () => {
     isStopped = true;
     clearTimeout(timer);
-    socket.destroy();
+    socket?.destroy();
   };
 }
 

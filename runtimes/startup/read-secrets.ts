@@ -15,7 +15,7 @@ export function readSecrets(
     const { member } = config;
     return [member === null || member.index === 0 ? ownSecret() : secretIn(files, member.root)];
   }
-  const content = readSecretFile(files, path);
+  const content = config.secretFileContent ?? readSecretFile(files, path);
   if (content === undefined) throw new Error(`Cannot find the cluster secret file ${path}`);
   return parseSecrets(path, new TextDecoder().decode(content));
 }

@@ -4,15 +4,17 @@ import { ConfigError } from "../../src/config/config-error.ts";
 import type { MemberPlace } from "../../src/config/config-members.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import { startDuties } from "../../src/machine/member/member-duties.ts";
+import { isDataFault } from "../../src/offline/open-data.ts";
 import { EXIT } from "../../src/program/platform/errors.ts";
 import type { RunningNode } from "../../src/program/platform/platform.ts";
 import { exitWithoutWrites } from "../system/exit.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { createSystemEnv } from "../system/system-env.ts";
+import { report } from "./member-report.ts";
 import { openProcessLog } from "./process-log.ts";
 import { runNode, type StartedNode } from "./run-node.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
-import { report, watchSupervisor } from "./supervisor-link.ts";
+import { watchSupervisor } from "./supervisor-link.ts";
 
 /** @throws Error as `runNode` does. */
 export async function startNode(
@@ -39,7 +41,8 @@ async function runSupervised(
 ): Promise<RunningNode> {
   await watchSupervisor(logger);
   const node = await run().catch((error: unknown) => {
-    report({ kind: "failed", message: error instanceof Error ? error.message : String(error) });
+    const message = error instanceof Error ? error.message : String(error);
+    report({ kind: "failed", message, isOwnData: isDataFault(error) });
     return exitWithoutWrites(error instanceof ConfigError ? EXIT.usage : EXIT.failed);
   });
   report({ kind: "started" });

@@ -1,23 +1,26 @@
-/** A member's end of the pipes to its supervisor. */
-import { writeSync } from "node:fs";
+/** Starts the thread that acts for a member whose event loop is blocked. */
 import process from "node:process";
-import { Worker } from "node:worker_threads";
 import type { Logger } from "../../src/env/logger.ts";
-import { type MemberReport, STOP_TIMEOUT_MS } from "../../src/program/platform/supervision.ts";
+import { STOP_TIMEOUT_MS } from "../../src/program/platform/supervision.ts";
+import { ownBlockingCalls } from "../system/blocking-calls.ts";
+import { startThread } from "../system/start-thread.ts";
 import { WATCHDOG_SCRIPT } from "./watchdog-script.generated.ts";
 import type { WatchdogData } from "./watchdog-script.ts";
 
-const STDOUT = 1;
+const WATCHDOG_POLL_MS = 1_000;
 const WATCHDOG_MEMORY = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 32 } as const;
 
-/** Once it has resolved, the process outlives its parent by little more than `graceMs`. Never rejects. */
-export function watchSupervisor(logger: Logger, graceMs = STOP_TIMEOUT_MS): Promise<void> {
-  const thread = new Worker(WATCHDOG_SCRIPT, {
-    eval: true,
-    workerData: { parent: process.ppid, graceMs } satisfies WatchdogData,
-    resourceLimits: WATCHDOG_MEMORY,
-    execArgv: [],
-  });
+/**
+ * Once it has resolved, the process outlives its parent by little more than `graceMs`, and reports the progress of a
+ * call that blocks it. Never rejects.
+ */
+export function watchSupervisor(
+  logger: Logger,
+  graceMs = STOP_TIMEOUT_MS,
+  pollMs = WATCHDOG_POLL_MS,
+): Promise<void> {
+  const data: WatchdogData = { parent: process.ppid, graceMs, pollMs, calls: ownBlockingCalls() };
+  const thread = startThread(WATCHDOG_SCRIPT, data, WATCHDOG_MEMORY);
   return new Promise((resolve) => {
     thread.on("error", (error) => {
       logger.error("watchdog-failed", { error: String(error) });
@@ -28,13 +31,4 @@ export function watchSupervisor(logger: Logger, graceMs = STOP_TIMEOUT_MS): Prom
       resolve();
     });
   });
-}
-
-/** Synchronous, because the member may exit next. A member's few reports never fill the pipe. */
-export function report(report: MemberReport): void {
-  try {
-    writeSync(STDOUT, `${JSON.stringify(report)}\n`);
-  } catch {
-    // The supervisor is gone, and has closed standard input too.
-  }
 }

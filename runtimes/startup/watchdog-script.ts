@@ -1,19 +1,21 @@
 /**
- * A member stops when its supervisor's pipe closes, but not if its event loop hangs. This thread then kills it. After a
- * change, run `npm run build:threads`.
+ * A member stops when its supervisor's pipe closes, but not if its event loop hangs. This thread then kills it. It also
+ * reports long work, which the supervisor would take for a hang. After a change, run `npm run build:threads`.
  */
 import { readFileSync } from "node:fs";
 import process from "node:process";
 import { parentPort, workerData } from "node:worker_threads";
+import { type BlockingCalls, observeProgress } from "../system/blocking-calls.ts";
+import { report } from "./member-report.ts";
 
 export interface WatchdogData {
   /** The supervisor's process id. */
   readonly parent: number;
   /** How long the member may take to stop by itself. */
   readonly graceMs: number;
+  readonly pollMs: number;
+  readonly calls: BlockingCalls;
 }
-
-const POLL_MS = 1_000;
 
 function currentParent(): number {
   if (process.platform !== "linux") return process.ppid;
@@ -26,10 +28,14 @@ function currentParent(): number {
   }
 }
 
-const { parent, graceMs } = workerData as WatchdogData;
+const { parent, graceMs, pollMs, calls } = workerData as WatchdogData;
+const hasProgressed = observeProgress(calls);
 const poll = setInterval(() => {
-  if (currentParent() === parent) return;
+  if (currentParent() === parent) {
+    if (hasProgressed()) report({ kind: "working" });
+    return;
+  }
   clearInterval(poll);
   setTimeout(() => process.kill(process.pid, "SIGKILL"), graceMs);
-}, POLL_MS);
+}, pollMs);
 parentPort?.postMessage("watching");

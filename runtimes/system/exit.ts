@@ -1,9 +1,7 @@
 /** Ends a process that may have a database open, without letting the runtime write to it. */
 import process from "node:process";
 import { PATH_REPLACED } from "../../src/env/env.ts";
-
-/** EX_SOFTWARE of sysexits.h. */
-const FAIL_STOP_EXIT_CODE = 70;
+import { FAIL_STOP_EXIT_CODE } from "../../src/program/platform/supervision.ts";
 
 /**
  * One function for each open database that the runtime would checkpoint when the process exits. It takes the file away

@@ -57,6 +57,12 @@ export class SupervisedMember {
     };
   }
 
+  /** The machine that the layout has for this node, which may differ from the one that it was started with. */
+  labelInLayout(): string | undefined {
+    const { layouts, options } = this.#parts;
+    return layouts.known()?.active.member(options.self)?.machine;
+  }
+
   #unconfirmed(document: LayoutDocument): readonly NodeId[] {
     const { members, options } = this.#parts;
     return membersNotLost(document)

@@ -6,6 +6,14 @@ import { text, wholeNumber } from "./config-values.ts";
 /** The most members of one machine. `--cores all` uses no more. */
 export const CORES_MAX = 64;
 
+/** What the manual tells operators to give each member. */
+const MEMBER_MEMORY_BYTES = 600 * 1024 * 1024;
+
+/** What `--cores all` means with these resources. At least 1. */
+export function coresForAll(cores: number, memoryBytes: number): number {
+  return Math.max(1, Math.min(cores, Math.floor(memoryBytes / MEMBER_MEMORY_BYTES), CORES_MAX));
+}
+
 export const CORES_OPTIONS = {
   cores: option({
     schema: z.union([z.literal("all"), wholeNumber(1, CORES_MAX)]),

@@ -48,6 +48,8 @@ export interface ServeConfig {
   readonly peerTls: PeerTlsOptions | null;
   /** Null: the node generates a secret in its data directory. */
   readonly clusterSecretFile: string | null;
+  /** That file as a member's supervisor has read it. */
+  readonly secretFileContent?: Uint8Array | undefined;
   readonly logLevel: "debug" | "info" | "warn" | "error";
   /** Null: text on a terminal, JSON elsewhere. */
   readonly logFormat: "json" | "text" | null;

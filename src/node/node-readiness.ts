@@ -5,6 +5,7 @@ import { countTowardsExpect } from "../core/layout/stripes.ts";
 import { ADMISSION_DUE, NOT_ADMITTED, NOT_IN_LAYOUT } from "../core/text/admission-text.ts";
 import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 import type { CopyCheck } from "../replication/recovery/copy-check.ts";
+import type { MemberStanding } from "./machine/supervisor-messages.ts";
 
 /** The state that `/readyz` reports: whether this node should get client requests, and if not, why. */
 export function readiness(
@@ -65,19 +66,22 @@ export function keysWhileWaiting(cluster: Cluster): number | null {
 }
 
 /**
- * Whether the cluster expects nothing of this member of a machine. One that has lost its directory is outside the
- * layout too, but its earlier id is still there, and the copies of its stripe are missing.
+ * What the cluster expects of this member and its machine. One that has lost its directory is outside the layout, but
+ * not spare: its earlier id is still there, and the copies of its stripe are missing.
  */
-export function isSpare(
+export function standingOf(
   cluster: Pick<Cluster, "layout" | "self">,
   own: Pick<ClusterConfig, "machine" | "stripe">,
-): boolean {
+): MemberStanding {
   const members = cluster.layout()?.document.members;
-  if (members === undefined) return false;
-  return !members.some(
-    ({ id, machine, stripe }) =>
-      id === cluster.self || (machine === own.machine && stripe === own.stripe),
+  if (members === undefined) return { isSpare: false };
+  const self = members.find(({ id }) => id === cluster.self);
+  const label = self?.machine ?? own.machine;
+  const stripesInLayout = members.flatMap(({ machine, stripe }) =>
+    machine === label && stripe !== undefined ? stripe : [],
   );
+  const isExpected = self !== undefined || stripesInLayout.some((one) => one === own.stripe);
+  return { isSpare: !isExpected, stripesInLayout };
 }
 
 /** Their peer addresses, as far as they are known. */

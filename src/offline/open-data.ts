@@ -7,6 +7,7 @@ import type { Env } from "../env/env.ts";
 import { IN_MEMORY, type SqliteDriver } from "../env/sqlite.ts";
 import type { ValueFiles } from "../env/value-files.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/directory/data-directory.ts";
+import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
 import { IDENTITY_FILES } from "../storage/directory/identity-file.ts";
 import { openSqliteDisk } from "../storage/sqlite/open-sqlite-disk.ts";
@@ -19,6 +20,11 @@ export const PROBED_FILES: readonly string[] = IDENTITY_FILES;
 /** @throws DataDirectoryError with advice for the operator. */
 export function openData(options: DataDirectoryOptions): DataDirectory {
   return openDataDirectory({ ...options, vitalMeta: [DOCUMENT], trustMeta: [BELONGS], holdingsOf });
+}
+
+/** Whether a start has failed because of the data directory. */
+export function isDataFault(error: unknown): boolean {
+  return error instanceof DataDirectoryError;
 }
 
 /** In-memory data for a short-lived node. It cannot store large values. */

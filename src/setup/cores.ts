@@ -1,6 +1,6 @@
 /** What `gyre setup` decides, checks and says about a machine's members (docs/operations/cores.md). */
 import type { ServeConfig } from "../config/config.ts";
-import { CORES_MAX } from "../config/config-cores.ts";
+import { CORES_MAX, coresForAll } from "../config/config-cores.ts";
 import { machineListeners } from "../config/config-members.ts";
 import { isWildcard, urlOf } from "../config/config-values.ts";
 import { isLoopback } from "../config/loopback.ts";
@@ -16,8 +16,10 @@ import { type Setting, valuesOf } from "./drop-ins.ts";
 
 /** Numbers of members, where 0 stands for a single node without a supervisor. */
 export interface Cores {
-  /** What `all` means for the unit. */
+  /** The cores that the unit may use. */
   readonly available: number;
+  /** What `all` means for the unit, given its memory too. */
+  readonly all: number;
   /** What the data directory last ran with. Null if no node has run there. */
   readonly before: number | null;
   readonly after: number;
@@ -25,19 +27,35 @@ export interface Cores {
   readonly running: number;
 }
 
-/** This command runs outside the unit, so the system does not apply the unit's quota to it. */
-export function availableCores(platform: Platform, dropIns: readonly Setting[]): number {
+/** This command runs outside the unit, so the system does not apply the unit's limits to it. */
+export function availableCores(
+  platform: Platform,
+  dropIns: readonly Setting[],
+): Pick<Cores, "available" | "all"> {
   const cores = platform.usableCores();
   const percent = Number.parseFloat(valuesOf(dropIns, "CPUQuota").at(-1) ?? "");
   const quota = Number.isNaN(percent) ? cores : Math.max(1, Math.floor(percent / 100));
-  return Math.min(cores, quota, CORES_MAX);
+  const available = Math.min(cores, quota, CORES_MAX);
+  const memoryBytes = platform.usableMemoryBytes();
+  const limits = ["MemoryMax", "MemoryHigh"].map((name) =>
+    limitBytes(valuesOf(dropIns, name).at(-1) ?? "", memoryBytes),
+  );
+  return { available, all: coresForAll(available, Math.min(memoryBytes, ...limits)) };
+}
+
+/** A size as in systemd.resource-control(5). Anything else, such as `infinity`, is no limit. */
+function limitBytes(text: string, memoryBytes: number): number {
+  const [, figure, unit = ""] = /^([\d.]+) ?([KMGT%]?)B?$/.exec(text) ?? [];
+  if (figure === undefined) return memoryBytes;
+  const unitBytes = unit === "%" ? memoryBytes / 100 : 1024 ** ["", ..."KMGT"].indexOf(unit);
+  return Number(figure) * unitBytes;
 }
 
 /** `present` is GYRE_CORES before this run. @throws CliError if the node would refuse its directory. */
 export async function planCores(
   files: CliFiles,
   { cores, dataDirectory }: ServeConfig,
-  available: number,
+  limits: Pick<Cores, "available" | "all">,
   present: string | undefined,
 ): Promise<Cores> {
   const path = `${dataDirectory}/${MACHINE_FILE}`;
@@ -45,10 +63,10 @@ export async function planCores(
   const record = text === undefined ? null : decodeMachine(path, text);
   const hasNode = (await files.sizeBytes(`${dataDirectory}/identity.json`)) !== undefined;
   const before = record?.cores ?? (hasNode ? 0 : null);
-  const after = cores === "all" ? (record?.all ?? available) : (cores ?? 0);
+  const after = cores === "all" ? (record?.all ?? limits.all) : (cores ?? 0);
   const draining = (record?.leaving ?? []).map((index) => index + 1);
   const running = Math.max(before ?? 0, Number(present) || 0, ...draining);
-  if (after > 0 || (before ?? 0) <= 1) return { available, before, after, running };
+  if (after > 0 || (before ?? 0) <= 1) return { ...limits, before, after, running };
   throw new CliError(
     `${dataDirectory} has ${before} members, and the options lack GYRE_CORES. Give --cores ${before} to keep them, or fewer to let the rest hand off their data`,
   );
@@ -85,8 +103,8 @@ export async function checkClusterSupportsCores(
 }
 
 /** Null unless a single node leaves cores idle. */
-export function idleCoresHint({ available, after }: Cores): string | null {
-  if (after > 0 || available === 1) return null;
+export function idleCoresHint({ available, all, after }: Cores): string | null {
+  if (after > 0 || all === 1) return null;
   return `The node uses one of this machine's ${available} cores. To use them all, run this again with --cores all, and give that on every machine.`;
 }
 

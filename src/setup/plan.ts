@@ -91,7 +91,7 @@ export async function makePlan(
   checkFits(present && current, founders !== undefined);
   const available = availableCores(platform, dropIns);
   // A number, so that the ports that this run names stay right if the machine gets more cores.
-  const cores = flags.cores === "all" ? String(available) : flags.cores;
+  const cores = flags.cores === "all" ? String(available.all) : flags.cores;
   const wanted: Record<string, string> = {
     ...Object.fromEntries(Object.entries(adopted).filter(([name, is]) => current[name] !== is)),
     // Only a first run applies defaults: later they would move the node, or cut it off from its peers.

@@ -1,6 +1,6 @@
 /** What only real processes show of `gyre serve --cores`. test/machine/supervisor/ has the supervisor's decisions. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -30,11 +30,15 @@ function pidsOf(machine: ServeNode, index: number): number[] {
 
 test("a machine of two members serves as one node, restarts a member, and dies with its supervisor", async () => {
   const [port = 0, peerPort = 0, healthPort = 0] = await freePorts(3, [0, 100, 200]);
+  const secret = join(directory, "secret");
+  writeFileSync(secret, `${"ab".repeat(32)}\n`);
+  // Too long for the sockets in it.
+  const dataOf = (name: string): string => join(directory, "long".repeat(25), name);
   const serve = (name: string): ServeNode => {
     const node = new ServeNode(name, `http://127.0.0.1:${port}`, gyreCommand(E2E_RUNTIME), [
-      ...["--cores", "2", "--partitions", "16", "--data", join(directory, name)],
+      ...["--cores", "2", "--partitions", "16", "--data", dataOf(name)],
       ...["--listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${peerPort}`],
-      ...["--health-listen", `127.0.0.1:${healthPort}`],
+      ...["--health-listen", `127.0.0.1:${healthPort}`, "--cluster-secret-file", secret],
     ]);
     started.push(node);
     return node;
@@ -59,6 +63,8 @@ test("a machine of two members serves as one node, restarts a member, and dies w
   const puts = `\ngyre_http_requests_total{operation="put",status="2xx"} ${keys.length}\n`;
   expect(await metricsAt(port)).toContain(puts);
 
+  // The restart must not depend on it.
+  writeFileSync(secret, "");
   process.kill(await until("member 1", () => pidsOf(machine, 1)[0]), "SIGKILL");
   const pids = [await until("its restart", () => pidsOf(machine, 1)[1]), ...pidsOf(machine, 0)];
   for (const key of keys) {

@@ -27,8 +27,12 @@ describe("the local channel over Unix domain sockets", () => {
     while (!isDone()) await sleep(systemClock, 5);
   };
 
-  test.each([0, 1])("members find each other again after member %d restarts", async (index) => {
-    const directory = mkdtempSync(join(tmpdir(), "gyre-"));
+  test.each([
+    [0, 1],
+    [1, 1],
+    [0, 100],
+  ])("members meet again after member %d restarts, in a name of %d bytes", async (index, bytes) => {
+    const directory = mkdtempSync(join(tmpdir(), "g".repeat(bytes)));
     // What a killed member leaves behind.
     writeFileSync(join(directory, `${index}.sock`), "");
     const staying = member(1 - index);
@@ -48,10 +52,5 @@ describe("the local channel over Unix domain sockets", () => {
       sockets.close();
       rmSync(directory, { recursive: true });
     }
-  });
-
-  test("a path that is too long for a socket is refused", async () => {
-    const directory = join(tmpdir(), "x".repeat(100));
-    await expect(connectChannel(member(0), directory)).rejects.toThrow("at most 103 bytes");
   });
 });

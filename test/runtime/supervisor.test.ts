@@ -76,7 +76,7 @@ test("the next supervisor ends a paused member, and no other process", async () 
   run.release();
 });
 
-test("a drained member's directory goes, but its backups and damaged databases stay", async () => {
+test("a drained member's directory goes, but its backups and damaged databases stay, apart", async () => {
   const root = join(directory, "drained");
   for (const name of ["backups/backup-1", "values"])
     mkdirSync(join(root, "members/1", name), { recursive: true });
@@ -89,9 +89,10 @@ test("a drained member's directory goes, but its backups and damaged databases s
     },
   });
   await discardMember(files, root, 1, recordingLogger([]));
-  const [kept = ""] = readdirSync(join(root, "backups"));
+  const keptIn = (place: string): string[] =>
+    readdirSync(join(root, place)).flatMap((name) => readdirSync(join(root, place, name)));
   expect(readdirSync(join(root, "members"))).toEqual([]);
-  expect(readdirSync(join(root, "backups", kept)).sort()).toEqual(["backups", "gyre.db.damaged-1"]);
+  expect([keptIn("backups"), keptIn("drained")]).toEqual([["backups"], ["gyre.db.damaged-1"]]);
 });
 
 test("a member's lines arrive whole and named, also through a log that is behind", async () => {

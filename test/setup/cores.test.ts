@@ -76,7 +76,10 @@ describe("--cores", () => {
     ["", "4"],
     ["CPUQuota=250%", "2"],
     ["CPUQuota=50%", "1"],
-  ])("all is stored as a number, within the unit's quota %j", async (line, cores) => {
+    ["MemoryMax=2G", "3"],
+    ["MemoryHigh=2%", "2"],
+    ["MemoryMax=infinity", "4"],
+  ])("all is stored as a number, within the unit's limit %j", async (line, cores) => {
     const host = createFourCores();
     host.write(`${UNIT_DIRECTORY}/gyre.service.d/quota.conf`, `[Service]\n${line}\n`);
     expect(await host.setup(...FIRST, "--cores", "all")).toBe(0);

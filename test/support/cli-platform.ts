@@ -121,6 +121,7 @@ export function createFakePlatform(): FakePlatform {
     startNode: () => Promise.reject(new Error("no node here")),
     openMachineHost: () => Promise.reject(new Error("no members here")),
     usableCores: () => 1,
+    usableMemoryBytes: () => 64 * 1024 ** 3,
     openDataWorld: () => Promise.reject(new Error("no data directories here")),
     openMachine: () => Promise.reject(new Error("no machine here")),
     spawnGyre: () => Promise.reject(new Error("no processes here")),

@@ -20,6 +20,9 @@ export class FakeMachine {
   /** The running members, by index. */
   readonly members = new Map<number, FakeMember>();
   usableCores = 2;
+  usableMemoryBytes = 64 * 1024 ** 3;
+  /** The supervisor has told its monitor so. */
+  isStopping = false;
   /** Of the last start. Undefined while it runs. */
   exit: number | undefined;
   #platform = createFakePlatform();
@@ -49,11 +52,13 @@ export class FakeMachine {
   /** Resolves when the first members are spawned, or the command has ended. */
   async start(cores: number | "all", ...flags: string[]): Promise<void> {
     this.exit = undefined;
+    this.isStopping = false;
     this.#platform = createFakePlatform();
     const platform = {
       ...this.#platform,
       clock: this.clock,
       usableCores: () => this.usableCores,
+      usableMemoryBytes: () => this.usableMemoryBytes,
       openMachineHost: () => Promise.resolve(this.#host()),
     };
     void runCli(["serve", "--cores", String(cores), ...flags], platform).then((code) => {
@@ -133,6 +138,9 @@ export class FakeMachine {
           terminate: () => void signals.push("SIGTERM"),
           kill: () => void signals.push("SIGKILL"),
         };
+      },
+      noteStopping: () => {
+        this.isStopping = true;
       },
       discard: (index) => Promise.resolve(void files.delete(identityOf(index))),
       endAsReplaced: () => {

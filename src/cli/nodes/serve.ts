@@ -5,6 +5,7 @@ import { findPathSlip } from "../../config/config-slips.ts";
 import { optionsAsVariables } from "../../config/config-variables.ts";
 import { sleep } from "../../env/worker.ts";
 import { runMachine } from "../../machine/supervisor/run-machine.ts";
+import { receiveSecrets } from "../../machine/supervisor/secret-handover.ts";
 import { watchForStop } from "../../machine/supervisor/stop-requests.ts";
 import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkSuspiciousPath, clusterDirectoryWarnings } from "../../program/platform/paths.ts";
@@ -85,8 +86,9 @@ async function readConfigFile(platform: Platform, flag: unknown): Promise<Config
 
 async function runNode(platform: Platform, config: ServeConfig): Promise<ExitCode> {
   // Before startup, which has the database open for seconds.
-  const { asked, isAsked } = watchForStop(platform, config.untilStdinCloses);
-  const node = await platform.startNode(config, isAsked);
+  const { asked, isAsked, firstLine } = watchForStop(platform, config.untilStdinCloses);
+  const secretFileContent = await receiveSecrets(platform.environment, firstLine);
+  const node = await platform.startNode({ ...config, secretFileContent }, isAsked);
   await Promise.race([asked, node.removed]);
   const stopped = node.stop().then(() => true);
   const late = sleep(platform.clock, STOP_TIMEOUT_MS).then(() => false);

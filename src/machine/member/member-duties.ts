@@ -60,7 +60,9 @@ export function startDuties(parts: DutyParts): Duties {
 function verdict({ node }: DutyParts): Poll {
   return async () => {
     const outcome = await node.supervised.stripeVerdict();
-    if (outcome.status === "allowed") return { kind: "stripes-allowed" };
+    if (outcome.status === "allowed") {
+      return { kind: "stripes-allowed", label: node.supervised.labelInLayout() };
+    }
     const { status, reason } = outcome;
     return status === "pending"
       ? { waitsFor: reason }

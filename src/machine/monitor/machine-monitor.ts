@@ -73,6 +73,12 @@ export class MachineMonitor implements Worker {
     this.#all.get(index)?.exited(wasRemoved);
   }
 
+  /** A call that blocks the member's event loop has made progress. */
+  progressed(index: number): void {
+    const isFirst = this.#all.get(index)?.noteProgress() === true;
+    if (isFirst) this.#parts.logger.info("member-busy", { memberIndex: index });
+  }
+
   /** Call before the members are told to stop, so that a load balancer learns of it at once. */
   stopping(): void {
     this.#isStopping = true;
@@ -127,7 +133,12 @@ export class MachineMonitor implements Worker {
 
   #readiness(): Readiness {
     if (this.#isStopping) return { ready: false, reason: "the machine is stopping" };
-    return machineReadiness(this.#members.map((member) => member.readiness()));
+    // A member that is down, has not started or has the wrong label cannot know that the cluster counts on it.
+    const expected = new Set(this.#members.flatMap((member) => member.stripesInLayout));
+    const states = this.#members.map((member) => member.readiness());
+    return machineReadiness(
+      states.map((state) => (expected.has(state.index) ? { ...state, isSpare: false } : state)),
+    );
   }
 
   async #metrics(): Promise<Metric[]> {
@@ -194,13 +205,13 @@ function readyFirst(members: readonly WatchedMember[]): WatchedMember[] {
   return members.toSorted((a, b) => Number(b.readiness().ready) - Number(a.readiness().ready));
 }
 
-function sourceOf({ index, channel }: WatchedMember): MemberSource {
+function sourceOf(member: WatchedMember): MemberSource {
   const backupTo: MemberSource["backupTo"] = async (target) => {
-    const outcome = await ask(channel, "backup", { target });
+    const outcome = await member.backup(target);
     if ("failure" in outcome) throw new DataDirectoryError(outcome.failure);
     return outcome;
   };
-  return { index, backupTo };
+  return { index: member.index, backupTo };
 }
 
 function notReady(detail: string): Response {

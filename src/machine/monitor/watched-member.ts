@@ -3,10 +3,12 @@ import { counter, gauge, type Metric } from "../../core/base/metrics.ts";
 import type { LocalChannel } from "../../env/local-channel.ts";
 import {
   ask,
+  type Failure,
   type MemberHealth,
   oneAtATime,
   SILENCE_MAX_MS,
 } from "../../node/machine/supervisor-messages.ts";
+import type { Manifest } from "../../storage/directory/manifest.ts";
 import type { MemberReadiness } from "./machine-readiness.ts";
 import type { MergedMetrics } from "./merged-metrics.ts";
 
@@ -24,6 +26,12 @@ interface MemberProcess {
   health: MemberHealth | null;
   /** Counted in the supervisor's own checks, so that a pause of the whole machine makes no member look hung. */
   silentMs: number;
+  /** The part of that since a long call last made progress. */
+  stalledMs: number;
+  /** It has reported such progress since its last response. */
+  isWorking: boolean;
+  /** Ends the backup that waits for it. Its connection outlasts a kill if its disk hangs. */
+  onKill?: (() => void) | undefined;
 }
 
 export class WatchedMember {
@@ -48,7 +56,14 @@ export class WatchedMember {
   started(kill: () => void): void {
     this.#starts++;
     this.isRemoved = false;
-    this.#process = { kill, hasResponded: false, health: null, silentMs: 0 };
+    this.#process = {
+      kill,
+      hasResponded: false,
+      health: null,
+      silentMs: 0,
+      stalledMs: 0,
+      isWorking: false,
+    };
   }
 
   exited(wasRemoved: boolean): void {
@@ -67,16 +82,44 @@ export class WatchedMember {
     return process !== null && process.health !== null && process.silentMs <= SILENCE_MAX_MS;
   }
 
-  /** Adds to the member's silence, which its next response ends, and returns it. 0 until it has started. */
+  /** Adds to the member's silence, and returns for how long it has made no progress either. 0 until it has started. */
   addSilence(ms: number): number {
     if (!this.wasStarted) this.#unstartedMs += ms;
     if (this.#process?.hasResponded !== true) return 0;
     this.#process.silentMs += ms;
-    return this.#process.silentMs;
+    this.#process.stalledMs += ms;
+    return this.#process.stalledMs;
+  }
+
+  /** Returns whether this is the first progress since its last response. */
+  noteProgress(): boolean {
+    const process = this.#process;
+    if (process === null) return false;
+    const isFirst = process.hasResponded && !process.isWorking;
+    process.isWorking = true;
+    process.stalledMs = 0;
+    return isFirst;
+  }
+
+  /** As it last said. Empty while it is not up. */
+  get stripesInLayout(): readonly number[] {
+    return (this.isUp ? this.#process?.health?.stripesInLayout : undefined) ?? [];
   }
 
   kill(): void {
     this.#process?.kill();
+    this.#process?.onKill?.();
+  }
+
+  /** Waits for as long as the member makes progress. Never rejects. */
+  backup(target: string): Promise<Manifest | Failure> {
+    const exited = { failure: "it has exited. Its lines in the log say why" };
+    const process = this.#process;
+    if (process === null) return Promise.resolve(exited);
+    return new Promise((resolve) => {
+      process.onKill = () => resolve({ failure: "it hung, and was killed. Check the disk" });
+      ask(this.channel, "backup", { target }).then(resolve, () => resolve(exited));
+    });
   }
 
   /** Resolves to whether the member has responded. Never rejects. */
@@ -87,6 +130,8 @@ export class WatchedMember {
     if (process.health === null) return false;
     process.hasResponded = true;
     process.silentMs = 0;
+    process.stalledMs = 0;
+    process.isWorking = false;
     this.#isSpare = process.health.isSpare;
     return true;
   });
@@ -132,6 +177,7 @@ export class WatchedMember {
     if (process === null) return this.wasStarted ? "has exited" : "has not started yet";
     if (!process.hasResponded) return "is starting";
     if (process.silentMs <= SILENCE_MAX_MS) return "is stopping";
-    return `has been unresponsive for ${Math.round(process.silentMs / 1000)} s`;
+    const state = process.stalledMs <= SILENCE_MAX_MS ? "busy with its database" : "unresponsive";
+    return `has been ${state} for ${Math.round(process.silentMs / 1000)} s`;
   }
 }

@@ -1,5 +1,6 @@
 /** `gyre serve --cores N`, from the lock to the exit. */
 import type { ServeConfig } from "../../config/config.ts";
+import { coresForAll } from "../../config/config-cores.ts";
 import { checkMembers, machineListeners } from "../../config/config-members.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { holdsNode, memberDirectories, readMachine } from "../../offline/machine-directory.ts";
@@ -7,6 +8,7 @@ import { usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import type { MachineHost } from "../../program/platform/supervision.ts";
 import { planMachine } from "./machine-plan.ts";
+import { withSecrets } from "./secret-handover.ts";
 import { watchForStop } from "./stop-requests.ts";
 import { StoredMachine } from "./stored-machine.ts";
 import { Supervisor } from "./supervisor.ts";
@@ -57,7 +59,7 @@ async function prepare(
   const before = readMachine(files, root);
   const plan = planMachine({
     wanted,
-    usableCores: platform.usableCores(),
+    all: coresForAll(platform.usableCores(), platform.usableMemoryBytes()),
     label: config.node.machine,
     randomLabel: `m-${bytesToHex(platform.random.bytes(LABEL_BYTES))}`,
     stored: before,
@@ -82,7 +84,7 @@ async function prepare(
     clock: platform.clock,
     plan,
     stored,
-    variables,
+    handover: withSecrets(variables, files, config.clusterSecretFile),
     firstMemberObstacle,
   });
 }

@@ -11,7 +11,7 @@ import type { MachineHost } from "../../program/platform/supervision.ts";
 export class StoredMachine {
   readonly #host: Pick<MachineHost, "files" | "root">;
   readonly #before: MachineRecord | null;
-  readonly #wanted: MachineRecord;
+  #wanted: MachineRecord;
   readonly #leaving: Set<number>;
   #written: MachineRecord | null;
   #isAccepted = false;
@@ -26,6 +26,15 @@ export class StoredMachine {
     this.#written = before;
     this.#wanted = wanted;
     this.#leaving = new Set(wanted.leaving);
+  }
+
+  get label(): string {
+    return this.#wanted.label;
+  }
+
+  relabel(label: string): void {
+    this.#wanted = { ...this.#wanted, label };
+    this.#save();
   }
 
   isLeaving(index: number): boolean {

@@ -3,6 +3,7 @@ import { memberDirectory } from "../../config/config-members.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
 import {
+  FAIL_STOP_EXIT_CODE,
   type MachineHost,
   type MemberExit,
   type MemberProcess,
@@ -10,6 +11,7 @@ import {
   STOP_TIMEOUT_MS,
 } from "../../program/platform/supervision.ts";
 import type { MachinePlan } from "./machine-plan.ts";
+import type { Handover } from "./secret-handover.ts";
 import type { StoredMachine } from "./stored-machine.ts";
 
 /** The pause before a restart doubles from the first to the second. */
@@ -17,6 +19,8 @@ const RESTART_MIN_MS = 250;
 const RESTART_MAX_MS = 30_000;
 /** After a run of this length, the pause is the shortest again. */
 const STEADY_MS = 60_000;
+/** When a member's restarts have failed for this long, the machine exits, if a restart of all of it may help. */
+const FAILING_MAX_MS = 60_000;
 /**
  * A refusal ends the machine only for this long after the member has first listened. Later nobody may be watching, and
  * all machines may get it at once, as when an old node returns. The member then keeps asking, and logs the reason.
@@ -37,8 +41,8 @@ export interface SupervisorParts {
   readonly clock: Clock;
   readonly plan: MachinePlan;
   readonly stored: StoredMachine;
-  /** The machine's options. */
-  readonly variables: Readonly<Record<string, string>>;
+  /** The machine's options and secrets. */
+  readonly handover: Handover;
   /** Why member 0 must not start now, or null. */
   firstMemberObstacle(): string | null;
 }
@@ -47,7 +51,11 @@ export interface SupervisorParts {
 interface Run {
   readonly process: MemberProcess;
   readonly sinceMs: number;
+  /** The machine's label when it was started. */
+  readonly label: string;
+  hasListened?: true;
   failure?: string;
+  isOwnDataAtFault?: boolean;
   removal?: { readonly isDrained: boolean };
 }
 
@@ -67,8 +75,10 @@ export class Supervisor {
   /** Directories that are being deleted. */
   #discards = 0;
   #isAccepted = false;
-  /** Why the last member that is not restarted has exited, unless it was removed. */
-  #wrongOptions: CliError | null = null;
+  /** The members whose word on a tentative label is missing. The machine is not accepted before. */
+  #unheard = new Set<number>();
+  /** The members whose latest start has failed, and when the first such start in a row did. */
+  readonly #failingSinceMs = new Map<number, number>();
   /** Not null once the machine is stopping. */
   #ending: Ending | null = null;
   #deadline: Timer | null = null;
@@ -84,6 +94,8 @@ export class Supervisor {
   start(): void {
     const { plan, stored } = this.#parts;
     this.#isAccepted = !plan.needsVerdict;
+    const staying = plan.present.filter((index) => index < plan.record.cores);
+    if (plan.isLabelTentative) this.#unheard = new Set(staying);
     if (this.#isAccepted) stored.accept();
     else stored.begin();
     for (const index of plan.present) this.#spawn(index);
@@ -99,17 +111,18 @@ export class Supervisor {
   }
 
   #spawn(index: number): void {
-    const { host, clock, plan, stored, variables } = this.#parts;
+    const { host, clock, plan, stored, handover } = this.#parts;
+    const { label } = stored;
     const isLeaving = stored.isLeaving(index);
     const process = host.spawn({
       index,
       count: plan.count,
-      variables,
+      ...handover,
       args: [
         "serve",
         `--data=${host.root}`,
         `--cores=${plan.record.cores}`,
-        `--machine=${plan.record.label}`,
+        `--machine=${label}`,
         `--member-index=${index}`,
         `--member-count=${plan.count}`,
         `--member-channel=${host.channelDirectory}`,
@@ -120,7 +133,7 @@ export class Supervisor {
       onReport: (report) => this.#guarded(() => this.#onReport(index, run, report)),
       onExit: (exit) => this.#guarded(() => this.#onExit(index, run, exit)),
     });
-    const run: Run = { process, sinceMs: clock.monotonicMs() };
+    const run: Run = { process, label, sinceMs: clock.monotonicMs() };
     this.#runs.set(index, run);
     host.logger.info("member-started", {
       memberIndex: index,
@@ -143,12 +156,17 @@ export class Supervisor {
       case "started":
         if (!this.#started.has(index)) this.#started.set(index, this.#parts.clock.monotonicMs());
         this.#acted.add(index);
+        this.#failingSinceMs.delete(index);
+        run.hasListened = true;
         return;
       case "failed":
         run.failure = report.message;
+        run.isOwnDataAtFault = report.isOwnData === true;
+        return;
+      case "working":
         return;
       case "stripes-allowed":
-        this.#accept();
+        if (run.label === this.#parts.stored.label) this.#onAllowed(index, report.label);
         return;
       case "stripes-refused":
         if (this.#isStarting(index)) this.#refuseStripes(index, report.reason);
@@ -170,8 +188,24 @@ export class Supervisor {
     return sinceMs === undefined || this.#parts.clock.monotonicMs() - sinceMs <= REFUSAL_MS;
   }
 
-  #accept(): void {
+  #onAllowed(index: number, labelInLayout: string | undefined): void {
     if (this.#isAccepted || this.#ending !== null) return;
+    const wasUnheard = this.#unheard.delete(index);
+    if (wasUnheard && labelInLayout !== undefined && labelInLayout !== this.#parts.stored.label) {
+      this.#relabel(labelInLayout);
+    } else if (this.#unheard.size === 0) this.#accept();
+  }
+
+  /** `machine.json` was lost. Under a new label, a new member could not take the place of a lost one. */
+  #relabel(label: string): void {
+    const { host, stored } = this.#parts;
+    stored.relabel(label);
+    this.#unheard.clear();
+    host.logger.warn("machine-label-recovered", { machine: label });
+    for (const run of this.#runs.values()) run.process.terminate();
+  }
+
+  #accept(): void {
     this.#parts.stored.accept();
     this.#isAccepted = true;
     for (const index of this.#parts.plan.missing) this.#spawn(index);
@@ -208,16 +242,38 @@ export class Supervisor {
       this.#end({ kind: "replaced" });
     } else if (run.removal !== undefined) {
       this.#onRemoved(index, run.removal.isDrained);
+    } else if (run.label !== this.#parts.stored.label) {
+      this.#spawn(index);
     } else if (!this.#started.has(index) && code !== null && code !== EXIT.done) {
       // The machine's start cannot work. The first such message speaks for all members.
       this.#end({ kind: "failed", error: failureOf(index, run, code) });
-    } else if (code === EXIT.usage) {
-      logger.error("member-exited", { ...fields, restart: "never: its options are wrong" });
-      this.#wrongOptions = failureOf(index, run, code);
+    } else if (this.#mustGiveUp(index, run, code)) {
+      logger.error("member-exited", { ...fields, restart: "with the whole machine, which exits" });
+      // Not with the member's own code, because systemd does not restart after a usage error.
+      const reason = run.failure ?? `it ended with ${signal ?? `code ${code}`}`;
+      const seconds = FAILING_MAX_MS / 1000;
+      const error = new CliError(`Cannot restart member ${index} for ${seconds} s: ${reason}`);
+      this.#end({ kind: "failed", error });
     } else {
       const restartInMs = this.#restartLater(index, this.#parts.clock.monotonicMs() - run.sinceMs);
       logger[code === EXIT.done ? "warn" : "error"]("member-exited", { ...fields, restartInMs });
     }
+  }
+
+  /**
+   * Notes a failed restart, and tells whether to leave the next to systemd or Kubernetes, which also renew mounts,
+   * credentials and the program. That cannot mend a member's data, and would stop the members that still serve. A
+   * signal is a fail-stop or a lack of memory, which it cannot mend either.
+   */
+  #mustGiveUp(index: number, run: Run, code: number | null): boolean {
+    if (run.hasListened) return false;
+    const nowMs = this.#parts.clock.monotonicMs();
+    const sinceMs = this.#failingSinceMs.get(index) ?? nowMs;
+    this.#failingSinceMs.set(index, sinceMs);
+    if (nowMs - sinceMs < FAILING_MAX_MS) return false;
+    const mayHelp = code !== null && code !== FAIL_STOP_EXIT_CODE && run.isOwnDataAtFault !== true;
+    const others = [...this.#runs.keys(), ...this.#restarts.keys()];
+    return mayHelp || others.every((other) => this.#failingSinceMs.has(other));
   }
 
   #stoppedBadly(index: number, fields: MemberExit): void {
@@ -281,6 +337,7 @@ export class Supervisor {
     if (this.#ending !== null) return;
     const { host, clock } = this.#parts;
     this.#ending = ending;
+    host.noteStopping();
     if (this.#started.size > 0) host.logger.info("supervisor-stopping");
     for (const timer of this.#restarts.values()) timer.cancel();
     this.#restarts.clear();
@@ -304,8 +361,7 @@ export class Supervisor {
   }
 
   #finish(): void {
-    const error = this.#wrongOptions;
-    this.#ending ??= error === null ? { kind: "stopped" } : { kind: "failed", error };
+    this.#ending ??= { kind: "stopped" };
     this.#deadline?.cancel();
     this.#resolve(this.#ending);
   }

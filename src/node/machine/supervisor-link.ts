@@ -7,7 +7,14 @@ import { createApp, type HttpApp } from "../../http/app.ts";
 import type { HttpDeps, Machine, MadeBackup, Readiness } from "../../http/message/deps.ts";
 import { ownMetrics } from "../../http/routes/ops-routes.ts";
 import type { Manifest } from "../../storage/directory/manifest.ts";
-import { ask, failureOf, oneAtATime, SILENCE_MAX_MS, serve } from "./supervisor-messages.ts";
+import {
+  ask,
+  failureOf,
+  type MemberStanding,
+  oneAtATime,
+  SILENCE_MAX_MS,
+  serve,
+} from "./supervisor-messages.ts";
 
 /** Most health checks time out after a second. */
 const HEALTH_MAX_MS = 600;
@@ -16,20 +23,17 @@ const METRICS_MAX_MS = 8_000;
 
 const UNSUPERVISED: Readiness = { ready: false, reason: "the supervisor does not respond" };
 
-/**
- * Creates the app of a member, and lets its supervisor call it. REQUIRES: `channel` has not connected yet.
- * `isSpare` is described in MemberHealth.
- */
+/** Creates the app of a member, and lets its supervisor call it. REQUIRES: `channel` has not connected yet. */
 export function createSupervisedApp(
   channel: LocalChannel,
   deps: HttpDeps,
-  isSpare: () => boolean,
+  standing: () => MemberStanding,
 ): HttpApp {
   const machine = new SupervisorLink(channel, deps.env.clock);
   const app = createApp({ ...deps, machine });
   serve(channel, "health", () => {
     machine.noteHeard();
-    return { ...deps.ready(), isSpare: isSpare() };
+    return { ...deps.ready(), ...standing() };
   });
   serve(channel, "metrics", () => ownMetrics(deps));
   serve(channel, "backup", async ({ target }) => {
@@ -79,7 +83,9 @@ class SupervisorLink implements Machine {
   }
 
   async backup(): Promise<MadeBackup | "busy"> {
-    const outcome = await ask(this.#channel, "machineBackup", null);
+    const outcome = await ask(this.#channel, "machineBackup", null).catch((cause: unknown) => {
+      throw new Error(`Cannot back up the machine: ${UNSUPERVISED.reason}`, { cause });
+    });
     if (outcome !== "busy" && "failure" in outcome) throw new Error(outcome.failure);
     return outcome;
   }

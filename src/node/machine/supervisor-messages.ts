@@ -5,19 +5,23 @@
 import { decode, encode } from "@msgpack/msgpack";
 import type { Metric } from "../../core/base/metrics.ts";
 import type { JsonData } from "../../core/encoding/json-data.ts";
-import type { LocalChannel } from "../../env/local-channel.ts";
+import { ENDS, type LocalChannel } from "../../env/local-channel.ts";
 import type { MadeBackup, Readiness } from "../../http/message/deps.ts";
 import type { Manifest } from "../../storage/directory/manifest.ts";
 
 /** A process that has not run for this long is not ready. Machine and disk stalls are shorter. */
 export const SILENCE_MAX_MS = 15_000;
-/** A member that has not run for this long is killed. Kubernetes waits about as long for a single node. */
+/** A member without progress for this long is killed. Kubernetes waits about as long for a single node. */
 export const HUNG_MS = 60_000;
 
 export interface MemberHealth extends Readiness {
   /** The cluster expects nothing of it: neither it nor a predecessor with its stripe is in the layout. */
   readonly isSpare: boolean;
+  /** The stripes of the machine that the layout has for this member, whichever label it runs with. */
+  readonly stripesInLayout?: readonly number[];
 }
+
+export type MemberStanding = Omit<MemberHealth, keyof Readiness>;
 
 export interface PlainResponse {
   readonly status: number;
@@ -53,14 +57,17 @@ const KINDS: Readonly<Record<keyof Calls, number>> = {
 
 /**
  * Calls the other end, and waits for as long as its process runs.
- * @throws ChannelError if it is not connected, exits, or is silent for HUNG_MS.
+ * @throws ChannelError if it is not connected or exits, or is a supervisor that is silent for HUNG_MS. The message
+ * names an end of this channel, not a member, and is not for operators.
  */
 export async function ask<Name extends keyof Calls>(
   channel: LocalChannel,
   name: Name,
   request: Calls[Name][0],
 ): Promise<Calls[Name][1]> {
-  const options = { silenceMs: HUNG_MS };
+  // A silent member may be at work. If it is not, the supervisor kills it.
+  const isToMember = channel.index === ENDS.supervisor;
+  const options = { silenceMs: isToMember ? Number.POSITIVE_INFINITY : HUNG_MS };
   const bytes = await channel.call(1 - channel.index, KINDS[name], encode(request), 0, options);
   return decode(bytes) as Calls[Name][1];
 }

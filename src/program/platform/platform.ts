@@ -146,6 +146,8 @@ export interface Platform extends Fetches {
   openMachineHost(config: ServeConfig): Promise<MachineHost>;
   /** How many cores this process can keep busy, by its affinity and its CPU quota. At least 1. */
   usableCores(): number;
+  /** The machine's memory, or the limit of this process's control group if that is lower. */
+  usableMemoryBytes(): number;
   /** For commands that read data directories. */
   openDataWorld(): Promise<DataWorld>;
   /** For `gyre setup`. */

@@ -6,14 +6,19 @@ import type { Logger } from "../../env/logger.ts";
 /** How long a shutdown waits for requests in flight and the last commit. */
 export const STOP_TIMEOUT_MS = 15_000;
 
+/** Of a fail-stop that cannot use a signal: EX_SOFTWARE of sysexits.h. */
+export const FAIL_STOP_EXIT_CODE = 70;
+
 /** A member writes each report as one line of JSON to its standard output. */
 export type MemberReport =
   /** It listens. */
   | { readonly kind: "started" }
-  /** It could not start, and exits. A single node would print the message. */
-  | { readonly kind: "failed"; readonly message: string }
-  /** Every member of the cluster understands stripes. */
-  | { readonly kind: "stripes-allowed" }
+  /** It could not start, and exits. A single node would print the message. `isOwnData`: its directory is at fault. */
+  | { readonly kind: "failed"; readonly message: string; readonly isOwnData?: boolean }
+  /** A long call blocks its event loop, and has made progress within the last second. */
+  | { readonly kind: "working" }
+  /** Every member of the cluster understands stripes. `label` is the machine that the layout has for this one. */
+  | { readonly kind: "stripes-allowed"; readonly label?: string | undefined }
   | { readonly kind: "stripes-refused"; readonly reason: string }
   /** It was told to leave, but the cluster cannot do without it. */
   | { readonly kind: "leave-refused"; readonly reason: string }
@@ -34,6 +39,8 @@ export interface MemberStart {
   readonly args: readonly string[];
   /** Set in addition to the supervisor's own environment. */
   readonly variables: Readonly<Record<string, string>>;
+  /** Written to its standard input, which stays open. */
+  readonly input?: string | undefined;
   onReport(report: MemberReport): void;
   /** Called once, after the last report, and never before `spawn` has returned. */
   onExit(exit: MemberExit): void;
@@ -68,6 +75,8 @@ export interface MachineHost {
   watch(indexes: readonly number[]): Promise<void>;
   /** The member stops by itself when this process ends. */
   spawn(start: MemberStart): MemberProcess;
+  /** The machine is not ready from now on. */
+  noteStopping(): void;
   /** Deletes a member's directory. After a crash it is either whole or gone. */
   discard(index: number): Promise<void>;
   /** Ends the process as a node does whose directory was replaced, so that systemd does not restart it. */

@@ -15,6 +15,7 @@ function start(place: DutyParts["place"], given: Partial<DutyParts["node"]["supe
   const supervised: DutyParts["node"]["supervised"] = {
     stripeVerdict: () => Promise.resolve({ status: "allowed" }),
     orderLeave: () => Promise.reject(new Error("Only a surplus member may order its leave")),
+    labelInLayout: () => undefined,
     isStaying: () => false,
     isDrained: () => true,
     ...given,
@@ -74,4 +75,11 @@ test.each([true, false])("a member that is wanted again stays: %p", async (isSta
   );
   await clock.run(60_000);
   expect([reports.some(({ kind }) => kind === "stays"), logged]).toEqual([isStaying, []]);
+});
+
+test("a member tells its supervisor the label that the layout has for it", async () => {
+  const place = { index: 0, cores: 2, isLeaving: false };
+  const { clock, reports } = start(place, { labelInLayout: () => "db1" });
+  await clock.run(100);
+  expect(reports).toEqual([{ kind: "stripes-allowed", label: "db1" }]);
 });

@@ -8,7 +8,7 @@ import { startWorker } from "../../../src/env/worker.ts";
 import type { HttpApp } from "../../../src/http/app.ts";
 import { MachineMonitor } from "../../../src/machine/monitor/machine-monitor.ts";
 import { createSupervisedApp } from "../../../src/node/machine/supervisor-link.ts";
-import { isSpare } from "../../../src/node/node-readiness.ts";
+import { standingOf } from "../../../src/node/node-readiness.ts";
 import { ProcessMetrics } from "../../../src/node/process-metrics.ts";
 import {
   createHttpWorld,
@@ -24,6 +24,7 @@ interface Member {
   readonly world: HttpWorld;
   readonly app: HttpApp;
   isSpare: boolean;
+  stripesInLayout: number[];
 }
 
 const STATS = { cpuSeconds: 1, residentBytes: 1, startedAtMs: 0, openFiles: 1, openFilesMax: 9 };
@@ -60,8 +61,11 @@ async function createMachine(count = 2) {
       env: { ...world.env, clock },
     };
     const channel = pipe(index).join(ENDS.member, NODE_B);
-    const app = createSupervisedApp(channel, deps, () => member.isSpare);
-    const member: Member = { world, app, isSpare: false };
+    const app = createSupervisedApp(channel, deps, () => ({
+      isSpare: member.isSpare,
+      stripesInLayout: member.stripesInLayout,
+    }));
+    const member: Member = { world, app, isSpare: false, stripesInLayout: [] };
     members[index] = member;
     await pass(10);
     return member;
@@ -151,10 +155,10 @@ test("a new member whose start has to wait delays readiness for 15 s, and no bac
 test("a member is not spare while the layout has its predecessor, or is unknown", () => {
   const among = (members?: object[]) => {
     const layout = () => members && { document: { members } };
-    return isSpare(
+    return standingOf(
       { self: NODE_A, layout } as unknown as Cluster,
       { machine: "m", stripe: 1 } as never,
-    );
+    ).isSpare;
   };
   expect(among([{ id: NODE_B, machine: "m", stripe: 0 }])).toBe(true);
   expect(among([{ id: NODE_B, machine: "m", stripe: 1 }])).toBe(false);
@@ -174,6 +178,71 @@ test("a member that hangs keeps its readiness for 15 s, and is killed after 60 s
   await m.pass(100_000);
   expect(m.killed).toEqual([1]);
   expect(await m.shared(0, "/livez")).toBe("200 ok");
+});
+
+test("a member names the stripes of the machine that the layout has for it, not of its own label", () => {
+  const members = [
+    { id: NODE_A, machine: "old", stripe: 0 },
+    { id: NODE_B, machine: "old", stripe: 1 },
+    { id: "other", machine: "new", stripe: 2 },
+  ];
+  const cluster = { self: NODE_A, layout: () => ({ document: { members } }) } as unknown as Cluster;
+  expect(standingOf(cluster, { machine: "new", stripe: 0 }).stripesInLayout).toEqual([0, 1]);
+});
+
+// A member was killed just as the cluster had formed, and its last report said that it was spare.
+test("a member is not spare once another sees its stripe in the layout", async () => {
+  const m = await createMachine();
+  m.member(1).world.readiness = { ready: false, reason: "not in the layout yet" };
+  m.member(1).isSpare = true;
+  expect(await m.health("/readyz")).toBe("200 ok");
+  m.exit(1);
+  expect(await m.health("/readyz")).toBe("200 ok");
+  m.member(0).stripesInLayout = [0, 1];
+  expect(await m.health("/readyz")).toBe("503 member 1 has exited");
+});
+
+/** Member 0 is blocked in the middle of a backup that member 1 was asked for. */
+async function blockedInBackup() {
+  const m = await createMachine();
+  const backup = m.send(1, "/v1/backups");
+  await m.pass(50);
+  m.pipe(0).freeze(ENDS.member);
+  const work = async (seconds: number): Promise<void> => {
+    for (let second = 0; second < seconds; second += 10) {
+      await m.pass(10_000);
+      m.monitor.progressed(0);
+    }
+  };
+  return { m, backup, work };
+}
+
+test("a blocked member is spared while it makes progress, and its backup succeeds", async () => {
+  const { m, backup, work } = await blockedInBackup();
+  await work(200);
+  expect(await m.health("/readyz")).toMatch(/^503 member 0 has been busy with its database for/);
+  m.pipe(0).thaw(ENDS.member);
+  expect([await m.settle(backup), m.killed]).toEqual(['201 {"path":"/backup"}', []]);
+});
+
+test("a blocked member is killed 60 s after its last progress, which fails its backup", async () => {
+  const { m, backup, work } = await blockedInBackup();
+  await work(70);
+  await m.pass(58_000);
+  expect(m.killed).toEqual([]);
+  await m.pass(3_000);
+  expect(m.killed).toEqual([0]);
+  expect(await m.settle(backup)).toMatch(/^503 .*it hung, and was killed/);
+});
+
+// The numbers of the channel's two ends were shown as those of members.
+test("a backup that loses member 0 or the supervisor blames no other member", async () => {
+  const lost = await blockedInBackup();
+  lost.m.exit(0);
+  expect(await lost.m.settle(lost.backup)).toMatch(/^503 \D*it has exited\D*$/);
+  const { m, backup } = await blockedInBackup();
+  m.pipe(1).kill(ENDS.supervisor);
+  expect(await m.settle(backup)).toMatch(/^503 \D*the supervisor does not respond/);
 });
 
 test("a machine whose supervisor hangs is not alive, and shows no member's counters as its own", async () => {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { receiveSecrets } from "../../../src/machine/supervisor/secret-handover.ts";
 import { FakeMachine } from "../../support/fake-machine.ts";
 
 async function running(cores: number): Promise<FakeMachine> {
@@ -18,7 +19,68 @@ async function remove(machine: FakeMachine, index: number, isDrained: boolean): 
   await machine.end(index, 0);
 }
 
+/** Lets each start of a member fail at once, for this long. Member processes that are told to stop do so. */
+async function failFor(
+  machine: FakeMachine,
+  ms: number,
+  indexes: readonly number[],
+  how: number | string,
+  isOwnData = false,
+): Promise<void> {
+  for (let passedMs = 0; passedMs < ms; passedMs += 250) {
+    await machine.obey();
+    for (const index of indexes.filter((one) => machine.running.includes(one))) {
+      machine.member(index).onReport({ kind: "failed", message: "Cannot go on", isOwnData });
+      await machine.end(index, how);
+    }
+    await machine.pass(250);
+  }
+}
+
+describe("a machine that has lost machine.json", () => {
+  const labelsOf = (machine: FakeMachine) =>
+    machine.running.map((i) => machine.member(i).args.find((one) => one.startsWith("--machine=")));
+
+  async function withoutFile(...flags: string[]): Promise<FakeMachine> {
+    const machine = await stopped(2);
+    machine.files.delete("/d/machine.json");
+    await machine.start(3, ...flags);
+    for (const index of machine.running) machine.listen(index);
+    return machine;
+  }
+
+  test("takes the label that the layout has for any survivor, before it creates a member", async () => {
+    const machine = await withoutFile();
+    machine.member(0).onReport({ kind: "stripes-allowed" });
+    machine.member(1).onReport({ kind: "stripes-allowed", label: "db1" });
+    machine.member(0).onReport({ kind: "stripes-allowed" });
+    expect([machine.running, machine.isStopping]).toEqual([[0, 1], false]);
+    await machine.obey();
+    machine.member(1).onReport({ kind: "stripes-allowed", label: "db1" });
+    expect(labelsOf(machine)).toEqual(Array(3).fill("--machine=db1"));
+    expect(machine.record).toEqual({ label: "db1", cores: 3 });
+  });
+
+  test("keeps a label that is given", async () => {
+    const machine = await withoutFile("--machine", "db2");
+    machine.member(0).onReport({ kind: "stripes-allowed", label: "db1" });
+    expect(labelsOf(machine)).toEqual(Array(3).fill("--machine=db2"));
+  });
+});
+
 describe("a start", () => {
+  test.each([
+    [2048, 3],
+    [256, 1],
+    [64_000, 8],
+  ])("with all of 8 cores and %d MiB runs %d members", async (mebibytes, members) => {
+    const machine = new FakeMachine();
+    machine.usableCores = 8;
+    machine.usableMemoryBytes = mebibytes * 1024 * 1024;
+    await machine.run("all");
+    expect([machine.running.length, machine.record?.all]).toEqual([members, members]);
+  });
+
   test("creates members only when the cluster understands stripes, under a label that is already stored", async () => {
     const machine = new FakeMachine();
     await machine.start(3);
@@ -99,6 +161,7 @@ describe("a member that exits", () => {
     const machine = await running(2);
     const pausesMs: unknown[] = [];
     for (const runsMs of [0, 0, 0, 0, 0, 0, 0, 0, 0, 60_000]) {
+      machine.listen(1);
       await machine.pass(runsMs);
       await machine.end(1, pausesMs.length === 0 ? "SIGKILL" : 1);
       const pauseMs = Number(machine.log.at(-1)?.["restartInMs"]);
@@ -131,13 +194,46 @@ describe("a member that exits", () => {
     expect(machine.exit).toBe(0);
   });
 
-  test("stays down if its options are wrong, and the last one ends the machine with 2", async () => {
+  test("gets the secrets of the machine's start, and not through its environment", async () => {
+    const machine = new FakeMachine();
+    const content = new TextEncoder().encode(`${"ab".repeat(32)}\n`);
+    machine.files.set("/secret", content);
+    await machine.run(2, "--cluster-secret-file", "/secret");
+    machine.files.set("/secret", new Uint8Array());
+    await machine.end(1, "SIGKILL");
+    await machine.pass(250);
+    const { variables, args, input = "" } = machine.member(1);
+    expect(await receiveSecrets(variables, Promise.resolve(input.trim()))).toEqual(content);
+    expect(JSON.stringify([variables, args])).not.toMatch(/abab|6162/);
+  });
+
+  test("returns after failures of under a minute, however often they recur", async () => {
     const machine = await running(2);
-    await machine.end(1, 2);
-    await machine.pass(60_000);
-    expect(machine.running).toEqual([0]);
-    await machine.end(0, 2);
-    expect(machine.exit).toBe(2);
+    for (let round = 0; round < 3; round++) {
+      await failFor(machine, 50_000, [1], 2);
+      await machine.pass(30_000);
+      machine.listen(1);
+    }
+    expect([machine.running, machine.isStopping]).toEqual([[0, 1], false]);
+  });
+
+  test.each([1, 2])("and fails with %d for a minute ends the machine with 1", async (code) => {
+    const machine = await running(2);
+    await failFor(machine, 65_000, [1], code);
+    expect([machine.running, machine.exit]).toEqual([[], 1]);
+    expect(machine.stderr).toContain("Cannot restart member 1 for 60 s: Cannot go on");
+  });
+
+  test.each([
+    [1, true],
+    [70, false],
+    ["SIGKILL", false],
+  ])("with %s for its own data ends the machine only if no other serves", async (how, isOwn) => {
+    const machine = await running(2);
+    await failFor(machine, 130_000, [1], how, isOwn);
+    expect([machine.exit, machine.member(0).signals]).toEqual([undefined, []]);
+    await failFor(machine, 35_000, [0, 1], how, isOwn);
+    expect(machine.exit).toBe(1);
   });
 
   test("because its directory was replaced ends the machine in the same way", async () => {
@@ -157,7 +253,7 @@ describe("a stop", () => {
     await machine.signal("SIGTERM");
     await machine.pass(1_000);
     const signals = [...machine.members.values()].map((member) => member.signals);
-    expect(signals).toEqual([["SIGTERM"], ["SIGTERM"]]);
+    expect([signals, machine.isStopping]).toEqual([[["SIGTERM"], ["SIGTERM"]], true]);
     await machine.obey();
     expect(machine.exit).toBe(0);
   });
