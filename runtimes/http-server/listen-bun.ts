@@ -33,9 +33,14 @@ interface BunApi {
 
 /** Bun closes a connection that is idle for this long, even in the middle of a slow response. At most 255. */
 const IDLE_SECONDS = 120;
+/** Its response comes only when the backup is complete, which may take hours. */
+const BACKUP_PATH = "/v1/backups";
 
 /** Bun hides the raw request target, and sends `100 Continue` before we see the request. */
-export function listenClient(options: ClientListenOptions): Promise<Listener> {
+export function listenClient(
+  options: ClientListenOptions,
+  idleSeconds = IDLE_SECONDS,
+): Promise<Listener> {
   const addressOf = (request: Request): string | undefined => server.requestIP(request)?.address;
   const info = { respond: createResponder(), respondLive, addressOf, isBodyOurs: true } as const;
   const drain = new BunDrain();
@@ -47,7 +52,15 @@ export function listenClient(options: ClientListenOptions): Promise<Listener> {
     const response = options.fetch(request, info);
     return "then" in response ? response.then(finish) : finish(response);
   };
-  const server: BunServer = serve(options, (request) => {
+  const untimed = async (request: Request, respond: typeof handle): Promise<Response> => {
+    server.timeout(request, 0);
+    try {
+      return await respond(request);
+    } finally {
+      server.timeout(request, idleSeconds);
+    }
+  };
+  const server: BunServer = serve(options, idleSeconds, (request) => {
     const { method, headers } = request;
     if (method === "GET" || method === "HEAD") return handle(request);
     const expected = headers.get("expect");
@@ -55,10 +68,10 @@ export function listenClient(options: ClientListenOptions): Promise<Listener> {
       return asLast(problemResponse(UNMET));
     const length = headers.get("content-length");
     const isShort = length !== null && Number(length) <= BODY_TIMES.untimedBytes;
-    if (isShort) return handle(request);
     // An upload is idle while it queues. The application times a client that stalls.
-    server.timeout(request, 0);
-    return respondToLong(request, handle).finally(() => server.timeout(request, IDLE_SECONDS));
+    if (!isShort) return untimed(request, () => respondToLong(request, handle));
+    const isBackup = method === "POST" && request.url.includes(BACKUP_PATH);
+    return isBackup ? untimed(request, handle) : handle(request);
   });
   return listenerOf(options.host, server, (graceMs) =>
     drain.run(graceMs, () => server.stop(false), options.whenPortIsClosed),
@@ -67,6 +80,7 @@ export function listenClient(options: ClientListenOptions): Promise<Listener> {
 
 function serve(
   { host, port, reusePort = false }: ClientListenOptions,
+  idleSeconds: number,
   fetch: (request: Request) => Promise<Response> | Response,
 ): BunServer {
   const { Bun } = globalThis as unknown as { readonly Bun: BunApi };
@@ -77,7 +91,7 @@ function serve(
     development: false,
     // Unless it is false, `development: false` lets another process share the port, and the two respond alternately.
     reusePort,
-    idleTimeout: IDLE_SECONDS,
+    idleTimeout: idleSeconds,
     // The application rejects oversized bodies. Bun would close the connection before the client read the response.
     maxRequestBodySize: Number.MAX_SAFE_INTEGER,
     routes: refusingRewrittenPaths(handle),
