@@ -44,6 +44,8 @@ export interface CheckpointThreadParts {
   readonly library: ThreadLibrary;
   readonly openUri: OpenUri;
   translate(error: unknown): SqliteError;
+  /** Called before each checkpoint is handed to the thread. */
+  beforeRun(): void;
 }
 
 /** For a connection that cannot have a thread. */
@@ -137,6 +139,7 @@ export class CheckpointThread implements Checkpointer {
       this.#settle(run, this.#death);
       return;
     }
+    this.#parts.beforeRun();
     Atomics.store(this.#words, WORD.run, RUN.requested);
     this.#send("run");
   }

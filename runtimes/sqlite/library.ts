@@ -15,8 +15,6 @@ export interface LibraryDatabase {
   close(): void;
   /** Takes the file away from SQLite, so that `close` cannot write to it. False if this SQLite cannot do that. */
   readonly detach?: () => boolean;
-  /** An incremental backup, if the library has one. The fallback is VACUUM INTO, which blocks the process. */
-  readonly backup?: (path: string, beforeSlice?: () => void) => Promise<unknown>;
   /** Converts the library's row to a SqlRow in place. */
   readonly tidyRow?: (row: Record<string, SqlValue>) => void;
 }

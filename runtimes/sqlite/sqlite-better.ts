@@ -4,7 +4,6 @@ import type BetterSqlite3 from "better-sqlite3";
 import type { SqliteDriver, SqlValue } from "../../src/env/sqlite.ts";
 import type { ThreadLibrary } from "./checkpoint-protocol.ts";
 import { hasEmbeddedAddon, loadEmbeddedAddon } from "./embedded-addon.ts";
-import { Flush } from "./flush.ts";
 import type { LibraryDatabase, LibraryStatement } from "./library.ts";
 import { createDriver, type DriverOptions } from "./sqlite-connection.ts";
 
@@ -37,7 +36,6 @@ export async function loadBetterSqlite({ ownsProcess }: DriverOptions = {}): Pro
       exec: (sql) => database.exec(sql),
       prepare: (sql) => database.prepare(sql) as LibraryStatement,
       close: () => void database.close(),
-      backup: (to, beforeSlice) => copyInSlices(database, to, beforeSlice),
       tidyRow: makeBlobsPlain,
     };
   };
@@ -52,32 +50,6 @@ export async function loadBetterSqlite({ ownsProcess }: DriverOptions = {}): Pro
 function installedLibrary(): ThreadLibrary {
   const path = createRequire(import.meta.url).resolve("better-sqlite3");
   return { kind: "installed better-sqlite3", path };
-}
-
-/**
- * The library copies a slice at the start of each event loop turn, while the commit batch of that turn is still open,
- * so on a busy node it would never progress. `beforeSlice` commits the batch right before each slice.
- */
-async function copyInSlices(
-  database: BetterSqlite3.Database,
-  to: string,
-  beforeSlice: () => void = () => undefined,
-): Promise<void> {
-  let isCopying = true;
-  const commitBeforeSlices = (): void => {
-    if (!isCopying) return;
-    beforeSlice();
-    setImmediate(commitBeforeSlices);
-  };
-  commitBeforeSlices();
-  const flush = await Flush.open(to);
-  try {
-    // If the first slice hits an open transaction, the library mistakes it for the last.
-    while ((await database.backup(to, { progress: flush.between })).totalPages === 0);
-  } finally {
-    isCopying = false;
-    await flush.close();
-  }
 }
 
 /** Blobs arrive as Buffers, whose `slice` returns a view where callers expect a copy. */

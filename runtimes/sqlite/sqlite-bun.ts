@@ -13,7 +13,7 @@ const SQLITE_OK = 0;
 /** SQLITE_OPEN_READWRITE, SQLITE_OPEN_CREATE and SQLITE_OPEN_URI. */
 const OPEN_URI = 0x02 | 0x04 | 0x40;
 
-/** The driver on Bun. It has no incremental backup. */
+/** The driver on Bun. */
 export function loadBunSqlite({ ownsProcess }: DriverOptions = {}): Promise<SqliteDriver> {
   // Not an import, which would fail when an application is bundled for Node.
   const { Database } = process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite");

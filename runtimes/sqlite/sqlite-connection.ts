@@ -11,12 +11,16 @@ import {
   type SqlValue,
 } from "../../src/env/sqlite.ts";
 import { beginBlockingCall, endBlockingCall } from "../system/blocking-calls.ts";
+import { exitWithoutWritesIf } from "../system/exit.ts";
 import { hasSpaceBeside, lacksInodesFor } from "../system/free-space.ts";
+import { nameOpenFiles } from "../system/open-files.ts";
 import type { ThreadLibrary } from "./checkpoint-protocol.ts";
 import { CheckpointThread, obstructed } from "./checkpoint-thread.ts";
 import { closeUnwritten, type FileId, fileIdOf, isLogEmpty } from "./close-unwritten.ts";
+import { DatabaseReader } from "./database-reader.ts";
 import type { LibraryDatabase, LibraryStatement } from "./library.ts";
 import { findSharingObstacle, type OpenUri, sharedUri } from "./shared-file.ts";
+import { SnapshotCopy } from "./snapshot-copy.ts";
 import { toSqliteError } from "./sqlite-errors.ts";
 
 export interface DriverOptions {
@@ -32,6 +36,9 @@ interface Sharing {
   readonly openUri: OpenUri;
   readonly library: ThreadLibrary;
 }
+
+/** With `wal_autocheckpoint=0`, no other statement changes the database file. */
+const CHECKPOINTS = /\bwal_checkpoint\b/i;
 
 /** Keeps open databases reachable: the libraries close a garbage-collected one, which would release its file lock. */
 const openConnections = new Set<SqliteConnection>();
@@ -55,13 +62,20 @@ export function createDriver(
   return {
     name: `${library}, SQLite ${version}`,
     open: (path, { readOnly, withCheckpointer = false } = { readOnly: false }) => {
-      for (const stuck of stuckConnections) stuck.abandon();
+      closeStuck();
       const canWrite = !readOnly && path !== IN_MEMORY;
       if (canWrite) makeOwnersFile(path);
       const asked = canWrite && withCheckpointer ? threads : undefined;
       return new SqliteConnection(path, canWrite, () => open(path, readOnly), asked);
     },
   };
+}
+
+/** Returns whether a connection is still stuck. */
+function closeStuck(): boolean {
+  // One that fails again is added again, and iterating over the set itself would then never end.
+  for (const stuck of [...stuckConnections]) stuck.abandon();
+  return stuckConnections.size > 0;
 }
 
 /** What a connection shares with its statements. */
@@ -79,6 +93,9 @@ class SqliteConnection implements SqliteDatabase {
   /** Undefined if the connection cannot write to a file. */
   readonly #file: FileId | undefined;
   readonly #shared: Shared;
+  /** Opened by the first backup, and kept for as long as the connection. */
+  #reader: DatabaseReader | undefined;
+  readonly #copies = new Set<SnapshotCopy>();
 
   /** `threads` is given if a checkpointer was asked for: what that needs, or why there can be none. */
   constructor(
@@ -100,7 +117,7 @@ class SqliteConnection implements SqliteDatabase {
       if (typeof threads === "object" && this.#file !== undefined) {
         const parts = { ...threads, path: resolve(path), file: this.#file, translate };
         this.#database = threads.openUri(sharedUri(parts.path));
-        this.#thread = new CheckpointThread(parts);
+        this.#thread = new CheckpointThread({ ...parts, beforeRun: this.#beforeCheckpoint });
       } else this.#database = open();
     } catch (error) {
       throw translate(error);
@@ -132,29 +149,56 @@ class SqliteConnection implements SqliteDatabase {
 
   exec(sql: string): void {
     if (this.#shared.isAbandoned) throw abandonedError();
+    if (this.#copies.size > 0 && CHECKPOINTS.test(sql)) this.#beforeCheckpoint();
     this.#translated(() => this.#database.exec(sql));
   }
 
   prepare(sql: string): SqliteStatement {
     if (this.#shared.isAbandoned) throw abandonedError();
     const statement = this.#translated(() => this.#database.prepare(sql));
-    return new Statement(statement, this.#shared);
+    if (!CHECKPOINTS.test(sql)) return new Statement(statement, this.#shared);
+    return new Statement(preceded(statement, this.#beforeCheckpoint), this.#shared);
   }
 
-  async backupTo(path: string, beforeSlice?: () => void): Promise<void> {
+  readonly #beforeCheckpoint = (): void => {
+    for (const copy of this.#copies) copy.beforeCheckpoint();
+  };
+
+  async backupTo(path: string): Promise<void> {
     if (this.#shared.isAbandoned) throw abandonedError();
-    makeOwnersFile(path);
-    const { backup } = this.#database;
-    if (backup === undefined) return this.prepare("VACUUM INTO ?").run(path);
+    let copy: SnapshotCopy | undefined;
     try {
-      await backup(path, beforeSlice);
+      this.#reader ??= this.#openReader();
+      closeSync(openSync(path, "wx", 0o600));
+      copy = new SnapshotCopy(this.#reader, path);
+      this.#copies.add(copy);
+      await copy.run();
     } catch (error) {
-      throw this.#shared.translate(error);
+      throw this.#shared.translate(nameOpenFiles(error));
+    } finally {
+      if (copy !== undefined) this.#copies.delete(copy);
     }
+  }
+
+  #openReader(): DatabaseReader {
+    // The first read opens the log, and fails if the file is no database.
+    this.exec("PRAGMA schema_version");
+    const pageBytes = Number(this.prepare("PRAGMA page_size").get()?.["page_size"]);
+    const found = fileIdOf(this.#path);
+    const opened = this.#file ?? found;
+    if (found?.ino !== opened?.ino || found?.dev !== opened?.dev)
+      throw new SqliteError("other", `${this.#path} is no longer the database that is open`);
+    return new DatabaseReader(this.#path, pageBytes);
+  }
+
+  #cancelCopies(): void {
+    for (const copy of this.#copies)
+      copy.cancel(new SqliteError("other", "the database was closed"));
   }
 
   close(): void {
     if (this.#shared.isAbandoned) return;
+    this.#cancelCopies();
     if (this.#thread?.end() === false)
       throw new SqliteError("io", "the checkpoint thread has not closed its connection");
     this.#close();
@@ -163,11 +207,13 @@ class SqliteConnection implements SqliteDatabase {
   abandon(): boolean {
     if (!openConnections.has(this)) return true;
     this.#shared.isAbandoned = true;
+    this.#cancelCopies();
     stuckConnections.delete(this);
     if (this.#thread?.end() === false) stuckConnections.add(this);
     else if (this.#file === undefined || this.#detach()) this.#close();
     else if (!closeUnwritten(this.#path, this.#file, () => this.#close()))
       stuckConnections.add(this);
+    if (stuckConnections.has(this)) exitWithoutWritesIf(closeStuck);
     return !openConnections.has(this);
   }
 
@@ -180,7 +226,21 @@ class SqliteConnection implements SqliteDatabase {
     if (!openConnections.has(this)) return;
     this.#translated(() => this.#database.close());
     openConnections.delete(this);
+    this.#reader?.close();
   }
+}
+
+/** The same statement, except that `act` is called before each execution. */
+function preceded(statement: LibraryStatement, act: () => void): LibraryStatement {
+  const after = (): LibraryStatement => {
+    act();
+    return statement;
+  };
+  return {
+    run: (...values) => after().run(...values),
+    get: (...values) => after().get(...values),
+    all: (...values) => after().all(...values),
+  };
 }
 
 function abandonedError(): SqliteError {

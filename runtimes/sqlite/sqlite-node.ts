@@ -20,8 +20,6 @@ export async function loadNodeSqlite({ ownsProcess }: DriverOptions = {}): Promi
       else super.exec(sql);
     }
   }
-  // Its own backup is not used: it runs on another thread with the same connection, and a concurrent write sometimes
-  // makes it fail with "not an error" (Node 24.21).
   const open = (path: string, readOnly = false): Database => new Database(path, { readOnly });
   const sharing = { openUri: open, library: { kind: "node:sqlite" } } as const;
   return createDriver("node:sqlite", open, ownsProcess ? sharing : undefined);

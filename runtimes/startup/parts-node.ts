@@ -34,7 +34,7 @@ async function loadSqlite({
     logger?.warn("sqlite-fallback", {
       reason: String(error).split("\n")[0] ?? "",
       advice:
-        "better-sqlite3 did not load, so the node uses node:sqlite, whose backups block the process. " +
+        "better-sqlite3 did not load, so the node uses node:sqlite, which is slower. " +
         `${remedy}. On Linux, its prebuilt binary needs glibc 2.34 or newer`,
     });
     return await loadNodeSqlite(options);

@@ -23,6 +23,25 @@ export function exitWithoutWrites(code: number): never {
   process.abort();
 }
 
+let isExitGuarded = false;
+
+/**
+ * For a database that had to stay open in a process that is not Gyre's own. If that process ends because it has no work
+ * left, the runtime closes the database, and so checkpoints. `isStillOpen` is called at the exit, and may close it
+ * safely. Otherwise the process ends before the runtime's cleanup. Only the first call has an effect.
+ */
+export function exitWithoutWritesIf(isStillOpen: () => boolean): void {
+  if (isExitGuarded) return;
+  isExitGuarded = true;
+  const onExit = (code: number): void => {
+    if (isStillOpen()) exitWithoutWrites(Number(process.exitCode ?? code));
+  };
+  // Later listeners would not run, so this one moves behind the application's.
+  const listenLast = (): void => void process.off("exit", onExit).once("exit", onExit);
+  listenLast();
+  process.on("beforeExit", listenLast);
+}
+
 /**
  * Ends the process after a fail-stop. A signal is the most abrupt way. But the kernel drops the signals that process 1
  * of a container sends to itself (pid_namespaces(7)), and Deno may lack the permission to send one.

@@ -54,13 +54,11 @@ export interface SqliteDatabase {
   exec(sql: string): void;
   prepare(sql: string): SqliteStatement;
   /**
-   * Writes a consistent copy of the database, including its log, to a new path. The connection may be used meanwhile,
-   * but not closed. better-sqlite3 copies in slices; the other drivers block until done. REQUIRES no open transaction.
-   * @throws SqliteError, after which the file at `path` is unusable.
-   *
-   * @param beforeSlice must end any open transaction, since none can be copied. Omit it if there is no writer.
+   * Writes a copy of the database as of its newest commit to a new path, without blocking. The connection may be used
+   * meanwhile, and closing it fails the copy. REQUIRES: a file that no other connection changes. If this one writes, it
+   * has `journal_mode=WAL` and `wal_autocheckpoint=0`. @throws SqliteError, after which the file at `path` is unusable.
    */
-  backupTo(path: string, beforeSlice?: () => void): Promise<void>;
+  backupTo(path: string): Promise<void>;
   /** A second call does nothing. */
   close(): void;
   /**

@@ -38,6 +38,7 @@ const FLAGS = {
   "full-disk": { type: "flag", description: "In some rounds, the disk fills up" },
   ...PROGRAM_FLAGS,
   large: { type: "flag", description: "Include large values" },
+  backups: { type: "flag", description: "Back up the first node all the time" },
   seed: { type: "count", default: 1, description: "Random seed" },
   totals: { type: "text", hint: "FILE", description: "Add the results to the totals in FILE" },
 } as const;
@@ -68,6 +69,8 @@ async function main(): Promise<number> {
     throw new Error(
       "--failing-checkpoints and --full-disk go with none of --failures, --renewal, --durability process and --nodes 3",
     );
+  if (values.backups && (values.renewal || durability === "process"))
+    throw new Error("--backups goes with neither --renewal nor --durability process");
   const say = (line: string): void => console.log(line);
   const figures = await powerCuts({
     cuts: values.cuts,
@@ -78,6 +81,7 @@ async function main(): Promise<number> {
     fsyncMs: values["fsync-ms"],
     renewal: values.renewal,
     large: values.large,
+    backups: values.backups,
     failures: values.failures,
     failingCheckpoints: values["failing-checkpoints"],
     fullDisk: values["full-disk"],
@@ -100,14 +104,19 @@ async function main(): Promise<number> {
     return cutsWithLoss > 0 ? 0 : 1;
   }
   say(describeCheckpoints(figures));
+  const { verified, interrupted } = figures.backups;
+  if (values.backups) say(`${verified} backups verified after a cut, ${interrupted} interrupted`);
   // The light load of --failures avoids checkpoints. With large ones, few cuts fall inside.
   const { count, cutAt } = figures.checkpoints;
-  const isIdle =
+  const missesCheckpoints =
     !values.failures &&
     (count === 0 || (values["checkpoint-pages"] !== undefined && cutAt.length === 0));
-  if (isIdle) say("FAILED: no cut has put a background checkpoint to the test");
-  say(`${cuts - cutsWithLoss} passed, ${cutsWithLoss + Number(isIdle)} failed`);
-  return cutsWithLoss === 0 && !isIdle ? 0 : 1;
+  if (missesCheckpoints) say("FAILED: no cut has put a background checkpoint to the test");
+  const missesBackups = values.backups && (verified === 0 || interrupted === 0);
+  if (missesBackups) say("FAILED: the cuts did not meet both a finished and a running backup");
+  const failed = cutsWithLoss + Number(missesCheckpoints) + Number(missesBackups);
+  say(`${cuts - cutsWithLoss} passed, ${failed} failed`);
+  return failed === 0 ? 0 : 1;
 }
 
 process.exitCode = await main();

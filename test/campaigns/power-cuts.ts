@@ -8,7 +8,7 @@
  * unless the shim saw checkpoints on another thread, and a cut inside one.
  *
  *     npm run campaign -- power [--cuts 200] [--nodes 1|3] [--durability power|process] [--runtime node|bun]
- *         [--fsync-ms N] [--failures] [--renewal] [--large] [--seed N] [--totals FILE]
+ *         [--fsync-ms N] [--failures] [--renewal] [--large] [--backups] [--seed N] [--totals FILE]
  *         [--checkpoint-pages N] [--failing-checkpoints] [--full-disk] [--executable FILE | --build] [--released VERSION]
  */
 
@@ -33,6 +33,7 @@ import {
 } from "../harness/power-files.ts";
 import { until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
+import { type BackupFigures, BackupLoad } from "./backup-load.ts";
 import { NO_WARM_UP, Totals } from "./campaign.ts";
 import { CrashPrograms, checkUndamaged, type ProgramOptions } from "./crash-programs.ts";
 import { duringRenewal, type Moment, makeOld, renewalBegun } from "./old-database.ts";
@@ -76,6 +77,8 @@ export interface PowerCutOptions extends ProgramOptions {
   readonly fullDisk?: boolean;
   /** Some values are large. */
   readonly large?: boolean;
+  /** The first node is backed up all the time. */
+  readonly backups?: boolean;
   /** Ends after the first cut that loses an acknowledged write, so that `cuts` is only an upper limit. */
   readonly untilLoss?: boolean;
   readonly say?: (line: string) => void;
@@ -93,6 +96,7 @@ export interface PowerCutFigures {
   readonly lostWrites: number;
   readonly checkpoints: Readonly<CheckpointFigures>;
   readonly releasedStarts: number;
+  readonly backups: Readonly<BackupFigures>;
 }
 
 /** Of the checkpoints on another thread, as the shim saw them. */
@@ -154,6 +158,7 @@ class PowerCuts {
   readonly #load: RegisterLoad;
   readonly #totals: Totals;
   readonly #programs: CrashPrograms;
+  readonly #backups: BackupLoad;
   /** The rounds take these in turn. */
   readonly #faults: readonly Fault[];
   readonly #checkpoints: CheckpointFigures = {
@@ -177,6 +182,8 @@ class PowerCuts {
     this.#load = load;
     this.#totals = totals;
     this.#programs = programs;
+    // One of three nodes may not have a write yet that the others have acknowledged.
+    this.#backups = new BackupLoad(() => (options.nodes === 1 ? load.acknowledged.length : 0));
     this.#faults = [
       "none",
       ...(options.failingCheckpoints ? (["failing-checkpoint"] as const) : []),
@@ -203,6 +210,7 @@ class PowerCuts {
       lostWrites: this.#lost,
       checkpoints: this.#checkpoints,
       releasedStarts: this.#programs.releasedStarts,
+      backups: this.#backups.figures,
     };
   }
 
@@ -214,8 +222,11 @@ class PowerCuts {
     const acknowledgedBefore = load.acknowledged.length;
     const fault = this.#faults[(round - 1) % this.#faults.length] ?? "none";
     const turn = Math.floor((round - 1) / this.#faults.length);
-    await this.#writeUntilCut(round, fault, turn);
+    const hasBackups = this.#options.backups === true;
+    const writes = this.#writeUntilCut(round, fault, turn);
+    await (hasBackups ? this.#backups.beside(() => this.#cluster.node(0).url, writes) : writes);
     const { unsynced, lost } = this.#dropUnsynced(cut);
+    if (hasBackups) await this.#backups.check(this.#cluster.dataOf(0));
     const acknowledged = load.acknowledged.length - acknowledgedBefore;
     // A cut may undo a write that survived an earlier one. Only a cluster could repair that before it is read.
     const { nodes, cuts } = this.#options;
@@ -255,6 +266,8 @@ class PowerCuts {
     const hasSmallCheckpoints =
       checkpointPages !== undefined && durability === "power" && renewal !== true;
     await this.#load.writeUntil(round, 1 + this.#load.below(acksMax), async () => {
+      if (this.#options.backups === true && round % 2 === 1)
+        await until("a backup", () => this.#backups.hasAcknowledged || undefined);
       if (renewal === true) await this.#reachRenewal(round % 2 === 0);
       if (hasSmallCheckpoints)
         await this.#reachCheckpoints(fault === "none" && turn % 2 === 0, turn / 2);

@@ -2,6 +2,7 @@
  * Commits to the database at its first argument, prints "before", and ends in the way that the second one names. It
  * would print "after" if a fail-stop returned or ran exit handlers.
  */
+import { mkdirSync } from "node:fs";
 import process from "node:process";
 import { runProgram } from "../../runtimes/cli/run-program.ts";
 import { createSystemEnv } from "../../runtimes/system/system-env.ts";
@@ -30,7 +31,17 @@ async function serve(then: () => Promise<never>): Promise<void> {
   await runProgram(describeProgram(RUNTIME, import.meta.url), args, then);
 }
 
+/** As an embedded node that fails, in a program that then runs out of work. A directory makes the rename fail. */
+function abandonWithoutRename(): void {
+  mkdirSync(`${path}.closing`);
+  database.abandon();
+  process.on("exit", () => {
+    process.exitCode = 3;
+  });
+}
+
 process.stdout.write("before\n", () => {
+  if (way === "rename-fails") return abandonWithoutRename();
   if (way === "failed-command")
     return void serve(() => Promise.reject(new Error("a test asked for it")));
   if (way === "uncaught") {

@@ -54,6 +54,7 @@ describe("a process leaves its log unapplied", () => {
     ["signals-dropped", 70],
     ["uncaught", 1],
     ["failed-command", 1],
+    ["rename-fails", 3],
   ] as const)("%s", (way, ending) => {
     expect(end(way)).toBe(ending);
   });
@@ -101,6 +102,8 @@ for (const driver of await sqliteDrivers()) {
       database.abandon();
       database.close();
       expect(() => database.exec("PRAGMA wal_checkpoint")).toThrow("abandoned");
+      // Regression: an open tried again without end.
+      driver.open(`${file}.other`).close();
       expectNoCheckpoint();
       rmSync(`${file}.closing`, { recursive: true });
       const next = driver.open(file);

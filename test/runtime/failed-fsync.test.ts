@@ -3,7 +3,6 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cliFiles } from "../../runtimes/cli/platform-files.ts";
-import { Flush } from "../../runtimes/sqlite/flush.ts";
 import { makeDirectory, syncDirectory, syncFile } from "../../runtimes/system/make-directory.ts";
 import { createDurably, replaceDurably } from "../../runtimes/system/replace-file.ts";
 import { openValueFiles } from "../../runtimes/system/value-files.ts";
@@ -97,15 +96,6 @@ describe("a value file", () => {
     await expect(second.end()).rejects.toThrow("injected");
     await (await create(files, "c")).end();
   });
-});
-
-test("a copy of the database fails with its background fsync", async () => {
-  const flush = await Flush.open(at("old"));
-  const halfway = { totalPages: 100_000, remainingPages: 50_000 };
-  fsync.failNext("file");
-  flush.between(halfway);
-  await expect(flush.close()).rejects.toThrow("injected");
-  expect(() => flush.between(halfway)).toThrow("injected");
 });
 
 describe("a command's file", () => {

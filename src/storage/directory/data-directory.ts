@@ -50,7 +50,7 @@ export interface DataDirectory {
   ownSecret(): Uint8Array;
   /**
    * Backs up the open database to `into`, or to a new directory under `backups`, one backup at a time. `commitNow` is
-   * called periodically, because SQLite cannot copy while a transaction is open. It returns false if one stays open.
+   * called first, so that the backup has the writes of the open transaction. It returns false if that stays open.
    * @throws DataDirectoryError
    */
   backup(version: string, commitNow: () => boolean, into?: string): Promise<BackedUp>;
@@ -178,7 +178,7 @@ function openLocked(
         const pause = (): Promise<void> => nextTurn(clock);
         const backupTo = async (copy: string): Promise<void> => {
           while (!commitNow()) await sleep(clock, COMMIT_RETRY_MS);
-          await disk.backupTo(copy, commitNow);
+          await disk.backupTo(copy);
         };
         const target = into ?? newBackupPath(options, nowMs);
         const manifest = await makeBackup({

@@ -33,11 +33,7 @@ function openForReading({ files, driver }: Parts, file: string): SqliteDatabase 
   return {
     exec: (sql) => database.exec(sql),
     prepare: (sql) => database.prepare(sql),
-    backupTo: (to) => {
-      // VACUUM INTO counts as a write.
-      if (mayWrite) database.exec("PRAGMA query_only=OFF");
-      return database.backupTo(to);
-    },
+    backupTo: (to) => database.backupTo(to),
     close,
     abandon: close,
   };

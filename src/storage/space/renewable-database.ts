@@ -107,10 +107,10 @@ export class RenewableDatabase implements SqliteDatabase {
     };
   }
 
-  async backupTo(path: string, beforeSlice?: () => void): Promise<void> {
+  async backupTo(path: string): Promise<void> {
     this.#copies++;
     try {
-      await this.#database.backupTo(path, beforeSlice);
+      await this.#database.backupTo(path);
     } finally {
       this.#copies--;
     }

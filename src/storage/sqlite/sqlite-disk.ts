@@ -88,9 +88,8 @@ export class SqliteDisk implements Disk {
       sync,
       log: this.#log,
       sqliteVersion,
-      // A rollback restarts a backup, and a renewal replaces the connection. On a full disk, deletes force commits.
-      mayUseThread: () =>
-        !space.isTight && !database.isBeingCopied && space.renewal?.isUnderWay !== true,
+      // A renewal replaces the connection. On a full disk, deletes force commits.
+      mayUseThread: () => !space.isTight && space.renewal?.isUnderWay !== true,
     });
     const background: BackgroundSync = {
       begin: (isAlone = false) => this.#begin("background", isAlone),
@@ -306,8 +305,8 @@ export class SqliteDisk implements Disk {
     return true;
   }
 
-  backupTo(path: string, beforeSlice: () => void): Promise<void> {
-    return this.#database.backupTo(path, beforeSlice);
+  backupTo(path: string): Promise<void> {
+    return this.#database.backupTo(path);
   }
 
   get isLazy(): boolean {

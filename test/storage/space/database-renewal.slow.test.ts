@@ -430,7 +430,7 @@ test("the steps of a renewal make no checkpoint due", () => {
 
 test("a backup ends a copy that is being made, and the next one begins after it", async () => {
   disk.tidy(1);
-  const backup = disk.backupTo(join(directory.path, "backup"), () => undefined);
+  const backup = disk.backupTo(join(directory.path, "backup"));
   while (disk.tidy(100)) await DONE;
   expect(disk.isRenewing()).toBe(false);
   put("meanwhile", 1_000);

@@ -60,7 +60,7 @@ const crowdedDriver: SqliteDriver = {
     return {
       prepare,
       exec: (sql) => database.exec(sql),
-      backupTo: (to, before) => database.backupTo(to, before),
+      backupTo: (to) => database.backupTo(to),
       close: () => database.close(),
       abandon: () => database.abandon(),
     };

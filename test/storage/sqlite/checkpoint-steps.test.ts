@@ -438,12 +438,11 @@ test("a replay that differs stops the node before the commit", () => {
   expect(bench.recovered).toBe(bench.node.store.lastDurable());
 });
 
-test("checkpoints block during a backup", async () => {
+test("checkpoints stay in the background during a backup", async () => {
   const bench = new Bench();
-  const copied = bench.disk.backupTo(join(directory.path, "backup.db"), () => undefined);
-  expect(bench.disk.background?.checkpoint?.isPossible).toBe(false);
-  await copied;
+  const copied = bench.disk.backupTo(join(directory.path, "backup.db"));
   expect(bench.disk.background?.checkpoint?.isPossible).toBe(true);
+  await copied;
 });
 
 test.each<[string, Partial<SqliteDiskOptions>, Partial<Checkpointer>]>([
