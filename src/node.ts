@@ -54,7 +54,7 @@ import { EntryChecker } from "./replication/backup/check-entries.ts";
 import { backupPositions, incrementPage } from "./replication/backup/increment-page.ts";
 import { localRead } from "./replication/get/local-read.ts";
 import type { ReadResponse } from "./replication/messages/data-messages.ts";
-import { quarantinePage } from "./replication/reaping/quarantine.ts";
+import { Quarantine } from "./replication/reaping/quarantine.ts";
 import { giveWayTo } from "./replication/recovery/set-apart.ts";
 import { type Counters, coordinatedOf, requestsOf } from "./replication/replica/counters.ts";
 import { hintUsage } from "./replication/replica/hint-rows.ts";
@@ -492,7 +492,7 @@ function createHttpApp(
       load: (restoreId, stream) => coordinator.load(restoreId, stream),
       checker: new EntryChecker(replication),
     },
-    quarantine: (cursor) => quarantinePage(store, cursor),
+    quarantine: new Quarantine(store, env.hasher),
   };
   const { supervisor } = options;
   if (supervisor === undefined) return createApp(deps);

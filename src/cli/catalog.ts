@@ -48,6 +48,12 @@ const TOKEN: Table<CommandEntry> = {
   "revoke|delete|del|rm": async () => (await import("./operate/token.ts")).tokenRevokeCommand,
 };
 
+const QUARANTINE: Table<CommandEntry> = {
+  "list|ls": async () => (await import("./quarantine/list.ts")).quarantineListCommand,
+  restore: async () => (await import("./quarantine/restore.ts")).quarantineRestoreCommand,
+  "drop|delete|del|rm": async () => (await import("./quarantine/drop.ts")).quarantineDropCommand,
+};
+
 const CATALOG: Table<CommandEntry | GroupEntry> = {
   serve: async () => (await import("./nodes/serve.ts")).serveCommand,
   setup: async () => (await import("./nodes/setup.ts")).setupCommand,
@@ -78,6 +84,10 @@ const CATALOG: Table<CommandEntry | GroupEntry> = {
   backup: async (platform) => (await import("./backup/backup.ts")).backupCommand(platform),
   restore: async (platform) => (await import("./backup/restore.ts")).restoreCommand(platform),
   prune: async (platform) => (await import("./backup/prune.ts")).pruneCommand(platform),
+  quarantine: {
+    description: "List, restore and drop the rows that a restored node has held back",
+    commands: QUARANTINE,
+  },
   completions: async (platform) => {
     const { completionsCommand } = await import("./help/completions.ts");
     return completionsCommand(() => loadAll(platform));

@@ -57,7 +57,7 @@ import { listRoute } from "./routes/list-routes.ts";
 import { namespaceRoutes } from "./routes/namespace-routes.ts";
 import { opsRoutes } from "./routes/ops-routes.ts";
 import { LAYOUT_HEADER, ownersRoute, withNewerLayout } from "./routes/owners-route.ts";
-import { quarantineRoute } from "./routes/quarantine-route.ts";
+import { quarantineRoutes } from "./routes/quarantine-route.ts";
 import { rebalanceRoutes } from "./routes/rebalance-routes.ts";
 import type { HttpParts, KeyParts, KeyRoute, OpenRoute, Route } from "./routes/route.ts";
 import { tokenRoutes } from "./routes/token-routes.ts";
@@ -152,7 +152,7 @@ function nodeRoutes(parts: HttpParts): readonly Route[] {
     ...opsRoutes(parts),
     backupRoute(parts),
     ...clusterBackupRoutes(parts),
-    quarantineRoute(parts),
+    ...quarantineRoutes(parts),
     acceptGapsRoute(parts),
     ...tokenRoutes(parts),
   ];

@@ -9,7 +9,8 @@ import { SqliteError } from "../env/sqlite.ts";
 import { type BackupParts, makeBackup } from "../storage/directory/backup.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
-import type { BackupMeta, Manifest } from "../storage/directory/manifest.ts";
+import { type BackupMeta, MANIFEST_FILE, type Manifest } from "../storage/directory/manifest.ts";
+import { requestRepair } from "../storage/directory/next-start.ts";
 import { reading, readingAsync } from "../storage/directory/reading.ts";
 import { type RestoreParts, restoreBackup } from "../storage/directory/restore.ts";
 import {
@@ -41,6 +42,17 @@ export async function verifyData(
     if (report.database === null) return report;
     return { ...report, findings: [...report.findings, ...layoutFindings(world, path)] };
   });
+}
+
+export function isNodeBackup({ files }: DataWorld, path: string): boolean {
+  return files.exists(`${path}/${MANIFEST_FILE}`);
+}
+
+/** Makes a stopped node look for damage at its next start, and repair it. @throws DataDirectoryError */
+export async function requestDataRepair(world: DataWorld, path: string): Promise<void> {
+  await whileStopped({ ...world, path }, ({ files }) =>
+    Promise.resolve(requestRepair({ path, files })),
+  );
 }
 
 function layoutFindings(world: DataWorld, path: string): DirectoryReport["findings"] {
@@ -97,7 +109,7 @@ export async function backupLocked(
   }
   if (damage !== undefined || before.identity === null) {
     throw new DataDirectoryError(
-      `Cannot back up ${data}: it is damaged (${damage?.where}: ${damage?.what}). Run \`gyre verify ${shellWord(data)}\` for details, and ` +
+      `Cannot back up ${data}: it is damaged (${damage?.where}: ${damage?.what}). Run \`gyre verify ${shellWord(data)} --repair\`, and ` +
         "start the node to repair it from its peers.",
     );
   }

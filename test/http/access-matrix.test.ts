@@ -4,7 +4,13 @@ import { readdirSync, readFileSync } from "node:fs";
 import type { Grant, KeyRight } from "../../src/core/access/permit.ts";
 import { addToken, bearer } from "../support/access-tokens.ts";
 import type { FakeAccess } from "../support/fake-access.ts";
-import { createHttpWorld, type HttpWorld, problemOf, START_MS } from "../support/http-world.ts";
+import {
+  createHttpWorld,
+  type HttpWorld,
+  problemOf,
+  START_MS,
+  NODE_A,
+} from "../support/http-world.ts";
 import { gapsOf } from "../support/openapi-check.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
@@ -249,6 +255,13 @@ const ROWS: Readonly<Record<string, Row>> = {
     open: [],
   },
   "GET /v1/quarantine": { target: "/v1/quarantine", status: 200, open: [] },
+  "GET /v1/quarantine/rows": { target: "/v1/quarantine/rows", status: 200, open: [] },
+  "POST /v1/quarantine/drop": {
+    target: "/v1/quarantine/drop",
+    body: JSON.stringify({ node: NODE_A, ids: [] }),
+    status: 200,
+    open: [],
+  },
   "GET /v1/tokens": { target: "/v1/tokens", status: 200, open: [] },
   "POST /v1/tokens": { target: "/v1/tokens", body: NEW_TOKEN, status: 201, open: [] },
   "DELETE /v1/tokens/{id}": { target: `/v1/tokens/${"a".repeat(16)}`, status: 404, open: [] },

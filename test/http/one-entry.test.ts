@@ -9,7 +9,7 @@ import { TITLES_NAMESPACE } from "../../src/http/cloudflare/titles.ts";
 import { CLOUDFLARE_NAMESPACES as CF } from "../../src/http/message/paths.ts";
 import type { GetRequest } from "../../src/replication/replica/requests.ts";
 import { addToken, bearer } from "../support/access-tokens.ts";
-import { createHttpWorld, type HttpWorld, ORIGIN } from "../support/http-world.ts";
+import { createHttpWorld, type HttpWorld, ORIGIN, NODE_A } from "../support/http-world.ts";
 import { passagesDuring } from "../support/passages.ts";
 import { stubTransactions } from "../support/stub-transactions.ts";
 
@@ -138,6 +138,8 @@ const ADMINISTRATION: readonly Row[] = [
   admin("GET /v1/cluster/backup/tokens"),
   admin("POST /v1/cluster/backup/tokens", { body: '{"tokens":[]}' }),
   admin("GET /v1/quarantine"),
+  admin("GET /v1/quarantine/rows"),
+  admin("POST /v1/quarantine/drop", { body: JSON.stringify({ node: NODE_A, ids: [] }) }),
   admin("GET /v1/tokens"),
   admin("POST /v1/tokens", { body: '{"grants":[{"allow":["metrics"]}]}' }),
   admin("DELETE /v1/tokens/{id}"),

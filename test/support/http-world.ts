@@ -100,6 +100,9 @@ export interface HttpWorld {
 }
 
 const QUARANTINED: QuarantinedRow = {
+  id: "5.1.aw",
+  sequence: 5,
+  damaged: false,
   namespaceId: 1,
   key: "k",
   siblings: [
@@ -316,9 +319,12 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
       load: () => Promise.resolve({ status: "ok", entries: 0 }),
       checker: { check: () => Promise.resolve({ entries: 0, unproven: [] }) },
     },
-    quarantine: (cursor) => {
-      if (cursor === null) return { rows: [QUARANTINED], cursor: "1.1.aw" };
-      return cursor === "1.1.aw" ? { rows: [], cursor: null } : undefined;
+    quarantine: {
+      page: ({ cursor }) => {
+        if (cursor === null) return { rows: [QUARANTINED], cursor: "1.1.aw" };
+        return cursor === "1.1.aw" ? { rows: [], cursor: null } : undefined;
+      },
+      drop: (ids) => Promise.resolve(ids.length),
     },
   };
   const app = createApp(deps);

@@ -4,11 +4,13 @@ import { isS3 } from "../../backup/repository/s3-address.ts";
 import {
   type DataWorld,
   type DirectoryReport,
+  isNodeBackup,
+  requestDataRepair,
   verdictOf,
   verifyData,
 } from "../../offline/data-tools.ts";
 import { isMachineDirectory, verifyMachine } from "../../offline/machine-tools.ts";
-import { EXIT, type ExitCode } from "../../program/platform/errors.ts";
+import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkPath, refuseClusterDirectory } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import {
@@ -19,7 +21,7 @@ import {
   terminalName,
 } from "../../program/text/output.ts";
 import { withMemberProgress, yieldingProgress } from "../../program/text/progress.ts";
-import { valueFlag } from "../kit/arguments.ts";
+import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, RETRY_ARG } from "../kit/flags.ts";
 import { CHOICE_ARGS, refuseChoice } from "./backup-flags.ts";
@@ -28,13 +30,16 @@ import { verifyBackup, verifyPoints } from "./verify-cluster.ts";
 export function verifyCommand(platform: Platform): Command {
   return makeCommand({
     name: "verify",
-    description: "Check a cluster backup, restore points, or a stopped node's data, read-only",
+    description: "Check a cluster backup, restore points, or a stopped node's data",
     args: {
       directory: {
         type: "positional",
         required: true,
         description: "the backup, s3://BUCKET/PREFIX, or the data directory",
       },
+      repair: booleanFlag(
+        "If a data directory is damaged, make its node repair it after the next start",
+      ),
       ...CHOICE_ARGS,
       ...RETRY_ARG,
       "timeout-ms": valueFlag("MS", "How long to wait for a silent bucket (default: 120000)"),
@@ -43,39 +48,73 @@ export function verifyCommand(platform: Platform): Command {
     run: async (args) => {
       if (!isS3(args.directory)) await checkPath(platform, "DIRECTORY", args.directory);
       if (await isRepository(platform, args.directory)) {
+        refuseRepair(args);
         return await verifyPoints(platform, args.directory, args);
       }
       refuseChoice(args, args.directory);
       if (await isClusterBackup(platform, args.directory)) {
+        refuseRepair(args);
         return await verifyBackup(platform, args.directory, args.json === true);
       }
       await refuseClusterDirectory(platform, args.directory);
       const world = await platform.openDataWorld();
+      if (isNodeBackup(world, args.directory)) refuseRepair(args);
       if (isMachineDirectory(world, args.directory)) {
-        return await verifyMembers(platform, world, args.directory, args.json === true);
+        return await verifyMembers(platform, world, args);
       }
       const progress = yieldingProgress(platform, "verify", args.json === true);
       const report = await verifyData(world, args.directory, progress.onProgress);
       await progress.end();
       const verdict = verdictOf(report.findings);
       const sound = verdict === "sound";
-      if (args.json === true) await printJson(platform, { sound, verdict, ...report });
-      else await platform.stdout.write(render(args.directory, report));
+      const repairRequested = await repairIfAsked(world, args, args.directory, report);
+      if (args.json === true)
+        await printJson(platform, { sound, verdict, repairRequested, ...report });
+      else await platform.stdout.write(render(args.directory, report, repairRequested));
       return sound ? EXIT.done : EXIT.failed;
     },
   });
+}
+
+interface Flags {
+  readonly directory: string;
+  readonly repair?: boolean | undefined;
+  readonly json?: boolean | undefined;
+}
+
+function refuseRepair({ repair, directory }: Flags): void {
+  if (repair !== true) return;
+  throw usageError(
+    `Cannot use --repair on ${directory}: it is a backup, and only a node's data directory can be repaired`,
+  );
+}
+
+/** Returns whether a repair was requested. A database that could not be checked is left alone. */
+async function repairIfAsked(
+  world: DataWorld,
+  { repair }: Flags,
+  path: string,
+  { findings }: DirectoryReport,
+): Promise<boolean> {
+  if (repair !== true || verdictOf(findings) !== "damaged") return false;
+  await requestDataRepair(world, path);
+  return true;
 }
 
 /** The machine is as sound as its worst member. */
 async function verifyMembers(
   platform: Platform,
   world: DataWorld,
-  root: string,
-  isJson: boolean,
+  flags: Flags,
 ): Promise<ExitCode> {
+  const { directory: root, json: isJson = false } = flags;
   const machine = await withMemberProgress(platform, "verify", isJson, (progressOf) =>
     verifyMachine(world, root, progressOf),
   );
+  const repaired = new Set<number>();
+  for (const { index, path, report } of machine.members) {
+    if (await repairIfAsked(world, flags, path, report)) repaired.add(index);
+  }
   const ofMembers = machine.members.flatMap(({ index, report }) =>
     report.findings.map((finding) => ({ ...finding, stripe: index })),
   );
@@ -87,15 +126,22 @@ async function verifyMembers(
       stripe: index,
       path,
       verdict: verdictOf(report.findings),
+      repairRequested: repaired.has(index),
       ...report,
     }));
-    await printJson(platform, { sound, verdict, findings, members });
+    await printJson(platform, {
+      sound,
+      verdict,
+      repairRequested: repaired.size > 0,
+      findings,
+      members,
+    });
   } else {
     const size = counted(machine.members.length, "member");
     const lines = [`${root}, a machine of ${size}: ${headingOf(findings)}`];
     lines.push(...machine.findings.map(findingLine));
     const members = machine.members.map(({ index, path, report }) =>
-      render(`Member ${index} in ${path}`, report),
+      render(`Member ${index} in ${path}`, report, repaired.has(index)),
     );
     await platform.stdout.write(`${lines.join("\n")}\n${members.join("")}`);
   }
@@ -119,7 +165,7 @@ function findingLine({ kind, where, what, key }: DirectoryReport["findings"][num
   return `  ${LABELS[kind]}  ${where}: ${what}${whose}`;
 }
 
-function render(path: string, report: DirectoryReport): string {
+function render(path: string, report: DirectoryReport, isRepairRequested: boolean): string {
   const { identity, database, findings } = report;
   const verdict = verdictOf(findings);
   const lines = [`${path}: ${headingOf(findings)}`];
@@ -149,11 +195,18 @@ function render(path: string, report: DirectoryReport): string {
     lines.push(
       "No damage was found. Leave the files in place, remove the cause, and verify again.",
     );
-  if (verdict === "damaged") {
-    lines.push(
-      "If all rows have other owners, the next start repairs the damage that it finds; move gyre.db away to rebuild everything from them. " +
-        'Otherwise put the listed keys again, or restore the newest backup: docs/operations/disks.md, "A damaged disk".',
-    );
-  }
+  if (verdict === "damaged") lines.push(...repairAdvice(report, isRepairRequested));
   return `${lines.join("\n")}\n`;
+}
+
+function repairAdvice({ identity }: DirectoryReport, isRequested: boolean): string[] {
+  const next = isRequested
+    ? "A repair is requested. Start the node: it checks the database, reads every row, and fetches what is damaged from the other owners. " +
+      "Verify again after it has logged scrub-ended, or doubt-ended if it rebuilds."
+    : "Nothing was changed. To make the node repair this from the other owners, repeat the command with --repair, and start the node.";
+  const limit =
+    identity?.onlyCopy === true
+      ? "Some rows of this node have no other owner, and no repair brings those back: put the listed keys again, or restore the newest backup."
+      : "Damage that remains needs your action.";
+  return [next, `${limit} See docs/operations/disks.md, "A damaged disk".`];
 }

@@ -2,21 +2,10 @@
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
-import { isLoopback } from "../../config/loopback.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { certificateFault } from "../../program/remote/client-errors.ts";
-import {
-  type ConnectionFlags,
-  connect,
-  getJson,
-  givenToken,
-  sendGet,
-  urlsOf,
-} from "../../program/remote/connection.ts";
+import { type ConnectionFlags, sendGet } from "../../program/remote/connection.ts";
 import type { ClusterView } from "../../program/remote/views.ts";
-
-/** Members that are asked at the same time. */
-const CONCURRENT_MAX = 32;
+import { forEachConcurrently, reachMembers } from "../kit/reach-members.ts";
 
 export interface MemberAnswer {
   /** The cluster as the member sees it. */
@@ -33,8 +22,8 @@ export interface Survey {
 }
 
 /**
- * Asks at the addresses of `--url` first, and then at those that the remaining members advertise. Of the nodes in
- * `stopping`, only the view matters. @throws GyreError if the token lacks a right, or the namespace does not exist.
+ * Of the nodes in `stopping`, only the view matters.
+ * @throws GyreError if the token lacks a right, or the namespace does not exist.
  */
 export async function surveyMembers(
   platform: Platform,
@@ -42,68 +31,12 @@ export async function surveyMembers(
   cluster: ClusterView,
   stopping: ReadonlySet<string>,
 ): Promise<Survey> {
+  const { reached, silent } = await reachMembers(platform, flags, cluster, stopping);
   const answers = new Map<string, MemberAnswer>();
-  const silent = new Map<string, string>();
-  const given = urlsOf(platform, flags);
-  const hasToken = (await givenToken(platform, flags)) !== undefined;
-  const advertisers = (url: string): number =>
-    cluster.nodes.filter((node) => [node.url, node.ownUrl].includes(url) && node.state !== "down")
-      .length;
-  /** By URL: why a server that does respond could not be asked. */
-  const refusals = new Map<string, string>();
-  const ask = async (url: string): Promise<void> => {
-    const client = await connect(platform, { ...flags, url }, { retries: 0 });
-    const view = await getJson<ClusterView>(client, "/v1/cluster").catch((error: unknown) => {
-      if (!(error instanceof GyreError || error instanceof GyreConnectionError)) throw error;
-      const refusal = refusalOf(error);
-      if (refusal !== null) refusals.set(url, refusal);
-      return null;
-    });
-    if (view?.clusterId !== cluster.clusterId) return;
-    // At a machine's shared address, too, each request may reach another member.
-    const { ownUrl = url } = cluster.nodes.find(({ id }) => id === view.self) ?? {};
-    if (ownUrl !== url) return;
-    const problems = stopping.has(view.self) ? [] : await problemsOf(client);
-    answers.set(view.self, { view, problems });
-  };
-  // Behind a load balancer, each request may reach another node.
-  await forEach(
-    given.filter((url) => advertisers(url) < 2),
-    ask,
-  );
-  const rest = cluster.nodes.filter(
-    ({ id, state, inLayout }) =>
-      !stopping.has(id) && state !== "down" && inLayout !== false && !answers.has(id),
-  );
-  await forEach(rest, async ({ id, url: shared, ownUrl: url = shared }) => {
-    if (url === "" || advertisers(url) > 1) silent.set(id, "it advertises no address of its own");
-    else if (hasToken && !maySendToken(url, given)) {
-      silent.set(id, `the access token would go to ${url} unencrypted`);
-    } else {
-      await ask(url);
-      if (!answers.has(id)) silent.set(id, refusals.get(url) ?? `it does not respond at ${url}`);
-    }
+  await forEachConcurrently([...reached], async ([id, { view, client }]) => {
+    answers.set(id, { view, problems: stopping.has(id) ? [] : await problemsOf(client) });
   });
   return { answers, silent };
-}
-
-function refusalOf(error: GyreError | GyreConnectionError): string | null {
-  if (error instanceof GyreError)
-    return error.status === 401 ? `${error.endpoint} needs a valid access token` : null;
-  const fault = certificateFault(error);
-  return fault === null ? null : `it cannot be trusted at ${error.endpoint}. ${fault}`;
-}
-
-/** Plain HTTP only where the user has chosen it already: on this machine, or across the network. */
-function maySendToken(url: string, given: readonly string[]): boolean {
-  const exposureOf = (address: string): "none" | "machine" | "network" => {
-    if (!URL.canParse(address)) return "network";
-    const { protocol, hostname } = new URL(address);
-    if (protocol === "https:") return "none";
-    return isLoopback(hostname.replace(/^\[|\]$/g, "")) ? "machine" : "network";
-  };
-  const exposure = exposureOf(url);
-  return exposure === "none" || given.some((each) => exposureOf(each) === exposure);
 }
 
 async function problemsOf(client: GyreClient): Promise<string[]> {
@@ -126,12 +59,4 @@ function failure(problem: string): (error: unknown) => string[] {
     if (!(error instanceof GyreError) || (error.status < 500 && error.status !== 429)) throw error;
     return [`${problem}: ${error.message}`];
   };
-}
-
-async function forEach<T>(items: readonly T[], act: (item: T) => Promise<void>): Promise<void> {
-  const queue = items.values();
-  const work = async (): Promise<void> => {
-    for (const item of queue) await act(item);
-  };
-  await Promise.all(Array.from({ length: CONCURRENT_MAX }, work));
 }

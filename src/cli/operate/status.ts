@@ -264,7 +264,7 @@ function reapingLines(view: ReapingView): string[] {
   }
   if (view.quarantinedRows > 0) {
     lines.push(
-      `Quarantine: ${view.quarantinedRows} restored rows that may have been deleted since, at GET /v1/quarantine`,
+      `Quarantine: ${view.quarantinedRows} restored rows that may have been deleted since: see \`gyre quarantine list\``,
     );
   }
   return lines;

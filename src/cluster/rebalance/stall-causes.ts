@@ -71,7 +71,7 @@ export const STALL_TEXTS: Readonly<Record<StallCause, Texts>> = {
   ],
   quarantine: ({ name, id }) => [
     `${name} holds quarantined rows, which no other node has`,
-    `Write back those that you need from its /v1/quarantine. Then stop it, and run: gyre cluster remove ${id}`,
+    `Restore those that you need, and drop the rest. To see them, run: gyre quarantine list --node ${id}`,
   ],
   settings: ({ name, seenBy }) => [
     `${seenBy} cannot sync settings and access tokens with ${name}`,

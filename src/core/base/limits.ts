@@ -236,8 +236,10 @@ export const ACTORS_SEEN_MAX = 4_096;
 export const RESTORED_KEYS_AT_ONCE = 128;
 /** Bytes of those rows' values in memory at once, plus at most one row. Large values stay on disk. */
 export const RESTORED_BYTES_AT_ONCE = 4 * MIB;
-/** Rows in one page of the quarantine. */
+/** Rows in one page of `GET /v1/quarantine`. */
 export const QUARANTINE_PAGE_ROWS = 8;
+/** Quarantined rows that one request examines or drops. A request for more is refused. */
+export const QUARANTINE_ROWS_MAX = 1_000;
 /** Record bytes at which a page of the quarantine ends, so a response exceeds this by one row at most. */
 export const QUARANTINE_PAGE_BYTES = 16 * MIB;
 /**

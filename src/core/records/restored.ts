@@ -18,7 +18,7 @@ export interface OwnerReport {
 
 export type RestoredFate =
   | { readonly fate: "drop" }
-  /** Never served, never dropped. */
+  /** Never served, and dropped only by an operator. */
   | { readonly fate: "quarantine" }
   | { readonly fate: "merge"; readonly record: CausalRecord };
 

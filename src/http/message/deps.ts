@@ -13,7 +13,7 @@ import type { AntiEntropyView } from "../../replication/anti-entropy/anti-entrop
 import type { EntryChecker } from "../../replication/backup/check-entries.ts";
 import type { LoadOutcome } from "../../replication/backup/load-entries.ts";
 import type { BackupPageOutcome } from "../../replication/backup/merge-page.ts";
-import type { QuarantinePage } from "../../replication/reaping/quarantine.ts";
+import type { Quarantine } from "../../replication/reaping/quarantine.ts";
 import type { ReapingView } from "../../replication/reaping/reaping.ts";
 import type { RestoreView } from "../../replication/recovery/gap-check.ts";
 import type { Majority } from "../../replication/routing/majority.ts";
@@ -111,8 +111,7 @@ export interface HttpDeps extends KeyDeps {
   /** Writes a backup to this node's disk; null for a node without one. It chooses the path unless it is given. */
   readonly backup: ((into?: string) => Promise<MadeBackup>) | null;
   readonly clusterBackup: ClusterBackup;
-  /** Returns undefined for an invalid cursor. */
-  readonly quarantine: (cursor: string | null) => QuarantinePage | undefined;
+  readonly quarantine: Pick<Quarantine, "page" | "drop">;
   /** Gives up the gaps on all members. Resolves to why some did not, or null. */
   readonly acceptGaps: () => Promise<string | null>;
   /** Pulls the newest layout from peers. */

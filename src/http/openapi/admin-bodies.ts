@@ -11,6 +11,7 @@ import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import {
   COPIES_MAX,
   KEY_BYTES_MAX,
+  QUARANTINE_ROWS_MAX,
   TOKEN_GRANTS_MAX,
   TOKEN_NAME_CHARACTERS_MAX,
   VALUE_BYTES_MAX,
@@ -181,6 +182,15 @@ export function backupSuccessBody() {
     "The time until the next backup. Nodes up to 0.3.0 ignore it.",
   );
   return object({ intervalMs }).partial();
+}
+
+export function quarantineDropBody() {
+  const wantNode = "the whole id of the node that listed the rows";
+  const wantIds = `a list of up to ${QUARANTINE_ROWS_MAX} ids of rows`;
+  return object({
+    node: z.string(wantNode).max(64, wantNode).describe("As in the page that listed the rows."),
+    ids: z.array(z.string(wantIds), wantIds).max(QUARANTINE_ROWS_MAX, wantIds),
+  });
 }
 
 const node = () => z.string('a node, such as "129b5f54"');

@@ -1,21 +1,45 @@
 /** The schemas of one node: its backups, quarantined rows, reaping, restore, disk and links. */
 import { z } from "zod";
+import { quarantineDropBody } from "./admin-bodies.ts";
 import { list, optional, primitives } from "./primitives.ts";
 
-export function nodeSchemas({ text, int, flag } = primitives()) {
-  const siblings = list({
-    stamp: int.describe("Microseconds since 1970."),
+function quarantineSchemas({ text, int, flag } = primitives()) {
+  const value = text.meta({ contentEncoding: "base64" });
+  const sibling = {
+    stamp: int.describe("Microseconds since 1970. For an atomic key, its ballot."),
     deleted: flag,
-    value: text.meta({ contentEncoding: "base64" }),
+    value,
     contentType: text,
     metadata: text.describe("JSON text, or empty."),
     expiresAtMs: int.describe("0 for never."),
-  });
+  };
   return {
     Quarantine: z.object({
-      rows: list({ namespaceId: int, key: text, siblings }),
+      rows: list({ namespaceId: int, key: text, siblings: list(sibling) }),
       cursor: text.nullable(),
     }),
+    QuarantineRows: z.object({
+      node: text,
+      rows: list({
+        id: text.describe("Names this version of the row, for a drop."),
+        sequence: int.describe("Higher for a row that this node quarantined later."),
+        namespaceId: int,
+        key: text.nullable().describe("Null if damage has made it unreadable."),
+        damaged: flag.describe("A damaged row has no siblings."),
+        siblings: list({ ...sibling, value: value.optional(), valueBytes: int }),
+      }),
+      cursor: text.nullable().describe("Null on the last page. Earlier pages may be empty."),
+    }),
+    QuarantineDropRequest: quarantineDropBody(),
+    QuarantineDrop: z.object({
+      dropped: int.describe("Rows that are gone or have changed since the list do not count."),
+    }),
+  };
+}
+
+export function nodeSchemas({ text, int, flag } = primitives()) {
+  return {
+    ...quarantineSchemas(),
     Backup: z.object({
       path: text,
       ...optional({ gyre: text.describe("The node's version."), nodeId: text, clusterId: text }),

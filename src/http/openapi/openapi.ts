@@ -248,6 +248,23 @@ function opsPaths(): Json {
         responses: { 200: response("A page of rows, with values in base64.", json("Quarantine")) },
         problems: [400, 403],
       },
+      "GET /v1/quarantine/rows": {
+        id: "listQuarantine",
+        summary: "The same in larger pages, with filters and damaged rows",
+        parameters: [
+          ...["quarantineCursor", "quarantineLimit", "quarantineValues"],
+          ...["quarantineNamespace", "prefix", "quarantineKey"],
+        ],
+        responses: { 200: response("A page of rows, in ring order.", json("QuarantineRows")) },
+        problems: [400, 403],
+      },
+      "POST /v1/quarantine/drop": {
+        id: "dropQuarantined",
+        summary: "Remove rows from this node's quarantine for good",
+        body: json("QuarantineDropRequest"),
+        responses: { 200: response("The number of dropped rows.", json("QuarantineDrop")) },
+        problems: [400, 403, 413, 503, 507],
+      },
     }),
     "/livez": read("livez", "The process is alive", "text/plain", [400, 403, 503]),
     "/readyz": read("readyz", "The node is ready to serve requests", "text/plain", [400, 403, 503]),

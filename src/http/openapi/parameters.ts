@@ -8,6 +8,7 @@ import {
   STALE_SECONDS_MAX,
   WATCH_BEAT_SECONDS_DEFAULT,
   WATCH_BEAT_SECONDS_MAX,
+  QUARANTINE_ROWS_MAX,
 } from "../../core/base/limits.ts";
 import { CONSISTENCY_LEVELS } from "../../core/layout/consistency.ts";
 import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
@@ -115,6 +116,14 @@ export const PARAMETERS: Json = {
   reverse: query("reverse", "From the last key to the first.", BOOLEAN),
   limit: query("limit", "Maximum keys per page.", { ...COUNT, maximum: LIST_LIMIT_MAX }),
   cursor: query("cursor", "From the previous page, with the same prefix, start, end and reverse."),
+  quarantineCursor: query("cursor", "From the previous page."),
+  quarantineLimit: query("limit", "Rows to examine. The filters may leave fewer on the page.", {
+    ...COUNT,
+    maximum: QUARANTINE_ROWS_MAX,
+  }),
+  quarantineValues: query("values", "Include the values, in base64.", BOOLEAN),
+  quarantineNamespace: query("namespaceId", "Only rows of the namespace with this id.", COUNT),
+  quarantineKey: query("key", "Only this key. Needs namespaceId. Not with prefix or cursor."),
   watchKey: query("key", "Only this key. Not with prefix."),
   state: query(
     "state",

@@ -1,36 +1,137 @@
-/** `GET /v1/quarantine`: pages through the restored rows that this node neither serves nor drops. */
-import type { QuarantinedSibling } from "../../replication/reaping/quarantine.ts";
-import { plainHeaders, segmentsResponse } from "../message/http-request.ts";
+/** `/v1/quarantine`: lists and drops the restored rows that this node does not serve. */
+import { parseNamespaceId } from "../../core/base/ids.ts";
+import { checkKeyText } from "../../core/base/key-rules.ts";
+import {
+  KEY_BYTES_MAX,
+  QUARANTINE_PAGE_ROWS,
+  QUARANTINE_ROWS_MAX,
+} from "../../core/base/limits.ts";
+import type {
+  QuarantinedSibling,
+  QuarantinePage,
+  QuarantineQuery,
+} from "../../replication/reaping/quarantine.ts";
+import type { HttpDeps } from "../message/deps.ts";
+import {
+  type HttpRequest,
+  jsonResponse,
+  plainHeaders,
+  segmentsResponse,
+} from "../message/http-request.ts";
 import { badRequest } from "../message/problem.ts";
-import { parseQuery } from "../request/target.ts";
+import { quarantineDropBody } from "../openapi/admin-bodies.ts";
+import type { Api } from "../openapi/api.ts";
+import { parseQuery, type Query } from "../request/target.ts";
 import { base64Field, jsonSegments } from "../response/value-source.ts";
-import { type HttpParts, machineFor, type Route } from "./route.ts";
+import { readAdminBody } from "./admin-body.ts";
+import type { AdminSteps } from "./administer.ts";
+import { type HttpParts, machineFor, type Route, routesWith } from "./route.ts";
 
-export function quarantineRoute({ deps }: HttpParts): Route {
+const PATH = "/v1/quarantine";
+const ROWS_OPTIONS = ["cursor", "limit", "values", "namespaceId", "prefix", "key"];
+/** An id has the key in base64, and two numbers. */
+const DROP_BODY_BYTES_MAX = QUARANTINE_ROWS_MAX * 2 * KEY_BYTES_MAX;
+const NAMESPACE_ID_MAX = 0xffff_ffff;
+
+export function quarantineRoutes({ deps }: HttpParts): readonly Route[] {
+  return [
+    routesWith(deps, ["cursor"])("GET", PATH, "admin", readValues, "quarantine.read"),
+    routesWith(deps, ROWS_OPTIONS)("GET", `${PATH}/rows`, "admin", readRows, "quarantine.read"),
+    routesWith(deps)("POST", `${PATH}/drop`, "admin", dropRows, "quarantine.drop"),
+  ];
+}
+
+/** The older route, which has no filters and omits damaged rows. */
+async function readValues(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise<Response> {
+  const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
+  const page = pageOf(deps, req, steps, { cursor, limit: QUARANTINE_PAGE_ROWS, withValues: true });
+  const rows = page.rows
+    .filter(({ damaged }) => !damaged)
+    .map(({ namespaceId, key, siblings }) => ({
+      namespaceId,
+      key,
+      siblings: siblings.map(shown).map(({ valueBytes: _, ...sibling }) => sibling),
+    }));
+  return await pageResponse(req, { rows, cursor: page.cursor });
+}
+
+async function readRows(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise<Response> {
+  const page = pageOf(deps, req, steps, queryOf(parseQuery(req.query, ROWS_OPTIONS)));
+  const rows = page.rows.map((row) => ({ ...row, siblings: row.siblings.map(shown) }));
+  return await pageResponse(req, { node: deps.membership.self, rows, cursor: page.cursor });
+}
+
+async function dropRows(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {
+  refuseSharedAddress(deps, req);
+  const { self } = deps.membership;
+  const { node, ids } = await readAdminBody(req, quarantineDropBody(), DROP_BODY_BYTES_MAX);
+  // Behind a load balancer, the ids may be those of another node's rows.
+  if (node !== self) {
+    throw badRequest(`This is node ${self}, not ${node}: send the request to that node's address`);
+  }
+  const dropped = await deps.quarantine.drop(ids);
+  if (dropped === undefined) throw badRequest(`Invalid id: want those of GET ${PATH}/rows`);
+  note.changes = { dropped };
+  return jsonResponse(req, 200, { dropped } satisfies Api<"QuarantineDrop">);
+}
+
+function queryOf(options: Query): QuarantineQuery {
+  const [key, prefix, values = "false"] = ["key", "prefix", "values"].map((n) => options.get(n));
+  const cursor = options.get("cursor") ?? null;
+  const id = countOf(options, "namespaceId", NAMESPACE_ID_MAX);
+  if (values !== "true" && values !== "false")
+    throw badRequest("Cannot read values: want true or false");
+  if (key !== undefined) {
+    if (id === undefined || prefix !== undefined || cursor !== null)
+      throw badRequest("Cannot look up a key: want namespaceId with it, and no prefix or cursor");
+    const fault = checkKeyText(key);
+    if (fault !== null) throw badRequest(fault);
+  }
   return {
-    method: "GET",
-    path: "/v1/quarantine",
-    access: "admin",
-    audit: "quarantine.read",
-    handler: (req, _permit, { note }) => {
-      const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
-      const { cores = 1, ownUrl } = deps.config;
-      // The empty page of a random member would look like an empty quarantine.
-      if (cores > 1 && machineFor(deps, req) !== undefined) {
-        throw badRequest(
-          `Each member of this machine has its own quarantine: ask each at its own port, such as ${ownUrl}/v1/quarantine. /v1/cluster lists them as ownUrl`,
-        );
-      }
-      note.series = { name: "", isFirst: cursor === null };
-      const page = deps.quarantine(cursor);
-      if (page === undefined) throw badRequest("Invalid cursor: want that of the previous page");
-      const headers = plainHeaders(req, "application/json");
-      const rows = page.rows.map((row) => ({ ...row, siblings: row.siblings.map(shown) }));
-      return segmentsResponse(req, 200, headers, jsonSegments({ rows, cursor: page.cursor }));
-    },
+    cursor,
+    limit: countOf(options, "limit", QUARANTINE_ROWS_MAX) ?? QUARANTINE_ROWS_MAX,
+    withValues: values === "true",
+    namespace: id === undefined ? undefined : parseNamespaceId(id),
+    prefix,
+    key,
   };
 }
 
-function shown({ valueBytes, ...sibling }: QuarantinedSibling) {
-  return { ...sibling, value: base64Field(sibling.value, valueBytes) };
+function countOf(options: Query, name: string, most: number): number | undefined {
+  const text = options.get(name);
+  if (text === undefined) return undefined;
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= most) return Number(text);
+  throw badRequest(`Cannot read ${name}: want a whole number from 1 to ${most}`);
+}
+
+function pageOf(
+  deps: HttpDeps,
+  req: HttpRequest,
+  { note }: AdminSteps,
+  query: QuarantineQuery,
+): QuarantinePage {
+  refuseSharedAddress(deps, req);
+  note.series = { name: "", isFirst: query.cursor === null };
+  const page = deps.quarantine.page(query);
+  if (page === undefined) throw badRequest("Invalid cursor: want that of the previous page");
+  return page;
+}
+
+/** The empty page of a random member would look like an empty quarantine. */
+function refuseSharedAddress(deps: HttpDeps, req: HttpRequest): void {
+  const { cores = 1, ownUrl } = deps.config;
+  if (cores === 1 || machineFor(deps, req) === undefined) return;
+  throw badRequest(
+    `Each member of this machine has its own quarantine: use \`gyre quarantine\`, or ask each at its own port, such as ${ownUrl}${req.path}. /v1/cluster lists them as ownUrl`,
+  );
+}
+
+function shown(sibling: QuarantinedSibling) {
+  const { value, valueBytes } = sibling;
+  return value === undefined ? sibling : { ...sibling, value: base64Field(value, valueBytes) };
+}
+
+async function pageResponse(req: HttpRequest, page: object): Promise<Response> {
+  const headers = plainHeaders(req, "application/json");
+  return await segmentsResponse(req, 200, headers, jsonSegments(page));
 }

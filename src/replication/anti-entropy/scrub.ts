@@ -3,6 +3,7 @@ import { SCRUB_INTERVAL_MS } from "../../core/base/limits.ts";
 import { largeBytesOf } from "../../core/records/large-value.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
+import { SCRUB_POSITION_META, SCRUBBED_AT_META } from "../../storage/contract/meta-names.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
 import { RangeScan } from "../../storage/trees/range-scan.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
@@ -20,10 +21,6 @@ export interface ScrubOptions {
   readonly intervalMs?: number | undefined;
 }
 
-/** When the last scrub ended, by the wall clock: 8 bytes, ms since 1970. */
-const META_SCRUBBED_AT = "scrubbed-at";
-/** A copy of META_SCRUBBED_AT, and the running scrub's ring position. It is stale if the copy differs. */
-const META_POSITION = "scrub-position";
 /** A restart repeats at most this much of a scrub. */
 const SAVE_MS = 60_000;
 const IDLE_MS = 10_000;
@@ -55,7 +52,7 @@ export function scrubWorker(options: ScrubOptions): Worker {
     r.env.logger.info("scrub-started", {});
   };
   const end = (): void => {
-    setNumbers(r, META_SCRUBBED_AT, [r.env.clock.wallMs()]);
+    setNumbers(r, SCRUBBED_AT_META, [r.env.clock.wallMs()]);
     comparing = false;
     figures.scrubs++;
     const mismatches = trees.mismatches - mismatchesBefore;
@@ -103,7 +100,7 @@ export function scrubWorker(options: ScrubOptions): Worker {
     if (unchecked.length === 0 && r.env.clock.monotonicMs() - savedMs >= SAVE_MS) {
       savedMs = r.env.clock.monotonicMs();
       const position = scan?.rest.after?.position ?? savedPosition(r);
-      setNumbers(r, META_POSITION, [...numbersOf(r, META_SCRUBBED_AT), position]);
+      setNumbers(r, SCRUB_POSITION_META, [...numbersOf(r, SCRUBBED_AT_META), position]);
     }
     if (r.env.clock.monotonicMs() - beganMs > intervalMs) r.scheduler.noteBehind();
     if (scan !== null) await ahead.fill({ ...scan.rest, use: "read" });
@@ -128,15 +125,15 @@ async function orLater(step: () => Promise<number>): Promise<number> {
 
 /** A new node starts its interval now. So does a node whose last scrub is dated in the future. */
 function isDue(r: Deps, intervalMs: number): boolean {
-  const [lastMs = Number.POSITIVE_INFINITY] = numbersOf(r, META_SCRUBBED_AT);
+  const [lastMs = Number.POSITIVE_INFINITY] = numbersOf(r, SCRUBBED_AT_META);
   const nowMs = r.env.clock.wallMs();
-  if (lastMs > nowMs) setNumbers(r, META_SCRUBBED_AT, [nowMs]);
+  if (lastMs > nowMs) setNumbers(r, SCRUBBED_AT_META, [nowMs]);
   return nowMs - lastMs >= intervalMs;
 }
 
 function savedPosition(r: Deps): number {
-  const [afterMs, position = 0] = numbersOf(r, META_POSITION);
-  return afterMs === numbersOf(r, META_SCRUBBED_AT)[0] ? position : 0;
+  const [afterMs, position = 0] = numbersOf(r, SCRUB_POSITION_META);
+  return afterMs === numbersOf(r, SCRUBBED_AT_META)[0] ? position : 0;
 }
 
 function numbersOf(r: Deps, name: string): number[] {

@@ -1,24 +1,32 @@
 /**
- * Lists the quarantine: rows of a restored backup that may have been deleted and reaped since the backup. The node
- * never serves or drops them. An operator can read them here and write back the ones that are still wanted.
+ * Lists and drops quarantined rows: rows of a restored backup that may have been deleted and reaped since the backup.
+ * The node never serves them, and drops them only at an operator's request.
  */
 
-import { base64UrlDecode, base64UrlEncode } from "../../core/base/bytes.ts";
-import { QUARANTINE_PAGE_BYTES, QUARANTINE_PAGE_ROWS } from "../../core/base/limits.ts";
+import { base64UrlDecode, base64UrlEncode, utf8Decode } from "../../core/base/bytes.ts";
+import type { Hasher } from "../../core/base/hasher.ts";
+import type { NamespaceId } from "../../core/base/ids.ts";
+import { makeKey } from "../../core/base/key.ts";
+import { QUARANTINE_PAGE_BYTES } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
 import { bytesOfValue, largeValueOf } from "../../core/records/large-value.ts";
 import { recordBytes } from "../../core/records/record.ts";
-import type { LargeValue, Sibling } from "../../core/records/version.ts";
-import type { PositionCursor } from "../../env/disk.ts";
-import type { LargeValues } from "../../storage/contract/large-values.ts";
-import type { RecordStore, SideRecord } from "../../storage/contract/record-store.ts";
+import type { Sibling } from "../../core/records/version.ts";
+import type { RecordStore, RowName, SideRowFound } from "../../storage/contract/record-store.ts";
 import { QUARANTINE_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
 import type { ValueReader } from "../replica/requests.ts";
 
 export interface QuarantinedRow {
+  /** Names this version of the row. It changes if a later restore quarantines more under the same key. */
+  readonly id: string;
+  /** Higher for a row that was quarantined later. */
+  readonly sequence: number;
   readonly namespaceId: number;
-  readonly key: string;
+  /** Null for a damaged row whose key is not UTF-8. */
+  readonly key: string | null;
+  /** A damaged row has no siblings, and its key and namespace may be wrong. */
+  readonly damaged: boolean;
   readonly siblings: readonly QuarantinedSibling[];
 }
 
@@ -27,8 +35,19 @@ export interface QuarantinedSibling
     Sibling,
     "stamp" | "deleted" | "valueBytes" | "contentType" | "metadata" | "expiresAtMs"
   > {
-  /** A large value is a reader, which the receiver of the page must close. */
-  readonly value: Uint8Array | ValueReader;
+  /** Only if the query asks for values. A large value is a reader, which the receiver of the page must close. */
+  readonly value?: Uint8Array | ValueReader;
+}
+
+export interface QuarantineQuery {
+  readonly cursor: string | null;
+  /** How many rows to examine. The filters may leave fewer on the page, even none. */
+  readonly limit: number;
+  readonly withValues: boolean;
+  readonly namespace?: NamespaceId | undefined;
+  readonly prefix?: string | undefined;
+  /** Looks up one row instead of scanning. REQUIRES: a valid key, and `namespace`. */
+  readonly key?: string | undefined;
 }
 
 export interface QuarantinePage {
@@ -37,52 +56,117 @@ export interface QuarantinePage {
   readonly cursor: string | null;
 }
 
-/** Returns undefined for a malformed cursor. */
-export function quarantinePage(
-  store: Pick<RecordStore, "scanSideTable" | "values">,
-  cursor: string | null,
-): QuarantinePage | undefined {
-  const after = cursor === null ? null : readCursor(cursor);
-  if (after === undefined) return undefined;
-  const rows: QuarantinedRow[] = [];
-  let next = after;
-  let bytes = 0;
-  // Read one row at a time: many large rows may not fit in memory or in one response.
-  for (let i = 0; i < QUARANTINE_PAGE_ROWS && bytes < QUARANTINE_PAGE_BYTES; i++) {
-    const found = store.scanSideTable(QUARANTINE_SIDE_TABLE, next, 1);
-    next = found.next;
-    if (next === null) break;
-    for (const row of found.rows) {
-      if (row.state !== "record") continue;
-      rows.push(shown(store, row));
-      bytes += recordBytes(row.record);
-    }
+type Store = Pick<
+  RecordStore,
+  "dropSideRow" | "scanSideTable" | "sideRowsOf" | "values" | "whenMayCommit"
+>;
+
+export class Quarantine {
+  readonly #store: Store;
+  readonly #hasher: Hasher;
+
+  constructor(store: Store, hasher: Hasher) {
+    this.#store = store;
+    this.#hasher = hasher;
   }
-  return { rows, cursor: next === null ? null : writeCursor(next) };
-}
 
-function shown(store: Pick<RecordStore, "values">, { key, record }: SideRecord): QuarantinedRow {
-  const siblings = dataOf(record).siblings.map((sibling): QuarantinedSibling => {
-    const { stamp, deleted, valueBytes, contentType, metadata, expiresAtMs } = sibling;
+  /** In ring order. Returns undefined for a malformed cursor. */
+  page(query: QuarantineQuery): QuarantinePage | undefined {
+    const { namespace, key, prefix = "", withValues } = query;
+    const found =
+      key === undefined || namespace === undefined
+        ? this.#scan(query)
+        : { rows: this.#store.sideRowsOf(makeKey(this.#hasher, namespace, key)), cursor: null };
+    if (found === undefined) return undefined;
+    const rows = found.rows
+      .filter((row) => row.sideTable === QUARANTINE_SIDE_TABLE)
+      .filter((row) => namespace === undefined || row.key.namespace === namespace)
+      .filter((row) => (textOf(row) ?? "").startsWith(prefix))
+      .map((row) => this.#shown(row, withValues));
+    return { rows, cursor: found.cursor };
+  }
+
+  /**
+   * Drops the rows that still have these ids, in one commit, and returns their number. Returns undefined, and drops
+   * nothing, if an id is malformed. @throws DiskFullError
+   */
+  async drop(ids: readonly string[]): Promise<number | undefined> {
+    const parsed = ids.flatMap((id) => readNumberedName(id) ?? []);
+    if (parsed.length < ids.length) return undefined;
+    if (parsed.length === 0) return 0;
+    const sideTable = QUARANTINE_SIDE_TABLE;
+    const rows = parsed.map(({ number, name }) => ({ sideTable, key: name, sequence: number }));
+    const dropped = await this.#store.whenMayCommit(() => this.#store.dropSideRow(rows));
+    return dropped.filter((isGone) => isGone).length;
+  }
+
+  #scan({ cursor, limit }: QuarantineQuery) {
+    const after = cursor === null ? null : readNumberedName(cursor);
+    if (after === undefined || (after !== null && after.number < 0)) return undefined;
+    let next = after && {
+      position: after.number,
+      namespace: after.name.namespace,
+      keyBytes: after.name.bytes,
+    };
+    const rows: SideRowFound[] = [];
+    let bytes = 0;
+    // Read one row at a time: many large rows may not fit in memory or in one response.
+    for (let i = 0; i < limit && bytes < QUARANTINE_PAGE_BYTES; i++) {
+      const found = this.#store.scanSideTable(QUARANTINE_SIDE_TABLE, next, 1);
+      next = found.next;
+      if (next === null) break;
+      for (const row of found.rows) {
+        rows.push(row);
+        if (row.state === "record") bytes += recordBytes(row.record);
+      }
+    }
+    return {
+      rows,
+      cursor:
+        next && numberedName(next.position, { namespace: next.namespace, bytes: next.keyBytes }),
+    };
+  }
+
+  #shown(row: SideRowFound, withValues: boolean): QuarantinedRow {
+    const siblings = row.state === "record" ? dataOf(row.record).siblings : [];
+    return {
+      id: numberedName(row.sequence, row.key),
+      sequence: row.sequence,
+      namespaceId: row.key.namespace,
+      key: textOf(row),
+      damaged: row.state !== "record",
+      siblings: siblings.map((sibling) => {
+        const { stamp, deleted, valueBytes, contentType, metadata, expiresAtMs } = sibling;
+        const value = withValues && { value: this.#valueOf(sibling) };
+        return { stamp, deleted, ...value, valueBytes, contentType, metadata, expiresAtMs };
+      }),
+    };
+  }
+
+  #valueOf(sibling: Sibling): Uint8Array | ValueReader {
+    const { values } = this.#store;
     const large = largeValueOf(sibling);
-    const value = large === null ? bytesOfValue(sibling) : readerOf(store.values, large);
-    return { stamp, deleted, value, valueBytes, contentType, metadata, expiresAtMs };
-  });
-  return { namespaceId: key.namespace, key: key.text, siblings };
+    if (large === null) return bytesOfValue(sibling);
+    return { read: (at, length) => values.read(large, at, length), close: values.hold(large) };
+  }
 }
 
-function readerOf(values: LargeValues, value: LargeValue): ValueReader {
-  return { read: (at, length) => values.read(value, at, length), close: values.hold(value) };
+function textOf(row: SideRowFound): string | null {
+  return row.state === "record" ? row.key.text : orNull(() => utf8Decode(row.key.bytes));
 }
 
-function writeCursor({ position, namespace, keyBytes }: PositionCursor): string {
-  return `${position}.${namespace}.${base64UrlEncode(keyBytes)}`;
+/** A cursor has the row's ring position as its number, and an id has its sequence. */
+function numberedName(number: number, { namespace, bytes }: RowName): string {
+  return `${number}.${namespace}.${base64UrlEncode(bytes)}`;
 }
 
-function readCursor(text: string): PositionCursor | undefined {
-  const match = /^(\d{1,16})\.(\d{1,10})\.([A-Za-z0-9_-]*)$/.exec(text);
+/** The numbers of a damaged row can be any 64-bit integers. */
+function readNumberedName(
+  text: string,
+): { readonly number: number; readonly name: RowName } | undefined {
+  const match = /^(-?\d{1,19})\.(-?\d{1,19})\.([A-Za-z0-9_-]*)$/.exec(text);
   if (match === null) return undefined;
-  const keyBytes = orNull(() => base64UrlDecode(match[3] ?? ""));
-  if (keyBytes === null) return undefined;
-  return { position: Number(match[1]), namespace: Number(match[2]), keyBytes };
+  const bytes = orNull(() => base64UrlDecode(match[3] ?? ""));
+  if (bytes === null) return undefined;
+  return { number: Number(match[1]), name: { namespace: Number(match[2]), bytes } };
 }

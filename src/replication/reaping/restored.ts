@@ -266,7 +266,7 @@ export class RestoredWorker implements Worker {
     if (decided.fate === "quarantine") {
       counters.quarantined++;
       env.logger.warn("restored-row-quarantined", { namespace: key.namespace, key: key.text });
-      // An earlier restore may have quarantined this key too. Merge the two, because quarantined data is never dropped.
+      // An earlier restore may have quarantined this key too. Merge the two, because only an operator drops such data.
       const before = store.sideRowsOf(key).find(isQuarantined)?.record;
       const kept = before === undefined ? row : mergeRecords(before, row);
       return store.setSideRow(QUARANTINE_SIDE_TABLE, key, kept, null, new Uint8Array(0));

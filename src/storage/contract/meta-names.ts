@@ -31,5 +31,9 @@ export const UNSWEPT_META = "values-unswept";
 export const VALUES_MOVED_META = "values-moved";
 /** The backups that began since the database was last checked or repaired (replication/backup/passes.ts). */
 export const BACKUP_PASSES_META = "backup-passes";
+/** When the last scrub ended, by the wall clock: 8 bytes, ms since 1970. With all bytes 0, a scrub is due at once. */
+export const SCRUBBED_AT_META = "scrubbed-at";
+/** A copy of SCRUBBED_AT_META, and the running scrub's ring position. It is stale if the copy differs. */
+export const SCRUB_POSITION_META = "scrub-position";
 /** Initial value of RESTORED_META: a backup was restored and not yet processed. */
 export const RESTORED_MARK = 1;

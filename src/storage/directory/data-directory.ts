@@ -278,6 +278,7 @@ function openDatabase(
       // The mark records a fully synced commit only under `durability=process`, so the last run may have used that.
       prepareDisk(opened.disk, identity.nodeId, opened.state, options, highWater.foundFull > 0),
     );
+    file.scheduleRequestedScrub(disk);
     highWater.write(disk.lastCommit);
     identityFile.save({
       database: "ready",

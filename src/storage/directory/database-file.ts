@@ -5,6 +5,8 @@ import {
   NODE_META,
   RESTORED_MARK,
   RESTORED_META,
+  SCRUB_POSITION_META,
+  SCRUBBED_AT_META,
 } from "../contract/meta-names.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { UnreadPageError } from "../repair/sqlite-count.ts";
@@ -94,6 +96,18 @@ export class DatabaseFile {
         return reason === null ? this.#openExisting(state) : this.#discard(reason);
       }
     }
+  }
+
+  /** Moves a request for a scrub into the database, where it lasts until a scrub has ended. */
+  scheduleRequestedScrub(disk: SqliteDisk): void {
+    if (!this.#nextStart.isScrubRequested) return;
+    this.#write(() => {
+      disk.begin(true);
+      disk.setMeta(SCRUBBED_AT_META, new Uint8Array(8));
+      disk.deleteMeta(SCRUB_POSITION_META);
+      disk.commit();
+      this.#nextStart.clearScrub();
+    });
   }
 
   /** Call when the start has succeeded. */

@@ -1,12 +1,24 @@
-/** Marker files beside the database, in which a running node requests work from the next start. */
+/** Marker files beside the database, in which a running node or `gyre verify` requests work from the next start. */
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { SqliteDiskOptions } from "../sqlite/sqlite-disk-options.ts";
+import { attempt } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import { RepairHistory } from "./repair-history.ts";
 
 const NOTHING = new Uint8Array(0);
+export const SCRUB_FILE = "gyre.db.scrub";
+
+/**
+ * Makes the next start check the structure, and the node then scrub every row. The markers are empty and never read, so
+ * it does not matter which user owns them. REQUIRES: the caller holds the lock. @throws DataDirectoryError
+ */
+export function requestRepair({ path, files }: Pick<DataDirectoryOptions, "path" | "files">): void {
+  attempt(`request a repair in ${path}`, "It must be writable, and have free space.", () => {
+    for (const name of ["gyre.db.suspect", SCRUB_FILE]) files.write(`${path}/${name}`, NOTHING);
+  });
+}
 
 export class NextStart {
   readonly history: RepairHistory;
@@ -15,6 +27,7 @@ export class NextStart {
   readonly #condemned: string;
   readonly #disordered: string;
   readonly #suspect: string;
+  readonly #scrub: string;
   #isSuspected = false;
 
   constructor(parts: Pick<DataDirectoryOptions, "path" | "files" | "clock" | "logger">) {
@@ -25,6 +38,7 @@ export class NextStart {
     this.#condemned = `${database}.condemned`;
     this.#disordered = `${database}.disordered`;
     this.#suspect = `${database}.suspect`;
+    this.#scrub = `${parts.path}/${SCRUB_FILE}`;
   }
 
   /** How a running node reports what it finds. Each exit is recorded first, so that no repair goes uncounted. */
@@ -100,11 +114,20 @@ export class NextStart {
     this.#files.remove(this.#suspect);
   }
 
+  get isScrubRequested(): boolean {
+    return this.#files.exists(this.#scrub);
+  }
+
+  clearScrub(): void {
+    this.#files.remove(this.#scrub);
+  }
+
   /** Removes all markers, because their database is gone. */
   forget(): void {
     this.clearCondemnation();
     this.clearReorder();
     this.clearCheck();
+    this.clearScrub();
     this.history.forget();
   }
 }

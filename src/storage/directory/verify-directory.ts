@@ -20,6 +20,7 @@ import { decodeHighWater } from "./high-water.ts";
 import type { DatabaseState, Identity } from "./identity.ts";
 import { findIdentity, IDENTITY_FILES } from "./identity-file.ts";
 import { hidesCommits } from "./log-scan.ts";
+import { SCRUB_FILE } from "./next-start.ts";
 import { readingAsync } from "./reading.ts";
 import { decodeLastExit, type LastExit, REPAIR_HISTORY_FILE } from "./repair-history.ts";
 import { valueFault } from "./value-check.ts";
@@ -133,7 +134,11 @@ function leftBehind(
     return { kind: "damage", where: name, what };
   }
   if (name === "gyre.db.suspect") {
-    const what = "a running node found a damaged row: the next start checks the whole structure";
+    const what = "damage was found earlier: the next start checks the whole structure";
+    return { kind: "note", where: name, what };
+  }
+  if (name === SCRUB_FILE) {
+    const what = "a repair was requested: after its next start, the node scrubs every row";
     return { kind: "note", where: name, what };
   }
   if (/\.adopt(?:ing)?$/.test(name)) {

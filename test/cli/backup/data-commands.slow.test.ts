@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createDataWorld } from "../../../runtimes/cli/data-world.ts";
 import { runCli } from "../../../src/cli/main.ts";
+import { SCRUBBED_AT_META } from "../../../src/storage/contract/meta-names.ts";
 import { createFakePlatform, type FakePlatform } from "../../support/cli-platform.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
@@ -53,6 +54,31 @@ describe("gyre verify", () => {
     expect(await platform.run("verify", data)).toBe(1);
     expect(platform.outText()).toContain("1 faults found");
     expect(platform.outText()).toMatch(/DAMAGE {2}row 1\/[0-9a-f]{8}: a value is damaged/);
+  });
+
+  test("requests a repair only with --repair, and only for damage", async () => {
+    const markers = () =>
+      readdirSync(data)
+        .filter((name) => name.startsWith("gyre.db."))
+        .sort();
+    expect([await platform.run("verify", data, "--repair"), markers()]).toEqual([0, []]);
+    damageOneValue();
+    expect([await platform.run("verify", data), markers()]).toEqual([1, []]);
+    expect(platform.outText()).toContain("repeat the command with --repair");
+    expect(await platform.run("verify", data, "--repair")).toBe(1);
+    expect(markers()).toEqual(["gyre.db.scrub", "gyre.db.suspect"]);
+
+    const directory = openTestDirectory(driver, data);
+    expect(directory.logger.lines.map(({ event }) => event)).toContain("database-checked");
+    expect([directory.disk.getMeta(SCRUBBED_AT_META), markers()]).toEqual([new Uint8Array(8), []]);
+    directory.close();
+  });
+
+  test("refuses to repair a backup", async () => {
+    const backup = join(temporary.path, "backup");
+    expect(await platform.run("backup", "--data", data, "--to", backup)).toBe(0);
+    expect(await platform.run("verify", backup, "--repair")).toBe(2);
+    expect(platform.errText()).toContain("it is a backup");
   });
 
   test("gives machines the same as JSON", async () => {

@@ -74,6 +74,7 @@ test.each([
   ["GET", "/v1/tokens", "Tokens", null],
   ["POST", "/v1/cluster/accept-gaps", "AcceptedGaps", null],
   ["GET", "/v1/quarantine", "Quarantine", null],
+  ["GET", "/v1/quarantine/rows?values=true", "QuarantineRows", null],
   ["GET", "/v1/keys/default", "KeyPage", null],
   ["GET", "/v1/kv/default/two?conflict=siblings", "Siblings", null],
   ["GET", "/v1/kv/default/missing", "Problem", null],

@@ -3,14 +3,19 @@ import { utf8Decode } from "../../../src/core/base/bytes.ts";
 import { parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { makeKey } from "../../../src/core/base/key.ts";
 import { LARGE_VALUE_BYTES, QUARANTINE_PAGE_BYTES } from "../../../src/core/base/limits.ts";
-import { quarantinePage } from "../../../src/replication/reaping/quarantine.ts";
+import { Quarantine } from "../../../src/replication/reaping/quarantine.ts";
 import { QUARANTINE_SIDE_TABLE } from "../../../src/storage/contract/side-tables.ts";
 import { dotOf, siblingOf } from "../../support/arbitraries.ts";
 import { FakeStore } from "../../support/fake-store.ts";
 import { createTestHasher } from "../../support/hasher.ts";
+import { holding, keyIn, quarantine } from "../../support/quarantined-rows.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 
 const hasher = await createTestHasher();
+
+function quarantinePage(store: FakeStore, cursor: string | null) {
+  return new Quarantine(store, hasher).page({ cursor, limit: 8, withValues: true });
+}
 
 function textOf(value: unknown): string {
   return value instanceof Uint8Array ? utf8Decode(value) : "a reader";
@@ -34,7 +39,7 @@ test("the quarantine is shown whole, page after page, values included", () => {
     for (const row of page.rows) {
       expect(row.namespaceId).toBe(7);
       expect(row.siblings.map(({ value }) => textOf(value))).toEqual(["1/1/1"]);
-      seen.push(row.key);
+      seen.push(row.key ?? "");
     }
     cursor = page.cursor;
     pages++;
@@ -77,9 +82,21 @@ test("a large value is read when the page is written, not before", async () => {
   store.setSideRow(QUARANTINE_SIDE_TABLE, key, record, null, new Uint8Array(0));
   release();
   const [sibling] = quarantinePage(store, null)?.rows[0]?.siblings ?? [];
-  if (sibling === undefined || sibling.value instanceof Uint8Array) throw new Error("no reader");
+  if (sibling?.value === undefined || sibling.value instanceof Uint8Array)
+    throw new Error("no reader");
   expect(sibling.valueBytes).toBe(bytes.length);
   expect(await sibling.value.read(bytes.length - 2, 10)).toEqual(bytes.slice(-2));
   sibling.value.close();
   expect([...store.values.held.values()]).toEqual([0]);
+});
+
+test("a drop spares a row that has changed since it was listed, and a bad id drops nothing", async () => {
+  const store = new FakeStore(new VirtualClock(), 1);
+  const rows = new Quarantine(store, hasher);
+  for (const text of ["a", "b"]) quarantine(store, keyIn(7, text), holding("v"));
+  const ids = quarantinePage(store, null)?.rows.map(({ id }) => id) ?? [];
+  quarantine(store, keyIn(7, "b"), holding("later"));
+  expect(await rows.drop([...ids, "x"])).toBeUndefined();
+  expect(await rows.drop(ids)).toBe(1);
+  expect(quarantinePage(store, null)?.rows.map(({ key }) => key)).toEqual(["b"]);
 });
