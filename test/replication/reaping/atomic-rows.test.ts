@@ -7,12 +7,13 @@ import { mergeRecords } from "../../../src/core/records/record.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import { backupPage } from "../../../src/replication/backup/backup-page.ts";
 import type { BackupPage, BackupPageOutcome } from "../../../src/replication/backup/merge-page.ts";
-import { quarantinePage } from "../../../src/replication/reaping/quarantine.ts";
+import { Quarantine } from "../../../src/replication/reaping/quarantine.ts";
 import {
   QUARANTINE_SIDE_TABLE,
   RESTORED_SIDE_TABLE,
 } from "../../../src/storage/contract/side-tables.ts";
 import { AtomicKey, putOf, writeOf } from "../../support/atomic-key.ts";
+import { createTestHasher } from "../../support/hasher.ts";
 import { GRACE_MS, QUIET_MS, ReapingCluster } from "../../support/reaping-cluster.ts";
 import {
   abortOf,
@@ -123,6 +124,7 @@ test("the quarantine shows the value alone", () => {
   c = new ReapingCluster(3);
   const row = rowOf(putOf("secret"), TAKE, putOf("v"));
   c.node(0).store.setSideRow(QUARANTINE_SIDE_TABLE, c.key("k"), row, null, NO_NOTE);
-  const page = quarantinePage(c.node(0).store, null);
+  const quarantine = new Quarantine(c.node(0).store, await createTestHasher());
+  const page = quarantine.page({ cursor: null, limit: 8, withValues: true });
   expect(page?.rows).toMatchObject([{ siblings: [{ value: utf8Encode("v") }] }]);
 });
