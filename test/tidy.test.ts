@@ -155,6 +155,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     rebalance: ["kit"],
     nodes: ["kit", "rebalance"],
     doctor: ["kit", "rebalance"],
+    quarantine: ["kit", "rebalance"],
     operate: ["kit"],
     bench: ["kit", "operate"],
     help: ["kit"],

@@ -36,6 +36,7 @@ function isMissing(shell: string): boolean {
 /** The typed text, and the word that Tab completes. */
 const CASES = [
   ["gyre sta", "status"],
+  ["gyre quarantine dr", "drop"],
   ["gyre get k --cons", "--consistency"],
   ["gyre get k --consistency lo", "local-quorum"],
   ["gyre verify data-", "data-directory"],

@@ -120,7 +120,7 @@ test("a restored row is merged with its ledger and without its promise", async (
   expect(valueBytesAt(0, "k")).toEqual(valueBytesAt(1, "k").slice(0, 2));
 });
 
-test("the quarantine shows the value alone", () => {
+test("the quarantine shows the value alone", async () => {
   c = new ReapingCluster(3);
   const row = rowOf(putOf("secret"), TAKE, putOf("v"));
   c.node(0).store.setSideRow(QUARANTINE_SIDE_TABLE, c.key("k"), row, null, NO_NOTE);
