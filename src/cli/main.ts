@@ -11,7 +11,14 @@ import { devHint } from "./nodes/dev-registry.ts";
 const HELP: ReadonlySet<string> = new Set(["help", "--help", "-h"]);
 const VERSION: ReadonlySet<string> = new Set(["version", "--version", "-v"]);
 /** These end with the reader of their stdout, as in `gyre list | head`. Other commands outlast it. */
-const STREAMING: ReadonlySet<string> = new Set(["get", "list", "export", "watch", "dev"]);
+const STREAMING: ReadonlySet<string> = new Set([
+  "get",
+  "list",
+  "export",
+  "watch",
+  "dev",
+  "quarantine list",
+]);
 
 /** `argv` excludes the program name. Never rejects. */
 export async function runCli(argv: readonly string[], system: Platform): Promise<ExitCode> {

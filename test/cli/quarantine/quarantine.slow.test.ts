@@ -125,6 +125,17 @@ describe("list", () => {
     scan.mockRestore();
   });
 
+  test("ends with the reader of its output", async () => {
+    for (const store of stores) quarantine(store, keyIn(DEFAULT, "k"), holding("v"));
+    let writes = 0;
+    const write = (): Promise<void> => {
+      writes++;
+      return Promise.reject(Object.assign(new Error("write EPIPE"), { code: "EPIPE" }));
+    };
+    const { code } = await run(["list", "--json"], { stdout: { isTerminal: false, write } });
+    expect([code, writes]).toEqual([0, 1]);
+  });
+
   test("names a node that it cannot ask, shows the others' rows, and exits with 3", async () => {
     quarantine(stores[0], keyIn(DEFAULT, "seen"), holding("v"));
     intercept = (index) =>
@@ -178,7 +189,8 @@ describe("restore", () => {
     const asJson = { headers: { accept: "application/json" } };
     const pair = await call("/v1/kv/default/pair?conflict=siblings", asJson);
     const { siblings } = JSON.parse(await pair.text());
-    expect(siblings).toMatchObject([{ value: btoa("new") }, { value: btoa("old") }]);
+    expect(siblings).toMatchObject([{ value: btoa("old") }, { value: btoa("new") }]);
+    expect(await textOf("default/pair?conflict=latest")).toBe("new");
     expect([await textOf("exact/k"), await textOf("default/large")]).toEqual(["atomic", large]);
     const lasting = await call("/v1/kv/brief/k");
     expect([lasting.status, lasting.headers.get("gyre-expires")]).toEqual([200, null]);
