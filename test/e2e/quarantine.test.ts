@@ -61,14 +61,13 @@ test("a machine repairs what verify found, and one command restores and drops it
     const node = new ServeNode(name, `http://127.0.0.1:${at}`, gyreCommand(E2E_RUNTIME), [
       ...["--data", join(directory, name), "--cluster-secret-file", secret, "--partitions", "16"],
       ...["--listen", `127.0.0.1:${at}`, "--peer-listen", `127.0.0.1:${peerAt}`],
-      ...["--join", `http://127.0.0.1:${peer},http://127.0.0.1:${otherPeer}`],
       ...["--bootstrap-expect", "2", ...more],
     ]);
     started.push(node);
     return node;
   };
   const first = serve("machine", port, peer, "--cores", "2");
-  const other = serve("other", otherPort, otherPeer);
+  const other = serve("other", otherPort, otherPeer, "--join", `http://127.0.0.1:${peer}`);
   await Promise.all([first.ready(60_000), other.ready(60_000)]);
   const urlOf = (key: string): string => `${first.url}/v1/kv/default/${key}?consistency=all`;
   await until("a put at both owners", async () => {

@@ -7,9 +7,9 @@ import type { FakeAccess } from "../support/fake-access.ts";
 import {
   createHttpWorld,
   type HttpWorld,
+  NODE_A,
   problemOf,
   START_MS,
-  NODE_A,
 } from "../support/http-world.ts";
 import { gapsOf } from "../support/openapi-check.ts";
 

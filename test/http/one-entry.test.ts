@@ -9,7 +9,7 @@ import { TITLES_NAMESPACE } from "../../src/http/cloudflare/titles.ts";
 import { CLOUDFLARE_NAMESPACES as CF } from "../../src/http/message/paths.ts";
 import type { GetRequest } from "../../src/replication/replica/requests.ts";
 import { addToken, bearer } from "../support/access-tokens.ts";
-import { createHttpWorld, type HttpWorld, ORIGIN, NODE_A } from "../support/http-world.ts";
+import { createHttpWorld, type HttpWorld, NODE_A, ORIGIN } from "../support/http-world.ts";
 import { passagesDuring } from "../support/passages.ts";
 import { stubTransactions } from "../support/stub-transactions.ts";
 

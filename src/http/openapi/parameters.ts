@@ -5,10 +5,10 @@ import {
   CLOUDFLARE_TTL_SECONDS_MIN,
   EXPIRES_AT_LAST_MS,
   LIST_LIMIT_MAX,
+  QUARANTINE_ROWS_MAX,
   STALE_SECONDS_MAX,
   WATCH_BEAT_SECONDS_DEFAULT,
   WATCH_BEAT_SECONDS_MAX,
-  QUARANTINE_ROWS_MAX,
 } from "../../core/base/limits.ts";
 import { CONSISTENCY_LEVELS } from "../../core/layout/consistency.ts";
 import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
