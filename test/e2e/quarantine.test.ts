@@ -112,7 +112,7 @@ test("a machine repairs what verify found, and one command restores and drops it
 
   const after = JSON.parse((await gyre("verify", root, "--json")).out);
   expect(after).toMatchObject({
-    findings: [],
+    verdict: "sound",
     members: members.map(() => ({ database: { asideRows: 0 } })),
   });
 });
