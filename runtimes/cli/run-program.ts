@@ -2,7 +2,7 @@ import process from "node:process";
 import { inspect } from "node:util";
 import { runCli } from "../../src/cli/main.ts";
 import type { RuntimeParts } from "../startup/runtime-parts.ts";
-import { exitWithoutWrites } from "../system/exit.ts";
+import { exitWithoutWrites, restartInPlace } from "../system/exit.ts";
 import { withPriority } from "../system/journal.ts";
 import { withSourcePositions } from "../system/source-positions.ts";
 import { createPlatform } from "./platform.ts";
@@ -24,19 +24,26 @@ export async function runProgram(
         import("../startup/start-node.ts"),
         loadParts(),
       ]);
-      return await startNode(parts, config, isStopping);
+      const restart = (): void => restartInPlace([...ownCommand(program), ...argv]);
+      return await startNode(parts, config, isStopping, restart);
     },
     sources: createSourceAccess(async () => await (await loadParts()).loadSqlite()),
-    openDataWorld: async () => {
+    openDataWorld: async (directory) => {
       const [{ createDataWorld }, parts] = await Promise.all([
         import("./data-world.ts"),
         loadParts(),
       ]);
-      return await createDataWorld(await parts.loadSqlite());
+      return await createDataWorld(await parts.loadSqlite(), directory);
     },
   });
   // A node that has not stopped in time still has its database open.
   exitWithoutWrites(await runCli(argv, platform));
+}
+
+/** Keeps the flags that the runtime was given, which an executable has built in. */
+function ownCommand({ entries }: Program): [string, ...string[]] {
+  if (entries === null) return [process.execPath];
+  return [process.execPath, ...process.execArgv, ...process.argv.slice(1, 2)];
 }
 
 /** The runtime's own report would show positions in the bundle. */

@@ -6,6 +6,7 @@ import type { ServeConfig } from "../../src/config/config.ts";
 import { PATH_REPLACED } from "../../src/env/env.ts";
 import type { MachineHost } from "../../src/program/platform/supervision.ts";
 import { openProcessLog } from "../startup/process-log.ts";
+import { keepingOwner, keepOwnerOfEntries } from "../system/directory-owner.ts";
 import { endAbruptly } from "../system/exit.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { discardMember, finishDiscards } from "./discards.ts";
@@ -32,10 +33,11 @@ export async function openMachineHost(
   const log = openProcessLog(config);
   const { logger } = log;
   const root = resolve(config.dataDirectory);
-  const files = createSystemFiles(NO_SQLITE);
+  const { files } = keepingOwner({ files: createSystemFiles(NO_SQLITE), driver: NO_SQLITE }, root);
   const run = await lockRunDirectory(root);
   const held: HeldSocket[] = [];
   try {
+    keepOwnerOfEntries(root, run.path);
     await endOrphans(run.path, root, logger);
     finishDiscards(files, root, logger);
   } catch (error) {
@@ -50,7 +52,7 @@ export async function openMachineHost(
     logger,
     files,
     reserve: (listeners) => reservePorts(listeners, held),
-    watch: (indexes) => watch.open(indexes),
+    watch: (indexes) => watch.open(indexes).finally(() => keepOwnerOfEntries(root, run.path)),
     spawn: (start) =>
       watch.follow(start, (watched) =>
         spawnMember({ command, log, runDirectory: run.path }, watched),

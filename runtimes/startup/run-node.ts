@@ -7,6 +7,7 @@ import type { ServeConfig } from "../../src/config/config.ts";
 import { ownUrlOf } from "../../src/config/config-members.ts";
 import { CountingLogger } from "../../src/env/counting-logger.ts";
 import type { Env } from "../../src/env/env.ts";
+import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import type { Transport } from "../../src/env/transport.ts";
 import { startWorker } from "../../src/env/worker.ts";
 import { BODY_LIMITS, createNode, type GyreNode, PEER_LISTENER_LIMITS } from "../../src/node.ts";
@@ -17,6 +18,7 @@ import type { ClientFetch } from "../http-server/listener.ts";
 import { createNetTransport } from "../peer-transport/transport-net.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
 import { coreWaitMs } from "../system/core-wait.ts";
+import { keepingOwner } from "../system/directory-owner.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
 import { processStats } from "../system/process-stats.ts";
@@ -78,7 +80,7 @@ export async function runNode(
   const env = { ...world.env, logger };
   expectFilesForStart();
   const sqlite = await parts.loadSqlite({ logger, ownsProcess: world.ownsProcess === true });
-  const files = createSystemFiles(sqlite);
+  const { files, driver } = accessTo(config, sqlite);
   // Absolute, because messages and backup responses show it to people in other working directories.
   const dataDirectory = resolve(config.dataDirectory);
   const opened: Opened[] = [];
@@ -90,7 +92,7 @@ export async function runNode(
     const data = openData({
       ...dataOptions(config, dataDirectory),
       files,
-      driver: sqlite,
+      driver,
       recentSpace: probe.space,
       onLongStep: health.onLongStep,
       ...env,
@@ -151,6 +153,10 @@ export async function runNode(
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
     throw error;
   }
+}
+
+function accessTo({ member, dataDirectory }: ServeConfig, driver: SqliteDriver) {
+  return keepingOwner({ files: createSystemFiles(driver), driver }, member?.root ?? dataDirectory);
 }
 
 /** A certificate may have changed the host of the advertised URL. */

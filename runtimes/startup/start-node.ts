@@ -16,16 +16,19 @@ import { runNode, type StartedNode } from "./run-node.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 import { watchSupervisor } from "./supervisor-link.ts";
 
-/** @throws Error as `runNode` does. */
+/** `restart` replaces this process with a new one, if it can. @throws Error as `runNode` does. */
 export async function startNode(
   parts: RuntimeParts,
   config: ServeConfig,
   isStopping: () => boolean,
+  restart: () => void,
 ): Promise<RunningNode> {
   const { logger } = openProcessLog(config);
+  // A member is restarted by its supervisor.
+  const ownRestart = config.member === null ? restart : undefined;
   const run = async (): Promise<StartedNode> =>
     await runNode(parts, config, {
-      env: await createSystemEnv(logger),
+      env: await createSystemEnv(logger, ownRestart),
       ownsProcess: true,
       isStopping,
     });

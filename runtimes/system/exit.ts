@@ -54,6 +54,23 @@ export function endAbruptly(cause: unknown): never {
   exitWithoutWrites(FAIL_STOP_EXIT_CODE);
 }
 
+/** Set in a process that has replaced another. */
+const RESTARTED = "_GYRE_RESTARTED";
+
+/**
+ * Runs `command` in place of this process, under the same id. As in a crash, nothing more is written and the kernel
+ * drops the locks. It does so once, because a cause that comes back, such as a full disk, would otherwise loop. Returns
+ * if it has restarted before, or the runtime cannot: Deno, Windows, and Node before 22.15.
+ */
+export function restartInPlace(command: readonly [string, ...string[]]): void {
+  try {
+    if (process.env[RESTARTED] !== undefined) return;
+    process.execve?.(command[0], command, { ...process.env, [RESTARTED]: "1" });
+  } catch {
+    // The caller ends the process, and a service manager or the operator restarts it.
+  }
+}
+
 function signalSelf(signal: "SIGALRM" | "SIGKILL"): void {
   try {
     process.kill(process.pid, signal);

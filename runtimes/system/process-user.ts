@@ -1,12 +1,16 @@
 import process from "node:process";
 
+/** Undefined on Windows, and if Deno lacks the permission to ask. */
+export function effectiveUserId(): number | undefined {
+  try {
+    return process.geteuid?.();
+  } catch {
+    return undefined;
+  }
+}
+
 /** A suffix for an error about permissions. In a container or a service, the operator may not know the user. */
 export function userSuffix(): string {
-  try {
-    const uid = process.geteuid?.();
-    return uid === undefined ? "" : ` (this process runs as uid ${uid})`;
-  } catch {
-    // Deno may lack the permission to ask.
-    return "";
-  }
+  const uid = effectiveUserId();
+  return uid === undefined ? "" : ` (this process runs as uid ${uid})`;
 }

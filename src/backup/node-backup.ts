@@ -16,7 +16,7 @@ export async function backupStoppedNode(
   withSecret: boolean,
   isQuiet: boolean,
 ): Promise<Manifest> {
-  const world = await platform.openDataWorld();
+  const world = await platform.openDataWorld(data);
   const request = { data, target, withSecret };
   if (isMachineDirectory(world, data)) {
     return await withMemberProgress(platform, "backup", isQuiet, (progressOf) =>

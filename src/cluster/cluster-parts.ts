@@ -8,6 +8,7 @@ import { type LayoutDocument, replicationFactor } from "../core/layout/layout.ts
 import { firstLayout } from "../core/layout/layout-rules.ts";
 import { withoutLabel } from "../core/layout/machines.ts";
 import { storageMachines } from "../core/layout/placement-machines.ts";
+import { RESTART_DUE } from "../env/env.ts";
 import { AccessStore } from "./access/access-store.ts";
 import { AccessTokens } from "./access/access-tokens.ts";
 import { gossipSync } from "./gossip-sync.ts";
@@ -185,12 +186,12 @@ export class ClusterParts {
   readonly #announce = (adopted: AdoptedLayout): void => announce(this, adopted);
 
   #makeFirstContact(): FirstContact {
-    const { self, env, actorIsNew } = this.options;
+    const { self, env } = this.options;
     return new FirstContact({
       self,
       nonce: this.identity.nonce,
       clock: env.clock,
-      isRestored: () => actorIsNew || this.layouts.reuniting,
+      isRestored: () => this.#isRestored(),
       isSuperseded: () => this.identity.superseded,
       onTwin: (twin, reporter) => this.identity.foundTwin(twin, reporter),
       onFormer: (former) => this.#foundFormer(former),
@@ -293,10 +294,21 @@ export class ClusterParts {
     this.options.onRemoved();
   }
 
-  /** The rows must be quarantined before any is served, and only a restart can do that. */
+  /**
+   * The rows must be quarantined before any is served, and only a restart can do that. A copy that was started by
+   * mistake stays down. This database is no mistake if it is known to be a copy, or if the other one was outdated.
+   */
   #foundFormer(former: OtherProcess): void {
+    const isChosen = this.#isRestored() || former.isOutdated === true;
     if (!this.identity.foundFormer(former, this.layouts.recovering)) return;
-    this.options.env.failStop("another process was this node after this database was last used");
+    this.options.env.failStop(
+      "another process was this node after this database was last used",
+      isChosen ? RESTART_DUE : undefined,
+    );
+  }
+
+  #isRestored(): boolean {
+    return this.options.actorIsNew || this.layouts.reuniting;
   }
 
   /** Whether any member is known to hold a row. Only a hint that avoids a futile freeze; the freeze decides. */

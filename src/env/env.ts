@@ -25,3 +25,5 @@ export type DeadlineEnv = Env<DeadlineClock>;
 
 /** A cause for `failStop` after which the node should stay down, because it might start on an empty directory. */
 export const PATH_REPLACED = "the data directory was replaced";
+/** A cause for `failStop` that the next start removes, and that needs no decision of an operator. */
+export const RESTART_DUE = "the database must be opened again";

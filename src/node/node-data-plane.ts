@@ -165,7 +165,8 @@ function createCopyCheck(
     r.rebuild.outdated.set(isAtStart ? cluster.predecessor : null);
     cluster.beginRecovery();
   };
-  return new CopyCheck(r, onCopy, awakeClock, waits);
+  const followsOutdated = (): boolean => cluster.predecessor?.isOutdated === true;
+  return new CopyCheck(r, onCopy, awakeClock, waits, followsOutdated);
 }
 
 /** One at this node's own address may be an earlier process on this very directory. */

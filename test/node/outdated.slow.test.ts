@@ -206,7 +206,7 @@ describe("a superseded database that takes over during a pause", () => {
       }
       twins.kill(ORIGINAL);
       twins.restart(COPY);
-      await twins.supervise(40, [COPY]);
+      await twins.withoutSupervisor(40, COPY);
       expect((await twins.gyre("status")).text).toContain("Keep this directory");
       expect((await twins.gyre("cluster", "accept-gaps", "--yes")).code).toBe(0);
       expect(await twins.gets("single", KEYS)).toEqual([200]);
@@ -239,6 +239,18 @@ describe("a superseded database that takes over during a pause", () => {
 });
 
 describe("a database whose rollback a peer detects", () => {
+  test("stays down until it is restarted, because it may have been started by mistake", async () => {
+    const twins = await start();
+    const revert = twins.snapshot(ORIGINAL);
+    twins.restart(ORIGINAL);
+    await twins.cluster.pass(10_000);
+    revert();
+    twins.restart(ORIGINAL);
+    await twins.withoutSupervisor(20, ORIGINAL);
+    expect(twins.lastError(ORIGINAL, "database-is-a-copy")).toBeDefined();
+    expect(twins.cluster.live.away.has(ORIGINAL)).toBe(true);
+  });
+
   test("does not report the keys that only it had as absent", async () => {
     const twins = await start();
     await twins.create("single");

@@ -5,15 +5,17 @@
 import { mkdirSync } from "node:fs";
 import process from "node:process";
 import { runProgram } from "../../runtimes/cli/run-program.ts";
+import { restartInPlace } from "../../runtimes/system/exit.ts";
 import { createSystemEnv } from "../../runtimes/system/system-env.ts";
 import { createSystemLogger } from "../../runtimes/system/system-logger.ts";
+import { RESTART_DUE } from "../../src/env/env.ts";
 import { configureConnection } from "../../src/storage/tables/schema.ts";
 import { RUNTIME, systemDriver } from "../support/sqlite-drivers.ts";
 
 const [, , path = "", way] = process.argv;
 const database = (await systemDriver()).open(path);
 configureConnection(database, "process");
-database.exec("CREATE TABLE only_in_the_log (a)");
+database.exec("CREATE TABLE IF NOT EXISTS only_in_the_log (a)");
 
 const logger = createSystemLogger("silent", () => undefined);
 const brokenLogger = {
@@ -22,7 +24,9 @@ const brokenLogger = {
     throw new Error("EIO");
   },
 };
-const env = await createSystemEnv(way === "broken-log" ? brokenLogger : logger);
+const env = await createSystemEnv(way === "broken-log" ? brokenLogger : logger, () =>
+  restartInPlace([process.execPath, ...process.argv.slice(1)]),
+);
 
 /** Runs `gyre serve` up to the point where it loads the node. */
 async function serve(then: () => Promise<never>): Promise<void> {
@@ -54,7 +58,7 @@ process.stdout.write("before\n", () => {
   if (way === "signals-dropped") process.kill = () => true;
   process.on("exit", () => process.stdout.write("after\n"));
   try {
-    env.failStop("a test asked for it", new Error("cause"));
+    env.failStop("a test asked for it", way === "restart" ? RESTART_DUE : new Error("cause"));
   } finally {
     process.stdout.write("after\n");
   }

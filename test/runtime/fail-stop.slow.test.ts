@@ -38,12 +38,12 @@ function expectNoCheckpoint(): void {
 }
 
 describe("a process leaves its log unapplied", () => {
-  function end(way: string, wrap: readonly string[] = []): unknown {
+  function end(way: string, wrap: readonly string[] = [], starts = 1): unknown {
     const script = join(import.meta.dirname, "fail-stop-child.ts");
     const runtime = [process.execPath, ...(RUNTIME === "deno" ? ["run", "-A"] : [])];
     const [command = "", ...args] = [...wrap, ...runtime, script, file, way];
     const { status, signal, stdout } = spawnSync(command, args, { encoding: "utf8" });
-    expect(stdout).toBe("before\n");
+    expect(stdout).toBe("before\n".repeat(starts));
     expectNoCheckpoint();
     return status ?? signal;
   }
@@ -57,6 +57,10 @@ describe("a process leaves its log unapplied", () => {
     ["rename-fails", 3],
   ] as const)("%s", (way, ending) => {
     expect(end(way)).toBe(ending);
+  });
+
+  test("when it restarts itself, which it does once, and gets its lock back", () => {
+    expect(end("restart", [], RUNTIME === "deno" ? 1 : 2)).toBe("SIGKILL");
   });
 
   test.skipIf(!HAS_PID_NAMESPACES)("as process 1", () => {

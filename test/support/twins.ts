@@ -2,6 +2,7 @@
 
 import { expect } from "bun:test";
 import type { ClusterId } from "../../src/core/base/ids.ts";
+import { RESTART_DUE } from "../../src/env/env.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import { createNode, type NodeOptions } from "../../src/node.ts";
 import { SimDisk } from "../simulation/sim-disk.ts";
@@ -17,6 +18,7 @@ export class Twins {
   readonly #disks = Array.from({ length: 4 }, () => new SimDisk());
   readonly #options: NodeOptions[] = [];
   readonly #kills = new Map<number, () => void>();
+  readonly #dueForRestart = new Set<number>();
   #clusterId: ClusterId | undefined;
   readonly cluster = new DistantCluster(
     ["eu", "eu", "eu"],
@@ -37,7 +39,8 @@ export class Twins {
       disk.crash();
       this.cluster.live.away.add(at);
     });
-    const failStop = (reason: string): never => {
+    const failStop = (reason: string, cause?: unknown): never => {
+      if (cause === RESTART_DUE) this.#dueForRestart.add(at);
       this.kill(at);
       throw new Error(reason);
     };
@@ -65,6 +68,7 @@ export class Twins {
 
   restart(at: number): void {
     this.kill(at);
+    this.#dueForRestart.delete(at);
     const node = createNode(this.#process(at));
     this.cluster.live.nodes[at] = node;
     this.cluster.live.away.delete(at);
@@ -90,6 +94,17 @@ export class Twins {
     for (let second = 0; second < seconds; second++) {
       await this.cluster.pass(1_000);
       for (const at of nodes) if (!this.#kills.has(at)) this.restart(at);
+    }
+  }
+
+  /** Lets time pass. The node starts again only if it asks for that, and only once, as `gyre serve` does. */
+  async withoutSupervisor(seconds: number, at: number): Promise<void> {
+    let mayRestart = true;
+    for (let second = 0; second < seconds; second++) {
+      await this.cluster.pass(1_000);
+      if (!mayRestart || !this.#dueForRestart.has(at)) continue;
+      mayRestart = false;
+      this.restart(at);
     }
   }
 

@@ -5,7 +5,7 @@ import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { jsonOf } from "../../program/remote/connection.ts";
 import { counted } from "../../program/text/output.ts";
-import { TRANSACTIONS_WARNING } from "../../program/text/transactions-warning.ts";
+import { warnOfTransactions } from "../../program/text/transactions-warning.ts";
 import type { Namespace } from "../cluster/backup-files.ts";
 import {
   type Catalog,
@@ -30,6 +30,7 @@ import { type ListedToken, listTokens, loadTokens } from "./restore-tokens.ts";
 
 export interface RestoreFlags extends SessionFlags, ScopeFlags {
   readonly resume?: string | undefined;
+  readonly yes?: boolean | undefined;
 }
 
 export interface Restored {
@@ -57,15 +58,42 @@ export async function restoreCluster(
   flags: RestoreFlags,
 ): Promise<{ readonly backup: Backup; readonly restored: Restored }> {
   checkScope(flags);
+  return await withBackup(platform, open, flags, async (session, backup) => ({
+    backup,
+    restored: await run(session, backup, flags),
+  }));
+}
+
+/**
+ * `--only-tokens`: leaves keys and namespaces alone, so the cluster may be in use. Nodes merge tokens, and a revocation
+ * on either side wins. Returns the backup's tokens as the cluster now has them.
+ */
+export async function restoreOnlyTokens(
+  platform: Platform,
+  open: (isStopped: () => boolean) => Promise<Backup>,
+  flags: SessionFlags,
+): Promise<readonly ListedToken[]> {
+  return await withBackup(platform, open, flags, async (session, { tokens }) => {
+    // For the catalog, the node fetches its peers' tokens, and so any revocation that it has missed.
+    await session.catalog();
+    return await loadTokens(session, tokens);
+  });
+}
+
+async function withBackup<T>(
+  platform: Platform,
+  open: (isStopped: () => boolean) => Promise<Backup>,
+  flags: SessionFlags,
+  act: (session: Session, backup: Backup) => Promise<T>,
+): Promise<T> {
   // Until the session begins, a signal ends the process.
   let running: Session | undefined;
   const backup = await open(() => running?.isStopped() === true);
   const ifReplaced = "The restore is incomplete: check --url, and run the command again";
-  const restored = await inSession(platform, flags, ifReplaced, (session) => {
+  return await inSession(platform, flags, ifReplaced, (session) => {
     running = session;
-    return run(session, backup, flags);
+    return act(session, backup);
   }).finally(() => backup.close());
-  return { backup, restored };
 }
 
 /** Everything that can be refused is checked before the first write. Tokens come last, as they close the cluster. */
@@ -81,6 +109,9 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
   const isBegun = Object.keys(journal.state.namespaces).length > 0;
   if (isBegun) refuseRenewed(journal, target);
   else await refuseUnlessEmpty(session, target, unchecked, flags.namespace === undefined);
+  const enabling = enablingTransactions(unchecked, target).map(({ name }) => name);
+  // Before the backup is read, which may take longer than anyone waits for a question.
+  if (enabling.length > 0) await warnOfTransactions(platform, enabling, flags.yes);
   const manifest = await checkBackup(session, backup, flags);
   const planned = planRestore(manifest, target, flags);
   if (isBegun) {
@@ -145,6 +176,13 @@ function refuseRenewed({ state, path }: RestoreJournal, target: Catalog): void {
   }
 }
 
+/** A namespace that exists keeps its own setting. */
+function enablingTransactions(planned: readonly Planned[], target: Catalog): Planned[] {
+  return planned.filter(
+    ({ name, transactions }) => transactions && !target.namespaces.some((one) => one.name === name),
+  );
+}
+
 async function createNamespaces(
   session: Session,
   target: Catalog,
@@ -155,10 +193,7 @@ async function createNamespaces(
   await journal.save();
   const ids: Record<string, number> = {};
   // These come first, so that a cluster that is too old for them refuses before anything has changed.
-  const enabling = planned.filter(
-    ({ name, transactions }) => transactions && !target.namespaces.some((one) => one.name === name),
-  );
-  if (enabling.length > 0) await session.platform.stderr.write(TRANSACTIONS_WARNING);
+  const enabling = enablingTransactions(planned, target);
   for (const one of new Set([...enabling, ...planned])) {
     const { name, source, policy, partitionKey, transactions } = one;
     const existing = target.namespaces.find((namespace) => namespace.name === name);

@@ -25,7 +25,7 @@ const NAMED_MAX = 3;
 export async function openPoint(
   platform: Platform,
   place: string,
-  flags: ChoiceFlags & RestoreFlags,
+  flags: ChoiceFlags & RestoreFlags & { readonly "only-tokens"?: boolean | undefined },
   isStopped: () => boolean,
 ): Promise<Backup> {
   const repository = openRepository(platform, place, flags, isStopped);
@@ -36,7 +36,9 @@ export async function openPoint(
     flags.resume ?? `gyre-restore-${sumOfText(platform, command).slice(0, 8)}.journal`;
   const index = await repository.checkedIndex();
   // A restore resumes with its point, although a newer one may qualify by now.
-  const subject = point === undefined ? await begunSubject(platform, journal) : "";
+  // Tokens alone have no journal, and that of an unfinished restore would hide a newer point's revocations.
+  const mayResume = point === undefined && flags["only-tokens"] !== true;
+  const subject = mayResume ? await begunSubject(platform, journal) : "";
   const begun = index.find(({ id }) => subject.startsWith(`${id} `))?.id;
   const choice = await choosePoint(
     repository,

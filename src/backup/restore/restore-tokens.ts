@@ -53,7 +53,7 @@ export function describeTokens(tokens: readonly ListedToken[], nowMs: number): s
       )
       .join("; "),
   ]);
-  return `${table(["TOKEN", "NAME", "STATE", "ALLOWS"], rows)}A token that was revoked after the backup is valid again: revoke it with \`gyre token revoke\`.\n`;
+  return `${table(["TOKEN", "NAME", "STATE", "ALLOWS"], rows)}A token that another cluster revoked after the backup is valid here: revoke it with \`gyre token revoke\`.\n`;
 }
 
 function stateOf(revoked: boolean, expires: number | null, nowMs: number): string {

@@ -5,7 +5,7 @@ import { type Backup, describeGaps } from "../../backup/cluster/verify-backup.ts
 import type { Checked } from "../../backup/restore/restore-check.ts";
 import type { Restored } from "../../backup/restore/restore-cluster.ts";
 import { machineRegions, machinesText, type Planned } from "../../backup/restore/restore-plan.ts";
-import { describeTokens } from "../../backup/restore/restore-tokens.ts";
+import { describeTokens, type ListedToken } from "../../backup/restore/restore-tokens.ts";
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { counted, humanBytes, printJson, table, terminalName } from "../../program/text/output.ts";
@@ -56,9 +56,22 @@ export async function summarize(
   }
   if (tokens.length > 0) text += describeTokens(tokens, platform.clock.wallMs());
   else if (backup.tokens.length > 0 && flags.namespace === undefined) {
-    text += `Not restored without --with-tokens: ${counted(backup.tokens.length, "access token")}. Who may use this cluster has not changed.\n`;
+    text += `Not restored without --with-tokens: ${counted(backup.tokens.length, "access token")}. Who may use this cluster has not changed. To add them, run this again with --only-tokens.\n`;
   }
   await platform.stdout.write(text);
+}
+
+export async function summarizeTokens(
+  platform: Platform,
+  flags: { readonly json?: boolean | undefined },
+  tokens: readonly ListedToken[],
+): Promise<void> {
+  if (flags.json === true) return await printJson(platform, { tokens });
+  await platform.stdout.write(
+    tokens.length === 0
+      ? "The backup has no access tokens. Nothing was changed.\n"
+      : `Restored ${counted(tokens.length, "access token")}\n${describeTokens(tokens, platform.clock.wallMs())}`,
+  );
 }
 
 function describeConversion({ name, partitionKey, source }: Planned): string {

@@ -2,7 +2,7 @@ import { isClusterBackup } from "../../backup/cluster/backup-files.ts";
 import { openBackup } from "../../backup/cluster/verify-backup.ts";
 import { isRepository } from "../../backup/points/choose-point.ts";
 import { isS3 } from "../../backup/repository/s3-address.ts";
-import { restoreCluster } from "../../backup/restore/restore-cluster.ts";
+import { restoreCluster, restoreOnlyTokens } from "../../backup/restore/restore-cluster.ts";
 import { openPoint } from "../../backup/restore/restore-point.ts";
 import { type Restored, type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
 import { readMachineBackup, restoreMachine } from "../../offline/machine-tools.ts";
@@ -15,7 +15,7 @@ import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { CHOICE_ARGS, refuseChoice, SESSION_ARGS } from "./backup-flags.ts";
 import { holdingsNote, isOfMachine } from "./holdings-note.ts";
-import { summarize } from "./restore-summary.ts";
+import { summarize, summarizeTokens } from "./restore-summary.ts";
 import { nodeTransactionsNote } from "./transactions-note.ts";
 
 /** How the system and SQLite report a full disk, a quota, or a limit on the size of files. */
@@ -40,12 +40,19 @@ const CLUSTER_ARGS = {
     "Give namespaces another placement policy, as in 'eu=2,us=1:default n=5:n=3'",
   ),
   "with-tokens": booleanFlag("Also restore the access tokens, after which every request needs one"),
+  "only-tokens": booleanFlag(
+    "Restore only the access tokens, also into a cluster with keys. Those that it has revoked stay revoked",
+  ),
+  yes: booleanFlag("Do not ask before enabling transactions, which ends downgrades"),
   resume: valueFlag(
     "FILE",
     "The journal that lets a restore resume (default: in the backup; for a repository, here)",
   ),
   ...SESSION_ARGS,
 } as const;
+
+/** The flags that choose or resume a restore of keys. */
+const KEY_FLAGS = ["namespace", "prefix", "into", "map-policy", "with-tokens", "resume"];
 
 export function restoreCommand(platform: Platform): Command {
   return makeCommand({
@@ -94,6 +101,11 @@ export function restoreCommand(platform: Platform): Command {
           hasPoints
             ? openPoint(platform, args.backup, args, isStopped)
             : openBackup(platform, args.backup);
+        if (args["only-tokens"] === true) {
+          refuseFlags(args, KEY_FLAGS, "does not go with --only-tokens, which restores no keys");
+          await summarizeTokens(platform, args, await restoreOnlyTokens(platform, open, args));
+          return EXIT.done;
+        }
         const { backup, restored } = await restoreCluster(platform, open, args);
         await summarize(platform, backup, args, restored);
         return restored.checked.notRestored.size === 0 ? EXIT.done : EXIT.failed;
@@ -128,7 +140,7 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
       "Cannot make a new cluster without a name: give any word, such as --new-cluster drill",
     );
   }
-  const world = await platform.openDataWorld();
+  const world = await platform.openDataWorld(data);
   const request = { backup, data, wholeCluster, newCluster };
   const ofMachine = readMachineBackup(world, backup);
   const restoring: Promise<Restored> =

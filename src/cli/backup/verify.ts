@@ -57,7 +57,7 @@ export function verifyCommand(platform: Platform): Command {
         return await verifyBackup(platform, args.directory, args.json === true);
       }
       await refuseClusterDirectory(platform, args.directory);
-      const world = await platform.openDataWorld();
+      const world = await platform.openDataWorld(args.directory);
       if (isNodeBackup(world, args.directory)) refuseRepair(args);
       if (isMachineDirectory(world, args.directory)) {
         return await verifyMembers(platform, world, args);

@@ -1,8 +1,7 @@
 /** `--transactions true` cannot be undone, so the commands say that first. */
-import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import type { NamespaceView } from "../../program/remote/views.ts";
-import { TRANSACTIONS_WARNING } from "../../program/text/transactions-warning.ts";
+import { warnOfTransactions } from "../../program/text/transactions-warning.ts";
 
 /**
  * Warns if the PUT body enables transactions, and on a terminal asks unless `yes`. The server refuses them for another
@@ -17,8 +16,5 @@ export async function confirmTransactions(
 ): Promise<void> {
   const isEnabling = body["transactions"] === true && present?.transactions !== true;
   if (!isEnabling || (present?.kind ?? body["kind"]) !== "atomic") return;
-  await platform.stderr.write(TRANSACTIONS_WARNING);
-  if (yes === true || !platform.stdin.isTerminal) return;
-  if (await platform.confirm(`Enable transactions in ${name}?`)) return;
-  throw new CliError("Nothing was changed");
+  await warnOfTransactions(platform, [name], yes);
 }

@@ -148,8 +148,11 @@ export interface Platform extends Fetches {
   usableCores(): number;
   /** The machine's memory, or the limit of this process's control group if that is lower. */
   usableMemoryBytes(): number;
-  /** For commands that read data directories. */
-  openDataWorld(): Promise<DataWorld>;
+  /**
+   * For commands that use a data directory. What root creates in `directory` belongs to the directory's owner.
+   * @throws Error if root would have to follow a link of that user's to someone else's file.
+   */
+  openDataWorld(directory?: string): Promise<DataWorld>;
   /** For `gyre setup`. */
   openMachine(): Promise<Machine>;
   /** The child stops by itself when this process exits. @throws Error if the runtime is not installed. */

@@ -14,6 +14,7 @@ import {
 } from "../../core/base/limits.ts";
 import type { MachineClock } from "../../env/clock.ts";
 import { DiskFullError } from "../../env/disk.ts";
+import { RESTART_DUE } from "../../env/env.ts";
 import type { Worker } from "../../env/worker.ts";
 import { ask } from "../messages/ask.ts";
 import type { Needs } from "../replica/context.ts";
@@ -50,6 +51,7 @@ export class CopyCheck implements Worker {
    * progress made since then would hide a rollback.
    */
   readonly #opened: Seen;
+  readonly #followsOutdated: () => boolean;
   readonly #clock: MachineClock;
   readonly #startedMs: number;
   readonly #met = new Set<NodeId>();
@@ -67,13 +69,16 @@ export class CopyCheck implements Worker {
    * @param onCopy stores whatever else must be durable before a copy exits.
    * @param clock never overestimates a duration. The clock of `r` jumps when the wall clock is set at boot.
    * @param waitsForCoOwners the startup check lasts until every co-owner has responded.
+   * @param followsOutdated the node's previous process ran on an outdated database, so this is the one to keep.
    */
   constructor(
     r: Deps,
     onCopy: (isAtStart: boolean) => void,
     clock: MachineClock,
     waitsForCoOwners = false,
+    followsOutdated: () => boolean = () => false,
   ) {
+    this.#followsOutdated = followsOutdated;
     this.#coOwnerWait = waitsForCoOwners ? new CoOwnerWait(r) : null;
     this.#r = r;
     this.#onCopy = onCopy;
@@ -190,7 +195,9 @@ export class CopyCheck implements Worker {
         "owner then fail until an operator decides: see `gyre status`. " +
         "Restore backups with `gyre restore`; never copy a data directory.",
     });
-    return env.failStop("this database was rolled back, or is a copy of one that went on");
+    // Any other copy may have been started by mistake, and stays down.
+    const cause = this.#followsOutdated() ? RESTART_DUE : undefined;
+    return env.failStop("this database was rolled back, or is a copy of one that went on", cause);
   }
 
   /**

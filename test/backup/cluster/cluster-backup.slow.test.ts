@@ -253,6 +253,56 @@ describe("a cluster backup", () => {
     expect((await target.fetch("/v1/kv/default/k")).status).toBe(401);
   });
 
+  test("gives its tokens alone to a cluster in use, and brings back no revoked one", async () => {
+    const [cluster, target] = [await start("eu"), await start("eu")];
+    await ok(cluster, "PUT", "/v1/kv/default/k", { body: "old" });
+    const secret = ["--cluster-secret-file", "secret"];
+    const create = async (): Promise<{ id: string; token: string }> => {
+      const argv = [
+        "token",
+        "create",
+        "--allow",
+        "read",
+        "--namespace",
+        "default",
+        ...secret,
+        "--json",
+      ];
+      return JSON.parse((await succeeds(cli(cluster), ...argv)).outText());
+    };
+    const tokens = [await create(), await create(), await create()] as const;
+    const [, revokedThere, revokedHere] = tokens;
+    const admin = await succeeds(cli(cluster), "token", "create", "--allow", "admin", ...secret);
+    await succeeds(cli(cluster), "token", "revoke", revokedThere.id, ...secret);
+    const source = cli(cluster);
+    source.environment["GYRE_TOKEN"] = admin.outText().trim();
+    const { stored } = await succeeds(source, "backup", "--cluster", "b");
+    const reads = () =>
+      Promise.all(
+        tokens.map(async ({ token }) => {
+          const headers = { authorization: `Bearer ${token}` };
+          const response = await target.fetch("/v1/kv/default/k", { headers });
+          return response.ok ? await response.text() : response.status;
+        }),
+      );
+    const first = await succeeds(cli(target, stored), "restore", "b");
+    expect(first.outText()).toContain("--only-tokens");
+    await ok(target, "PUT", "/v1/kv/default/k", { body: "new" });
+    const restore = ["restore", "b", "--only-tokens"];
+    expect(await cli(target, stored).run(...restore)).toBe(1);
+    expect(await cli(target, stored).run(...restore, ...secret, "--namespace", "default")).toBe(2);
+    await succeeds(cli(target, stored), ...restore, ...secret);
+    expect(await reads()).toEqual(["new", 401, "new"]);
+    await succeeds(cli(target), "token", "revoke", revokedHere.id, ...secret);
+    const again = cli(target, stored);
+    again.environment["GYRE_TOKEN"] = admin.outText().trim();
+    await succeeds(again, ...restore, "--json");
+    expect(JSON.parse(again.outText()).tokens).toContainEqual(
+      expect.objectContaining({ id: revokedHere.id, revoked: true }),
+    );
+    expect(await reads()).toEqual(["new", 401, 401]);
+  });
+
   test("moves on from a server that is cut off from its peers, and misses no revocation because of it", async () => {
     const cluster = await start("eu", "us", "ap");
     const second = "http://127.0.0.1:1";

@@ -9,6 +9,7 @@ import {
 import { isoTime } from "../../../src/program/text/output.ts";
 import { createFakePlatform } from "../../support/cli-platform.ts";
 import { LiveCluster } from "../../support/live-cluster.ts";
+import { cli } from "./live-commands.ts";
 
 const cluster = await LiveCluster.start(7100, ["eu"]);
 afterAll(() => cluster.stop());
@@ -50,6 +51,19 @@ test("a restore enables transactions after a warning, and says which may be inco
   expect(out).toContain(`between ${isoTime(manifest.startedAtMs)} and`);
   expect(out).toContain("acknowledged earlier are whole");
   expect(await transactionsOf("copy")).toBe(true);
+});
+
+test("on a terminal a restore asks before it enables transactions, unless it has --yes", async () => {
+  const atTerminal = (confirms: boolean, from: string, into: string, ...more: string[]) =>
+    Object.assign(cli(cluster, platform.stored), { stdinIsTerminal: true, confirms }).run(
+      ...["restore", "b", "--namespace", from, "--into", into, ...more],
+    );
+  expect(await atTerminal(false, "app", "asked")).toBe(1);
+  expect((await cluster.fetch("/v1/namespaces/asked")).status).toBe(404);
+  expect(await atTerminal(true, "app", "asked")).toBe(0);
+  expect(await atTerminal(false, "app", "unasked", "--yes")).toBe(0);
+  expect([await transactionsOf("asked"), await transactionsOf("unasked")]).toEqual([true, true]);
+  expect(await atTerminal(false, "locks", "harmless")).toBe(0);
 });
 
 test("with --json the namespace is marked, and the warning goes to stderr", async () => {

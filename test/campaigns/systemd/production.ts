@@ -135,6 +135,6 @@ function restoreNode(guest: Guest): void {
     "inactive",
   );
   guest.must("gyre restore /mnt/node-backups/backup-* --data /var/lib/gyre");
-  guest.must("chown -R gyre: /var/lib/gyre; systemctl start gyre");
+  guest.must("systemctl start gyre");
   guest.until(`journalctl --unit gyre --priority warning..warning | grep '"level":"warn'`);
 }

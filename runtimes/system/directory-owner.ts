@@ -1,0 +1,170 @@
+/**
+ * Root may run a command on a data directory that belongs to the node's user. What it creates there must belong to that
+ * user too, or the node could not start. And that user's links must not lead root to other files
+ * (docs/decisions/0119-recovery-in-one-step.md).
+ */
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  fsyncSync,
+  lchownSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  type Stats,
+  statSync,
+} from "node:fs";
+import { join, resolve, sep } from "node:path";
+import type { Files } from "../../src/env/files.ts";
+import type { SqliteDriver } from "../../src/env/sqlite.ts";
+import { effectiveUserId } from "./process-user.ts";
+
+const ROOT = 0;
+/** Root cannot give files away here: it lacks the capability, or the file system or user namespace lacks that user. */
+const NO_CHOWN: readonly unknown[] = ["EPERM", "EINVAL", "ENOTSUP", "ENOSYS"];
+
+interface DataAccess {
+  readonly files: Files;
+  readonly driver: SqliteDriver;
+}
+
+/**
+ * Each file gets its owner as it is created, so that an interrupted command leaves none of root's. Returns `access`
+ * itself unless this process is root and `directory` is another user's. @throws Error if a link there is unsafe.
+ */
+export function keepingOwner(access: DataAccess, directory: string): DataAccess {
+  const root = resolve(directory);
+  const owner = otherOwnerOf(root);
+  if (owner === null) return access;
+  refuseUnsafeLinks(root, owner);
+  const { files, driver } = access;
+  /** Wraps an operation that creates the path in its argument number `at`. */
+  const giving =
+    <Given extends unknown[], Result>(act: (...given: Given) => Result, at = 0) =>
+    (...given: Given): Result => {
+      const give = <T>(result: T): T => {
+        giveAway(root, String(given[at]), owner, true);
+        return result;
+      };
+      const result = act(...given);
+      return result instanceof Promise ? (result.then(give) as Result) : give(result);
+    };
+  const valueFiles: Files["valueFiles"] = (path, isSynced) => {
+    const values = files.valueFiles(path, isSynced);
+    const create: typeof values.create = async (name) => {
+      const file = await values.create(name);
+      // The file's own fsync follows.
+      giveAway(root, join(path, name), owner, false);
+      return file;
+    };
+    return { ...values, create };
+  };
+  const open: SqliteDriver["open"] = (path, options) => driver.open(path, options);
+  return {
+    files: {
+      ...files,
+      makeDirectory: giving(files.makeDirectory),
+      makeDirectoryAsync: giving(files.makeDirectoryAsync),
+      append: giving(files.append),
+      write: giving(files.write),
+      writeAsync: giving(files.writeAsync),
+      openMark: giving(files.openMark),
+      // SQLite makes the copy for a backup by itself, which is then synced.
+      syncAsync: giving(files.syncAsync),
+      lock: giving(files.lock),
+      copySync: giving(files.copySync, 1),
+      copy: giving(files.copy, 1),
+      share: giving(files.share, 1),
+      valueFiles,
+    },
+    // SQLite itself gives a database's owner to its log.
+    driver: {
+      ...driver,
+      open: (path, options) => (options?.readOnly === true ? open : giving(open))(path, options),
+    },
+  };
+}
+
+/** The same for the entries of `directory` in the data directory `root`, which were made without `Files`. */
+export function keepOwnerOfEntries(root: string, directory: string): void {
+  const owner = otherOwnerOf(root);
+  if (owner === null) return;
+  for (const name of readdirSync(directory)) giveAway(root, join(directory, name), owner, false);
+}
+
+/** Null unless this process is root, and the directory is another user's. */
+function otherOwnerOf(directory: string): Stats | null {
+  const found = effectiveUserId() === ROOT ? statIfPossible(directory) : undefined;
+  return found?.isDirectory() === true && found.uid !== ROOT ? found : null;
+}
+
+/** The command itself reports a path that it cannot use. */
+function statIfPossible(path: string): Stats | undefined {
+  try {
+    return statSync(path);
+  } catch {
+    return undefined;
+  }
+}
+
+/** A link is safe if root has made it, or if it leads to what the directory's owner has anyway. */
+function refuseUnsafeLinks(directory: string, owner: Stats): void {
+  for (const path of linksIn(directory)) {
+    const link = lstatSync(path, { throwIfNoEntry: false });
+    if (link === undefined || link.uid === ROOT || statIfPossible(path)?.uid === owner.uid)
+      continue;
+    throw new Error(
+      `Refusing to follow ${path} as root: this link does not lead to a file of uid ${owner.uid}, who owns ` +
+        `${directory}. Remove the link, or run the command as that user`,
+    );
+  }
+}
+
+/** Those in the directory of a node, or in those of a machine's members. */
+function linksIn(directory: string): string[] {
+  const entriesOf = (path: string) =>
+    statIfPossible(path)?.isDirectory() === true ? readdirSync(path, { withFileTypes: true }) : [];
+  const members = join(directory, "members");
+  const ofMembers = entriesOf(members).map(({ name }) => join(members, name));
+  return [directory, join(directory, "supervisor"), members, ...ofMembers].flatMap((path) =>
+    entriesOf(path).flatMap((entry) => (entry.isSymbolicLink() ? join(path, entry.name) : [])),
+  );
+}
+
+/** Gives `path` and the directories between it and `root` to the owner. Does nothing for a path elsewhere. */
+function giveAway(root: string, path: string, owner: Stats, isSynced: boolean): void {
+  const absolute = resolve(path);
+  if (!absolute.startsWith(root + sep)) return;
+  let parent = root;
+  for (const name of absolute.slice(root.length + 1).split(sep)) {
+    try {
+      giveEntry(parent, name, owner, isSynced);
+    } catch (error) {
+      if (!NO_CHOWN.includes((error as NodeJS.ErrnoException).code)) throw error;
+    }
+    parent = join(parent, name);
+  }
+}
+
+/**
+ * Changes only an entry of a directory that the owner has already. On Linux the descriptor pins that directory,
+ * whatever the owner renames meanwhile. The entry is never opened, because closing it would drop our lock on it.
+ */
+function giveEntry(parent: string, name: string, { uid, gid }: Stats, isSynced: boolean): void {
+  const descriptor = openSync(parent, constants.O_RDONLY | constants.O_DIRECTORY);
+  try {
+    if (fstatSync(descriptor).uid !== uid) return;
+    const pinned = `/proc/self/fd/${descriptor}`;
+    const path = join(existsSync(pinned) ? pinned : parent, name);
+    const entry = lstatSync(path, { throwIfNoEntry: false });
+    if (entry?.uid !== ROOT) return;
+    // A file with a second name may be any of root's.
+    if (!entry.isDirectory() && (entry.isSymbolicLink() || entry.nlink > 1)) return;
+    lchownSync(path, uid, gid);
+    if (isSynced) fsyncSync(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
+}

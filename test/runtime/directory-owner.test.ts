@@ -1,0 +1,109 @@
+/** Commands that root runs on another user's data directory. Only root can make one. */
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import {
+  chownSync,
+  existsSync,
+  lchownSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { createDataWorld } from "../../runtimes/cli/data-world.ts";
+import { keepOwnerOfEntries } from "../../runtimes/system/directory-owner.ts";
+import { createFakePlatform } from "../support/cli-platform.ts";
+import { openTestDirectory } from "../support/data-directories.ts";
+import {
+  systemDriver,
+  type TemporaryDirectory,
+  temporaryDirectory,
+} from "../support/sqlite-drivers.ts";
+
+const [USER, GROUP] = [4321, 4322];
+const driver = await systemDriver();
+let temporary: TemporaryDirectory;
+const at = (...names: string[]): string => join(temporary.path, ...names);
+
+function gyre(...argv: string[]): Promise<number> {
+  const openDataWorld = (directory?: string) => createDataWorld(driver, directory);
+  return Object.assign(createFakePlatform(), { openDataWorld }).run(...argv);
+}
+
+function ownersIn(directory: string): string[] {
+  const names = readdirSync(directory, { recursive: true, encoding: "utf8" });
+  const found = names.map((name) => lstatSync(join(directory, name)));
+  return [...new Set(found.map(({ uid, gid }) => `${uid}:${gid}`))];
+}
+
+function plantLink(target: string, ...names: string[]): void {
+  symlinkSync(target, at(...names));
+  lchownSync(at(...names), USER, GROUP);
+}
+
+describe.skipIf(process.geteuid?.() !== 0)("in another user's data directory, root", () => {
+  beforeEach(async () => {
+    temporary = temporaryDirectory();
+    openTestDirectory(driver, at("source")).close();
+    expect(await gyre("backup", "--data", at("source"), "--to", at("backup"))).toBe(0);
+    mkdirSync(at("data"));
+    chownSync(at("data"), USER, GROUP);
+  });
+  afterEach(() => temporary.remove());
+
+  test("restores, verifies and backs up, and leaves only that user's files there", async () => {
+    expect(await gyre("restore", at("backup"), "--data", at("data"))).toBe(0);
+    expect(await gyre("verify", at("data"))).toBe(0);
+    expect(ownersIn(at("data"))).toEqual([`${USER}:${GROUP}`]);
+    chownSync(at("source"), USER, GROUP);
+    expect(await gyre("backup", "--data", at("source"), "--to", at("second"))).toBe(0);
+    expect([ownersIn(at("backup")), ownersIn(at("second"))]).toEqual([["0:0"], ["0:0"]]);
+  });
+
+  test("gives each file away at once, so that an interrupted command leaves none", async () => {
+    const world = await createDataWorld(driver, at("data"));
+    const member = at("data", "members", "1");
+    world.files.makeDirectory(member);
+    const lock = world.files.lock(join(member, "lock"));
+    const database = world.driver.open(join(member, "gyre.db"));
+    database.exec("PRAGMA journal_mode=WAL; CREATE TABLE a (b)");
+    const value = await world.files.valueFiles(join(member, "values"), true).create("a".repeat(24));
+    mkdirSync(at("data", "supervisor", "m0"), { recursive: true });
+    keepOwnerOfEntries(at("data"), at("data", "supervisor"));
+    expect(ownersIn(at("data"))).toEqual([`${USER}:${GROUP}`]);
+    await value.abandon();
+    database.close();
+    lock.release();
+  });
+
+  test.each([["lock"], ["identity.json.new"], ["members", "1", "lock"]])(
+    "follows no link of that user's at %s",
+    async (...names) => {
+      if (names.length > 1) mkdirSync(at("data", "members", "1"), { recursive: true });
+      plantLink(at("elsewhere"), "data", ...names);
+      expect(await gyre("restore", at("backup"), "--data", at("data"))).toBe(1);
+      await expect(createDataWorld(driver, at("data"))).rejects.toThrow("Refusing to follow");
+      expect(existsSync(at("elsewhere"))).toBe(false);
+    },
+  );
+
+  test("follows a link to that user's own directory, and gives none of root's files away", async () => {
+    for (const name of ["disk", "private"]) mkdirSync(at(name));
+    chownSync(at("disk"), USER, GROUP);
+    plantLink(at("disk"), "data", "values");
+    const { files } = await createDataWorld(driver, at("data"));
+    files.write(at("data", "values", "a"), new Uint8Array(1));
+    expect(ownersIn(at("disk"))).toEqual([`${USER}:${GROUP}`]);
+    // These appear after the check.
+    writeFileSync(at("private", "file"), "");
+    plantLink(at("private"), "data", "directory");
+    plantLink(at("private", "file"), "data", "soft");
+    for (const name of ["directory/file", "soft"]) files.append(at("data", name), new Uint8Array());
+    linkSync(at("private", "file"), at("data", "hard"));
+    files.append(at("data", "hard"), new Uint8Array());
+    expect([lstatSync(at("private")).uid, ownersIn(at("private"))]).toEqual([0, ["0:0"]]);
+  });
+});
