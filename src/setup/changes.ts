@@ -91,7 +91,11 @@ export async function certificateChanges(
   return changes;
 }
 
-async function optionChanges(files: CliFiles, machine: Machine, plan: Plan): Promise<Change[]> {
+export async function optionChanges(
+  files: CliFiles,
+  machine: Machine,
+  plan: Pick<Plan, "options">,
+): Promise<Change[]> {
   const before = (await files.readText(OPTIONS_FILE)) ?? "";
   if (before === plan.options) return [];
   const present = readVariables(before);

@@ -2,6 +2,7 @@
 import {
   ADMISSION_DUE,
   AWAITS_ORDER,
+  HAS_MEMBER_ADDRESS,
   NOT_ADMITTED,
   NOT_IN_LAYOUT,
 } from "../core/text/admission-text.ts";
@@ -38,39 +39,53 @@ type Started =
   | { readonly kind: "ready" | "joining" | "held" }
   | { readonly kind: "waiting"; readonly reason: string };
 
+/** The caller stops a replacement that fails, so it is followed until it is a member. */
+interface Replacing {
+  /** Gets each result of `whyNotReady` but the last. It may throw, to give up. */
+  onReason(reason: string | undefined): void;
+}
+
 /** @throws CliError if the node exits, does not fit its peers, is not admitted, or is not ready in time. */
 export async function followStart(
   platform: Platform,
   machine: Machine,
-  { config, secretFile }: Plan,
+  plan: Plan,
+  replacing?: Replacing,
 ): Promise<Started> {
   const { clock } = platform;
-  const url = localUrl(config);
+  const url = localUrl(plan.config);
   const startMs = clock.monotonicMs();
+  const goesOn = (text: string): string => (replacing === undefined ? text : "");
   let unblockedMs = clock.monotonicMs();
   for (;;) {
     const reason = await whyNotReady(platform, url);
     if (reason === null) return { kind: "ready" };
-    if (reason === ADMISSION_DUE) return { kind: "joining" };
-    if (reason === NOT_ADMITTED + AWAITS_ORDER) return { kind: "held" };
+    replacing?.onReason(reason);
+    const started = replacing === undefined ? startedBy(reason ?? "") : null;
+    if (started !== null) return started;
     const isBlocked = BLOCKED.test(reason ?? "");
     if (!isBlocked) unblockedMs = clock.monotonicMs();
     if (reason === undefined) {
       const state = await unitState(machine);
       if (state !== "active") throw await stopped(machine, `its unit is ${state}`);
     } else if (isBlocked) {
-      if (clock.monotonicMs() - unblockedMs >= OBSTACLE_MS) throw notAdmitted(reason, secretFile);
+      if (clock.monotonicMs() - unblockedMs >= OBSTACLE_MS) {
+        throw new CliError(
+          `The node runs, but the cluster does not admit it: ${reason.replace(NOT_ADMITTED, "")}` +
+            goesOn(whileNotAdmitted(reason, plan)),
+        );
+      }
     } else if (MISCONFIGURED.test(reason)) {
       throw new CliError(
         `The node runs, but is not ready: ${reason}. Use --peers on one machine only, and its newest ` +
-          "join token on all others. The node keeps trying, and this command can be run again",
+          `join token on all others${goesOn(". The node keeps trying, and this command can be run again")}`,
       );
-    } else if (FOUNDER_ABSENT.test(reason)) return { kind: "waiting", reason };
+    }
     const timeoutMs = reason === NOT_IN_LAYOUT ? ADMISSION_TIMEOUT_MS : START_TIMEOUT_MS;
     if (clock.monotonicMs() - startMs >= timeoutMs) {
       throw new CliError(
         `The node runs, but is not ready after ${timeoutMs / 1000} s: ${reason ?? `${url} does not respond`}. ` +
-          "It keeps trying. See: journalctl --unit gyre",
+          `${goesOn("It keeps trying. ")}See: journalctl --unit gyre`,
         { exitCode: EXIT.notReached },
       );
     }
@@ -78,15 +93,27 @@ export async function followStart(
   }
 }
 
-function notAdmitted(reason: string, secretFile: string): CliError {
-  return new CliError(
-    `The node runs, but the cluster does not admit it: ${reason.replace(NOT_ADMITTED, "")}\n` +
-      `The node keeps asking. To see whether it has joined: gyre status --cluster-secret-file ${shellWord(secretFile)}`,
-  );
+/** Null unless the node needs nothing more on this machine. */
+function startedBy(reason: string): Started | null {
+  if (reason === ADMISSION_DUE) return { kind: "joining" };
+  if (reason === NOT_ADMITTED + AWAITS_ORDER) return { kind: "held" };
+  const isFault = BLOCKED.test(reason) || MISCONFIGURED.test(reason);
+  return !isFault && FOUNDER_ABSENT.test(reason) ? { kind: "waiting", reason } : null;
+}
+
+function whileNotAdmitted(reason: string, { config, secretFile }: Plan): string {
+  const own = shellWord(new URL(config.node.peerUrl).hostname);
+  const replace = reason.includes(HAS_MEMBER_ADDRESS)
+    ? `\nOr let setup replace that member's machine: gyre setup --replace ${own}`
+    : "";
+  return `${replace}\nThe node keeps asking. To see whether it has joined: gyre status --cluster-secret-file ${shellWord(secretFile)}`;
 }
 
 /** Null if the node is ready, and undefined if it does not respond. */
-async function whyNotReady(platform: Platform, url: string): Promise<string | null | undefined> {
+export async function whyNotReady(
+  platform: Platform,
+  url: string,
+): Promise<string | null | undefined> {
   const abort = new AbortController();
   const timer = platform.clock.after(REQUEST_TIMEOUT_MS, () => abort.abort());
   try {
@@ -110,12 +137,21 @@ function joinCommand({ config, cores }: Plan): string {
   ].join(" ");
 }
 
+function urlFlag({ config }: Plan): string {
+  const url = localUrl(config);
+  return url === DEFAULT_URL ? "" : ` --url ${shellWord(url)}`;
+}
+
+/** With these, a command on this machine reaches its node without a token. */
+export function observingFlags(plan: Plan): string {
+  return `--cluster-secret-file ${shellWord(plan.secretFile)}${urlFlag(plan)}`;
+}
+
 export function nextSteps(started: Started, plan: Plan): string {
   const { config, cores, certificate, secretFile } = plan;
-  const url = localUrl(config);
-  const at = url === DEFAULT_URL ? "" : ` --url ${shellWord(url)}`;
+  const at = urlFlag(plan);
   const secretFlag = `--cluster-secret-file ${shellWord(secretFile)}`;
-  const secret = `${secretFlag}${at}`;
+  const secret = observingFlags(plan);
   const change = stepsAfterChange(cores, (words) => `gyre ${words}${at}`, secretFlag);
   if (change !== null && started.kind === "ready") return `The node is ready. ${change}`;
   const peerPorts = listenersOf(config, cores.after)

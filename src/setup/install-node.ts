@@ -12,6 +12,7 @@ import { followStart, nextSteps } from "./follow-start.ts";
 import { formatJoinToken } from "./join-token.ts";
 import { EXECUTABLE, HTTPS_DROP_IN, OPTIONS_FILE } from "./paths.ts";
 import { joinTokenOf, makePlan, type Plan, type SetupFlags } from "./plan.ts";
+import { checkCanReplace, replaceMachine } from "./replacement.ts";
 import { checkPortsFree, listenersOf, startService, systemdFault, unitState } from "./service.ts";
 
 /** Exists from the first change until the restart, so that the run after an interrupted one still restarts. */
@@ -46,6 +47,8 @@ export async function setUp(
   const hasSystemd = noSystemd === null;
   const adoption = hasSystemd ? await readAdoption(files, machine, flags) : null;
   const plan = await makePlan(platform, machine, flags, hasSystemd, adoption?.variables ?? {});
+  const { replace } = flags;
+  if (replace !== undefined) await checkCanReplace(platform, plan, replace, noSystemd);
   const isRenewal = hasSystemd && adoption === null && (await onlyRenews(platform, machine, flags));
   const mayStart = hasSystemd && !isRenewal;
   const { first, last, directories } =
@@ -79,9 +82,14 @@ export async function setUp(
     if (!isDryRun) await change.apply();
   }
   if (needsRestart) await say("  enable gyre.service, and start or restart it");
+  if (replace !== undefined)
+    await say(`  ask the cluster to replace ${replace}, which must be down`);
   if (flags.peers !== undefined && !isDryRun) await printJoinToken(platform, plan);
   if (!hasSystemd) {
     await say(`${noSystemd}. Have your service manager run:\n  ${serveLine(machine, plan)}`);
+  } else if (!isDryRun && replace !== undefined) {
+    await say(await replaceMachine(platform, machine, plan, replace));
+    await files.remove(RESTART_DUE);
   } else if (!isDryRun) {
     const cores = adoption === null ? plan.cores : { ...plan.cores, before: 0 };
     const action = needsRestart ? "restart" : "start";
@@ -154,6 +162,7 @@ async function onlyRenews(
     flags.machine,
     flags.cores,
     flags.address,
+    flags.replace,
   ];
   if (flags["https-cert"] === undefined || others.some((flag) => flag !== undefined)) return false;
   if ((await files.sizeBytes(HTTPS_DROP_IN)) === undefined) return false;

@@ -30,6 +30,7 @@ export interface SetupFlags {
   readonly cores: string | undefined;
   readonly address: string | undefined;
   readonly "behind-nat": boolean | undefined;
+  readonly replace: string | undefined;
   readonly "https-cert": string | undefined;
   readonly "https-key": string | undefined;
 }
@@ -109,7 +110,7 @@ export async function makePlan(
   const isFirst = flags.peers !== undefined;
   const path = environment["GYRE_CONFIG"];
   const file = path ? { path, text: (await files.readText(path)) ?? "" } : null;
-  const given = { region, zone, machine: label, cores };
+  const given = { region, zone, machine: label, cores, replace: flags.replace };
   const config = resolveServeConfig({ flags: given, environment, file });
   return {
     options: withVariables(before ?? OPTIONS_HEADER, wanted),

@@ -74,7 +74,7 @@ function execute(host: FakeHost, line: string): { isOk: boolean; output: string 
     return { isOk: host.commands.some((each) => added.test(each)), output: "" };
   }
   host.commands.push(line);
-  if (line === "systemctl stop gyre") host.unitState = "inactive";
+  if (/^systemctl (?:stop|disable --now) gyre$/.test(line)) host.unitState = "inactive";
   const isStart = line === "systemctl start gyre" && host.unitState !== "active";
   if (isStart || line === "systemctl restart gyre") {
     host.starts += 1;

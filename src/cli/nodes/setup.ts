@@ -29,6 +29,10 @@ const SETUP_ARGS = {
   "behind-nat": booleanFlag(
     "--address is on none of this machine's interfaces, so listen on all of them",
   ),
+  replace: valueFlag(
+    "MACHINE",
+    "Take the place of this lost machine, which must be down: its address, label or node id",
+  ),
   "https-cert": valueFlag(
     "FILE",
     "PEM certificate and intermediates to install, for HTTPS on port 7443",
@@ -48,6 +52,7 @@ export const setupCommand = makeCommand({
   examples: [
     "gyre setup --peers 10.0.0.1,10.0.0.2,10.0.0.3 --region eu",
     "gyre setup --join-token - --region us",
+    "gyre setup --join-token - --replace 10.0.0.3",
     "gyre setup --cores all",
   ],
   run: async (args, platform) => {
@@ -57,6 +62,8 @@ export const setupCommand = makeCommand({
     if (isPrintOnly) refuseFlags(args, others, "does not go with --print-join-token");
     if (args.peers !== undefined)
       refuseFlags(args, ["join-token"], "does not go with --peers: the token has the peers");
+    if (args.peers !== undefined)
+      refuseFlags(args, ["replace"], "does not go with --peers: give the cluster's --join-token");
     if ((args["https-cert"] === undefined) !== (args["https-key"] === undefined))
       throw usageError("Give both --https-cert and --https-key, or neither");
     if (args.address === undefined) refuseFlags(args, ["behind-nat"], "needs --address");

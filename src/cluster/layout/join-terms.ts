@@ -3,7 +3,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { usesMachines } from "../../core/layout/machines.ts";
-import { AWAITS_ORDER } from "../../core/text/admission-text.ts";
+import { AWAITS_ORDER, HAS_MEMBER_ADDRESS } from "../../core/text/admission-text.ts";
 import { idPrefix } from "../../core/text/node-names.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import { labelWait } from "./join-labels.ts";
@@ -35,7 +35,7 @@ export function joinTerms(
   if (former !== undefined) {
     const old = idPrefix(former);
     return wait(
-      `It has the peer address of member ${old}. If that node's disk is lost: ` +
+      `${HAS_MEMBER_ADDRESS} ${old}. If that node's disk is lost: ` +
         `gyre cluster replace ${old} ${idPrefix(newcomer.id)}`,
     );
   }

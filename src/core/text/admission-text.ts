@@ -8,3 +8,5 @@ export const NOT_ADMITTED = "not admitted: ";
 /** The one cause that the operator has asked for. */
 export const AWAITS_ORDER =
   "It was started with --auto-join=false, and joins when a plan is applied: gyre cluster plan";
+/** The member's id follows. */
+export const HAS_MEMBER_ADDRESS = "It has the peer address of member";

@@ -14,6 +14,7 @@ import { parseArgs } from "node:util";
 import { commandsUntilPut, type PageBlock, pageBlocks } from "../../harness/production-page.ts";
 import { adoptTemplate, changeCores, type Shell } from "./cores.ts";
 import { ADDRESSES, Machines } from "./machines.ts";
+import { replaceOnly } from "./replacement.ts";
 import { operateTwoCores } from "./two-cores.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
@@ -25,6 +26,8 @@ const [KEY, VALUE] = ["a-key-to-look-for", "a-value-to-look-for"];
 const PARTS = {
   production: goToProduction,
   "two-cores": goToProductionOnTwoCores,
+  replacement: () => replaceOnly(emptyMachines(), ""),
+  "replacement-cores": () => replaceOnly(emptyMachines(), "--cores 2"),
   cores: () => changeCores(emptyMachines()),
   adoption: () => adoptTemplate(emptyMachines()),
 };

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Shell } from "./cores.ts";
 import { ADDRESSES } from "./machines.ts";
+import { replaceLostMachine } from "./replacement.ts";
 
 const [FIRST, SECOND, THIRD] = ADDRESSES;
 const HTTPS = "--https-cert fullchain.pem --https-key privkey.pem";
@@ -64,22 +65,9 @@ function renewCertificate({ must }: Shell): void {
   assert.equal(must(SECOND, pid), before);
 }
 
-/** The third machine loses its disk, and is set up again at its address. */
 function replaceMachine(shell: Shell): void {
-  const { must, mustFail } = shell;
-  must(
-    THIRD,
-    `pid=$(cat /run/stand-in/gyre.pid); kill -9 $pid $(cat /proc/$pid/task/*/children)
-    while systemctl is-active gyre; do sleep 1; done; rm -r /etc/gyre /etc/systemd/system/* /var/lib/gyre`,
-  );
-  must(FIRST, "until gyre status | grep 'Machine .* is down, with 2 nodes'; do sleep 1; done");
-  must(FIRST, `gyre put meanwhile written --url https://${SECOND}:7443`);
-  mustFail(FIRST, `gyre cluster can-stop ${SECOND} >&2`, /must not be stopped/);
-  mustFail(THIRD, `./gyre setup --join-token join-token ${HTTPS} --cores 2`, /cluster replace/);
-  mustFail(FIRST, "gyre doctor >&2", /waits at its address.*\n +gyre cluster replace m-\w+ m-\w+/);
-  must(FIRST, `gyre cluster replace ${THIRD} ${THIRD} --yes --wait`);
+  replaceLostMachine(shell, `${HTTPS} --cores 2`);
   expectWhole(shell);
-  assert.equal(must(FIRST, "gyre get meanwhile --consistency all"), "written");
 }
 
 /** The first machine goes to one member and back, with the commands that setup prints. */
