@@ -79,11 +79,11 @@ describe.skipIf(process.geteuid?.() !== 0)("in another user's data directory, ro
     lock.release();
   });
 
-  test.each([["lock"], ["identity.json.new"], ["members", "1", "lock"]])(
+  test.each(["lock", "identity.json.new", "members/1/lock"])(
     "follows no link of that user's at %s",
-    async (...names) => {
-      if (names.length > 1) mkdirSync(at("data", "members", "1"), { recursive: true });
-      plantLink(at("elsewhere"), "data", ...names);
+    async (name) => {
+      if (name.includes("/")) mkdirSync(at("data", "members", "1"), { recursive: true });
+      plantLink(at("elsewhere"), "data", name);
       expect(await gyre("restore", at("backup"), "--data", at("data"))).toBe(1);
       await expect(createDataWorld(driver, at("data"))).rejects.toThrow("Refusing to follow");
       expect(existsSync(at("elsewhere"))).toBe(false);

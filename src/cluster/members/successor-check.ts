@@ -4,6 +4,7 @@
  * good: a supervisor would otherwise restart a duplicate until it takes the node's place.
  */
 import type { NodeId } from "../../core/base/ids.ts";
+import { RESTART_DUE } from "../../env/env.ts";
 import { call } from "../peers/wire/control-message.ts";
 import { PeerError } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
@@ -41,7 +42,9 @@ export class SuccessorCheck {
         otherAddress: successor.peerUrl,
       };
       env.logger.error("database-is-a-copy", { ...fields, advice: COPY_ADVICE });
-      env.failStop("another process was this node after this database was last used");
+      // If the other one was outdated, this is the directory to keep.
+      const cause = successor.isOutdated === true ? RESTART_DUE : undefined;
+      env.failStop("another process was this node after this database was last used", cause);
     }
     return SECOND_PROBE_MS;
   }
