@@ -3,7 +3,7 @@
  *
  *   npm run bench -- backup [--runtime node|bun|deno] [--mebibytes 1024] [--directory DIR]
  *
- * Fails if a request fails, or if `gyre verify` rejects the backup.
+ * Fails if a request fails, or if the backup cannot be restored and verified.
  */
 import { execFile } from "node:child_process";
 import { randomBytes, randomInt } from "node:crypto";
@@ -112,9 +112,11 @@ try {
   console.log(`during the backup  ${during}`);
   const made = JSON.parse(await backup) as { path: string; rows: number };
   if (made.rows <= rows) throw new Error(`The backup has only ${made.rows} rows`);
-  await gyre("verify", made.path);
-  console.log("the backup is sound");
   console.log(`without a backup   ${await measureDuring(pause(tookMs))}`);
+  const restored = `${cluster.directory}/restored`;
+  await gyre("restore", made.path, "--data", restored);
+  await gyre("verify", restored);
+  console.log("the backup restores, and is sound");
 } finally {
   await cluster.close();
 }

@@ -117,7 +117,8 @@ class SqliteConnection implements SqliteDatabase {
       if (typeof threads === "object" && this.#file !== undefined) {
         const parts = { ...threads, path: resolve(path), file: this.#file, translate };
         this.#database = threads.openUri(sharedUri(parts.path));
-        this.#thread = new CheckpointThread({ ...parts, beforeRun: this.#beforeCheckpoint });
+        const beforeRun = (): void => this.#translated(this.#beforeCheckpoint);
+        this.#thread = new CheckpointThread({ ...parts, beforeRun });
       } else this.#database = open();
     } catch (error) {
       throw translate(error);
@@ -149,8 +150,10 @@ class SqliteConnection implements SqliteDatabase {
 
   exec(sql: string): void {
     if (this.#shared.isAbandoned) throw abandonedError();
-    if (this.#copies.size > 0 && CHECKPOINTS.test(sql)) this.#beforeCheckpoint();
-    this.#translated(() => this.#database.exec(sql));
+    this.#translated(() => {
+      if (this.#copies.size > 0 && CHECKPOINTS.test(sql)) this.#beforeCheckpoint();
+      this.#database.exec(sql);
+    });
   }
 
   prepare(sql: string): SqliteStatement {

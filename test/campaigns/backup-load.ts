@@ -5,6 +5,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { systemClock } from "../../runtimes/system/system-clock.ts";
 import { createSystemFiles } from "../../runtimes/system/system-files.ts";
 import { verdictOf, verifyData } from "../../src/offline/data-tools.ts";
+import { restoreBackup } from "../../src/storage/directory/restore.ts";
 import { ask, jsonOf } from "../harness/requests.ts";
 import { createTestHasher } from "../support/hasher.ts";
 import { systemDriver } from "../support/sqlite-drivers.ts";
@@ -71,7 +72,9 @@ export class BackupLoad {
         this.figures.interrupted++;
         continue;
       }
-      const { findings } = await verifyData(world, path, () => Promise.resolve());
+      const target = `${path}-restored`;
+      await restoreBackup({ ...world, backup: path, target, afresh: null });
+      const { findings } = await verifyData(world, target, () => Promise.resolve());
       if (verdictOf(findings) !== "sound")
         throw new Error(`${path} is not sound after the cut: ${JSON.stringify(findings)}`);
       if (this.#acknowledged.has(name)) this.figures.verified++;
