@@ -147,7 +147,7 @@ export interface NodeOptions {
  * one only through a `Late`. Nothing runs before `start`. @throws Error when the configuration or the disk is unusable.
  */
 export function createNode(options: NodeOptions): GyreNode {
-  const { config, env, data } = options;
+  const { env, data } = options;
   const { promise: removed, resolve: onRemoved } = Promise.withResolvers<void>();
   let stopping = false;
   const base = createBase(options);
@@ -157,15 +157,11 @@ export function createNode(options: NodeOptions): GyreNode {
   const markWorkers = onlyCopyWorkers(data, env.logger, cluster, () => store.isStalled);
   const plane = base.dataPlane.set(
     createDataPlane({
-      config,
+      ...base,
       env: base.wakeful,
       awakeClock: env.clock,
-      data,
-      keyring: base.keyring,
-      scheduler: base.scheduler,
       store,
       client,
-      localChannel: base.localChannel,
       cluster,
       isStopping: () => stopping,
       isOverQuota: (namespace): boolean => usage.isOverQuota(namespace),
@@ -454,7 +450,7 @@ function createHttpApp(
     membership: cluster,
     settings: cluster.settings,
     nowForExpiryMs: (seen?: number) => replication.clock.nowForExpiryMs(seen),
-    refreshLayout: () => cluster.refreshLayout(),
+    refreshLayout: (holder?: NodeId) => cluster.refreshLayout(holder),
   };
   const service = createService(options, store, plane, usage, shared);
   const deps: HttpDeps = {

@@ -2,7 +2,7 @@
 
 import type { Membership } from "../cluster/members/membership.ts";
 import type { NamespaceSettingsStore } from "../cluster/settings/namespace-settings.ts";
-import type { NamespaceId } from "../core/base/ids.ts";
+import type { NamespaceId, NodeId } from "../core/base/ids.ts";
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { LocalChannel } from "../env/local-channel.ts";
@@ -46,6 +46,6 @@ export interface ServiceDeps {
   /** The wall clock has just jumped forward, and no peer has said yet whether it is right. */
   readonly isClockUnsure: () => boolean;
   readonly barrier?: DurabilityBarrier;
-  /** Pulls the newest layout from peers. */
-  readonly refreshLayout: () => Promise<void>;
+  /** Pulls the newest layout from peers, or from `holder`. */
+  readonly refreshLayout: (holder?: NodeId) => Promise<void>;
 }

@@ -4,7 +4,7 @@ import { bodyBytes } from "../core/base/slab.ts";
 import type { JsonParts } from "../core/encoding/json-data.ts";
 import { CHANNEL_HUNG_MS } from "../env/local-channel.ts";
 
-export const CHANNEL_CALL = { request: 1, operation: 2, evict: 3, clear: 4 } as const;
+export const CHANNEL_CALL = { request: 1, operation: 2, evict: 3, clear: 4, layout: 5 } as const;
 
 /** The response of a home member that has done nothing, and leaves the work to its caller. */
 export const DECLINED = new Uint8Array(0);

@@ -50,6 +50,19 @@ export class MachineOperations {
   readonly #isReady: () => boolean;
   /** The parts to run a batch with. */
   readonly parts: ServiceParts;
+  /**
+   * For single requests. One whose empty body is chunked stays with its connection, but only the home member knows
+   * whether it is a resent add.
+   */
+  readonly resentAdds: ServiceParts["resentAdds"] = {
+    change: (request, fields, quota) => {
+      const { localChannel } = this.#router;
+      const mayBeResent = request.namespace.kind === "counters" && Boolean(fields.writeId);
+      return mayBeResent && localChannel.isReachable(this.#router.homeOf(request.key))
+        ? this.#change(request, fields, quota)
+        : this.#own.resentAdds.change(request, fields, quota);
+    },
+  };
 
   constructor(own: ServiceParts, router: HomeRouter, isReady: () => boolean) {
     this.#own = own;
@@ -107,7 +120,7 @@ export class MachineOperations {
     });
   }
 
-  /** A large value is already in a file of this member. */
+  /** A large value is already in a file of this member, from which replication forwards it to the home member. */
   #put(request: PutRequest): Promise<PutOutcome> {
     const { store } = this.#own;
     const { value } = request.content;

@@ -5,6 +5,7 @@ import type { Admission } from "./admission/admission.ts";
 import type { ServiceDeps } from "./deps.ts";
 import { Entry, type Running } from "./entry.ts";
 import { MachineCache } from "./machine-cache.ts";
+import { MachineLayout } from "./machine-layout.ts";
 import { MachineOperations } from "./machine-operations.ts";
 import { HomeRouter } from "./machine-router.ts";
 import type { NamespaceLimiter } from "./namespace-limiter.ts";
@@ -25,6 +26,7 @@ export interface MachineDeps {
 export class MachineService {
   readonly router: HomeRouter;
   readonly staleCache: MachineCache;
+  readonly layout: MachineLayout;
   /** A member that is not ready leaves its keys to those that are. */
   readonly isReady: () => boolean;
   /** For single operations, which have been passed to their home member already, or cannot be. */
@@ -39,10 +41,13 @@ export class MachineService {
   ) {
     this.router = new HomeRouter(localChannel, alone.membership);
     this.staleCache = new MachineCache(alone, this.router, own.staleCache);
+    this.layout = new MachineLayout(alone, localChannel);
     this.isReady = remembered(alone.env.clock, isReady);
     const entry = new MemberEntry(own.admission, own.limiter, alone);
-    this.parts = { ...alone, entry, staleCache: this.staleCache };
-    this.batchParts = new MachineOperations(this.parts, this.router, this.isReady).parts;
+    const parts = { ...alone, entry, staleCache: this.staleCache };
+    const operations = new MachineOperations(parts, this.router, this.isReady);
+    this.parts = { ...parts, resentAdds: operations.resentAdds };
+    this.batchParts = operations.parts;
   }
 }
 

@@ -64,7 +64,7 @@ export class RequestPasser {
     const body = arrivedBody(req);
     if (body !== null) return this.#pass(req, home, body, isAtomic);
     if (this.#mayAwaitBody(req)) return this.#passWhenArrived(req, home, isAtomic);
-    // An upload streams from here to the owners. A member in between would only copy it once more.
+    // The channel carries whole requests. This member takes the upload, and replication forwards it to the home member.
     router.counts.kept++;
     return this.#serveHere(req);
   }

@@ -83,6 +83,7 @@ export async function administer(
     // A list of tokens waits too, since it may show a revocation.
     const waits = !route.startsWith("GET ") || route.startsWith("GET /v1/tokens");
     if (waits && (await service.whenDurable()) === false) throw unsynced(route);
+    if (!route.startsWith("GET ")) await service.machine?.layout.whenShared();
     record(response.status);
     return response;
   } catch (error) {

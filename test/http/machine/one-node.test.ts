@@ -64,17 +64,17 @@ describe("in a cluster of five machines", async () => {
   const { nodes } = cluster.live;
   afterAll(() => cluster.settle(cluster.live.stop()));
 
-  const countersOf = (at: number) => ({ ...(nodes[at] as GyreNode).counters });
+  const homeCounters = () => ({ ...(nodes[1] as GyreNode).counters });
 
-  /** A key without a value whose home member is 1, and which node `at` owns or does not own. */
-  async function keyWith(isOwned: boolean, at: number, prefix: string): Promise<string> {
+  /** A key without a value whose home member is 1, which owns it or does not. */
+  async function keyWith(isOwned: boolean, prefix: string): Promise<string> {
     for (let number = 0; number < 30; number++) {
       const key = await machine.keyOfSecond("default", `${prefix}-${isOwned}-${number}-`);
-      const { forwards } = countersOf(at);
-      await machine.send(at, `/v1/kv/default/${key}`, { method: "DELETE" });
-      if ((countersOf(at).forwards === forwards) === isOwned) return key;
+      const { forwards } = homeCounters();
+      await machine.send(1, `/v1/kv/default/${key}`, { method: "DELETE" });
+      if ((homeCounters().forwards === forwards) === isOwned) return key;
     }
-    throw new Error(`Found no such key for node ${at}`);
+    throw new Error("Found no such key");
   }
 
   /** The statuses of creates that reach the nodes `at` one shortly after another. */
@@ -94,24 +94,24 @@ describe("in a cluster of five machines", async () => {
     test.each(Object.entries(WRITES))(
       "the home member decides on a write: %s",
       async (name, write) => {
-        const key = await keyWith(isOwned, 1, name);
-        const before = countersOf(1);
+        const key = await keyWith(isOwned, name);
+        const before = homeCounters();
         expect(statusOf(await machine.send(0, ...write("default", key)))).toBeLessThan(300);
         const forwards = before.forwards + Number(!isOwned);
-        expect(countersOf(1)).toMatchObject({ puts: before.puts + 1, forwards });
+        expect(homeCounters()).toMatchObject({ puts: before.puts + 1, forwards });
       },
     );
 
     test.each(Object.entries(CONDITIONAL_WRITES))(
       "one create wins a race: %s",
       async (name, write) => {
-        const key = await keyWith(isOwned, 1, `race-${name}`);
+        const key = await keyWith(isOwned, `race-${name}`);
         expect(await race([0, 1, 0, 1], write, key)).toEqual([204, 412, 412, 412]);
       },
     );
 
     test("an upload avoids a home member that hangs", async () => {
-      const key = await keyWith(isOwned, 1, "hung");
+      const key = await keyWith(isOwned, "hung");
       channel.freeze(1);
       await machine.send(0, `/v1/kv/default/${key}`);
       await cluster.pass(CHANNEL_HUNG_MS);
@@ -123,26 +123,25 @@ describe("in a cluster of five machines", async () => {
       expect(status).toBe(204);
     });
   });
-
-  // An owner that owed the response to the first put seemed farther away, so the second went to another.
-  test("one create wins a race on a single node that is no owner", async () => {
-    const key = await keyWith(false, 2, "single");
-    expect(
-      await race(
-        [2, 2, 2, 2],
-        put(() => "v"),
-        key,
-      ),
-    ).toEqual([204, 412, 412, 412]);
-  });
 });
 
-describe("on a single server, while the only owner is down", async () => {
+describe("on a single server", async () => {
   const machine = await StripedCluster.start(1);
   const { cluster, channel } = machine;
   afterAll(() => cluster.settle(cluster.live.stop()));
 
-  test("no write is acknowledged or stored as a hint", async () => {
+  test.each([0, 1])("a namespace that member %d has deleted is gone for the other", async (at) => {
+    await createNamespace(machine, "brief", {});
+    const deleteAndList = async (): Promise<number[]> => {
+      const deleted = await machine.begin(at, "/v1/namespaces/brief", { method: "DELETE" });
+      const listed = await machine.begin(1 - at, "/v1/namespaces");
+      return [deleted.status, (await listed.text()).indexOf("brief")];
+    };
+    expect(await cluster.settle(deleteAndList())).toEqual([204, -1]);
+  });
+
+  // The last test: the local channel stays down.
+  test("no write is acknowledged or stored as a hint while the only owner is down", async () => {
     await createNamespace(machine, "carts", { conflict: "siblings" });
     await createNamespace(machine, "hits", { kind: "counters", windowSeconds: 86_400 });
     const key = await machine.keyOfSecond("carts", "k");

@@ -162,6 +162,8 @@ describe("a request for another member's key", () => {
     for (const at of [0, 1, 0]) {
       expect((await machine.send(at, `/v1/kv/counters/${key}?add=5`, add)).text).toBe("5");
     }
+    const unannounced = { ...add, body: chunked("") };
+    expect((await machine.send(0, `/v1/kv/counters/${key}?add=5`, unannounced)).text).toBe("5");
     for (const at of [0, 1]) await batch(at, "counters", [{ op: "add", key, by: 2 }], headers);
     expect((await machine.send(0, `/v1/kv/counters/${key}`)).text).toBe("7");
   });
