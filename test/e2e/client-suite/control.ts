@@ -5,7 +5,6 @@ import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { freePorts } from "../../harness/ports.ts";
 import { ask, until } from "../../harness/requests.ts";
-import type { ServeCluster } from "../../harness/serve-cluster.ts";
 import {
   type Control,
   type Cut,
@@ -18,8 +17,12 @@ import { Relay } from "./relay.ts";
 
 const TEXT_KEPT = 64 * 1024;
 
+interface Nodes {
+  node(index: number): { readonly url: string };
+}
+
 export class ControlServer implements Control {
-  readonly #cluster: ServeCluster;
+  readonly #cluster: Nodes;
   readonly #relays = new Map<string, Relay>();
   /** A port is used once, because a runtime may still have connections or cached responses for it. */
   readonly #usedPorts = new Set<number>();
@@ -36,7 +39,7 @@ export class ControlServer implements Control {
     );
   });
 
-  constructor(cluster: ServeCluster) {
+  constructor(cluster: Nodes) {
     this.#cluster = cluster;
   }
 
