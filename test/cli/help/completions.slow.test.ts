@@ -36,13 +36,13 @@ function isMissing(shell: string): boolean {
 /** The typed text, and the word that Tab completes. */
 const CASES = [
   ["gyre sta", "status"],
-  ["gyre quarantine dr", "drop"],
   ["gyre get k --cons", "--consistency"],
   ["gyre get k --consistency lo", "local-quorum"],
   ["gyre verify data-", "data-directory"],
   ["gyre put k --file data-", "data-directory"],
   ["gyre bench --work", "--workload"],
   ["gyre completions f", "fish"],
+  ["gyre quarantine dr", "drop"],
 ] as const;
 
 describe("bash", () => {
