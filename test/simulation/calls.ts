@@ -10,7 +10,7 @@ import type { Terms } from "./terms.ts";
 import type { World } from "./world.ts";
 
 /** Inspects a response as soon as it arrives. Returns the remaining checks, which run in order of operation id. */
-type Judge = (response: Response, body: string) => () => void;
+export type Judge = (response: Response, body: string) => () => void;
 
 interface Attempt {
   readonly at?: number;
@@ -157,10 +157,10 @@ export class Calls {
   ): void {
     const op = ops[0] as Op;
     const { process } = taken;
-    const { node } = process;
-    if (node === null) return;
+    if (process.node === null) return;
+    for (const { id } of ops) this.#world.channels?.writes.arrived(id, process.index);
     const run = async (): Promise<void> => {
-      const response = await node.fetch(request, this.#world.overload.connection());
+      const response = await this.#world.fetch(process, request);
       const body = await this.#bodyOf(response);
       this.#underWay.delete(taken);
       // Ignore the response if the client has already retried elsewhere.

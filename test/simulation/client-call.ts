@@ -73,6 +73,8 @@ export interface BatchShape {
   /** The whole batch is padded up to this number. */
   readonly length: number;
   readonly query?: string;
+  /** The size of each put's value. By default all are short. */
+  readonly bytes?: readonly number[];
 }
 
 export function batchRequest(
@@ -80,7 +82,7 @@ export function batchRequest(
   space: string,
   ops: readonly Op[],
   tokens: readonly (string | null)[],
-  { stride, length, query = "" }: BatchShape,
+  { stride, length, query = "", bytes = [] }: BatchShape,
   session: string | null = null,
 ): Request {
   const items = ops.map((op, index) => {
@@ -89,7 +91,7 @@ export function batchRequest(
     if (op.kind === "delete") {
       return { op: "delete", key: op.key, context, idempotencyKey: idempotencyKeyOf(op.id) };
     }
-    const value = base64Encode(utf8Encode(valueText(op.id, 0)));
+    const value = base64Encode(utf8Encode(valueText(op.id, bytes[index] ?? 0)));
     return { op: "put", key: op.key, context, value, metadata: op.id };
   });
   const padding = Array.from({ length: stride - 1 }, () => ({}));

@@ -198,10 +198,15 @@ export class Ledger {
     for (const copyId of pending?.healed ?? []) this.rotten.add(copyId);
   }
 
+  /** The id of the delete with this digest of its Idempotency-Key, or -1. */
+  opOfDigest(digest: string): number {
+    return this.#byDigest.get(digest) ?? -1;
+  }
+
   /** The id of the write behind a sibling, or -1 if there is none. */
   opOf(sibling: Sibling): number {
     if (isFreed(sibling)) return this.#ofFreed(sibling);
-    if (sibling.deleted) return this.#byDigest.get(sibling.idempotencyKey) ?? -1;
+    if (sibling.deleted) return this.opOfDigest(sibling.idempotencyKey);
     if (largeValueOf(sibling) !== null) {
       const { hi, lo } = sibling.valueHash;
       return this.#byValue.get(`${hi}.${lo}`) ?? -1;

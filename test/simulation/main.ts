@@ -32,6 +32,7 @@ const SMOKE_SEEDS: Partial<Record<Profile, number>> = {
   expiry: 8,
   quota: 4,
   machines: 6,
+  channel: 6,
   transactions: 8,
 };
 const FRESH_SEEDS_MIN = 2;

@@ -21,6 +21,8 @@ export interface NetworkParts {
   /** The living process behind a node's address; undefined when it is down. */
   readonly processAt: (index: number) => SimProcess | undefined;
   readonly regionOf: (index: number) => number;
+  /** Whether no message between the two is ever lost. By default any may be. */
+  readonly isLoopback?: (from: number, to: number) => boolean;
   readonly count: (event: string) => void;
   /** Called before a node handles a request of this age. The returned function receives the response. */
   readonly onTake: (

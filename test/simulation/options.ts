@@ -249,6 +249,18 @@ export interface SupervisorOptions {
   readonly resizeMs: number;
 }
 
+/** The members of each supervisor pass requests to each other (channel/). */
+export interface ChannelOptions {
+  /** Mean virtual ms until a member crashes or pauses at a step of a passed request; 0 for never. */
+  readonly faultMs: number;
+  /** The longest time that bytes spend in a socket. */
+  readonly delayMs: number;
+  /** The probability that a request's body arrives after its head. */
+  readonly arriving: number;
+  /** How often two clients put under the same condition at one machine, at the same moment. */
+  readonly rivals: number;
+}
+
 export interface SimOptions {
   readonly seed: number;
   /** Storage members; gateways come after them. */
@@ -256,6 +268,8 @@ export interface SimOptions {
   readonly gateways: number;
   /** By default each node has a machine to itself, and no label. */
   readonly machines?: MachineOptions;
+  /** By default a member handles each request that it gets, as a single node does. */
+  readonly channel?: ChannelOptions;
   readonly regions: number;
   readonly copies: number;
   readonly partitions: number;

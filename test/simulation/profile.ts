@@ -5,8 +5,10 @@
  * `atomic` has small worlds with atomic keys and counters, and `watch` adds readers to such worlds and to plain ones.
  * `expiry` frees the expired values of worlds of all those. `quota` puts `smoke` and `atomic` worlds above a quota.
  * `machines` has small worlds whose nodes share machines, which `--machines` adds to any other profile.
+ * `channel` has small machines whose members pass requests to each other.
  * `transactions` has worlds like those of `atomic`, whose clients also change and read several keys at once.
  */
+import { drawChannel } from "./channel/draw-channel.ts";
 import { withWrongClocks } from "./clocks/draw-clocks.ts";
 import { drawExpiry } from "./draw-expiry.ts";
 import { drawKinds } from "./draw-kinds.ts";
@@ -34,6 +36,7 @@ export type Profile =
   | "expiry"
   | "quota"
   | "machines"
+  | "channel"
   | "transactions";
 
 export const PROFILES = [
@@ -48,6 +51,7 @@ export const PROFILES = [
   "expiry",
   "quota",
   "machines",
+  "channel",
   "transactions",
 ] as const satisfies readonly Profile[];
 
@@ -75,6 +79,8 @@ export function flagsOf({ profile, partitionKeys, machines }: Variant): string[]
 }
 
 export function drawWorld(seed: number, { profile, partitionKeys, machines }: Variant): SimOptions {
+  if (profile === "channel")
+    return withPartitionKeys(withOverload(drawChannel(seed)), partitionKeys);
   const drawn = withOverload(withWrongClocks(withAppends(drawProfile(seed, profile), profile)));
   const options = withListQuota(withPartitionKeys(drawn, partitionKeys));
   const isSmall = profile === "machines";

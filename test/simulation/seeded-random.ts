@@ -69,6 +69,10 @@ const SALTS = {
   "blocks that survive": 0x27b70a85,
   "options of transactions": 0x2e1b2139,
   "enabling transactions": 0x4d2c6dfd,
+  "options of the local channel": 0x53380d13,
+  "local sockets": 0x766a0abb,
+  "faults of the local channel": 0x81c2c92f,
+  rivals: 0x92722c85,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

@@ -198,7 +198,7 @@ export class SimNetwork {
     if (isRequest) this.onRequest(from, to, call.request);
     if (this.#swallows(call) || this.#isCut(from, to)) return "lost";
     if (isRequest && this.#closed.has(to)) return "lost";
-    if (this.#faulty && random.chance(isRequest ? options.loseRequest : options.loseResponse)) {
+    if (this.#loses(call, isRequest ? options.loseRequest : options.loseResponse)) {
       return random.pick(["lost", "reset"] as const);
     }
     return this.#delayMs(from, to) + (isRequest ? this.#sendingMs(call.request) : 0);
@@ -223,7 +223,7 @@ export class SimNetwork {
       this.#swallows(call) ||
       this.#isCut(from.index, to) ||
       this.#closed.has(to) ||
-      (this.#faulty && random.chance(options.loseRequest));
+      this.#loses(call, options.loseRequest);
     const delayMs = this.#delayMs(from.index, to) + this.#sendingMs(request);
     trace.add(
       clock.monotonicMs(),
@@ -286,14 +286,14 @@ export class SimNetwork {
   }
 
   #respond(call: Call, target: SimProcess, response: PeerReply, id: number): void {
-    const { clock, random, options, trace, count } = this.#parts;
+    const { clock, options, trace, count } = this.#parts;
     if (!target.alive || call.done || target !== call.takenBy) return;
     this.#parts.onResponse(target.index, call.from.index, call.request, response);
     target.sent();
     const lost =
       this.#swallows(call) ||
       this.#isCut(call.to, call.from.index) ||
-      (this.#faulty && random.chance(options.loseResponse));
+      this.#loses(call, options.loseResponse);
     const delayMs = this.#delayMs(call.to, call.from.index);
     trace.add(
       clock.monotonicMs(),
@@ -344,8 +344,14 @@ export class SimNetwork {
     return body.length / thinLink.bytesPerMs;
   }
 
+  #loses({ from, to }: Call, probability: number): boolean {
+    const { random, isLoopback } = this.#parts;
+    return this.#faulty && isLoopback?.(from.index, to) !== true && random.chance(probability);
+  }
+
   #isCut(from: number, to: number): boolean {
-    return this.#cut.size > 0 && this.#cut.has(`${from}>${to}`);
+    if (this.#cut.size === 0 || this.#parts.isLoopback?.(from, to) === true) return false;
+    return this.#cut.has(`${from}>${to}`);
   }
 
   #delayMs(from: number, to: number): number {

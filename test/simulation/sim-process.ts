@@ -37,6 +37,7 @@ export class SimProcess {
   readonly clock: NodeClock;
   alive = true;
   node: GyreNode | null = null;
+  onStall: () => void = () => undefined;
   readonly #parts: ProcessParts;
   readonly #inbox: (() => void)[] = [];
   #armed: CrashPoint | null = null;
@@ -94,6 +95,7 @@ export class SimProcess {
     const nowMs = this.clock.monotonicMs();
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, nowMs + durationMs);
     this.clock.stall(this.#stalledUntilMs - nowMs);
+    this.onStall();
   }
 
   /** Runs `act` once the process has run for `durationMs` without a stall, unless it dies first. */

@@ -14,6 +14,7 @@ import { createNode, type GyreNode } from "../../src/node.ts";
 import { ACTOR_META, RESTORED_MARK, RESTORED_META } from "../../src/storage/contract/meta-names.ts";
 import { persistLog } from "../../src/storage/sqlite/log-file.ts";
 import { VirtualClock } from "../support/virtual-clock.ts";
+import { LocalChannels } from "./channel/local-channels.ts";
 import { judgeReplaced } from "./checkers/conditions.ts";
 import { judgeNamed } from "./checkers/durable-values.ts";
 import { judgeFreed } from "./checkers/freeing.ts";
@@ -83,6 +84,8 @@ export class World {
   readonly hasher: Hasher;
   /** Null in worlds without rebalancing. */
   readonly ring: RingBook | null;
+  /** Null in worlds without the local channel. */
+  readonly channels: LocalChannels | null;
   onBooted: (node: SimNode, process: SimProcess) => void = () => undefined;
   /** By the key's hash: the nodes that have logged its row as damaged. */
   readonly #damagedRows = new Map<unknown, number[]>();
@@ -169,7 +172,13 @@ export class World {
     this.atlas.isCounting = (index, key) => this.losses.isCounting(index, key);
     this.kinds = new KindBook(this);
     this.ring = options.ring === null ? null : this.#followRing();
-    this.network = new SimNetwork({
+    this.network = this.#createNetwork();
+    this.channels = options.channel === undefined ? null : new LocalChannels(this, options.channel);
+  }
+
+  #createNetwork(): SimNetwork {
+    const { options } = this;
+    return new SimNetwork({
       clock: this.clock,
       random: this.#random.fork(),
       options: options.network,
@@ -180,7 +189,9 @@ export class World {
         return process?.alive === true && process.node !== null ? process : undefined;
       },
       regionOf: (index) => this.nodes[index]?.region ?? 0,
-      count,
+      isLoopback: (from, to) =>
+        options.channel !== undefined && this.nodes[from]?.machine === this.nodes[to]?.machine,
+      count: (event) => this.count(event),
       onTake: (index, request, ageMs) => {
         const judges = [this.#reaps.take(index, request, ageMs), takeScans(this, index, request)];
         return (response) => {
@@ -238,6 +249,12 @@ export class World {
   controlOf(index: number): RebalanceControl | null {
     const { process } = this.node(index);
     return process?.alive === true ? (process.node?.rebalancer ?? null) : null;
+  }
+
+  /** Hands a client's request to a process. REQUIRES: it has started. */
+  fetch(process: SimProcess, request: Request): Response | Promise<Response> {
+    if (this.channels !== null) return this.channels.fetch(process, request);
+    return (process.node as GyreNode).fetch(request, this.overload.connection());
   }
 
   get nowMs(): number {
@@ -348,6 +365,7 @@ export class World {
         forgotten,
         close: () => undefined,
       },
+      localChannel: this.channels?.open(node, process, this.#loggerOf(process)),
       runtime: "simulator",
     });
   }
@@ -367,6 +385,7 @@ export class World {
     this.trace.add(this.nowMs, `crash ${index}`);
     this.countStates(index);
     node.process?.kill();
+    this.channels?.crashed(node);
     this.clocks.crashed(node);
     const { syncing, checkpoint } = node.disk;
     if (checkpoint.stage !== null && !node.disk.hasFailed)

@@ -4,6 +4,7 @@ import { StepCuts } from "../ring/step-cuts.ts";
 import type { Workload } from "../workload/workload.ts";
 import type { World } from "../world.ts";
 import { absences } from "./absence.ts";
+import { channelFaults } from "./channel-faults.ts";
 import { checkpointFaults } from "./checkpoint-faults.ts";
 import { jumpClock, wrongClocks } from "./clock-faults.ts";
 import { cutPower, fillDisk, forgetRow, loseDatabase } from "./disk-faults.ts";
@@ -53,6 +54,7 @@ export class Faults {
     slowDisks(kit);
     checkpointFaults(kit);
     this.#machines.start();
+    channelFaults(kit);
     natResets(kit);
     absences(kit);
     refusePasses(kit);

@@ -13,6 +13,8 @@ export function withGrayFaults(drawn: SimOptions): SimOptions {
   const random = streamOf(drawn.seed, "options of gray faults");
   const natResetMs = random.chance(NAT_SHARE) ? drawn.safetyMs / random.between(1, 4) : 0;
   const hasStreams = streamOf(drawn.seed, "peer streams").chance(STREAMS_SHARE);
+  // No NAT stands between the members of a machine, and the bounds of latency allow no time for passing a request.
+  if (drawn.channel !== undefined) return { ...drawn, hasStreams };
   const options = { ...drawn, natResetMs, hasStreams };
   return random.chance(LATENCY_SHARE) && allowsLatencyCheck(drawn) ? measurable(options) : options;
 }

@@ -85,8 +85,8 @@ export class Attempts {
     const url = urlOf(node, call.path ?? `/v1/kv/${key.space}/${key.name}`, query);
     const run = async (): Promise<void> => {
       const request = new Request(url, { method, headers, body });
-      const response = await process.node?.fetch(request, world.overload.connection());
-      if (response === undefined) return;
+      if (process.node === null) return;
+      const response = await world.fetch(process, request);
       const text = await response.text();
       if (!process.alive) return;
       const problem: Reply["problem"] = response.status >= 400 ? JSON.parse(text) : {};

@@ -2,7 +2,7 @@
 import type { KeyState } from "../key-state.ts";
 import { STRICT_READ } from "../terms.ts";
 import type { CallParts } from "./atomic-call.ts";
-import { hadNoEffect, isAboveQuota, isUnavailable, type Reply } from "./attempts.ts";
+import { type HttpCall, hadNoEffect, isAboveQuota, isUnavailable, type Reply } from "./attempts.ts";
 import { ADDS_MAX, addsOf, amountOf, type CounterOp } from "./kind-history.ts";
 
 export interface CounterCall {
@@ -45,9 +45,13 @@ export function callCounter(
     world.count(`counter ${kind} ${status}`);
     onEnd(reply);
   };
-  const parts = [query, kind === "add" ? `add=${by}` : ""].filter((part) => part !== "");
-  attempts.send(id, key, node, { method: METHODS[kind], query: parts, headers: {} }, (reply) => {
+  // A member passes the operations of a batch in another way than a request.
+  const isBatch = world.channels !== null && kind === "add" && id % 3 === 0;
+  const call = isBatch ? batchOf(key, by) : requestOf(kind, by);
+  const parts = [query, ...call.query].filter((part) => part !== "");
+  attempts.send(id, key, node, { ...call, query: parts }, (sent) => {
     if (op.status !== "pending") return;
+    const reply = isBatch && sent.response.ok ? onlyResultOf(sent) : sent;
     const { response, body, problem } = reply;
     if (response.ok || (kind === "get" && problem.code === "not_found")) {
       if (kind !== "delete") op.total = response.ok ? Number(body) : 0;
@@ -65,4 +69,24 @@ export function callCounter(
   world.clock.after(attempts.limitMs, () => {
     if (op.status === "pending") end("info", null);
   });
+}
+
+function requestOf(kind: CounterOp["kind"], by: number): HttpCall {
+  return { method: METHODS[kind], query: kind === "add" ? [`add=${by}`] : [], headers: {} };
+}
+
+function batchOf({ space, name }: KeyState, by: number): HttpCall {
+  const body = JSON.stringify({ ops: [{ op: "add", key: name, by }] });
+  const headers = { "content-type": "application/json" };
+  return { method: "POST", path: `/v1/batch/${space}`, query: [], headers, body };
+}
+
+/** The result of a batch of one add, as if it had been a request. */
+function onlyResultOf({ body }: Reply): Reply {
+  const { results } = JSON.parse(body) as {
+    results: [{ status: number; number?: number; error?: Reply["problem"] }];
+  };
+  const [{ status, number, error = {} }] = results;
+  const text = JSON.stringify(number ?? error);
+  return { response: new Response(null, { status }), body: text, problem: error };
 }

@@ -16,6 +16,8 @@ const OTHERS_RUN_FOR_MS = 130_000;
 const TRIAL_TIMEOUT_MS = 5_000;
 
 export function withLateness(drawn: SimOptions): SimOptions {
+  // The members of such a world have their own pauses, and its seeds must stay cheap.
+  if (drawn.channel !== undefined) return drawn;
   const random = streamOf(drawn.seed, "options of lateness");
   const hasAtomicKeys = (drawn.kinds?.atomicKeys ?? 0) > 0;
   const isLate = random.chance(lateShareOf(drawn)) && !drawn.backups;

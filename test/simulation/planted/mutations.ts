@@ -1,6 +1,7 @@
 import type { Mutation } from "./mutation.ts";
 import { ATOMIC_MUTATIONS } from "./mutations-atomic.ts";
 import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
+import { CHANNEL_MUTATIONS } from "./mutations-channel.ts";
 import { CHECKPOINT_MUTATIONS } from "./mutations-checkpoints.ts";
 import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
 import { DEAD_KEY_MUTATIONS } from "./mutations-dead-keys.ts";
@@ -238,4 +239,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...DEAD_KEY_MUTATIONS,
   ...PARTITION_KEY_MUTATIONS,
   ...MACHINE_MUTATIONS,
+  ...CHANNEL_MUTATIONS,
 ];

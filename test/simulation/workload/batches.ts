@@ -1,5 +1,6 @@
 /** Batches: several operations in one request, each with its own result. */
-import { BATCH_UNSLICED_OPS_MAX } from "../../../src/core/base/limits.ts";
+import { BATCH_UNSLICED_OPS_MAX, LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
+import type { Judge } from "../calls.ts";
 import { judgeStatus } from "../checkers/responses.ts";
 import {
   type BatchShape,
@@ -39,7 +40,10 @@ export function batch(desk: Desk, node: number, client: Client): void {
   // Two in three are long enough to run in slices. Padding between the operations spreads them over several slices.
   const shape = (ops[0]?.id ?? 0) % 3;
   const stride = shape === 1 ? Math.ceil(SLICED_OPS / ops.length) : 1;
-  send(desk, { node, client, keys, ops, tokens }, { stride, length: shape === 2 ? SLICED_OPS : 0 });
+  // A large value takes another way to its home member than a short one.
+  const bytes = world.channels === null ? [] : ops.map((op) => desk.drawValueBytes(op));
+  const length = shape === 2 ? SLICED_OPS : 0;
+  send(desk, { node, client, keys, ops, tokens }, { stride, length, bytes });
 }
 
 /** REQUIRES: the keys are in one namespace. */
@@ -69,7 +73,7 @@ function send(desk: Desk, { node, client, keys, ops, tokens }: BatchCall, shape:
   const { space } = keys[0] as KeyState;
   const sent = client.session;
   const request = batchRequest(node, space, ops, tokens, shape, sent?.token);
-  calls.call(ops, request, (response, body) => {
+  const judge: Judge = (response, body) => {
     judgeStatus(desk.report, "list", response.status, "a batch");
     if (response.status !== 200) return () => calls.giveUp(ops);
     const keyOf = (index: number): KeyState => keys[index] as KeyState;
@@ -92,5 +96,7 @@ function send(desk: Desk, { node, client, keys, ops, tokens }: BatchCall, shape:
         else writeDone(desk, op, keyOf(index), client, session, reply);
       });
     };
-  });
+  };
+  const isUpload = shape.bytes?.some((bytes) => bytes > LARGE_VALUE_BYTES) === true;
+  calls.call(ops, request, judge, { isUpload });
 }

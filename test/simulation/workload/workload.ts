@@ -13,6 +13,7 @@ import { Desk } from "./desk.ts";
 import { ACTIVE_SHARE, PERIODS } from "./periods.ts";
 import { scheduleRaces } from "./races.ts";
 import { type Listing, list, listPage, type ReadCall, read } from "./reads.ts";
+import { scheduleRivals } from "./rivals.ts";
 import { maybePoll } from "./stale-reads.ts";
 import { type WriteCall, write, writeConditionally } from "./writes.ts";
 
@@ -88,6 +89,7 @@ export class Workload {
     const { random } = this.#desk;
     const { options, clock } = this.#world;
     scheduleRaces(this.#desk, durationMs);
+    scheduleRivals(this.#desk, durationMs);
     const periods = options.reaping === null ? 1 : PERIODS;
     const periodMs = durationMs / periods;
     const activeMs = periods === 1 ? periodMs : periodMs * ACTIVE_SHARE;
