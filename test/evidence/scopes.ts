@@ -43,6 +43,7 @@ const API = ["src/http/", "src/service/", "src/client/", "src/adapters/", "runti
 const MACHINES = ["src/machine/", "runtimes/machine/", "runtimes/startup/"];
 const INSTALLATION = ["src/setup/", "deploy/", ...MACHINES];
 const SIMULATED = [...REPLICATION, ...STORAGE, "src/service/"];
+const LOCAL_CHANNEL = ["src/machine/channel/", "src/http/machine/"];
 
 /** By the name of the step. */
 export const SCOPES: Readonly<Record<string, Scope>> = {
@@ -52,8 +53,8 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   fuzz: { covers: EVERYTHING },
   founders: { covers: SIMULATED },
   schedules: { covers: SIMULATED },
-  simulator: { covers: SIMULATED, sample: "full" },
-  "planted-bugs": { covers: SIMULATED },
+  simulator: { covers: [...SIMULATED, ...LOCAL_CHANNEL], sample: "full" },
+  "planted-bugs": { covers: [...SIMULATED, ...LOCAL_CHANNEL] },
   "unit-tests": { covers: [...EVERYTHING, "deploy/"] },
   work: { covers: EVERYTHING },
   "ordinary-user": { covers: ["runtimes/", "bin/"] },

@@ -164,7 +164,8 @@ function simulatorSteps(size: Size): Step[] {
       needs: [],
       runs: [
         ...PROFILES.map((profile) => {
-          const seeds = size(profile.endsWith("smoke") ? 1_000 : 200, 2);
+          const isCheap = profile.endsWith("smoke") || profile === "channel";
+          const seeds = size(isCheap ? 1_000 : 200, 2);
           // The gate runs the first seeds.
           return campaign(profile, `sim --profile ${profile} --first 1001 --seeds ${seeds}`);
         }),
