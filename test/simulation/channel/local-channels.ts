@@ -106,9 +106,10 @@ export class LocalChannels {
 
   #follow(step: "written" | "read", from: SimProcess, to: SimProcess, bytes: Uint8Array): void {
     const world = this.#world;
-    world.trace.add(world.nowMs, `local ${from.index}>${to.index} ${step} ${bytes.length}`);
     const steps: PassingStep[] = [];
     new FrameReader(({ type, kind, id, payload }) => {
+      // Without its length: runtimes add different headers to a request.
+      world.trace.add(world.nowMs, `frame ${id} of type ${type} ${from.index}>${to.index} ${step}`);
       if (type === FRAME.request && PASSING_CALLS.has(kind)) {
         this.#calls.add(`${from.index}>${to.index} ${id}`);
         steps.push(`request ${step}`);

@@ -77,7 +77,7 @@ class Direction implements Pipe {
   write(bytes: Uint8Array): void {
     if (this.#isClosed) return;
     const { random, onBytes } = this.#parts;
-    const cut = random.chance(SPLIT_SHARE) ? random.below(bytes.length) : 0;
+    const cut = random.chance(SPLIT_SHARE) ? random.integer(1, bytes.length - 1) : 0;
     if (cut > 0) this.#push({ bytes: bytes.slice(0, cut), isQueued: false });
     this.#push({ bytes: bytes.slice(cut), isQueued: cut > 0, completes: bytes });
     onBytes("written", this.from, this.#to, bytes);
