@@ -6,7 +6,7 @@ import { routeOf } from "../../../src/replication/routing/route.ts";
 import { urlOf } from "../client-call.ts";
 import type { KeyState } from "../key-state.ts";
 import type { SimProcess } from "../sim-process.ts";
-import type { World } from "../world.ts";
+import type { World } from "./channel-world.ts";
 
 /** Within this time members connect, read what a pause has left in their sockets, and notice their own readiness. */
 const NOTICE_MS = 200;
@@ -43,15 +43,14 @@ export class Homes {
 
   follow(process: SimProcess): void {
     let pauses = 0;
+    const ask = async (pausesThen: number): Promise<void> => {
+      const response = await process.node?.fetch(new Request(urlOf(process.index, "/readyz", "")));
+      if (pauses !== pausesThen) return;
+      if (response?.ok === true) this.#readyMs.set(process, this.#world.nowMs);
+      else poll(pausesThen);
+    };
     const poll = (pausesThen: number): void => {
-      process.clock.after(POLL_MS, async () => {
-        const response = await process.node?.fetch(
-          new Request(urlOf(process.index, "/readyz", "")),
-        );
-        if (pauses !== pausesThen) return;
-        if (response?.ok === true) this.#readyMs.set(process, this.#world.nowMs);
-        else poll(pausesThen);
-      });
+      process.clock.after(POLL_MS, () => void ask(pausesThen));
     };
     process.onStall = () => {
       this.#readyMs.delete(process);

@@ -2,8 +2,9 @@
  * A Unix domain socket between two members. It keeps the order of bytes and loses none, but cuts them anywhere. A paused
  * member reads nothing. A member that dies leaves what the kernel has taken, which may end in the middle of a frame.
  */
-import type { ChannelEnd } from "../../../src/machine/channel/channel-end.ts";
+
 import type { Clock } from "../../../src/env/clock.ts";
+import type { ChannelEnd } from "../../../src/machine/channel/channel-end.ts";
 import type { Pipe } from "../../../src/machine/channel/link.ts";
 import type { SeededRandom } from "../seeded-random.ts";
 import type { SimProcess } from "../sim-process.ts";

@@ -5,7 +5,7 @@ import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { FORWARD } from "../../../src/replication/messages/forward-message.ts";
 import { PassedWrites } from "../checkers/passed-writes.ts";
 import { isHintSideTable } from "../holdings.ts";
-import type { World } from "../world.ts";
+import type { World } from "./channel-world.ts";
 import type { Homes } from "./homes.ts";
 
 export function watchWrites(world: World, homes: Homes): PassedWrites {

@@ -13,6 +13,7 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
   {
     name: "channel: a member stands in for owners that are all on its machine",
     checker: "no-fallback",
+    seed: 4,
     profile: "channel",
     file: "src/replication/routing/plan.ts",
     find: "if (!layout.hasSharedMachines) return false;",
@@ -20,7 +21,8 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "channel: a passed write without a response is run again",
-    checker: "executed-once",
+    checker: "counter-totals",
+    seed: 6,
     profile: "channel",
     file: "src/http/machine/pass-requests.ts",
     find: "else if (sent && !isRead(req)) resolve(this.#unknownOutcome(req));",
