@@ -19,7 +19,10 @@ export function replaceOnly(shell: Shell, flags: string): void {
   replaceLostMachine(shell, flags);
   loseMachine(shell);
   mustFail(THIRD, `gyre setup --join-token join-token ${flags}`, /gyre setup --replace 10.0.0.3/);
-  mustFail(FIRST, "gyre doctor >&2", /gyre cluster replace \S+ \S+/);
+  const advice = flags.includes("--cores")
+    ? /waits at its address.*\n +gyre cluster replace m-\w+ m-\w+/
+    : /gyre cluster replace \w{8} \w{8}/;
+  mustFail(FIRST, "gyre doctor >&2", advice);
   must(FIRST, `gyre cluster replace ${THIRD} ${THIRD} --yes --wait`);
   assert.equal(must(FIRST, "gyre get meanwhile --consistency all"), "written");
 }
