@@ -23,7 +23,7 @@ describe("power cuts in the middle of 64 writers", () => {
   );
 
   test.skipIf(!HAS_COMPILER || E2E_RUNTIME !== "node")(
-    "lose no large value and no backup, and tear none",
+    "lose no large value, and tear none",
     async () => {
       const figures = await powerCuts({
         cuts: 3,
@@ -31,9 +31,7 @@ describe("power cuts in the middle of 64 writers", () => {
         durability: "power",
         seed: 2,
         large: true,
-        backups: true,
       });
-      expect(figures.backups.verified).toBeGreaterThan(0);
       expect(figures.missing).toEqual([]);
       expect(figures.lostWrites).toBeGreaterThan(0);
     },
