@@ -5,6 +5,7 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
   {
     name: "channel: a put that stays with its connection goes to the nearest owner",
     checker: "home-member",
+    seed: 20,
     profile: "channel",
     file: "src/replication/routing/home-member.ts",
     find: "if (localChannel === undefined) return null;",
@@ -38,7 +39,8 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "channel: a call that its connection has lost counts as not sent",
-    checker: "executed-once",
+    checker: "linearizable",
+    seed: 3,
     profile: "channel",
     file: "src/machine/channel/link.ts",
     find: "writes < this.#writes",
