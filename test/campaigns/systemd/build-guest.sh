@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs Debian 12 with systemd and Docker into the new folder $1, from the mirror that this machine's apt uses.
+# Installs Debian 12 with systemd, Docker and the CNI plugins into the new folder $1, from the mirror that this machine's apt uses.
 set -eu
 tree=$1
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | head -n 1)
@@ -19,7 +19,8 @@ printf '%s\n' virtio_pci virtio_blk ext4 >"$tree/etc/initramfs-tools/modules"
 DEBIAN_FRONTEND=noninteractive unshare --mount --pid --fork --mount-proc="$tree/proc" chroot "$tree" bash -ec '
   apt-get update -qq
   apt-get install -qy --no-install-recommends -o Dpkg::Options::=--force-unsafe-io linux-image-cloud-amd64 \
-    systemd systemd-sysv libnss-systemd udev dbus openssl curl openssh-server iproute2 procps age apparmor docker.io
+    systemd systemd-sysv libnss-systemd udev dbus openssl curl openssh-server iproute2 procps age apparmor docker.io \
+    containernetworking-plugins
   apt-get clean
   systemctl --root=/ enable systemd-networkd
   systemctl --root=/ disable docker.service containerd.service # docker.socket starts them on demand.
