@@ -103,6 +103,10 @@ export const CAMPAIGNS = {
     "test/campaigns/systemd/main.ts",
   ),
   helm: node("the chart at a real Kubernetes API server", "test/campaigns/helm.ts"),
+  kubelet: node(
+    "the chart and the released image under a real kubelet (needs root)",
+    "test/campaigns/kubelet/main.ts",
+  ),
   monitoring: node("the alert rules in a real Prometheus", "test/campaigns/monitoring.ts"),
   fuzz: node("malformed input for each parser", "test/fuzz/main.ts"),
   conformance: node("unmodified third-party clients and hosts", "scripts/conformance.mjs"),

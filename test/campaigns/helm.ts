@@ -1,29 +1,25 @@
 /**
  * Installs and upgrades the chart at a real Kubernetes API server, and runs the pods that it stores as local processes.
- * No kubelet, scheduler or network plugin runs.
+ * No kubelet, scheduler or network plugin runs: the campaign `kubelet` has those.
  *
  *     npm run campaign -- helm [--chart FILE]
  *
- * Needs `helm`, `kube-apiserver`, `kubectl`, `etcd` and `weed` on the PATH:
+ * Needs `helm`, `kube-apiserver`, `kubectl`, `etcd`, `etcdctl` and `weed` on the PATH:
  * `micromamba create -p DIR -c conda-forge kubernetes-helm kubernetes-server kubernetes-client etcd seaweedfs`.
  */
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { generateKeyPairSync, randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import process from "node:process";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { CHART, type Pod, planPods, readParts } from "../deploy/kubernetes-pods.ts";
 import { installGyre } from "../harness/installed-gyre.ts";
 import { LocalPods } from "../harness/local-pods.ts";
-import { freePorts } from "../harness/ports.ts";
 import { ask, until } from "../harness/requests.ts";
 import type { ServeNode } from "../harness/serve-node.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { helmUpgrade, KubernetesApi, kubectl } from "./kubernetes-api.ts";
 import { BUCKET, startS3Server } from "./s3-servers.ts";
-import { responds, startServer } from "./third-party.ts";
 
 const { chart = CHART } = await readCommandLine({
   name: "npm run campaign -- helm",
@@ -42,61 +38,16 @@ const directory = mkdtempSync(join(tmpdir(), "gyre-helm-"));
 const at = (name: string): string => join(directory, name);
 const stops: (() => Promise<unknown>)[] = [];
 
-function attempt([program = "", ...args]: readonly string[], more: object = {}, input = "") {
-  const env = { ...process.env, KUBECONFIG: at("kubeconfig"), HOME: directory, ...more };
-  const { status, stdout, stderr } = spawnSync(program, args, { env, input, encoding: "utf8" });
-  return { status, stdout, stderr };
-}
-
-function run(command: readonly string[], more?: object, input?: string): string {
-  const { status, stdout, stderr } = attempt(command, more, input);
-  assert.equal(status, 0, `${command.join(" ")}: ${stdout}${stderr}`);
-  return stdout;
-}
-
-const kubectl = (...args: string[]): string[] => ["kubectl", "-n", "shop", ...args];
-
-const helm = (...values: string[]): string[] => [
-  ...["helm", "upgrade", "--install", "gyre", chart, "-n", "shop", "--create-namespace"],
-  ...["image.repository=gyre", ...values].flatMap((value) => ["--set", value]),
-];
+const api = new KubernetesApi({ directory, address: "127.0.0.1" });
+const attempt = api.attempt.bind(api);
+const run = api.run.bind(api);
+const helm = (...values: string[]): string[] =>
+  helmUpgrade(chart, ["image.repository=gyre", ...values]);
 
 const readSecret = (): string =>
   atob(
     run(kubectl("get", "secret", "gyre-cluster-secret", "-o", "jsonpath={.data.cluster-secret}")),
   );
-
-async function startKubernetes(): Promise<void> {
-  const [client, peer, port] = await freePorts(3);
-  const etcd = `http://127.0.0.1:${client}`;
-  const flags = [`--listen-client-urls=${etcd}`, `--advertise-client-urls=${etcd}`];
-  const etcdCommand = ["etcd", ...flags, `--listen-peer-urls=http://127.0.0.1:${peer}`];
-  stops.push(await startServer(etcdCommand, directory, () => responds(`${etcd}/health`)));
-  const token = randomBytes(16).toString("hex");
-  writeFileSync(at("tokens.csv"), `${token},operator,1,system:masters\n`);
-  const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
-  writeFileSync(at("key.pem"), privateKey.export({ type: "pkcs1", format: "pem" }));
-  const cluster = {
-    server: `https://127.0.0.1:${port}`,
-    "certificate-authority": at("apiserver.crt"),
-  };
-  const config = {
-    clusters: [{ name: "a", cluster }],
-    users: [{ name: "a", user: { token } }],
-    contexts: [{ name: "a", context: { cluster: "a", user: "a" } }],
-    "current-context": "a",
-  };
-  writeFileSync(at("kubeconfig"), JSON.stringify(config), { mode: 0o600 });
-  const server = [
-    ...["kube-apiserver", `--etcd-servers=${etcd}`, "--cert-dir=.", "--token-auth-file=tokens.csv"],
-    ...["--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", `--secure-port=${port}`],
-    ...["--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24"],
-    ...["--service-account-key-file=key.pem", "--service-account-signing-key-file=key.pem"],
-    "--service-account-issuer=https://127.0.0.1",
-  ];
-  const isReady = () => attempt(["kubectl", "get", "--raw", "/readyz"]).status === 0;
-  stops.push(await startServer(server, directory, isReady));
-}
 
 /** Stand-ins for the Prometheus Operator's definitions, which accept any fields. */
 function defineMonitoringKinds(): void {
@@ -205,7 +156,7 @@ async function runBackupJob(local: LocalPods, token: string): Promise<void> {
 }
 
 try {
-  await startKubernetes();
+  await api.start();
   defineMonitoringKinds();
   console.log(run(helm()));
   const secret = readSecret();
@@ -259,5 +210,6 @@ try {
   await checkLostVolume(local, pods[0] as ServeNode, admin);
 } finally {
   for (const stop of stops.reverse()) await stop();
+  await api.stop();
   rmSync(directory, { recursive: true, force: true });
 }

@@ -73,6 +73,7 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   helm: { covers: ["deploy/helm/", "src/config/", "runtimes/startup/"] },
   setup: { covers: INSTALLATION },
   systemd: { covers: INSTALLATION },
+  kubelet: { covers: ["deploy/helm/", "deploy/release.Dockerfile", "runtimes/startup/"] },
   "chaos-node": { covers: REPLICATION, sample: "mixed" },
   "chaos-bun": { covers: REPLICATION, sample: "mixed" },
   "chaos-upgrade": {

@@ -2,6 +2,7 @@
  * Everything that must pass before a release, besides the gate. Every campaign has a step, some at a reduced size.
  * CONTRIBUTING.md says after which changes to run them at their full size.
  */
+import { NEEDS as KUBELET_NEEDS } from "../campaigns/kubelet/needs.ts";
 import { NEMESES } from "../chaos/nemeses.ts";
 import { COMMITS } from "../harness/versions.ts";
 import { MUTATIONS } from "../simulation/planted/mutations.ts";
@@ -411,6 +412,7 @@ function deploymentSteps(size: Size): Step[] {
       "kube-apiserver",
       "kubectl",
       "etcd",
+      "etcdctl",
       "weed",
     ]),
     step("setup", 'the commands of "Going to production" on three machines', 10, [
@@ -426,6 +428,12 @@ function deploymentSteps(size: Size): Step[] {
       45,
       ["root", "history", "debootstrap", "qemu-system-x86_64", "mkfs.ext4", "ip", "ssh"],
       size("", "--only production"),
+    ),
+    step(
+      "kubelet",
+      "the chart and the image under a kubelet, in an emulated guest",
+      25,
+      KUBELET_NEEDS,
     ),
   ];
 }

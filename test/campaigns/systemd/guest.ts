@@ -14,8 +14,10 @@ import { ADDRESSES, type Machines, type Result, SESSION } from "../setup/machine
 
 const BUILD = join(import.meta.dirname, "build-guest.sh");
 const CACHE = resolve(import.meta.dirname, "../../../.cache/guest");
-const TREE = join(CACHE, "tree");
+/** The installed system, from which every guest gets its disk. */
+export const TREE = join(CACHE, "tree");
 const DATA_DISK = "virtio-blk-pci,drive=data,addr=9";
+const KERNEL_FLAGS = "root=/dev/vda rw net.ifnames=0 mitigations=off no_timer_check quiet";
 /** Emulation is some twenty times slower than the machine. */
 const TIMEOUT_MS = 900_000;
 
@@ -47,7 +49,7 @@ export class Guest {
   }
 
   /** Shuts a running guest down first. Returns when it takes commands. */
-  async boot(disk: "with-disk" | "without-disk"): Promise<void> {
+  async boot(disk: "with-disk" | "without-disk", kernelFlags = ""): Promise<void> {
     console.log(`Booting ${disk}\n`);
     if (this.#qemu !== undefined) {
       this.run("systemctl poweroff");
@@ -61,7 +63,7 @@ export class Guest {
         " ",
       ),
       ...["-kernel", join(TREE, "vmlinuz"), "-initrd", join(TREE, "initrd.img")],
-      ...["-append", "root=/dev/vda rw net.ifnames=0 mitigations=off no_timer_check quiet"],
+      ...["-append", `${KERNEL_FLAGS} ${kernelFlags}`],
       ...["-drive", drive("root"), "-device", "virtio-blk-pci,drive=root", "-drive", drive("data")],
       ...(disk === "with-disk" ? ["-device", DATA_DISK] : []),
       ...["-netdev", "tap,id=net,ifname=guest,script=no,downscript=no"],
