@@ -46,7 +46,11 @@ function isRewritten(request: RoutedRequest): boolean {
     if (segment.includes("\\")) backslashes += segment.split("\\").length - 1;
   }
   // An encoded backslash stays in the URL, and is valid in a key of the Cloudflare API.
-  return (
-    backslashes > 0 && backslashes > (new URL(request.url).pathname.match(/%5c/gi)?.length ?? 0)
-  );
+  return backslashes > 0 && backslashes > encodedBackslashes(request.url);
+}
+
+/** In the segments that parameters match. Without a valid `Host` the URL is only the path, which `URL` would reject. */
+function encodedBackslashes(url: string): number {
+  const [segments = ""] = url.replace(/^\w+:\/\/[^/]*/, "").split(/[?#]|\/\//, 1);
+  return segments.match(/%5c/gi)?.length ?? 0;
 }

@@ -627,7 +627,8 @@ describe(`client listener on ${runtime}`, () => {
     const send = (path: string, method = "GET") =>
       raw(url, `${method} ${path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n`);
     const rewritten = ["/a/../b", "/a/..", "/a/./b", "/a/%2E./b?x=1", "/../b//c", "/a\\b"];
-    for (const path of [...rewritten, "/a\\b%5C", "/a\\b?%5C", `${"/a".repeat(31)}/../b`]) {
+    const mixed = ["/a\\b%5C", "/a\\b?%5C", "/a\\b//%5C"];
+    for (const path of [...rewritten, ...mixed, `${"/a".repeat(31)}/../b`]) {
       for (const method of ["GET", "DELETE"]) {
         const response = await send(path, method);
         if (!response.includes(`<${path}>`)) expect(response).toContain('"code":"bad_request"');
@@ -635,6 +636,14 @@ describe(`client listener on ${runtime}`, () => {
     }
     const kept = ["/", "/a/", "/a//b", "/a/.../.b", "/a%5Cb%5c", "/%252e", "/%zz", "/a?key=/../b"];
     for (const path of [...kept, "/a".repeat(200)]) expect(await send(path)).toContain(`${path}>`);
+  });
+
+  // Regression: Bun responded with 500, because the URL of such a request is only its path.
+  test("an encoded backslash is like any other character in a request without a host", async () => {
+    const { url } = await client(() => new Response("served"));
+    const statusLine = async (path: string) =>
+      (await raw(url, `GET ${path} HTTP/1.0\r\n\r\n`)).split("\r\n")[0];
+    expect(await statusLine("/a%5Cb")).toBe(await statusLine("/a%41b"));
   });
 
   if (!isBunServe) {
