@@ -30,7 +30,9 @@ interface MemberProcess {
   stalledMs: number;
   /** It has reported such progress since its last response. */
   isWorking: boolean;
-  /** Ends the backup that waits for it. Its connection outlasts a kill if its disk hangs. */
+  /** It and its connection outlast the kill if its disk hangs. */
+  wasKilled: boolean;
+  /** Ends the backup that waits for it. */
   onKill?: (() => void) | undefined;
 }
 
@@ -63,6 +65,7 @@ export class WatchedMember {
       silentMs: 0,
       stalledMs: 0,
       isWorking: false,
+      wasKilled: false,
     };
   }
 
@@ -107,18 +110,28 @@ export class WatchedMember {
   }
 
   kill(): void {
-    this.#process?.kill();
-    this.#process?.onKill?.();
+    const process = this.#process;
+    if (process === null) return;
+    process.wasKilled = true;
+    process.kill();
+    process.onKill?.();
   }
 
-  /** Waits for as long as the member makes progress. Never rejects. */
+  /**
+   * Waits for as long as the member makes progress. A Failure is the member's own, which has cleaned up after it.
+   * @throws Error if the member is lost, and may have left a partial copy.
+   */
   backup(target: string): Promise<Manifest | Failure> {
-    const exited = { failure: "it has exited. Its lines in the log say why" };
     const process = this.#process;
-    if (process === null) return Promise.resolve(exited);
-    return new Promise((resolve) => {
-      process.onKill = () => resolve({ failure: "it hung, and was killed. Check the disk" });
-      ask(this.channel, "backup", { target }).then(resolve, () => resolve(exited));
+    return new Promise((resolve, reject) => {
+      const exited = (): void => reject(new Error("it has exited. Its lines in the log say why"));
+      const killed = (): void => reject(new Error("it hung, and was killed. Check the disk"));
+      if (process === null) exited();
+      else if (process.wasKilled) killed();
+      else {
+        process.onKill = killed;
+        ask(this.channel, "backup", { target }).then(resolve, exited);
+      }
     });
   }
 

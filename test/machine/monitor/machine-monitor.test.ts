@@ -10,6 +10,7 @@ import { MachineMonitor } from "../../../src/machine/monitor/machine-monitor.ts"
 import { createSupervisedApp } from "../../../src/node/machine/supervisor-link.ts";
 import { standingOf } from "../../../src/node/node-readiness.ts";
 import { ProcessMetrics } from "../../../src/node/process-metrics.ts";
+import { DataDirectoryError } from "../../../src/storage/directory/data-directory-error.ts";
 import {
   createHttpWorld,
   type HttpWorld,
@@ -37,12 +38,19 @@ async function createMachine(count = 2) {
   const members: Member[] = [];
   const killed: number[] = [];
   const backups: string[] = [];
+  /** The members whose partial copy `backupMachine` would remove, and which it would name. */
+  const lost: number[] = [];
   const monitor = new MachineMonitor({
     clock,
     logger,
     processStats: () => STATS,
     backup: async (sources) => {
-      for (const { index, backupTo } of sources) await backupTo(`/backup/${index}`);
+      for (const { index, backupTo } of sources) {
+        await backupTo(`/backup/${index}`).catch((error: unknown) => {
+          if (!(error instanceof DataDirectoryError)) lost.push(index);
+          throw error;
+        });
+      }
       return { path: "/backup", manifest: {} };
     },
   });
@@ -96,7 +104,7 @@ async function createMachine(count = 2) {
   const worker = startWorker(clock, logger, monitor, 0);
   await pass(10);
   return {
-    ...{ monitor, worker, killed, backups, pipe, member, start, exit, pass, send, settle },
+    ...{ monitor, worker, killed, backups, lost, pipe, member, start, exit, pass, send, settle },
     shared: (index: number, path: string) => settle(send(index, path)),
     own: (index: number, path: string) => settle(send(index, path, true)),
     health: (path: string) => settle(monitor.fetch(new Request(ORIGIN + path))),
@@ -233,6 +241,19 @@ test("a blocked member is killed 60 s after its last progress, which fails its b
   await m.pass(3_000);
   expect(m.killed).toEqual([0]);
   expect(await m.settle(backup)).toMatch(/^503 .*it hung, and was killed/);
+  expect(m.lost).toEqual([0]);
+});
+
+test("a backup does not wait for a member that was killed before its turn, and cannot exit", async () => {
+  const { m, backup, work } = await blockedInBackup();
+  m.pipe(1).freeze(ENDS.member);
+  await work(70);
+  expect(m.killed).toEqual([1]);
+  m.pipe(0).thaw(ENDS.member);
+  await m.pass(1_000);
+  expect(m.lost).toEqual([1]);
+  m.pipe(1).thaw(ENDS.member);
+  expect(await m.settle(backup)).toMatch(/^503 /);
 });
 
 // The numbers of the channel's two ends were shown as those of members.
@@ -240,6 +261,7 @@ test("a backup that loses member 0 or the supervisor blames no other member", as
   const lost = await blockedInBackup();
   lost.m.exit(0);
   expect(await lost.m.settle(lost.backup)).toMatch(/^503 \D*it has exited\D*$/);
+  expect(lost.m.lost).toEqual([0]);
   const { m, backup } = await blockedInBackup();
   m.pipe(1).kill(ENDS.supervisor);
   expect(await m.settle(backup)).toMatch(/^503 \D*the supervisor does not respond/);
