@@ -75,6 +75,8 @@ export class Supervisor {
   /** Directories that are being deleted. */
   #discards = 0;
   #isAccepted = false;
+  /** A member that runs with the present label has found that the cluster understands stripes. */
+  #isAllowed = false;
   /** The members whose word on a tentative label is missing. The machine is not accepted before. */
   #unheard = new Set<number>();
   /** The members whose latest start has failed, and when the first such start in a row did. */
@@ -193,7 +195,10 @@ export class Supervisor {
     const wasUnheard = this.#unheard.delete(index);
     if (wasUnheard && labelInLayout !== undefined && labelInLayout !== this.#parts.stored.label) {
       this.#relabel(labelInLayout);
-    } else if (this.#unheard.size === 0) this.#accept();
+      return;
+    }
+    this.#isAllowed = true;
+    this.#acceptIfDue();
   }
 
   /** `machine.json` was lost. Under a new label, a new member could not take the place of a lost one. */
@@ -201,11 +206,13 @@ export class Supervisor {
     const { host, stored } = this.#parts;
     stored.relabel(label);
     this.#unheard.clear();
+    this.#isAllowed = false;
     host.logger.warn("machine-label-recovered", { machine: label });
     for (const run of this.#runs.values()) run.process.terminate();
   }
 
-  #accept(): void {
+  #acceptIfDue(): void {
+    if (this.#isAccepted || !this.#isAllowed || this.#unheard.size > 0) return;
     this.#parts.stored.accept();
     this.#isAccepted = true;
     for (const index of this.#parts.plan.missing) this.#spawn(index);
@@ -242,6 +249,9 @@ export class Supervisor {
       this.#end({ kind: "replaced" });
     } else if (run.removal !== undefined) {
       this.#onRemoved(index, run.removal.isDrained);
+      // It may have exited without a word on the label, and does not return.
+      this.#unheard.delete(index);
+      this.#acceptIfDue();
     } else if (run.label !== this.#parts.stored.label) {
       this.#spawn(index);
     } else if (!this.#started.has(index) && code !== null && code !== EXIT.done) {

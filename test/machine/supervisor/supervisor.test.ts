@@ -61,6 +61,13 @@ describe("a machine that has lost machine.json", () => {
     expect(machine.record).toEqual({ label: "db1", cores: 3 });
   });
 
+  test("does not wait for the word of a member that was removed", async () => {
+    const machine = await withoutFile();
+    machine.member(0).onReport({ kind: "stripes-allowed" });
+    await remove(machine, 1, false);
+    expect([machine.running, machine.record?.cores]).toEqual([[0, 2], 3]);
+  });
+
   test("keeps a label that is given", async () => {
     const machine = await withoutFile("--machine", "db2");
     machine.member(0).onReport({ kind: "stripes-allowed", label: "db1" });
