@@ -219,6 +219,7 @@ test("a single node's backup restores as member 0 beside the other members, and 
     if (name !== "members" && name !== "machine.json")
       rmSync(join(data, name), { recursive: true });
   }
+  world.files.makeDirectory(`${data}/drained/member-3-1`);
   expect((await gyre("restore", backup, "--data", data)).err).toContain("it is not empty");
   expect((await gyre("restore", `${backup}/members/0`, "--data", data)).code).toBe(0);
   expect((await gyre("verify", data)).out).toContain("a machine of 3 members: sound");
