@@ -43,9 +43,17 @@ export function availableCores(
   return { available, all: coresForAll(available, Math.min(memoryBytes, ...limits)) };
 }
 
+/** What `--cores all` stores. Memory limits only new members: repeating a command must not drain those that run. */
+export function storedForAll(
+  { available, all }: Pick<Cores, "available" | "all">,
+  present: string | undefined,
+): number {
+  return Math.max(all, Math.min(available, Number(present) || 0));
+}
+
 /** A size as in systemd.resource-control(5). Anything else, such as `infinity`, is no limit. */
 function limitBytes(text: string, memoryBytes: number): number {
-  const [, figure, unit = ""] = /^([\d.]+) ?([KMGT%]?)B?$/.exec(text) ?? [];
+  const [, figure, unit = ""] = /^(\d+(?:\.\d+)?) ?([KMGT%]?)B?$/.exec(text) ?? [];
   if (figure === undefined) return memoryBytes;
   const unitBytes = unit === "%" ? memoryBytes / 100 : 1024 ** ["", ..."KMGT"].indexOf(unit);
   return Number(figure) * unitBytes;

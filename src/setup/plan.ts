@@ -6,7 +6,7 @@ import { CliError, usageError } from "../program/platform/errors.ts";
 import type { Certificate, Machine } from "../program/platform/machine.ts";
 import type { Platform } from "../program/platform/platform.ts";
 import { findOwnAddress, parsePeers } from "./addresses.ts";
-import { availableCores, type Cores, planCores } from "./cores.ts";
+import { availableCores, type Cores, planCores, storedForAll } from "./cores.ts";
 import { environmentOf, readDropIns, type Setting, valuesOf } from "./drop-ins.ts";
 import { type JoinToken, readJoinToken } from "./join-token.ts";
 import { readVariables, type Variables, withVariables } from "./options-file.ts";
@@ -92,7 +92,8 @@ export async function makePlan(
   checkFits(present && current, founders !== undefined);
   const available = availableCores(platform, dropIns);
   // A number, so that the ports that this run names stay right if the machine gets more cores.
-  const cores = flags.cores === "all" ? String(available.all) : flags.cores;
+  const cores =
+    flags.cores === "all" ? String(storedForAll(available, current["GYRE_CORES"])) : flags.cores;
   const wanted: Record<string, string> = {
     ...Object.fromEntries(Object.entries(adopted).filter(([name, is]) => current[name] !== is)),
     // Only a first run applies defaults: later they would move the node, or cut it off from its peers.

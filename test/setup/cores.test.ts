@@ -79,11 +79,19 @@ describe("--cores", () => {
     ["MemoryMax=2G", "3"],
     ["MemoryHigh=2%", "2"],
     ["MemoryMax=infinity", "4"],
+    ["MemoryMax=1.2.3G", "4"],
   ])("all is stored as a number, within the unit's limit %j", async (line, cores) => {
     const host = createFourCores();
     host.write(`${UNIT_DIRECTORY}/gyre.service.d/quota.conf`, `[Service]\n${line}\n`);
     expect(await host.setup(...FIRST, "--cores", "all")).toBe(0);
     expect(optionsOf(host)["GYRE_CORES"]).toBe(cores);
+  });
+
+  test("all drains no running member for a lack of memory", async () => {
+    const host = await running(3);
+    host.platform.usableMemoryBytes = () => 1024 ** 3;
+    expect(await host.setup("--cores", "all")).toBe(0);
+    expect(optionsOf(host)["GYRE_CORES"]).toBe("3");
   });
 
   test.each(["0", "65", "two", "2\nGYRE_DATA=/"])("refuses %j", async (cores) => {
