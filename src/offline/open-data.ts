@@ -4,7 +4,7 @@ import { bytesToHex } from "../core/base/bytes.ts";
 import { parseNodeId } from "../core/base/ids.ts";
 import { DiskFullError } from "../env/disk.ts";
 import type { Env } from "../env/env.ts";
-import { IN_MEMORY, type SqliteDriver } from "../env/sqlite.ts";
+import { IN_MEMORY, type SqliteDriver, SqliteError } from "../env/sqlite.ts";
 import type { ValueFiles } from "../env/value-files.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/directory/data-directory.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
@@ -22,9 +22,9 @@ export function openData(options: DataDirectoryOptions): DataDirectory {
   return openDataDirectory({ ...options, vitalMeta: [DOCUMENT], trustMeta: [BELONGS], holdingsOf });
 }
 
-/** Whether a start has failed because of the data directory. */
+/** Whether a start has failed because of the data directory. A start also reads and writes it after `openData`. */
 export function isDataFault(error: unknown): boolean {
-  return error instanceof DataDirectoryError;
+  return [DataDirectoryError, SqliteError, DiskFullError].some((kind) => error instanceof kind);
 }
 
 /** In-memory data for a short-lived node. It cannot store large values. */
