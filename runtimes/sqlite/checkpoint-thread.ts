@@ -146,11 +146,9 @@ export class CheckpointThread implements Checkpointer {
 
   wait(): SqliteError | null {
     if (this.#latest.outcome === undefined) {
-      beginBlockingCall(CALL.wait);
       const hasEnded =
         this.#waitWhile(WORD.run, RUN.requested, BEGIN_SECONDS_MAX) &&
         this.#waitWhile(WORD.run, RUN.running, END_SECONDS_MAX);
-      endBlockingCall();
       if (!hasEnded) {
         this.#cancelRun();
         this.#death ??= new SqliteError("io", "the checkpoint thread has stopped responding");
@@ -215,11 +213,16 @@ export class CheckpointThread implements Checkpointer {
 
   /** Waits a second at a time, so that a pause of the whole process counts as only one. False if the time is up. */
   #waitWhile(word: number, value: number, secondsMax: number): boolean {
-    for (let seconds = 0; Atomics.load(this.#words, word) === value; seconds++) {
-      if (seconds >= secondsMax) return false;
-      Atomics.wait(this.#words, word, value, 1_000);
+    beginBlockingCall(CALL.wait);
+    try {
+      for (let seconds = 0; Atomics.load(this.#words, word) === value; seconds++) {
+        if (seconds >= secondsMax) return false;
+        Atomics.wait(this.#words, word, value, 1_000);
+      }
+      return true;
+    } finally {
+      endBlockingCall();
     }
-    return true;
   }
 
   #send(command: CheckpointCommand): void {
