@@ -70,7 +70,10 @@ export function verifyCommand(platform: Platform): Command {
       const repairRequested = await repairIfAsked(world, args, args.directory, report);
       if (args.json === true)
         await printJson(platform, { sound, verdict, repairRequested, ...report });
-      else await platform.stdout.write(render(args.directory, report, repairRequested));
+      else {
+        const advice = adviceFor(world, args.directory, report, repairRequested);
+        await platform.stdout.write(render(args.directory, report, advice));
+      }
       return sound ? EXIT.done : EXIT.failed;
     },
   });
@@ -141,7 +144,11 @@ async function verifyMembers(
     const lines = [`${root}, a machine of ${size}: ${headingOf(findings)}`];
     lines.push(...machine.findings.map(findingLine));
     const members = machine.members.map(({ index, path, report }) =>
-      render(`Member ${index} in ${path}`, report, repaired.has(index)),
+      render(
+        `Member ${index} in ${path}`,
+        report,
+        adviceFor(world, path, report, repaired.has(index)),
+      ),
     );
     await platform.stdout.write(`${lines.join("\n")}\n${members.join("")}`);
   }
@@ -165,7 +172,7 @@ function findingLine({ kind, where, what, key }: DirectoryReport["findings"][num
   return `  ${LABELS[kind]}  ${where}: ${what}${whose}`;
 }
 
-function render(path: string, report: DirectoryReport, isRepairRequested: boolean): string {
+function render(path: string, report: DirectoryReport, adviceIfDamaged: readonly string[]): string {
   const { identity, database, findings } = report;
   const verdict = verdictOf(findings);
   const lines = [`${path}: ${headingOf(findings)}`];
@@ -195,11 +202,21 @@ function render(path: string, report: DirectoryReport, isRepairRequested: boolea
     lines.push(
       "No damage was found. Leave the files in place, remove the cause, and verify again.",
     );
-  if (verdict === "damaged") lines.push(...repairAdvice(report, isRepairRequested));
+  if (verdict === "damaged") lines.push(...adviceIfDamaged);
   return `${lines.join("\n")}\n`;
 }
 
-function repairAdvice({ identity }: DirectoryReport, isRequested: boolean): string[] {
+function adviceFor(
+  world: DataWorld,
+  path: string,
+  { identity }: DirectoryReport,
+  isRequested: boolean,
+): string[] {
+  if (isNodeBackup(world, path)) {
+    return [
+      'This is a node backup, which has no identity files. To check it, restore it: see docs/operations/backup.md, "Test a backup".',
+    ];
+  }
   const next = isRequested
     ? "A repair is requested. Start the node: it checks the database, reads every row, and fetches what is damaged from the other owners. " +
       "Verify again after it has logged scrub-ended, or doubt-ended if it rebuilds."
