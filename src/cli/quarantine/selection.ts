@@ -1,10 +1,10 @@
 /** Turns the arguments that the quarantine's commands share into the members to ask and the rows to act on. */
 
 import type { GyreClient } from "../../client/client.ts";
-import { GyreConnectionError } from "../../client/contract/errors.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
+import { explainClientError } from "../../program/remote/client-errors.ts";
 import { connect, getJson, namespaceOf } from "../../program/remote/connection.ts";
 import type { ClusterView, NamespaceView, NodeView } from "../../program/remote/views.ts";
 import { optionalOperand, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
@@ -41,7 +41,7 @@ export interface Selection {
   readonly filter: Filter;
   /** By id. A deleted namespace is missing. */
   readonly namespaces: ReadonlyMap<number, NamespaceView>;
-  /** Runs `act` for one member after another, and goes on if a member stops responding. */
+  /** Runs `act` for one member after another, and goes on if a member stops responding or is unavailable. */
   forEachMember(act: (member: MemberQuarantine) => Promise<void>): Promise<void>;
   /** Names the members that could not be asked. Returns `otherwise` if there are none. */
   finish(otherwise: ExitCode): Promise<ExitCode>;
@@ -74,8 +74,8 @@ export async function select(platform: Platform, args: SelectionArgs): Promise<S
     forEachMember: async (act) => {
       for (const member of members) {
         await act(member).catch((error: unknown) => {
-          if (!(error instanceof GyreConnectionError)) throw error;
-          missed.set(member.id, error.message);
+          if (explainClientError(error)?.exitCode !== EXIT.notReached) throw error;
+          missed.set(member.id, (error as Error).message);
           members.delete(member);
         });
       }

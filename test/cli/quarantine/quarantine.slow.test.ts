@@ -145,6 +145,19 @@ describe("list", () => {
     expect(err).toContain(`Node ${idOf(2).slice(0, 8)} may have more quarantined rows`);
   });
 
+  test("goes on after a node that responds with 503", async () => {
+    for (const store of stores) quarantine(store, keyIn(DEFAULT, "k"), holding("v"));
+    for (const stopping of NODES) {
+      intercept = (index, _, target) => {
+        const isRefused = index === stopping && target.includes("/rows");
+        return Promise.resolve(isRefused ? new Response(null, { status: 503 }) : undefined);
+      };
+      const { code, err, lines } = await run(["list", "--json"]);
+      expect([code, lines().length]).toEqual([3, 2]);
+      expect(err).toContain(`Node ${idOf(stopping).slice(0, 8)} may have more quarantined rows`);
+    }
+  });
+
   test("refuses the page of another node, and ends if a page repeats", async () => {
     for (const [node, message] of [
       [idOf(1), "another node responds"],
