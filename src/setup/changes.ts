@@ -91,11 +91,7 @@ export async function certificateChanges(
   return changes;
 }
 
-export async function optionChanges(
-  files: CliFiles,
-  machine: Machine,
-  plan: Pick<Plan, "options">,
-): Promise<Change[]> {
+async function optionChanges(files: CliFiles, machine: Machine, plan: Plan): Promise<Change[]> {
   const before = (await files.readText(OPTIONS_FILE)) ?? "";
   if (before === plan.options) return [];
   const present = readVariables(before);

@@ -12,7 +12,7 @@ import { followStart, nextSteps } from "./follow-start.ts";
 import { formatJoinToken } from "./join-token.ts";
 import { EXECUTABLE, HTTPS_DROP_IN, OPTIONS_FILE } from "./paths.ts";
 import { joinTokenOf, makePlan, type Plan, type SetupFlags } from "./plan.ts";
-import { checkCanReplace, replaceMachine } from "./replacement.ts";
+import { checkCanReplace, leftRequestChanges, replaceMachine } from "./replacement.ts";
 import { checkPortsFree, listenersOf, startService, systemdFault, unitState } from "./service.ts";
 
 /** Exists from the first change until the restart, so that the run after an interrupted one still restarts. */
@@ -61,6 +61,7 @@ export async function setUp(
   const changes = isRenewal
     ? await certificateChanges(machine, plan, hasSystemd)
     : [
+        ...(await leftRequestChanges(files, machine)),
         ...first,
         ...(await changesFor(files, machine, plan, hasSystemd)),
         ...ofUsers.changes,

@@ -18,11 +18,6 @@ export function readVariables(text: string): Variables {
   );
 }
 
-export function withoutVariable(text: string, unwanted: string): string {
-  const withNewline = new RegExp(`${ASSIGNMENT.source}\\n?`, "gm");
-  return text.replaceAll(withNewline, (line, name: string) => (name === unwanted ? "" : line));
-}
-
 /** REQUIRES: values that need no quotes. */
 export function withVariables(text: string, wanted: Variables): string {
   const present = readVariables(text);

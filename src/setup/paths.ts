@@ -28,6 +28,8 @@ export const DISK_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-disk.conf`;
 export const HOLD_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-setup-unfinished.conf`;
 export const CORES_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-cores.conf`;
 export const ADOPTION_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-adoption-unfinished.conf`;
+/** Gone after a reboot. It sorts last, because no setting of the operator's may lift its time limit. */
+export const REPLACE_DROP_IN = "/run/systemd/system/gyre.service.d/zz-replace.conf";
 export const OWN_DROP_INS: readonly string[] = [
   userDropIn("gyre"),
   userDropIn("gyre-backup"),
@@ -35,4 +37,5 @@ export const OWN_DROP_INS: readonly string[] = [
   HOLD_DROP_IN,
   CORES_DROP_IN,
   ADOPTION_DROP_IN,
+  REPLACE_DROP_IN,
 ];

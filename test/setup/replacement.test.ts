@@ -7,13 +7,13 @@ import {
   NOT_ADMITTED,
   NOT_IN_LAYOUT,
 } from "../../src/core/text/admission-text.ts";
-import { readVariables } from "../../src/setup/options-file.ts";
-import { OPTIONS_FILE } from "../../src/setup/paths.ts";
+import { OPTIONS_FILE, REPLACE_DROP_IN } from "../../src/setup/paths.ts";
 import { createFakeHost, expectRefusal, type FakeHost } from "../support/cli-machine.ts";
 
 const TOKEN = readFileSync(new URL("../golden/join-token.txt", import.meta.url), "utf8");
 const REPLACE = ["--join-token", "token", "--replace", "10.0.0.3"];
 const WITHDRAWN = "systemctl disable --now gyre";
+const RELOAD = "systemctl daemon-reload";
 
 /** `asked` has GYRE_REPLACE at each start of the node. */
 function newMachine(...reasons: (string | null)[]): { host: FakeHost; asked: unknown[] } {
@@ -24,7 +24,7 @@ function newMachine(...reasons: (string | null)[]): { host: FakeHost; asked: unk
   const { run } = host.machine;
   host.machine.run = (command) => {
     if (/^systemctl (?:re)?start/.test(command.join(" ")))
-      asked.push(readVariables(host.text(OPTIONS_FILE))["GYRE_REPLACE"]);
+      asked.push(/^Environment=GYRE_REPLACE=(.*)/m.exec(host.text(REPLACE_DROP_IN))?.[1]);
     return run(command);
   };
   return { host, asked };
@@ -38,8 +38,9 @@ test.each([[[]], [["--cores", "2"]]])(
     expect(await host.setup(...REPLACE, ...flags)).toBe(0);
     expect([asked, host.reasons, host.unitState]).toEqual([["10.0.0.3"], [null], "active"]);
     expect(host.platform.errText()).toContain("has replaced 10.0.0.3");
+    expect([host.text(REPLACE_DROP_IN), host.commands.at(-1)]).toEqual(["", RELOAD]);
     expect(await host.setup()).toBe(0);
-    expect([host.starts, host.text(OPTIONS_FILE).includes("REPLACE")]).toEqual([1, false]);
+    expect(host.starts).toBe(1);
   },
 );
 
@@ -49,8 +50,8 @@ test.each([
 ])("if %s, no node is left that could replace it later", async (_, reason, code) => {
   const { host } = newMachine(reason);
   expect(await host.setup(...REPLACE)).toBe(code);
-  expect([host.commands.at(-1), host.unitState]).toEqual([WITHDRAWN, "inactive"]);
-  expect(host.text(OPTIONS_FILE)).not.toContain("REPLACE");
+  expect(host.commands.slice(-2)).toEqual([WITHDRAWN, RELOAD]);
+  expect([host.text(REPLACE_DROP_IN), host.unitState]).toEqual(["", "inactive"]);
   expect(host.platform.errText()).not.toMatch(/keeps (?:asking|trying)/);
   host.write("/var/lib/gyre/identity.json", "{}");
   host.reasons = [NOT_IN_LAYOUT, null];
@@ -66,7 +67,42 @@ test("Ctrl-C withdraws the request", async () => {
     return run(command);
   };
   expect(await host.setup(...REPLACE)).toBe(1);
-  expect(host.commands.at(-1)).toBe(WITHDRAWN);
+  expect(host.commands).toContain(WITHDRAWN);
+});
+
+test.each([
+  [[], undefined],
+  [REPLACE, "10.0.0.3"],
+])("a killed setup leaves a request that expires, and setup %j ends it", async (flags, next) => {
+  const { host, asked } = newMachine(NOT_IN_LAYOUT, null);
+  const { run } = host.machine;
+  const killed = Promise.withResolvers<void>();
+  host.machine.run = (command) => {
+    const result = run(command);
+    if (asked.length === 0) return result;
+    killed.resolve();
+    return new Promise(() => undefined);
+  };
+  void host.setup(...REPLACE);
+  await killed.promise;
+  expect(host.text(REPLACE_DROP_IN)).toMatch(/^RuntimeMaxSec=\d+\nRestart=no$/m);
+  const asking = [...host.platform.stored.keys()].filter((path) =>
+    host.text(path).includes("GYRE_REPLACE"),
+  );
+  expect(asking).toEqual([expect.stringMatching(/^\/run\//)]);
+  host.machine.run = run;
+  host.reasons = [null];
+  expect(await host.setup(...flags)).toBe(0);
+  expect(asked).toEqual(["10.0.0.3", next]);
+  expect([host.text(REPLACE_DROP_IN), host.unitState]).toEqual(["", "active"]);
+});
+
+test("a GYRE_REPLACE of the operator's, which would name another machine, is refused", async () => {
+  const { host } = newMachine(null);
+  expect(await host.setup("--join-token", "token")).toBe(0);
+  host.unitState = "inactive";
+  host.write(OPTIONS_FILE, `${host.text(OPTIONS_FILE)}GYRE_REPLACE=10.0.0.2\n`);
+  await expectRefusal(host, () => host.setup(...REPLACE), "sets GYRE_REPLACE");
 });
 
 test("a member is left alone, and one that was stopped claims no replacement", async () => {

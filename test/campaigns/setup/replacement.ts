@@ -40,7 +40,7 @@ export function replaceLostMachine(shell: Shell, flags: string): void {
   mustFail(THIRD, `${setup} ${SECOND}`, /is not down.*has stopped the node/s);
   mustFail(THIRD, "systemctl is-active gyre >&2", /inactive|failed/);
   assert.match(must(THIRD, `${setup} ${THIRD} 2>&1`), /has replaced 10.0.0.3/);
-  assert.doesNotMatch(must(THIRD, "cat /etc/gyre/gyre.env"), /REPLACE/);
+  must(THIRD, "test -z $(grep -rl GYRE_REPLACE /etc/gyre /run/systemd /run/stand-in/units)");
   mustFail(THIRD, `${setup} ${SECOND}`, /is a member already/);
   must(FIRST, "gyre cluster ring --wait; gyre status --wait --check");
   assert.equal(must(FIRST, "gyre get meanwhile --consistency all"), "written");

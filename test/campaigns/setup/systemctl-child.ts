@@ -107,7 +107,8 @@ switch (verb) {
     break;
   case "daemon-reload":
     rmSync(`${STATE}/units`, { recursive: true, force: true });
-    cpSync("/etc/systemd/system", `${STATE}/units`, { recursive: true });
+    for (const root of ["/run", "/etc"])
+      cpSync(`${root}/systemd/system`, `${STATE}/units`, { recursive: true });
     break;
   case "show":
     console.log("[not set]");
