@@ -5,6 +5,7 @@ import process from "node:process";
 import { confirm, isCancel } from "@clack/prompts";
 import { VERSION } from "../../src/config/node-config.ts";
 import type { Output, Platform, ProgressBar } from "../../src/program/platform/platform.ts";
+import { keepOwnerOf } from "../system/directory-owner.ts";
 import { exitWithoutWrites } from "../system/exit.ts";
 import { withPriority } from "../system/journal.ts";
 import { systemClock } from "../system/system-clock.ts";
@@ -69,6 +70,7 @@ export function createPlatform(
     usableCores: () => usableCores(),
     usableMemoryBytes: () => usableMemoryBytes(),
     openDataWorld,
+    keepOwnerOf,
     openMachine: async () => (await import("./machine.ts")).createMachine(program),
     spawnGyre: (options) => spawnGyre(program, options),
     isPortFree,

@@ -16,7 +16,7 @@ import {
   type Stats,
   statSync,
 } from "node:fs";
-import { join, resolve, sep } from "node:path";
+import { join, relative, resolve, sep } from "node:path";
 import type { Files } from "../../src/env/files.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { effectiveUserId } from "./process-user.ts";
@@ -25,6 +25,13 @@ const ROOT = 0;
 /** Root cannot give files away here: it lacks the capability, or the file system or user namespace lacks that user. */
 const NO_CHOWN: readonly unknown[] = ["EPERM", "EINVAL", "ENOTSUP", "ENOSYS"];
 
+/** A node writes the first at every start, and a supervisor the second. */
+const IDENTITIES = ["identity.json", "machine.json"];
+const ANY_PATH = /^/;
+/** What verify, backup and restore use. They leave `backups` and the operator's own entries alone. */
+export const OFFLINE_PATHS =
+  /^(?:members\/[^/]+\/)?(?:gyre\.db|identity\.|values|high-water|reserve|secret|lock|(?:machine|manifest)\.json|supervisor|members(?:\/[^/]+)?$)/;
+
 interface DataAccess {
   readonly files: Files;
   readonly driver: SqliteDriver;
@@ -32,13 +39,18 @@ interface DataAccess {
 
 /**
  * Each file gets its owner as it is created, so that an interrupted command leaves none of root's. Returns `access`
- * itself unless this process is root and `directory` is another user's. @throws Error if a link there is unsafe.
+ * itself unless this process is root and `directory` is another user's.
+ * @throws Error if a link there is unsafe, and its path within `directory` matches `used`.
  */
-export function keepingOwner(access: DataAccess, directory: string): DataAccess {
+export function keepingOwner(
+  access: DataAccess,
+  directory: string,
+  used: RegExp = ANY_PATH,
+): DataAccess {
   const root = resolve(directory);
   const owner = otherOwnerOf(root);
   if (owner === null) return access;
-  refuseUnsafeLinks(root, owner);
+  refuseUnsafeLinks(root, owner, used);
   const { files, driver } = access;
   /** Wraps an operation that creates the path in its argument number `at`. */
   const giving =
@@ -87,31 +99,46 @@ export function keepingOwner(access: DataAccess, directory: string): DataAccess 
   };
 }
 
-/** The same for the entries of `directory` in the data directory `root`, which were made without `Files`. */
-export function keepOwnerOfEntries(root: string, directory: string): void {
+/** The same for a `path` in the data directory `root` that was made without `Files`. */
+export function keepOwnerOf(root: string, path: string): void {
   const owner = otherOwnerOf(root);
-  if (owner === null) return;
-  for (const name of readdirSync(directory)) giveAway(root, join(directory, name), owner, false);
+  if (owner !== null) giveAway(resolve(root), path, owner, false);
 }
 
-/** Null unless this process is root, and the directory is another user's. */
+export function keepOwnerOfEntries(root: string, directory: string): void {
+  if (otherOwnerOf(root) === null) return;
+  for (const name of readdirSync(directory)) keepOwnerOf(root, join(directory, name));
+}
+
+/** Null unless this process is root, the directory is another user's, and its node does not run as root. */
 function otherOwnerOf(directory: string): Stats | null {
   const found = effectiveUserId() === ROOT ? statIfPossible(directory) : undefined;
-  return found?.isDirectory() === true && found.uid !== ROOT ? found : null;
+  if (found?.isDirectory() !== true || found.uid === ROOT) return null;
+  return IDENTITIES.some((name) => wasMadeByRoot(join(directory, name))) ? null : found;
+}
+
+/** Anyone can make a link to a file of root's. */
+function wasMadeByRoot(path: string): boolean {
+  const found = statIfPossible(path, lstatSync);
+  return found?.uid === ROOT && found.nlink === 1;
 }
 
 /** The command itself reports a path that it cannot use. */
-function statIfPossible(path: string): Stats | undefined {
+function statIfPossible(
+  path: string,
+  stat: (path: string) => Stats | undefined = statSync,
+): Stats | undefined {
   try {
-    return statSync(path);
+    return stat(path);
   } catch {
     return undefined;
   }
 }
 
 /** A link is safe if root has made it, or if it leads to what the directory's owner has anyway. */
-function refuseUnsafeLinks(directory: string, owner: Stats): void {
+function refuseUnsafeLinks(directory: string, owner: Stats, used: RegExp): void {
   for (const path of linksIn(directory)) {
+    if (!used.test(relative(directory, path))) continue;
     const link = lstatSync(path, { throwIfNoEntry: false });
     if (link === undefined || link.uid === ROOT || statIfPossible(path)?.uid === owner.uid)
       continue;

@@ -8,13 +8,16 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
+  rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { createDataWorld } from "../../runtimes/cli/data-world.ts";
-import { keepOwnerOfEntries } from "../../runtimes/system/directory-owner.ts";
+import { cliFiles } from "../../runtimes/cli/platform-files.ts";
+import { keepOwnerOf, keepOwnerOfEntries } from "../../runtimes/system/directory-owner.ts";
+import type { Platform } from "../../src/program/platform/platform.ts";
 import { createFakePlatform } from "../support/cli-platform.ts";
 import { openTestDirectory } from "../support/data-directories.ts";
 import {
@@ -58,9 +61,47 @@ describe.skipIf(process.geteuid?.() !== 0)("in another user's data directory, ro
     expect(await gyre("restore", at("backup"), "--data", at("data"))).toBe(0);
     expect(await gyre("verify", at("data"))).toBe(0);
     expect(ownersIn(at("data"))).toEqual([`${USER}:${GROUP}`]);
-    chownSync(at("source"), USER, GROUP);
+    for (const name of ["", ...readdirSync(at("source"))])
+      chownSync(at("source", name), USER, GROUP);
+    plantLink(at("backup"), "source", "backups");
+    plantLink(at("nowhere"), "source", "notes");
     expect(await gyre("backup", "--data", at("source"), "--to", at("second"))).toBe(0);
     expect([ownersIn(at("backup")), ownersIn(at("second"))]).toEqual([["0:0"], ["0:0"]]);
+  });
+
+  test("leaves a node that runs as root as it is, with its links", async () => {
+    chownSync(at("source"), USER, GROUP);
+    plantLink(at("backup"), "source", "members");
+    const { files } = await createDataWorld(driver, at("source"));
+    files.write(at("source", "reserve"), new Uint8Array(1));
+    expect(lstatSync(at("source", "reserve")).uid).toBe(0);
+    for (const link of [
+      plantLink,
+      (to: string, ...names: string[]) => linkSync(to, at(...names)),
+    ]) {
+      rmSync(at("data"), { recursive: true });
+      mkdirSync(at("data"));
+      chownSync(at("data"), USER, GROUP);
+      link(at("source", "identity.json"), "data", "identity.json");
+      plantLink(at("elsewhere"), "data", "lock");
+      await expect(createDataWorld(driver, at("data"))).rejects.toThrow("Refusing to follow");
+    }
+  });
+
+  test("leaves only that user's files after gyre dev", async () => {
+    const spawnGyre: Platform["spawnGyre"] = ({ logPath }) => {
+      writeFileSync(logPath, "");
+      const exited = Promise.resolve({ code: 1, signal: null });
+      return Promise.resolve({ pid: 1, exited, signal: () => undefined });
+    };
+    const platform = Object.assign(createFakePlatform(), {
+      files: cliFiles,
+      keepOwnerOf,
+      spawnGyre,
+    });
+    expect(await platform.run("dev", "--nodes", "1", "--data", at("data"))).toBe(1);
+    expect(readdirSync(at("data"), { recursive: true })).toHaveLength(4);
+    expect(ownersIn(at("data"))).toEqual([`${USER}:${GROUP}`]);
   });
 
   test("gives each file away at once, so that an interrupted command leaves none", async () => {

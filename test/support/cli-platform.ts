@@ -122,6 +122,7 @@ export function createFakePlatform(): FakePlatform {
     openMachineHost: () => Promise.reject(new Error("no members here")),
     usableCores: () => 1,
     usableMemoryBytes: () => 64 * 1024 ** 3,
+    keepOwnerOf: () => undefined,
     openDataWorld: () => Promise.reject(new Error("no data directories here")),
     openMachine: () => Promise.reject(new Error("no machine here")),
     spawnGyre: () => Promise.reject(new Error("no processes here")),

@@ -30,12 +30,15 @@ export async function startProcess(
   node: DevNode,
 ): Promise<DevProcess> {
   await platform.files.makeDirectory(node.directory);
+  // The node then does the same for its files.
+  platform.keepOwnerOf(plan.directory, node.directory);
   const firstStart = !plan.settings.created;
   const child = await platform.spawnGyre({
     runtime: plan.settings.runtime,
     args: ["serve", ...serveFlags(plan, node, firstStart)],
     logPath: node.logPath,
   });
+  platform.keepOwnerOf(plan.directory, node.logPath);
   const started: DevProcess = { node, child, ended: null, hasLeft: false };
   void child.exited.then((end) => {
     started.ended = end;

@@ -16,6 +16,7 @@ export async function writeSettings(
   settings: DevSettings,
 ): Promise<void> {
   await platform.files.writeText(settingsPath(directory), `${JSON.stringify(settings, null, 2)}\n`);
+  platform.keepOwnerOf(directory, settingsPath(directory));
 }
 
 /** Records that a node has left for good. Rereads the file, which another `gyre dev` may have changed. */

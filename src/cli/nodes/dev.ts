@@ -176,6 +176,7 @@ async function prepareDirectory(platform: Platform, plan: DevPlan): Promise<void
   if ((await platform.files.sizeBytes(plan.secretPath)) === undefined) {
     const secret = bytesToHex(platform.random.bytes(SECRET_BYTES));
     await platform.files.writeText(plan.secretPath, `${secret}\n`, { secret: true });
+    platform.keepOwnerOf(plan.directory, plan.secretPath);
   }
   if (!plan.settings.created) await writeSettings(platform, plan.directory, plan.settings);
 }

@@ -153,6 +153,8 @@ export interface Platform extends Fetches {
    * @throws Error if root would have to follow a link of that user's to someone else's file.
    */
   openDataWorld(directory?: string): Promise<DataWorld>;
+  /** If root has created `path` in another user's `directory`, gives it to that user. */
+  keepOwnerOf(directory: string, path: string): void;
   /** For `gyre setup`. */
   openMachine(): Promise<Machine>;
   /** The child stops by itself when this process exits. @throws Error if the runtime is not installed. */
