@@ -15,8 +15,10 @@ export function platformOf(
   { host: given, peerUrl, durability }: Pick<NodeConfig, "host" | "peerUrl" | "durability">,
   system: System = { platform: process.platform, versions: process.versions, read: readIfThere },
 ): Pick<NodeConfig, "host" | "lacksFullFsync"> {
+  // An address such as 10.0.0.300 fails later, at the listener, with a better message.
+  const hostname = URL.canParse(peerUrl) ? new URL(peerUrl).hostname : "";
   // A cluster on loopback, such as that of `gyre dev`, is on one host by design.
-  const isLocal = isLoopback(new URL(peerUrl).hostname.replace(/^\[|\]$/g, ""));
+  const isLocal = isLoopback(hostname.replace(/^\[|\]$/g, ""));
   const host = given ?? (isLocal ? undefined : kernelName(system));
   const isBunOnMacOs = system.platform === "darwin" && system.versions["bun"] !== undefined;
   return {

@@ -17,6 +17,10 @@ test("the host is the given name, or else the running kernel, except on loopback
   }
 });
 
+test("a mistyped peer address is left to the listener, whose error names it", () => {
+  expect(() => platformOf({ ...NODE, peerUrl: "http://10.0.0.300:7071" }, LINUX)).not.toThrow();
+});
+
 test("only Bun on macOS falls short of the durability that was asked for", () => {
   expect(platformOf(NODE, MAC)).toEqual({ lacksFullFsync: true });
   expect(platformOf({ ...NODE, durability: "process" }, MAC)).toEqual({});
