@@ -31,7 +31,8 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "channel: a passed operation of a batch without a response is run again",
-    checker: "executed-once",
+    checker: "honest-responses",
+    seed: 95,
     profile: "channel",
     file: "src/service/machine-operations.ts",
     find: "then.unknown !== undefined && (error as ChannelError).sent",
