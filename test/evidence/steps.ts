@@ -84,6 +84,10 @@ function storageSteps(size: Size): Step[] {
   const checkpointCuts = ["node", "bun"].map(
     (runtime) => `--cuts 36 --runtime ${runtime} ${checkpoints} --failing-checkpoints --full-disk`,
   );
+  const backupCuts = ["node", "bun"].map(
+    (runtime) => `--cuts 15 --runtime ${runtime} --checkpoint-pages 30 --backups`,
+  );
+  const allCuts = [...cuts, ...checkpointCuts, ...backupCuts];
   return [
     {
       name: "kills",
@@ -100,13 +104,13 @@ function storageSteps(size: Size): Step[] {
     },
     {
       name: "power-cuts",
-      what: "power cuts under 64 writers, also with large values, failing fsyncs, old databases, small checkpoints and a full disk",
+      what: "power cuts under 64 writers, also with large values, failing fsyncs, old databases, small checkpoints, a full disk and backups",
       minutes: 17.5,
       needs: ["cc", "history"],
       sharesMachine: true,
-      runs: seeded("power", size([...cuts, ...checkpointCuts], [`--cuts 2 ${checkpoints}`])),
+      runs: seeded("power", size(allCuts, [`--cuts 2 ${checkpoints}`])),
       figures: [
-        { unit: "power cuts", pattern: /: (\d+) power cuts,/g, goal: size(130, 2) },
+        { unit: "power cuts", pattern: /: (\d+) power cuts,/g, goal: size(160, 2) },
         WRITES,
         CHECKPOINTS,
       ],
