@@ -9,7 +9,7 @@ import { SqliteError } from "../env/sqlite.ts";
 import { type BackupParts, makeBackup } from "../storage/directory/backup.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
-import { type BackupMeta, MANIFEST_FILE, type Manifest } from "../storage/directory/manifest.ts";
+import type { BackupMeta, Manifest } from "../storage/directory/manifest.ts";
 import { requestRepair } from "../storage/directory/next-start.ts";
 import { reading, readingAsync } from "../storage/directory/reading.ts";
 import { type RestoreParts, restoreBackup } from "../storage/directory/restore.ts";
@@ -22,6 +22,7 @@ import {
 import { holdingsMeta, holdingsOf } from "./holdings.ts";
 import { accessIn, openIfReleased, type RestoredAccess } from "./restored-access.ts";
 import { newCluster, sameCluster } from "./restored-cluster.ts";
+import { isNodeBackup } from "./verify-node-backup.ts";
 
 export type { DirectoryReport, Manifest, RestoredAccess };
 export { verdictOf };
@@ -42,10 +43,6 @@ export async function verifyData(
     if (report.database === null) return report;
     return { ...report, findings: [...report.findings, ...layoutFindings(world, path)] };
   });
-}
-
-export function isNodeBackup({ files }: DataWorld, path: string): boolean {
-  return files.exists(`${path}/${MANIFEST_FILE}`);
 }
 
 /** Makes a stopped node look for damage at its next start, and repair it. @throws DataDirectoryError */
@@ -87,6 +84,11 @@ export async function backupData(
   request: BackupRequest,
   onProgress: OnProgress,
 ): Promise<Manifest> {
+  if (isNodeBackup(unlocked.files, request.data)) {
+    throw new DataDirectoryError(
+      `Cannot back up ${request.data}: it is a backup, not a data directory. Copy it with \`rsync -a\`.`,
+    );
+  }
   return await whileStopped({ ...unlocked, path: request.data }, (access) =>
     backupLocked({ ...unlocked, ...access }, request, onProgress),
   );

@@ -101,6 +101,33 @@ test("verify gives one verdict, which a damaged or missing member spoils", async
   expect((await gyre("backup", "--data", data, "--to", backup)).code).toBe(1);
 });
 
+test("verify checks every member of a backup, and leaves it as it was", async () => {
+  await gyre("backup", "--data", data, "--to", backup);
+  const verified = async (given = world) =>
+    JSON.parse((await gyreIn(given, "verify", backup, "--json")).out);
+  const names = () => readdirSync(backup, { recursive: true }).sort();
+  const before = names();
+  expect(await verified()).toMatchObject({
+    sound: true,
+    manifests: [0, 1, 2].map((stripe) => ({ stripe, rows: stripe + 1 })),
+  });
+  expect(names()).toEqual(before);
+  const sha256 = () => Promise.reject(new Error("EIO"));
+  const unreadable = await verified({ ...world, files: { ...world.files, sha256 } });
+  expect(unreadable).toMatchObject({ sound: false, verdict: "unknown" });
+
+  cpSync(`${backup}/members/1`, `${backup}/members/0`, { recursive: true });
+  rmSync(`${backup}/members/1`, { recursive: true });
+  damage(`${backup}/members/2/gyre.db`);
+  const places = ["members/0/manifest.json", "members/1/manifest.json", "members/2/gyre.db"];
+  expect(await verified()).toMatchObject({
+    verdict: "damaged",
+    findings: places.map((where) => ({ kind: "damage", where })),
+  });
+  rmSync(`${backup}/manifest.json`);
+  expect((await verified()).findings).toMatchObject([{ kind: "damage", where: "manifest.json" }]);
+});
+
 test("a restore warns of partial transactions if any member's layout has them", async () => {
   const first = firstLayout({
     clusterId: parseClusterId("c".repeat(32)),

@@ -4,12 +4,12 @@ import { isS3 } from "../../backup/repository/s3-address.ts";
 import {
   type DataWorld,
   type DirectoryReport,
-  isNodeBackup,
   requestDataRepair,
   verdictOf,
   verifyData,
 } from "../../offline/data-tools.ts";
 import { isMachineDirectory, verifyMachine } from "../../offline/machine-tools.ts";
+import { isNodeBackup, verifyNodeBackup } from "../../offline/verify-node-backup.ts";
 import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkPath, refuseClusterDirectory } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
@@ -17,6 +17,7 @@ import {
   bootsText,
   counted,
   humanBytes,
+  isoTime,
   printJson,
   terminalName,
 } from "../../program/text/output.ts";
@@ -30,7 +31,7 @@ import { verifyBackup, verifyPoints } from "./verify-cluster.ts";
 export function verifyCommand(platform: Platform): Command {
   return makeCommand({
     name: "verify",
-    description: "Check a cluster backup, restore points, or a stopped node's data",
+    description: "Check a backup, restore points, or a stopped node's data",
     args: {
       directory: {
         type: "positional",
@@ -58,7 +59,10 @@ export function verifyCommand(platform: Platform): Command {
       }
       await refuseClusterDirectory(platform, args.directory);
       const world = await platform.openDataWorld(args.directory);
-      if (isNodeBackup(world, args.directory)) refuseRepair(args);
+      if (isNodeBackup(world.files, args.directory)) {
+        refuseRepair(args);
+        return await verifyBackupOfNode(platform, world, args);
+      }
       if (isMachineDirectory(world, args.directory)) {
         return await verifyMembers(platform, world, args);
       }
@@ -151,6 +155,34 @@ async function verifyMembers(
       ),
     );
     await platform.stdout.write(`${lines.join("\n")}\n${members.join("")}`);
+  }
+  return sound ? EXIT.done : EXIT.failed;
+}
+
+const BACKUP_ADVICE = {
+  sound: [],
+  damaged: ["This backup cannot be restored. Use another copy of it, or take a new one."],
+  unknown: ["No damage was found. Remove the cause, and verify again."],
+} as const;
+
+async function verifyBackupOfNode(
+  platform: Platform,
+  { files }: DataWorld,
+  { directory: path, json }: Flags,
+): Promise<ExitCode> {
+  const { manifests, findings } = await verifyNodeBackup(files, path);
+  const verdict = verdictOf(findings);
+  const sound = verdict === "sound";
+  if (json === true) await printJson(platform, { sound, verdict, path, findings, manifests });
+  else {
+    const contents = manifests.map(({ stripe, nodeId, createdAtMs, rows, values }) => {
+      const member = stripe === undefined ? "" : `member ${stripe}, `;
+      const large = values === undefined ? "" : `, ${counted(values.count, "large value")}`;
+      return `  ${member}node ${nodeId}, taken ${isoTime(createdAtMs)}: ${counted(rows, "row")}${large}`;
+    });
+    const heading = `${path}, a node backup: ${headingOf(findings)}`;
+    const lines = [heading, ...contents, ...findings.map(findingLine), ...BACKUP_ADVICE[verdict]];
+    await platform.stdout.write(`${lines.join("\n")}\n`);
   }
   return sound ? EXIT.done : EXIT.failed;
 }

@@ -8,6 +8,7 @@ import {
   RESTORED_META,
 } from "../contract/meta-names.ts";
 import { openSqliteDisk } from "../sqlite/open-sqlite-disk.ts";
+import { mismatchesOf } from "./backup-check.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import { DirectoryLock } from "./directory-lock.ts";
@@ -145,26 +146,12 @@ async function checkBackup({ files, backup }: RestoreParts): Promise<Manifest> {
     );
   }
   const manifest = attempt(`parse ${file}`, "", () => decodeManifest(bytes));
-  for (const { name, bytes: want, sha256 } of manifest.files) {
-    const found = files.sizeBytes(`${backup}/${name}`);
-    const isWhole = found === want && (await files.sha256(`${backup}/${name}`)) === sha256;
-    if (!isWhole) refuseChanged(backup, name, `${found ?? 0} bytes instead of ${want}`);
-  }
-  if (manifest.values === undefined) return manifest;
-  for (const { name, sha256 } of readValueList(files, `${backup}/${VALUE_LIST_FILE}`)) {
-    const file = `${VALUES_DIRECTORY}/${name}`;
-    if (!files.exists(`${backup}/${file}`)) refuseChanged(backup, file, "it is missing");
-    if ((await files.sha256(`${backup}/${file}`)) !== sha256) {
-      refuseChanged(backup, file, "its SHA-256 differs");
-    }
+  for await (const { where, what } of mismatchesOf(files, backup, manifest)) {
+    throw new DataDirectoryError(
+      `Cannot restore ${backup}: ${where} does not match the manifest (${what}). Use another backup.`,
+    );
   }
   return manifest;
-}
-
-function refuseChanged(backup: string, name: string, how: string): never {
-  throw new DataDirectoryError(
-    `Cannot restore ${backup}: ${name} does not match the manifest (${how}). Use another backup.`,
-  );
 }
 
 function markRestored(parts: RestoreParts, manifest: Manifest): Afresh | null {

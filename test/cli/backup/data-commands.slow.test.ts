@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createDataWorld } from "../../../runtimes/cli/data-world.ts";
 import { runCli } from "../../../src/cli/main.ts";
@@ -34,8 +34,8 @@ beforeEach(() => {
 });
 afterEach(() => temporary.remove());
 
-function damageOneValue(): void {
-  const file = join(data, "gyre.db");
+function damageOneValue(directory = data): void {
+  const file = join(directory, "gyre.db");
   const bytes = readFileSync(file);
   const at = bytes.indexOf("value 20");
   bytes[at] = (bytes[at] ?? 0) ^ 1;
@@ -82,6 +82,30 @@ describe("gyre verify", () => {
     expect(await platform.run("verify", backup)).toBe(1);
     expect(platform.outText()).toContain("This is a node backup");
     expect(platform.outText()).not.toContain("--repair");
+  });
+
+  test("checks a backup against its manifest, and writes nothing there", async () => {
+    const backup = join(temporary.path, "backup");
+    expect(await platform.run("backup", "--data", data, "--to", backup)).toBe(0);
+    const state = () => [readdirSync(backup).sort(), statSync(backup).mtimeMs];
+    const before = state();
+    expect(await platform.run("verify", backup)).toBe(0);
+    expect(platform.outText()).toMatch(/a node backup: sound\n {2}node .*: 30 rows\n/);
+    expect(await platform.run("backup", "--data", backup, "--to", `${backup}-2`)).toBe(1);
+    expect(platform.errText()).toContain("it is a backup");
+    damageOneValue(backup);
+    expect(await platform.run("verify", backup)).toBe(1);
+    expect(platform.outText()).toContain("DAMAGE  gyre.db: its SHA-256 differs");
+    expect(platform.outText()).not.toContain("--repair");
+    writeFileSync(join(backup, "manifest.json"), "{");
+    expect(await platform.run("verify", backup)).toBe(1);
+    expect(platform.outText()).toContain("DAMAGE  manifest.json");
+    expect(state()).toEqual(before);
+  });
+
+  test("takes a directory with an identity for a node's, even if it has a manifest", async () => {
+    writeFileSync(join(data, "manifest.json"), "{}");
+    expect(await platform.run("verify", data)).toBe(0);
   });
 
   test("gives machines the same as JSON", async () => {
