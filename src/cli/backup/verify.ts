@@ -74,10 +74,7 @@ export function verifyCommand(platform: Platform): Command {
       const repairRequested = await repairIfAsked(world, args, args.directory, report);
       if (args.json === true)
         await printJson(platform, { sound, verdict, repairRequested, ...report });
-      else {
-        const advice = adviceFor(world, args.directory, report, repairRequested);
-        await platform.stdout.write(render(args.directory, report, advice));
-      }
+      else await platform.stdout.write(render(args.directory, report, repairRequested));
       return sound ? EXIT.done : EXIT.failed;
     },
   });
@@ -148,11 +145,7 @@ async function verifyMembers(
     const lines = [`${root}, a machine of ${size}: ${headingOf(findings)}`];
     lines.push(...machine.findings.map(findingLine));
     const members = machine.members.map(({ index, path, report }) =>
-      render(
-        `Member ${index} in ${path}`,
-        report,
-        adviceFor(world, path, report, repaired.has(index)),
-      ),
+      render(`Member ${index} in ${path}`, report, repaired.has(index)),
     );
     await platform.stdout.write(`${lines.join("\n")}\n${members.join("")}`);
   }
@@ -204,7 +197,7 @@ function findingLine({ kind, where, what, key }: DirectoryReport["findings"][num
   return `  ${LABELS[kind]}  ${where}: ${what}${whose}`;
 }
 
-function render(path: string, report: DirectoryReport, adviceIfDamaged: readonly string[]): string {
+function render(path: string, report: DirectoryReport, isRepairRequested: boolean): string {
   const { identity, database, findings } = report;
   const verdict = verdictOf(findings);
   const lines = [`${path}: ${headingOf(findings)}`];
@@ -234,21 +227,11 @@ function render(path: string, report: DirectoryReport, adviceIfDamaged: readonly
     lines.push(
       "No damage was found. Leave the files in place, remove the cause, and verify again.",
     );
-  if (verdict === "damaged") lines.push(...adviceIfDamaged);
+  if (verdict === "damaged") lines.push(...repairAdvice(report, isRepairRequested));
   return `${lines.join("\n")}\n`;
 }
 
-function adviceFor(
-  world: DataWorld,
-  path: string,
-  { identity }: DirectoryReport,
-  isRequested: boolean,
-): string[] {
-  if (isNodeBackup(world, path)) {
-    return [
-      'This is a node backup, which has no identity files. To check it, restore it: see docs/operations/backup.md, "Test a backup".',
-    ];
-  }
+function repairAdvice({ identity }: DirectoryReport, isRequested: boolean): string[] {
   const next = isRequested
     ? "A repair is requested. Start the node: it checks the database, reads every row, and fetches what is damaged from the other owners. " +
       "Verify again after it has logged scrub-ended, or doubt-ended if it rebuilds."

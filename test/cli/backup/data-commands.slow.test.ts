@@ -74,14 +74,11 @@ describe("gyre verify", () => {
     directory.close();
   });
 
-  test("refuses to repair a backup, and does not advise it", async () => {
+  test("refuses to repair a backup", async () => {
     const backup = join(temporary.path, "backup");
     expect(await platform.run("backup", "--data", data, "--to", backup)).toBe(0);
     expect(await platform.run("verify", backup, "--repair")).toBe(2);
     expect(platform.errText()).toContain("it is a backup");
-    expect(await platform.run("verify", backup)).toBe(1);
-    expect(platform.outText()).toContain("This is a node backup");
-    expect(platform.outText()).not.toContain("--repair");
   });
 
   test("checks a backup against its manifest, and writes nothing there", async () => {
