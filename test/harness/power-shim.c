@@ -226,9 +226,11 @@ static void forget_path(const char *path) {
 static int opened(int fd, const char *path, int flags) {
   if (fd < 0 || fd >= FDS_MAX) return fd;
   tracked[fd] = (flags & O_ACCMODE) != O_RDONLY && is_data(path);
-  is_wal[fd] = tracked[fd] && strstr(path, "/gyre.db-wal") != NULL;
+  /* A backup has a database and a log of the same names, which take no part in the node's checkpoints. */
+  int is_live = tracked[fd] && strstr(path + strlen(data_dir), "/backups/") == NULL;
+  is_wal[fd] = is_live && strstr(path, "/gyre.db-wal") != NULL;
   owes_error[fd] = 0;
-  const char *name = tracked[fd] ? strrchr(path, '/') : NULL;
+  const char *name = is_live ? strrchr(path, '/') : NULL;
   is_checkpointer[fd] = name != NULL && (is_wal[fd] || strcmp(name, "/gyre.db") == 0) && gettid() != getpid();
   struct stat st;
   if (is_wal[fd] && fstat(fd, &st) == 0 && st.st_ino != wal_inode) {
