@@ -1,7 +1,7 @@
 /** Resolves the two names of a replacement, each a node or a machine, to pairs of nodes. */
 
 import type { NodeId } from "../../core/base/ids.ts";
-import { machineNamed, type NamedNode } from "../../core/text/node-names.ts";
+import { machineNamed, type NamedNode, nodesNamed } from "../../core/text/node-names.ts";
 import { badRequest } from "../message/problem.ts";
 import { findDeparted, findNode, findNodeOrMachine } from "./find-node.ts";
 
@@ -34,7 +34,9 @@ export function findReplacements(
   if (gone !== undefined)
     return [...joined, ...successors].slice(0, 1).map(({ id }) => ({ node: gone, by: id }));
   const machine = machineNamed(names.node, rest);
-  const old = machine.length > 0 ? machine : withIds([findNode(names.node, nodes)], nodes);
+  const findOld = (): NodeId =>
+    atOneAddress(names.node, nodes)?.member.id ?? findNode(names.node, nodes);
+  const old = machine.length > 0 ? machine : withIds([findOld()], nodes);
   const pairs = pairUp(old, successors);
   if (pairs !== null) return pairs;
   throw badRequest(
@@ -49,7 +51,22 @@ function findSuccessors(name: string, nodes: readonly PlacedNode[]): readonly Pl
     name,
     nodes.filter(({ inLayout }) => !inLayout),
   );
-  return waiting.length > 0 ? waiting : withIds(findNodeOrMachine(name, nodes), nodes);
+  if (waiting.length > 0) return waiting;
+  const returned = atOneAddress(name, nodes)?.newcomer;
+  return returned === undefined ? withIds(findNodeOrMachine(name, nodes), nodes) : [returned];
+}
+
+/** A member, and the node without its data that waits at its peer address, if `name` matches just these two. */
+function atOneAddress(
+  name: string,
+  nodes: readonly PlacedNode[],
+): { readonly member: PlacedNode; readonly newcomer: PlacedNode } | null {
+  const named = nodesNamed(name, nodes);
+  const matching = nodes.filter((node) => named.includes(node));
+  const member = matching.find(({ inLayout }) => inLayout);
+  const newcomer = matching.find(({ inLayout }) => !inLayout);
+  if (matching.length !== 2 || member === undefined || newcomer === undefined) return null;
+  return member.peerUrl === newcomer.peerUrl ? { member, newcomer } : null;
 }
 
 function withIds(ids: readonly NodeId[], nodes: readonly PlacedNode[]): PlacedNode[] {

@@ -75,3 +75,15 @@ test("a supervisor that waits may have any number of members, and a machine that
     "they have 2 and 1 nodes",
   );
 });
+
+test("one address names both a single node and the one that waits at it", () => {
+  const single = (host: number, digit: string, inLayout: boolean) =>
+    machine("", host, digit, 1, inLayout).map(({ machine: _, stripe: __, ...node }) => node);
+  const replace = (name: string, nodes: ReturnType<typeof single>) =>
+    parseOrder({ replace: [{ node: name, by: name }] }, nodes, []).replace;
+  const lost = single(1, "a", true);
+  expect(replace("10.0.0.1", [...lost, ...single(1, "c", false)])).toMatchObject([
+    { node: expect.stringMatching(/^a0/), by: expect.stringMatching(/^c0/) },
+  ]);
+  expect(() => replace("7070", [...lost, ...single(2, "c", false)])).toThrow(/ambiguous/);
+});
