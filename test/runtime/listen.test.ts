@@ -16,6 +16,7 @@ import { type PeerHandler, type PeerResponse, TransportError } from "../../src/e
 import { respondPlainly } from "../../src/http/message/http-request.ts";
 import { isBunServe, listenClient } from "../support/client-listener.ts";
 import { connectTo, fetchFrom } from "../support/https.ts";
+import { raw } from "./support/raw-request.ts";
 
 function whichRuntime(): "bun" | "deno" | "node" {
   if ("Bun" in globalThis) return "bun";
@@ -59,20 +60,6 @@ function transport(connectionsMax = 4): NetTransport {
   const made = createNetTransport({ responseBytesMax: BODY_BYTES_MAX, connectionsMax });
   toEnd.push(() => made.close());
   return made;
-}
-
-/** Sends text as it is and returns all that comes until the server closes. */
-function raw(url: string, text: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const socket = connectTo(url);
-    let received = "";
-    socket.on("data", (chunk) => {
-      received += chunk.toString("latin1");
-    });
-    socket.on("close", () => resolve(received));
-    socket.on("error", reject);
-    socket.write(text, "latin1");
-  });
 }
 
 /** A connection that the test writes to; `closed` is all that came until its end. */
@@ -620,30 +607,6 @@ describe(`client listener on ${runtime}`, () => {
       body: new Uint8Array(BODY_BYTES_MAX + 1),
     });
     expect(response.status).toBe(413);
-  });
-
-  test("a path that a URL parser would rewrite never reaches the application as another", async () => {
-    const { url } = await client(({ url }, { rawTarget }) => new Response(`<${rawTarget ?? url}>`));
-    const send = (path: string, method = "GET") =>
-      raw(url, `${method} ${path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n`);
-    const rewritten = ["/a/../b", "/a/..", "/a/./b", "/a/%2E./b?x=1", "/../b//c", "/a\\b"];
-    const mixed = ["/a\\b%5C", "/a\\b?%5C", "/a\\b//%5C"];
-    for (const path of [...rewritten, ...mixed, `${"/a".repeat(31)}/../b`]) {
-      for (const method of ["GET", "DELETE"]) {
-        const response = await send(path, method);
-        if (!response.includes(`<${path}>`)) expect(response).toContain('"code":"bad_request"');
-      }
-    }
-    const kept = ["/", "/a/", "/a//b", "/a/.../.b", "/a%5Cb%5c", "/%252e", "/%zz", "/a?key=/../b"];
-    for (const path of [...kept, "/a".repeat(200)]) expect(await send(path)).toContain(`${path}>`);
-  });
-
-  // Regression: Bun responded with 500, because the URL of such a request is only its path.
-  test("an encoded backslash is like any other character in a request without a host", async () => {
-    const { url } = await client(() => new Response("served"));
-    const statusLine = async (path: string) =>
-      (await raw(url, `GET ${path} HTTP/1.0\r\n\r\n`)).split("\r\n")[0];
-    expect(await statusLine("/a%5Cb")).toBe(await statusLine("/a%41b"));
   });
 
   if (!isBunServe) {
