@@ -1,5 +1,6 @@
 /** The package's main export: a cluster member inside an application. It installs no process-wide handlers. */
 
+import "./embedded/check-globals.ts";
 import { createClient } from "../src/client/client.ts";
 import { withInherited } from "../src/client/encoding/inherited.ts";
 import type { ServeConfig } from "../src/config/config.ts";
@@ -8,6 +9,7 @@ import { LockedError } from "../src/env/files.ts";
 import type { Logger } from "../src/env/logger.ts";
 import { checkSuspiciousPath, clusterDirectoryWarnings } from "../src/program/platform/paths.ts";
 import { cliFiles } from "./cli/platform-files.ts";
+import { realClientTime } from "./embedded/client-time.ts";
 import { Life } from "./embedded/life.ts";
 import type { EmbeddedNode, NodeLogger, NodeOptions } from "./embedded/options.ts";
 import { RequestHandler } from "./embedded/request-handler.ts";
@@ -16,6 +18,7 @@ import type { ClientFetch } from "./http-server/listener.ts";
 import { problemResponse } from "./http-server/refusals.ts";
 import { runNode, type StartedNode } from "./startup/run-node.ts";
 import type { RuntimeParts } from "./startup/runtime-parts.ts";
+import { monotonicMs, sleep } from "./system/real-timers.ts";
 import { createSystemEnv } from "./system/system-env.ts";
 
 export type * from "./embedded/options.ts";
@@ -48,7 +51,7 @@ export async function createNode(options: NodeOptions = {}): Promise<EmbeddedNod
         connections: Number.POSITIVE_INFINITY,
         ...withInherited(clientOptions ?? {}),
         endpoints: HERE,
-        world: { fetch: fetchHere(node) },
+        world: { ...realClientTime, fetch: fetchHere(node) },
       }),
     ready: (timeoutMs = READY_TIMEOUT_MS) => untilReady(node, timeoutMs),
     failed,
@@ -200,14 +203,14 @@ function fetchHere({
 }
 
 async function untilReady({ fetch, closedBecause }: RunningNode, timeoutMs: number): Promise<void> {
-  const giveUpMs = performance.now() + timeoutMs;
+  const giveUpMs = monotonicMs() + timeoutMs;
   for (;;) {
     const response = await fetch(new Request(`${HERE}/readyz`), {});
     if (response.ok) return;
     if (closedBecause() !== null) throw new Error(`The node will not be ready: ${closedBecause()}`);
     const { detail } = (await response.json()) as { readonly detail: string };
-    if (performance.now() >= giveUpMs)
+    if (monotonicMs() >= giveUpMs)
       throw new Error(`The node is not ready after ${timeoutMs} ms: ${detail}`);
-    await new Promise((wake) => setTimeout(wake, READY_POLL_MS));
+    await sleep(READY_POLL_MS);
   }
 }

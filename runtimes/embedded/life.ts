@@ -1,9 +1,16 @@
 /** Replaces process exit in an embedded node: after `end`, none of the node's timers runs. */
 import type { MachineClock, Timer } from "../../src/env/clock.ts";
 import type { Logger } from "../../src/env/logger.ts";
+import { realWallMs } from "../system/real-timers.ts";
 import { systemClock } from "../system/system-clock.ts";
 
 const OVER: Timer = { cancel: () => undefined };
+/** Two readings of the same clock differ by less, even on a busy machine. */
+const FAKE_DATE_MIN_MS = 1_000;
+
+function isDateFaked(): boolean {
+  return Math.abs(realWallMs() - Date.now()) > FAKE_DATE_MIN_MS;
+}
 
 export class Life {
   /** Why the node failed, if it did. */
@@ -12,6 +19,8 @@ export class Life {
   readonly #onFailure: (failure: Error) => void;
   readonly #timers = new Set<Timer>();
   #isOver = false;
+  /** Stays true, because the jump back to the real time is intended too. */
+  #hasSeenFakeDate = isDateFaked();
 
   constructor(logger: Logger, onFailure: (failure: Error) => void) {
     this.#logger = logger;
@@ -22,6 +31,10 @@ export class Life {
   readonly clock: MachineClock = {
     wallMs: systemClock.wallMs,
     monotonicMs: systemClock.monotonicMs,
+    isWallFaked: () => {
+      this.#hasSeenFakeDate ||= isDateFaked();
+      return this.#hasSeenFakeDate;
+    },
     after: (delayMs, act) => {
       if (this.#isOver) return OVER;
       const inner = systemClock.after(delayMs, () => {

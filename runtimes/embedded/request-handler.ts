@@ -1,6 +1,7 @@
 /** Passes an application's requests to the node, and responds 503 once the node is closed or has failed. */
 import type { ClientFetch } from "../http-server/listener.ts";
 import { NOT_READY, problemResponse } from "../http-server/refusals.ts";
+import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 
 export class RequestHandler {
   closedBecause: string | null = null;

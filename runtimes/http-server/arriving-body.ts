@@ -1,6 +1,7 @@
 /** Request bodies on node:http that arrive after their head: timeouts, `100 Continue`, and unread remainders. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { BODY_TIMES } from "../../src/config/node-config.ts";
+import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 import { LATE } from "./refusals.ts";
 import { endAfterResponse, endGently, refuseOnWire } from "./refuse-node.ts";
 

@@ -1,4 +1,5 @@
 import type { Server } from "node:net";
+import { clearInterval, setInterval } from "../system/real-timers.ts";
 import { type ClientListenOptions, urlOf } from "./listener.ts";
 
 const ACCEPT_AGAIN_MS = 1_000;

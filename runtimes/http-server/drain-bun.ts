@@ -3,7 +3,7 @@
  * (docs/decisions/0050-draining-connections.md). That step loses no request if none is in transit. So responses are
  * held until then: a client that waits for one neither sends on its connection nor opens another.
  */
-import { setTimeout as sleep } from "node:timers/promises";
+import { sleep } from "../system/real-timers.ts";
 import { DRAIN_IDLE_MS, DRAIN_POLL_MS } from "./listener.ts";
 import { NOT_READY, problemResponse } from "./refusals.ts";
 

@@ -1,7 +1,13 @@
 /** The orderly stop of a node:http server (docs/decisions/0050-draining-connections.md). */
 import type { Server, ServerResponse } from "node:http";
 import type { Server as Acceptor, Socket } from "node:net";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import {
+  clearInterval,
+  clearTimeout,
+  nextTurn,
+  setInterval,
+  setTimeout,
+} from "../system/real-timers.ts";
 import { DRAIN_IDLE_MS, DRAIN_POLL_MS } from "./listener.ts";
 import { STOPPING } from "./refusals.ts";
 import { closeAfterResponse, endGently, refuseOnWire } from "./refuse-node.ts";

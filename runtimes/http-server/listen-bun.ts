@@ -1,5 +1,6 @@
 /** The client listener over Bun.serve. */
 import { BODY_TIMES } from "../../src/config/node-config.ts";
+import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 import { asLast, BunDrain } from "./drain-bun.ts";
 import { CLOSE_GRACE_MS, type ClientListenOptions, type Listener, urlOf } from "./listener.ts";
 import { respondLive } from "./live-body-bun.ts";

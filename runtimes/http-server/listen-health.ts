@@ -3,6 +3,7 @@
  * the checks: Node accepts one connection per event loop turn, and Bun does nothing else while any are pending.
  */
 import { ownBlockingCalls } from "../system/blocking-calls.ts";
+import { clearInterval, setInterval } from "../system/real-timers.ts";
 import { startThread } from "../system/start-thread.ts";
 import {
   type HealthMessage,

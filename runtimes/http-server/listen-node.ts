@@ -2,15 +2,16 @@
 import { Buffer } from "node:buffer";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Server as Acceptor } from "node:net";
-import process from "node:process";
 import { getRequestListener, RequestError } from "@hono/node-server";
 import { BODY_TIMES } from "../../src/config/node-config.ts";
+import { isBytes } from "../../src/core/base/bytes.ts";
 import {
   clientConnectionsMax,
   nameOpenFiles,
   oncePerMinute,
   RAISE_LIMIT,
 } from "../system/open-files.ts";
+import { nextTick } from "../system/real-timers.ts";
 import { continueWhenRead, endLate, finishBody } from "./arriving-body.ts";
 import { bindServer } from "./bind-server.ts";
 import { NodeDrain } from "./drain-node.ts";
@@ -144,7 +145,7 @@ async function listen(
       return;
     }
     // The bytes that came with the head are parsed only after this event.
-    process.nextTick(() => {
+    nextTick(() => {
       if (incoming.complete) {
         takeBody(incoming);
         void response(incoming, outgoing);
@@ -235,7 +236,7 @@ function respondWithLength(
   body: string | Uint8Array | ReadableStream<Uint8Array> | null,
 ): Response {
   const response = new Response(body as BodyInit | null, { status, headers });
-  if (typeof body === "string" || body instanceof Uint8Array)
+  if (typeof body === "string" || isBytes(body))
     response.headers.set("content-length", String(Buffer.byteLength(body)));
   return response;
 }

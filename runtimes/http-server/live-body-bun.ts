@@ -3,6 +3,7 @@
  * the failure of an ordinary stream only at its next read, and so never while the client has stopped reading.
  */
 import type { LiveBody, LiveBodySink } from "../../src/env/live-body.ts";
+import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 import { LIVE_BODY_END_MS } from "./listener.ts";
 import { NativeResponse } from "./native-response.ts";
 

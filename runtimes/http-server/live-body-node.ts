@@ -4,6 +4,7 @@
  */
 import type { ServerResponse } from "node:http";
 import type { LiveBody, LiveBodySink } from "../../src/env/live-body.ts";
+import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 import { LIVE_BODY_END_MS } from "./listener.ts";
 import { NativeResponse } from "./native-response.ts";
 

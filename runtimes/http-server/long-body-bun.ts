@@ -1,4 +1,5 @@
 /** Large and chunked request bodies on Bun.serve, which exposes no socket and can only close one abruptly. */
+import { clearTimeout, monotonicMs, nextTurn, setTimeout } from "../system/real-timers.ts";
 import { LINGER_MS } from "./listener.ts";
 import { codingRefused, problemResponse } from "./refusals.ts";
 
@@ -43,7 +44,7 @@ class LongBody {
       }
       this.#isOver = true;
       // Bun 1.4 rejects an unannounced trailer in this event loop turn, and a rejected request must not be stored.
-      if (isChunked) await new Promise((resolve) => setImmediate(resolve));
+      if (isChunked) await nextTurn();
       if (request.signal.aborted) throw new Error("the connection closed with the end of the body");
       controller.close();
     };
@@ -58,13 +59,13 @@ class LongBody {
   /** Drains the rest of the body. False if the client stalls or takes too long. */
   async hasEnded(): Promise<boolean> {
     if (this.#isOver) return true;
-    const untilMs = performance.now() + LINGER_MS;
+    const untilMs = monotonicMs() + LINGER_MS;
     let silence: ReturnType<typeof setTimeout> | undefined;
     const silent = new Promise<"silent">((resolve) => {
       silence = setTimeout(resolve, SILENCE_MS, "silent");
     });
     try {
-      while (performance.now() < untilMs) {
+      while (monotonicMs() < untilMs) {
         const next = await Promise.race([this.#source.read(), silent]);
         if (next === "silent") return false;
         if (next.done) return true;

@@ -1,6 +1,7 @@
 /** The limits that Bun's node:http leaves out for connections that it has not accepted itself. */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { clearInterval, setInterval } from "../system/real-timers.ts";
 import { LATE } from "./refusals.ts";
 import { endGently, refuseOnWire } from "./refuse-node.ts";
 

@@ -2,6 +2,7 @@
 import { Buffer } from "node:buffer";
 import { type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
+import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 import { LINGER_MS } from "./listener.ts";
 import {
   HEADERS_TOO_LARGE,

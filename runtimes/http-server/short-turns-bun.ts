@@ -3,6 +3,7 @@
  * socket and runs no timer, so clients open more connections. If they arrive as fast as they are handled, the turn of
  * the event loop never ends. Putting a request aside costs much less than even refusing it.
  */
+import { setImmediate } from "../system/real-timers.ts";
 
 /** A callback at the end of every turn would cost a lone request too much. Until one is due, turns count as one. */
 const UNWATCHED_REQUESTS = 32;

@@ -2,6 +2,7 @@
 import type { Server } from "node:http";
 import { createServer, type Socket } from "node:net";
 import type { Server as TlsServer } from "node:tls";
+import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 import { httpsServer, type KeyPair } from "../tls/https-credentials.ts";
 import { NOT_ENCRYPTED } from "./refusals.ts";
 import { refuseOnWire } from "./refuse-node.ts";

@@ -71,7 +71,7 @@ export class HostResolver {
     const isFresh = this.#parts.clock.monotonicMs() - name.endedMs < FRESH_MS;
     if (!isFresh && !name.isLookingUp) void this.#refresh(host, name);
     name.waiting.add(use);
-    if (name.waitTimer === null) queueMicrotask(() => this.#release(name));
+    if (name.waitTimer === null) void Promise.resolve().then(() => this.#release(name));
     return () => void name.waiting.delete(use);
   }
 

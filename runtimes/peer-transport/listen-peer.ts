@@ -9,6 +9,13 @@ import { freeBytes } from "../../src/env/free-bytes.ts";
 import type { PeerReply, PeerResponse } from "../../src/env/transport.ts";
 import { bindServer } from "../http-server/bind-server.ts";
 import { CLOSE_GRACE_MS, type Listener, type PeerListenOptions } from "../http-server/listener.ts";
+import {
+  clearInterval,
+  clearTimeout,
+  monotonicMs,
+  setInterval,
+  setTimeout,
+} from "../system/real-timers.ts";
 import { takeBytes } from "../system/send-slab.ts";
 import {
   HEAD_BYTES_MAX,
@@ -44,7 +51,7 @@ export async function listenPeer(options: PeerListenOptions): Promise<Listener> 
   // Ignore accept errors: the peer's request fails, and it retries.
   const url = await bindServer(server, options, () => undefined);
   const sweep = setInterval(() => {
-    const nowMs = performance.now();
+    const nowMs = monotonicMs();
     for (const connection of connections.all) connection.closeIfOver(nowMs);
   }, SWEEP_MS);
   sweep.unref();
@@ -124,7 +131,7 @@ class IncomingConnection {
   #over = false;
   #closing = false;
   /** When the current request started, or the connection became idle. */
-  #sinceMs = performance.now();
+  #sinceMs = monotonicMs();
 
   constructor(socket: Socket, listener: Connections, isSecure: boolean) {
     this.#socket = socket;
@@ -172,7 +179,7 @@ class IncomingConnection {
       this.destroy();
       return;
     }
-    if (this.#bytes === 0 && this.#head === null) this.#sinceMs = performance.now();
+    if (this.#bytes === 0 && this.#head === null) this.#sinceMs = monotonicMs();
     if (this.#refusal === null) this.#chunks.push(chunk);
     this.#bytes += chunk.length;
     if (this.#head === null && !this.#takeHead()) return;
@@ -277,13 +284,13 @@ class IncomingConnection {
     const tls = this.#isSecure ? "" : TLS_HEADER;
     const head = `HTTP/1.1 ${SWITCHING_PROTOCOLS} \r\ngyre-auth: ${auth}\r\n${tls}${UPGRADE_HEADERS}\r\n`;
     this.#socket.write(head, "latin1");
-    this.#sinceMs = performance.now();
+    this.#sinceMs = monotonicMs();
     const isCurrent = (): boolean => this.#tlsReloads === this.#listener.options.tls?.reloads;
     this.#upgraded = new UpgradedSocket(this.#socket, isCurrent, accept);
   }
 
   #finish(response: PeerResponse, keepsConnection: boolean): void {
-    this.#sinceMs = performance.now();
+    this.#sinceMs = monotonicMs();
     const isCurrent = this.#tlsReloads === this.#listener.options.tls?.reloads;
     const keeps = keepsConnection && !this.#closing && isCurrent;
     const upgrade = response.status === WANTS_TLS ? WANTS_TLS_HEADERS : "";

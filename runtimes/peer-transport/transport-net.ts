@@ -15,6 +15,13 @@ import {
   type TransportFailure,
   type UpgradeResponse,
 } from "../../src/env/transport.ts";
+import {
+  clearInterval,
+  clearTimeout,
+  monotonicMs,
+  setInterval,
+  setTimeout,
+} from "../system/real-timers.ts";
 import { takeBytes } from "../system/send-slab.ts";
 import { systemClock } from "../system/system-clock.ts";
 import type { PeerTls, TlsAttempt } from "../tls/peer-tls.ts";
@@ -62,7 +69,7 @@ export function createNetTransport(options: NetTransportOptions): NetTransport {
   const { clock = systemClock, logger, lookUp } = options;
   const resolver = new HostResolver({ clock, logger, lookUp });
   const sweep = setInterval(() => {
-    for (const pool of pools.values()) pool.closeIdle(performance.now() - IDLE_MS);
+    for (const pool of pools.values()) pool.closeIdle(monotonicMs() - IDLE_MS);
   }, SWEEP_MS);
   sweep.unref();
   const call = (request: PeerRequest, reader: StreamReader | null): Promise<UpgradeResponse> => {
@@ -134,7 +141,7 @@ class Pool {
         connection: null,
       };
       const deadForMs = request.use?.deadForMs;
-      if (deadForMs !== undefined) this.closeIdle(performance.now() - deadForMs);
+      if (deadForMs !== undefined) this.closeIdle(monotonicMs() - deadForMs);
       if (deadForMs !== undefined && this.#open.size < this.#connectionsMax) this.#connect(pending);
       else this.send(pending);
     });
@@ -415,7 +422,7 @@ class OutgoingConnection {
     this.#head = null;
     this.#pending = null;
     clearTimeout(pending.timer);
-    this.lastUsedMs = performance.now();
+    this.lastUsedMs = monotonicMs();
     const { status, auth } = head;
     const isCurrent = (): boolean => this.#tlsReloads === this.#pool.tls?.reloads;
     const switches = status === SWITCHING_PROTOCOLS;

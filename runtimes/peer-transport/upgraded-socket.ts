@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import type { StreamReader, StreamSocket } from "../../src/env/transport.ts";
+import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 
 /** Far more than the frames that a peer has in flight. One that leaves this much unread is disconnected. */
 const UNREAD_BYTES_MAX = 1 << 20;

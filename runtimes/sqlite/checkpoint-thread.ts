@@ -10,6 +10,7 @@ import type { Worker } from "node:worker_threads";
 import { type Checkpointer, SqliteError } from "../../src/env/sqlite.ts";
 import { beginBlockingCall, CALL, endBlockingCall } from "../system/blocking-calls.ts";
 import { endBeforeExit } from "../system/exit.ts";
+import { setImmediate } from "../system/real-timers.ts";
 import { startThread } from "../system/start-thread.ts";
 import {
   type CheckpointCommand,

@@ -1,6 +1,7 @@
 import { createRequire } from "node:module";
 import process from "node:process";
 import type BetterSqlite3 from "better-sqlite3";
+import { isBytes } from "../../src/core/base/bytes.ts";
 import type { SqliteDriver, SqlValue } from "../../src/env/sqlite.ts";
 import type { ThreadLibrary } from "./checkpoint-protocol.ts";
 import { hasEmbeddedAddon, loadEmbeddedAddon } from "./embedded-addon.ts";
@@ -56,7 +57,7 @@ function installedLibrary(): ThreadLibrary {
 function makeBlobsPlain(row: Record<string, SqlValue>): void {
   for (const column in row) {
     const value = row[column];
-    if (value instanceof Uint8Array) {
+    if (isBytes(value)) {
       row[column] = new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
     }
   }

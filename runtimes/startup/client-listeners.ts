@@ -1,6 +1,5 @@
 /** The listeners for clients: those of a single node, or a member's own ones and those that it shares. */
 import process from "node:process";
-import { setTimeout as sleep } from "node:timers/promises";
 import type { ServeConfig } from "../../src/config/config.ts";
 import type { ListenAddress } from "../../src/config/config-values.ts";
 import type { Logger } from "../../src/env/logger.ts";
@@ -8,6 +7,7 @@ import { type ChannelEnd, SHARED_PORT } from "../../src/machine/channel/channel-
 import { type GyreNode, KEYS_PATH, WATCH_PATH } from "../../src/node.ts";
 import { listenHttps } from "../http-server/listen-node.ts";
 import type { ClientFetch } from "../http-server/listener.ts";
+import { sleep } from "../system/real-timers.ts";
 import type { HttpsCertificate } from "../tls/https-certificate.ts";
 import { inBackground, listening, type Opened, together } from "./opened.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";

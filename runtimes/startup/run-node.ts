@@ -2,7 +2,6 @@
 
 import { resolve } from "node:path";
 import process from "node:process";
-import { setTimeout as sleep } from "node:timers/promises";
 import type { ServeConfig } from "../../src/config/config.ts";
 import { ownUrlOf } from "../../src/config/config-members.ts";
 import { CountingLogger } from "../../src/env/counting-logger.ts";
@@ -22,6 +21,7 @@ import { keepingOwner } from "../system/directory-owner.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
 import { processStats } from "../system/process-stats.ts";
+import { sleep } from "../system/real-timers.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { VOLUME_CHECK_MS, VolumeMonitor } from "../system/volume-monitor.ts";
 import { VolumeProbe } from "../system/volume-probe.ts";

@@ -15,6 +15,7 @@ import {
 } from "../../src/node.ts";
 import { openScratchData } from "../../src/offline/open-data.ts";
 import { createNetTransport } from "../peer-transport/transport-net.ts";
+import { monotonicMs } from "../system/real-timers.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 import { WarmUpClients } from "./warm-up-clients.ts";
 
@@ -80,10 +81,10 @@ export async function warmUpWhileWaiting(
 async function tryWarmUp(runtime: Runtime, forMs: number): Promise<void> {
   const { logger } = runtime.env;
   logger.info("warming-up", { msAtMost: forMs });
-  const beganMs = performance.now();
+  const beganMs = monotonicMs();
   try {
     const requests = await warmUp(runtime, forMs);
-    logger.info("warmed-up", { requests, ms: Math.round(performance.now() - beganMs) });
+    logger.info("warmed-up", { requests, ms: Math.round(monotonicMs() - beganMs) });
   } catch (error) {
     logger.warn("warm-up-failed", { error: String(error) });
   }
@@ -94,8 +95,8 @@ async function warmUp(
   { parts, sqlite, env: given, isStopping }: Runtime,
   forMs: number,
 ): Promise<number> {
-  const endMs = performance.now() + forMs;
-  const isOver = () => performance.now() > endMs || isStopping();
+  const endMs = monotonicMs() + forMs;
+  const isOver = () => monotonicMs() > endMs || isStopping();
   const transport = createNetTransport({ responseBytesMax: BODY_LIMITS.peerBytesMax });
   const logger = { debug: silent, info: silent, warn: silent, error: silent };
   const env = { ...given, logger, transport };

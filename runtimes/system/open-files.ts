@@ -2,6 +2,7 @@
 import { closeSync, openSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { devNull } from "node:os";
 import { OpenFilesError } from "../../src/env/files.ts";
+import { clearInterval, monotonicMs, setInterval } from "./real-timers.ts";
 
 /** Clients get all but this share of the limit, within these bounds. The rest is for files and peers. */
 const RESERVED = { share: 1 / 4, min: 64, max: 1_024 } as const;
@@ -106,8 +107,8 @@ export function monitorOpenFiles(report: (error: OpenFilesError) => void): () =>
 export function oncePerMinute<T>(report: (value: T) => void): (value: T) => void {
   let nextMs = 0;
   return (value) => {
-    if (performance.now() < nextMs) return;
-    nextMs = performance.now() + REPORT_AGAIN_MS;
+    if (monotonicMs() < nextMs) return;
+    nextMs = monotonicMs() + REPORT_AGAIN_MS;
     report(value);
   };
 }

@@ -4,6 +4,7 @@ import process from "node:process";
 import type { PageFile } from "../../src/env/files.ts";
 import { readAheadThreads } from "../../src/env/spare-threads.ts";
 import { coreWaitMs } from "./core-wait.ts";
+import { monotonicMs } from "./real-timers.ts";
 import { poolSize } from "./thread-pool.ts";
 
 /** Deno reads through a duplicate of the descriptor, and closing that drops SQLite's lock on the file. */
@@ -33,9 +34,9 @@ export function openPageFile(path: string, waitedMs: () => number | null = coreW
       const waitedBeforeMs = waitedMs();
       // The first read warms the code and the processor's caches, whose cost would pass for that of a fast disk.
       readSync(descriptor(), probed, 0, 1, 0);
-      const beganMs = performance.now();
+      const beganMs = monotonicMs();
       readSync(descriptor(), probed, 0, 1, at);
-      const tookMs = performance.now() - beganMs;
+      const tookMs = monotonicMs() - beganMs;
       const waitedAfterMs = waitedMs();
       if (waitedBeforeMs === null || waitedAfterMs === null) return tookMs;
       // A thread that has slept for the disk then waits for a core, often behind the threads of read-ahead itself. That

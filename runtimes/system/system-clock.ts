@@ -1,4 +1,5 @@
 import type { MachineClock, Timer } from "../../src/env/clock.ts";
+import { clearTimeout, monotonicMs, setImmediate, setTimeout } from "./real-timers.ts";
 
 /** The maximum delay of setTimeout. With a longer one the callback runs at once. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
@@ -13,7 +14,7 @@ class SystemTimer implements Timer {
   #handle: ReturnType<typeof setTimeout>;
 
   constructor(delayMs: number, act: () => void) {
-    this.#dueMs = performance.now() + delayMs;
+    this.#dueMs = monotonicMs() + delayMs;
     this.#act = act;
     this.#handle = this.#arm(delayMs);
   }
@@ -29,7 +30,7 @@ class SystemTimer implements Timer {
   }
 
   #fire(): void {
-    const leftMs = this.#dueMs - performance.now();
+    const leftMs = this.#dueMs - monotonicMs();
     if (leftMs > 0) this.#handle = this.#arm(leftMs);
     else this.#act();
   }
@@ -37,7 +38,7 @@ class SystemTimer implements Timer {
 
 export const systemClock: MachineClock = {
   wallMs: () => Date.now(),
-  monotonicMs: () => performance.now(),
+  monotonicMs,
   after: (delayMs, act) => new SystemTimer(delayMs, act),
   endOfTurn: (act) => {
     setImmediate(act);

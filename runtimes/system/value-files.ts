@@ -2,7 +2,6 @@ import { Buffer } from "node:buffer";
 import fs, { closeSync, existsSync, fstatSync, statSync } from "node:fs";
 import { type FileHandle, open, opendir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { DiskFullError } from "../../src/env/disk.ts";
 import { onWriteThread, spareThreads } from "../../src/env/spare-threads.ts";
@@ -12,6 +11,7 @@ import { FileSyncs } from "./file-syncs.ts";
 import { lackOfSpace } from "./free-space.ts";
 import { makeDirectoryAsync, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
+import { sleep } from "./real-timers.ts";
 import { unlessMissing } from "./unless-missing.ts";
 
 const openDescriptor = promisify(fs.open);
@@ -216,6 +216,6 @@ async function freeInParts(file: number, keepsProcessAlive: boolean): Promise<vo
     await onWriteThread(() => promisify(fs.ftruncate)(file, left));
     // Otherwise the file system defers all parts to its next commit.
     await onWriteThread(() => promisify(fs.fdatasync)(file));
-    await pause(PAUSE_MS, undefined, { ref: keepsProcessAlive });
+    await sleep(PAUSE_MS, { ref: keepsProcessAlive });
   }
 }

@@ -1,5 +1,6 @@
 /** A certificate that follows its files, and warns before it expires. */
 import type { Env } from "../../src/env/env.ts";
+import { clearInterval, setInterval } from "../system/real-timers.ts";
 import { type Chain, expiryMs, firstToExpire } from "./certificate-chain.ts";
 
 const RELOAD_MS = 10_000;

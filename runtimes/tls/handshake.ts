@@ -8,6 +8,7 @@ import {
   type TLSSocket,
   type TlsOptions,
 } from "node:tls";
+import { setImmediate } from "../system/real-timers.ts";
 
 /** The contents of `--peer-cert`, `--peer-key` and `--peer-ca`, or what `--peer-tls auto` derives in their place. */
 export interface Pems {

@@ -8,6 +8,7 @@ import type { Server, TLSSocket } from "node:tls";
 import type { PeerTlsOptions } from "../../src/config/config-peer-tls.ts";
 import type { Env } from "../../src/env/env.ts";
 import { NO_EXPIRY_MS, type PeerTlsStatus } from "../../src/env/peer-tls-status.ts";
+import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 import { AUTO_PROTOCOL, announcedAuthority, onFirstRecord, usesAuto } from "./client-hello.ts";
 import {
   type ClusterSecrets,

@@ -1,5 +1,6 @@
 /** Membership for the layers above: which nodes exist, which shards they own, and whether writes are allowed. */
 
+import { isBytes } from "../core/base/bytes.ts";
 import type { ClusterId, NodeId } from "../core/base/ids.ts";
 import type { PartitionKeyRule } from "../core/base/partition-key.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
@@ -240,7 +241,7 @@ export class Cluster implements Membership {
    */
   adoptRefusal(detail: unknown): void {
     try {
-      const isNews = detail instanceof Uint8Array && this.#parts.layouts.adoptEncoded(detail);
+      const isNews = isBytes(detail) && this.#parts.layouts.adoptEncoded(detail);
       // It came without the settings of its new namespaces.
       if (isNews) this.#pauses.missed();
     } catch (error) {

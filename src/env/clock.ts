@@ -13,6 +13,8 @@ export interface Clock {
   after(delayMs: number, act: () => void): Timer;
   /** Runs `act` at the end of this event loop turn (setImmediate), where the turn's writes are committed together. */
   endOfTurn(act: () => void): void;
+  /** True if a test sets the wall clock, so that its jumps are intended. May be slow: ask only after a jump. */
+  readonly isWallFaked?: () => boolean;
 }
 
 /** Its monotonic time pauses while the machine sleeps, as on Linux, so it gives a *lower bound* on elapsed time. */

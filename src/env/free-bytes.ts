@@ -11,5 +11,5 @@ const WORTH_BYTES = 16_384;
 export function freeBytes(bytes: Uint8Array): void {
   if (bytes.length < WORTH_BYTES) return;
   const { buffer } = bytes;
-  if (buffer instanceof ArrayBuffer && 4 * bytes.length > 3 * buffer.byteLength) buffer.transfer(0);
+  if ("transfer" in buffer && 4 * bytes.length > 3 * buffer.byteLength) buffer.transfer(0);
 }

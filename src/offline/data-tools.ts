@@ -3,6 +3,7 @@
 import { decodeLayout } from "../cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
 import { VERSION } from "../config/node-config.ts";
+import { isBytes } from "../core/base/bytes.ts";
 import { orNull } from "../core/base/or-null.ts";
 import { shellWord } from "../core/text/shell-word.ts";
 import { SqliteError } from "../env/sqlite.ts";
@@ -67,7 +68,7 @@ function layoutFindings(world: DataWorld, path: string): DirectoryReport["findin
     return [{ kind: "unchecked", where, what: `a read failed: ${error.message}` }];
   }
   try {
-    if (document instanceof Uint8Array) decodeLayout(document);
+    if (isBytes(document)) decodeLayout(document);
     return [];
   } catch (error) {
     return [

@@ -3,7 +3,7 @@
 import { hideTokens } from "../core/access/access-token.ts";
 import type { Caller } from "../core/access/fair-shares.ts";
 import type { Permit } from "../core/access/permit.ts";
-import { concatBytes } from "../core/base/bytes.ts";
+import { concatBytes, isBytes } from "../core/base/bytes.ts";
 import { BATCH_BYTES_MAX, BATCH_UNSLICED_OPS_MAX, LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import type { Session } from "../core/records/session.ts";
 import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica/requests.ts";
@@ -277,11 +277,10 @@ class BatchRun<Result> {
     const needsDigest = (item.idempotencyKey ?? null) !== null || hasWriteId(view, item);
     const { value = [] } = item;
     const bytesMax = needsDigest
-      ? retriedBytesMaxOf(view, value instanceof Uint8Array ? value.length : 0)
+      ? retriedBytesMaxOf(view, isBytes(value) ? value.length : 0)
       : valueBytesMaxOf(view);
     const intake = running.hold(new ValueIntake(this.#parts, target, bytesMax, needsDigest));
-    const received =
-      value instanceof Uint8Array ? intake.whole(value) : this.#receive(intake, value);
+    const received = isBytes(value) ? intake.whole(value) : this.#receive(intake, value);
     return this.#write(target, item, received);
   }
 

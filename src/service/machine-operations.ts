@@ -2,6 +2,7 @@
  * Splits a batch by stripe. The member that received the batch applies all of the service's rules, and so keeps its
  * order, its session and its limits. Only the coordination of each operation moves to the key's home member.
  */
+import { isBytes } from "../core/base/bytes.ts";
 import { makeKey } from "../core/base/key.ts";
 import { keptBytes } from "../core/base/slab.ts";
 import type { ChannelCall, ChannelError } from "../env/local-channel.ts";
@@ -124,7 +125,7 @@ export class MachineOperations {
   #put(request: PutRequest): Promise<PutOutcome> {
     const { store } = this.#own;
     const { value } = request.content;
-    if (!(value instanceof Uint8Array) || this.#router.isHome(request.key)) {
+    if (!isBytes(value) || this.#router.isHome(request.key)) {
       return store.put(request);
     }
     const sent = { ...sentRequest(request), content: { ...request.content, value: null } };

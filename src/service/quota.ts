@@ -4,7 +4,7 @@
  * Each check costs a read, so it runs only above the quota.
  */
 import { etagOfRevision } from "../core/atomic/revision.ts";
-import { utf8Length } from "../core/base/bytes.ts";
+import { isBytes, utf8Length } from "../core/base/bytes.ts";
 import { LARGE_VALUE_BYTES, RECEIPT_LIFE_MS } from "../core/base/limits.ts";
 import { covers } from "../core/records/context.ts";
 import { liveSiblings } from "../core/records/record.ts";
@@ -92,7 +92,7 @@ class QuotaGuard {
     if (found.status === "quorum-not-reached") return { ...found, indeterminate: hasKey };
     if (found.status !== "ok") return found;
     const { value, metadata } = content;
-    const valueBytes = value instanceof Uint8Array ? value.length : value.valueBytes;
+    const valueBytes = isBytes(value) ? value.length : value.valueBytes;
     const fits = valueBytes + utf8Length(metadata) <= this.#replacedBytes(request, found);
     const first = firstAttempt(content, found.record);
     if (fits || first?.bodyDigest === content.bodyDigest) {

@@ -4,6 +4,7 @@
  */
 
 import type { Permit } from "../core/access/permit.ts";
+import { isBytes } from "../core/base/bytes.ts";
 import { LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { bytesOfValue, largeValueOf } from "../core/records/large-value.ts";
@@ -276,7 +277,7 @@ export class Service {
         running.receiving();
         const received = put.receive(running.hold(intake));
         const whole = received instanceof Promise ? await received : received;
-        if (!(whole.value instanceof Uint8Array)) {
+        if (!isBytes(whole.value)) {
           await intake.deliver(terms.consistency);
           timeoutMs = timeoutForBytesMs(parts.requestTimeoutMs, whole.value.valueBytes);
         }

@@ -2,7 +2,7 @@
 
 import type { RetryId } from "../core/atomic/operations.ts";
 import { AssertionError, assert } from "../core/base/assert.ts";
-import { concatBytes } from "../core/base/bytes.ts";
+import { concatBytes, isBytes } from "../core/base/bytes.ts";
 import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../core/base/limits.ts";
 import type { Env } from "../env/env.ts";
 import type { TransactionOperation } from "../replication/replica/transaction-requests.ts";
@@ -140,7 +140,7 @@ function transactionChangeOf(
     case "put": {
       const draft = new PutDraft(parts, target, context, item);
       const { value: given = [] } = item;
-      const value = given instanceof Uint8Array ? given : concatBytes(...given);
+      const value = isBytes(given) ? given : concatBytes(...given);
       const bytesMax = retriedBytesMaxOf(target, value.length);
       if (value.length > bytesMax) throw valueTooLarge(bytesMax);
       const { contentType, metadata, expiresAtMs } = draft.complete({ value, bodyDigest: "" });

@@ -1,5 +1,5 @@
 /** The rules for what a put or delete writes. A broken one throws a Refusal, or defers it (receipts.ts). */
-import { utf8Encode, utf8Length } from "../core/base/bytes.ts";
+import { isBytes, utf8Encode, utf8Length } from "../core/base/bytes.ts";
 import { checkContentType, checkMetadataText } from "../core/base/key-rules.ts";
 import {
   EXPIRES_AT_LAST_MS,
@@ -77,7 +77,7 @@ export class PutDraft {
   /** The TTL starts now that the value is complete, so a slow upload does not shorten it. */
   complete({ value, bodyDigest }: ReceivedValue): PutContent {
     const { valueBytesMax } = this.#target.settings;
-    if (value instanceof Uint8Array && value.length > valueBytesMax) {
+    if (isBytes(value) && value.length > valueBytesMax) {
       defer(this.#target, valueTooLarge(valueBytesMax));
     }
     return {

@@ -1,4 +1,4 @@
-import { utf8Decode } from "../core/base/bytes.ts";
+import { isBytes, utf8Decode } from "../core/base/bytes.ts";
 import type { Hasher } from "../core/base/hasher.ts";
 import { parseNamespaceId } from "../core/base/ids.ts";
 import { type Key, makeKey } from "../core/base/key.ts";
@@ -74,7 +74,7 @@ export class ValueMover implements Worker {
       const siblings: Sibling[] = [];
       for (const sibling of found.record.siblings) {
         const { value } = sibling;
-        if (!(isWhole(sibling) && value instanceof Uint8Array)) {
+        if (!(isWhole(sibling) && isBytes(value))) {
           siblings.push(sibling);
           continue;
         }
@@ -110,5 +110,5 @@ export class ValueMover implements Worker {
 }
 
 function isWhole({ value }: Sibling): boolean {
-  return value instanceof Uint8Array && value.length > LARGE_VALUE_BYTES;
+  return isBytes(value) && value.length > LARGE_VALUE_BYTES;
 }

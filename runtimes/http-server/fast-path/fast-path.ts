@@ -5,6 +5,7 @@
  */
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
+import { clearInterval, setInterval } from "../../system/real-timers.ts";
 import { PlainConnection, type PlainTerms } from "./plain-connection.ts";
 import { PlainResponses } from "./plain-response.ts";
 

@@ -1,8 +1,8 @@
 /** A client connection on the fast path: one request at a time, and one write per response or event. */
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
-import process from "node:process";
 import type { LiveBody } from "../../../src/env/live-body.ts";
+import { clearTimeout, nextTick, setTimeout } from "../../system/real-timers.ts";
 import type { ClientFetch } from "../listener.ts";
 import { FAILED, LATE, problemResponse } from "../refusals.ts";
 import { endGently, refuseOnWire } from "../refuse-node.ts";
@@ -237,7 +237,7 @@ export class PlainConnection {
     this.#state = "leaving";
     // Flush what the paused socket has buffered first: node:http bypasses that buffer.
     this.#socket.resume();
-    process.nextTick(() => this.#handOver());
+    nextTick(() => this.#handOver());
   }
 
   #handOver(): void {

@@ -2,6 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import type { LiveBody, LiveBodySink } from "../../../src/env/live-body.ts";
+import { clearTimeout, setTimeout } from "../../system/real-timers.ts";
 import { LIVE_BODY_END_MS } from "../listener.ts";
 
 /** A larger chunk is not copied, so that the connections that wait for it share its memory. */

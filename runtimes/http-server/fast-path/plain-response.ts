@@ -1,6 +1,7 @@
 /** Encodes responses for a single write, with the same fields as node:http would send. */
 import { Buffer } from "node:buffer";
 import { STATUS_CODES } from "node:http";
+import { isBytes } from "../../../src/core/base/bytes.ts";
 import { takeBytes } from "../../system/send-slab.ts";
 
 export interface ResponseParts {
@@ -50,7 +51,7 @@ export class PlainResponses {
     const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}${fields}${this.#closingFields()}`;
     if (status === 204 || status === 304) return `${head}\r\n`;
     const isText = typeof body === "string";
-    if (!isText && !(body instanceof Uint8Array)) return null;
+    if (!isText && !isBytes(body)) return null;
     const bytes = isText ? Buffer.byteLength(body) : body.length;
     if (bytes > (isText ? COPIED_BYTES_MAX : BODY_BYTES_MAX)) return null;
     const whole = `${head}Content-Length: ${bytes}\r\n\r\n`;

@@ -59,7 +59,7 @@ export function operationOf(request: Outgoing, keepsWriteId = false): Operation 
   if (request.urgent) return null;
   const fields: Record<string, string | number> = { op, key };
   if (body !== undefined) {
-    if (!(body instanceof Uint8Array) || body.length > VALUE_BYTES_MAX) return null;
+    if (!ArrayBuffer.isView(body) || body.length > VALUE_BYTES_MAX) return null;
     fields["value"] = toBase64(body);
   }
   for (const [name, value] of Object.entries(request.headers ?? {})) {

@@ -83,7 +83,7 @@ export class CoalescingRequester implements Requester, Pacer {
       // The source of a stream may read the key. In this tick, that read would wait for the put that waits for it.
       const turn = body instanceof Upload ? Promise.all([ahead, tick.ended]) : ahead;
       // The caller may reuse its buffer as soon as the call returns, as it may with fetch.
-      if (body instanceof Uint8Array && (turn !== undefined || operation !== null))
+      if (ArrayBuffer.isView(body) && (turn !== undefined || operation !== null))
         call.body = body.slice();
       return turn === undefined ? this.#retrying.send(call) : this.#sendAfter(turn, call);
     };

@@ -18,7 +18,15 @@ interface Globals {
  */
 export function tickEndOf(globals: Globals): TickEnd {
   if (!isServerRuntime(globals) || globals.setImmediate === undefined) return afterMicrotasks;
-  return (end) => globals.setImmediate?.(end);
+  return (end, activity) =>
+    isFakeTimer(globals.setImmediate)
+      ? afterMicrotasks(end, activity)
+      : globals.setImmediate?.(end);
+}
+
+/** Vitest, Jest and Bun give their fakes a `clock`. Those of node:test are bound private methods. */
+export function isFakeTimer(timer: { readonly name: string } | undefined): boolean {
+  return timer !== undefined && ("clock" in timer || timer.name.startsWith("bound #"));
 }
 
 /** True where one caller may wait for the I/O of another. */

@@ -10,6 +10,8 @@ export interface ClientWorld {
   readonly sleep: (delayMs: number, signal?: AbortSignal) => Promise<void>;
   /** Aborts with a TimeoutError after the delay, like AbortSignal.timeout. */
   readonly timeout: (delayMs: number) => AbortSignal;
+  /** Calls `act` after the delay, and returns a function that cancels that. If given, it is used instead of `timeout`. */
+  readonly after?: (delayMs: number, act: () => void) => () => void;
   /** A random number, 0 <= x < 1. */
   readonly chance: () => number;
 }

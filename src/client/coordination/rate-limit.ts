@@ -87,7 +87,8 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
   checkCall(options);
   const { nowMs } = options as { readonly nowMs?: unknown };
   const clock = typeof nowMs === "function" ? (nowMs as () => number) : undefined;
-  const algorithm = algorithmOf(client, options, clock ?? Date.now);
+  // `Date` is looked up at each call, because a test may fake it later.
+  const algorithm = algorithmOf(client, options, clock ?? (() => Date.now()));
   const timeoutMs = options.timeoutMs ?? client.timeoutMs;
   warnOfUnknown("createRateLimiter", options, OPTIONS);
   const run = async <Method extends keyof Algorithm>(

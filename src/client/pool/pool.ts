@@ -3,7 +3,7 @@
  * the retry loop. Watches and probes do not pass through it.
  */
 
-import { isServerRuntime } from "../coalesce/tick.ts";
+import { isFakeTimer, isServerRuntime } from "../coalesce/tick.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import { type Attempt, exchange } from "../transport/attempt.ts";
 import type { Sender } from "../transport/request.ts";
@@ -84,7 +84,7 @@ class Pool implements QueueHost {
       return queue.send(world, request, attempt, this.#delayed.has(call));
     this.#delayed.add(call);
     // The caller may reuse its buffer as soon as the call returns, as it may with fetch.
-    if (request === given && given.body instanceof Uint8Array) {
+    if (request === given && ArrayBuffer.isView(given.body)) {
       request = { ...given, body: new Uint8Array(given.body) };
       this.#copies.set(given, request);
     }
@@ -117,7 +117,7 @@ class Pool implements QueueHost {
 
   /** Node's fetch frees a connection one turn of the event loop after its response, and until then opens another. */
   afterReuse(act: () => void): void {
-    if (this.#isRealTime && setImmediate) setImmediate(act);
+    if (this.#isRealTime && setImmediate && !isFakeTimer(setImmediate)) setImmediate(act);
     else void Promise.resolve().then(act);
   }
 

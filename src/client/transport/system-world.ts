@@ -41,13 +41,12 @@ export function after(
   delayMs: number,
   act: (reason: unknown) => void,
 ): () => void {
+  const fire = (): void => act(new DOMException("The operation timed out", "TimeoutError"));
+  if (world.after) return world.after(delayMs, fire);
   if (world.timeout !== timeout) return onAbort(world.timeout(delayMs), act);
   // Workers and browsers throw "Illegal invocation" if these are called as methods of another object.
   const { setTimeout, clearTimeout } = realTimers;
-  const timer = setTimeout(
-    () => act(new DOMException("The operation timed out", "TimeoutError")),
-    Math.min(delayMs, TIMEOUT_MS_MAX),
-  );
+  const timer = setTimeout(fire, Math.min(delayMs, TIMEOUT_MS_MAX));
   return () => clearTimeout(timer);
 }
 

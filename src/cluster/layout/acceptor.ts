@@ -3,6 +3,7 @@
  * and accepted values are durable before it responds, and are kept until it adopts the decided layout.
  */
 import { decode, encode } from "@msgpack/msgpack";
+import { isBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
@@ -225,9 +226,6 @@ function decodeState(bytes: Uint8Array): AcceptorState {
   return {
     version: readInt(fields, 0, "acceptor.version", 1, Number.MAX_SAFE_INTEGER),
     promised: decodeBallot(fields[1]),
-    accepted:
-      value instanceof Uint8Array
-        ? { ballot: decodeBallot(fields[2]), value: value.slice() }
-        : null,
+    accepted: isBytes(value) ? { ballot: decodeBallot(fields[2]), value: value.slice() } : null,
   };
 }

@@ -3,6 +3,7 @@
  * rebalance. A member that holds a row refuses to freeze.
  */
 
+import { isBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { DECISION_TIMEOUT_MS, FREEZE_REQUEST } from "../members/cluster-limits.ts";
 import { call, controlMessage } from "../peers/wire/control-message.ts";
@@ -105,7 +106,7 @@ export class Freezer {
       if (!PASSING.has(error.code)) {
         this.#failure = `A cluster without data needs all storage nodes to add one. Check the log, disk and network of ${node}: ${error.message}`;
       }
-      if (error.code === "stale_layout" && error.detail instanceof Uint8Array) {
+      if (error.code === "stale_layout" && isBytes(error.detail)) {
         layouts.adoptEncoded(error.detail);
       }
       return error.code;

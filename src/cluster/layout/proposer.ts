@@ -1,6 +1,6 @@
 /** The proposer of single-decree Paxos. It gets the voters to decide the successor of the current layout. */
 
-import { equalBytes } from "../../core/base/bytes.ts";
+import { equalBytes, isBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { DiskFullError } from "../../env/disk.ts";
@@ -197,7 +197,7 @@ export class LayoutProposer {
       if (refused?.code === "behind") return this.#askAfterCatchUp(current, voter, askVoter);
       return this.#readRefusal(error, () => {
         const detail = refused?.detail;
-        return detail instanceof Uint8Array && layouts.adoptEncoded(detail);
+        return isBytes(detail) && layouts.adoptEncoded(detail);
       });
     }
   }

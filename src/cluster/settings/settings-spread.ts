@@ -1,5 +1,6 @@
 /** Sends one change of a namespace's settings to all members, and reports when it is in effect. */
 
+import { isBytes } from "../../core/base/bytes.ts";
 import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
 import { isSettingsQuorum } from "../../core/layout/member-majority.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
@@ -88,7 +89,7 @@ async function deliver(
 function adopted({ layouts, env }: SpreadParts, error: unknown): boolean {
   try {
     const { detail } = error as PeerError;
-    if (detail instanceof Uint8Array) layouts.adoptEncoded(detail);
+    if (isBytes(detail)) layouts.adoptEncoded(detail);
     return true;
   } catch (fault) {
     env.logger.warn("layout-not-adopted", { error: String(fault) });

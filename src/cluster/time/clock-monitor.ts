@@ -221,6 +221,7 @@ export class ClockMonitor implements ClockGuard {
     if (this.#held !== null && nowMs > this.#held.untilMs) this.#held = null;
     const jump = this.#jumps.check(wallMs, nowMs);
     if (jump === null || jump.isReturn || this.#held !== null) return;
+    if (this.#env.clock.isWallFaked?.()) return;
     const isConfirmed = this.#hasPeerNear(jump.fromAtZeroMs, nowMs);
     const isKept =
       jump.byMs > 0

@@ -1,4 +1,5 @@
 /** An atomic key's row as `explain` shows it. It reveals no value, lane or digest, and names no other key. */
+import { isBytes } from "../base/bytes.ts";
 import { pendingOf } from "../intents/pending-rows.ts";
 import { LEDGER_COLUMN, siblingIn } from "../records/atomic-columns.ts";
 import { isLive } from "../records/record.ts";
@@ -22,7 +23,7 @@ export interface AtomicView {
 
 /** @throws FormatError if the ledger is malformed. */
 export function describeAtomic(row: CausalRecord | null, nowMs: number): AtomicView {
-  const isRead = siblingIn(row, LEDGER_COLUMN)?.value instanceof Uint8Array;
+  const isRead = isBytes(siblingIn(row, LEDGER_COLUMN)?.value);
   const { holder = null, decisions = [] } = (isRead ? pendingOf(row) : null) ?? {};
   return {
     promise: promiseOf(row),
@@ -37,6 +38,6 @@ export function describeAtomic(row: CausalRecord | null, nowMs: number): AtomicV
 function countReceipts(row: CausalRecord | null, nowMs: number): number | null {
   const ledger = siblingIn(row, LEDGER_COLUMN);
   if (ledger === undefined || !isLive(ledger, nowMs)) return 0;
-  if (!(ledger.value instanceof Uint8Array)) return null;
+  if (!isBytes(ledger.value)) return null;
   return new Ledger(ledger.value, { passedMs: nowMs, startMs: nowMs }).size;
 }

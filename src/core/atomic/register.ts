@@ -1,6 +1,6 @@
 /** What each operation does to the value of an atomic key. */
 import { assert } from "../base/assert.ts";
-import { byteString, utf8Encode } from "../base/bytes.ts";
+import { byteString, isBytes, utf8Encode } from "../base/bytes.ts";
 import type { Hasher } from "../base/hasher.ts";
 import { ATOMIC_VALUE_BYTES_MAX, EXPIRES_AT_LAST_MS } from "../base/limits.ts";
 import type { Staged, Verdict } from "../intents/attempt.ts";
@@ -211,6 +211,6 @@ export function contentOf(hasher: Hasher, value: Uint8Array, rest: Rest): Conten
 }
 
 export function bytesOf({ value }: Sibling): Uint8Array {
-  assert(value instanceof Uint8Array, "the base of a proposal must have its values");
+  assert(isBytes(value), "the base of a proposal must have its values");
   return value;
 }

@@ -17,6 +17,12 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** Up to this length a loop is faster than calling the runtime's encoder (measured on Node, Bun and Deno). */
 const SHORT_TEXT = 48;
 
+/**
+ * Use this instead of `instanceof Uint8Array`. Under jsdom that global belongs to another realm than the arrays of
+ * SQLite, sockets and TextEncoder. REQUIRES: the value is no other kind of view, such as a DataView.
+ */
+export const isBytes = ArrayBuffer.isView as (value: unknown) => value is Uint8Array;
+
 /** False if the text has a lone surrogate, which UTF-8 cannot encode. */
 export function isWellFormed(text: string): boolean {
   return text.isWellFormed();

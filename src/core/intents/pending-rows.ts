@@ -1,5 +1,6 @@
 /** Recognizes the rows that transactions have yet to clean up. A ledger's metadata shows it, so the head is enough. */
 import { assert } from "../base/assert.ts";
+import { isBytes } from "../base/bytes.ts";
 import { LEDGER_COLUMN, siblingIn } from "../records/atomic-columns.ts";
 import type { CausalRecord } from "../records/version.ts";
 import type { Pending } from "./attempt.ts";
@@ -35,14 +36,14 @@ export function isPending(row: CausalRecord | null): boolean {
 export function pendingOf(row: CausalRecord | null): Pending | null {
   if (!isPending(row)) return null;
   const bytes = siblingIn(row, LEDGER_COLUMN)?.value;
-  assert(bytes instanceof Uint8Array, "a row must have its ledger to show what is pending");
+  assert(isBytes(bytes), "a row must have its ledger to show what is pending");
   return pendingIn(splitLedger(bytes).traces);
 }
 
 /** True if an attempt was aborted at this key. The head does not show it, so it is false for a row without values. */
 export function hasMarks(row: CausalRecord): boolean {
   const bytes = siblingIn(row, LEDGER_COLUMN)?.value;
-  if (!(bytes instanceof Uint8Array)) return false;
+  if (!isBytes(bytes)) return false;
   const { marks, fence } = splitLedger(bytes).traces;
   return marks.length > 0 || fence > 0;
 }

@@ -1,5 +1,6 @@
 /** Helpers for values that may be stored in separate files. See LargeValue in version.ts. */
 import { assert } from "../base/assert.ts";
+import { isBytes } from "../base/bytes.ts";
 import type { CausalRecord, LargeValue, Sibling } from "./version.ts";
 
 const NAME = /^[0-9a-f]{24}$/;
@@ -13,13 +14,13 @@ export function isLargeName(text: string): boolean {
 
 /** The file that holds the sibling's value; null if the value is in memory or was not fetched. */
 export function largeValueOf({ value }: Sibling): LargeValue | null {
-  return value === null || value instanceof Uint8Array ? null : value;
+  return value === null || isBytes(value) ? null : value;
 }
 
 /** True when one of the record's values is in a separate file, on this node or another. */
 export function hasLargeValue({ siblings }: CausalRecord): boolean {
   for (const { value } of siblings) {
-    if (value !== null && !(value instanceof Uint8Array)) return true;
+    if (value !== null && !isBytes(value)) return true;
   }
   return false;
 }
@@ -52,6 +53,6 @@ export function valueBytesOf(record: CausalRecord): number | undefined {
 /** REQUIRES: the value was fetched, and is not large. */
 export function bytesOfValue({ value }: Sibling): Uint8Array {
   assert(value !== null, "a value must have been fetched");
-  assert(value instanceof Uint8Array, "a large value is read in pieces");
+  assert(isBytes(value), "a large value is read in pieces");
   return value;
 }

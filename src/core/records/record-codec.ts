@@ -4,7 +4,7 @@
  * and the decoder rejects bytes that the encoder would not have written.
  */
 import { assert } from "../base/assert.ts";
-import { bytesToHex, hexToBytes, utf8Length, utf8Write } from "../base/bytes.ts";
+import { bytesToHex, hexToBytes, isBytes, utf8Length, utf8Write } from "../base/bytes.ts";
 import { FormatError } from "../base/errors.ts";
 import type { Hasher } from "../base/hasher.ts";
 import { actorIdFromBytes, type NodeId } from "../base/ids.ts";
@@ -111,7 +111,7 @@ export function decodeRecord(
 export function valuesIntact(hasher: Hasher, record: CausalRecord): boolean {
   for (const { value, valueBytes, valueHash } of record.siblings) {
     if (value === null) return false;
-    if (!(value instanceof Uint8Array)) continue;
+    if (!isBytes(value)) continue;
     if (value.length !== valueBytes) return false;
     const hash = hasher.hash64(value);
     if (hash.hi !== valueHash.hi || hash.lo !== valueHash.lo) return false;

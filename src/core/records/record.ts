@@ -3,6 +3,7 @@
  * al. 2014, section 4). Merge is commutative, associative and idempotent, and never fails.
  */
 import { assert } from "../base/assert.ts";
+import { isBytes } from "../base/bytes.ts";
 import { COPIES_MAX, VALUE_BYTES_MAX } from "../base/limits.ts";
 import {
   compareDots,
@@ -121,7 +122,7 @@ export function putSibling(
 function assertStorable(sibling: Sibling): void {
   const { value, valueBytes, expiresAtMs, writeQuorum } = sibling;
   assert(value !== null, "a new sibling must bring its value");
-  const length = value instanceof Uint8Array ? value.length : valueBytes;
+  const length = isBytes(value) ? value.length : valueBytes;
   assert(length === valueBytes, "a value must be as long as its sibling says");
   assert(valueBytes <= VALUE_BYTES_MAX, "a value must be within its limit");
   assert(Number.isSafeInteger(sibling.stamp) && sibling.stamp >= 0, "a stamp must be an integer");

@@ -2,7 +2,7 @@
 
 import { encode } from "@msgpack/msgpack";
 import type { ReadLimits, StrangeValues } from "../../cluster/peers/wire/msgpack-reader.ts";
-import { base64Decode } from "../../core/base/bytes.ts";
+import { base64Decode, isBytes } from "../../core/base/bytes.ts";
 import { BATCH_BYTES_MAX, BATCH_OPS_MAX, METADATA_BYTES_MAX } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import { WrittenNumber } from "../../core/encoding/json-numbers.ts";
@@ -69,7 +69,7 @@ const MSGPACK_FORM: BatchForm = {
     new MsgpackCutter({ ...LIMITS, operationsMax }, STRANGE_VALUES, take),
   encode: msgpackSegments,
   // Copy: decoded bytes are views, and a stored value must not keep the whole request in memory.
-  readValue: (field) => (field instanceof Uint8Array ? field.slice() : null),
+  readValue: (field) => (isBytes(field) ? field.slice() : null),
   fields: {
     bytes: (source, bytes) => new FieldValue(source, bytes),
     integer: wideInteger,

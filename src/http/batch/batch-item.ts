@@ -3,6 +3,7 @@
  * field.
  */
 
+import { isBytes } from "../../core/base/bytes.ts";
 import { METADATA_BYTES_MAX } from "../../core/base/limits.ts";
 import { numberOf, WrittenNumber } from "../../core/encoding/json-numbers.ts";
 import type { EntityTags } from "../../replication/replica/requests.ts";
@@ -77,7 +78,7 @@ class HttpOperation {
 
   get value(): Uint8Array | Iterable<Uint8Array> {
     const given = this.item["value"];
-    const isCutOut = given === "" || (given instanceof Uint8Array && given.length === 0);
+    const isCutOut = given === "" || (isBytes(given) && given.length === 0);
     const value = (isCutOut ? this.#longValue : null) ?? this.#form.readValue(given);
     if (value === null) throw malformedValue();
     return value;
@@ -217,7 +218,7 @@ const METADATA_DEPTH_MAX = METADATA_BYTES_MAX / 2;
 function assertJson(value: unknown, depthMax: number): void {
   if (typeof value === "number" && !Number.isFinite(value)) throw notJson(String(value));
   if (typeof value !== "object" || value === null || value instanceof WrittenNumber) return;
-  if (value instanceof Uint8Array) throw notJson("bytes");
+  if (isBytes(value)) throw notJson("bytes");
   if (value instanceof Unfit) throw notJson(value.what);
   if (depthMax === 0) throw metadataTooLong();
   for (const part of Object.values(value)) assertJson(part, depthMax - 1);

@@ -1,5 +1,6 @@
 /** Bulk puts and deletes. The whole body is checked before the first write, and then runs as a series of batches. */
 
+import { isBytes } from "../../core/base/bytes.ts";
 import {
   BATCH_OPS_MAX,
   CLOUDFLARE_BULK_BYTES_MAX,
@@ -71,7 +72,7 @@ async function checkedWrites(
     try {
       allowKey(permit, "write", namespace, key);
       let valueBytes = 0;
-      for (const piece of value instanceof Uint8Array ? [value] : value) {
+      for (const piece of isBytes(value) ? [value] : value) {
         valueBytes += piece.length;
         while (timeSlice.shouldPause) await timeSlice.pause();
       }

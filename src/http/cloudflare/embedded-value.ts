@@ -2,7 +2,7 @@
  * A stored value inside a JSON response, as a string or as the JSON that it holds. Escaping can make it six times as
  * long, so a long one is never held in memory: it is read once to check and measure it, and again as it is sent.
  */
-import { concatBytes, utf8Encode, utf8Length } from "../../core/base/bytes.ts";
+import { concatBytes, isBytes, utf8Encode, utf8Length } from "../../core/base/bytes.ts";
 import type { ValueReader } from "../../replication/replica/requests.ts";
 import type { TimeSlice } from "../../service/time-slice.ts";
 import { badRequest } from "../message/problem.ts";
@@ -23,7 +23,7 @@ export async function embeddedValue(
   isJson: boolean,
   timeSlice: TimeSlice,
 ): Promise<Segment> {
-  const isShort = value.source instanceof Uint8Array && value.end <= STEP_BYTES;
+  const isShort = isBytes(value.source) && value.end <= STEP_BYTES;
   const check = isJson ? new JsonCheck() : null;
   let whole = "";
   let end = 0;

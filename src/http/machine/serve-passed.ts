@@ -1,5 +1,5 @@
 /** Serves the requests that other members have passed to this one. They arrive only through the local channel. */
-import { utf8Encode } from "../../core/base/bytes.ts";
+import { isBytes, utf8Encode } from "../../core/base/bytes.ts";
 import { BODY_BYTES_UNTIMED } from "../../core/base/limits.ts";
 import type { ChannelCall } from "../../env/local-channel.ts";
 import { CHANNEL_CALL, DECLINED, isOverdue } from "../../service/machine-messages.ts";
@@ -127,9 +127,7 @@ function send(
   const head: ResponseHead = [status, headers, body !== null, req.statusLine?.statusMessage ?? ""];
   if (body === null) return PASSED_RESPONSE.encode(head);
   if (typeof body === "string") return PASSED_RESPONSE.encode(head, utf8Encode(body));
-  return body instanceof Uint8Array
-    ? PASSED_RESPONSE.encode(head, body)
-    : sendStream(head, body, call);
+  return isBytes(body) ? PASSED_RESPONSE.encode(head, body) : sendStream(head, body, call);
 }
 
 async function sendStream(

@@ -1,5 +1,5 @@
 /** Response bodies that are streamed at the client's pace, a few pieces at a time. */
-import { base64Digits, concatBytes, joinBytes } from "../../core/base/bytes.ts";
+import { base64Digits, concatBytes, isBytes, joinBytes } from "../../core/base/bytes.ts";
 import { PIECE_BYTES, READER_SILENCE_MAX_MS } from "../../core/base/limits.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { ValueLostError, type ValueReader } from "../../replication/replica/requests.ts";
@@ -18,7 +18,7 @@ export interface ValueSegment {
 }
 
 function lengthOf(segment: Segment): number {
-  if (segment instanceof Uint8Array) return segment.length;
+  if (isBytes(segment)) return segment.length;
   const bytes = segment.end - segment.start;
   return segment.isBase64 ? Math.ceil(bytes / 3) * 4 : bytes;
 }
@@ -30,7 +30,7 @@ export function totalBytes(segments: readonly Segment[]): number {
 /** Call once for a body that is not streamed; a stream closes its segments itself. */
 export function closeSegments(segments: readonly Segment[]): void {
   for (const segment of segments) {
-    if (segment instanceof Uint8Array || segment.source instanceof Uint8Array) continue;
+    if (isBytes(segment) || isBytes(segment.source)) continue;
     segment.source.close();
   }
 }
@@ -39,12 +39,12 @@ export function closeSegments(segments: readonly Segment[]): void {
 export function bytesOfSegments(segments: readonly Segment[]): Uint8Array | undefined {
   const parts: Uint8Array[] = [];
   for (const segment of segments) {
-    if (segment instanceof Uint8Array) {
+    if (isBytes(segment)) {
       parts.push(segment);
       continue;
     }
     const { source, start, end, isBase64 } = segment;
-    if (!(source instanceof Uint8Array)) return undefined;
+    if (!isBytes(source)) return undefined;
     const bytes = source.subarray(start, end);
     parts.push(isBase64 ? base64Digits(bytes) : bytes);
   }
@@ -140,12 +140,12 @@ async function* piecesOf(segments: readonly Segment[]): AsyncGenerator<Uint8Arra
   let bytes = 0;
   for (const segment of segments) {
     // Awaiting each of many short segments would cost more than copying it.
-    if (segment instanceof Uint8Array && bytes + segment.length < PIECE_BYTES) {
+    if (isBytes(segment) && bytes + segment.length < PIECE_BYTES) {
       gathered.push(segment);
       bytes += segment.length;
       continue;
     }
-    const parts = segment instanceof Uint8Array ? [segment] : readSegment(segment);
+    const parts = isBytes(segment) ? [segment] : readSegment(segment);
     for await (const part of parts) {
       gathered.push(part);
       bytes += part.length;
@@ -206,7 +206,7 @@ async function readAt(
   length: number,
   end: number,
 ): Promise<Uint8Array> {
-  if (source instanceof Uint8Array) return source.subarray(at, at + length);
+  if (isBytes(source)) return source.subarray(at, at + length);
   const piece = await source.read(at, length, end);
   if (piece.length === length) return piece;
   throw new ValueLostError(

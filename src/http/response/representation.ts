@@ -1,6 +1,6 @@
 /** Renders one value as its bytes, several as multipart or JSON (api.md, "Siblings", "ETag", "Caching"). */
 import { etagOfRevision } from "../../core/atomic/revision.ts";
-import { byteString, utf8Encode } from "../../core/base/bytes.ts";
+import { byteString, isBytes, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { checkContentType, encodeMetadata } from "../../core/base/key-rules.ts";
 import { orNull } from "../../core/base/or-null.ts";
@@ -43,7 +43,7 @@ const ASCII = /^[\t\x20-\x7e]*$/;
 
 function bodyOf(sibling: Sibling): string | Uint8Array | null {
   const { contentType, value } = sibling;
-  if (!(value instanceof Uint8Array)) return null;
+  if (!isBytes(value)) return null;
   if (value.length > TEXT_BODY_BYTES_MAX || !ASCII.test(contentType)) return value;
   for (const byte of value) if (byte >= 0x80) return value;
   return byteString(value);

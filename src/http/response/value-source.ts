@@ -1,5 +1,5 @@
 /** Embeds stored values in responses: small ones as bytes, large ones through a reader. */
-import { base64Encode, utf8Encode } from "../../core/base/bytes.ts";
+import { base64Encode, isBytes, utf8Encode } from "../../core/base/bytes.ts";
 import type { ValueSource } from "../../service/service.ts";
 import type { Segment } from "../message/segments.ts";
 
@@ -18,7 +18,7 @@ export class FieldValue {
 const SHORT_BYTES = 4096;
 
 export function base64Field(source: ValueSource, bytes: number): string | FieldValue {
-  const isShort = source instanceof Uint8Array && bytes <= SHORT_BYTES;
+  const isShort = isBytes(source) && bytes <= SHORT_BYTES;
   return isShort ? base64Encode(source) : new FieldValue(source, bytes);
 }
 

@@ -3,7 +3,7 @@
 import type { StoredToken } from "../../cluster/access/client-access.ts";
 import { limitsSetIn } from "../../cluster/settings/namespace-settings.ts";
 import { ADMINISTRATION } from "../../core/access/fair-shares.ts";
-import { base64Decode, base64Encode, utf8Encode } from "../../core/base/bytes.ts";
+import { base64Decode, base64Encode, isBytes, utf8Encode } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import {
   BACKUP_LOAD_BODY_BYTES_MAX,
@@ -147,9 +147,7 @@ async function pageResponse(
     segments.push(encodeBackupEntry(entry));
     for (const [index, source] of values.entries()) {
       const end = entry.siblings[index]?.valueBytes ?? 0;
-      segments.push(
-        source instanceof Uint8Array ? source : { source, start: 0, end, isBase64: false },
-      );
+      segments.push(isBytes(source) ? source : { source, start: 0, end, isBase64: false });
     }
   }
   return await segmentsResponse(

@@ -5,7 +5,7 @@ import { LaneLender } from "../../core/atomic/lanes.ts";
 import type { ChangeResult } from "../../core/atomic/operations.ts";
 import type { Locked } from "../../core/atomic/steps.ts";
 import { assert } from "../../core/base/assert.ts";
-import { byteString } from "../../core/base/bytes.ts";
+import { byteString, isBytes } from "../../core/base/bytes.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ATOMIC_VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
@@ -239,7 +239,7 @@ const MISMATCH = { status: "idempotency-mismatch" } as const;
 function changeOf(content: PutContent): AtomicWrite["change"] {
   const { deleted, value, contentType, metadata, expiresAtMs } = content;
   if (deleted) return { op: "delete" };
-  const fits = value instanceof Uint8Array && value.length <= ATOMIC_VALUE_BYTES_MAX;
+  const fits = isBytes(value) && value.length <= ATOMIC_VALUE_BYTES_MAX;
   assert(fits, "the service must refuse an atomic value above its limit");
   return { op: "put", value, contentType, metadata, expiresAtMs };
 }

@@ -8,6 +8,7 @@ import {
   text,
   wireStruct,
 } from "../../cluster/peers/wire/wire-struct.ts";
+import { isBytes } from "../../core/base/bytes.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
@@ -96,7 +97,7 @@ function onlyValueOf(r: StatesDeps, key: Key, nowMs: number): Sibling | null {
   const [sibling, second] = stored.record.siblings;
   if (sibling === undefined || second !== undefined || !isLive(sibling, nowMs)) return null;
   // The file of a large value is verified only as it is read.
-  if (!(sibling.value instanceof Uint8Array)) return null;
+  if (!isBytes(sibling.value)) return null;
   // The store verifies a row that it reads from disk, but not one from its cache.
   return valuesIntact(r.env.hasher, stored.record) ? sibling : null;
 }

@@ -1,5 +1,5 @@
 /** A counter in a cluster backup is its sum, as a get shows it. Loading it adds that total, and can be repeated. */
-import { utf8Decode } from "../../core/base/bytes.ts";
+import { isBytes, utf8Decode } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { ActorId } from "../../core/base/ids.ts";
@@ -35,7 +35,7 @@ export function loadedCounter(
 ): CausalRecord {
   const [sibling, ...others] = entry.siblings;
   const [value] = values;
-  const isAscii = value instanceof Uint8Array && value.every((byte) => byte < 0x80);
+  const isAscii = isBytes(value) && value.every((byte) => byte < 0x80);
   const text = isAscii ? utf8Decode(value) : "";
   const { windowSeconds = 0, name } = namespace;
   const { stamp = 0, expiresAtMs = 0 } = sibling ?? {};

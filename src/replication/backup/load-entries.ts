@@ -1,6 +1,7 @@
 /** Loads a stream of backup entries, many at a time, in bounded memory. */
 
 import { ADMINISTRATION } from "../../core/access/fair-shares.ts";
+import { isBytes } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
@@ -112,9 +113,9 @@ async function readGroup(
       const read = isLarge
         ? await readLarge(r, key, sibling, stream)
         : await stream.copy(sibling.valueBytes);
-      if (!(read instanceof Uint8Array)) files.push(read);
+      if (!isBytes(read)) files.push(read);
       checkHash(r, entry, sibling, read);
-      values.push(read instanceof Uint8Array ? read : read.value);
+      values.push(isBytes(read) ? read : read.value);
     }
     group.push({ restoreId, key, entry, values });
     bytes += line.length + valueBytesOfEntry(entry);
@@ -146,7 +147,7 @@ function checkHash(
   read: Uint8Array | TakenValue,
 ): void {
   if (deleted) return;
-  const { hi, lo } = read instanceof Uint8Array ? r.env.hasher.hash64(read) : read.valueHash;
+  const { hi, lo } = isBytes(read) ? r.env.hasher.hash64(read) : read.valueHash;
   if (hi === valueHash.hi && lo === valueHash.lo) return;
   throw new FormatError(`A value of the key ${JSON.stringify(key)} does not match its hash`);
 }
@@ -161,7 +162,7 @@ function loadAtomic(
 ): Promise<Failure | null> {
   const [sibling, ...others] = entry.siblings;
   const [value] = values;
-  const fits = value instanceof Uint8Array && value.length <= ATOMIC_VALUE_BYTES_MAX;
+  const fits = isBytes(value) && value.length <= ATOMIC_VALUE_BYTES_MAX;
   if (
     sibling?.deleted !== false ||
     others.length > 0 ||

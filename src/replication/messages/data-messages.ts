@@ -19,7 +19,7 @@ import {
   type WireCodec,
   wireStruct,
 } from "../../cluster/peers/wire/wire-struct.ts";
-import { bytesFromByteString, equalBytes } from "../../core/base/bytes.ts";
+import { bytesFromByteString, equalBytes, isBytes } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import {
@@ -322,7 +322,7 @@ export function encodeReadResponse(response: ReadResponse, message: ReadTerms): 
 /** The body holds only the name of a large value. */
 function bytesInBody({ value, valueBytes }: Sibling): number {
   if (value === null) return Number.POSITIVE_INFINITY;
-  return value instanceof Uint8Array ? valueBytes : LARGE_NAME_BYTES;
+  return isBytes(value) ? valueBytes : LARGE_NAME_BYTES;
 }
 
 /** The record with only the sibling at this position. */
@@ -442,8 +442,8 @@ export function decodeScanResponse(fields: WireFields, limit: number): ScanRespo
   for (let i = 0; i < flat.length; i += 2) {
     const key: WireValue = flat[i];
     const head: WireValue = flat[i + 1];
-    if (!(key instanceof Uint8Array)) throw badMessage("scan row key");
-    if (head !== null && !(head instanceof Uint8Array)) throw badMessage("scan row head");
+    if (!isBytes(key)) throw badMessage("scan row key");
+    if (head !== null && !isBytes(head)) throw badMessage("scan row head");
     rows.push({ key, head });
   }
   // The caller could not continue without a last row, and would take the list for complete.

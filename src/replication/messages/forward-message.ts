@@ -15,7 +15,7 @@ import {
   type WireField,
   wireStruct,
 } from "../../cluster/peers/wire/wire-struct.ts";
-import { bytesFromByteString, bytesToHex, hexToBytes } from "../../core/base/bytes.ts";
+import { bytesFromByteString, bytesToHex, hexToBytes, isBytes } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { actorIdFromBytes, type NodeId } from "../../core/base/ids.ts";
@@ -213,7 +213,7 @@ function decodeForward(hasher: Hasher, fields: WireFields, from: NodeId): Forwar
   const { deleted, contentType, metadata, expiresAtMs, idempotencyKey, bodyDigest } = put;
   const { ifMatch, ifNoneMatch, conflict, consistency, sloppy, session, newestStamp } = put;
   const value = decodeValue(put.value, from);
-  const isEmpty = value instanceof Uint8Array && value.length === 0;
+  const isEmpty = isBytes(value) && value.length === 0;
   if (deleted && (!isEmpty || contentType !== "" || metadata !== "")) {
     throw badMessage("a tombstone must be empty");
   }
@@ -245,7 +245,7 @@ function decodeForward(hasher: Hasher, fields: WireFields, from: NodeId): Forwar
 
 /** The bytes, or [name, bytes, hash] of a large value. A node of 0.1.0 refuses the latter instead of storing it. */
 function encodeValue(given: PutContent["value"]): WireValue {
-  if (given instanceof Uint8Array) return given;
+  if (isBytes(given)) return given;
   const { value, valueBytes, valueHash } = given;
   return [hexToBytes(value.name), valueBytes, valueHash.hi, valueHash.lo];
 }

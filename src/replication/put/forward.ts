@@ -4,6 +4,7 @@
  */
 
 import { PeerError, type WireFields } from "../../cluster/peers/wire/peer-channel.ts";
+import { isBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { MEMBERS_MAX } from "../../core/base/limits.ts";
 import { firstOwnerFor, nextFallback } from "../../core/layout/fallbacks.ts";
@@ -44,7 +45,7 @@ const TRY_ANOTHER = new Set([
  */
 function groupOf(r: Deps, request: PutRequest, route: Route): string | undefined {
   const { consistency, content, sloppy } = request;
-  const isPlain = content.value instanceof Uint8Array && !isConditional(request);
+  const isPlain = isBytes(content.value) && !isConditional(request);
   if (!isPlain || !route.owners.all.every((owner) => isResponsive(r, owner))) return undefined;
   const regions = route.owners.all.map((owner) => route.layout.regionOf(owner)).sort();
   const readsFirst = content.idempotencyKey !== "";
@@ -56,7 +57,7 @@ function groupOf(r: Deps, request: PutRequest, route: Route): string | undefined
  * owner are kept apart, so that the others leave the window in time.
  */
 function bulkGroupOf(r: Deps, { content }: PutRequest, { owners }: Route): string | undefined {
-  if (!(content.value instanceof Uint8Array)) return undefined;
+  if (!isBytes(content.value)) return undefined;
   return owners.all.every((owner) => isResponsive(r, owner)) ? "bulk" : "bulk-degraded";
 }
 
@@ -71,7 +72,7 @@ function sendPut(
 ): Promise<WireFields> {
   const { content } = request;
   const given = content.value;
-  if (given instanceof Uint8Array || r.membership.takesPieces(node)) {
+  if (isBytes(given) || r.membership.takesPieces(node)) {
     return r.channel.send(node, FORWARD, encode(request), { timeoutMs, lane: "direct", group });
   }
   const endMs = r.env.clock.monotonicMs() + timeoutMs;
@@ -191,7 +192,7 @@ function nextCoordinator(
   const { layout, policy, partition, owners } = route;
   const untried = nearestFirst(r, layout, owners.reads).filter((owner) => !tried.has(owner));
   // The owner that has received the upload may no longer be the nearest.
-  if (!(given instanceof Uint8Array)) {
+  if (!isBytes(given)) {
     const holder = untried.find((owner) => r.underWay.pushedTo(owner, given.value) !== undefined);
     if (holder !== undefined && isResponsive(r, holder)) return holder;
   }

@@ -3,6 +3,7 @@
  * may leave the node before the returned sequence is durable.
  */
 
+import { isBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -289,7 +290,7 @@ export function valueFields(
   hasher: Hasher,
   given: PutContent["value"],
 ): Pick<Sibling, "value" | "valueBytes" | "valueHash"> {
-  if (given instanceof Uint8Array) {
+  if (isBytes(given)) {
     return { value: given, valueBytes: given.length, valueHash: hasher.hash64(given) };
   }
   const { value, valueBytes, valueHash } = given;

@@ -11,7 +11,7 @@ import {
 } from "../../cluster/peers/wire/peer-channel.ts";
 import { readArray, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import { int, plain, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
-import { equalBytes } from "../../core/base/bytes.ts";
+import { equalBytes, isBytes } from "../../core/base/bytes.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ANTI_ENTROPY_MESSAGE_BYTES, ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -132,7 +132,7 @@ export async function handleHeldRows(
   const others = indexes.filter((at) => {
     const own = heads[at];
     const given = flat[3 * at + 2];
-    return !(own && given instanceof Uint8Array && equalBytes(own, given));
+    return !(own && isBytes(given) && equalBytes(own, given));
   });
   const lacking: number[] = [];
   await r.store.readAhead.rows(others, "read", (at) => keys[at] as Key);

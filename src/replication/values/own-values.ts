@@ -4,6 +4,7 @@
  */
 
 import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
+import { isBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";
@@ -42,8 +43,7 @@ export interface Incoming {
 export function hasForeignValue({ siblings }: CausalRecord): boolean {
   for (const { value } of siblings) {
     if (value === null) continue;
-    if (value instanceof Uint8Array ? value.length > LARGE_VALUE_BYTES : value.node !== null)
-      return true;
+    if (isBytes(value) ? value.length > LARGE_VALUE_BYTES : value.node !== null) return true;
   }
   return false;
 }
@@ -100,13 +100,12 @@ async function ownValueOf(
 ): Promise<OwnValue> {
   const { value, dot } = sibling;
   if (value === null) return { value, release: nothing };
-  const isSmall = value instanceof Uint8Array && value.length <= LARGE_VALUE_BYTES;
+  const isSmall = isBytes(value) && value.length <= LARGE_VALUE_BYTES;
   if (isSmall) return { value, release: nothing };
-  if (!(value instanceof Uint8Array) && value.node === null) return heldHere(r, value);
+  if (!isBytes(value) && value.node === null) return heldHere(r, value);
   for (;;) {
     const here = valueHere(r, key, sibling);
-    if (here !== null)
-      return here instanceof Uint8Array ? { value: here, release: nothing } : heldHere(r, here);
+    if (here !== null) return isBytes(here) ? { value: here, release: nothing } : heldHere(r, here);
     const other = r.underWay.arriving(dot);
     if (other === null) break;
     // The other transfer may have a later deadline.
@@ -117,10 +116,9 @@ async function ownValueOf(
   const begin = (): ValueWriter => r.store.values.begin(key, priority);
   // Background pieces may queue until their record has expired. The value then waits here for the record's next try.
   const endMs = isBackground(priority) ? Number.POSITIVE_INFINITY : diesMs;
-  const take =
-    value instanceof Uint8Array
-      ? takeWhole(begin(), value)
-      : fetchValue(r, begin, sibling, value, endMs, priority);
+  const take = isBytes(value)
+    ? takeWhole(begin(), value)
+    : fetchValue(r, begin, sibling, value, endMs, priority);
   const taken = await r.underWay.takeIn(dot, take);
   return {
     value: taken.value,
@@ -158,7 +156,7 @@ export function valueHere(
 
 /** As hasForeignValue, for the value of a forwarded put. */
 export function isForeignGiven(given: PutContent["value"]): boolean {
-  return given instanceof Uint8Array ? given.length > LARGE_VALUE_BYTES : given.value.node !== null;
+  return isBytes(given) ? given.length > LARGE_VALUE_BYTES : given.value.node !== null;
 }
 
 /** Stores the value of a forwarded put locally. REQUIRES: isForeignGiven. @throws PeerError, DiskFullError */
@@ -168,7 +166,7 @@ export function takeGiven(
   given: PutContent["value"],
   endMs: number,
 ): Promise<TakenValue> {
-  if (given instanceof Uint8Array) return takeWhole(r.store.values.begin(key, "replica"), given);
+  if (isBytes(given)) return takeWhole(r.store.values.begin(key, "replica"), given);
   return fetchValue(r, () => beginRelay(r, key), given, given.value, endMs, "replica");
 }
 

@@ -1,4 +1,5 @@
 import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
+import { isBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
@@ -64,7 +65,7 @@ export class OwnersReader implements ValueReader {
     this.#askedMs = r.env.clock.monotonicMs();
     this.#readMs = this.#askedMs;
     const { value } = sibling;
-    const isHere = value !== null && (value instanceof Uint8Array || value.node === null);
+    const isHere = value !== null && (isBytes(value) || value.node === null);
     this.#source = isHere ? value : (valueHere(r, key, sibling) ?? value);
     this.#hold();
   }
@@ -105,7 +106,7 @@ export class OwnersReader implements ValueReader {
 
   /** A client that is slower than the link gains nothing from a window, and would only hold its memory. */
   #readAhead(source: Source, from: number, end: number, endMs: number): void {
-    if (this.#isClosed || source instanceof Uint8Array || source.node === null) return;
+    if (this.#isClosed || isBytes(source) || source.node === null) return;
     const { env, membership } = this.#r;
     if (env.clock.monotonicMs() - this.#readMs > membership.roundTripMs(source.node)) return;
     const count = windowOf(this.#r, source.node) - 1;
@@ -144,7 +145,7 @@ export class OwnersReader implements ValueReader {
   }
 
   #readFrom(source: Source, at: number, length: number, endMs: number): Promise<Uint8Array> {
-    if (source instanceof Uint8Array) return Promise.resolve(source.subarray(at, at + length));
+    if (isBytes(source)) return Promise.resolve(source.subarray(at, at + length));
     const { node } = source;
     const isBackground = this.#isBackground;
     const priority = isBackground ? "transfer-values" : "client";
@@ -175,7 +176,7 @@ export class OwnersReader implements ValueReader {
     else if (!(error instanceof PeerError || error instanceof DamagedValueError)) throw error;
     // A concurrent read may have moved on to the next source already.
     if (this.#source !== source) return;
-    const node = source instanceof Uint8Array ? null : source.node;
+    const node = isBytes(source) ? null : source.node;
     // A lack of file descriptors is logged once for the node, not on each pass of each get.
     if (!(error instanceof OpenFilesError)) {
       this.#r.env.logger.info("value-read-elsewhere", {
@@ -191,7 +192,7 @@ export class OwnersReader implements ValueReader {
   #hold(): void {
     if (this.#isClosed) return;
     const source = this.#source;
-    if (source === null || source instanceof Uint8Array || source.node !== null) return;
+    if (source === null || isBytes(source) || source.node !== null) return;
     this.#release = this.#r.store.values.hold(source);
   }
 

@@ -2,6 +2,7 @@
  * The confirmed read of a plain key or a counter (rules 5 and 6 of docs/internals/watch.md). What it returns is on a
  * majority of the owners, so no later confirmed read returns less, at any node.
  */
+import { isBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { LARGE_VALUE_BYTES, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
@@ -197,7 +198,7 @@ export function shownOf(
   siblings: number,
   { withValue }: ConfirmRequest,
 ): ShownValue {
-  const isSent = withValue && value instanceof Uint8Array && valueBytes <= LARGE_VALUE_BYTES;
+  const isSent = withValue && isBytes(value) && valueBytes <= LARGE_VALUE_BYTES;
   const described = { etag, stamp, valueBytes, contentType, metadata, expiresAtMs, siblings };
   return { ...described, value: isSent ? value : null };
 }

@@ -1,3 +1,4 @@
+import { isBytes } from "../../core/base/bytes.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { Sibling } from "../../core/records/version.ts";
@@ -165,7 +166,7 @@ function readHoldings(parts: BackupParts, copy: string): Holdings | undefined {
     const select = database.prepare("SELECT value FROM meta WHERE name = ?");
     const get = (name: string): Uint8Array | undefined => {
       const value = select.get(name)?.["value"];
-      return value instanceof Uint8Array ? value : undefined;
+      return isBytes(value) ? value : undefined;
     };
     return parts.holdingsOf?.({ get }, parts.nodeId);
   });

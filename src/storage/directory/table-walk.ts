@@ -1,4 +1,4 @@
-import { compareBytes } from "../../core/base/bytes.ts";
+import { compareBytes, isBytes } from "../../core/base/bytes.ts";
 import type { SqliteDatabase, SqliteStatement, SqlRow, SqlValue } from "../../env/sqlite.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { bodyIn, bodyLengthIn } from "../tables/large-bodies.ts";
@@ -107,7 +107,7 @@ function compareKeys(a: readonly SqlValue[], b: readonly SqlValue[]): number {
     const other = b[index] ?? null;
     if (other === null || value === null) return 1;
     const order =
-      value instanceof Uint8Array && other instanceof Uint8Array
+      isBytes(value) && isBytes(other)
         ? compareBytes(value, other)
         : Number(value > other) - Number(value < other);
     if (order !== 0) return order;

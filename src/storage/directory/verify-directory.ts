@@ -1,4 +1,4 @@
-import { byteString } from "../../core/base/bytes.ts";
+import { byteString, isBytes } from "../../core/base/bytes.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import { LockedError } from "../../env/files.ts";
@@ -297,7 +297,7 @@ function verifyOwner(
 ): void {
   const row = database.prepare("SELECT value FROM meta WHERE name = ?").get(NODE_META);
   const value = row?.["value"];
-  if (!(value instanceof Uint8Array) || identity === null) return;
+  if (!isBytes(value) || identity === null) return;
   const owner = byteString(value);
   if (owner === identity.nodeId) return;
   const what = `it belongs to node ${owner.slice(0, 8)}, the directory to ${identity.nodeId.slice(0, 8)}`;

@@ -1,5 +1,5 @@
 /** Copies a live database into a new file, in slices. */
-import { compareBytes, utf8Encode } from "../../core/base/bytes.ts";
+import { compareBytes, isBytes, utf8Encode } from "../../core/base/bytes.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import {
   type SqliteDatabase,
@@ -269,7 +269,7 @@ class TableCopy {
 
 /** Judges by the head. False if that is unreadable. */
 function hasValue(head: SqlValue | undefined): boolean {
-  if (!(head instanceof Uint8Array)) return false;
+  if (!isBytes(head)) return false;
   try {
     return decodeHead(unpackHead(head).head).siblings.some(({ valueBytes }) => valueBytes > 0);
   } catch {
@@ -289,6 +289,6 @@ function compareNames(a: readonly SqlValue[], b: readonly SqlValue[]): number {
 function compareValues(a: SqlValue, b: SqlValue): number {
   if (typeof a === "number" && typeof b === "number") return a - b;
   const bytes = (value: SqlValue): Uint8Array =>
-    value instanceof Uint8Array ? value : utf8Encode(String(value));
+    isBytes(value) ? value : utf8Encode(String(value));
   return compareBytes(bytes(a), bytes(b));
 }

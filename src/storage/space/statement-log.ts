@@ -5,7 +5,7 @@
  * the same values. Gyre's SQL uses no clock and no randomness, so the result is the same. That is checked all the same,
  * because the store's counters and cache already reflect the original.
  */
-import { equalBytes } from "../../core/base/bytes.ts";
+import { equalBytes, isBytes } from "../../core/base/bytes.ts";
 import {
   type SqliteDatabase,
   SqliteError,
@@ -134,7 +134,7 @@ export class StatementLog {
 }
 
 function copyOf(value: SqlValue): SqlValue {
-  return value instanceof Uint8Array ? new Uint8Array(value) : value;
+  return isBytes(value) ? new Uint8Array(value) : value;
 }
 
 function areSameRows(left: readonly SqlRow[], right: readonly SqlRow[]): boolean {
@@ -142,7 +142,7 @@ function areSameRows(left: readonly SqlRow[], right: readonly SqlRow[]): boolean
   return left.every((row, i) =>
     Object.entries(row).every(([name, value]) => {
       const other = right[i]?.[name];
-      const areBlobs = value instanceof Uint8Array && other instanceof Uint8Array;
+      const areBlobs = isBytes(value) && isBytes(other);
       return areBlobs ? equalBytes(value, other) : value === other;
     }),
   );

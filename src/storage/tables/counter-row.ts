@@ -1,5 +1,5 @@
 /** The single row of the table `counter`. Every commit writes it, so it is exact after any stop. */
-import { equalBytes } from "../../core/base/bytes.ts";
+import { equalBytes, isBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { passingBytes } from "../../core/base/slab.ts";
 import { type SqliteDatabase, SqliteError, type SqlRow } from "../../env/sqlite.ts";
@@ -107,7 +107,7 @@ export class CounterRow {
 /** False if the row fails its checksum. A row without a checksum is trusted. */
 export function isWhole(hasher: Hasher, row: SqlRow): boolean {
   const { sum } = row;
-  return !(sum instanceof Uint8Array) || equalBytes(sum, sumOfCounters(hasher, countersOf(row)));
+  return !isBytes(sum) || equalBytes(sum, sumOfCounters(hasher, countersOf(row)));
 }
 
 function countersOf(row: SqlRow): Counters {
@@ -148,7 +148,7 @@ function encodeDead(hasher: Hasher, dead: number, { rows, bytes, commits }: Coun
 
 /** Null if the count is missing, damaged, or from another commit. */
 function deadIn(hasher: Hasher, stored: unknown, counters: Counters): number | null {
-  if (!(stored instanceof Uint8Array) || stored.length !== 2 * FIELD_BYTES) return null;
+  if (!isBytes(stored) || stored.length !== 2 * FIELD_BYTES) return null;
   const dead = new DataView(stored.buffer, stored.byteOffset).getFloat64(0);
   return equalBytes(stored, encodeDead(hasher, dead, counters)) ? dead : null;
 }

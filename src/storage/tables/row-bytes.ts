@@ -1,5 +1,6 @@
 /** Encodes a row's node-local fields, which are checksummed and stored in front of its head. */
 
+import { isBytes } from "../../core/base/bytes.ts";
 import { internActorId } from "../../core/base/ids.ts";
 import { passingBytes } from "../../core/base/slab.ts";
 import { readU32, writeU32 } from "../../core/encoding/big-endian.ts";
@@ -17,7 +18,7 @@ const NO_BYTES = new Uint8Array(0);
 
 /** Reads a BLOB column. If its stored type is corrupt, this returns no bytes and the row fails its checksum. */
 export function bytesOf(value: SqlValue | undefined): Uint8Array {
-  return value instanceof Uint8Array ? value : NO_BYTES;
+  return isBytes(value) ? value : NO_BYTES;
 }
 
 /** The same for a non-negative integer. */

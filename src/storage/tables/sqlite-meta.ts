@@ -4,7 +4,7 @@
  * write leaves missing or stale rows with valid checksums, so `counter`, on another page, holds a checksum of all.
  */
 
-import { equalBytes, utf8Encode } from "../../core/base/bytes.ts";
+import { equalBytes, isBytes, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { writeU32 } from "../../core/encoding/big-endian.ts";
 import { type SqliteDatabase, SqliteError, type SqlRow } from "../../env/sqlite.ts";
@@ -54,7 +54,7 @@ function sumOfMeta(database: SqliteDatabase): Uint8Array {
 /** The checksum that the last commit stored. If there is none, that of the current rows. */
 export function storedSumOfMeta(database: SqliteDatabase): Uint8Array {
   const stored = database.prepare("SELECT meta FROM counter WHERE id = 0").get()?.["meta"];
-  return stored instanceof Uint8Array ? stored : sumOfMeta(database);
+  return isBytes(stored) ? stored : sumOfMeta(database);
 }
 
 /** False if rows are missing, stale or extra, even if each one is intact. @throws SqliteError */

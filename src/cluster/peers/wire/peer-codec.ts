@@ -7,6 +7,7 @@
  * Flat on purpose: a nested array for each message would be one more allocation on both sides of every operation.
  */
 import { Encoder } from "@msgpack/msgpack";
+import { isBytes } from "../../../core/base/bytes.ts";
 import { FormatError } from "../../../core/base/errors.ts";
 import { PEER_BODY_BYTES_MAX } from "../../../core/base/limits.ts";
 import { bodyBytes } from "../../../core/base/slab.ts";
@@ -49,7 +50,7 @@ export function estimateWireBytes(value: WireValue): number {
   if (typeof value === "number") return 5;
   if (typeof value === "string") return value.length + 2;
   if (value === null || typeof value !== "object") return 1;
-  if (value instanceof Uint8Array) return value.length + 5;
+  if (isBytes(value)) return value.length + 5;
   let bytes = 5;
   if (Array.isArray(value)) {
     for (const item of value as readonly WireValue[]) bytes += estimateWireBytes(item);

@@ -2,7 +2,7 @@
  * Typed readers for the fields of peer messages. A peer is authenticated but not trusted to be of the same build: every
  * field is checked for type and bounds before it is used, and the refusal names the field.
  */
-import { isWellFormed } from "../../../core/base/bytes.ts";
+import { isBytes, isWellFormed } from "../../../core/base/bytes.ts";
 import { PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
 
 /** The refusal `bad_message`: the message was not executed, and retrying cannot help. */
@@ -76,7 +76,7 @@ export function readBytes(
   bytesMax: number,
 ): Uint8Array {
   const value = fields[index];
-  if (!(value instanceof Uint8Array) || value.length > bytesMax) {
+  if (!isBytes(value) || value.length > bytesMax) {
     throw badField(name, `at most ${bytesMax} bytes`);
   }
   return value;
