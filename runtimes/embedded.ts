@@ -4,12 +4,14 @@ import "./embedded/check-globals.ts";
 import { createClient } from "../src/client/client.ts";
 import { withInherited } from "../src/client/encoding/inherited.ts";
 import type { ServeConfig } from "../src/config/config.ts";
+import { urlOf } from "../src/config/config-values.ts";
 import { nameOptions, resolveEmbeddedConfig } from "../src/config/embedded-config.ts";
 import { LockedError } from "../src/env/files.ts";
 import type { Logger } from "../src/env/logger.ts";
 import { checkSuspiciousPath, clusterDirectoryWarnings } from "../src/program/platform/paths.ts";
 import { cliFiles } from "./cli/platform-files.ts";
 import { realClientTime } from "./embedded/client-time.ts";
+import { withFreePorts } from "./embedded/free-ports.ts";
 import { Life } from "./embedded/life.ts";
 import type { EmbeddedNode, NodeLogger, NodeOptions } from "./embedded/options.ts";
 import { RequestHandler } from "./embedded/request-handler.ts";
@@ -38,11 +40,14 @@ const GONE = { status: 410, code: "node_closed", title: "The embedded node has e
  * opening anything), or if the directory, its lock or an address is unavailable.
  */
 export async function createNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
-  const config = await readOptions(options);
-  const node = await findOrStart(config.dataDirectory, options, () => start(config, options));
-  const { id, fetch, failed, removed, close } = node;
+  const node = await withFreePorts(options, async (chosen) => {
+    const config = await readOptions(chosen);
+    return await findOrStart(config.dataDirectory, options, () => start(config, options));
+  });
+  const { id, urls, fetch, failed, removed, close } = node;
   return {
     id,
+    urls,
     fetch: (request, context) => fetch(request, infoOf(context)),
     // Not shared, so that the client throws the error classes of the caller's copy of the modules.
     client: (clientOptions) =>
@@ -132,6 +137,7 @@ async function start(config: ServeConfig, options: NodeOptions): Promise<Running
   };
   return {
     id: nodeId,
+    urls: urlsOf(config),
     fetch,
     failed: failed.promise,
     removed,
@@ -144,6 +150,15 @@ async function start(config: ServeConfig, options: NodeOptions): Promise<Running
       closing ??= close().finally(onGone);
       return closing;
     },
+  };
+}
+
+function urlsOf({ peerListen, listen, https, healthListen }: ServeConfig): EmbeddedNode["urls"] {
+  return {
+    peerListen: urlOf(peerListen),
+    ...(listen !== null && { listen: urlOf(listen) }),
+    ...(https !== null && { httpsListen: urlOf(https.listen, "https") }),
+    ...(healthListen !== null && { healthListen: urlOf(healthListen) }),
   };
 }
 

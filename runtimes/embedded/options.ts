@@ -10,7 +10,7 @@ export interface NodeOptions {
   readonly data?: string | undefined;
   /** The directory for this node's backups. Default: `backups` in the data directory. */
   readonly backups?: string | undefined;
-  /** `HOST:PORT` to listen on for other nodes. Default: `127.0.0.1:7071`. */
+  /** `HOST:PORT` to listen on for other nodes. In every listener, port 0 picks a free one. Default: `127.0.0.1:7071`. */
   readonly peerListen?: string | undefined;
   /** Address of that listener as the other nodes see it. */
   readonly advertisePeer?: string | undefined;
@@ -114,6 +114,13 @@ export interface NodeLogger {
 export interface EmbeddedNode {
   /** As `gyre status` shows it. */
   readonly id: string;
+  /** The URL of each listener by its option, such as `http://127.0.0.1:41234`, with the port that it got for port 0. */
+  readonly urls: {
+    readonly peerListen: string;
+    readonly listen?: string;
+    readonly httpsListen?: string;
+    readonly healthListen?: string;
+  };
   /**
    * Serves the HTTP API and the dashboard. Paths must have no mount prefix; Hono's `app.mount("/kv", node.fetch)`
    * strips it. Every request needs an access token, unless the node is `open`. Never rejects.

@@ -8,7 +8,7 @@ import type { ClientFetch } from "../http-server/listener.ts";
 import type { EmbeddedNode, NodeLogger, NodeOptions } from "./options.ts";
 
 /** What the callers of `createNode` share. It has no classes: each caller may have its own copy of the modules. */
-export interface RunningNode extends Pick<EmbeddedNode, "id" | "failed" | "removed"> {
+export interface RunningNode extends Pick<EmbeddedNode, "id" | "urls" | "failed" | "removed"> {
   readonly fetch: ClientFetch;
   /** Resolves when the node has closed or failed, and has released its directory and addresses. */
   readonly released: Promise<void>;
@@ -29,7 +29,7 @@ interface Entry {
  * The table is global, because `bun --hot` and Next.js evaluate this module more than once. Change the number when
  * `Entry` or `RunningNode` changes.
  */
-const TABLE = Symbol.for("gyre.running-nodes.1");
+const TABLE = Symbol.for("gyre.running-nodes.2");
 const host = globalThis as { [TABLE]?: Map<string, Entry> };
 
 /**

@@ -3,7 +3,8 @@ export const NativeResponse = original(Response);
 
 function original(given: typeof Response): typeof Response {
   const parent = Object.getPrototypeOf(given) as typeof Response;
-  return parent === Function.prototype ? given : original(parent);
+  // A base class inherits from Function.prototype, which in Jest is that of another realm.
+  return Object.hasOwn(parent, "prototype") ? original(parent) : given;
 }
 
 export function toNative(response: Response): Response {

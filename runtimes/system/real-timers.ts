@@ -37,12 +37,13 @@ export function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-let untouchedDate: DateConstructor | undefined;
+let readUntouchedDate: (() => number) | undefined;
 
 /** The machine's time, whatever `Date` says. The first call creates a realm, which takes about a millisecond. */
 export function realWallMs(): number {
-  untouchedDate ??= runInNewContext("Date") as DateConstructor;
-  return untouchedDate.now();
+  // The call must be in that realm too: once optimized, Bun's `Date.now` gives the fake time of its caller's realm.
+  readUntouchedDate ??= runInNewContext("() => Date.now()") as () => number;
+  return readUntouchedDate();
 }
 
 /** Like `performance.now()`. */
