@@ -164,12 +164,12 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
 /** The folders of runtimes/, and which others each may import. The entry points above them may import all. */
 const RUNTIME_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   system: [],
-  tls: [],
+  tls: ["system"],
   sqlite: ["system"],
   "http-server": ["system", "tls"],
   "peer-transport": ["system", "tls", "http-server"],
   startup: ["system", "tls", "sqlite", "http-server", "peer-transport"],
-  embedded: ["system", "http-server"],
+  embedded: ["startup", "system", "http-server"],
   machine: ["system", "http-server", "startup"],
   cli: ["system", "tls", "machine", "startup"],
 };

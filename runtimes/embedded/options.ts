@@ -10,7 +10,7 @@ export interface NodeOptions {
   readonly data?: string | undefined;
   /** The directory for this node's backups. Default: `backups` in the data directory. */
   readonly backups?: string | undefined;
-  /** `HOST:PORT` to listen on for other nodes. In every listener, port 0 picks a free one. Default: `127.0.0.1:7071`. */
+  /** `HOST:PORT` for other nodes. Port 0 picks a free one, for any listener. Default: `127.0.0.1:7071`. */
   readonly peerListen?: string | undefined;
   /** Address of that listener as the other nodes see it. */
   readonly advertisePeer?: string | undefined;

@@ -10,7 +10,7 @@ export interface ClientWorld {
   readonly sleep: (delayMs: number, signal?: AbortSignal) => Promise<void>;
   /** Aborts with a TimeoutError after the delay, like AbortSignal.timeout. */
   readonly timeout: (delayMs: number) => AbortSignal;
-  /** Calls `act` after the delay, and returns a function that cancels that. If given, it is used instead of `timeout`. */
+  /** Calls `act` after the delay, and returns a function that cancels that. If given, it replaces `timeout`. */
   readonly after?: (delayMs: number, act: () => void) => () => void;
   /** A random number, 0 <= x < 1. */
   readonly chance: () => number;
