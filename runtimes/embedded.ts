@@ -13,13 +13,14 @@ import { cliFiles } from "./cli/platform-files.ts";
 import { realClientTime } from "./embedded/client-time.ts";
 import { withFreePorts } from "./embedded/free-ports.ts";
 import { Life } from "./embedded/life.ts";
+import { localRequest } from "./embedded/local-request.ts";
 import type { EmbeddedNode, NodeLogger, NodeOptions } from "./embedded/options.ts";
 import { RequestHandler } from "./embedded/request-handler.ts";
 import { findOrStart, type RunningNode } from "./embedded/running-nodes.ts";
 import type { ClientFetch } from "./http-server/listener.ts";
 import { problemResponse } from "./http-server/refusals.ts";
+import { partsOfRuntime } from "./startup/parts-of-runtime.ts";
 import { runNode, type StartedNode } from "./startup/run-node.ts";
-import type { RuntimeParts } from "./startup/runtime-parts.ts";
 import { monotonicMs, sleep } from "./system/real-timers.ts";
 import { createSystemEnv } from "./system/system-env.ts";
 
@@ -169,12 +170,6 @@ function explainLock(error: unknown): unknown {
   return error;
 }
 
-async function partsOfRuntime(): Promise<RuntimeParts> {
-  if ("Bun" in globalThis) return (await import("./startup/parts-bun.ts")).bunParts;
-  if ("Deno" in globalThis) return (await import("./startup/parts-deno.ts")).denoParts;
-  return (await import("./startup/parts-node.ts")).nodeParts;
-}
-
 function loggerOf(
   current: () => NodeLogger | undefined,
   logLevel: keyof NodeLogger = "info",
@@ -200,7 +195,7 @@ function fetchHere({
   closedBecause,
 }: RunningNode): (url: string, init: RequestInit) => Promise<Response> {
   return async (url, init) => {
-    const request = new Request(url, init);
+    const request = localRequest(url, init);
     const { signal } = request;
     signal.throwIfAborted();
     const detail = closedBecause();

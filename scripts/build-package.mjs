@@ -44,6 +44,8 @@ async function build() {
   // Imported late, because esbuild is installed only together with the compiler.
   const { writeEntryPoints } = await import("./bundle.mjs");
   writeEntryPoints(ROOT, ROOT);
+  const { writeCommonJsTesting } = await import("./bundle-testing.mjs");
+  await writeCommonJsTesting(ROOT);
   const introduction = "node.js, bun.js and deno.js in this folder contain the software below.";
   writeFileSync(
     join(ROOT, "dist", "runtimes", "LICENSES.txt"),

@@ -29,6 +29,7 @@ export const BENCHMARKS = {
   regions: node("round trips between regions for each request", "bench/regions/main.ts"),
   scale: node("larger clusters, and more cores", "bench/scale/main.ts"),
   start: node("throughput right after a start", "bench/start.ts"),
+  "test-store": node("the start of a test store, and its advance of time", "bench/test-store.ts"),
   "anti-entropy": node("the traffic and duration of anti-entropy", "bench/anti-entropy.ts"),
   overload: node("more load than the cluster can serve", "bench/overload/main.ts"),
   gray: node("requests while a peer is silent instead of dead", "bench/gray/main.ts"),

@@ -34,7 +34,7 @@ import { WakefulClock } from "./env/wakeful-clock.ts";
 import { type RunningWorker, startWorker } from "./env/worker.ts";
 import { createApp, type HttpApp } from "./http/app.ts";
 import type { HttpDeps } from "./http/message/deps.ts";
-import { KV_PREFIX, WATCH_PREFIX } from "./http/message/paths.ts";
+import { BATCH_PREFIX, KV_PREFIX, TRANSACTION_PREFIX, WATCH_PREFIX } from "./http/message/paths.ts";
 import { FsyncTimes } from "./node/fsync-times.ts";
 import { Late } from "./node/late.ts";
 import { createSupervisedApp } from "./node/machine/supervisor-link.ts";
@@ -69,6 +69,8 @@ import { Store } from "./storage/store.ts";
 export const KEYS_PATH = KV_PREFIX;
 /** The same for watches. */
 export const WATCH_PATH = WATCH_PREFIX;
+/** The prefixes of the requests whose body lists operations. */
+export const OPERATIONS_PATHS = [BATCH_PREFIX, TRANSACTION_PREFIX];
 
 /** Limits for the runtimes' listeners and transports, wide enough for every body that the node accepts. */
 export const BODY_LIMITS = { peerBytesMax: PEER_BODY_BYTES_MAX };
@@ -420,6 +422,7 @@ function createService(
     localChannel: base.localChannel,
     requestTimeoutMs: config.requestTimeoutMs,
     limitUnits: config.limitUnits,
+    rateLimitedSeconds: config.rateLimitedSeconds,
     receiptLifeMs: config.receipts?.lifeMs,
     sessionEntriesMax: config.sessionEntriesMax,
     signals: admissionSignals(base, store, plane),

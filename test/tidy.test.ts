@@ -170,6 +170,7 @@ const RUNTIME_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   "peer-transport": ["system", "tls", "http-server"],
   startup: ["system", "tls", "sqlite", "http-server", "peer-transport"],
   embedded: ["startup", "system", "http-server"],
+  testing: ["embedded", "startup", "system", "http-server"],
   machine: ["system", "http-server", "startup"],
   cli: ["system", "tls", "machine", "startup"],
 };

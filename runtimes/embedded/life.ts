@@ -17,27 +17,30 @@ export class Life {
   failure: Error | null = null;
   readonly #logger: Logger;
   readonly #onFailure: (failure: Error) => void;
+  readonly #time: MachineClock;
   readonly #timers = new Set<Timer>();
   #isOver = false;
   /** Stays true, because the jump back to the real time is intended too. */
   #hasSeenFakeDate = isDateFaked();
 
-  constructor(logger: Logger, onFailure: (failure: Error) => void) {
+  constructor(logger: Logger, onFailure: (failure: Error) => void, time = systemClock) {
+    this.#time = time;
     this.#logger = logger;
     this.#onFailure = onFailure;
   }
 
-  /** The system clock, except that no callback runs after `end`. */
+  /** The given clock, except that no callback runs after `end`. */
   readonly clock: MachineClock = {
-    wallMs: systemClock.wallMs,
-    monotonicMs: systemClock.monotonicMs,
+    wallMs: () => this.#time.wallMs(),
+    monotonicMs: () => this.#time.monotonicMs(),
+    skippedMs: () => this.#time.skippedMs?.() ?? 0,
     isWallFaked: () => {
       this.#hasSeenFakeDate ||= isDateFaked();
       return this.#hasSeenFakeDate;
     },
     after: (delayMs, act) => {
       if (this.#isOver) return OVER;
-      const inner = systemClock.after(delayMs, () => {
+      const inner = this.#time.after(delayMs, () => {
         this.#timers.delete(timer);
         this.#run(act);
       });
@@ -51,7 +54,7 @@ export class Life {
       return timer;
     },
     endOfTurn: (act) => {
-      systemClock.endOfTurn(() => this.#run(act));
+      this.#time.endOfTurn(() => this.#run(act));
     },
   };
 

@@ -11,11 +11,13 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 class SystemTimer implements Timer {
   readonly #dueMs: number;
   readonly #act: () => void;
+  readonly #keepsAlive: boolean;
   #handle: ReturnType<typeof setTimeout>;
 
-  constructor(delayMs: number, act: () => void) {
+  constructor(delayMs: number, act: () => void, keepsAlive = true) {
     this.#dueMs = monotonicMs() + delayMs;
     this.#act = act;
+    this.#keepsAlive = keepsAlive;
     this.#handle = this.#arm(delayMs);
   }
 
@@ -26,7 +28,8 @@ class SystemTimer implements Timer {
   #arm(delayMs: number): ReturnType<typeof setTimeout> {
     // Node prints a warning for a negative delay, which a deadline in the past gives.
     const boundedMs = Math.min(Math.max(0, Math.ceil(delayMs)), TIMEOUT_MS_MAX);
-    return setTimeout(() => this.#fire(), boundedMs);
+    const handle = setTimeout(() => this.#fire(), boundedMs);
+    return this.#keepsAlive ? handle : handle.unref();
   }
 
   #fire(): void {
@@ -34,6 +37,11 @@ class SystemTimer implements Timer {
     if (leftMs > 0) this.#handle = this.#arm(leftMs);
     else this.#act();
   }
+}
+
+/** Like `systemClock.after`, but the process may exit while it is pending. */
+export function backgroundTimer(delayMs: number, act: () => void): Timer {
+  return new SystemTimer(delayMs, act, false);
 }
 
 export const systemClock: MachineClock = {

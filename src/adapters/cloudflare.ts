@@ -1,6 +1,8 @@
 /** The entry point of gyre/cloudflare: a Workers KV binding for any runtime, on top of the client. */
 
 import type { GyreError } from "../client/contract/errors.ts";
+import { worldOf } from "../client/coordination/algorithm.ts";
+import { wallMsOf } from "../client/transport/system-world.ts";
 import {
   ENTRY_POINT,
   parseKey,
@@ -39,7 +41,10 @@ export function createKVNamespace(options: KVNamespaceOptions): GyreKVNamespace 
     },
     async put(key, value, given) {
       await call("PUT", () =>
-        client.put(parseKey(key), parseValue(value), { namespace, ...parsePut(given, Date.now()) }),
+        client.put(parseKey(key), parseValue(value), {
+          namespace,
+          ...parsePut(given, wallMsOf(worldOf(client))),
+        }),
       );
     },
     async delete(key) {

@@ -1,5 +1,7 @@
 /** The entry point of gyre/rate-limit-store: exact fixed windows for express-rate-limit and hono-rate-limiter. */
 import type { AddResult } from "../client/contract/types.ts";
+import { worldOf } from "../client/coordination/algorithm.ts";
+import { wallMsOf } from "../client/transport/system-world.ts";
 import { AtomicKeyspace, checkWindow } from "./keyspace/atomic-keyspace.ts";
 import { allowUnmet, failAfterWrite } from "./keyspace/failures.ts";
 import { writeHotKey } from "./keyspace/hot-keys.ts";
@@ -112,9 +114,12 @@ async function countHit(keys: AtomicKeyspace, name: string, windowMs: number): P
     const touched = await writeHotKey(connection, (call) =>
       connection.client.touch(name, { ...call, ttl }),
     ).catch(failAfterWrite);
-    return { ...counted, expires: touched?.expires ?? (Date.now() + windowMs) / 1000 };
+    return {
+      ...counted,
+      expires: touched?.expires ?? (wallMsOf(worldOf(connection.client)) + windowMs) / 1000,
+    };
   }
-  if (counted.expires * 1000 > Date.now() + windowMs + CLOCK_ERROR_MS)
+  if (counted.expires * 1000 > wallMsOf(worldOf(connection.client)) + windowMs + CLOCK_ERROR_MS)
     warnOnce(
       ENTRY_POINT,
       `a counter with the prefix ${JSON.stringify(keys.prefix)} outlasts the windowMs of ${windowMs}. If another program limits the same keys, give each its own prefix`,

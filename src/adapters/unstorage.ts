@@ -2,6 +2,8 @@
 import { checkFunction } from "../client/contract/checks.ts";
 import type { GyreClient, PutValue } from "../client/contract/types.ts";
 import { type Bytes, fromBase64, fromUtf8, toBytes } from "../client/contract/wire.ts";
+import { worldOf } from "../client/coordination/algorithm.ts";
+import { wallMsOf } from "../client/transport/system-world.ts";
 import { type ChangeListener, followChanges } from "./keyspace/changes.ts";
 import { ATOMIC_BYTES_MAX } from "./keyspace/chunks.ts";
 import {
@@ -163,10 +165,11 @@ function reads(keys: Keyspace): Reads {
       const stored = await keys.stat(key);
       if (stored === undefined) return null;
       const { size, expires, metadata } = stored;
+      const nowSeconds = wallMsOf(worldOf(keys.connection.client)) / 1000;
       return {
         size,
         // Never 0, which would mean no expiry if it were passed to setItem.
-        ...(expires !== null && { ttl: Math.max(1, Math.ceil(expires - Date.now() / 1000)) }),
+        ...(expires !== null && { ttl: Math.max(1, Math.ceil(expires - nowSeconds)) }),
         ...(metadata !== undefined && metadata !== null && { metadata }),
       };
     },

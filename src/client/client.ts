@@ -1,7 +1,7 @@
 /** A client for the native HTTP API. It needs only fetch, so it runs on every runtime and in browsers. */
 
 import { isServerRuntime } from "./coalesce/tick.ts";
-import { checkTimeout, wrongType } from "./contract/checks.ts";
+import { checkTimeout, checkType, wrongType } from "./contract/checks.ts";
 import { CLIENT_OPTIONS } from "./contract/option-names.ts";
 import type { ClientOptions, GyreClient } from "./contract/types.ts";
 import { warnOfUnknown } from "./contract/warnings.ts";
@@ -33,6 +33,8 @@ export type * from "./contract/watch-types.ts";
 
 const DEFAULT_RETRIES = 3;
 
+type FetchWithWorld = ClientOptions["fetch"] & { readonly gyreWorld?: ClientOptions["world"] };
+
 /** @throws TypeError if an endpoint is not a URL, or an option has the wrong type. */
 export function createClient(options: ClientOptions): GyreClient {
   if (typeof options !== "object") throw wrongType("options", options, "{ endpoints: url }");
@@ -51,7 +53,15 @@ export function createClient(options: ClientOptions): GyreClient {
   if (connections !== undefined && !(connections >= 1 && Math.floor(connections) === connections))
     throw wrongType("connections", connections, "a whole number from 1, or Infinity");
   warnOfUnknown("createClient", options, CLIENT_OPTIONS);
-  const world = { ...systemWorld(), ...withInherited(options.world ?? {}) };
+  // The fetch of a test store carries the store's clock, so that one option connects a client or an adapter to both.
+  const fetch: FetchWithWorld | undefined = options.fetch;
+  checkType("fetch", fetch, "function");
+  const given = {
+    ...fetch?.gyreWorld,
+    ...(fetch && { fetch }),
+    ...withInherited(options.world ?? {}),
+  };
+  const world = { ...systemWorld(), ...given };
   const clock = createIssueClock(world);
   const transport = {
     endpoints: [options.endpoints].flat(),
@@ -62,8 +72,8 @@ export function createClient(options: ClientOptions): GyreClient {
       ...options.headers,
     },
     world: { ...world, fetch: clock.fetch },
-    health: sharedHealth(options.world ?? {}),
-    sender: pooledSender(options.world ?? {}, world.nowMs, connections),
+    health: sharedHealth(given),
+    sender: pooledSender(given, world.nowMs, connections),
     isStrict: writeFailover === "strict",
   };
   // Routing adds `route` for the requester, and `sendBatch` for the methods.

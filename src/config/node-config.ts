@@ -61,6 +61,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly watch?: Partial<WatchLimits>;
   /** Replaces ADMISSION_LIMIT_UNITS. Only the simulator lowers it, for as long as its faults last. */
   readonly limitUnits?: () => number;
+  /** While it returns a Retry-After, every namespace is above its rate limit. Only a test store sets it. */
+  readonly rateLimitedSeconds?: () => number | null;
   /** Lowers WATCHERS_MAX, where the process may open few files. */
   readonly longConnectionsMax?: number;
   /** How long hints wait for their targets: HINT_AGE_MAX_MS unless given. Only the simulator shortens it. */

@@ -15,6 +15,8 @@ export interface Clock {
   endOfTurn(act: () => void): void;
   /** True if a test sets the wall clock, so that its jumps are intended. May be slow: ask only after a jump. */
   readonly isWallFaked?: () => boolean;
+  /** How far a test has moved both times forward on purpose, in all. That is no pause of the process. */
+  skippedMs?(): number;
 }
 
 /** Its monotonic time pauses while the machine sleeps, as on Linux, so it gives a *lower bound* on elapsed time. */
@@ -25,4 +27,16 @@ export interface MachineClock extends Clock {
 /** Its monotonic time includes the machine's sleep. Use it for deadlines and for the age of received messages. */
 export interface DeadlineClock extends Clock {
   readonly countsSleep?: true;
+}
+
+/** The clock for detecting pauses of the process: it leaves out the time that a test has skipped. */
+export function withoutSkips(clock: MachineClock): MachineClock {
+  if (clock.skippedMs === undefined) return clock;
+  const skippedMs = (): number => clock.skippedMs?.() ?? 0;
+  return {
+    wallMs: () => clock.wallMs() - skippedMs(),
+    monotonicMs: () => clock.monotonicMs() - skippedMs(),
+    after: (delayMs, act) => clock.after(delayMs, act),
+    endOfTurn: (act) => clock.endOfTurn(act),
+  };
 }

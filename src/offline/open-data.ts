@@ -5,13 +5,13 @@ import { parseNodeId } from "../core/base/ids.ts";
 import { DiskFullError } from "../env/disk.ts";
 import type { Env } from "../env/env.ts";
 import { IN_MEMORY, type SqliteDriver, SqliteError } from "../env/sqlite.ts";
-import type { ValueFiles } from "../env/value-files.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/directory/data-directory.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
 import { IDENTITY_FILES } from "../storage/directory/identity-file.ts";
 import { openSqliteDisk } from "../storage/sqlite/open-sqlite-disk.ts";
 import { holdingsOf } from "./holdings.ts";
+import { MemoryValueFiles } from "./memory-value-files.ts";
 import type { NodeData } from "./node-data.ts";
 
 /** Small files that a node never locks, so that it may read them to see whether its disk works. */
@@ -27,7 +27,7 @@ export function isDataFault(error: unknown): boolean {
   return [DataDirectoryError, SqliteError, DiskFullError].some((kind) => error instanceof kind);
 }
 
-/** In-memory data for a short-lived node. It cannot store large values. */
+/** In-memory data for a short-lived node. */
 export function openScratchData(
   driver: SqliteDriver,
   { hasher, random }: Pick<Env, "hasher" | "random">,
@@ -38,20 +38,9 @@ export function openScratchData(
     clusterId: undefined,
     setClusterId: () => undefined,
     disk,
-    values: NO_FILES,
+    values: new MemoryValueFiles(),
     incarnation: 1,
     forgotten: false,
     close: () => disk.close(),
   };
 }
-
-const NO_FILES: ValueFiles = {
-  create: () => Promise.reject(new DiskFullError("this node has no files")),
-  read: () => Promise.resolve(undefined),
-  sizeBytes: () => undefined,
-  remove: () => Promise.resolve(),
-  markDamaged: () => Promise.resolve(),
-  async *names() {
-    yield* [];
-  },
-};

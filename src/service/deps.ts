@@ -32,6 +32,8 @@ export interface ServiceDeps {
   readonly signals: AdmissionSignals;
   /** Replaces ADMISSION_LIMIT_UNITS. */
   readonly limitUnits?: (() => number) | undefined;
+  /** While it returns a Retry-After, every namespace is above its rate limit. */
+  readonly rateLimitedSeconds?: (() => number | null) | undefined;
   /** Replaces RECEIPT_LIFE_MS. */
   readonly receiptLifeMs?: number | undefined;
   /** Replaces SESSION_ENTRIES_MAX. */

@@ -10,7 +10,10 @@ import { type Buckets, SharedRateLimits } from "./metering/shared-rate-limits.ts
 import { type ClientOperation, callerOf, type Operation } from "./operation.ts";
 import { type Refusal, rateLimited } from "./refusal.ts";
 
-type Deps = Pick<ServiceDeps, "env" | "membership" | "settings" | "localChannel">;
+type Deps = Pick<
+  ServiceDeps,
+  "env" | "membership" | "settings" | "localChannel" | "rateLimitedSeconds"
+>;
 
 const ZEROS = countsOf(() => 0);
 
@@ -72,6 +75,11 @@ export class NamespaceLimiter {
     if (account === null) return null;
     const { entry } = account;
     const { requestsPerSecondPerNode: perSecond } = this.#deps.settings.get(entry.id);
+    const forcedSeconds = isItem ? null : (this.#deps.rateLimitedSeconds?.() ?? null);
+    if (forcedSeconds !== null) {
+      account.totals.rateLimited++;
+      return rateLimited(entry.name, perSecond ?? 0, forcedSeconds);
+    }
     const refusal =
       perSecond === null || isItem ? null : this.#take(account, operation, 1, 1, perSecond);
     if (kind === "batch" && refusal === null) return account;

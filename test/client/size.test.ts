@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { buildSync } from "esbuild";
@@ -30,6 +31,26 @@ const CLIENT = 'export * from "./client.ts";';
 test("a bundler ships about 31 KiB of the client, and nothing of a runtime", () => {
   expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(31_900);
   expect(minified(CLIENT).length).toBeLessThanOrEqual(83_500);
+});
+
+test("no entry point of the client or the adapters imports the test store or the node", () => {
+  const manifest = JSON.parse(readFileSync(`${ROOT}/package.json`, "utf8"));
+  const entries = Object.entries(manifest.exports as Record<string, { default?: string }>)
+    .filter(([name]) => ![".", "./testing", "./package.json"].includes(name))
+    .map(([, entry]) => String(entry.default).replace(/^\.\/dist\/(.*)\.js$/, "$1.ts"));
+  const { metafile } = buildSync({
+    absWorkingDir: ROOT,
+    entryPoints: entries,
+    bundle: true,
+    platform: "node",
+    packages: "external",
+    outdir: "unused",
+    metafile: true,
+    write: false,
+  });
+  const inputs = Object.keys(metafile.inputs);
+  expect(inputs).toContain("src/client/client.ts");
+  expect(inputs.filter((path) => !/^src\/(client|adapters|core)\//.test(path))).toEqual([]);
 });
 
 test("coalescing adds less than 4 KiB", () => {

@@ -6,6 +6,7 @@ import { openValueFiles } from "../../runtimes/system/value-files.ts";
 import { equalBytes } from "../../src/core/base/bytes.ts";
 import { onWriteThread, spareThreads } from "../../src/env/spare-threads.ts";
 import type { ValueFiles } from "../../src/env/value-files.ts";
+import { MemoryValueFiles } from "../../src/offline/memory-value-files.ts";
 import { SimValueFiles } from "../simulation/sim-value-files.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";
 
@@ -107,6 +108,7 @@ for (const isSynced of [true, false]) {
     };
   });
 }
+contract("memory", () => ({ files: new MemoryValueFiles(), remove: () => undefined }));
 contract("simulator", () => ({ files: new SimValueFiles().open(), remove: () => undefined }));
 
 test("only the owner can read value files, and the first one creates their directory", async () => {

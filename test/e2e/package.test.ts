@@ -354,6 +354,7 @@ test.each([
     "gyre/express-session": ["createSessionStore"],
     "gyre/keyv": ["createKeyv5Store", "createKeyvStore"],
     "gyre/rate-limit-store": ["createRateLimitStore"],
+    "gyre/testing": ["createTestStore"],
     "gyre/unstorage": ["createDriver", "default"],
   };
   const types = Object.entries(adapters).flatMap(([entry, names]) =>

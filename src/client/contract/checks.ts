@@ -44,7 +44,11 @@ export function checkString(name: string, value: unknown): void {
 }
 
 /** Undefined passes. */
-export function checkType(name: string, value: unknown, type: "string" | "number"): void {
+export function checkType(
+  name: string,
+  value: unknown,
+  type: "string" | "number" | "function",
+): void {
   if (value !== undefined && (typeof value !== type || Number.isNaN(value)))
     throw wrongType(name, value, `a ${type}`);
 }

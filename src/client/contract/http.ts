@@ -14,6 +14,8 @@ export interface ClientWorld {
   readonly after?: (delayMs: number, act: () => void) => () => void;
   /** A random number, 0 <= x < 1. */
   readonly chance: () => number;
+  /** Milliseconds since 1970. Default: `Date.now()`. If `after` is given too, locks use this world's time. */
+  readonly wallMs?: () => number;
 }
 
 export interface HttpRequest {

@@ -37,6 +37,7 @@ export const CLIENT_OPTIONS: Known<ClientOptions> = {
   numbers: true,
   coalesce: true,
   routing: true,
+  fetch: true,
   world: true,
 };
 

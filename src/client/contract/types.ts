@@ -62,6 +62,8 @@ export interface ClientOptions {
    * and scheme of one of the `endpoints` are used.
    */
   readonly routing?: Routing | false | undefined;
+  /** Replaces the runtime's fetch. That of a test store (`gyre/testing`) also gives the client the store's clock. */
+  readonly fetch?: ClientWorld["fetch"] | undefined;
   readonly world?: Partial<ClientWorld>;
 }
 

@@ -1,6 +1,8 @@
 /** A lock that is held: renews its lease, notices its loss, and releases it. */
 import { type Disposes, disposable } from "../contract/disposal.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
+import { wallMsOf } from "../transport/system-world.ts";
+import { worldOf } from "./algorithm.ts";
 import { isConflict, msOf, read, unlessConflict } from "./keys.ts";
 import { urgently } from "./urgency.ts";
 
@@ -138,10 +140,10 @@ class Lease {
   }
 
   #extend(grant: Grant): void {
-    const { clock, leaseMs } = this.#claim;
+    const { client, clock, leaseMs } = this.#claim;
     this.#expiresMs = grant.expires
       ? msOf(grant.expires)
-      : Math.floor(Date.now() - (clock.nowMs() - grant.sentMs) + leaseMs);
+      : Math.floor(wallMsOf(worldOf(client)) - (clock.nowMs() - grant.sentMs) + leaseMs);
     this.#isEtagUncertain = false;
     this.#etag = grant.etag;
     this.#endMs = endOfLease(this.#claim, grant);

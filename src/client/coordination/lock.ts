@@ -5,6 +5,7 @@ import { CALL_OPTIONS } from "../contract/option-names.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
 import { type Known, warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import { unlessAborted } from "../transport/signals.ts";
+import { worldOf } from "./algorithm.ts";
 import { Contender, holderOf } from "./contender.ts";
 import { isTransient, read } from "./keys.ts";
 import { checkKind, explain } from "./kinds.ts";
@@ -143,7 +144,7 @@ export async function getLockHolder(
 }
 
 function contenderOf(client: GyreClient, key: string, options: TryLockOptions): Contender {
-  const { namespace, leaseMs = leaseMsOf(options.ttl), clock = systemClock() } = options;
+  const { namespace, leaseMs = leaseMsOf(options.ttl), clock = clockOf(client) } = options;
   checkWhole("leaseMs", leaseMs, LEASE_MS_MIN, TIMER_MS_MAX);
   checkCall(options);
   const renews = options.renew ?? true;
@@ -256,6 +257,11 @@ async function sleep(
     cancel = clock.after(delayMs, resolve);
   });
   await unlessAborted(elapsed, signal).finally(cancel);
+}
+
+function clockOf(client: GyreClient): LockClock {
+  const { nowMs, wallMs, after } = worldOf(client);
+  return wallMs && after ? { nowMs, after } : systemClock();
 }
 
 /** The monotonic clock stops while a machine is suspended, and the wall clock can be set back. The faster counts. */

@@ -5,6 +5,7 @@ import { isServerRuntime } from "../coalesce/tick.ts";
 import { checkCall, wrongType } from "../contract/checks.ts";
 import type { GyreClient } from "../contract/types.ts";
 import { type Known, warnOfUnknown } from "../contract/warnings.ts";
+import { wallMsOf } from "../transport/system-world.ts";
 import { type Algorithm, callFor, worldOf } from "./algorithm.ts";
 import { FixedWindow } from "./fixed.ts";
 import { explain } from "./kinds.ts";
@@ -87,8 +88,7 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
   checkCall(options);
   const { nowMs } = options as { readonly nowMs?: unknown };
   const clock = typeof nowMs === "function" ? (nowMs as () => number) : undefined;
-  // `Date` is looked up at each call, because a test may fake it later.
-  const algorithm = algorithmOf(client, options, clock ?? (() => Date.now()));
+  const algorithm = algorithmOf(client, options, clock ?? (() => wallMsOf(worldOf(client))));
   const timeoutMs = options.timeoutMs ?? client.timeoutMs;
   warnOfUnknown("createRateLimiter", options, OPTIONS);
   const run = async <Method extends keyof Algorithm>(

@@ -1,5 +1,6 @@
 /** The clock that dates writes: the client's own, or the cluster's where the two differ (decision 63). */
 import type { ClientWorld } from "../contract/http.ts";
+import { wallMsOf } from "./system-world.ts";
 
 /** The Date header has steps of one second, and takes a while to arrive. */
 const TOLERANCE_MS = 3_000;
@@ -26,17 +27,19 @@ export function createIssueClock(world: ClientWorld): IssueClock {
   /** Likewise, of the last refusal. */
   let refusalOffsetMs = Number.NEGATIVE_INFINITY;
   const nowMs = (): number => {
-    const ownMs = Date.now();
+    const ownMs = wallMsOf(world);
     const monotonicMs = world.nowMs();
     const dateMs = offsetMs + monotonicMs;
     const laterMs = Math.min(Math.max(ownMs, dateMs), refusalOffsetMs + monotonicMs);
     const medianMs = Math.round(Math.max(Math.min(ownMs, dateMs), laterMs));
     return Math.abs(medianMs - ownMs) > TOLERANCE_MS ? medianMs : ownMs;
   };
+  // Workers and browsers throw "Illegal invocation" if their fetch is called as a method of another object.
+  const { fetch } = world;
   return {
     nowMs,
     fetch: async (url, init) => {
-      const response = await world.fetch(url, init);
+      const response = await fetch(url, init);
       const { headers } = response;
       const text = headers.get("date");
       // The first response of each second is the closest to the cluster's time. One from a cache has an old date.

@@ -28,6 +28,11 @@ export function systemWorld(): ClientWorld {
   };
 }
 
+/** Milliseconds since 1970. `Date` is looked up at each call, because a test may replace it. */
+export function wallMsOf(world: ClientWorld): number {
+  return world.wallMs?.() ?? Date.now();
+}
+
 function timeout(delayMs: number): AbortSignal {
   return AbortSignal.timeout(Math.min(delayMs, TIMEOUT_MS_MAX));
 }

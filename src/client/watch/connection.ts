@@ -10,6 +10,7 @@ import { createEndpoints } from "../transport/endpoints.ts";
 import { errorOf, isDown, serverErrorOf } from "../transport/failures.ts";
 import type { RequesterOptions } from "../transport/request.ts";
 import { onAbort } from "../transport/signals.ts";
+import { wallMsOf } from "../transport/system-world.ts";
 import { createEventParser, type EventFields } from "./event-parser.ts";
 
 /** If the two clocks drift further apart, the machine has slept or its clock was set. */
@@ -35,7 +36,7 @@ export interface Connection extends RequesterOptions {
  */
 export async function* connect(connection: Connection): AsyncGenerator<WatchEvent, void, void> {
   const { world, endpoint, lastEventId, silenceMs, signal } = connection;
-  const sentTimeMs = Date.now();
+  const sentTimeMs = wallMsOf(world);
   const sentMonotonicMs = world.nowMs();
   const headers = {
     // Version 0.4.0 ignores this parameter, but would refuse a query option or a new CORS header.
@@ -55,7 +56,7 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
       const { done, value } = await within(world, silenceMs(), reader.read());
       if (done) return;
       for (const fields of parse(value)) {
-        const jumpMs = Date.now() - sentTimeMs - (world.nowMs() - sentMonotonicMs);
+        const jumpMs = wallMsOf(world) - sentTimeMs - (world.nowMs() - sentMonotonicMs);
         // After a jump one of the clocks is wrong, so take the earlier reading.
         const errorMs = Math.abs(jumpMs) > CLOCK_JUMP_MS ? jumpMs : 0;
         const timeMs = sentTimeMs + Math.min(0, errorMs);

@@ -23,6 +23,7 @@ import type {
 import type { Bytes } from "../contract/wire.ts";
 import { pick, withInherited } from "../encoding/inherited.ts";
 import { onAbort, unlessAborted } from "../transport/signals.ts";
+import { wallMsOf } from "../transport/system-world.ts";
 import { BEAT_SECONDS, type Renewal, type WatchContext } from "./reconnect.ts";
 import { parseKeys } from "./several-keys.ts";
 import { watch } from "./watch.ts";
@@ -94,7 +95,7 @@ function beatOf({ beat, maxStaleMs }: MirrorOptions): number | undefined {
 class Mirror implements GyreMirror {
   readonly closed: Promise<void>;
   readonly #subject: Subject;
-  readonly #nowMs: () => number;
+  readonly #world: WatchContext["world"];
   readonly #maxStaleMs: number | undefined;
   readonly #maxBytes: number;
   readonly #stop = new AbortController();
@@ -115,7 +116,7 @@ class Mirror implements GyreMirror {
 
   constructor(context: WatchContext, subject: Subject, options: MirrorOptions) {
     this.#subject = subject;
-    this.#nowMs = context.world.nowMs;
+    this.#world = context.world;
     this.#maxStaleMs = options.maxStaleMs;
     this.#maxBytes = options.maxBytes ?? MIRROR_BYTES_DEFAULT;
     const events = watch(
@@ -147,7 +148,7 @@ class Mirror implements GyreMirror {
         return undefined;
       throw this.#error("outside_prefix", `does not cover the key ${JSON.stringify(key)}`);
     }
-    if (hasExpired(entry)) return undefined;
+    if (hasExpired(entry, this.#world)) return undefined;
     if (entry.value) return entry.value;
     const detail = `lacks the value of ${JSON.stringify(key)}, which is above 256 KiB: use client.get`;
     throw this.#error("value_too_large", detail);
@@ -163,12 +164,18 @@ class Mirror implements GyreMirror {
 
   keys(): string[] {
     this.#checkUsable();
-    return [...this.#entries].filter(([, entry]) => !hasExpired(entry)).map(([key]) => key);
+    return [...this.#entries]
+      .filter(([, entry]) => !hasExpired(entry, this.#world))
+      .map(([key]) => key);
   }
 
   /** By both clocks: the monotonic one stands still while the machine sleeps, and the other can be set back. */
   get ageMs(): number {
-    return Math.max(0, this.#nowMs() - this.#monotonicMs, Date.now() - this.#timeMs);
+    return Math.max(
+      0,
+      this.#world.nowMs() - this.#monotonicMs,
+      wallMsOf(this.#world) - this.#timeMs,
+    );
   }
 
   onChange(listener: (key: string) => void): () => void {
@@ -180,7 +187,7 @@ class Mirror implements GyreMirror {
   async synced(options: SyncedOptions = {}): Promise<void> {
     checkCall(options);
     warnOfUnknown("synced", options, SYNCED_OPTIONS);
-    this.#wantedMs = this.#nowMs();
+    this.#wantedMs = this.#world.nowMs();
     this.#renewal.renew?.(this.#wantedMs);
     await this.reaches(this.#wantedMs, options.signal);
   }
@@ -254,7 +261,7 @@ class Mirror implements GyreMirror {
     const textBytes = 2 * (key.length + (JSON.stringify(metadata)?.length ?? 0));
     const bytes = ENTRY_OVERHEAD_BYTES + textBytes + (value?.bytes.length ?? 0);
     const entry = { value: value && new MirroredValue(value), etag, expiresMs, bytes };
-    return hasExpired(entry) ? undefined : entry;
+    return hasExpired(entry, this.#world) ? undefined : entry;
   }
 
   #set(key: string, entry: Entry | undefined): void {
@@ -272,7 +279,8 @@ class Mirror implements GyreMirror {
 
   /** Drops what has expired, and replaces all entries at once if there was a `reset`. */
   #publish(): void {
-    for (const [key, entry] of this.#incoming) if (hasExpired(entry)) this.#set(key, undefined);
+    for (const [key, entry] of this.#incoming)
+      if (hasExpired(entry, this.#world)) this.#set(key, undefined);
     const before = this.#entries;
     if (before === this.#incoming) return;
     this.#entries = this.#incoming;
@@ -294,8 +302,8 @@ class Mirror implements GyreMirror {
   }
 }
 
-function hasExpired({ expiresMs }: Entry): boolean {
-  return expiresMs !== undefined && expiresMs <= Date.now();
+function hasExpired({ expiresMs }: Entry, world: WatchContext["world"]): boolean {
+  return expiresMs !== undefined && expiresMs <= wallMsOf(world);
 }
 
 /** A value that all readers of a mirror share. It decodes once, and no reader can change it for the others. */

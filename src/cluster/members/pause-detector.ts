@@ -1,5 +1,5 @@
 import { stallMs } from "../../core/layout/failure-detector.ts";
-import type { Clock, MachineClock } from "../../env/clock.ts";
+import { type Clock, type MachineClock, withoutSkips } from "../../env/clock.ts";
 import { WakefulClock } from "../../env/wakeful-clock.ts";
 import { sleep, type Worker } from "../../env/worker.ts";
 import { SUSPICION_TICK_MS } from "./cluster-limits.ts";
@@ -41,7 +41,7 @@ export class PauseDetector implements Worker {
    * REQUIRES: it never rejects.
    */
   constructor(clock: MachineClock, refresh: (all: boolean) => Promise<void>) {
-    this.#clock = new WakefulClock(clock);
+    this.#clock = new WakefulClock(withoutSkips(clock));
     this.#refresh = refresh;
   }
 

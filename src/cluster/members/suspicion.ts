@@ -52,9 +52,10 @@ export class Suspicion {
     const { env, members, detector } = this.#parts;
     const nowMs = env.clock.monotonicMs();
     // First check whether this process itself was stalled.
-    const lateMs = stallMs(this.#dueMs, nowMs);
+    const ranMs = nowMs - (env.clock.skippedMs?.() ?? 0);
+    const lateMs = stallMs(this.#dueMs, ranMs);
     if (lateMs > 0) this.#noteStall(lateMs, nowMs);
-    this.#dueMs = nowMs + SUSPICION_TICK_MS;
+    this.#dueMs = ranMs + SUSPICION_TICK_MS;
     for (const member of members.others()) {
       const id = member.entry.id;
       if (member.state === "suspect" && nowMs >= member.suspectUntilMs) this.#declareDown(member);

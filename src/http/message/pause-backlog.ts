@@ -4,7 +4,7 @@
  * (docs/decisions/0016-restored-rows-and-copies.md).
  */
 import { BACKLOG_MAX_MS, BACKLOG_MIN_MS, LONG_PAUSE_MS } from "../../core/base/limits.ts";
-import type { MachineClock } from "../../env/clock.ts";
+import { type MachineClock, withoutSkips } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { Logger } from "../../env/logger.ts";
 import { WakefulClock } from "../../env/wakeful-clock.ts";
@@ -34,7 +34,7 @@ export class PauseBacklog implements Worker {
 
   constructor({ clock, logger }: Pick<Env, "clock" | "logger">) {
     this.#clock = clock;
-    this.#wakeful = new WakefulClock(clock);
+    this.#wakeful = new WakefulClock(withoutSkips(clock));
     this.#logger = logger;
   }
 

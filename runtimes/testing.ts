@@ -1,0 +1,20 @@
+/** The entry point of gyre/testing: a real node in memory, whose clock and faults a test controls (decision 120). */
+import "./embedded/check-globals.ts";
+import { checkStoreOptions } from "./testing/checks.ts";
+import { Store } from "./testing/store.ts";
+import type { TestStore, TestStoreOptions } from "./testing/types.ts";
+
+export type * from "./testing/types.ts";
+
+/** Resolves when the store accepts requests. Rejects with a readable message if an option is invalid. */
+export async function createTestStore(options: TestStoreOptions = {}): Promise<TestStore> {
+  checkStoreOptions(options);
+  const store = new Store(options);
+  try {
+    await store.reset();
+  } catch (error) {
+    await store.close();
+    throw error;
+  }
+  return store.toPublic();
+}

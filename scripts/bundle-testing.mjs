@@ -1,0 +1,48 @@
+// Builds the CommonJS copy of gyre/testing, for loaders such as Jest's whose `require` cannot load an ES module. The
+// compiler cannot do it, because the node's sources use `import.meta` and `import()`. Must run on Node 18, like ensure.mjs.
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { build } from "esbuild";
+
+/**
+ * The client stays outside the bundle, so that a store's clients throw the error classes of `require("gyre/client")`.
+ * @type {import("esbuild").Plugin}
+ */
+const SHARED_CLIENT = {
+  name: "shared-client",
+  setup: (bundler) =>
+    bundler.onResolve({ filter: /\/src\/client\// }, ({ path }) => ({
+      path: path.replace(/^.*\/src\//, "./").replace(/\.ts$/, ".js"),
+      external: true,
+    })),
+};
+
+/**
+ * REQUIRES: the compiler has written dist/runtimes and dist/commonjs.
+ * @param {string} root
+ */
+export async function writeCommonJsTesting(root) {
+  const into = join(root, "dist", "commonjs");
+  await build({
+    absWorkingDir: root,
+    entryPoints: ["runtimes/testing.ts"],
+    outfile: join(into, "testing.js"),
+    bundle: true,
+    format: "cjs",
+    platform: "node",
+    target: "node22",
+    packages: "external",
+    // Jest refuses `import()` unless Node runs with an experimental flag.
+    supported: { "dynamic-import": false },
+    define: { "import.meta.url": "BUNDLE_URL" },
+    banner: {
+      js: '"use strict";\nconst BUNDLE_URL = require("node:url").pathToFileURL(__filename).href;',
+    },
+    plugins: [SHARED_CLIENT],
+  });
+  mkdirSync(join(into, "testing"), { recursive: true });
+  for (const file of ["testing.d.ts", "testing/types.d.ts"]) {
+    const types = readFileSync(join(root, "dist", "runtimes", file), "utf8");
+    writeFileSync(join(into, file), types.replaceAll("../../src/client/", "../client/"));
+  }
+}
