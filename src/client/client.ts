@@ -12,6 +12,7 @@ import { Turns } from "./operations/turns.ts";
 import { WriteIds } from "./operations/write-ids.ts";
 import { pooledSender } from "./pool/pool.ts";
 import { WrittenKeys } from "./transport/caching.ts";
+import { splitEndpoints } from "./transport/endpoints.ts";
 import { sharedHealth } from "./transport/health.ts";
 import { createIssueClock } from "./transport/issue-clock.ts";
 import { createRequester } from "./transport/request.ts";
@@ -64,7 +65,7 @@ export function createClient(options: ClientOptions): GyreClient {
   const world = { ...systemWorld(), ...given };
   const clock = createIssueClock(world);
   const transport = {
-    endpoints: [options.endpoints].flat(),
+    endpoints: [options.endpoints].flat().flatMap(splitEndpoints),
     timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
     retries: options.retries ?? DEFAULT_RETRIES,
     headers: {
@@ -87,6 +88,7 @@ export function createClient(options: ClientOptions): GyreClient {
     ...transport,
     namespace,
     ids,
+    rateLimits: new Map(),
     turns: isServerRuntime(globalThis) ? new Turns(world) : undefined,
     numbers: options.numbers ?? "value",
     hasTimeout: options.timeoutMs !== undefined,

@@ -83,3 +83,21 @@ test("a key that refuses every time is given up", async () => {
   const [result] = await client.batch([add("a")]);
   expect([result?.status, sent.length]).toEqual([409, 6]);
 });
+
+test("a put takes any JSON value, and no undefined", async () => {
+  let ops: unknown;
+  const fetch = async (_url: string, init: RequestInit): Promise<Response> => {
+    ({ ops } = (await new Response(init.body).json()) as { ops: unknown });
+    return Response.json({ results: [OK, OK] });
+  };
+  const client = createClient({ endpoints: EU, world: { fetch } });
+  await client.batch([
+    { op: "put", key: "a", json: null },
+    { op: "put", key: "b", json: "text", contentType: "a/b" },
+  ]);
+  expect(ops).toEqual([
+    { op: "put", key: "a", value: btoa("null"), contentType: "application/json" },
+    { op: "put", key: "b", value: btoa('"text"'), contentType: "a/b" },
+  ]);
+  await expect(client.batch([{ op: "put", key: "a", json: undefined }])).rejects.toThrow(TypeError);
+});

@@ -28,9 +28,9 @@ function shippedBytes(contents: string): number {
 
 const CLIENT = 'export * from "./client.ts";';
 
-test("a bundler ships about 31 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(31_900);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(83_500);
+test("a bundler ships about 32 KiB of the client, and nothing of a runtime", () => {
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(33_100);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(86_800);
 });
 
 test("no entry point of the client or the adapters imports the test store or the node", () => {

@@ -421,3 +421,113 @@ claim("a read that fails behind a proxy is not indeterminate", async () => {
   const error = await client.getTogether(["z:a", "z:b"]).catch((thrown: unknown) => thrown);
   expect(error).toMatchObject({ status: 502, indeterminate: false });
 });
+
+describe("an expiry that was read", () => {
+  claim("is never, and not the default TTL, if it is null", async () => {
+    const client = connect(0, { namespace: "fleeting" });
+    await client.createNamespace("fleeting", {
+      kind: "atomic",
+      transactions: true,
+      defaultTtlSeconds: 60,
+    });
+    await client
+      .transaction()
+      .put("a", "", { expires: null })
+      .add("b", 1, { expires: null })
+      .put("c", "")
+      .commit();
+    const entries = await client.getTogether(["a", "b", "c"]);
+    expect(entries.map(({ value }) => value?.expires)).toEqual([null, null, expect.any(Number)]);
+  });
+
+  claim("starts transact again if it passes before the commit", async () => {
+    const client = connect();
+    await client.put("brief", "old", { ttl: 1 });
+    const seen: unknown[] = [];
+    const result = await client.transact(["brief"], async ([{ value }], transaction) => {
+      if (seen.push(value?.text()) === 1) await cluster.sleep(2_000);
+      transaction.put("brief", "new", { expires: value?.expires });
+    });
+    expect([result?.ok, seen]).toEqual([true, ["old", undefined]]);
+  });
+
+  claim("does not hide another fault of the commit", async () => {
+    const client = connect();
+    await client.put("lasting", "old", { ttl: 600 });
+    let calls = 0;
+    const call = client.transact(["lasting"], ([{ value }], transaction) => {
+      calls++;
+      transaction.put("lasting", "new", { expires: value?.expires, ttl: 5 });
+    });
+    expect([await reasonOf(call), calls]).toMatchObject([{ status: 400 }, 1]);
+  });
+});
+
+describe("getAndTouch", () => {
+  const unknown = { status: 503, error: { code: "quorum_not_reached", indeterminate: true } };
+  const failBatches = (
+    client: WatchedClient,
+    results: object[],
+    other?: () => Promise<Response>,
+  ) => {
+    client.intercept = ({ target }, deliver) =>
+      target.includes("/batch/")
+        ? Promise.resolve(Response.json({ results }))
+        : (other ?? deliver)();
+  };
+
+  claim("takes one request, and outlasts the old TTL", async () => {
+    const client = connect();
+    await client.put("session", "ann", { ttl: 1 });
+    const touched = await client.getAndTouch("session", { ttl: 600 });
+    expect(client.sent).toHaveLength(2);
+    await cluster.sleep(2_000);
+    const { etag, revision, expires } = touched ?? {};
+    expect(await client.get("session")).toMatchObject({ etag, revision, value: { expires } });
+  });
+
+  claim("sends singly what its batch has left undone", async () => {
+    const client = connect();
+    await client.put("undone", "v", { ttl: 60 });
+    for (const touch of [unknown, { status: 204 }]) {
+      failBatches(client, [touch, unknown]);
+      const touched = await client.getAndTouch("undone", { ttl: 0 });
+      expect([touched?.text(), touched?.expires]).toEqual(["v", null]);
+    }
+  });
+
+  claim("says after a failure that the key may have been touched", async () => {
+    const client = connect();
+    for (const touch of [unknown, { status: 204 }]) {
+      failBatches(client, [touch, unknown], refusal(403, "forbidden"));
+      const error = await reasonOf(client.getAndTouch("k", { ttl: 60 }));
+      expect(error).toMatchObject({ status: 403, indeterminate: true });
+    }
+  });
+});
+
+claim("every way to read JSON names the key of a value that is none", async () => {
+  const client = connect();
+  const key = "not-json";
+  await client.put(key, "<p>");
+  const mirror = await client.mirror(key);
+  const reads = [
+    () => client.getJson(key),
+    () => client.updateJson(key, () => 1),
+    () => mirror.getJson(key),
+    async () =>
+      (await client.getMany([key, "other"])).map(
+        (got) => got.status === "found" && got.value.json(),
+      ),
+    async () => (await client.getTogether([key]))[0].value?.json(),
+    async () => (await client.batch([{ op: "get", key }]))[0]?.json(),
+    async () => (await client.listPage({ prefix: key, values: true })).keys[0]?.json(),
+    async () => (await client.getAndTouch(key, { ttl: 0 }))?.json(),
+    async () => (await client.take(key))?.json(),
+  ];
+  for (const read of reads)
+    expect(String(await reasonOf(Promise.resolve().then<unknown>(read)))).toMatch(
+      /^SyntaxError: .*"not-json"/,
+    );
+  mirror.close();
+});

@@ -20,6 +20,7 @@ import {
   responsesContract,
 } from "../http/openapi/responses.contract.ts";
 import { ControlServer } from "./client-suite/control.ts";
+import { EVERYDAY_CASES } from "./client-suite/everyday-cases.ts";
 import { FEATURE_CASES } from "./client-suite/feature-cases.ts";
 import { KIND_CASES } from "./client-suite/kind-cases.ts";
 import { NAMESPACES } from "./client-suite/protocol.ts";
@@ -78,6 +79,7 @@ describe("the client", () => {
     ...STREAM_CASES,
     ...KIND_CASES,
     ...TRANSACTION_CASES,
+    ...EVERYDAY_CASES,
     ...WATCH_CASES,
   };
   let runner: Runner;

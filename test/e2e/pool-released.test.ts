@@ -1,4 +1,4 @@
-/** Today's client batches the calls that wait for a connection, against the servers of earlier releases. */
+/** Today's client makes batches of waiting calls, and for calls of its own, against the servers of earlier releases. */
 import { expect, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
 import {
@@ -8,6 +8,7 @@ import {
   takeReleased,
 } from "../harness/released-program.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
+import { KIND_CALLS, PLAIN_CALLS, TRANSACTION_CALLS } from "./client-suite/everyday-cases.ts";
 
 const KEYS = ["a", "b", "c", "d"];
 
@@ -40,6 +41,21 @@ async function findsReceipts(endpoints: string): Promise<void> {
     expect(await client.get(key)).toMatchObject({ revision: written[i]?.revision });
 }
 
+/** REQUIRES: the namespace `atomic` exists, if the release has that kind. */
+async function servesEverydayCalls(nodeUrl: string, commit: string): Promise<void> {
+  const gyre = createClient({ endpoints: nodeUrl });
+  const calls = Object.values(PLAIN_CALLS);
+  if (commit !== RELEASE_0_1) {
+    await gyre.createNamespace("counters", { kind: "counters", windowSeconds: 86_400 });
+    calls.push(...Object.values(KIND_CALLS));
+  }
+  if (commit === RELEASE_0_6) {
+    await gyre.createNamespace("transactions", { kind: "atomic", transactions: true });
+    calls.push(...Object.values(TRANSACTION_CALLS));
+  }
+  for (const [i, call] of calls.entries()) await call({ gyre, nodeUrl, key: `${i}:` });
+}
+
 for (const commit of [RELEASE_0_1, RELEASE_0_3, RELEASE_0_6]) {
   const released = takeReleased(commit);
   // A checkout without the git history does not have the released commit.
@@ -51,6 +67,7 @@ for (const commit of [RELEASE_0_1, RELEASE_0_3, RELEASE_0_6]) {
       await storesPlainBurst(cluster.node(0).url);
       // Version 0.1.0 has no atomic namespaces.
       if (commit !== RELEASE_0_1) await findsReceipts(cluster.node(0).url);
+      await servesEverydayCalls(cluster.node(0).url, commit);
     } finally {
       await cluster.close();
       released?.remove();

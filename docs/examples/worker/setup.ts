@@ -3,7 +3,7 @@ import process from "node:process";
 import { createClient } from "gyre/client";
 
 const gyre = createClient({
-  endpoints: (process.env["GYRE_URL"] ?? "http://127.0.0.1:7101").split(","),
+  endpoints: process.env["GYRE_URL"] ?? "http://127.0.0.1:7101",
   token: process.env["GYRE_TOKEN"],
 });
 

@@ -32,7 +32,7 @@ export async function probe(
     accept: [200, 206, 404, 416],
   });
   if (response.status === 416) return "unknown";
-  const got = readGetResponse(response, "value");
+  const got = readGetResponse(response, "value", name);
   if (got.status !== "found") return undefined;
   const size =
     response.status === 206

@@ -59,7 +59,11 @@ async function copyValue(
 ): Promise<ExitCode> {
   for await (const part of getInParts(client, request)) {
     if (part.status !== 206)
-      return await printValue(platform, request.key, readGetResponse(part, "notation"));
+      return await printValue(
+        platform,
+        request.key,
+        readGetResponse(part, "notation", request.key),
+      );
     await platform.stdout.write(part.body);
   }
   return EXIT.done;

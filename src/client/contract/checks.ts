@@ -7,7 +7,7 @@ const EXPIRY: Foreign = [
   [/^(ex|px|expirationttl|expirein)$/i, "ttl, in seconds"],
   [/^[ep]xat$/i, "expires, in Unix seconds"],
   [/^expiration$/i, "expires, in Unix seconds, or ttl"],
-  [/^keepttl$/i, "update or updateJson, which keep the expiry"],
+  [/^keepttl$/i, "update or updateJson, which keep the expiry, or pass the expires that was read"],
 ];
 const CONDITION: Foreign = [
   [/^nx$/i, 'ifNoneMatch: "*"'],

@@ -58,8 +58,8 @@ export interface Transaction extends TransactionOperations {
 interface Expiry {
   /** Seconds from now, fractions allowed; 0 for never. */
   readonly ttl?: number | undefined;
-  /** Unix seconds. Use instead of `ttl`. */
-  readonly expires?: number | undefined;
+  /** Unix seconds; null for never. Use instead of `ttl`. To keep an expiry, pass `entry.value?.expires`. */
+  readonly expires?: number | null | undefined;
 }
 
 export interface TransactionPutOptions extends Expiry {

@@ -12,9 +12,10 @@ export type { CallOptions, GyreValue, NamespaceKind, PutValue };
 
 export interface ClientOptions {
   /**
-   * Base URLs, nearest first. The client fails over to the next one when a server is unreachable, unhealthy (503, or
-   * any 5xx of a proxy) or full (507). An idempotent request also fails over when a server uses up its share of the
-   * timeout. After a second without a response, a get or a write to an atomic key also goes to the next server.
+   * Base URLs, nearest first, as an array or with commas between them as in GYRE_URL. The client fails over to the next
+   * one when a server is unreachable, unhealthy (503, or any 5xx of a proxy) or full (507). An idempotent request also
+   * fails over when a server uses up its share of the timeout. After a second without a response, a get or a write to
+   * an atomic key also goes to the next server.
    */
   readonly endpoints: string | readonly string[];
   /** Default: `default`. */
@@ -95,6 +96,14 @@ export interface GyreClient extends TransactionMethods {
   getText(key: string, options?: ReadOptions): Promise<string | undefined>;
   /** Like getText, parsed as JSON. The type T is not checked. Rejects with SyntaxError if the value is not JSON. */
   getJson<T = unknown>(key: string, options?: ReadOptions): Promise<T | undefined>;
+  /**
+   * What `get` returns for each key, in order. Takes any number of keys, also repeated ones, and reads them in batches.
+   * It is not a snapshot, and rejects if any key fails. `timeoutMs` applies to each request.
+   */
+  getMany<const Keys extends readonly string[]>(
+    keys: Keys,
+    options?: ReadOptions,
+  ): Promise<GetResults<Keys>>;
   /** Like getText, but the value is a stream. The timeout ends when the stream begins; `signal` applies to its end. */
   getStream(key: string, options?: ReadOptions): Promise<GyreStream | undefined>;
   /** A Blob, a ReadableStream or an async iterable is streamed. If the stream fails, nothing is stored. */
@@ -110,6 +119,8 @@ export interface GyreClient extends TransactionMethods {
   add(key: string, by?: number, options?: AddOptions): Promise<AddResult>;
   /** Gives an atomic key a new expiry, and with it a new revision and ETag. Undefined if the key is missing. */
   touch(key: string, options: TouchOptions): Promise<TouchResult | undefined>;
+  /** A touch and then a get, normally in one request. Undefined if the key is missing. */
+  getAndTouch(key: string, options: TouchOptions): Promise<TouchedValue | undefined>;
   /** Gets and deletes an atomic key in one step, so only one caller gets the value. Undefined if the key is missing. */
   take(key: string, options?: WriteOptions): Promise<TakenValue | undefined>;
   /** Each key with its value, which needs the right `read` too. It is not a snapshot. */
@@ -329,6 +340,8 @@ export interface TouchResult {
   readonly expires: number | null;
 }
 
+export type TouchedValue = GyreValue & TouchResult;
+
 export interface TakenValue extends GyreValue {
   readonly revision: number;
 }
@@ -377,6 +390,11 @@ export type GetResult =
       readonly etag: string;
       readonly context: string | null;
     };
+
+/** One result for each key. */
+export type GetResults<Keys extends readonly string[]> = {
+  readonly [Index in keyof Keys]: GetResult;
+};
 
 export interface WriteResult {
   /** Null if the key has other siblings after the write. Get the key before the next put. */
@@ -508,7 +526,9 @@ type BatchContent =
       readonly value: string | Uint8Array;
       readonly text?: undefined;
     }
-  | { readonly text: string; readonly value?: undefined };
+  | { readonly text: string; readonly value?: undefined }
+  /** Stored as by `putJson`. */
+  | { readonly json: unknown; readonly text?: undefined; readonly value?: undefined };
 
 /**
  * The result of one operation, with the status of the equivalent single request. Results come in the order of the

@@ -6,9 +6,12 @@ import { pick, withInherited } from "./inherited.ts";
 
 abstract class Content<Full> {
   abstract readonly bytes: Bytes;
+  readonly #key: string | undefined;
 
-  constructor(fields: Fields<Full>) {
+  /** `key` is only for the error of `json`. */
+  constructor(fields: Fields<Full>, key: string | undefined) {
     Object.assign(this, fields);
+    this.#key = key;
   }
 
   text(): string {
@@ -16,7 +19,13 @@ abstract class Content<Full> {
   }
 
   json<T>(): T {
-    return JSON.parse(this.text()) as T;
+    const text = this.text();
+    try {
+      return JSON.parse(text) as T;
+    } catch (cause) {
+      const what = `Cannot read the value of ${JSON.stringify(this.#key)} as JSON`;
+      throw new SyntaxError(`${what}: ${(cause as Error).message}`, { cause });
+    }
   }
 }
 
@@ -37,8 +46,8 @@ export class Result extends Content<BatchResult> implements BatchResult {
   declare readonly error?: Readonly<Record<string, unknown>>;
   readonly #origin: Origin;
 
-  constructor(fields: Fields<BatchResult>, origin: Origin) {
-    super(fields);
+  constructor(fields: Fields<BatchResult>, origin: Origin, key?: string) {
+    super(fields, key);
     this.#origin = pick(origin, "headers", "endpoint");
   }
 
@@ -52,13 +61,16 @@ export class Result extends Content<BatchResult> implements BatchResult {
 }
 
 /** REQUIRES at least one value, the newest first. */
-export function resolved(values: readonly GyreValue[], resolve: Resolver): GyreValue {
+export function resolved(values: readonly GyreValue[], resolve: Resolver, key: string): GyreValue {
   const made = resolve(values);
   const isValue = typeof made === "object" && "bytes" in made;
-  return new Value({
-    ...(values[0] as GyreValue),
-    ...(isValue
-      ? withInherited(made, "bytes contentType metadata expires")
-      : { bytes: toBytes(made) }),
-  });
+  return new Value(
+    {
+      ...(values[0] as GyreValue),
+      ...(isValue
+        ? withInherited(made, "bytes contentType metadata expires")
+        : { bytes: toBytes(made) }),
+    },
+    key,
+  );
 }

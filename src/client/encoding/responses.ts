@@ -27,6 +27,7 @@ import { Result, resolved, Value } from "./content.ts";
 export function readGetResponse(
   response: HttpResponse,
   numbers: KeptNumbers,
+  key: string,
   resolve?: Resolver,
 ): GetResult {
   const { headers, status } = response;
@@ -41,9 +42,9 @@ export function readGetResponse(
   const found = { status: "found", etag: etagOf(response) ?? "", context } as const;
   if (status === 300) {
     const read = readJson(response, numbers, "siblings") as { readonly siblings: WireSibling[] };
-    const values = readSiblings(read.siblings);
+    const values = readSiblings(read.siblings, key);
     if (resolve === undefined) return { ...found, status: "siblings", values };
-    return { ...found, siblings: values.length, value: resolved(values, resolve) };
+    return { ...found, siblings: values.length, value: resolved(values, resolve, key) };
   }
   const siblings = headers.get("gyre-siblings");
   // Some web servers return one HTML page for every URL. Cross-origin, the browser may hide our header.
@@ -53,12 +54,15 @@ export function readGetResponse(
     ...found,
     siblings: Number(siblings ?? 1),
     ...revisionOf(response),
-    value: new Value({
-      bytes: response.body,
-      contentType,
-      metadata: decodeMetadata(headers.get("gyre-metadata"), numbers),
-      expires: numberOf(response, "gyre-expires"),
-    }),
+    value: new Value(
+      {
+        bytes: response.body,
+        contentType,
+        metadata: decodeMetadata(headers.get("gyre-metadata"), numbers),
+        expires: numberOf(response, "gyre-expires"),
+      },
+      key,
+    ),
   };
 }
 
@@ -105,14 +109,18 @@ export function readSum(response: HttpResponse): AddResult {
   return { value, ...readKeyState(response) };
 }
 
-export function readTouched(response: HttpResponse): TouchResult | undefined {
+export function readTouched(response: HttpResponse, key: string): TouchResult | undefined {
   if (response.status === 204) return readKeyState(response) as TouchResult;
-  if (readGetResponse(response, "value").status === "missing") return undefined;
+  if (readGetResponse(response, "value", key).status === "missing") return undefined;
   throw errorOf(response);
 }
 
-export function readTaken(response: HttpResponse, numbers: KeptNumbers): TakenValue | undefined {
-  const [value] = liveValues(readGetResponse(response, numbers));
+export function readTaken(
+  response: HttpResponse,
+  numbers: KeptNumbers,
+  key: string,
+): TakenValue | undefined {
+  const [value] = liveValues(readGetResponse(response, numbers, key));
   return value && (Object.assign(value, revisionOf(response)) as TakenValue);
 }
 
@@ -143,19 +151,26 @@ export function readBatch(
   const { results } = readJson(response, numbers, "results") as { readonly results: BatchResult[] };
   return results.map((result, i) =>
     // The refusal of a repeated write says nothing about its earlier attempt.
-    resultOf(result, response, response.isRepeat && operations[i]?.op !== "get"),
+    resultOf(
+      result,
+      response,
+      operations[i]?.key,
+      response.isRepeat && operations[i]?.op !== "get",
+    ),
   );
 }
 
 export function resultOf(
   fields: BatchResult,
   response: HttpResponse,
+  key: string | undefined,
   isUncertain?: boolean,
 ): BatchResult {
   const error = isUncertain && fields.error;
   return new Result(
     error ? { ...fields, error: { ...error, indeterminate: true } } : fields,
     response,
+    key,
   );
 }
 
@@ -169,17 +184,20 @@ export interface WireSibling {
 }
 
 /** Newest first. */
-export function readSiblings(siblings: WireSibling[]): GyreValue[] {
-  return siblings.sort((a, b) => b.stamp - a.stamp).map(readSibling);
+export function readSiblings(siblings: WireSibling[], key: string): GyreValue[] {
+  return siblings.sort((a, b) => b.stamp - a.stamp).map((sibling) => readSibling(sibling, key));
 }
 
-export function readSibling(sibling: Omit<WireSibling, "stamp">): GyreValue {
-  return new Value({
-    bytes: fromBase64(sibling.value),
-    contentType: sibling.contentType,
-    metadata: sibling.metadata ?? undefined,
-    expires: sibling.expires ?? null,
-  });
+export function readSibling(sibling: Omit<WireSibling, "stamp">, key: string): GyreValue {
+  return new Value(
+    {
+      bytes: fromBase64(sibling.value),
+      contentType: sibling.contentType,
+      metadata: sibling.metadata ?? undefined,
+      expires: sibling.expires ?? null,
+    },
+    key,
+  );
 }
 
 export function liveValues(result: GetResult): readonly GyreValue[] {

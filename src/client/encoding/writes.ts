@@ -2,7 +2,7 @@
 
 import { cannotUse, isObject, wrongType } from "../contract/checks.ts";
 import type { AddOptions, BatchOperation, PutValue, WriteOptions } from "../contract/types.ts";
-import { ISSUED, randomId, toBase64, toBytes } from "../contract/wire.ts";
+import { ISSUED, JSON_TYPE, randomId, toBase64, toBytes } from "../contract/wire.ts";
 import { sizeOf } from "../transport/attempt.ts";
 import { type Outgoing, Upload } from "../transport/upload.ts";
 import { withInherited } from "./inherited.ts";
@@ -77,5 +77,10 @@ export function wireOperation(given: BatchOperation): object {
   if (keyed.op !== "put" || typeof keyed.value === "string") return keyed;
   // JSON cannot hold bytes.
   const { text, value, ...rest } = keyed;
+  // Only in place of other content, because an operation of a class may well have a method of this name.
+  if (text === undefined && value === undefined && "json" in given) {
+    const encoded = toBase64(toBytes(JSON.stringify(given.json)));
+    return { ...rest, json: undefined, contentType: rest.contentType ?? JSON_TYPE, value: encoded };
+  }
   return { ...rest, value: toBase64(toBytes((text ?? value) as PutValue)) };
 }

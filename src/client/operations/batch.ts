@@ -16,6 +16,9 @@ import type { Defaults } from "./defaults.ts";
 import { inNamespace } from "./namespaces.ts";
 import { fitsAgain, REDATES_MAX } from "./write-ids.ts";
 
+/** The limit of a node. */
+export const BATCH_OPS_MAX = 1_000;
+
 export async function runBatch(
   defaults: Defaults,
   sender: Requester,
@@ -82,6 +85,7 @@ export async function sendBatch(
         results[i] = resultOf(
           results[i] as BatchResult,
           response,
+          operations[i]?.key,
           isUncertain && operations[i]?.op !== "get",
         );
       break;
@@ -91,7 +95,7 @@ export async function sendBatch(
 }
 
 /** REQUIRES: the operations are in their wire form. */
-function batchRequest(
+export function batchRequest(
   namespace: string,
   operations: readonly BatchOperation[],
   options: BatchOptions,

@@ -5,6 +5,7 @@ import type { BatchOperation, BatchOptions, BatchResult } from "../contract/type
 import type { WrittenKeys } from "../transport/caching.ts";
 import type { Pacer, Requester } from "../transport/request.ts";
 import type { WatchContext } from "../watch/reconnect.ts";
+import type { RateLimitCache } from "./rate-limit-cache.ts";
 import type { Turns } from "./turns.ts";
 import type { WriteIds } from "./write-ids.ts";
 
@@ -15,6 +16,8 @@ export interface Defaults extends WatchContext {
   readonly pacer: Requester & Pacer;
   readonly written: WrittenKeys;
   readonly ids: WriteIds;
+  /** By namespace. */
+  readonly rateLimits: Map<string, RateLimitCache>;
   /** Undefined in a Worker, where one request must not wait for another's I/O. */
   readonly turns: Turns | undefined;
   /** Routing substitutes its own, which splits a batch by owner. */

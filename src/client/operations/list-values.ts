@@ -51,10 +51,10 @@ export async function valuePage(
     const { name, value, siblings, contentType = "", metadata, expiration = null } = item;
     let values: readonly GyreValue[];
     let { etag = null, context = null, siblingCount = 1, revision } = item;
-    if (siblings) values = readSiblings(siblings);
+    if (siblings) values = readSiblings(siblings, name);
     else if (value !== undefined) {
       values = [
-        new Value({ bytes: fromBase64(value), contentType, metadata, expires: expiration }),
+        new Value({ bytes: fromBase64(value), contentType, metadata, expires: expiration }, name),
       ];
     } else {
       const got = await client.get(name, { ...terms, fresh: true });
@@ -65,7 +65,7 @@ export async function valuePage(
     }
     const newest = values[0] as GyreValue;
     keys.push(
-      Object.assign(new Value(newest), {
+      Object.assign(new Value(newest, name), {
         name,
         size: newest.bytes.length,
         ...(newest.expires !== null && { expiration: newest.expires }),

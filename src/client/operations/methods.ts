@@ -37,6 +37,7 @@ import type {
   CountOptions,
   DeleteAllOptions,
   GetResult,
+  GetResults,
   GyreClient,
   GyreSession,
   GyreStream,
@@ -52,6 +53,7 @@ import type {
   PutValue,
   ReadOptions,
   TakenValue,
+  TouchedValue,
   TouchOptions,
   TouchResult,
   Unchanged,
@@ -99,6 +101,8 @@ import { openMirror } from "../watch/mirror.ts";
 import { watch } from "../watch/watch.ts";
 import { runBatch } from "./batch.ts";
 import type { Defaults } from "./defaults.ts";
+import { getAndTouch } from "./get-and-touch.ts";
+import { getMany } from "./get-many.ts";
 import { valuePage } from "./list-values.ts";
 import { inNamespace, makeNamespace } from "./namespaces.ts";
 import { listKeys, listRequest, withPageSize } from "./pages.ts";
@@ -183,23 +187,30 @@ export class Client implements GyreClient {
   ): Promise<GetResult | Unchanged> {
     warnOfUnknown("get", options, GET_OPTIONS);
     const response = await this.#get(key, options, { ifNoneMatch: options.ifNoneMatch });
-    return response.status === 304 ? readUnchanged(response) : this.#parse(response, options);
+    return response.status === 304 ? readUnchanged(response) : this.#parse(response, key, options);
   }
 
   async getText(key: string, options: ReadOptions = {}): Promise<string | undefined> {
     warnOfUnknown("getText", options, READ_OPTIONS);
-    return liveValues(this.#parse(await this.#get(key, options), options))[0]?.text();
+    return liveValues(this.#parse(await this.#get(key, options), key, options))[0]?.text();
   }
 
   async getJson<T>(key: string, options: ReadOptions = {}): Promise<T | undefined> {
     warnOfUnknown("getJson", options, READ_OPTIONS);
-    return liveValues(this.#parse(await this.#get(key, options), options))[0]?.json();
+    return liveValues(this.#parse(await this.#get(key, options), key, options))[0]?.json();
+  }
+
+  getMany<const Keys extends readonly string[]>(
+    keys: Keys,
+    options: ReadOptions = {},
+  ): Promise<GetResults<Keys>> {
+    return getMany(this.#defaults, this, keys, options) as Promise<GetResults<Keys>>;
   }
 
   async getStream(key: string, options: ReadOptions = {}): Promise<GyreStream | undefined> {
     warnOfUnknown("getStream", options, READ_OPTIONS);
     const response = await this.#get(key, options, { streamed: true });
-    return readStream(response, () => this.#parse(response, options));
+    return readStream(response, () => this.#parse(response, key, options));
   }
 
   #get(
@@ -254,8 +265,8 @@ export class Client implements GyreClient {
     return response;
   }
 
-  #parse(response: HttpResponse, { resolve }: ReadOptions): GetResult {
-    return readGetResponse(response, this.#defaults.numbers, resolve);
+  #parse(response: HttpResponse, key: string, { resolve }: ReadOptions): GetResult {
+    return readGetResponse(response, this.#defaults.numbers, key, resolve);
   }
 
   #namespace({ namespace }: CallOptions): string {
@@ -329,13 +340,17 @@ export class Client implements GyreClient {
   async touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {
     if (options !== undefined) checkWrite(options);
     warnOfUnknown("touch", options, TOUCH_OPTIONS);
-    return readTouched(await this.#change(key, { touch: true }, options));
+    return readTouched(await this.#change(key, { touch: true }, options), key);
+  }
+
+  getAndTouch(key: string, options = {} as TouchOptions): Promise<TouchedValue | undefined> {
+    return getAndTouch(this.#defaults, this, key, options);
   }
 
   async take(key: string, options: WriteOptions = {}): Promise<TakenValue | undefined> {
     checkWrite(options);
     warnOfUnknown("take", options, DELETE_OPTIONS);
-    return readTaken(await this.#change(key, { take: true }, options), this.#defaults.numbers);
+    return readTaken(await this.#change(key, { take: true }, options), this.#defaults.numbers, key);
   }
 
   #change(key: string, change: ChangeQuery, options: PutOptions = {}): Promise<HttpResponse> {
@@ -447,7 +462,7 @@ export class Client implements GyreClient {
       defaults: this.#defaults,
       read: async (key, options) => {
         const response = await this.#get(key, options, { forUpdate: true });
-        return [this.#parse(response, options), response];
+        return [this.#parse(response, key, options), response];
       },
     };
   }

@@ -1,4 +1,5 @@
 /** A namespace's rate limit, for a sender that does not read the namespace's settings anyway. */
+import type { CallOptions } from "../contract/call-options.ts";
 import type { GyreError } from "../contract/errors.ts";
 import type { Requester } from "../transport/request.ts";
 import { fetchNamespace } from "./namespaces.ts";
@@ -28,7 +29,7 @@ export class RateLimitCache {
   }
 
   /** Call before sending this many operations. Any token for the namespace may ask. Rejects in an outage. */
-  async refresh(operations: number): Promise<void> {
+  async refresh(operations: number, options: CallOptions = {}): Promise<void> {
     if (operations <= FEW_OPERATIONS) return;
     const nowMs = this.#time.nowMs();
     if (this.#readMs !== undefined) {
@@ -36,7 +37,7 @@ export class RateLimitCache {
       // Concurrent calls use the old limit. They share no promise: a Worker must not wait for another request's I/O.
       this.#readMs = nowMs;
     }
-    const found = await fetchNamespace(this.#sender, this.#namespace, {}).catch(ignoreRefusal);
+    const found = await fetchNamespace(this.#sender, this.#namespace, options).catch(ignoreRefusal);
     this.#perSecond = found?.requestsPerSecondPerNode ?? null;
     this.#readMs = nowMs;
   }

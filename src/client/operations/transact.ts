@@ -1,6 +1,6 @@
 /** Read-modify-write for several keys: implements GyreClient.transact. */
 import { cannotUse, checkFunction } from "../contract/checks.ts";
-import { GyreConnectionError } from "../contract/errors.ts";
+import { GyreConnectionError, GyreError } from "../contract/errors.ts";
 import { CALL_OPTIONS } from "../contract/option-names.ts";
 import type {
   Entries,
@@ -19,7 +19,7 @@ import { commit, readTogether } from "./transaction-requests.ts";
 /** A commit takes up to four round trips between replicas, and a read two. */
 const READS_PER_COMMIT = 2;
 
-/** Errors are never repeated: after a commit that may have taken effect, that could apply `change` twice. */
+/** Nothing is repeated after a commit that may have taken effect, because that could apply `change` twice. */
 export async function transact<Keys extends readonly string[]>(
   defaults: Defaults,
   sender: Requester,
@@ -36,15 +36,21 @@ export async function transact<Keys extends readonly string[]>(
   /**
    * A refusal of a check or a bound that `change` has added. A node names only one failure, so the keys that were read
    * may have changed too, and `change` might then decide otherwise. The refusal stands if the next read is the same.
+   * So does the error for an expiry that was kept, which may only mean that its value has expired since the read.
    */
-  let refused: { readonly etags: string; readonly result: TransactionResult } | undefined;
+  let refused:
+    | { readonly etags: string; readonly result: TransactionResult | GyreError }
+    | undefined;
   try {
     for (;;) {
       const entries = await attempts.read(() =>
         readTogether(defaults, steps, keys, call(), true).catch(failBeforeCommit),
       );
       const etags = entries.map(({ etag }) => etag).join();
-      if (refused?.etags === etags) return refused.result;
+      if (refused?.etags === etags) {
+        if (refused.result instanceof GyreError) throw refused.result;
+        return refused.result;
+      }
       const draft: Draft = { operations: new Map(), namespace };
       const transaction = new TransactionBuilder(refuseCommit, draft);
       for (const { key, etag } of entries) transaction.check(key, etag);
@@ -57,7 +63,17 @@ export async function transact<Keys extends readonly string[]>(
       if (all.every(({ op, key }) => op === "check" && keys.includes(key))) return undefined;
       const written = keys.filter((key) => draft.operations.get(key)?.op !== "check");
       if (!(await attempts.mayWrite(written))) continue;
-      const result = await attempts.write(() => commit(defaults, steps, all, call()));
+      const kept = entries.find(
+        ({ value }) => value && all.some(({ expires }) => expires === value.expires),
+      );
+      const result = await attempts
+        .write(() => commit(defaults, steps, all, call()))
+        .catch(kept && returnInvalid);
+      if (result instanceof GyreError) {
+        refused = { etags, result };
+        attempts.afterRefusal({ key: kept?.key });
+        continue;
+      }
       if (result.ok) return result;
       const { key, reason } = result;
       const isConflict = keys.includes(key) && reason !== "out_of_range";
@@ -73,6 +89,12 @@ export async function transact<Keys extends readonly string[]>(
 /** After a lost read the outcome is known: no commit is open, and any earlier one was refused. */
 function failBeforeCommit(error: unknown): never {
   throw error instanceof GyreConnectionError ? Object.assign(error, { maybeSent: false }) : error;
+}
+
+/** Passes on any error but a 400 that has written nothing. */
+function returnInvalid(error: unknown): GyreError {
+  if (error instanceof GyreError && error.status === 400 && !error.indeterminate) return error;
+  throw error;
 }
 
 function refuseCommit(): never {

@@ -24,6 +24,7 @@ export interface WireOperation {
   readonly key: string;
   readonly ifMatch?: string;
   readonly ifNoneMatch?: string;
+  readonly expires?: number;
 }
 
 /** What a builder fills, and its maker controls. */
@@ -134,5 +135,8 @@ function optionFields(method: string, options: object, known: Known): object {
   for (const name of ["ifMatch", "ifNoneMatch", "context"])
     if (name in options) throw cannotUse(`${name} in a transaction: use check(key, etag)`);
   warnOfUnknown(`a transaction's ${method}`, options, { ...known, namespace: false });
-  return pickKnown(options, known);
+  const fields: TransactionPutOptions = pickKnown(options, known);
+  // A value that never expires is read with null, which nodes refuse. Without any expiry, a default TTL would apply.
+  const isForever = fields.expires === null && fields.ttl === undefined;
+  return isForever ? { ...fields, expires: undefined, ttl: 0 } : fields;
 }

@@ -88,7 +88,7 @@ export function readEntries(response: HttpResponse, numbers: KeptNumbers, gets: 
     const result = results[i];
     if (result?.status === 404) return { key, value: undefined, etag: null, revision: null };
     if (!result?.etag) throw errorOf(response);
-    const value = readSibling(result as Required<BatchResult>);
+    const value = readSibling(result as Required<BatchResult>, key);
     return { key, value, etag: result.etag, revision: Number(result.revision) };
   });
 }

@@ -3,15 +3,12 @@
 import { type ClientError, GyreError, isClientError } from "../contract/errors.ts";
 import type { BatchOperation, BatchOptions, BatchResult } from "../contract/types.ts";
 import { Result } from "../encoding/content.ts";
-import { sendBatch } from "../operations/batch.ts";
+import { BATCH_OPS_MAX, sendBatch } from "../operations/batch.ts";
 import type { Defaults } from "../operations/defaults.ts";
 import { mayBeExecuted } from "../transport/failures.ts";
 import type { Requester } from "../transport/request.ts";
 import type { Owner } from "./owner-table.ts";
 import type { Router } from "./router.ts";
-
-/** The limit of a node. */
-const BATCH_OPS_MAX = 1_000;
 
 /** Rejects only if no part has results. Otherwise the operations of a part that failed get its error as theirs. */
 export async function sendSplit(

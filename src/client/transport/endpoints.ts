@@ -57,11 +57,21 @@ export function createEndpoints(
   };
 }
 
+/**
+ * The addresses in a list such as that of GYRE_URL. A comma within a path is part of its address. Anything but a string
+ * is left to `parseEndpoint`, as is the empty address after a final comma.
+ */
+export function splitEndpoints(list: string): string[] {
+  return typeof list === "string" ? list.split(/,(?=\s*(?:[a-z]+:\/\/|$))/i) : [list];
+}
+
 /** @throws TypeError */
 export function parseEndpoint(address: string): string {
   try {
     const { protocol, search, origin, pathname } = new URL(address);
-    if (/^https?:$/.test(protocol) && !search) return origin + pathname.replace(/\/+$/, "");
+    // URL accepts a comma in a host, where it means that the next address of a list lacks its scheme.
+    if (/^https?:$/.test(protocol) && !search && !origin.includes(","))
+      return origin + pathname.replace(/\/+$/, "");
   } catch {
     // Refused below. Not every runtime has URL.canParse.
   }

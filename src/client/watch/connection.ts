@@ -130,7 +130,7 @@ function readEvent(
       if (value === undefined) return { ...put, type };
       const { contentType, metadata, expiration: expires = null } = put;
       const bytes = fromBase64(value);
-      return { ...put, type, value: new Value({ bytes, contentType, metadata, expires }) };
+      return { ...put, type, value: new Value({ bytes, contentType, metadata, expires }, put.key) };
     }
     case "delete":
       return { ...read<{ readonly key: string }>(), type };

@@ -168,7 +168,7 @@ async function fetchLong(world: World, options: ExportOptions, key: ListedKey): 
       conflict,
       consistency,
     })) {
-      about ??= readGetResponse(part, "notation");
+      about ??= readGetResponse(part, "notation", key.name);
       parts.push(part.body);
     }
     if (about?.status !== "found") return [];

@@ -1,6 +1,7 @@
 /** The entry point of the bundle that every runtime loads. */
 import { COALESCE_CASES } from "./coalesce-cases.ts";
 import { type Cases, contextOf } from "./context.ts";
+import { EVERYDAY_CASES } from "./everyday-cases.ts";
 import { FAILOVER_CASES } from "./failover-cases.ts";
 import { FEATURE_CASES } from "./feature-cases.ts";
 import { KIND_CASES } from "./kind-cases.ts";
@@ -17,6 +18,7 @@ export const CASES: Cases = {
   ...LOSS_CASES,
   ...KIND_CASES,
   ...TRANSACTION_CASES,
+  ...EVERYDAY_CASES,
   ...WATCH_CASES,
   ...COALESCE_CASES,
   ...ROUTING_CASES,

@@ -1,0 +1,72 @@
+/** Implements GyreClient.getAndTouch. Nodes have no such operation, but a batch runs those of one key in order. */
+import { checkCall, checkWrite } from "../contract/checks.ts";
+import { GyreError, isClientError } from "../contract/errors.ts";
+import { CALL_OPTIONS, TOUCH_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
+import type {
+  BatchOperation,
+  BatchResult,
+  GyreClient,
+  TouchedValue,
+  TouchOptions,
+} from "../contract/types.ts";
+import { warnOfUnknown } from "../contract/warnings.ts";
+import { keyPath } from "../contract/wire.ts";
+import { pick, pickKnown } from "../encoding/inherited.ts";
+import { readSibling } from "../encoding/responses.ts";
+import type { Defaults } from "./defaults.ts";
+
+/** A batch does not retry an operation that fails, so whatever it leaves undone is sent again as a single request. */
+export async function getAndTouch(
+  { pacer }: Defaults,
+  client: GyreClient,
+  key: string,
+  options: TouchOptions,
+): Promise<TouchedValue | undefined> {
+  checkWrite(options);
+  checkCall(options);
+  warnOfUnknown("getAndTouch", options, TOUCH_OPTIONS);
+  // JSON would carry a key that a touch refuses.
+  keyPath("", key);
+  const leftMs = pacer.countdown(options.timeoutMs);
+  const call = () => ({ ...pickKnown(options, CALL_OPTIONS), timeoutMs: leftMs() });
+  const touch = pickKnown(options, TOUCH_OPTIONS);
+  const expiry = pick(touch as { ttl?: number; expires?: number }, "ttl", "expires");
+  const operations = [
+    { op: "touch", key, ...expiry },
+    { op: "get", key },
+  ] as BatchOperation[];
+  const [touched, read] = isUnconditional(options)
+    ? await client.batch(operations, call()).catch(ignoreInvalid)
+    : [];
+  if (touched?.error?.["code"] === "not_found") return undefined;
+  let isTouched = touched?.status === 204;
+  try {
+    if (isTouched && read?.status === 200) {
+      const value = readSibling(read as Required<BatchResult>, key);
+      return Object.assign(value, pick(read, "revision", "etag")) as TouchedValue;
+    }
+    isTouched ||= !!(await client.touch(key, { ...touch, ...call() } as TouchOptions));
+    if (!isTouched) return undefined;
+    const got = await client.get(key, { ...call(), fresh: true });
+    if (got.status !== "found") return undefined;
+    return Object.assign(got.value, pick(got, "revision", "etag")) as TouchedValue;
+  } catch (error) {
+    // The error must not say that nothing was written.
+    if (isClientError(error) && (isTouched || touched?.error?.["indeterminate"]))
+      Object.assign(error, { [error instanceof GyreError ? "indeterminate" : "maybeSent"]: true });
+    throw error;
+  }
+}
+
+/** Only a touch without conditions, or other options of a write, means the same when it is sent a second time. */
+function isUnconditional(options: TouchOptions): boolean {
+  return Object.entries(pickKnown(options, WRITE_OPTIONS)).every(
+    ([name, value]) => value === undefined || name in CALL_OPTIONS,
+  );
+}
+
+/** A plain namespace refuses the batch for its repeated key. The single touch then gets an error that helps. */
+function ignoreInvalid(error: unknown): readonly BatchResult[] {
+  if (error instanceof GyreError && error.status === 400 && !error.indeterminate) return [];
+  throw error;
+}
