@@ -84,7 +84,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     encoding: ["contract", "transport"],
     watch: ["contract", "transport", "encoding"],
     operations: ["contract", "transport", "encoding", "watch"],
-    coalesce: ["contract", "transport", "operations"],
+    coalesce: ["contract", "transport", "encoding", "operations"],
     pool: ["contract", "transport", "coalesce"],
     routing: ["contract", "transport", "encoding", "operations"],
     coordination: ["contract", "transport", "operations", "coalesce"],

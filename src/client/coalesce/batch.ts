@@ -3,11 +3,17 @@
 import { GyreConnectionError } from "../contract/errors.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import { randomId } from "../contract/wire.ts";
+import {
+  executedNothing,
+  itemsOf,
+  responseOf,
+  sharesFailure,
+  wasLeftOut,
+} from "../encoding/batch-items.ts";
 import { WRITE_ID } from "../operations/write-ids.ts";
 import type { Attempt, exchange } from "../transport/attempt.ts";
 import type { Outgoing } from "../transport/upload.ts";
 import { needsBatchId, type Operation } from "./operation.ts";
-import { executedNothing, itemsOf, responseOf, sharesFailure, wasLeftOut } from "./results.ts";
 import type { BatchSizes } from "./sizes.ts";
 
 /** A node may delay or refuse a body above 256 KiB for lack of memory. This leaves room for keys beyond ASCII. */

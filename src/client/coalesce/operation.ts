@@ -1,6 +1,6 @@
 /** Translates a single request into an operation of a batch, if that means exactly the same. */
 
-import { namespacePath, toBase64 } from "../contract/wire.ts";
+import { isPlainHeader, namespacePath, toBase64 } from "../contract/wire.ts";
 import { WRITE_ID } from "../operations/write-ids.ts";
 import type { Outgoing } from "../transport/upload.ts";
 
@@ -25,11 +25,6 @@ const WRITE_FIELDS = new Map([
   ["content-type", "contentType"],
   ["gyre-metadata", "metadataText"],
 ]);
-
-/** Whether a header carries this value unchanged. Others are trimmed, recoded or refused on the way. */
-export function isPlainHeader(value: unknown): boolean {
-  return typeof value === "string" && /^[!-~](?:[ -~]{0,4096}[!-~])?$/.test(value);
-}
 
 /** Whether a header of the client's own can change what a single request or a batch does. */
 export function altersRequests(name: string): boolean {

@@ -61,6 +61,11 @@ export function withQuery(
   return result;
 }
 
+/** Whether a header carries this value unchanged. Others are trimmed, recoded or refused on the way. */
+export function isPlainHeader(value: unknown): boolean {
+  return typeof value === "string" && /^[!-~](?:[ -~]{0,4096}[!-~])?$/.test(value);
+}
+
 export function encodeMetadata(metadata: unknown): string {
   return encodeURIComponent(JSON.stringify(metadata));
 }

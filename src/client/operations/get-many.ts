@@ -1,10 +1,10 @@
 /** Implements GyreClient.getMany: batches of gets, and a single get wherever a batch cannot say the same. */
-import { itemsOf, responseOf } from "../coalesce/results.ts";
 import { checkCall, checkFunction, wrongType } from "../contract/checks.ts";
 import { READ_OPTIONS } from "../contract/option-names.ts";
 import type { GetResult, GyreClient, ReadOptions } from "../contract/types.ts";
 import { warnOfUnknown } from "../contract/warnings.ts";
 import { keyPath, withQuery } from "../contract/wire.ts";
+import { itemsOf, responseOf } from "../encoding/batch-items.ts";
 import { limitsOf, pickKnown } from "../encoding/inherited.ts";
 import { readGetResponse } from "../encoding/responses.ts";
 import { errorOf } from "../transport/failures.ts";

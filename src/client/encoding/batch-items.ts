@@ -8,12 +8,12 @@ import {
   encodeMetadata,
   fromBase64,
   fromUtf8,
+  isPlainHeader,
   LAYOUT,
   toBytes,
 } from "../contract/wire.ts";
 import { errorOf, mayBeExecuted } from "../transport/failures.ts";
 import type { Outgoing } from "../transport/upload.ts";
-import { isPlainHeader } from "./operation.ts";
 
 export interface Item extends Omit<BatchResult, keyof Readable | "error"> {
   readonly siblingCount?: number;
