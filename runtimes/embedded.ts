@@ -12,6 +12,7 @@ import { checkSuspiciousPath, clusterDirectoryWarnings } from "../src/program/pl
 import { cliFiles } from "./cli/platform-files.ts";
 import { realClientTime } from "./embedded/client-time.ts";
 import { withFreePorts } from "./embedded/free-ports.ts";
+import { isInMemory } from "./embedded/in-memory.ts";
 import { Life } from "./embedded/life.ts";
 import { localRequest } from "./embedded/local-request.ts";
 import type { EmbeddedNode, NodeLogger, NodeOptions } from "./embedded/options.ts";
@@ -41,10 +42,9 @@ const GONE = { status: 410, code: "node_closed", title: "The embedded node has e
  * opening anything), or if the directory, its lock or an address is unavailable.
  */
 export async function createNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
-  const node = await withFreePorts(options, async (chosen) => {
-    const config = await readOptions(chosen);
-    return await findOrStart(config.dataDirectory, options, () => start(config, options));
-  });
+  const node = isInMemory({ ...options })
+    ? await startInMemory(options)
+    : await startOnDisk(options);
   const { id, urls, fetch, failed, removed, close } = node;
   return {
     id,
@@ -66,6 +66,21 @@ export async function createNode(options: NodeOptions = {}): Promise<EmbeddedNod
   };
 }
 
+function startOnDisk(options: NodeOptions): Promise<RunningNode> {
+  return withFreePorts(options, async (chosen) => {
+    const config = await readOptions(chosen);
+    return await findOrStart(config.dataDirectory, options, () => start(config, options));
+  });
+}
+
+/** Each call starts a node of its own, so they cannot all have the default port. */
+function startInMemory(options: NodeOptions): Promise<RunningNode> {
+  const { advertisePeer, peerListen = advertisePeer ? undefined : "127.0.0.1:0" } = options;
+  return withFreePorts({ ...options, peerListen }, async (chosen) =>
+    start(await readOptions(chosen), options, true),
+  );
+}
+
 async function readOptions(options: NodeOptions): Promise<ServeConfig> {
   const config = resolveEmbeddedConfig({ ...options }, ["logger"]);
   const platform = { files: cliFiles };
@@ -80,7 +95,11 @@ async function readOptions(options: NodeOptions): Promise<ServeConfig> {
   return { ...config, warnings };
 }
 
-async function start(config: ServeConfig, options: NodeOptions): Promise<RunningNode> {
+async function start(
+  config: ServeConfig,
+  options: NodeOptions,
+  inMemory = false,
+): Promise<RunningNode> {
   let hostLogger = options.logger;
   const logger = loggerOf(() => hostLogger, options.logLevel);
   const failed = Promise.withResolvers<Error>();
@@ -107,6 +126,7 @@ async function start(config: ServeConfig, options: NodeOptions): Promise<Running
   try {
     node = await runNode(await partsOfRuntime(), config, {
       env: { ...env, clock: life.clock, failStop: life.failStop },
+      inMemory,
       wrap: (fetch) => handler.of(fetch),
       wrapListener: (fetch) => listenerHandler.of(fetch),
       hasFailed: () => life.failure !== null,

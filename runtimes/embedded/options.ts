@@ -6,7 +6,7 @@ import type { ClientOptions, GyreClient } from "../../src/client/contract/types.
 
 /** The same options as `gyre serve` (docs/reference/configuration.md). Environment variables are ignored. */
 export interface NodeOptions {
-  /** The node's data directory, created if missing. Default: `gyre-data`. */
+  /** The node's data directory, created if missing, or `:memory:` for a node without files. Default: `gyre-data`. */
   readonly data?: string | undefined;
   /** The directory for this node's backups. Default: `backups` in the data directory. */
   readonly backups?: string | undefined;

@@ -6,12 +6,13 @@ import type { ServeConfig } from "../../src/config/config.ts";
 import { ownUrlOf } from "../../src/config/config-members.ts";
 import { CountingLogger } from "../../src/env/counting-logger.ts";
 import type { Env } from "../../src/env/env.ts";
-import type { SqliteDriver } from "../../src/env/sqlite.ts";
+import { IN_MEMORY, type SqliteDriver } from "../../src/env/sqlite.ts";
 import type { Transport } from "../../src/env/transport.ts";
 import { startWorker } from "../../src/env/worker.ts";
 import { BODY_LIMITS, createNode, type GyreNode, PEER_LISTENER_LIMITS } from "../../src/node.ts";
 import { refuseSeveralMembers } from "../../src/offline/machine-directory.ts";
-import { openData, PROBED_FILES } from "../../src/offline/open-data.ts";
+import type { NodeData } from "../../src/offline/node-data.ts";
+import { openData, openScratchData, PROBED_FILES } from "../../src/offline/open-data.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import type { ClientFetch } from "../http-server/listener.ts";
 import { createNetTransport } from "../peer-transport/transport-net.ts";
@@ -44,6 +45,8 @@ export interface World {
   readonly env: Omit<Env, "transport">;
   /** False or absent for an embedded node. */
   readonly ownsProcess?: boolean;
+  /** The node has no data directory, and its data ends with it. */
+  readonly inMemory?: boolean;
   /** Wraps the node's request handler, for the caller and for health checks. */
   readonly wrap?: (fetch: GyreNode["fetch"]) => ClientFetch;
   /** The same for the client listener, which keeps serving while it drains. */
@@ -82,23 +85,16 @@ export async function runNode(
   const sqlite = await parts.loadSqlite({ logger, ownsProcess: world.ownsProcess === true });
   const { files, driver } = accessTo(config, sqlite);
   // Absolute, because messages and backup responses show it to people in other working directories.
-  const dataDirectory = resolve(config.dataDirectory);
+  const dataDirectory = world.inMemory ? IN_MEMORY : resolve(config.dataDirectory);
   const opened: Opened[] = [];
   try {
     if (config.member === null) refuseSeveralMembers(files, dataDirectory);
     const { https, url } = await openHttps(config, env, opened);
     const health = await openHealth(config, logger, opened);
-    const probe = new VolumeProbe(dataDirectory, PROBED_FILES);
-    const data = openData({
-      ...dataOptions(config, dataDirectory),
-      files,
-      driver,
-      recentSpace: probe.space,
-      onLongStep: health.onLongStep,
-      ...env,
-    });
+    const { data, volume, diskBytes } = world.inMemory
+      ? openMemory(sqlite, env)
+      : openDirectory(config, { files, driver, env }, health);
     const closeData = { stop: data.close, abandon: data.abandon };
-    const volume = monitorVolume(env, probe, data.checkPath);
     opened.push(closeData, volume);
     const secrets = readSecrets(config, files, data.ownSecret);
     const { transport, tls } = await openTransport(config, env, secrets, opened);
@@ -107,7 +103,7 @@ export async function runNode(
     const channel = channelOf(config, data.nodeId, env);
     const monitor = channelToSupervisor(config, env);
     const node = createNode({
-      config: { ...withUrl(config, url), secrets, ...factsOfMachine(config, dataDirectory) },
+      config: { ...withUrl(config, url), secrets, ...factsOfMachine(config, diskBytes()) },
       env: { ...env, transport: withWan(transport, env.clock, config) },
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
@@ -186,6 +182,37 @@ async function openTransport(
   // Closed last, because the node calls its peers until it has stopped.
   opened.unshift({ stop });
   return { transport, tls };
+}
+
+interface Storage {
+  readonly data: NodeData & Pick<ReturnType<typeof openData>, "abandon" | "ownSecret">;
+  readonly volume: Opened & { fault(): string | null };
+  /** 0 if unknown. */
+  diskBytes(): number;
+}
+
+function openDirectory(
+  config: ServeConfig,
+  { env, ...access }: ReturnType<typeof accessTo> & Pick<World, "env">,
+  { onLongStep }: Health,
+): Storage {
+  const path = resolve(config.dataDirectory);
+  const probe = new VolumeProbe(path, PROBED_FILES);
+  const options = { ...dataOptions(config, path), recentSpace: probe.space, onLongStep };
+  const data = openData({ ...options, ...access, ...env });
+  const volume = monitorVolume(env, probe, data.checkPath);
+  return { data, volume, diskBytes: () => freeSpaceAt(path).bytes };
+}
+
+function openMemory(sqlite: SqliteDriver, env: World["env"]): Storage {
+  const data = openScratchData(sqlite, env);
+  const secret = env.random.bytes(32);
+  return {
+    // No later start reads this database, so it does not matter what a failed node still writes.
+    data: { ...data, abandon: () => undefined, ownSecret: () => secret },
+    volume: { stop: () => undefined, fault: () => null },
+    diskBytes: () => 0,
+  };
 }
 
 function dataOptions(
@@ -300,10 +327,10 @@ function withWan(transport: Transport, clock: Env["clock"], config: ServeConfig)
   return withWanDelay(transport, clock, { region: config.node.region, ...config.wan });
 }
 
-function factsOfMachine({ node }: ServeConfig, dataDirectory: string) {
+function factsOfMachine({ node }: ServeConfig, diskBytes: number) {
   return {
     ...platformOf(node),
-    diskBytes: freeSpaceAt(dataDirectory).bytes,
+    diskBytes,
     longConnectionsMax: longConnectionsMax(),
   };
 }

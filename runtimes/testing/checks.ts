@@ -5,8 +5,6 @@ import type { TestStoreOptions } from "./types.ts";
 
 /** The end of the year 2999. Every time in a key's record must fit its format, also with a TTL added. */
 const TIME_MS_MAX = Date.UTC(3000, 0) - 1;
-/** Anything earlier is more likely a number of seconds than a day in the spring of 1970. */
-const TIME_MS_MIN = Date.UTC(1971, 0);
 
 export function checkOptions(what: string, options: unknown, known: readonly string[]): void {
   checkRecord(`the options of ${what}`, options, `an object with some of ${known.join(", ")}`);
@@ -36,9 +34,9 @@ export function startTimeOf(now: unknown = Date.now()): number {
   const isDate = Object.prototype.toString.call(now) === "[object Date]";
   const ms = isDate ? Number(now) : now;
   if (typeof ms !== "number") throw wrongType("now", now, "a Date, or milliseconds since 1970");
-  if (ms >= TIME_MS_MIN && ms <= TIME_MS_MAX) return Math.floor(ms);
+  if (ms >= 0 && ms <= TIME_MS_MAX) return Math.floor(ms);
   throw new RangeError(
-    `Cannot start a test store at ${ms} ms since 1970: pass a time in the years 1971 to 2999 as the option now`,
+    `Cannot start a test store at ${ms} ms since 1970: pass a time in the years 1970 to 2999 as the option now`,
   );
 }
 

@@ -269,7 +269,7 @@ describe("bad input", () => {
     [{ namespaces: { site: { kind: "atom" } } }, 'namespace "site"'],
     [{ now: "2030-01-01" }, "as now"],
     [{ now: new Date(Number.NaN) }, "NaN"],
-    [{ now: 1_700_000_000 }, "years 1971 to 2999"],
+    [{ now: -1 }, "years 1970 to 2999"],
     [{ log: true }, "such as console"],
   ])("createTestStore refuses %j", async (options, message) => {
     await expect(createTestStore(options as never)).rejects.toThrow(message);
@@ -289,7 +289,8 @@ describe("bad input", () => {
     await expect(atomic).rejects.toThrow("only a plain namespace");
   });
 
-  test.each([Date.UTC(1971, 0), Date.UTC(2999, 0)])("a store works at the time %d", async (now) => {
+  // The fake timers of node:test begin at 0.
+  test.each([0, Date.UTC(2999, 0)])("a store works at the time %d", async (now) => {
     const client = (await open({ now })).client({ namespace: "site" });
     await client.put("k", "1", { ttl: 600 });
     const got = await client.get("k");
