@@ -1,13 +1,13 @@
 /** The functions of node:timers on `Atomics.waitAsync`, which no library of fake timers replaces. */
-import { MessageChannel, type MessagePort } from "node:worker_threads";
+import { MessageChannel } from "node:worker_threads";
 
 /** A wait of 0 would end at once, without a turn of the event loop. */
 const DELAY_MS_MIN = 0.001;
 
 type Act = (...given: unknown[]) => void;
 
-/** A wait does not keep the process alive, so this port does while there are referenced timers. */
-let keepAlive: MessagePort | undefined;
+/** A wait does not keep the process alive, so this channel does while there are referenced timers. */
+let keepAlive: MessageChannel | undefined;
 const referenced = new Set<AtomicsTimer>();
 
 class AtomicsTimer {
@@ -57,11 +57,25 @@ class AtomicsTimer {
   #updateKeepAlive(): this {
     if (this.#hasRef && this.#cell !== null) referenced.add(this);
     else referenced.delete(this);
-    keepAlive ??= new MessageChannel().port1.on("message", () => undefined);
-    if (referenced.size > 0) keepAlive.ref();
-    else keepAlive.unref();
+    if (referenced.size > 0) keepAlive ??= openChannel();
+    // A timer's callback often starts the next one, which can then use the same channel.
+    else if (keepAlive !== undefined) void Promise.resolve().then(closeIdleChannel);
     return this;
   }
+}
+
+function openChannel(): MessageChannel {
+  const channel = new MessageChannel();
+  channel.port1.on("message", () => undefined).ref();
+  return channel;
+}
+
+/** `unref` would not do, because Deno's test runner reports an open port as a leak. */
+function closeIdleChannel(): void {
+  if (referenced.size > 0) return;
+  keepAlive?.port1.close();
+  keepAlive?.port2.close();
+  keepAlive = undefined;
 }
 
 function clear(timer: AtomicsTimer | null | undefined): void {

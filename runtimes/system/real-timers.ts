@@ -11,11 +11,13 @@ import timers from "node:timers";
 import { runInNewContext } from "node:vm";
 import { isFakeTimer } from "../../src/client/coalesce/tick.ts";
 import { atomicsTimers } from "./atomics-timers.ts";
+import { denoTimers } from "./deno-timers.ts";
 
 type Timers = Pick<typeof timers, keyof typeof atomicsTimers>;
 
 const areFaked = [timers.setTimeout, timers.setInterval, timers.setImmediate].some(isFakeTimer);
-const real: Timers = areFaked ? (atomicsTimers as unknown as Timers) : timers;
+const unfaked = "Deno" in globalThis ? denoTimers : timers;
+const real = (areFaked ? atomicsTimers : unfaked) as unknown as Timers;
 
 export const setTimeout: Timers["setTimeout"] = real.setTimeout;
 export const clearTimeout: Timers["clearTimeout"] = real.clearTimeout;

@@ -3,6 +3,7 @@ import { mkdirSync, readdirSync } from "node:fs";
 import process from "node:process";
 import { createNode, type NodeOptions } from "../../runtimes/embedded.ts";
 import { createTestStore } from "../../runtimes/testing.ts";
+import { coalesce } from "../../src/client/coalesce/coalesce.ts";
 import { tryLock } from "../../src/client/coordination/lock.ts";
 
 const LARGE_BYTES = 1_000_000;
@@ -37,8 +38,10 @@ async function abortedUpload(): Promise<string> {
 /** Only the store's own timers can keep the process alive meanwhile. */
 async function forgottenStore(): Promise<string> {
   const store = await createTestStore({ namespaces: { site: { kind: "atomic" } } });
-  const client = store.client({ namespace: "site" });
+  const client = store.client({ namespace: "site", coalesce });
   await store.listen();
+  // Bun has no mock timers in node:test. On Deno they reach even the functions that were captured before.
+  if (!("Bun" in globalThis)) (await import("node:test")).mock.timers.enable();
   await tryLock(client, "job");
   const mirror = await client.mirror("");
   store.loseNextResponse();
@@ -50,9 +53,10 @@ async function forgottenStore(): Promise<string> {
 process.chdir(String(process.argv[2]));
 const memory = [...(await Promise.all([visit(), visit()])), await visit()];
 const upload = await abortedUpload();
-const store = await forgottenStore();
-const files = readdirSync(".");
+const before = readdirSync(".");
 mkdirSync(":memory:");
 const onDisk = { peerListen: "127.0.0.1:0" };
 const directory = [await visit(onDisk), await visit(onDisk)];
+const store = await forgottenStore();
+const files = [before, readdirSync(".")];
 console.log(JSON.stringify({ memory, upload, store, files, directory, warnings }));

@@ -16,7 +16,7 @@ test("nodes in memory leave nothing behind, and a forgotten test store lets the 
     // Its cancelled source once ended the body normally, and the node stored the part.
     upload: "missing",
     store: "seen",
-    files: [],
+    files: [[], [":memory:"]],
     // An existing directory of that name still opens.
     directory: [0, 1_000_000],
     warnings: ["memory-is-a-directory", "memory-is-a-directory"],

@@ -24,9 +24,11 @@ export function tickEndOf(globals: Globals): TickEnd {
       : globals.setImmediate?.(end);
 }
 
-/** Vitest, Jest and Bun give their fakes a `clock`. Those of node:test are bound private methods. */
+/** Vitest, Jest and Bun give their fakes a `clock`. Those of node:test are bound private methods, or on Deno nameless. */
 export function isFakeTimer(timer: { readonly name: string } | undefined): boolean {
-  return timer !== undefined && ("clock" in timer || timer.name.startsWith("bound #"));
+  if (timer === undefined) return false;
+  const { name } = timer;
+  return "clock" in timer || name.startsWith("bound #") || (!name && "Deno" in globalThis);
 }
 
 /** True where one caller may wait for the I/O of another. */
