@@ -1,5 +1,5 @@
 /** The entry point of gyre/testing: a real node in memory, whose clock and faults a test controls (decision 120). */
-import "./embedded/check-globals.ts";
+import "./embedded/check-globals.cts";
 import { checkStoreOptions } from "./testing/checks.ts";
 import { Store } from "./testing/store.ts";
 import type { TestStore, TestStoreOptions } from "./testing/types.ts";

@@ -27,7 +27,7 @@ test("a node works under fake timers and with another realm's arrays, and follow
   expect(await child.ended).toBe(0);
 }, 60_000);
 
-test("the import says which environment to choose where Request and TextEncoder are missing", async () => {
+test("the import says which environment to choose where Request and Response are missing", async () => {
   const child = startChild(fileURLToPath(new URL("browser-globals-child.ts", import.meta.url)), []);
   expect(await child.line()).toContain('choose the environment "node"');
 }, 60_000);

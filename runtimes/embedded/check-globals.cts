@@ -1,6 +1,7 @@
 /**
  * Refuses a test environment that imitates a browser too well for a node. Import it first: other modules use these
- * globals while they load, and would fail without saying why.
+ * globals while they load, and would fail without saying why. It is CommonJS, because Jest runs the CommonJS
+ * dependencies of a module before any ES module.
  */
 const NEEDED = ["TextEncoder", "TextDecoder", "Request", "Response", "ReadableStream"];
 
@@ -23,5 +24,3 @@ if (fault !== null) {
       "set testEnvironment in Jest, or test.environment in Vitest.",
   );
 }
-
-export {};
