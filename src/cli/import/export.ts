@@ -39,7 +39,7 @@ export const exportCommand = makeCommand({
 
 async function report(
   platform: Platform,
-  { summary, warning }: Exported,
+  { summary, warnings }: Exported,
   isJson: boolean,
 ): Promise<ExitCode> {
   const { format, items, leftOut, bytes, sha256, seconds } = summary;
@@ -49,6 +49,6 @@ async function report(
   await platform.stderr.write(
     `${counted(items, "key")}${rest}, ${humanBytes(bytes)} of ${format} in ${seconds.toFixed(1)} s; sha256 ${sha256}\n`,
   );
-  if (warning !== null) await platform.stderr.write(`${warning}\n`);
+  for (const warning of warnings) await platform.stderr.write(`${warning}\n`);
   return leftOut === 0 ? EXIT.done : EXIT.failed;
 }

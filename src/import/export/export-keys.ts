@@ -17,6 +17,7 @@ import type { BulkFormat } from "../formats/bulk-item.ts";
 import { closing, formatItem, opening } from "../formats/bulk-write.ts";
 import { openOutput, openStdout } from "./export-output.ts";
 import { type ItemFormat, runExport } from "./export-run.ts";
+import { nameWarning, transactionWarning } from "./export-warnings.ts";
 import { WranglerFormat } from "./export-wrangler.ts";
 
 interface ExportFlags extends BulkFlags {
@@ -40,8 +41,8 @@ interface ExportSummary {
 
 export interface Exported {
   readonly summary: ExportSummary;
-  /** What the format's reader may object to. */
-  readonly warning: string | null;
+  /** What the file's reader may object to, or not expect. */
+  readonly warnings: readonly string[];
 }
 
 /** @throws CliError, also if a signal stops it. */
@@ -104,7 +105,12 @@ export async function exportKeys(platform: Platform, flags: ExportFlags): Promis
   const { bytes, sum: sha256 } = output.written();
   const seconds = (platform.clock.monotonicMs() - startedMs) / 1000;
   const summary = { format, items, leftOut, bytes, sha256, seconds };
-  return { summary, warning: itemFormat.warning(bytes) };
+  const warnings = [
+    itemFormat.warning(bytes),
+    isStdout ? null : nameWarning(file, format),
+    found.hasTransactions ? transactionWarning(target.namespace) : null,
+  ];
+  return { summary, warnings: warnings.filter((warning) => warning !== null) };
 }
 
 /** Lossless, so it never omits a key. */

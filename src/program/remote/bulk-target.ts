@@ -25,6 +25,7 @@ export interface FoundTarget {
   readonly target: BulkTarget;
   /** The namespace's `requestsPerSecondPerNode`. It may change, and so is no part of the target's identity. */
   readonly rateLimit: number | null;
+  readonly hasTransactions: boolean;
 }
 
 /** @throws GyreError (no such namespace), GyreConnectionError or CliError. */
@@ -38,11 +39,12 @@ export async function findTargetAndLimit(
   namespace: string,
 ): Promise<FoundTarget> {
   const response = await sendGet(client, `/v1/namespaces/${encodeURIComponent(namespace)}`);
-  const { id, requestsPerSecondPerNode: rateLimit = null } =
-    jsonOf<Partial<NamespaceView>>(response);
+  const view = jsonOf<Partial<NamespaceView>>(response);
+  const { id, requestsPerSecondPerNode: rateLimit = null, transactions } = view;
   if (typeof id !== "number") throw new CliError("The server did not report the namespace's id");
   const cluster = response.headers.get("gyre-cluster") ?? (await findCluster(client));
-  return { target: { cluster, namespace, namespaceId: id }, rateLimit };
+  const target = { cluster, namespace, namespaceId: id };
+  return { target, rateLimit, hasTransactions: transactions === true };
 }
 
 /** @throws GyreError; GyreConnectionError, also while the node belongs to no cluster. */

@@ -35,6 +35,15 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
+test("an export warns that it can hold part of a transaction, where there are any", async () => {
+  for (const namespace of ["app", "default"]) {
+    const platform = newPlatform();
+    expect(await platform.run("export", "-n", namespace)).toBe(0);
+    expect(platform.errText().includes("part of a transaction")).toBe(namespace === "app");
+    expect(platform.outText()).not.toContain("Warning");
+  }
+});
+
 test("a put takes text, JSON with exact numbers, or base64, and gets show them", async () => {
   const body = `{"ops":[{"op":"put","key":"text","text":"é"},{"op":"put","key":"bytes","value":"/w=="},
     {"op":"put","key":"json","json":{"id":12345678901234567890}},{"op":"put","key":"null","json":null}]}`;

@@ -58,6 +58,29 @@ function failingFrom(page: number): FakeServer {
 }
 
 describe("export", () => {
+  test.each([
+    ["x.csv", "ndjson", "The only formats are"],
+    ["x.ndjson.GZ", "ndjson", "not compressed"],
+    ["x.json.age", "wrangler", "not encrypted"],
+    ["x.json", "ndjson", "--format wrangler"],
+    ["x.jsonl", "wrangler", "--format ndjson"],
+    ["x.ndjson", "ndjson", null],
+    ["x.json", "wrangler", null],
+    ["x.csv.ndjson", "ndjson", null],
+    ["csv", "ndjson", null],
+  ])(
+    "%s as %s is written as under any name, with the warning: %s",
+    async (file, format, advice) => {
+      await put("a", "1");
+      expect(await platform.run("export", file, "--format", format, "--json", "--quiet")).toBe(0);
+      expect(JSON.parse(platform.outText())).toMatchObject({ format, items: 1 });
+      const [, ...warnings] = platform.errText().trimEnd().split("\n");
+      expect(warnings).toEqual(advice === null ? [] : [expect.stringContaining(advice)]);
+      await platform.run("export", "other", "--format", format);
+      expect(platform.stored.get(file)).toEqual(platform.stored.get("other"));
+    },
+  );
+
   test("ends although each page is followed by more new keys than it had", async () => {
     let count = 1_500;
     await fill(count);
