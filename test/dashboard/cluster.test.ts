@@ -72,11 +72,32 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     });
     await site.open("/#/cluster");
     await user.see("#summary", "machine db2 is down; 2 of 4 nodes up");
+    expect(await user.texts("#summary")).toEqual(["machine db2 is down; 2 of 4 nodes up"]);
     expect(await user.texts(".machine legend")).toEqual([
       "machine db2 0 of 2 up",
       "machine db1 1 of 1 up",
     ]);
     await user.see(".node .trouble", "db1: waits for a plan");
+  });
+
+  test("names the machine of a dead region, and a member only if others of its machine are up", async () => {
+    site.intercept("/v1/cluster", async (pass) => {
+      const body = (await (await pass()).json()) as Partial<Api<"Cluster">>;
+      const [up, down] = body.nodes ?? [];
+      if (body.layout === undefined || !up || !down) return Response.json(body);
+      const nodes = [
+        { ...up, region: "eu", machine: "db1" },
+        { ...down, region: "eu", machine: "db1" },
+        { ...down, region: "us", machine: "db2" },
+        { ...down, region: "us", machine: "db2" },
+      ].map((node, index) => ({ ...node, id: String(index + 1).repeat(32) }));
+      return Response.json({ ...body, nodes });
+    });
+    await site.open("/#/cluster");
+    await user.see("#summary", "1 of 4 nodes up");
+    expect(await user.texts("#summary")).toEqual([
+      "region us is down; 1 of 4 nodes up; down: 22222222 in eu, machine db2 in us",
+    ]);
   });
 
   test.each([320, 360, 390])(

@@ -5,6 +5,7 @@ import {
   deadMachines,
   deadRegions,
   type Member,
+  machinesOf,
 } from "./cluster/members.ts";
 import { accessToken, setAccessToken, statusOf } from "./kit/api.ts";
 import { BASE_URL } from "./kit/browser.ts";
@@ -24,6 +25,15 @@ function conditionOf({ state, disk, links }: Member): string {
   return disk?.isSlow ? "with a slow disk" : state;
 }
 
+/** Names a machine instead of its members if `ailing` has all of them. */
+function namesOf(ailing: readonly Member[], all: readonly Member[]): string[] {
+  return machinesOf(ailing).flatMap(([label, members]) =>
+    label !== "" && members.length === all.filter(({ machine }) => machine === label).length
+      ? [`machine ${label} in ${members[0]?.region}`]
+      : members.map(({ id, region }) => `${shortId(id)} in ${region}`),
+  );
+}
+
 function healthOf({ value, error }: Resource<Cluster>): Health {
   if (statusOf(error) === 401) return { text: "access token required" };
   if (statusOf(error) === 403) return { text: "" };
@@ -32,18 +42,18 @@ function healthOf({ value, error }: Resource<Cluster>): Health {
   if (value === undefined) return { text: "connecting" };
   if (value.nodes.length === 0) return { text: "not in a cluster yet" };
   const ailing = [...Map.groupBy(value.nodes, conditionOf)].filter(([state]) => state !== "up");
-  const named = ailing.map(
-    ([state, nodes]) =>
-      `${state}: ${nodes.map(({ id, region }) => `${shortId(id)} in ${region}`).join(", ")}`,
-  );
-  if (value.layout.state !== "stable") named.push(`layout ${value.layout.state}`);
-  // First, because the end of a long summary is cut off.
   const regions = deadRegions(value.nodes);
-  const elsewhere = value.nodes.filter(({ region }) => !regions.includes(region));
+  const machines = deadMachines(value.nodes.filter(({ region }) => !regions.includes(region)));
+  // First, because the end of a long summary is cut off.
   const dead = [
     ...regions.map((region) => `region ${region} is down`),
-    ...deadMachines(elsewhere).map((machine) => `machine ${machine} is down`),
+    ...machines.map((machine) => `machine ${machine} is down`),
   ];
+  const named = ailing.flatMap(([state, nodes]) => {
+    const unnamed = nodes.filter(({ machine = "" }) => !machines.includes(machine));
+    return unnamed.length === 0 ? [] : [`${state}: ${namesOf(unnamed, value.nodes).join(", ")}`];
+  });
+  if (value.layout.state !== "stable") named.push(`layout ${value.layout.state}`);
   return {
     text: [...dead, `${countUp(value.nodes)} nodes up`, ...named].join("; "),
     trouble: ailing.map(([state, nodes]) => `${nodes.length} ${state}`).join(", "),
