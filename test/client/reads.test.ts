@@ -64,7 +64,7 @@ describe("caches are bypassed", () => {
   });
 });
 
-test("Next.js is told not to keep a value, and its way to end a prerender passes through", async () => {
+test("a Next.js that is not recognized is told not to keep a value, and its way to end a prerender passes through", async () => {
   const bailOut = Object.assign(new Error("Dynamic server usage"), {
     digest: "DYNAMIC_SERVER_USAGE",
   });

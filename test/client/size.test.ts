@@ -29,8 +29,8 @@ function shippedBytes(contents: string): number {
 const CLIENT = 'export * from "./client.ts";';
 
 test("a bundler ships about 32 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(33_100);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(86_800);
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(33_300);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(87_200);
 });
 
 test("no entry point of the client or the adapters imports the test store or the node", () => {

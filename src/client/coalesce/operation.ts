@@ -1,5 +1,6 @@
 /** Translates a single request into an operation of a batch, if that means exactly the same. */
 
+import { isInNextJs } from "../contract/next-js.ts";
 import { isPlainHeader, namespacePath, toBase64 } from "../contract/wire.ts";
 import { WRITE_ID } from "../operations/write-ids.ts";
 import type { Outgoing } from "../transport/upload.ts";
@@ -52,6 +53,8 @@ export function operationOf(request: Outgoing, keepsWriteId = false): Operation 
     return null;
   // A batch may have to wait for a connection.
   if (request.urgent) return null;
+  // Next.js attributes a batch to the page or cache of one call, and would keep the others' results forever.
+  if (isInNextJs()) return null;
   const fields: Record<string, string | number> = { op, key };
   if (body !== undefined) {
     if (!ArrayBuffer.isView(body) || body.length > VALUE_BYTES_MAX) return null;

@@ -1,4 +1,5 @@
 /** Wire encodings: paths, headers and base64. */
+import { untrackedRandomBytes } from "./next-js.ts";
 import { type KeptNumbers, parseJson } from "../../core/encoding/json-numbers.ts";
 import { cannotUse, checkString, tagOf } from "./checks.ts";
 
@@ -120,7 +121,7 @@ export function toBase64(bytes: Uint8Array): string {
 }
 
 export function randomId(): string {
-  return toBase64(crypto.getRandomValues(new Uint8Array(18)));
+  return toBase64(untrackedRandomBytes(18));
 }
 
 /** @throws DOMException if the text is not base64. */

@@ -1,4 +1,5 @@
 /** Keeps HTTP caches from serving reads that must be current. Only namespaces with `maxAgeSeconds` are cached. */
+import { isInNextJs } from "../contract/next-js.ts";
 
 /** A client that has written more keys than this bypasses caches for all of them. */
 const WRITTEN_KEYS_MAX = 1_000;
@@ -24,12 +25,18 @@ let hasCacheModes: boolean | undefined;
 
 /** The fetch options for a request. May add to `headers`. */
 export function cacheOptions(isFresh: boolean | undefined, headers: Headers): object {
-  if (isFresh) {
+  // Without an option, Next.js would keep the value of the build forever. Only "no-store" prevents that and still lets
+  // an enclosing "use cache" keep its result: `revalidate` would set that cache's lifetime to 0.
+  if (isFresh || isInNextJs()) {
     hasCacheModes ??= acceptsCacheModes();
-    if (hasCacheModes) return { cache: "no-store" };
-    headers.set("cache-control", "no-cache");
+    if (hasCacheModes) {
+      // This directive changes nothing. Without one, fetch would add no-cache, and so bypass a CDN too.
+      if (!(isFresh || headers.has("cache-control"))) headers.set("cache-control", "max-stale=0");
+      return { cache: "no-store" };
+    }
+    if (isFresh) headers.set("cache-control", "no-cache");
   }
-  // Otherwise Next.js would keep the value of the build forever. Other runtimes ignore this.
+  // Keeps pages current in a Next.js that was not recognized. Other runtimes ignore this.
   return { next: { revalidate: 0 } };
 }
 

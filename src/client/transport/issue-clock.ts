@@ -1,6 +1,6 @@
 /** The clock that dates writes: the client's own, or the cluster's where the two differ (decision 63). */
 import type { ClientWorld } from "../contract/http.ts";
-import { wallMsOf } from "./system-world.ts";
+import { untrackedNowMs } from "../contract/next-js.ts";
 
 /** The Date header has steps of one second, and takes a while to arrive. */
 const TOLERANCE_MS = 3_000;
@@ -27,7 +27,7 @@ export function createIssueClock(world: ClientWorld): IssueClock {
   /** Likewise, of the last refusal. */
   let refusalOffsetMs = Number.NEGATIVE_INFINITY;
   const nowMs = (): number => {
-    const ownMs = wallMsOf(world);
+    const ownMs = world.wallMs?.() ?? untrackedNowMs();
     const monotonicMs = world.nowMs();
     const dateMs = offsetMs + monotonicMs;
     const laterMs = Math.min(Math.max(ownMs, dateMs), refusalOffsetMs + monotonicMs);
