@@ -24,7 +24,8 @@ export async function runWithFakes(data: string, fakes: Fakes): Promise<Record<s
     );
     fakes.install();
     const seen: Record<string, unknown> = {};
-    for (const date of ["2090-01-01", "2001-01-01"]) {
+    // The past comes first: a node would take a jump back from the future for a correction, and follow it anyway.
+    for (const date of ["2001-01-01", "2090-01-01"]) {
       const look = async (): Promise<unknown[]> => [
         (await client.getText(date)) ?? null,
         (await site.getText(date)) ?? null,
@@ -52,7 +53,7 @@ const AT_EACH_DATE = [
 ];
 
 export const EXPECTED: Record<string, unknown> = {
-  "2090-01-01": AT_EACH_DATE,
   "2001-01-01": AT_EACH_DATE,
+  "2090-01-01": AT_EACH_DATE,
   large: LARGE_BYTES,
 };
