@@ -43,6 +43,8 @@ export async function writeCommonJsTesting(root) {
   mkdirSync(join(into, "testing"), { recursive: true });
   for (const file of ["testing.d.ts", "testing/types.d.ts"]) {
     const types = readFileSync(join(root, "dist", "runtimes", file), "utf8");
-    writeFileSync(join(into, file), types.replaceAll("../../src/client/", "../client/"));
+    // An import for its side effects names a file that is inside the bundle here.
+    const standalone = types.replace(/^import ".*\n/m, "");
+    writeFileSync(join(into, file), standalone.replaceAll("../../src/client/", "../client/"));
   }
 }

@@ -24,7 +24,7 @@ export function tickEndOf(globals: Globals): TickEnd {
       : globals.setImmediate?.(end);
 }
 
-/** Vitest, Jest and Bun give their fakes a `clock`. Those of node:test are bound private methods, or on Deno nameless. */
+/** Vitest, Jest and Bun give their fakes a `clock`. Those of node:test are bound methods, or nameless on Deno. */
 export function isFakeTimer(timer: { readonly name: string } | undefined): boolean {
   if (timer === undefined) return false;
   const { name } = timer;
