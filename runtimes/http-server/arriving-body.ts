@@ -1,7 +1,7 @@
 /** Request bodies on node:http that arrive after their head: timeouts, `100 Continue`, and unread remainders. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { BODY_TIMES } from "../../src/config/node-config.ts";
-import { clearTimeout, setTimeout } from "../system/real-timers.ts";
+import { clearTimeout, setImmediate, setTimeout } from "../system/real-timers.ts";
 import { LATE } from "./refusals.ts";
 import { endAfterResponse, endGently, refuseOnWire } from "./refuse-node.ts";
 
@@ -13,12 +13,14 @@ export function endLate(
 ): void {
   const { socket } = incoming;
   if (isRead(incoming) && !isShort(incoming)) return;
-  const timer = setTimeout(() => {
+  const endIfIncomplete = (): void => {
     if (incoming.complete || socket.destroyed) return;
     // Bypass the application, which only sees an aborted body.
     if (!outgoing.headersSent) refuseOnWire(socket, LATE);
     endGently(socket);
-  }, shortBodyMs);
+  };
+  // After a stall of this process, timers run before the sockets are read. The body may be waiting there.
+  const timer = setTimeout(() => setImmediate(endIfIncomplete), shortBodyMs);
   incoming.once("close", () => clearTimeout(timer));
 }
 

@@ -2,6 +2,7 @@
  * A list within a partition key works wherever a strict get of one of its keys does. On the healed cluster, the node
  * that is asked loses contact with all nodes but the owners, and perhaps with a minority of those.
  */
+import { HELLO_TIMEOUT_MS } from "../../src/cluster/peers/caller/peer-caller.ts";
 import { untilSure } from "./availability.ts";
 import { strictTermsOf } from "./healing.ts";
 import type { KeyState } from "./key-state.ts";
@@ -25,6 +26,9 @@ export async function narrowListsStayAvailable(world: World, workload: Workload)
     if (other.space !== key.space || !other.name.startsWith(partitionKey)) continue;
     await untilSure(world, other);
   }
+  // A hello that was lost before the healing still holds up its link. The gets show that only if they use the same
+  // links as the list, but the local channel passes them to another member.
+  if (world.channels !== null) await world.clock.run(world.nowMs + HELLO_TIMEOUT_MS);
   const node = random.pick(world.present).index;
   const spared = key.owners.length - majority(key.owners.length);
   const lost = key.owners.filter((owner) => owner !== node).slice(0, random.integer(0, spared));

@@ -93,7 +93,10 @@ export interface HttpWorld {
   storesSettings: boolean;
   /** How far peers' stamps have moved the clock that judges expiry ahead of the wall. */
   expiryAheadMs: number;
+  /** Runs each timer at its time. */
   advance(ms: number): void;
+  /** As a stall of the process: the timers that were due meanwhile run late. */
+  stall(ms: number): void;
   /** The path is the raw target, as on the wire. */
   call(method: string, path: string, init?: CallInit): Promise<Response>;
   key(text: string, namespace?: number): Key;
@@ -196,6 +199,13 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     storesSettings: true,
     expiryAheadMs: 0,
     advance: (ms) => {
+      const endMs = nowMs + ms;
+      do {
+        const nextMs = Math.min(endMs, ...timers.map(({ atMs }) => atMs));
+        world.stall(Math.max(0, nextMs - nowMs));
+      } while (nowMs < endMs);
+    },
+    stall: (ms) => {
       nowMs += ms;
       const due = timers.filter((timer) => timer.atMs <= nowMs);
       timers = timers.filter((timer) => timer.atMs > nowMs);

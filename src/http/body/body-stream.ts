@@ -110,10 +110,14 @@ export class BodyStream {
   }
 }
 
+/** A stall of this process costs a body at most one in so many parts of its credit. */
+const LOOKS_PER_GRACE = 4;
+
 /**
  * Ends a body that arrives too slowly. The body starts with `graceMs` of credit, and each byte earns the time that it
  * takes at the minimum rate, so large bodies get as long as they need. Credit is capped at `graceMs`, so a fast start
- * does not buy a long stall. Only time spent waiting for the client counts.
+ * does not buy a long stall. Only time spent waiting for the client counts. Time during which the timer is overdue does
+ * not: this process was stalled then, and the bytes may long be in the socket.
  */
 class BodyDeadline {
   readonly #clock: Clock;
@@ -123,6 +127,7 @@ class BodyDeadline {
   /** Null while no read is pending. */
   #sinceMs: number | null = null;
   #timer: Timer;
+  #dueMs = 0;
   isLate = false;
 
   constructor(clock: Clock, graceMs: number, end: () => void) {
@@ -148,16 +153,19 @@ class BodyDeadline {
   }
 
   #leftMs(): number {
-    return this.#sinceMs === null
-      ? this.#spareMs
-      : this.#spareMs - (this.#clock.monotonicMs() - this.#sinceMs);
+    if (this.#sinceMs === null) return this.#spareMs;
+    const untilMs = Math.min(this.#clock.monotonicMs(), this.#dueMs);
+    return this.#spareMs - Math.max(0, untilMs - this.#sinceMs);
   }
 
-  #arm(delayMs: number): Timer {
+  #arm(leftMs: number): Timer {
+    const delayMs = Math.ceil(Math.min(leftMs, this.#graceMs / LOOKS_PER_GRACE));
+    this.#dueMs = this.#clock.monotonicMs() + delayMs;
     return this.#clock.after(delayMs, () => {
-      const leftMs = this.#leftMs();
-      if (leftMs > 0) {
-        this.#timer = this.#arm(leftMs);
+      this.#spareMs = this.#leftMs();
+      if (this.#sinceMs !== null) this.beginWait();
+      if (this.#spareMs > 0) {
+        this.#timer = this.#arm(this.#spareMs);
         return;
       }
       this.isLate = true;

@@ -197,6 +197,15 @@ describe("a large value", () => {
     expect(filesLeft()).toBe(0);
   });
 
+  test("that arrives while the node is stalled is not blamed for that", async () => {
+    const put = upload(LONG);
+    await turn();
+    world.stall(60_000);
+    put.send(bytesOf(LONG));
+    put.end();
+    expect((await put.response).status).toBe(204);
+  });
+
   test("is refused at its deadline if the disk hangs", async () => {
     holdWrites();
     const put = upload(VALUE_BYTES_MAX);
@@ -287,7 +296,7 @@ describe("uploads of large values", () => {
     world.env.clock.endOfTurn = (act) => void world.env.clock.after(1, act);
     const all = [...fill(), upload(LONG)];
     await turn();
-    world.advance(150);
+    world.stall(150);
     for (const each of all.slice(0, 2)) each.send(bytesOf(30_000));
     await turn();
     expect(all.at(-1)?.asked()).toBe(0);

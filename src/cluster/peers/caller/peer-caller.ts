@@ -20,7 +20,7 @@ import { type Outcome, Resender, resendAfterMs, type SendCopy, StreamLoss } from
 import { StreamKeeper } from "./stream-keeper.ts";
 
 /** A hello is served from memory, so a longer silence means a dead or blocked peer. */
-const HELLO_TIMEOUT_MS = 3_000;
+export const HELLO_TIMEOUT_MS = 3_000;
 /** A single request may just be lost. */
 const CALLS_FOR_SILENCE = 2;
 /** Every message waits for a hello, which is never resent, so it must not draw a dead connection. */
