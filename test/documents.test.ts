@@ -163,7 +163,7 @@ function helpOf(command: string): Promise<string | null> {
 }
 
 async function commandExists([program, name = "", ...rest]: readonly string[]): Promise<boolean> {
-  if (program === "node") return existsSync(join(ROOT, name));
+  if (program === "node") return name === "--test" || existsSync(join(ROOT, name));
   // A subcommand has its own help text.
   const help = (await helpOf([name, ...rest.slice(0, 1)].join(" "))) ?? (await helpOf(name));
   return help !== null && rest.every((word) => !word.startsWith("--") || help.includes(word));

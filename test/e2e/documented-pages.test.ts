@@ -39,6 +39,8 @@ const PAGES = [
   .filter((name) => !["docs/guides/cloudflare.md", "docs/guides/express-app.md"].includes(name))
   // Its example runs in workerd, in worker-example.edge.test.ts.
   .filter((name) => name !== "docs/guides/from-a-worker.md")
+  // package.test.ts runs its examples, in each test runner.
+  .filter((name) => name !== "docs/guides/testing.md")
   // Its first token would lock the other pages out of the cluster, so tokens.test.ts runs it on a separate node.
   .filter((name) => name !== "docs/operations/access-tokens.md");
 /** Programs that the examples need and that may not be installed. */

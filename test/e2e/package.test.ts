@@ -29,6 +29,13 @@ import {
   expectSqliteFallback,
   TARBALL,
 } from "./support/released-files.ts";
+import {
+  expectGuideToPass,
+  expectWorkerTestsToPass,
+  JEST,
+  RUNNER_PACKAGES,
+  RUNNERS,
+} from "./support/test-runners.ts";
 
 setDefaultTimeout(600_000);
 
@@ -36,13 +43,13 @@ const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const PINNED = join(ROOT, "node_modules", ".bin");
 /** The oldest Node that Gyre starts on, for which better-sqlite3 has no addon, and the newest 22. */
 const OTHER_NODES = ["22.13.1", "22.23.3"] as const;
-/** Its module loader needs the CommonJS build of the client. */
-const JEST = "jest@30.5.2";
 const VITE = join(ROOT, "node_modules/vite/dist/node/index.js");
 
 const folder = mkdtempSync(join(tmpdir(), "gyre-package-"));
 const release = join(folder, "release");
 const app = join(folder, "app");
+/** Inside the application, whose Gyre it uses, so that the application itself has no other packages. */
+const runners = join(app, "runners");
 
 /** The declarations must keep the buffer type of a value's bytes, or `new Blob` does not compile. */
 const TYPED = `import { createClient, type GetResult, type GyreClient, GyreError } from "gyre/client";
@@ -176,6 +183,8 @@ function nodeOf(version: string): string {
 beforeAll(() => {
   run(["node", "scripts/release.mjs", "--out", release], ROOT, 600_000);
   npm(emptyFolder("app"), "install", join(release, TARBALL));
+  const quickly = ["--prefer-offline", "--ignore-scripts"];
+  npm(emptyFolder("app/runners"), "install", ...quickly, ...RUNNER_PACKAGES);
   writeFileSync(
     join(app, "app.mjs"),
     `import { createClient } from "gyre/client";
@@ -378,7 +387,6 @@ describe("require", () => {
 
   test("loads a working client in Jest without configuration", async () => {
     const at = emptyFolder("jest", { type: "commonjs" });
-    npm(at, "install", "--prefer-offline", "--ignore-scripts", JEST);
     // The client has no dependencies.
     cpSync(join(app, "node_modules/gyre"), join(at, "node_modules/gyre"), { recursive: true });
     writeFileSync(join(at, "client.test.js"), JEST_TEST);
@@ -396,7 +404,7 @@ describe("require", () => {
         ...process.env,
         ENDPOINTS: `${cluster.node(1).url} http://127.0.0.1:${closed}`,
       };
-      const jest = ["node_modules/jest/bin/jest.js", "--no-cache", "--testTimeout=60000"];
+      const jest = [join(runners, JEST), "--no-cache", "--testTimeout=60000"];
       const { status, stderr } = spawnSync(join(PINNED, "node"), jest, {
         cwd: at,
         env,
@@ -408,6 +416,13 @@ describe("require", () => {
       await cluster.stop();
     }
   });
+});
+
+describe("gyre/testing", () => {
+  for (const runner of RUNNERS)
+    test(`passes its guide's examples in ${runner.name}`, () => expectGuideToPass(runner, runners));
+
+  test("passes the tests of the example Worker", () => expectWorkerTestsToPass(app));
 });
 
 describe("a bundled application runs a node", () => {

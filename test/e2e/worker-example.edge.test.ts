@@ -8,6 +8,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { buildSync } from "esbuild";
+import { createTestStore } from "../../runtimes/testing.ts";
 import { installGyre } from "../harness/installed-gyre.ts";
 import { ask, askWhenReady, until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
@@ -65,15 +66,15 @@ async function run(commands: string): Promise<string> {
   return stdout;
 }
 
-/** A new isolate, which knows nothing about the nodes' health. */
-async function startExample(): Promise<Worker> {
+/** A new isolate, which knows nothing about the nodes' health. By default they are the cluster's. */
+async function startExample(nodes?: Record<string, string[]>): Promise<Worker> {
   const urlsOf = (index: number) => [cluster.clientUrlOf(index).replace("127.0.0.1", "localhost")];
   const started = await startWorker({
     script: BUNDLE?.text ?? "",
     compatibilityDate: WRANGLER.compatibility_date,
     bindings: {
-      NODES: Object.fromEntries(REGIONS.map((region, index) => [region, urlsOf(index)])),
-      GYRE_TOKEN: workerToken,
+      NODES: nodes ?? Object.fromEntries(REGIONS.map((region, index) => [region, urlsOf(index)])),
+      ...(nodes === undefined && { GYRE_TOKEN: workerToken }),
       TEAM_PASSWORD: PASSWORD,
     },
     ca: testCertificate().ca,
@@ -241,6 +242,25 @@ test("ten wrong passwords block logins from that address only", async () => {
     await visitor.expect(401, "/login", { user: "ann", password: "guess" });
   await visitor.expect(429, "/login", { user: "ann", password: PASSWORD });
   await new Visitor(worker).logIn();
+});
+
+test("workerd sees the time and the outages of a test store", async () => {
+  const store = await createTestStore({
+    namespaces: { links: {}, sessions: {}, logins: { kind: "atomic" } },
+  });
+  try {
+    const nodes = { eu: [await store.listen()], us: [], ap: [] };
+    const visitor = await new Visitor(await startExample(nodes)).logIn();
+    const form = { url: "https://example.com/" };
+    const end = store.outage();
+    await visitor.expect(500, "/links", form);
+    end();
+    await visitor.expect(201, "/links", form);
+    await store.advance(DAY_MS);
+    await visitor.expect(401, "/links", form);
+  } finally {
+    await store.close();
+  }
 });
 
 // This kills a node, so it must come last.
