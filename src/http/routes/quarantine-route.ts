@@ -52,13 +52,13 @@ async function readValues(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): 
       key,
       siblings: siblings.map(shown).map(({ valueBytes: _, ...sibling }) => sibling),
     }));
-  return await pageResponse(req, { rows, cursor: page.cursor });
+  return await jsonPageResponse(req, { rows, cursor: page.cursor });
 }
 
 async function readRows(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise<Response> {
   const page = pageOf(deps, req, steps, queryOf(parseQuery(req.query, ROWS_OPTIONS)));
   const rows = page.rows.map((row) => ({ ...row, siblings: row.siblings.map(shown) }));
-  return await pageResponse(req, { node: deps.membership.self, rows, cursor: page.cursor });
+  return await jsonPageResponse(req, { node: deps.membership.self, rows, cursor: page.cursor });
 }
 
 async function dropRows(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {
@@ -131,7 +131,8 @@ function shown(sibling: QuarantinedSibling) {
   return value === undefined ? sibling : { ...sibling, value: base64Field(value, valueBytes) };
 }
 
-async function pageResponse(req: HttpRequest, page: object): Promise<Response> {
+/** The test of released names finds JSON fields through a function with "json" in its name that takes `unknown`. */
+async function jsonPageResponse(req: HttpRequest, page: unknown): Promise<Response> {
   const headers = plainHeaders(req, "application/json");
   return await segmentsResponse(req, 200, headers, jsonSegments(page));
 }
