@@ -142,7 +142,7 @@ test("the time in the queue counts against the timeout", async () => {
   ];
   await turn();
   limit.units = 1_000;
-  world.advance(1_000);
+  world.stall(1_000);
   await Promise.all(pending);
   const { gets, puts, lists } = world.store;
   const timeouts = [...gets, ...puts, ...lists].map(({ timeoutMs }) => timeoutMs);
