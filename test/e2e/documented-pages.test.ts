@@ -233,8 +233,10 @@ describe.skipIf(TOOLS.length < 3)("the JavaScript of", () => {
   test.each(pages.filter((page) => !MANY_PROGRAMS.includes(page)))("%s", async (page) => {
     const written = `${PREPARED[page] ?? ""}\n${textIn(page, "js", "ts")}`;
     const program = here(written.includes("createNode") ? await nodeHere(written) : written);
-    const client = join(ROOT, "src/client/client.ts");
-    writeFileSync(join(directory, "page.ts"), program.replaceAll('"gyre/client"', `"${client}"`));
+    const resolved = program
+      .replaceAll('"gyre/client"', `"${join(ROOT, "src/client/client.ts")}"`)
+      .replaceAll('"gyre/testing"', `"${join(ROOT, "runtimes/testing.ts")}"`);
+    writeFileSync(join(directory, "page.ts"), resolved);
     const { status, stderr } = run(join(PINNED, "node"), "page.ts");
     expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
     const [key = "", words] = LEFT[page] ?? [];
