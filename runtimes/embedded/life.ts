@@ -5,11 +5,13 @@ import { realWallMs } from "../system/real-timers.ts";
 import { systemClock } from "../system/system-clock.ts";
 
 const OVER: Timer = { cancel: () => undefined };
-/** Two readings of the same clock differ by less, even on a busy machine. */
+/** Two ways to read the same clock differ by less. */
 const FAKE_DATE_MIN_MS = 1_000;
 
 function isDateFaked(): boolean {
-  return Math.abs(realWallMs() - Date.now()) > FAKE_DATE_MIN_MS;
+  // The real time is read on both sides, so that a stall between two readings does not look like a fake.
+  const [beforeMs, dateMs, afterMs] = [realWallMs(), Date.now(), realWallMs()];
+  return dateMs < beforeMs - FAKE_DATE_MIN_MS || dateMs > afterMs + FAKE_DATE_MIN_MS;
 }
 
 export class Life {

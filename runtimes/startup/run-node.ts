@@ -11,7 +11,6 @@ import type { Transport } from "../../src/env/transport.ts";
 import { startWorker } from "../../src/env/worker.ts";
 import { BODY_LIMITS, createNode, type GyreNode, PEER_LISTENER_LIMITS } from "../../src/node.ts";
 import { refuseSeveralMembers } from "../../src/offline/machine-directory.ts";
-import type { NodeData } from "../../src/offline/node-data.ts";
 import { openData, openScratchData, PROBED_FILES } from "../../src/offline/open-data.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import type { ClientFetch } from "../http-server/listener.ts";
@@ -185,7 +184,8 @@ async function openTransport(
 }
 
 interface Storage {
-  readonly data: NodeData & Pick<ReturnType<typeof openData>, "abandon" | "ownSecret">;
+  readonly data: ReturnType<typeof openScratchData> &
+    Pick<ReturnType<typeof openData>, "abandon" | "ownSecret">;
   readonly volume: Opened & { fault(): string | null };
   /** 0 if unknown. */
   diskBytes(): number;

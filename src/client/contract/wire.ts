@@ -1,7 +1,8 @@
 /** Wire encodings: paths, headers and base64. */
-import { untrackedRandomBytes } from "./next-js.ts";
+
 import { type KeptNumbers, parseJson } from "../../core/encoding/json-numbers.ts";
 import { cannotUse, checkString, tagOf } from "./checks.ts";
+import { untrackedRandomBytes } from "./next-js.ts";
 
 /** A Uint8Array over an ArrayBuffer, as Blob and fetch require, in a form that TypeScript before 5.7 accepts. */
 export type Bytes = ReturnType<typeof Uint8Array.of>;
