@@ -13,10 +13,13 @@ const { isLogic } = await import(join(ROOT, "scripts/test-files.mjs"));
 const { omittedFiles } = await import(join(ROOT, "scripts/test-reports.mjs"));
 
 /** Found independently of the steps, and also outside `test/`. */
-const ALL_FILES = globSync(
+const FOUND_FILES = globSync(
   "{bench,bin,deploy,docs,runtimes,scripts,src,test}/**/*.test.{ts,tsx,js,mjs}",
   { cwd: ROOT, exclude: (path) => path.includes("node_modules") },
 );
+/** An application's own tests. They need the installed package, so package.test.ts runs them instead of a step. */
+const EXAMPLE_FILE = "docs/examples/worker/worker.test.ts";
+const ALL_FILES = FOUND_FILES.filter((path) => path !== EXAMPLE_FILE);
 const END_TO_END_FILES = ALL_FILES.filter((path) => path.startsWith("test/e2e/"));
 const UNIT_FILES = ALL_FILES.filter((path) => !END_TO_END_FILES.includes(path));
 const GATE = ["quick", "full"];
@@ -50,7 +53,9 @@ function releaseSuites(nodesOn?: "bun"): string[] {
 
 test("the gate runs every test file", () => {
   expect(ALL_FILES).toContain("test/gate.test.ts");
-  expect(leftOut(ALL_FILES, GATE)).toEqual([]);
+  expect(leftOut(FOUND_FILES, GATE)).toEqual([EXAMPLE_FILE]);
+  const packageTest = readFileSync(join(ROOT, "test/e2e/package.test.ts"), "utf8");
+  expect(packageTest).toContain("expectWorkerTestsToPass(");
 });
 
 test("npm test runs every unit test that is not slow", () => {
