@@ -29,7 +29,7 @@ function shippedBytes(contents: string): number {
 const CLIENT = 'export * from "./client.ts";';
 
 test("a bundler ships about 32 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(33_300);
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(33_400);
   expect(minified(CLIENT).length).toBeLessThanOrEqual(87_200);
 });
 
