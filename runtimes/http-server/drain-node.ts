@@ -7,6 +7,7 @@ import {
   nextTurn,
   setInterval,
   setTimeout,
+  sleep,
 } from "../system/real-timers.ts";
 import { DRAIN_IDLE_MS, DRAIN_POLL_MS } from "./listener.ts";
 import { STOPPING } from "./refusals.ts";
@@ -18,6 +19,18 @@ type HttpSocket = Socket & { readonly _httpMessage?: ServerResponse | null };
 
 /** The size of the kernel's accept queue. */
 const QUEUED_MAX = 511;
+/** While Deno has something to run, it polls its sockets only once in 61 turns. */
+const DENO_TURNS_PER_POLL = 64;
+
+/** Resolves after the event loop has handled what its sockets had ready. */
+async function afterPoll(): Promise<void> {
+  if ("Deno" in globalThis) {
+    for (let turn = 0; turn < DENO_TURNS_PER_POLL; turn++) await nextTurn();
+    // Waiting makes it poll again, as late as possible. That alone would not do: after a stall, the timer is due at once.
+    await sleep(1);
+  }
+  await nextTurn();
+}
 
 export class NodeDrain {
   /** From now on, each response must be the last of its connection. */
@@ -73,7 +86,7 @@ export class NodeDrain {
     const limit = this.#accepted + QUEUED_MAX;
     // The first turn may begin after its poll for I/O.
     await nextTurn();
-    for (let before = -1; before < this.#accepted && this.#accepted < limit; await nextTurn()) {
+    for (let before = -1; before < this.#accepted && this.#accepted < limit; await afterPoll()) {
       before = this.#accepted;
     }
   }
