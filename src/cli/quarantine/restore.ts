@@ -33,7 +33,7 @@ export const quarantineRestoreCommand = makeCommand({
     yes: booleanFlag("With --overwrite: do not ask for confirmation"),
     json: booleanFlag("One JSON object per row and line, with its outcome"),
   },
-  examples: ["gyre quarantine restore cart:7", "gyre quarantine restore --prefix user/ -n shop"],
+  examples: ["gyre quarantine restore --all", "gyre quarantine restore --prefix user/ -n default"],
   run: async (args, platform) => {
     demandChoice(args, args.all);
     const selection = await select(platform, args);
