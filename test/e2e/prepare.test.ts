@@ -46,6 +46,7 @@ export function writeEntryPoints() {
   mkdirSync("dist/runtimes");
   appendFileSync(process.env.BUILDS, "x");
 }`,
+  "scripts/bundle-testing.mjs": "export function writeCommonJsTesting() {}",
 };
 
 let folder: string;
