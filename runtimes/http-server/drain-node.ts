@@ -26,7 +26,7 @@ const DENO_TURNS_PER_POLL = 64;
 async function afterPoll(): Promise<void> {
   if ("Deno" in globalThis) {
     for (let turn = 0; turn < DENO_TURNS_PER_POLL; turn++) await nextTurn();
-    // Waiting makes it poll again, as late as possible. That alone would not do: after a stall, the timer is due at once.
+    // Waiting makes it poll again, as late as possible. That alone would not do: after a stall, nothing waits.
     await sleep(1);
   }
   await nextTurn();
