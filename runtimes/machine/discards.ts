@@ -7,8 +7,9 @@ import type { Logger } from "../../src/env/logger.ts";
 /** A directory with this suffix is being deleted. */
 const DISCARDED = ".drained";
 /**
- * What is kept of a member, and where in the machine's directory. Draining empties only the database in use, so the
- * others may hold what no other node has. They stay out of `backups`, which operators delete on a full disk.
+ * The files that outlast a drained member's directory, and the folder that each moves to. Draining empties only the
+ * database in use, so a damaged one may hold the only copy of a write. It stays out of `backups`, which operators
+ * delete on a full disk.
  */
 const KEPT = [
   { names: /^backups$/, place: "backups" },
