@@ -15,7 +15,7 @@
  *   alternate with them on the same nodes. etcd's comparison always holds.
  * - `single`: the same puts, and gets, in alternation with the bundle of a release. Neither uses a transaction.
  *
- * etcd gets gRPC, except in `transactions` and `contention`.
+ * etcd is asked over gRPC, on one connection to each member (etcd/connection.ts).
  */
 import process from "node:process";
 import { bundleOf } from "../scripts/cached-bundle.ts";
@@ -96,10 +96,8 @@ async function roundTrips(server: Server | undefined, load: Partial<LoadOptions>
 }
 
 async function transactionsAlone(node?: Server, follower?: Server): Promise<void> {
-  const stores = [
-    node && new GyreTransactor(node.port, "bank"),
-    follower && new EtcdTransactor(follower.port),
-  ];
+  const member = follower && new EtcdTransactor(follower.port);
+  const stores = [node && new GyreTransactor(node.port, "bank"), member];
   const measure = async (
     what: string,
     goal: number | "",
@@ -121,6 +119,7 @@ async function transactionsAlone(node?: Server, follower?: Server): Promise<void
   }
   await measure("transaction on the same 2 keys again", 4.5, (store) => put(store, "same", 2));
   await measure("read of 2 keys together", "", (store) => store.read(keysOf("same", 2)));
+  member?.close();
 }
 
 async function contention(ours: readonly Server[], theirs: readonly Server[]): Promise<void> {
@@ -131,6 +130,7 @@ async function contention(ours: readonly Server[], theirs: readonly Server[]): P
   const title = (how: string) => `failures of 12 clients on ten keys: ${how}`;
   // Both stores at once, because they mostly wait.
   const cells = await Promise.all([checked(nodes), checked(members)]);
+  for (const member of members) member.close();
   row(title("a read, then two checked puts"), "1 %", ...cells);
   if (!hasGyre) return;
   const added = await contend(nodes, "added", values.contend, (node, ...keys) =>
@@ -155,7 +155,7 @@ async function acrossRegions(program: string | null): Promise<void> {
     const path = "/v1/kv/atomic/key-{n}";
     const cells = async (load: Partial<LoadOptions>, wire: NonNullable<LoadOptions["wire"]>) => [
       await roundTrips(node, { ...load, path }),
-      await roundTrips(follower, { ...load, wire, path: `${wire}-{n}` }),
+      await roundTrips(follower, { ...load, wire, path: "key-{n}" }),
     ];
     const title = (what: string) => `round trips of ${rtt} ms: ${what}`;
     row(title("write by the node that wrote last"), 1.3, ...(await cells({}, "etcd-increment")));

@@ -1,17 +1,40 @@
 /** How bench/load.ts reaches a server: with a socket for each request in flight, or with one for all of them. */
 import { connect, type Socket } from "node:net";
-import process from "node:process";
-import type { Asked, Wire } from "../test/support/wires.ts";
-import type { EtcdSession } from "./etcd-session.ts";
+import { type Asked, openWire, type Wire, type WireName } from "../test/support/wires.ts";
+import { ETCD_CALLERS } from "./etcd/callers.ts";
+import { EtcdConnection } from "./etcd/connection.ts";
 
+export type Protocol = WireName | keyof typeof ETCD_CALLERS;
+
+/** Has at most one request in flight. */
 export interface Connection {
   start(): Promise<void>;
   stop(): void;
   send(asked: Asked, done: (ok: boolean) => void): void;
 }
 
-/** At most one request in flight. */
-export class SerialConnection implements Connection {
+/** Assigns them to the ports round robin. Those to the same member of etcd share a socket. */
+export function connectionsTo(
+  ports: readonly number[],
+  count: number,
+  wire: Protocol,
+): Connection[] {
+  const shared = new Map<number, EtcdConnection>();
+  return Array.from({ length: count }, (_, i): Connection => {
+    const port = ports[i % ports.length] ?? 0;
+    if (wire === "http" || wire === "nats")
+      return new SerialConnection(openWire(wire, `127.0.0.1:${port}`, i), port);
+    const member = shared.get(port) ?? new EtcdConnection(port);
+    shared.set(port, member);
+    return {
+      start: async () => undefined,
+      stop: () => member.close(),
+      send: ETCD_CALLERS[wire](member),
+    };
+  });
+}
+
+class SerialConnection implements Connection {
   readonly #wire: Wire;
   readonly #port: number;
   #done: ((ok: boolean) => void) | null = null;
@@ -50,47 +73,6 @@ export class SerialConnection implements Connection {
       if (read.reply !== undefined) this.#socket?.write(read.reply);
       if (read.answered !== undefined) this.#done?.(read.answered);
     }
-  }
-}
-
-/** Any number of requests to etcd in flight. Those that are ready together go out in one write, as in gRPC for Go. */
-export class MultiplexedConnection implements Connection {
-  readonly #session: EtcdSession;
-  readonly #port: number;
-  #socket: Socket | null = null;
-  #isFlushDue = false;
-
-  constructor(session: EtcdSession, port: number) {
-    this.#session = session;
-    this.#port = port;
-  }
-
-  async start(): Promise<void> {
-    this.#socket = await open(this.#port, (chunk) => {
-      this.#session.receive(chunk);
-      this.#flushSoon();
-    });
-    this.#flushSoon();
-  }
-
-  stop(): void {
-    this.#socket?.destroy();
-    this.#socket = null;
-  }
-
-  send({ path, body }: Asked, done: (ok: boolean) => void): void {
-    this.#session.call(path, body, done);
-    this.#flushSoon();
-  }
-
-  #flushSoon(): void {
-    if (this.#isFlushDue) return;
-    this.#isFlushDue = true;
-    process.nextTick(() => {
-      this.#isFlushDue = false;
-      const output = this.#session.takeOutput();
-      if (output.length > 0) this.#socket?.write(output);
-    });
   }
 }
 

@@ -1,7 +1,9 @@
 /**
- * A minimal replicated store, as an upper bound for this machine: a Hono route, one SQLite row per key, and one commit
+ * A minimal replicated store, as a point of comparison: a Hono route, one SQLite row per key, and one commit
  * per event-loop turn. Puts are batched to the peers and acknowledged after the first peer responds. No versions,
  * checksums, auth, routing or repair. Uses the node's own sockets, driver and SQLite settings.
+ *
+ * It is no limit for Gyre, which has been measured faster. Its get asks no other node, so it says nothing about quorums.
  *
  *     node bench/least.ts PORT DIRECTORY [OTHER-PORT,...]      or bun; peers listen 100 ports above
  */

@@ -1,19 +1,19 @@
 /**
  * A load generator on raw sockets, small enough not to be the bottleneck on two cores. The same client measures every
- * server, each in its own protocol (test/support/wires.ts).
+ * server, each in its own protocol (connections.ts).
  *
  * Without `perSecond` the loop is closed: each connection sends its next request after the previous response. With it
  * the loop is open: requests fall due at that rate and wait for a free connection, and their latency counts from the
  * due time.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { type Asked, openWire, type WireName } from "../test/support/wires.ts";
-import { type Connection, MultiplexedConnection, SerialConnection } from "./connections.ts";
-import { type EtcdReads, EtcdSession } from "./etcd-session.ts";
+import type { Asked } from "../test/support/wires.ts";
+import { type Connection, connectionsTo, type Protocol } from "./connections.ts";
 
 export interface LoadOptions {
   /** Connections are assigned to the ports round robin. */
   readonly ports: readonly number[];
+  /** Requests in flight. With etcd they share one connection to each port. */
   readonly connections: number;
   readonly seconds: number;
   readonly warmupSeconds: number;
@@ -23,9 +23,7 @@ export interface LoadOptions {
   readonly keys: number;
   readonly bodyBytes: number;
   /** "http" unless given. */
-  readonly wire?: WireName;
-  /** Speaks to etcd on one connection for each port, with such gets. `connections` then counts requests in flight. */
-  readonly multiplexed?: EtcdReads | undefined;
+  readonly wire?: Protocol;
   /** Selects an open loop at this rate. */
   readonly perSecond?: number;
   /** Requests each key once, in order, and then stops. Ignores `seconds`. */
@@ -52,24 +50,6 @@ const TICK_MS = 1;
 /** How long to wait for open requests after the end. Longer than the servers' deadlines. */
 const DRAIN_TIMEOUT_MS = 10_000;
 
-/** One entry for each request that may be in flight, so a multiplexed connection appears several times. */
-function connectionsOf(options: LoadOptions): Connection[] {
-  const { ports, connections, method, multiplexed, wire = "http" } = options;
-  const shared =
-    multiplexed === undefined
-      ? []
-      : ports.map((port) => {
-          const session = new EtcdSession(`127.0.0.1:${port}`, method, multiplexed);
-          return new MultiplexedConnection(session, port);
-        });
-  return Array.from({ length: connections }, (_, i) => {
-    const port = ports[i % ports.length] ?? 0;
-    return (
-      shared[i % ports.length] ?? new SerialConnection(openWire(wire, `127.0.0.1:${port}`, i), port)
-    );
-  });
-}
-
 export class Load {
   readonly #options: LoadOptions;
   readonly #connections: readonly Connection[];
@@ -90,12 +70,12 @@ export class Load {
   constructor(options: LoadOptions) {
     this.#options = options;
     this.#body = "x".repeat(options.bodyBytes);
-    this.#connections = connectionsOf(options);
+    this.#connections = connectionsTo(options.ports, options.connections, options.wire ?? "http");
   }
 
   async run(): Promise<LoadResult> {
     const { isFill, perSecond, warmupSeconds, seconds } = this.#options;
-    await Promise.all([...new Set(this.#connections)].map((connection) => connection.start()));
+    await Promise.all(this.#connections.map((connection) => connection.start()));
     const startMs = performance.now();
     const cpuBefore = process.cpuUsage();
     if (isFill === true) this.#fromMs = startMs;

@@ -1,7 +1,7 @@
 /**
  * Measures the throughput of one node and of three. Each is compared with a bare Hono route, measured in the
  * same run with the same client, so that the ratio holds on a noisy machine. 64 connections, 100-byte values, fsync on.
- * The minimal store (least.ts) is measured too, as an upper bound.
+ * The minimal store (least.ts) is measured too, as a point of comparison.
  *
  *     npm run bench -- throughput [--runtime node,bun] [--seconds 4] [--rounds 3] [--warmup 20] [--only single,cluster,million]
  */
@@ -97,11 +97,11 @@ async function measure(
       for (let round = 0; round < rounds; round++) {
         const base = await loadAndWatch([bare], method);
         const ours = await loadAndWatch(servers, method);
-        const bound = await loadAndWatch(least, method);
+        const minimal = await loadAndWatch(least, method);
         ratios.push(ours.perSecond / base.perSecond);
-        leastRatios.push(bound.perSecond / base.perSecond);
-        rows.push(`${ours.perSecond}/${bound.perSecond}/${base.perSecond}`);
-        cpu.push(`${ours.cpuUs}/${bound.cpuUs}/${base.cpuUs}`);
+        leastRatios.push(minimal.perSecond / base.perSecond);
+        rows.push(`${ours.perSecond}/${minimal.perSecond}/${base.perSecond}`);
+        cpu.push(`${ours.cpuUs}/${minimal.cpuUs}/${base.cpuUs}`);
         if (ours.failures > 0) rows.push(`(${ours.failures} failures)`);
       }
       const median = medianOf(ratios);

@@ -7,19 +7,18 @@ import process from "node:process";
 import { promisify } from "node:util";
 import { CliError } from "../src/program/platform/errors.ts";
 import { takeReleased } from "../test/harness/released-program.ts";
-import { NATS_BUCKET, openWire, type WireName } from "../test/support/wires.ts";
-import type { EtcdReads } from "./etcd-session.ts";
+import { NATS_BUCKET, openWire } from "../test/support/wires.ts";
+import type { Protocol } from "./connections.ts";
 import type { LoadOptions } from "./load.ts";
 import { type Runtime, Server, type Workspace } from "./servers.ts";
 
 export interface Store {
   readonly title: string;
-  readonly wire: WireName;
+  readonly wire: Protocol;
   /** Request path. `{n}` is the key's number. */
   readonly path: string;
   readonly servers: readonly Server[];
   readonly isForSmallValues?: true;
-  readonly multiplexed?: EtcdReads | undefined;
   /** The ports to ask now, if not those of all servers. */
   choosePorts?(): Promise<number[]>;
   /** One-time setup after all servers are ready. */
@@ -106,7 +105,7 @@ export function released(workspace: Workspace, port: number, commit: string): St
   return { ...OURS, title: `Gyre ${commit} on Node`, servers };
 }
 
-/** The minimal store (least.ts) as an upper bound. Runs on Bun, where it is faster. */
+/** The minimal store (least.ts), as a point of comparison. Runs on Bun, where it is faster. */
 export function least(workspace: Workspace, port: number): Store {
   return {
     ...OURS,
@@ -114,11 +113,6 @@ export function least(workspace: Workspace, port: number): Store {
     isForSmallValues: true,
     servers: workspace.least("bun", COPIES, port),
   };
-}
-
-/** The same nodes through their JSON gateway. */
-export function overHttp(store: Store): Store {
-  return { ...store, title: `${store.title}, HTTP`, wire: "etcd-json" };
 }
 
 /** Default settings: writes are fsynced on a majority, and gets are linearizable. */

@@ -1,4 +1,4 @@
-/** Other ways to ask the running servers of bench/peers.ts: with another guarantee, or with another client. */
+/** Other ways to ask the running servers of bench/peers.ts: with another guarantee, or at another member. */
 import type { Store } from "./peers-stores.ts";
 import { isLeader } from "./regions/stores.ts";
 import { createNamespace } from "./usual.ts";
@@ -32,24 +32,12 @@ export function variantsOfEtcd(store: Store): Variant[] {
     for (const { port } of store.servers) if (await isLeader(port)) return [port];
     throw new Error(`${store.title} has no leader`);
   };
-  const atLeader = {
-    ...store,
-    title: `${store.title}, at the leader only`,
-    choosePorts: leaderPorts,
-  };
-  // The other variants differ from a store whose requests share a connection in one respect each.
-  if (store.multiplexed === undefined) return [atLeader];
   return [
-    atLeader,
-    {
-      ...store,
-      title: `${store.title}, a connection for each request in flight`,
-      multiplexed: undefined,
-    },
+    { ...store, title: `${store.title}, at the leader only`, choosePorts: leaderPorts },
     {
       ...store,
       title: `${store.title}, serializable`,
-      multiplexed: "serializable",
+      wire: "etcd-serializable",
       isForGetsOnly: true,
     },
   ];

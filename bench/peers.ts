@@ -4,7 +4,7 @@
  *
  *     npm run bench -- peers [--stores node,bun,etcd,nats] [--seconds 1] [--rounds 11] [--warmup 10] [--etcd PATH] [--nats-server PATH]
  *
- * First measures peak throughput with 64 requests in flight in a closed loop, also with other guarantees and clients
+ * First measures peak throughput with 64 requests in flight in a closed loop, also with other guarantees
  * (peers-variants.ts). Then measures latency, from each request's due time, at half of the slowest store's peak. Gyre
  * also runs at a fifth of that peak, to show how much of its p99 is due to load. Values are 100 bytes. Then Gyre and etcd
  * take turns with machines of `--cores` (peers-cores.ts), and last get the longer values of `--sizes`. Prints Markdown
@@ -41,7 +41,6 @@ import {
   gyre,
   least,
   nats,
-  overHttp,
   released,
   type Store,
   unsynced,
@@ -56,10 +55,10 @@ const values = await readCommandLine({
   options: {
     stores: {
       type: "choices",
-      of: ["node", "bun", "unsynced", "released", "least", "etcd", "etcd-http", "nats"],
+      of: ["node", "bun", "unsynced", "released", "least", "etcd", "nats"],
       default: "node,bun,etcd,nats",
       description:
-        "node and bun: Gyre on that runtime; unsynced: --durability process; released: --commit; least: bench/least.ts; etcd-http: its JSON gateway",
+        "node and bun: Gyre on that runtime; unsynced: --durability process; released: --commit; least: bench/least.ts",
     },
     commit: {
       type: "text",
@@ -77,7 +76,7 @@ const values = await readCommandLine({
       type: "choices",
       of: ["nothing", "variants", "cores"],
       default: "nothing",
-      description: "variants: other guarantees and clients; cores: Gyre with --cores",
+      description: "variants: other guarantees, and etcd at its leader; cores: Gyre with --cores",
     },
     cores: {
       type: "choice",
@@ -90,12 +89,6 @@ const values = await readCommandLine({
     rounds: { type: "count", default: 11, description: "Measurements of each" },
     warmup: { type: "count", default: 10, description: "Seconds of warm-up for Gyre" },
     etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
-    "etcd-connections": {
-      type: "choice",
-      of: ["shared", "each"],
-      default: "shared",
-      description: "One connection to each member of etcd, or one for each request in flight",
-    },
     "nats-server": { type: "text", hint: "PATH", description: "Path of nats-server, likewise" },
     keys: { type: "count", default: 10_000, description: "Keys in each store" },
     port: { type: "count", default: 7500, description: "First of the 200 ports used" },
@@ -126,10 +119,7 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   const { stores, port } = values;
   const found: Store[] = [];
   // Report missing programs before starting anything.
-  const etcdPath =
-    stores.includes("etcd") || stores.includes("etcd-http")
-      ? findProgram("etcd", values.etcd)
-      : null;
+  const etcdPath = stores.includes("etcd") ? findProgram("etcd", values.etcd) : null;
   const natsPath = stores.includes("nats")
     ? findProgram("nats-server", values["nats-server"])
     : null;
@@ -141,10 +131,7 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   if (stores.includes("least")) found.push(least(workspace, port + 15));
   if (etcdPath !== null) {
     const options = { "quota-backend-bytes": 8 * 2 ** 30 };
-    const overGrpc = await etcd(workspace, etcdPath, port + 20, { options });
-    const multiplexed = values["etcd-connections"] === "shared" ? "linearizable" : undefined;
-    if (stores.includes("etcd")) found.push({ ...overGrpc, multiplexed });
-    if (stores.includes("etcd-http")) found.push(overHttp(overGrpc));
+    found.push(await etcd(workspace, etcdPath, port + 20, { options }));
   }
   if (natsPath !== null) {
     found.push(await nats(workspace, natsPath, port + 30, false));
@@ -167,9 +154,9 @@ function variantsOf(stores: readonly Store[]): Variant[] {
   ];
 }
 
-function smallLoad({ servers, path, wire, multiplexed }: Store, method: Method): LoadOptions {
+function smallLoad({ servers, path, wire }: Store, method: Method): LoadOptions {
   const usual = loadOn(servers, method, values.seconds);
-  return { ...usual, warmupSeconds: SETTLING_SECONDS, keys: values.keys, path, wire, multiplexed };
+  return { ...usual, warmupSeconds: SETTLING_SECONDS, keys: values.keys, path, wire };
 }
 
 async function load(

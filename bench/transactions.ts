@@ -1,12 +1,14 @@
 /**
- * Transactions over several keys. Gyre gets them from its default client, with its retries and hedges. etcd gets JSON
- * from `fetch`, whose cost is small beside a round trip between regions.
+ * Transactions over several keys. Gyre gets them from its default client, with its retries and hedges. etcd gets them
+ * over gRPC.
  */
 import { createClient, type GyreClient } from "../src/client/client.ts";
 import { GyreError, isClientError } from "../src/client/contract/errors.ts";
 import type { Transaction } from "../src/client/contract/transaction-types.ts";
 import { mayBeExecuted } from "../src/client/transport/failures.ts";
 import { CliError } from "../src/program/platform/errors.ts";
+import { EtcdConnection } from "./etcd/connection.ts";
+import { type Comparison, put, range, readTransaction, transaction } from "./etcd/messages.ts";
 import { median } from "./usual.ts";
 
 /** Gyre's default deadline is 5 s. etcd's is longer, so the client ends a request just after that. */
@@ -35,27 +37,6 @@ export interface Transactor {
   read(keys: readonly string[]): Promise<Account[] | "refused">;
   write(writes: readonly Write[]): Promise<Outcome>;
 }
-
-/** @throws CliError for a status that no contention explains. */
-async function post<Body>(url: string, body: object): Promise<Body | "unknown"> {
-  try {
-    const response = await fetch(url, {
-      method: "POST",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify(body),
-      signal: AbortSignal.timeout(TIMEOUT_MS),
-    });
-    const text = await response.text();
-    if (response.ok) return JSON.parse(text);
-    if (response.status === 503) return "unknown";
-    throw new CliError(`${url} responds with ${response.status}: ${text}`);
-  } catch (error) {
-    if (error instanceof Error && error.name === "TimeoutError") return "unknown";
-    throw error;
-  }
-}
-
-const numberIn = (base64 = ""): number => Number(atob(base64));
 
 /** @throws an error that no contention explains. */
 function outcomeOf(error: unknown): Outcome {
@@ -88,12 +69,12 @@ export class GyreTransactor implements Transactor {
   }
 
   write(writes: readonly Write[]): Promise<Outcome> {
-    const transaction = this.#client.transaction();
+    const pending = this.#client.transaction();
     for (const { key, number, read } of writes) {
-      if (read !== undefined) transaction.check(key, read.version ?? null);
-      transaction.put(key, String(number));
+      if (read !== undefined) pending.check(key, read.version ?? null);
+      pending.put(key, String(number));
     }
-    return commit(transaction);
+    return commit(pending);
   }
 
   /** A transfer without a read. etcd has no such operation. */
@@ -102,42 +83,47 @@ export class GyreTransactor implements Transactor {
   }
 }
 
-function commit(transaction: Transaction): Promise<Outcome> {
-  return transaction.commit().then(({ ok }) => (ok ? "committed" : "conflict"), outcomeOf);
-}
-
-interface EtcdResponse {
-  readonly succeeded?: boolean;
-  readonly responses: { response_range: { kvs?: { value: string; mod_revision: string }[] } }[];
+function commit(pending: Transaction): Promise<Outcome> {
+  return pending.commit().then(({ ok }) => (ok ? "committed" : "conflict"), outcomeOf);
 }
 
 export class EtcdTransactor implements Transactor {
-  readonly #url: string;
+  readonly #connection: EtcdConnection;
 
   constructor(port: number) {
-    this.#url = `http://127.0.0.1:${port}/v3/kv/txn`;
+    this.#connection = new EtcdConnection(port);
   }
 
   async read(keys: readonly string[]): Promise<Account[] | "refused"> {
-    const success = keys.map((key) => ({ requestRange: { key: btoa(key) } }));
-    const body = await post<EtcdResponse>(this.#url, { success });
-    if (typeof body === "string") return "refused";
-    return body.responses.map(({ response_range: { kvs } }) => ({
-      number: numberIn(kvs?.[0]?.value),
-      version: kvs?.[0]?.mod_revision,
+    const request = transaction(
+      [],
+      keys.map((key) => range(key)),
+    );
+    const response = await this.#connection.ask(request, AbortSignal.timeout(TIMEOUT_MS));
+    if (response === null) return "refused";
+    return readTransaction(response).found.map((found) => ({
+      number: Number(found?.value ?? 0),
+      version: found?.revision.toString(),
     }));
   }
 
   async write(writes: readonly Write[]): Promise<Outcome> {
-    const compare = writes.flatMap(({ key, read }) =>
-      read ? [{ key: btoa(key), target: "MOD", modRevision: read.version ?? "0" }] : [],
+    const checks = writes.flatMap(({ key, read }): Comparison[] =>
+      read
+        ? [{ key, target: "revision", relation: "equal", operand: Number(read.version ?? 0) }]
+        : [],
     );
-    const success = writes.map(({ key, number }) => ({
-      requestPut: { key: btoa(key), value: btoa(String(number)) },
-    }));
-    const body = await post<EtcdResponse>(this.#url, { compare, success });
-    if (typeof body === "string") return body;
-    return body.succeeded === true ? "committed" : "conflict";
+    const request = transaction(
+      checks,
+      writes.map(({ key, number }) => put(key, String(number))),
+    );
+    const response = await this.#connection.ask(request, AbortSignal.timeout(TIMEOUT_MS));
+    if (response === null) return "unknown";
+    return readTransaction(response).hasSucceeded ? "committed" : "conflict";
+  }
+
+  close(): void {
+    this.#connection.close();
   }
 }
 

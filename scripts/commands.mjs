@@ -20,10 +20,15 @@ function node(what, ...args) {
  * @type {Record<string, Command>}
  */
 export const BENCHMARKS = {
+  all: node(
+    "every command of docs/development/benchmarks.md, one after another",
+    "bench/all/main.ts",
+  ),
   throughput: node("gets and puts a second, on one node and on three", "bench/main.ts"),
   peers: node("Gyre beside etcd and NATS KV", "bench/peers.ts"),
   atomic: node("atomic keys, counters and transactions", "bench/atomic.ts"),
   bulk: node("batches, lists and other bulk work", "bench/bulk/main.ts"),
+  application: node("gets and puts through the default client", "bench/client/application.ts"),
   client: node("the client's own processor time, beside bare fetch", "bench/client/main.ts"),
   watch: node("watches and mirrors", "bench/watch/main.ts"),
   regions: node("round trips between regions for each request", "bench/regions/main.ts"),

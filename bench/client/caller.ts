@@ -2,14 +2,13 @@
 import process from "node:process";
 import { pathToFileURL } from "node:url";
 import { createClient } from "../../src/client/client.ts";
+import { runRound, type Shape, type Sizes, shapesOf } from "./shapes.ts";
 
-export interface Job {
+export interface Job extends Sizes {
   readonly url: string;
   /** The sources of the released client. */
   readonly releasedRoot: string;
   readonly rounds: number;
-  readonly calls: number;
-  readonly burst: number;
   /** Runs only the rows whose names contain this. */
   readonly only: string;
 }
@@ -32,20 +31,11 @@ async function bare(key: string, init?: RequestInit): Promise<unknown> {
   return await (await fetch(`${job.url}/v1/kv/default/${key}`, init)).arrayBuffer();
 }
 
-async function microsecondsOf(
-  call: Caller["get"],
-  calls: number,
-  callers: number,
-): Promise<number> {
-  let next = 0;
+async function microsecondsOf(caller: Caller, shape: Shape): Promise<number> {
   const before = process.cpuUsage();
-  await Promise.all(
-    Array.from({ length: callers }, async () => {
-      while (next < calls) await call(`key-${next++}`);
-    }),
-  );
+  await runRound(shape, caller[shape.op]);
   const after = process.cpuUsage();
-  return (after.user - before.user + after.system - before.system) / calls;
+  return (after.user - before.user + after.system - before.system) / shape.calls;
 }
 
 const released = await import(pathToFileURL(`${job.releasedRoot}src/client/client.ts`).href);
@@ -54,25 +44,16 @@ const callers: Record<string, Caller> = {
   released: through(released.createClient),
   current: through(createClient),
 };
-// Bursts come last, because their connections stay open.
-const shapes = [
-  ["one at a time", job.calls, 1],
-  ["16 callers", job.calls, 16],
-  ["in a burst", job.burst, job.burst],
-] as const;
 const figures: Figures = {};
-for (const [shape, calls, atOnce] of shapes)
-  for (const op of ["get", "put"] as const) {
-    const name = `${op}, ${shape}`;
-    if (!name.includes(job.only)) continue;
-    const row: Figures[string] = {};
-    figures[name] = row;
-    // The rounds are interleaved, so that a change of the machine's load affects all callers. The first warms up.
-    for (let round = 0; round <= job.rounds; round++)
-      for (const [who, caller] of Object.entries(callers)) {
-        const microseconds = await microsecondsOf(caller[op], calls, atOnce);
-        if (round > 0) row[who] = [...(row[who] ?? []), microseconds];
-      }
-  }
+for (const shape of shapesOf(job).filter(({ name }) => name.includes(job.only))) {
+  const row: Figures[string] = {};
+  figures[shape.name] = row;
+  // The rounds are interleaved, so that a change of the machine's load affects all callers. The first warms up.
+  for (let round = 0; round <= job.rounds; round++)
+    for (const [who, caller] of Object.entries(callers)) {
+      const microseconds = await microsecondsOf(caller, shape);
+      if (round > 0) row[who] = [...(row[who] ?? []), microseconds];
+    }
+}
 console.log(JSON.stringify(figures));
 process.exit();

@@ -3,16 +3,20 @@
  * bundle. A mock node responds, so that no node competes for the processor.
  *
  *     npm run bench -- client [--runtimes node,bun,deno] [--rounds 5] [--calls 3000] [--burst 3000] [--only get]
+ *
+ * The three alternate in one process. A run needs a limit of about 10,000 open files, because bare fetch and the released
+ * client open a connection for each call of a burst.
  */
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { buildSync } from "esbuild";
-import { gyreCommand, RUNTIMES, type Runtime } from "../../test/harness/dev-cluster.ts";
+import { RUNTIMES, type Runtime } from "../../test/harness/dev-cluster.ts";
 import { RELEASE_0_6, takeReleased } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import type { Figures, Job } from "./caller.ts";
+import { runOn } from "./on-runtime.ts";
 
 const { runtimes, only, ...counts } = await readCommandLine({
   name: "npm run bench -- client",
@@ -54,14 +58,8 @@ function bundleBytes(root: string): number {
   return gzipSync(outputFiles[0]?.contents ?? "", { level: 9 }).length;
 }
 
-function measure(runtime: Runtime, job: Job): void {
-  const [program, ...flags] = gyreCommand(runtime);
-  const script = join(import.meta.dirname, "caller.ts");
-  const output = execFileSync(program, [...flags.slice(0, -1), script, JSON.stringify(job)], {
-    encoding: "utf8",
-    env: { ...process.env, DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1" },
-  });
-  for (const [name, row] of Object.entries(JSON.parse(output) as Figures)) {
+async function measure(runtime: Runtime, job: Job): Promise<void> {
+  for (const [name, row] of Object.entries(await runOn<Figures>(runtime, "caller.ts", job))) {
     const bare = median(row["fetch"]);
     const released = median(row["released"]);
     const current = median(row["current"]);
@@ -82,7 +80,7 @@ try {
   console.log("| runtime | call | fetch | 0.6.0 | this version | to fetch | to 0.6.0 |");
   console.log("|---|---|---|---|---|---|---|");
   for (const runtime of runtimes)
-    measure(runtime, { ...counts, url, only, releasedRoot: released.root });
+    await measure(runtime, { ...counts, url, only, releasedRoot: released.root });
   const [now, before] = [join(import.meta.dirname, "../.."), released.root].map(bundleBytes);
   console.log(`\nA Worker's bundle has ${now} bytes gzipped, and ${before} with 0.6.0.`);
 } finally {

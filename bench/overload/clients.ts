@@ -1,10 +1,7 @@
-/**
- * Clients for a server that may refuse, stall or drop them. Each request in flight has a connection of its own. A
- * client that gives up closes its connection, and a request that finds no idle connection opens one.
- */
+/** Clients for a server that may refuse, stall or drop them. transports.ts has their connections. */
 import { setTimeout as pause } from "node:timers/promises";
-import { RawSocket } from "./raw-socket.ts";
-import { type Message, type Session, sessionsOf, type Workload } from "./workload.ts";
+import { IN_FLIGHT_MAX, type Transport, transportOf } from "./transports.ts";
+import type { Workload } from "./workload.ts";
 
 export interface Sample {
   /** The request's number. Requests of an open loop go to the ports round robin. */
@@ -28,65 +25,45 @@ export interface Phase {
   readonly seconds: number;
 }
 
-interface Connection {
-  readonly socket: RawSocket;
-  readonly session: Session;
-  readonly idle: Connection[];
-  pending: Buffer | null;
-  request: { readonly n: number; readonly dueMs: number; readonly onEnd?: () => void } | null;
+interface InFlight {
+  readonly n: number;
+  readonly dueMs: number;
+  readonly giveUp: () => void;
+  readonly onEnd: (() => void) | undefined;
 }
 
 /** A generator that sent older requests would spend the clients' patience itself, and blame the server. */
 const SEND_LAG_MAX_MS = 250;
-/** Below the usual limits on open files and ephemeral ports. */
-const IN_FLIGHT_MAX = 16_000;
-/** Below the servers' listen backlogs. */
-const CONNECTS_AT_ONCE = 100;
 const SWEEP_MS = 20;
 
 const emptyRun = (): Run => ({ samples: [], problems: { indeterminate: 0, notReady: 0 } });
 
 /** One run at a time. Connections stay open between runs, until `close`. */
 export class Clients {
-  readonly #ports: readonly number[];
-  readonly #openSession: () => Session;
+  readonly #transport: Transport;
+  readonly #portCount: number;
   readonly #patienceMs: number;
-  readonly #keepsAlive: boolean;
-  /** One stack per port. */
-  readonly #idle: readonly Connection[][];
   /** In the order of their due times. */
-  readonly #busy = new Set<Connection>();
+  readonly #busy = new Set<InFlight>();
   #run = emptyRun();
   #startMs = 0;
   #next = 0;
   #onDrained: (() => void) | null = null;
 
   constructor(workload: Workload, patienceMs: number, keepsAlive = true) {
-    this.#keepsAlive = keepsAlive;
-    this.#ports = workload.ports;
-    this.#openSession = sessionsOf(workload);
+    this.#transport = transportOf(workload, keepsAlive);
+    this.#portCount = workload.ports.length;
     this.#patienceMs = patienceMs;
-    this.#idle = workload.ports.map(() => []);
   }
 
-  /** Opens idle connections, spread over the ports. */
+  /** Opens the connections of that many clients, spread over the ports. */
   async connect(count: number): Promise<this> {
-    for (let first = 0; first < count; first += CONNECTS_AT_ONCE) {
-      const length = Math.min(CONNECTS_AT_ONCE, count - first);
-      const open = (slot: number) =>
-        new Promise<void>((resolve) => {
-          const connection = this.#open(slot, resolve);
-          connection.idle.push(connection);
-        });
-      await Promise.all(Array.from({ length }, (_, i) => open(first + i)));
-      // Lets the server accept them.
-      await pause(SWEEP_MS);
-    }
+    await this.#transport.connect(count);
     return this;
   }
 
   close(): void {
-    for (const idle of this.#idle) for (const { socket } of idle.splice(0)) socket.close();
+    this.#transport.close();
   }
 
   /** Each client sends its next request as soon as the last has ended, however it ended. They start over `rampMs`. */
@@ -157,82 +134,32 @@ export class Clients {
     return this.#run;
   }
 
-  #open(slot: number, onSettled?: () => void): Connection {
-    const index = slot % this.#ports.length;
-    const socket = new RawSocket(this.#ports[index] ?? 0, {
-      onData: (chunk) => this.#read(connection, chunk),
-      onLost: () => this.#end(connection, "lost"),
-      onSettled,
-    });
-    const [session, idle] = [this.#openSession(), this.#idle[index] ?? []];
-    const connection: Connection = { socket, session, idle, pending: null, request: null };
-    if (session.hello.length > 0) socket.write(session.hello);
-    return connection;
-  }
-
   #send(slot: number, dueMs: number, onEnd?: () => void): void {
-    const idle = this.#idle[slot % this.#ports.length];
-    let connection = idle?.pop();
-    while (connection !== undefined && !connection.socket.isOpen) connection = idle?.pop();
-    if (connection === undefined) this.#closeSpare();
-    connection ??= this.#open(slot);
     const n = this.#next++;
-    connection.request = onEnd === undefined ? { n, dueMs } : { n, dueMs, onEnd };
-    this.#busy.add(connection);
-    connection.socket.write(connection.session.request(n));
-  }
-
-  /** Connections that are idle at other ports count against the limit on open files too. */
-  #closeSpare(): void {
-    const open = this.#idle.reduce((sum, { length }) => sum + length, this.#busy.size);
-    if (open < IN_FLIGHT_MAX) return;
-    const idle = this.#idle.find(({ length }) => length > 0);
-    idle?.pop()?.socket.close();
-  }
-
-  #read(connection: Connection, chunk: Buffer): void {
-    let data = connection.pending === null ? chunk : Buffer.concat([connection.pending, chunk]);
-    connection.pending = null;
-    while (data.length > 0) {
-      const message = connection.session.read(data);
-      if (message === null) {
-        connection.pending = data.buffer === chunk.buffer ? Buffer.from(data) : data;
-        return;
+    const giveUp = this.#transport.send(slot % this.#portCount, n, (outcome, problem) => {
+      if (problem !== undefined) {
+        const { problems } = this.#run;
+        problems.indeterminate += problem.split('"indeterminate":true').length - 1;
+        problems.notReady += problem.split('"code":"not_ready"').length - 1;
       }
-      data = data.subarray(message.bytes);
-      if (message.reply !== undefined) connection.socket.write(message.reply);
-      if (message.answered !== undefined) this.#answered(connection, message);
-    }
-  }
-
-  #answered(connection: Connection, { answered, problem }: Message): void {
-    if (connection.request === null) return;
-    if (problem !== undefined) {
-      const { problems } = this.#run;
-      problems.indeterminate += problem.split('"indeterminate":true').length - 1;
-      problems.notReady += problem.split('"code":"not_ready"').length - 1;
-    }
-    if (this.#keepsAlive) connection.idle.push(connection);
-    else connection.socket.close();
-    const isLate = performance.now() - connection.request.dueMs > this.#patienceMs;
-    if (isLate) this.#end(connection, "late");
-    else this.#end(connection, answered === true ? "ok" : "error");
+      const isLate = outcome !== "lost" && performance.now() - dueMs > this.#patienceMs;
+      this.#end(request, isLate ? "late" : outcome);
+    });
+    const request: InFlight = { n, dueMs, giveUp, onEnd };
+    this.#busy.add(request);
   }
 
   #giveUp(): void {
     const oldestMs = performance.now() - this.#patienceMs;
-    for (const connection of this.#busy) {
-      if ((connection.request?.dueMs ?? 0) > oldestMs) return;
-      connection.socket.close();
-      this.#end(connection, "late");
+    for (const request of this.#busy) {
+      if (request.dueMs > oldestMs) return;
+      request.giveUp();
+      this.#end(request, "late");
     }
   }
 
-  #end(connection: Connection, outcome: Sample["outcome"]): void {
-    const { request } = connection;
-    if (request === null) return;
-    connection.request = null;
-    this.#busy.delete(connection);
+  #end(request: InFlight, outcome: Sample["outcome"]): void {
+    this.#busy.delete(request);
     this.#record(request.n, request.dueMs, outcome);
     request.onEnd?.();
     if (this.#busy.size === 0) this.#onDrained?.();

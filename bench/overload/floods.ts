@@ -49,7 +49,7 @@ export function judgeFlood(
   { quiet, loud }: Flooded,
   usualP99Ms: number | null,
 ): Finding[] {
-  const who = reconnects ? "clients that connect for each put" : `${VERBS[kind]} connections`;
+  const who = reconnects ? "clients that connect for each put" : `${VERBS[kind]} clients`;
   const beside = `${whole(connections)} ${who}`;
   const failed = failures(quiet.samples);
   const p99Ms = quantileMs(quiet.samples, 0.99);

@@ -8,8 +8,8 @@
  * failed request counts as infinitely slow.
  *
  * - `puts-2x`, `puts-3x`, `gets-2x`, `gets-3x`: the peak is the best two seconds of 64 connections in a closed loop,
- *   after a warm-up. Then requests fall due at two or three times that rate, at all nodes. A client closes its
- *   connection one second after the due time. Useful requests are those that succeed in time. Afterwards the rate falls
+ *   after a warm-up. Then requests fall due at two or three times that rate, at all nodes. A client gives
+ *   up one second after the due time. Useful requests are those that succeed in time. Afterwards the rate falls
  *   to half the peak. Service is normal from the first second in which 99 % of requests succeed within 100 ms.
  * - `put-64`, `put-3000`, `put-6000`, `connect-3000`, `list-48`, `list-500`, `batches`: that many connections flood one
  *   namespace at one node, and ignore Retry-After. A list asks for 1,000 keys, and `batches` has 16 connections that
@@ -21,13 +21,14 @@
  *   for three seconds after another region is stopped with SIGSTOP. That figure varies widely, because chance decides
  *   which of two equally distant nodes a get asks first.
  *
- * The generator shares the cores, and each client that gives up costs it a new connection. As root it raises its
+ * The generator shares the cores, and each client of Gyre that gives up costs it a new connection. As root it raises its
  * priority. It drops a request that it cannot send within 250 ms, or while 16,000 are in flight. If it sends less than
  * 95 % of the load, the result does not count. The store that runs first does worse, because the generator is still
  * cold.
  *
- * etcd is asked over gRPC, and through its JSON gateway for lists and batches. Its namespaces are key prefixes. It too
- * gets one connection for each request in flight, which costs it more than the shared connections of its own clients.
+ * Gyre gets a connection for each request in flight, which HTTP/1.1 needs. etcd is asked over gRPC, where the clients of
+ * a namespace share one connection to each member, and one that gives up cancels its call. Only `connect-3000` opens
+ * more. etcd's namespaces are key prefixes, and its batches are transactions.
  */
 import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";

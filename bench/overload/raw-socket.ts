@@ -99,6 +99,7 @@ export class RawSocket {
     const name = getSystemErrorName(status);
     if (!LOST.has(name)) throw new Error(`The connection to port ${this.#port} failed: ${name}`);
     this.close();
-    this.#events.onLost();
+    // A write can fail at once, before its caller has noted the request.
+    process.nextTick(() => this.#events.onLost());
   }
 }

@@ -1,6 +1,7 @@
 /** The requests of the overload and disk benchmarks, in the protocols of Gyre and etcd. */
-import { type Asked, openWire, type Read } from "../../test/support/wires.ts";
+import { openWire } from "../../test/support/wires.ts";
 import { BATCH_ITEMS, batchBody, VALUE } from "../bulk/batches.ts";
+import { type EtcdRequest, put, range, transaction } from "../etcd/messages.ts";
 
 export interface Workload {
   readonly store: "gyre" | "etcd";
@@ -12,14 +13,15 @@ export interface Workload {
   readonly keys: number;
 }
 
-export interface Message extends Read {
+interface Message {
+  readonly bytes: number;
+  readonly answered: boolean;
   /** The body of an HTTP response that reports an error, for the request or for an item of a batch. */
   readonly problem?: string;
 }
 
-/** The state of one connection, with at most one request in flight. */
+/** A workload of Gyre in HTTP/1.1. */
 export interface Session {
-  readonly hello: Buffer;
   /** The workload's request number `n`. */
   request(n: number): Buffer;
   /** The first message, or null while it is incomplete. */
@@ -34,37 +36,46 @@ const LAST_CHUNK = "\r\n0\r\n\r\n";
 
 export const isGetOfMixed = (n: number): boolean => n % 2 === 0;
 
-/** Returns a function that opens a session. HTTP requests are built once, here. */
-export function sessionsOf(workload: Workload): () => Session {
-  const { store, kind, keys } = workload;
-  const isSingle = kind !== "list" && kind !== "batch";
-  if (store === "etcd" && isSingle) {
-    return () => {
-      const wire = openWire("etcd", HOST, 0);
-      return { ...wire, request: (n) => wire.request(single(workload, n)) };
-    };
-  }
-  const wire = openWire("http", HOST, 0);
-  const counts = { get: keys, put: keys, mixed: 2 * keys, list: 1, batch: keys / BATCH_ITEMS };
-  const requests = Array.from({ length: Math.ceil(counts[kind]) }, (_, n) => {
-    if (isSingle) return wire.request(single(workload, n));
-    return store === "gyre" ? bulkOfGyre(workload, n) : bulkOfEtcd(workload, n);
+export function sessionOf(workload: Workload): Session {
+  const { kind } = workload;
+  const request = prebuilt(workload, (n) => {
+    if (kind === "list" || kind === "batch") return bulkOfGyre(workload, n);
+    const { isGet, key } = single(workload, n);
+    const asked = { method: isGet ? "GET" : "PUT", path: `/v1/kv/${key}`, body: VALUE } as const;
+    return openWire("http", HOST, 0).request(asked);
   });
-  const session: Session = {
-    hello: wire.hello,
-    request: (n) => requests[n % requests.length] ?? wire.hello,
-    read: (data) => readHttp(data, kind === "batch"),
-  };
-  return () => session;
+  return { request, read: (data) => readHttp(data, kind === "batch") };
 }
 
-function single({ store, namespace, kind, keys }: Workload, n: number): Asked {
+/** Returns the function that gives a workload's request number `n`. A batch is one transaction. */
+export function etcdRequestsOf(workload: Workload): (n: number) => EtcdRequest {
+  const { namespace, kind } = workload;
+  return prebuilt(workload, (n) => {
+    if (kind === "list") return range(`${namespace}/`, { listMax: LIST_KEYS });
+    if (kind === "batch") {
+      const keyOf = (i: number): string => `${namespace}/key-${n * BATCH_ITEMS + i}`;
+      return transaction(
+        [],
+        Array.from({ length: BATCH_ITEMS }, (_, i) => put(keyOf(i), VALUE)),
+      );
+    }
+    const { isGet, key } = single(workload, n);
+    return isGet ? range(key) : put(key, VALUE);
+  });
+}
+
+/** Builds each distinct request once, so that the generator spends no time on it under load. */
+function prebuilt<T>({ kind, keys }: Workload, build: (n: number) => T): (n: number) => T {
+  const counts = { get: keys, put: keys, mixed: 2 * keys, list: 1, batch: keys / BATCH_ITEMS };
+  const requests = Array.from({ length: Math.ceil(counts[kind]) }, (_, n) => build(n));
+  return (n) => requests[n % requests.length] as T;
+}
+
+function single({ namespace, kind, keys }: Workload, n: number): { isGet: boolean; key: string } {
   const isMixed = kind === "mixed";
   const isGet = isMixed ? isGetOfMixed(n) : kind === "get";
   const number = ((isMixed ? Math.floor(n / 2) : n) * KEY_STRIDE) % keys;
-  const key = `${namespace}/${isMixed && !isGet ? "other" : "key"}-${number}`;
-  const path = store === "gyre" ? `/v1/kv/${key}` : key;
-  return { method: isGet ? "GET" : "PUT", path, body: VALUE };
+  return { isGet, key: `${namespace}/${isMixed && !isGet ? "other" : "key"}-${number}` };
 }
 
 function post(path: string, json: string): Buffer {
@@ -76,18 +87,6 @@ function bulkOfGyre({ namespace, kind }: Workload, n: number): Buffer {
   if (kind === "batch") return post(`/v1/batch/${namespace}`, batchBody("put", n * BATCH_ITEMS));
   const path = `/v1/keys/${namespace}?limit=${LIST_KEYS}`;
   return openWire("http", HOST, 0).request({ method: "GET", path, body: "" });
-}
-
-/** Through etcd's JSON gateway. */
-function bulkOfEtcd({ namespace, kind }: Workload, n: number): Buffer {
-  if (kind === "list") {
-    const range = { key: btoa(`${namespace}/`), range_end: btoa(`${namespace}0`) };
-    return post("/v3/kv/range", JSON.stringify({ ...range, limit: LIST_KEYS, keys_only: true }));
-  }
-  const success = Array.from({ length: BATCH_ITEMS }, (_, i) => ({
-    requestPut: { key: btoa(`${namespace}/key-${n * BATCH_ITEMS + i}`), value: btoa(VALUE) },
-  }));
-  return post("/v3/kv/txn", JSON.stringify({ success }));
 }
 
 /** A batch has status 200 even if items failed, so with `hasItems` the body decides. */

@@ -9,7 +9,7 @@
  * start, and needs Linux. The client is in the region of the node that it asks. A figure is the median of up to seven
  * requests after a warm-up, and includes processor time and fsyncs.
  *
- * etcd is asked through its JSON gateway. Its batch is one transaction, and its list and stale get are serializable
+ * etcd is asked over gRPC, on one connection. Its batch is one transaction, and its list and stale get are serializable
  * reads. Its limits on transactions and requests are raised, because the defaults refuse the batch and the largest
  * value.
  */

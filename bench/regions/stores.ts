@@ -1,6 +1,8 @@
 /** Gyre and etcd in three regions, and the same requests in the protocol of each. */
 import { setTimeout as pause } from "node:timers/promises";
 import { BATCH_ITEMS, batchBody, sendBatch, VALUE } from "../bulk/batches.ts";
+import { EtcdConnection } from "../etcd/connection.ts";
+import { type EtcdRequest, put, range, transaction } from "../etcd/messages.ts";
 import { etcd } from "../peers-stores.ts";
 import { PEER_PORT, REGIONS, type Runtime, type Server, type Workspace } from "../servers.ts";
 import { startRelay } from "./relay.ts";
@@ -118,6 +120,7 @@ export async function etcdInRegions(
   return { servers, columns };
 }
 
+/** Through the JSON gateway, for requests that are not measured. */
 function postToEtcd(port: number, path: string, body: object): Promise<Response> {
   const init = { method: "POST", body: JSON.stringify(body) };
   return fetch(`http://127.0.0.1:${port}/v3/${path}`, init);
@@ -148,27 +151,18 @@ export async function moveLeader(ports: readonly number[], port: number): Promis
 }
 
 function etcdRequests(port: number): Requests {
-  const send = async (path: string, body: object, items = 1): Promise<Outcome> => {
-    const response = await postToEtcd(port, `kv/${path}`, body);
-    await response.arrayBuffer();
-    return response.ok ? 0 : items;
-  };
+  const connection = new EtcdConnection(port);
+  const send = async (request: EtcdRequest, items = 1): Promise<Outcome> =>
+    (await connection.ask(request)) === null ? items : 0;
   return {
-    put: (key, value) => send("put", { key: btoa(key), value: value.toString("base64") }),
-    get: (key) => send("range", { key: btoa(key) }),
+    put: (key, value) => send(put(key, value)),
+    get: (key) => send(range(key)),
     batch: (op, first) => {
-      const success = Array.from({ length: BATCH_ITEMS }, (_, i) => {
-        const key = btoa(`key-${first + i}`);
-        return op === "put"
-          ? { requestPut: { key, value: btoa(VALUE) } }
-          : { requestRange: { key } };
-      });
-      return send("txn", { success }, BATCH_ITEMS);
+      const keys = Array.from({ length: BATCH_ITEMS }, (_, i) => `key-${first + i}`);
+      const operations = keys.map((key) => (op === "put" ? put(key, VALUE) : range(key)));
+      return send(transaction([], operations), BATCH_ITEMS);
     },
-    localList: () => {
-      const range = { key: btoa("key-"), range_end: btoa("key.") };
-      return send("range", { ...range, limit: LIST_KEYS, keys_only: true, serializable: true });
-    },
-    staleGet: (key) => send("range", { key: btoa(key), serializable: true }),
+    localList: () => send(range("key-", { listMax: LIST_KEYS, isSerializable: true })),
+    staleGet: (key) => send(range(key, { isSerializable: true })),
   };
 }

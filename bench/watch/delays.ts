@@ -1,9 +1,8 @@
 /** The time from the start of a put until its watchers have it. */
-import type { Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { runLoad, type Server } from "../servers.ts";
 import { loadOn } from "../usual.ts";
-import { type StoreName, Writer, watch } from "./clients.ts";
+import { type StoreName, type WatchClient, Writer, watchClient } from "./clients.ts";
 
 /** An event that takes longer is lost, and fails the run. */
 const EVENT_TIMEOUT_MS = 10_000;
@@ -17,14 +16,20 @@ const CROWD_EVENT_PAUSE_MS = 1_000;
 /** Each put has a key of its own. */
 let lastNumber = 0;
 
+/** Whether watchers belong to one client, or each to its own. etcd then has one connection, or one for each. */
+export type Spread = "one client" | "a client each";
+
 /** Some watchers at one node. */
 class Audience {
-  readonly #sockets: Socket[] = [];
+  readonly #clients = new Set<WatchClient>();
+  #watchers = 0;
   #awaited = 0;
   #missing = 0;
   #onAll: (atMs: number) => void = () => undefined;
 
-  async join(store: StoreName, { port }: Server, count: number): Promise<void> {
+  async join(store: StoreName, { port }: Server, count: number, spread: Spread): Promise<void> {
+    const shared = spread === "one client" ? watchClient(store, port) : null;
+    this.#watchers += count;
     let left = count;
     const connectOneByOne = async (): Promise<void> => {
       while (left-- > 0) {
@@ -34,7 +39,9 @@ class Audience {
           seen = number;
           if (--this.#missing === 0) this.#onAll(performance.now());
         };
-        this.#sockets.push(await watch(store, port, onKey));
+        const client = shared ?? watchClient(store, port);
+        this.#clients.add(client);
+        await client.watch(onKey);
       }
     };
     await Promise.all(Array.from({ length: CONNECTS_AT_ONCE }, connectOneByOne));
@@ -47,7 +54,7 @@ class Audience {
       reject(new Error(`${this.#missing} watchers have missed an event`));
     }, EVENT_TIMEOUT_MS);
     this.#awaited = ++lastNumber;
-    this.#missing = this.#sockets.length;
+    this.#missing = this.#watchers;
     this.#onAll = resolve;
     const startMs = performance.now();
     const [atMs] = await Promise.all([promise, writer.put(this.#awaited)]);
@@ -56,7 +63,7 @@ class Audience {
   }
 
   leave(): void {
-    for (const socket of this.#sockets) socket.destroy();
+    for (const client of this.#clients) client.close();
   }
 }
 
@@ -67,7 +74,7 @@ export async function delays(
   seconds: number,
 ): Promise<number[]> {
   const [writer, audience] = [new Writer(store, from.port), new Audience()];
-  await audience.join(store, to, 1);
+  await audience.join(store, to, 1, "one client");
   // This one opens the connections.
   await audience.time(writer);
   const times: number[] = [];
@@ -93,6 +100,7 @@ export async function crowd(
   store: StoreName,
   [from, to]: readonly [writer: Server, watcher: Server],
   watchers: number,
+  spread: Spread,
   seconds: number,
 ): Promise<CrowdResult> {
   const wire = store === "etcd" ? ({ wire: "etcd", path: "key-{n}" } as const) : {};
@@ -106,7 +114,7 @@ export async function crowd(
   const usualMs = await gets();
   const beforeMiB = to.residentMiB();
   const audience = new Audience();
-  await audience.join(store, to, watchers);
+  await audience.join(store, to, watchers, spread);
   const writer = new Writer(store, from.port);
   const crowded = gets();
   const eventsMs: number[] = [];

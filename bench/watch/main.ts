@@ -4,13 +4,15 @@
  *     npm run bench -- watch [--only latency,regions,watchers,puts,mirror] [--stores gyre] [--runtime bun]
  *
  * Writers and watchers use bare sockets, and events carry values of 100 bytes. A row takes about half a minute, and
- * `watchers` three minutes for each store.
+ * `watchers` three minutes for each store. etcd is asked over gRPC (etcd/connection.ts).
  *
  * - `latency`: from the start of a put until a watcher at another node has the event, one put at a time. The stores
  *   alternate, and the roles rotate, so that etcd's leader has each of them.
  * - `regions`: the same with the watcher in another region, divided by `--rtt`.
- * - `watchers`: 10,000 connections to one node watch one prefix, and get an event a second. Measures the time until the
- *   last has it, the node's added memory, and the p99 of 300 gets a second. Needs `ulimit -n` above 10,000.
+ * - `watchers`: 10,000 watchers of one prefix at one node get an event a second. Measures the time until the last has
+ *   it, the node's added memory, and the p99 of 300 gets a second. Needs `ulimit -n` above 10,000. With a client each,
+ *   every watcher has a connection of its own. etcd also runs with one client, whose watches share a stream. Gyre has
+ *   no such stream.
  * - `puts`: plain puts and gets of 64 clients, in alternation with a cluster of `--before`.
  * - `mirror`: the mean time of a read from a mirror of 1,000 keys, relative to the median `client.get`.
  */
@@ -27,7 +29,7 @@ import { runLoad, type Server, Workspace } from "../servers.ts";
 import { ms } from "../table.ts";
 import { loadOn, median, row } from "../usual.ts";
 import type { StoreName } from "./clients.ts";
-import { type CrowdResult, crowd, delays } from "./delays.ts";
+import { type CrowdResult, crowd, delays, type Spread } from "./delays.ts";
 
 const GROUPS = ["latency", "regions", "watchers", "puts", "mirror"] as const;
 
@@ -69,7 +71,7 @@ const MIRROR_READS = 1_000_000;
 
 /** Runs `measure` on clusters of its own, so that no row inherits another's memory or data. */
 async function withClusters(
-  where: "one machine" | "regions" | "gyre alone",
+  where: "one machine" | "regions" | "gyre alone" | "etcd alone",
   measure: (clusters: Clusters) => Promise<void>,
 ): Promise<void> {
   const { runtime, port, rtt, stores } = values;
@@ -82,7 +84,7 @@ async function withClusters(
   const theirs = (path: string) =>
     isFar ? etcdInRegions(workspace, path, port + 10, rtt) : etcd(workspace, path, port + 10);
   const clusters = {
-    gyre: stores.includes("gyre") ? (await ours()).servers : [],
+    gyre: stores.includes("gyre") && where !== "etcd alone" ? (await ours()).servers : [],
     etcd: program === null ? [] : (await theirs(program)).servers,
   };
   const all = [...clusters.gyre, ...clusters.etcd];
@@ -132,18 +134,21 @@ async function regions(clusters: Clusters): Promise<void> {
   row(`put to watcher, median round trips of ${values.rtt} ms`, 2.2, ...cells);
 }
 
-async function watchers(clusters: Clusters): Promise<void> {
+async function watchers(clusters: Clusters, spread: Spread): Promise<void> {
+  if (STORES.every((store) => clusters[store].length === 0)) return;
   const results: (CrowdResult | null)[] = [];
   for (const store of STORES) {
     const servers = clusters[store];
     const pair = pairOf(servers, 0);
     results.push(
-      servers.length === 0 ? null : await crowd(store, pair, values.watchers, values.events),
+      servers.length === 0
+        ? null
+        : await crowd(store, pair, values.watchers, spread, values.events),
     );
   }
   const show = (what: string, goal: string, text: (result: CrowdResult) => string): void => {
     const cells = results.map((result) => (result === null ? NOT_MEASURED : text(result)));
-    row(`${values.watchers.toLocaleString("en-US")} watchers: ${what}`, goal, ...cells);
+    row(`${values.watchers.toLocaleString("en-US")} watchers, ${spread}: ${what}`, goal, ...cells);
   };
   show("slowest event to reach all", "1 s", ({ eventsMs }) => ms(Math.max(...eventsMs)));
   show("more memory", "200 MiB", ({ moreMiB }) => `${moreMiB} MiB`);
@@ -208,7 +213,10 @@ try {
   row("---", "---", "---", "---");
   if (wants("latency")) await withClusters("one machine", latency);
   if (wants("regions")) await withClusters("regions", regions);
-  if (wants("watchers")) await withClusters("one machine", watchers);
+  if (wants("watchers")) {
+    await withClusters("one machine", (clusters) => watchers(clusters, "a client each"));
+    await withClusters("etcd alone", (clusters) => watchers(clusters, "one client"));
+  }
   if (wants("puts")) await withClusters("gyre alone", puts);
   if (wants("mirror")) await withClusters("gyre alone", mirror);
 } catch (error) {

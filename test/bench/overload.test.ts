@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 /** Untyped, because the benchmarks' TypeScript project depends on that of the tests. */
 const load = (name: string) => import(`../../bench/overload/${name}.ts`);
 const { quantileMs, recoveryMs, successesBySecond } = await load("figures");
-const { sessionsOf } = await load("workload");
+const { sessionOf } = await load("workload");
 
 const sample = (dueMs: number, tookMs: number, outcome = "ok") => ({ dueMs, tookMs, outcome });
 
@@ -35,9 +35,7 @@ describe("the figures of the overload benchmark", () => {
 
 describe("the responses of the overload benchmark", () => {
   const read = (kind: string, text: string) =>
-    sessionsOf({ store: "gyre", ports: [], namespace: "a", kind, keys: 1 })().read(
-      Buffer.from(text),
-    );
+    sessionOf({ store: "gyre", ports: [], namespace: "a", kind, keys: 1 }).read(Buffer.from(text));
 
   test("a batch with a failed item is a failure", () => {
     const body = '{"results":[{"status":503,"error":{"code":"not_ready"}}]}';

@@ -4,10 +4,6 @@ import { openWire, type Wire, type WireName } from "./wires.ts";
 const PUT = { method: "PUT", path: "key-1", body: "value" } as const;
 const GET = { method: "GET", path: "key-1", body: "" } as const;
 
-const frame = (type: number, flags: number, payload: string): string =>
-  `${String.fromCharCode(0, 0, payload.length, type, flags, 0, 0, 0, 1)}${payload}`;
-const message = frame(0, 0, "\0\0\0\0\x01m");
-
 /** Real server responses, preceded by unsolicited messages. */
 const RESPONSES: readonly (readonly [WireName, string, string, boolean])[] = [
   ["http", "a value", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nvalue", true],
@@ -17,14 +13,6 @@ const RESPONSES: readonly (readonly [WireName, string, string, boolean])[] = [
   ["nats", "a refused put", 'MSG _INBOX.bench.0 1 12\r\n{"error":{}}\r\n', false],
   ["nats", "a value", "HMSG _INBOX.bench.0 1 21 23\r\nNATS/1.0\r\nSize: 1\r\n\r\nPI\r\n", true],
   ["nats", "no value", "HMSG _INBOX.bench.0 1 16 16\r\nNATS/1.0 404\r\n\r\n\r\n", false],
-  [
-    "etcd",
-    "an answer",
-    `${frame(4, 0, "")}${frame(6, 0, "12345678")}${frame(1, 4, "h")}${message}${frame(1, 5, "t")}`,
-    true,
-  ],
-  ["etcd", "an error", frame(1, 5, "t"), false],
-  ["etcd", "a stream that was reset", frame(3, 0, "\0\0\0\x07"), false],
 ];
 
 /** Consumes all complete messages, as a client does, and returns the remaining bytes. */
@@ -56,14 +44,11 @@ describe("a benchmark's client", () => {
   test("replies to the server's own requests", () => {
     const replies: string[] = [];
     readAll(openWire("nats", "", 0), Buffer.from("PING\r\n"), [], replies);
-    const asked = Buffer.from(frame(6, 0, "12345678"), "latin1");
-    readAll(openWire("etcd", "", 0), asked, [], replies);
-    const pong = frame(6, 1, "12345678").slice(0, 8);
-    expect(replies).toEqual(["PONG\r\n", `${pong}\0${"12345678"}`]);
+    expect(replies).toEqual(["PONG\r\n"]);
   });
 
   test("asks in each protocol for the key, and sends the value", () => {
-    for (const name of ["http", "etcd", "nats"] as const) {
+    for (const name of ["http", "nats"] as const) {
       const wire = openWire(name, "127.0.0.1:1", 0);
       expect(wire.request(PUT).toString("latin1")).toMatch(/key-1[\s\S]*value/);
       expect(wire.request(GET).toString("latin1")).toContain("key-1");
