@@ -6,7 +6,7 @@
  * - `regions`: the median duration of one client's requests, divided by `--rtt`, in the setup of regions/main.ts. etcd
  *   is asked at a follower. The write and the get use one key, and the first write a new key each time.
  * - `counter`: the same for an add to a counter at `consistency=one`.
- * - `transactions`: the same for transactions, of which each row sends 15 in turn.
+ * - `transactions`: the same for transactions, of which each row sends 15 in turn, without a warm-up.
  * - `contention`: 12 clients, four in each region, transfer between random pairs of ten keys. Gyre's are the
  *   default client, with its retries. Failures are clear refusals and unknown outcomes, but not failed checks.
  * - `hot`: successful increments of one key by 64 clients. Gyre gets `add=1`. etcd has no such operation, so each
@@ -14,6 +14,9 @@
  * - `many`: puts by 64 clients to 10,000 keys, through any node, so most atomic puts need a new term. Plain puts
  *   alternate with them on the same nodes. etcd's comparison always holds.
  * - `single`: the same puts, and gets, in alternation with the bundle of a release. Neither uses a transaction.
+ *
+ * The goals are 1.3 round trips for a get or a repeated write, 4.5 for a transaction, at most 1 % of failures under
+ * contention, ten times etcd's rate on a hot key, and half the rate of plain puts on many.
  *
  * etcd is asked over gRPC, on one connection to each member (etcd/connection.ts).
  */

@@ -2,7 +2,10 @@
  * Compares a node with many keys to one with few: memory, restart time, uncached gets, puts and stalls.
  *
  * The cache holds 100,000 keys, so the large node reads from the database where the small one hits its cache. Only the
- * large node is monitored for stalls, which adds slightly to its figures.
+ * large node is monitored for stalls, which adds slightly to its figures. The fill sends eight batches of 1,000 puts at
+ * once, and repeats those that are refused.
+ *
+ * The goals are 0.9 of the small node's gets and 0.85 of its puts, 400 MiB of memory, and no computation over 50 ms.
  */
 import { join } from "node:path";
 import { fill } from "./fill.ts";

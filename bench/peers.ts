@@ -22,6 +22,10 @@
  * over gRPC, on one connection to each member. Throughput is the median of the rounds. The p99 is taken over all rounds,
  * so one stall of the machine shifts it. `--stores node,released --commit COMMIT` compares two versions of Gyre.
  *
+ * etcd has its default settings, except for a quota of 8 GiB, and is not compacted during the run. Gyre gets HTTP/1.1,
+ * which needs a connection for each request in flight. No store has TLS or authentication. Processor time includes
+ * system calls, and is divided by the requests to the whole cluster.
+ *
  * Debian has the other stores as `etcd-server` and `nats-server`. With all stores, a run takes about twenty minutes.
  */
 import process from "node:process";

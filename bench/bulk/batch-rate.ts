@@ -57,6 +57,7 @@ export async function batchesToSingles(bench: Bench, op: "put" | "get"): Promise
   const bodies = Array.from({ length: options.keys / BATCH_ITEMS }, (_, index) =>
     batchBody(op, index * BATCH_ITEMS),
   );
+  await new Load({ ...options, seconds: bench.warmup, warmupSeconds: 0 }).run();
   const singles: Rate[] = [];
   const batches: Rate[] = [];
   for (let round = 0; round <= rounds; round++) {
@@ -66,7 +67,7 @@ export async function batchesToSingles(bench: Bench, op: "put" | "get"): Promise
       performance.now() < endMs ? bodies[index % bodies.length] : undefined;
     batches.push(await batchRate(servers, next));
   }
-  // The first round is the warm-up.
+  // The first round warms the batches up.
   const rateOf = (rates: readonly Rate[]) => median(rates.slice(1).map((each) => each.perSecond));
   return {
     title: `keys a second by batch, to single ${op}s`,

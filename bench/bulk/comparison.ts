@@ -10,6 +10,8 @@ export interface Bench {
   readonly directory: string;
   readonly seconds: number;
   readonly rounds: number;
+  /** In seconds. */
+  readonly warmup: number;
   readonly keys: number;
 }
 

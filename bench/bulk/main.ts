@@ -11,6 +11,8 @@
  * - `import`: the p99 of 300 small requests a second while `gyre import` runs, to the p99 before it.
  * - `copy`: the rate at which a fourth node receives rows, from the order to join until the cluster has settled, to the
  *   rate at which batches wrote them.
+ *
+ * The goals are ratios of at least 3 for batches and coalescing, at most 5 for the import, and at least 1 for the copy.
  */
 import process from "node:process";
 import { readCommandLine } from "../../test/support/command-line.ts";
@@ -47,6 +49,11 @@ const { only, runtime, port, ...sizes } = await readCommandLine({
       type: "count",
       default: 3,
       description: "Measurements of each side, after a warm-up",
+    },
+    warmup: {
+      type: "count",
+      default: 16,
+      description: "Seconds of single requests before `puts` and `gets`",
     },
     keys: { type: "count", default: 100_000, description: "Keys in the cluster that grows" },
     port: { type: "count", default: 7500, description: "First of the 100 ports used" },

@@ -4,7 +4,17 @@
  *
  *     npm run bench -- capacity [--keys 100000] [--times 1] [--only rebuild,add] [--runtime bun] [--filled DIR]
  *
- * docs/development/benchmarks.md describes the method. It needs Linux, and a C compiler for `cold`.
+ * Three nodes without clients hold `--keys` values of 200 bytes, and then `--times` as many. The rows are written
+ * straight into the files, in key order. docs/operations/capacity.md says what each phase times. `cold` and `far` run
+ * only at the smaller size. A run needs Linux, a C compiler for `cold`, and 3 KB for each key in TMPDIR.
+ *
+ * Processor time and bytes written (to files, and on Node also to sockets) are those of all nodes and the command.
+ * Stalls of the event loop count once a node listens. Every row in the files is compared with the original: on a
+ * rebuilt node at once, and on all nodes after their last phase.
+ *
+ * The run fails for a wrong, missing or extra copy, a node above 600 MiB, a stall of a second, or a running node that
+ * is suspected. It also fails if a row takes more than twice the processor time at the larger size, or if `far` has
+ * less than half the rate of `rebuild`.
  */
 import { existsSync, mkdirSync, rmSync, statfsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";

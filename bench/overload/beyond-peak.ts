@@ -19,8 +19,8 @@ const AFTER = { shareOfPeak: 0.5, seconds: 3 } as const;
 const GOALS = { useful: { 2: 0.7, 3: 0.5 }, worstSecond: 0.3, recoveryMs: 2_000 } as const;
 /** If the generator sent less of the load than this, the run does not show that a goal is met. */
 const SENT_SHARE_MIN = 0.95;
-/** Three nodes on two cores spend half of their processor time compiling at first. Puts are measured first. */
-const WARMUP_SECONDS = 30;
+/** Three nodes on two cores spend half of their processor time compiling at first, for puts and again for gets. */
+const WARMUP_SECONDS = { put: 30, get: 16 } as const;
 
 export interface Overload {
   readonly kind: Workload["kind"];
@@ -34,9 +34,11 @@ export interface Overload {
  * Successful requests a second in a closed loop. Measures until the rate has stopped rising and takes the best, because
  * the peak of cold code is too low, and multiples of it may be no overload.
  */
-export async function measurePeak(workload: Workload): Promise<number> {
+export async function measurePeak(
+  workload: Workload & { readonly kind: "put" | "get" },
+): Promise<number> {
   const clients = new Clients(workload, PATIENT_MS);
-  if (workload.kind === "put") await clients.closedLoop(USUAL_CLIENTS, WARMUP_SECONDS);
+  await clients.closedLoop(USUAL_CLIENTS, WARMUP_SECONDS[workload.kind]);
   let peak = 0;
   for (let window = 0, isRising = true; isRising && window < PEAK.windowsMax; window++) {
     const { samples } = await clients.closedLoop(USUAL_CLIENTS, PEAK.windowSeconds);

@@ -21,6 +21,9 @@
  *   for three seconds after another region is stopped with SIGSTOP. That figure varies widely, because chance decides
  *   which of two equally distant nodes a get asks first.
  *
+ * The goals are useful puts of 70 % of the peak at twice its rate and 50 % at three times, normal service within 2 s,
+ * and a quiet namespace without failures whose p99 is at most three times that beside `put-64`.
+ *
  * The generator shares the cores, and each client of Gyre that gives up costs it a new connection. As root it raises its
  * priority. It drops a request that it cannot send within 250 ms, or while 16,000 are in flight. If it sends less than
  * 95 % of the load, the result does not count. The store that runs first does worse, because the generator is still

@@ -15,6 +15,9 @@
  *   no such stream.
  * - `puts`: plain puts and gets of 64 clients, in alternation with a cluster of `--before`.
  * - `mirror`: the mean time of a read from a mirror of 1,000 keys, relative to the median `client.get`.
+ *
+ * The goals are 1.5 times etcd's latency, and 2.2 round trips between regions. The watchers should get an event within a
+ * second, take 200 MiB, and leave the p99 of gets within three times the usual.
  */
 import process from "node:process";
 import { createClient } from "../../src/client/client.ts";

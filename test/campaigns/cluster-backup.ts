@@ -1,6 +1,7 @@
 /**
  * Backs up six nodes under load while the sixth is joining, restores the backup onto one node and onto three, and
- * compares every key. Prints the time and the peak memory of each step.
+ * compares every key. Prints the time and the peak memory of each step. It needs the machine to itself: on full cores
+ * the backup yields, and the run fails if the rebalance ends first.
  *
  *     npm run campaign -- backup [--runtime node|bun|deno] [--keys 200000]
  */

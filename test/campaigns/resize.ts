@@ -1,7 +1,8 @@
 /**
  * Grows a full cluster from three nodes to six and shrinks it to three, under continuous load. One joining and one
  * leaving node are killed with -9. No acknowledged write may be lost, and no strict read may be stale. The
- * share of refused requests, the latency and the duration are speed goals.
+ * share of refused requests, the latency and the duration are speed goals. The p99 of gets should stay within three
+ * times the usual, or ten times where six nodes share two cores.
  *
  *     npm run campaign -- resize [--runtime node|bun|deno] [--keys 200000] [--goals]
  */
