@@ -49,9 +49,12 @@ test("calls end in any order, and only one with a response succeeds", () => {
     frame(FRAME.headers, END_STREAM, 1, EMPTY),
     frame(FRAME.headers, END_STREAM, 3, EMPTY),
   ]);
-  // One buffer for all reads, as a raw socket has.
-  const chunk = Buffer.alloc(1);
-  for (const byte of input) session.receive(chunk.fill(byte));
+  for (const byte of input) {
+    const chunk = Buffer.from([byte]);
+    session.receive(chunk);
+    // A raw socket reuses its buffer.
+    chunk.fill(0xff);
+  }
   expect(ended).toEqual(["c false", "a false", "b true"]);
 });
 
@@ -76,11 +79,13 @@ test("calls share the connection's window, and go on when it widens", () => {
 test("a call that is given up is reset, sends no more, and never ends", () => {
   const session = opened();
   const ended: boolean[] = [];
+  const { fields } = put("a", "x".repeat(40_000));
+  session.send(session.open("/", IGNORED), fields, true);
   const stream = session.open("/", { onEnd: (ok) => ended.push(ok) });
-  session.send(stream, put("a", "x".repeat(100_000)).fields, true);
+  session.send(stream, fields, true);
   session.cancel(stream);
   expect(payloadsIn(session.takeOutput(), FRAME.resetStream)).toEqual([hex("00000008")]);
-  for (const id of [0, stream]) session.receive(frame(FRAME.windowUpdate, 0, id, hex("00000064")));
+  session.receive(frame(FRAME.windowUpdate, 0, 0, hex("00000064")));
   session.receive(frame(FRAME.headers, END_STREAM, stream, EMPTY));
   expect([sentBytes(session), ended]).toEqual([0, []]);
 });
