@@ -34,9 +34,9 @@ function varint(value: number): number[] {
   return value < 128 ? [value] : [128 | (value % 128), ...varint(Math.floor(value / 128))];
 }
 
-function field(number: number, value: number | string | Buffer | readonly Buffer[]): Buffer {
+function field(number: number, value: number | string | readonly Buffer[]): Buffer {
   if (typeof value === "number") return Buffer.from([(number << 3) | VARINT, ...varint(value)]);
-  const parts = typeof value === "string" ? [Buffer.from(value, "latin1")] : [value].flat();
+  const parts = typeof value === "string" ? [Buffer.from(value, "latin1")] : value;
   const bytes = parts.reduce((sum, { length }) => sum + length, 0);
   return Buffer.concat([Buffer.from([(number << 3) | NESTED, ...varint(bytes)]), ...parts]);
 }
@@ -44,7 +44,10 @@ function field(number: number, value: number | string | Buffer | readonly Buffer
 const endOf = (prefix: string): string => `${prefix}\xff`;
 
 export function put(key: string, value: string | Buffer): EtcdRequest {
-  return { path: PUT_PATH, fields: [field(1, key), field(2, value)] };
+  return {
+    path: PUT_PATH,
+    fields: [field(1, key), field(2, typeof value === "string" ? value : [value])],
+  };
 }
 
 export function range(key: string, { listMax, isSerializable }: RangeOptions = {}): EtcdRequest {
@@ -79,8 +82,8 @@ export function transaction(
     path: "/etcdserverpb.KV/Txn",
     fields: [
       ...comparisons.map((each) => field(1, compare(each))),
-      ...success.map((each) => field(2, operation(each))),
-      ...failure.map((each) => field(3, operation(each))),
+      ...success.map((each) => field(2, [operation(each)])),
+      ...failure.map((each) => field(3, [operation(each)])),
     ],
   };
 }

@@ -139,7 +139,7 @@ export class EtcdSession {
       this.#handle(data.readUInt8(3), data.readUInt8(4), data.readUInt32BE(5), payload);
       data = data.subarray(bytes);
     }
-    this.#input = Buffer.from(data);
+    this.#input = data.length === 0 ? EMPTY : Buffer.from(data);
   }
 
   takeOutput(): Buffer {
