@@ -139,6 +139,15 @@ export class Cluster implements Membership {
     return node === this.self || this.#parts.members.get(node)?.entry.knowsWindows === true;
   }
 
+  takesFoldedWrites(node: NodeId): boolean {
+    return this.#parts.members.get(node)?.entry.takesFoldedWrites === true;
+  }
+
+  hasSlowDisk(node: NodeId): boolean {
+    if (node === this.self) return this.disk.isSlow;
+    return this.#parts.members.get(node)?.entry.report?.disk.isSlow === true;
+  }
+
   hasClients(node: NodeId): boolean {
     return this.#parts.members.get(node)?.entry.report?.process?.hasClients === true;
   }

@@ -69,6 +69,7 @@ export function ownEntry(state: OwnState): MemberEntry {
     knowsMachines: true,
     knowsStripes: true,
     knowsTransactions: true,
+    takesFoldedWrites: true,
     hasPlatform: config.host !== undefined || config.lacksFullFsync === true,
     evictsTokens: true,
     knowsTokens: true,

@@ -53,6 +53,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly listQuotaRows?: number;
   /** Lowers RUN_ROWS_MAX, so that few keys need several pages. */
   readonly runRows?: number;
+  /** Which atomic keys get folded writes; `cold` by default. The simulator has few keys, which are seldom cold. */
+  readonly foldedKeys?: "none" | "cold" | "all";
   /** Replaces COMMIT_BATCH_RECORDS_MAX, so that the simulator's few writes fill a batch. */
   readonly batchRecordsMax?: number;
   /** The size of the data directory's disk, which bounds the hint budget. 0 or absent when unknown. */

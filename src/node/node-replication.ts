@@ -83,6 +83,7 @@ export function createReplication(parts: ReplicationParts): Replication {
     lifeMs: config.messageLifeMs ?? MESSAGE_LIFE_MS,
     receipts: config.receipts ?? RECEIPT_LIMITS,
     runRows: config.runRows,
+    foldedKeys: config.foldedKeys,
     listQuotaRows: config.listQuotaRows,
     graceMs: config.graceMs ?? GRACE_DEFAULT_MS,
     time: cluster.time,

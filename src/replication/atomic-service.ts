@@ -7,13 +7,16 @@ import {
   PeerError,
   type WireFields,
 } from "../cluster/peers/wire/peer-channel.ts";
+import { ballotOf, termOf } from "../core/atomic/columns.ts";
 import { makeKey } from "../core/base/key.ts";
 import { COORDINATED_MAX, FORWARDS_REMEMBERED_MAX } from "../core/base/limits.ts";
 import { RecentMap } from "../core/collections/recent-map.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
+import { FOLDED_WRITE, type FoldedMessage, premiseFailed } from "./atomic/folded-message.ts";
+import { confirmsPremise } from "./atomic/folded-write.ts";
 import type { JobOutcome } from "./atomic/job.ts";
 import { PASS, type PassMessage } from "./atomic/pass-message.ts";
-import { castVote, durableVote, showRow, type Voter } from "./atomic/vote.ts";
+import { castVote, durableVote, showRow, type Vote, type Voter } from "./atomic/vote.ts";
 import { encodeVote, VOTE, type VoteMessage } from "./atomic/vote-message.ts";
 import type { DataGuard } from "./data-guard.ts";
 import { notFormed, notReady, tooOld } from "./messages/refusals.ts";
@@ -49,6 +52,7 @@ export class AtomicService {
   handlers(): MessageHandlers {
     return [
       this.#guard.serveEncoded(VOTE, (message, context) => this.#vote(message, context)),
+      this.#guard.serve(FOLDED_WRITE, (message, context) => this.#acceptFolded(message, context)),
       this.#guard.serve(PASS, (message, context) => this.#pass(message, context)),
       this.#guard.serve(DELEGATE, (message, context) => this.#arbitrate(message, context)),
     ];
@@ -67,6 +71,22 @@ export class AtomicService {
         : durableVote(r, castVote(r, key, route, proposal));
     if (vote instanceof Promise) return vote.then((durable) => encodeVote(durable, message));
     return encodeVote(vote, message);
+  }
+
+  /** A refusal stores nothing, not even the promise, so that it disturbs no rival. */
+  #acceptFolded(message: FoldedMessage, { from }: MessageContext): Vote | Promise<Vote> {
+    const r = this.#r;
+    const { key, proposal, premise } = message;
+    const route = this.#guard.owner(key);
+    if (r.membership.refusesWrites()) throw notFormed();
+    // A commit that fails takes rows back, so it must not come between the check and the merge.
+    r.store.settle();
+    const shown = castVote(r, key, route, null).vote;
+    const term = termOf(ballotOf(proposal.record));
+    if (!confirmsPremise(r, route, shown, { from, term, premise }))
+      throw premiseFailed(shown.promise);
+    r.counters.replicaWrites++;
+    return durableVote(r, castVote(r, key, route, proposal));
   }
 
   async #pass(message: PassMessage, context: MessageContext): Promise<JobOutcome> {

@@ -340,7 +340,6 @@ export class Store implements RecordStore {
     return this.#batch.isFlooded;
   }
 
-  /** The fsync that is under way has taken more than FSYNC_STALLED_MS. */
   get isStalled(): boolean {
     return this.#batch.isStalled;
   }

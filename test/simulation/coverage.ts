@@ -231,6 +231,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "atomic refused receipt_dropped": "receipt evicted from a full ledger",
       "atomic write issued again above the horizon": "write issued again above the horizon",
       "node atomicPrepares": "term asked for",
+      "node atomicFolded": "write folded with its promise",
       "node atomicRoundsLost": "round lost",
       "node atomicPassed": "operation passed to another owner",
       "atomic pass refused": "pass refused, so that owners compete",

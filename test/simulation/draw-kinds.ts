@@ -28,7 +28,7 @@ export function drawKinds(seed: number, shares = { moving: 0.35, reaping: 0.15 }
     hintAgeMs: random.chance(0.25) ? 1_500 : 0,
     outOfReach: 0,
     workload: { ...shaped.workload, operations: 0, keys: 0, races: 0, valuesInFiles: 0 },
-    kinds: drawClients(random),
+    kinds: { ...drawClients(random), foldedKeys: seed % 2 === 0 ? "all" : "cold" },
   };
   return random.chance(shares.reaping) ? withReaping(drawn, random) : drawn;
 }

@@ -165,6 +165,8 @@ export interface KindOptions {
   readonly refusePass: number;
   /** Shrunk in some worlds, so that ledgers fill and receipts expire within a run. */
   readonly receipts: ReceiptLimits;
+  /** See NodeConfig. */
+  readonly foldedKeys?: "none" | "cold" | "all";
   readonly transactions?: TransactionOptions;
 }
 

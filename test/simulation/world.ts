@@ -458,6 +458,7 @@ export class World {
       ...(options.repairBytesPerSecond && {
         antiEntropyBytesPerSecond: options.repairBytesPerSecond,
       }),
+      foldedKeys: options.kinds?.foldedKeys ?? "cold",
       runRows: 1 + (options.seed % 3),
       ...(options.listQuotaRows && { listQuotaRows: options.listQuotaRows }),
       ...(options.syncs?.batchRecords && { batchRecordsMax: options.syncs.batchRecords }),

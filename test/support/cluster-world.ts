@@ -492,6 +492,7 @@ function withoutLabels(fields: WireFields): WireFields {
     knowsStripes: false,
     knowsTransactions: false,
     hasPlatform: false,
+    takesFoldedWrites: false,
   });
 }
 

@@ -195,6 +195,7 @@ export class FakeStore implements RecordStore {
   }
 
   isBacklogged = false;
+  isStalled = false;
 
   setMetaSoon(name: string, value: Uint8Array): void {
     this.meta.set(name, value);

@@ -445,6 +445,8 @@ function membershipOf(
     takesPieces: () => true,
     takesSlices: () => true,
     knowsWindows: () => true,
+    takesFoldedWrites: () => true,
+    hasSlowDisk: () => false,
     hasClients: () => false,
     skipsNewRows: () => true,
     members: () => [

@@ -26,6 +26,7 @@ import {
   TREE_ROWS,
   TREE_SUMS,
 } from "../../src/replication/anti-entropy/exchange-messages.ts";
+import { FOLDED_WRITE } from "../../src/replication/atomic/folded-message.ts";
 import { PASS } from "../../src/replication/atomic/pass-message.ts";
 import { VOTE } from "../../src/replication/atomic/vote-message.ts";
 import { BACKUP_RUN, WINDOW } from "../../src/replication/backup/backup-messages.ts";
@@ -110,6 +111,7 @@ export const MESSAGES = kindsOnly({
   backupRun: BACKUP_RUN,
   manyHeldRows: MANY_HELD_ROWS,
   vote: VOTE,
+  foldedWrite: FOLDED_WRITE,
   pass: PASS,
   delegate: DELEGATE,
   changes: CHANGES,

@@ -126,6 +126,7 @@ export class ReplicationCluster {
   /** Selects the secret for the row digests of nodes created from now on. */
   digestKeyId = "key-1";
   readonly clocksOff = new Set<NodeId>();
+  readonly slowDisks = new Set<NodeId>();
   readonly unsure = new Set<NodeId>();
   /** Nodes of 0.1.0, which takes neither values in pieces nor shared messages. */
   readonly released = new Set<NodeId>();
@@ -401,6 +402,8 @@ export class ReplicationCluster {
       takesSlices: (node) => !this.released.has(node),
       knowsWindows: (node) => !this.released.has(node),
       skipsNewRows: (node) => !this.released.has(node),
+      takesFoldedWrites: (node) => !this.released.has(node),
+      hasSlowDisk: (node) => this.slowDisks.has(node),
       hasClients: () => false,
       members: () => [],
       refusesWrites: () => false,

@@ -64,6 +64,8 @@ export interface Abilities {
   readonly knowsTransactions: boolean;
   /** Has something to tell in the message `platform`. */
   readonly hasPlatform: boolean;
+  /** Knows the message `foldedWrite`. */
+  readonly takesFoldedWrites: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
    * add it.
@@ -126,6 +128,7 @@ const ABILITIES = [
   "knowsStripes",
   "knowsTransactions",
   "hasPlatform",
+  "takesFoldedWrites",
 ] as const;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;

@@ -82,6 +82,10 @@ export interface Membership {
   skipsNewRows(node: NodeId): boolean;
   /** The member has announced that it supports adds to sliding windows. Always true for self. */
   knowsWindows(node: NodeId): boolean;
+  /** The peer has announced that it knows the message `foldedWrite`. */
+  takesFoldedWrites(node: NodeId): boolean;
+  /** The latest report of the member, which may be self, warns of a slow disk. */
+  hasSlowDisk(node: NodeId): boolean;
   /** The peer's latest report says that it serves clients. */
   hasClients(node: NodeId): boolean;
   members(): readonly MemberStatus[];

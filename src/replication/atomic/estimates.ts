@@ -16,6 +16,11 @@ export function seemsUp(r: Needs<"membership" | "peerTimes">, node: NodeId): boo
   return r.membership.liveness(node) === "up" && !r.peerTimes.isSilent(node);
 }
 
+/** Whether that response is also likely to come in its usual time. */
+export function isPrompt(r: Needs<"membership" | "peerTimes">, node: NodeId): boolean {
+  return seemsUp(r, node) && !r.peerTimes.isOverdue(node);
+}
+
 /** False if too many of the key's owners seem down for a round to be won. */
 export function seemsAvailable(r: EstimateDeps, key: Key): boolean {
   const layout = r.membership.layout();

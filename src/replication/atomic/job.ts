@@ -109,6 +109,11 @@ export class Job implements Waiting {
     return "retry" in this.request.operation;
   }
 
+  /** It has lost no round here, and has not run out of owners to pass to. */
+  get isUntroubled(): boolean {
+    return this.acks === null && this.setbacks === 0;
+  }
+
   tick(): void {
     this.giveUp();
   }

@@ -1,4 +1,4 @@
-/** Writes one key, a round at a time (rules 4 and 5 of docs/internals/atomic.md). It lives while the key has jobs. */
+/** Writes one key, a round at a time (rules 4, 5 and 14 of docs/internals/atomic.md). It lives while the key has jobs. */
 import { applyOperations } from "../../core/atomic/apply.ts";
 import {
   ballotOf,
@@ -10,6 +10,7 @@ import {
 import { assert } from "../../core/base/assert.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ATOMIC_BATCH_MAX } from "../../core/base/limits.ts";
+import type { AckCounts } from "../../core/layout/quorum.ts";
 import type { AgreedTime } from "../../core/records/clock.ts";
 import { mergeRecords } from "../../core/records/record.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
@@ -18,9 +19,10 @@ import { sleep } from "../../env/worker.ts";
 import type { Route } from "../routing/route.ts";
 import { contentionMs, setbackMs } from "./backoff.ts";
 import { roundMinMs, withMarginMs } from "./estimates.ts";
+import { mayFold, type Premise, promiseHere } from "./folded-write.ts";
 import { type Job, lacksReceipt } from "./job.ts";
 import { mayMakeRow, mayRetryInReserve } from "./reserve.ts";
-import { type LostRound, type Question, type RoundDeps, runRound } from "./round.ts";
+import { type Fold, type LostRound, type Question, type RoundDeps, runRound } from "./round.ts";
 import type { Terms } from "./terms.ts";
 import { ownRow, reapedTerm } from "./vote.ts";
 
@@ -39,6 +41,8 @@ export interface ProposerHost {
 interface Footing {
   readonly base: CausalRecord | null;
   readonly ballot: number;
+  /** For a folded write: this node's own promise, which is the only one so far, and the layout under which it counts. */
+  readonly promised?: { readonly premise: Premise; readonly layout: Route["layout"] };
 }
 
 export class KeyProposer {
@@ -84,8 +88,9 @@ export class KeyProposer {
         if (this.#host.terms.yieldIfTaken(this.#key, row)) break;
         const held = this.#heldFooting(row);
         if (held === null && !this.#keepJobsWithTimeFor(2)) continue;
-        const footing = held ?? (await this.#prepare(route, time));
-        const lost = "status" in footing ? footing : await this.#write(footing);
+        const lost = await (held === null
+          ? this.#writeInNewTerm(route, row, time)
+          : this.#write(held));
         if (lost !== null) await this.#rest(lost, route);
       }
     } catch (error) {
@@ -133,12 +138,73 @@ export class KeyProposer {
     await this.#rest({ status: "unavailable", acks, highestPromise: 0, full: [] }, route);
   }
 
+  async #writeInNewTerm(
+    route: Route,
+    own: CausalRecord | null,
+    time: AgreedTime,
+  ): Promise<LostRound | null> {
+    const term = this.#nextTerm(route, own, time);
+    if (this.#shouldFold(route, own)) return await this.#writeFolded(route, term);
+    const footing = await this.#prepare(route, own, term);
+    return "status" in footing ? footing : await this.#write(footing);
+  }
+
+  #nextTerm(route: Route, own: CausalRecord | null, { passedMs }: AgreedTime): number {
+    const highest = Math.max(promiseOf(own), reapedTerm(this.#r, route), this.#highestPromise);
+    return Math.max(Math.floor(passedMs), highest + 1);
+  }
+
+  /** Only as the first attempt on a key that nobody seems to be writing. A peer would refuse most others. */
+  #shouldFold(route: Route, own: CausalRecord | null): boolean {
+    const isFirstAttempt = this.#roundMs === null && this.#queue.every((job) => job.isUntroubled);
+    const { foldedKeys = "cold" } = this.#r;
+    if (!isFirstAttempt || foldedKeys === "none") return false;
+    const hasOpenPromise = promiseOf(own) > termOf(ballotOf(own));
+    const isBusy = hasOpenPromise || !this.#host.terms.isCold(this.#key, own);
+    if (isBusy && foldedKeys === "cold") return false;
+    return mayFold(this.#depsFor(this.#queue), route, this.#leastTimeLeftMs());
+  }
+
+  #leastTimeLeftMs(): number {
+    const firstDueMs = this.#queue.reduce((ms, { dueMs }) => Math.min(ms, dueMs), Infinity);
+    return firstDueMs - this.#r.env.clock.monotonicMs();
+  }
+
+  /** Rule 14. If it returns null with jobs left, they get the two ordinary rounds at once. */
+  async #writeFolded(route: Route, term: number): Promise<LostRound | null> {
+    const r = this.#depsFor(this.#queue);
+    this.#roundMs = 0;
+    // Or its own promise would look like a rival's, which has ended an earlier term of this node.
+    this.#host.terms.lost(this.#key, false);
+    const vote = await promiseHere(r, this.#key, route, { term, leftMs: this.#leastTimeLeftMs() });
+    if (vote === null) return null;
+    const acks = { primary: 1, fallback: 0, of: route.owners.all.length };
+    const lost =
+      this.#overtaken(term, acks) ??
+      (await this.#write({
+        base: vote.record,
+        ballot: term * TERM_STEPS,
+        promised: { premise: vote, layout: route.layout },
+      }));
+    // Of several racing owners, the one with the highest term goes on, as after a prepare round.
+    if (lost?.isRefused !== true || lost.highestPromise >= term) return lost;
+    r.counters.atomicRoundsLost++;
+    return null;
+  }
+
+  /** A rival's promise has arrived meanwhile. A write round would be lost, and leave the outcome of its jobs unknown. */
+  #overtaken(term: number, acks: AckCounts): LostRound | null {
+    const highestPromise = promiseOf(ownRow(this.#r, this.#key));
+    return highestPromise > term ? { status: "outvoted", acks, highestPromise, full: [] } : null;
+  }
+
   /** Rule 4: takes a term. */
-  async #prepare(route: Route, { passedMs }: AgreedTime): Promise<Footing | LostRound> {
+  async #prepare(
+    route: Route,
+    own: CausalRecord | null,
+    term: number,
+  ): Promise<Footing | LostRound> {
     const r = this.#r;
-    const own = ownRow(r, this.#key);
-    const highest = Math.max(promiseOf(own), reapedTerm(r, route), this.#highestPromise);
-    const term = Math.max(Math.floor(passedMs), highest + 1);
     r.counters.atomicPrepares++;
     this.#triedReserve = this.#queue.filter((job) => job.needsReserve);
     const needsReserve = this.#triedReserve.some(({ request }) => mayMakeRow(request.operation));
@@ -149,11 +215,8 @@ export class KeyProposer {
       choiceOf: ({ before }) => (before < term ? term : null),
     });
     if (round.status !== "won") return round;
-    // A rival's promise has arrived meanwhile. A write round would be lost, and leave the outcome of its jobs unknown.
-    const highestPromise = promiseOf(ownRow(r, this.#key));
-    if (highestPromise > term) {
-      return { status: "outvoted", acks: round.acks, highestPromise, full: [] };
-    }
+    const overtaken = this.#overtaken(term, round.acks);
+    if (overtaken !== null) return overtaken;
     const newest = round.votes.reduce((a, b) => (b.ballot > a.ballot ? b : a));
     const base = newest.ballot === ballotOf(own) ? own : newest.record;
     assert(ballotOf(base) === newest.ballot, "a vote must show a row that the proposer lacks");
@@ -161,11 +224,12 @@ export class KeyProposer {
   }
 
   /** Rule 5: applies the waiting jobs, and decides them if the round is won. */
-  async #write({ base, ballot }: Footing): Promise<LostRound | null> {
+  async #write({ base, ballot, promised }: Footing): Promise<LostRound | null> {
     const { counters, env, graceMs, receipts } = this.#r;
     const route = this.#nextRoute();
     const time = route === null ? null : this.#r.time.now(route.owners.all);
     if (route === null || time === null || !this.#keepJobsWithTimeFor(1)) return null;
+    if (promised !== undefined && promised.layout !== route.layout) return null;
     const batch = this.#takeBatch();
     this.#batch = batch;
     const { record, results } = applyOperations(
@@ -179,15 +243,18 @@ export class KeyProposer {
     const attempted = batch.filter((_, i) => results[i] !== undefined && !lacksReceipt(results[i]));
     for (const job of attempted) job.uncertainAttempts++;
     counters.atomicWrites++;
+    if (promised !== undefined) counters.atomicFolded++;
     counters.atomicBatched += batch.length;
     const needsReserve = this.#triedReserve.length > 0;
     const round = await this.#ask(batch, route, mergeRecords(record, promise), needsReserve, {
       knownBallot: null,
       isThrifty: false,
       choiceOf: (vote) => (vote.ballot === sent && vote.promise === termOf(sent) ? sent : null),
+      fold: promised && this.#foldOf(promised.premise, batch, route),
     });
     this.#batch = [];
-    const isKnown = round.status === "won" || round.full.length === route.owners.all.length;
+    const isKnown =
+      round.status === "won" || round.isRefused || round.full.length === route.owners.all.length;
     if (isKnown) for (const job of attempted) job.uncertainAttempts--;
     if (round.status !== "won") {
       this.#queue = batch.concat(this.#queue);
@@ -197,6 +264,16 @@ export class KeyProposer {
     this.#setbacks = 0;
     for (const [i, result] of results.entries()) batch[i]?.decide(result, round.acks);
     return null;
+  }
+
+  #foldOf(premise: Premise, batch: readonly Job[], { layout }: Route): Fold {
+    const mayVoteHere = (): boolean =>
+      !this.#r.membership.refusesWrites() && batch.some((job) => job.route()?.layout === layout);
+    return { premise, mayVoteHere };
+  }
+
+  #depsFor(jobs: readonly Job[]): RoundDeps {
+    return jobs.every(({ request }) => request.isBulk) ? this.#host.bulk : this.#r;
   }
 
   /** Jobs that need the reserve get a round of their own, so that no put gets in beside them. */
@@ -213,9 +290,9 @@ export class KeyProposer {
     route: Route,
     record: CausalRecord,
     needsReserve: boolean,
-    question: Pick<Question, "knownBallot" | "choiceOf" | "isThrifty">,
+    question: Pick<Question, "knownBallot" | "choiceOf" | "isThrifty" | "fold">,
   ): ReturnType<typeof runRound> {
-    const r = jobs.every(({ request }) => request.isBulk) ? this.#host.bulk : this.#r;
+    const r = this.#depsFor(jobs);
     const startMs = r.env.clock.monotonicMs();
     this.#roundMs ??= 0;
     const round = await runRound(r, {

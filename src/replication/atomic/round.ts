@@ -12,12 +12,14 @@ import type { Waiting } from "../replica/deadlines.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { growthOf, slowResponseMs } from "./backoff.ts";
 import { seemsUp } from "./estimates.ts";
+import { encodeFoldedMessage, FOLDED_WRITE, refusingPromise } from "./folded-message.ts";
+import { FOLD_OWNERS, type Premise } from "./folded-write.ts";
 import { castVote, durableVote, type Proposal, showRow, type Vote, type Voter } from "./vote.ts";
 import { decodeVote, encodeVoteMessage, VOTE } from "./vote-message.ts";
 import { type Choice, VoteTally } from "./vote-tally.ts";
 
 export type RoundDeps = Voter &
-  Needs<"adoptRefusal" | "channel" | "env" | "graceMs" | "membership"> &
+  Needs<"adoptRefusal" | "channel" | "env" | "foldedKeys" | "graceMs" | "membership"> &
   Needs<"peerTimes" | "receipts" | "region" | "deadlines" | "time">;
 
 export interface Question {
@@ -34,6 +36,14 @@ export interface Question {
   readonly deadlineMs: number;
   /** How many rounds have just ended without enough responses. Each doubles the time that this one waits. */
   readonly setbacks: number;
+  readonly fold?: Fold | undefined;
+}
+
+/** Makes a write round a folded one (rule 14). Once a peer has accepted, it continues as an ordinary round. */
+export interface Fold {
+  readonly premise: Premise;
+  /** Whether this node may still vote under the round's layout. It is asked a round trip after the start. */
+  readonly mayVoteHere: () => boolean;
 }
 
 export interface WonRound {
@@ -53,11 +63,13 @@ export interface LostRound {
   readonly highestPromise: number;
   /** The owners whose disks are full. */
   readonly full: readonly NodeId[];
+  /** It was a folded write, and it is certain that no owner has stored it or ever will. */
+  readonly isRefused?: boolean;
 }
 
 export type RoundResult = WonRound | LostRound;
 
-/** This node's own vote is cast before this returns. */
+/** This node's own vote is cast before this returns, except for a folded write. */
 export function runRound(r: RoundDeps, question: Question): Promise<RoundResult> {
   return new Promise((resolve, reject) => new VoteRound(r, question, resolve, reject).start());
 }
@@ -76,6 +88,12 @@ class VoteRound implements Waiting {
   readonly #full: NodeId[] = [];
   /** The owners that a thrifty round has not asked yet. */
   #spares: readonly NodeId[] = NONE;
+  /** Null unless this is a folded write that no peer has accepted yet. Until one has, the term may be a rival's. */
+  #fold: Fold | null;
+  /** How many peers have certainly not stored the folded write. */
+  #refusals = 0;
+  /** The peers that have refused its premise. They get an ordinary write if the other peer accepts. */
+  #unconvinced: readonly NodeId[] = NONE;
   readonly #reject: (error: unknown) => void;
   #resolve: ((result: RoundResult) => void) | null;
 
@@ -88,6 +106,7 @@ class VoteRound implements Waiting {
     const { owners } = question.route;
     this.#r = r;
     this.#question = question;
+    this.#fold = question.fold ?? null;
     this.#resolve = resolve;
     this.#reject = reject;
     this.#tally = new VoteTally(owners, r.actors.generationsOf(owners.all));
@@ -99,7 +118,7 @@ class VoteRound implements Waiting {
     const { self, store, deadlines } = this.#r;
     const { all } = this.#question.route.owners;
     deadlines.add(this);
-    const isCommitting = all.includes(self) && this.#voteHere();
+    const isCommitting = this.#fold === null && all.includes(self) && this.#voteHere();
     if (all.length === 1 && all[0] === self) return;
     // The proposals of one commit batch leave together, and travel while the disk syncs.
     if (isCommitting) void store.beforeCommit().then(() => this.#askPeers());
@@ -190,10 +209,15 @@ class VoteRound implements Waiting {
     // After a pause of the process the proposal could revive a key that was reaped meanwhile.
     if (options.timeoutMs <= 0) return;
     const { all } = route.owners;
-    const fields = encodeVoteMessage(route.layout.version, key, proposal, knownBallot);
+    const layoutVersion = route.layout.version;
+    const premise = this.#fold?.premise;
+    const isFolded = premise !== undefined && proposal !== null;
+    const fields = isFolded
+      ? encodeFoldedMessage({ layoutVersion, key, proposal, premise })
+      : encodeVoteMessage(layoutVersion, key, proposal, knownBallot);
     for (const owner of owners) {
       if (owner === self) continue;
-      channel.send(owner, VOTE, fields, options).then(
+      channel.send(owner, isFolded ? FOLDED_WRITE : VOTE, fields, options).then(
         (response) => {
           if (this.#resolve === null) return;
           let vote: Vote;
@@ -205,9 +229,33 @@ class VoteRound implements Waiting {
           }
           this.#heard(owner, vote);
         },
-        (error: unknown) => this.#failed(owner, error),
+        (error: unknown) =>
+          isFolded ? this.#foldFailed(owner, error) : this.#failed(owner, error),
       );
     }
+  }
+
+  /** A peer has accepted, so the term is this node's, and the other owners may store the write without a condition. */
+  #unfold({ mayVoteHere }: Fold): void {
+    this.#fold = null;
+    if (mayVoteHere()) this.#voteHere();
+    else this.#failed(this.#r.self, null);
+    if (this.#unconvinced.length > 0) this.#ask(this.#unconvinced);
+  }
+
+  #foldFailed(node: NodeId, error: unknown): void {
+    const promise = refusingPromise(error);
+    if (this.#fold === null && promise !== null) {
+      // Also after the round is won: the key would otherwise lack a copy until anti-entropy.
+      this.#ask([node]);
+      return;
+    }
+    if (promise !== null) {
+      this.#tally.dispute(promise);
+      this.#unconvinced = [...this.#unconvinced, node];
+    }
+    if (error instanceof PeerError && error.outcome !== "timeout") this.#refusals++;
+    this.#failed(node, error);
   }
 
   #heard(node: NodeId, vote: Vote): void {
@@ -219,6 +267,7 @@ class VoteRound implements Waiting {
     }
     const choice = this.#question.choiceOf(vote);
     this.#r.counters.actorsSuperseded += this.#tally.add(node, vote, choice);
+    if (this.#fold !== null) this.#unfold(this.#fold);
     const votes = choice === null ? null : this.#tally.winners(choice);
     if (votes === null) this.#evaluate();
     else this.#finish({ status: "won", votes, acks: this.#tally.acks() });
@@ -230,7 +279,8 @@ class VoteRound implements Waiting {
     if (this.#resolve === null) return;
     if (code === "disk_full") this.#full.push(node);
     this.#tally.fail(node);
-    if (code === "stale_layout") this.#lose();
+    // The other peer's refusal would show that a folded write was not stored.
+    if (code === "stale_layout" && this.#fold === null) this.#lose();
     else this.#evaluate();
   }
 
@@ -240,7 +290,8 @@ class VoteRound implements Waiting {
     const tally = this.#tally;
     this.#askSpares();
     // Only the last response shows whether the disks of all owners are full, so that nothing was stored.
-    const isLost = this.#full.length > 0 ? tally.isComplete : !tally.canBeWon(() => true);
+    const awaitsAll = this.#full.length > 0 && this.#fold === null;
+    const isLost = awaitsAll ? tally.isComplete : !tally.canBeWon(() => true);
     if (isLost || (tally.isDisputed && !this.#seemsWinnable())) {
       this.#lose();
       return;
@@ -275,7 +326,8 @@ class VoteRound implements Waiting {
   #lose(): void {
     const { highestPromise } = this.#tally;
     const acks = this.#tally.acks();
-    this.#finish({ status: this.#whyLost(), acks, highestPromise, full: this.#full });
+    const isRefused = this.#refusals === FOLD_OWNERS - 1;
+    this.#finish({ status: this.#whyLost(), acks, highestPromise, full: this.#full, isRefused });
   }
 
   #whyLost(): LostRound["status"] {

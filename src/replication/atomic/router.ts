@@ -7,7 +7,7 @@ import type { Needs } from "../replica/context.ts";
 import { otherHomeMember } from "../routing/home-member.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { setbackMs } from "./backoff.ts";
-import { seemsUp } from "./estimates.ts";
+import { isPrompt, seemsUp } from "./estimates.ts";
 import type { Job } from "./job.ts";
 import { HOPS_MAX, Passing } from "./passing.ts";
 import { KeyProposer, type ProposerHost } from "./proposer.ts";
@@ -120,8 +120,4 @@ export class Router implements ProposerHost {
     job.tried = [];
     this.reroute(job);
   }
-}
-
-function isPrompt(r: AtomicDeps, owner: NodeId): boolean {
-  return seemsUp(r, owner) && !r.peerTimes.isOverdue(owner);
 }

@@ -76,7 +76,10 @@ function decodeVoteMessage(fields: WireFields, hasher: Hasher, from: NodeId): Vo
   return { layoutVersion, key, proposal, knownBallot };
 }
 
-export function encodeVote(vote: Vote, { proposal, knownBallot }: VoteMessage): WireFields {
+export function encodeVote(
+  vote: Vote,
+  { proposal, knownBallot }: Pick<VoteMessage, "proposal" | "knownBallot">,
+): WireFields {
   const { before, ballot, promise, counts, generations, record } = vote;
   const fields = [generations, before, ballot, promise, counts];
   const isWanted = knownBallot !== null && ballot !== knownBallot && ballot > 0;

@@ -50,6 +50,12 @@ export class VoteTally {
     this.#set(node, null, null);
   }
 
+  /** An owner has said no without showing its row. */
+  dispute(promise: number): void {
+    this.highestPromise = Math.max(this.highestPromise, promise);
+    this.isDisputed = true;
+  }
+
   /** The votes for this choice if they win the round, or else null. */
   winners(choice: number): Vote[] | null {
     if (!this.#isQuorum((voter) => voter.choice === choice)) return null;

@@ -56,6 +56,7 @@ export interface Replication {
   /** See NodeConfig. */
   readonly listQuotaRows?: number | undefined;
   readonly runRows?: number | undefined;
+  readonly foldedKeys?: "none" | "cold" | "all" | undefined;
   /** How long a dead row is kept. */
   readonly graceMs: number;
   readonly hints: Hints;

@@ -68,6 +68,7 @@ export const COUNTED = {
   atomicPrepares: ["atomic_prepare_rounds", "Rounds in which this node asked for a key's term."],
   atomicWrites: ["atomic_write_rounds", "Rounds in which this node wrote an atomic key."],
   atomicBatched: ["atomic_round_operations", "Operations in those write rounds."],
+  atomicFolded: ["atomic_folded_rounds", "Write rounds that also asked for the key's term."],
   atomicRoundsLost: ["atomic_rounds_lost", "Rounds of any kind that did not reach a majority."],
   atomicPassed: ["atomic_passes", "Operations on atomic keys passed to another owner."],
   transactions: ["transactions", "Transactions that this node has received."],

@@ -194,6 +194,8 @@ export interface RecordStore {
   readonly isTight: boolean;
   /** Writes arrive faster than the disk syncs them. New ones should wait. */
   readonly isBacklogged: boolean;
+  /** The fsync that is under way has taken more than FSYNC_STALLED_MS. */
+  readonly isStalled: boolean;
   /** The fsync is stalled, and so many writes wait for it that further ones must be refused. */
   readonly isFlooded: boolean;
   /** False while too many commits wait for an fsync. */

@@ -52,6 +52,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     knowsStripes: true,
     knowsTransactions: true,
     hasPlatform: true,
+    takesFoldedWrites: true,
     evictsTokens: true,
     ...changes,
   };
@@ -88,6 +89,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       knowsStripes: false,
       knowsTransactions: false,
       hasPlatform: false,
+      takesFoldedWrites: false,
       evictsTokens: false,
     }),
   );

@@ -95,6 +95,7 @@ describe("member entries", () => {
     knowsStripes: true,
     knowsTransactions: true,
     hasPlatform: true,
+    takesFoldedWrites: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: false,

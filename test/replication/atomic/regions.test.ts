@@ -20,7 +20,7 @@ test("whole nodes in three regions take the round trips that the rules say", asy
   for (const key of "abcdef") {
     const add = () => c.settle(send("POST", `kv/locks/${key}?add=1`));
     expect([await add(), await add(), await c.settle(send("GET", `kv/locks/${key}`))]).toEqual([
-      { text: "1", trips: 2 },
+      { text: "1", trips: 1 },
       { text: "2", trips: 1 },
       { text: "2", trips: 1 },
     ]);
@@ -29,6 +29,6 @@ test("whole nodes in three regions take the round trips that the rules say", asy
   const ops = Array.from({ length: BATCH_KEYS }, (_, i) => ({ op: "add", key: `k${i}`, by: 1 }));
   const { text, trips } = await c.settle(send("POST", "batch/locks", { ops }));
   expect(text.match(/"number":1\b/g)).toHaveLength(BATCH_KEYS);
-  expect(trips).toBeLessThanOrEqual(3);
+  expect(trips).toBeLessThanOrEqual(2);
   expect(await c.total("gyre_atomic_rounds_lost_total")).toBe(0);
 });

@@ -8,7 +8,7 @@ const KEYS = 10;
 /** Longer than a request's timeout, and than the time for which a key counts as contended. */
 const LOAD_MS = 8_000;
 
-test("whole nodes in three regions take four round trips, and ten contended keys time out nobody", async () => {
+test("whole nodes in three regions take three round trips, and ten contended keys time out nobody", async () => {
   const c = await DistantCluster.start(["eu", "us", "ap"], ROUND_TRIP_MS);
   const send = async (method: string, path: string, body?: object, at = 0) => {
     const startMs = c.clock.monotonicMs();
@@ -29,7 +29,7 @@ test("whole nodes in three regions take four round trips, and ten contended keys
   for (const request of [...requests, single, single, () => send("GET", "kv/app/single")]) {
     results.push(await c.settle(request()));
   }
-  expect(results).toEqual([4, 3, 4, 2, 1, 1].map((trips) => ({ status: 200, trips })));
+  expect(results).toEqual([3, 3, 3, 1, 1, 1].map((trips) => ({ status: 200, trips })));
 
   const random = seededRandom(7);
   const endMs = c.clock.monotonicMs() + LOAD_MS;

@@ -6,7 +6,7 @@ import type { KindOptions, SimOptions } from "../options.ts";
 import { STRICT_READ } from "../terms.ts";
 import { A, B, C, D, NETWORK, type Schedule, WORKLOAD, Z } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
-import { isShardCopy, type Match, type Rule } from "./traffic.ts";
+import { isShardCopy, isVote, type Match, type Rule } from "./traffic.ts";
 
 export const KINDS: KindOptions = {
   atomicKeys: 1,
@@ -19,6 +19,8 @@ export const KINDS: KindOptions = {
   deleting: 0,
   refusePass: 0,
   receipts: RECEIPT_LIMITS,
+  // Most schedules stop a prepare round at some point. Those of folded writes are in folded.ts.
+  foldedKeys: "none",
 };
 
 export const ATOMIC_WORLD: Partial<SimOptions> = {
@@ -48,7 +50,7 @@ const SLOW_RESPONSES_MS = [...Array.from({ length: 240 }, () => 1_500), 4_500];
 
 /** Votes that `asker` requests of these owners, and their responses. */
 export function votes(asker: number, ...owners: number[]): Match {
-  return ({ kind, from, to }) => kind === "vote" && from === asker && owners.includes(to);
+  return ({ kind, from, to }) => isVote(kind) && from === asker && owners.includes(to);
 }
 
 export function responses(asker: number, ...owners: number[]): Match {

@@ -13,6 +13,7 @@ import { CHECKPOINT_SCHEDULES } from "./checkpoints.ts";
 import { CLOCK_SCHEDULES } from "./clocks.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
+import { FOLDED_SCHEDULES } from "./folded.ts";
 import { FREEING_SCHEDULES } from "./freeing.ts";
 import { GRAY_SCHEDULES } from "./gray.ts";
 import { INCREMENT_SCHEDULES } from "./increments.ts";
@@ -55,6 +56,7 @@ export const SCHEDULES = [
   ...LIST_SCHEDULES,
   ...OVERLOAD_SCHEDULES,
   ...ATOMIC_SCHEDULES,
+  ...FOLDED_SCHEDULES,
   ...TRANSACTION_SCHEDULES,
   ...TIME_SCHEDULES,
   ...FREEING_SCHEDULES,

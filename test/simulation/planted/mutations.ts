@@ -5,6 +5,7 @@ import { CHANNEL_MUTATIONS } from "./mutations-channel.ts";
 import { CHECKPOINT_MUTATIONS } from "./mutations-checkpoints.ts";
 import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
 import { DEAD_KEY_MUTATIONS } from "./mutations-dead-keys.ts";
+import { FOLDED_MUTATIONS } from "./mutations-folded.ts";
 import { FOUNDING_MUTATIONS } from "./mutations-founding.ts";
 import { FREEING_MUTATIONS } from "./mutations-freeing.ts";
 import { GRAY_MUTATIONS } from "./mutations-gray.ts";
@@ -230,6 +231,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...BACKUP_MUTATIONS,
   ...PASS_MUTATIONS,
   ...ATOMIC_MUTATIONS,
+  ...FOLDED_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
   ...TIME_MUTATIONS,
   ...FREEING_MUTATIONS,
