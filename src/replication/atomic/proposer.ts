@@ -1,4 +1,4 @@
-/** Writes one key, a round at a time (rules 4, 5 and 14 of docs/internals/atomic.md). It lives while the key has jobs. */
+/** Writes one key, a round at a time (rules 4, 5 and 14 of docs/internals/atomic.md). It lives while it has jobs. */
 import { applyOperations } from "../../core/atomic/apply.ts";
 import {
   ballotOf,
@@ -41,7 +41,7 @@ export interface ProposerHost {
 interface Footing {
   readonly base: CausalRecord | null;
   readonly ballot: number;
-  /** For a folded write: this node's own promise, which is the only one so far, and the layout under which it counts. */
+  /** For a folded write: this node's own promise, the only one so far, and the layout under which it counts. */
   readonly promised?: { readonly premise: Premise; readonly layout: Route["layout"] };
 }
 
@@ -192,7 +192,7 @@ export class KeyProposer {
     return null;
   }
 
-  /** A rival's promise has arrived meanwhile. A write round would be lost, and leave the outcome of its jobs unknown. */
+  /** If a rival's promise has arrived meanwhile, a write round would be lost, and leave its jobs' outcome unknown. */
   #overtaken(term: number, acks: AckCounts): LostRound | null {
     const highestPromise = promiseOf(ownRow(this.#r, this.#key));
     return highestPromise > term ? { status: "outvoted", acks, highestPromise, full: [] } : null;
