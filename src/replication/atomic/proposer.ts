@@ -194,6 +194,8 @@ export class KeyProposer {
 
   /** If a rival's promise has arrived meanwhile, a write round would be lost, and leave its jobs' outcome unknown. */
   #overtaken(term: number, acks: AckCounts): LostRound | null {
+    // The node may have stopped during the wait, and closed its store.
+    if (this.#nextRoute() === null) return null;
     const highestPromise = promiseOf(ownRow(this.#r, this.#key));
     return highestPromise > term ? { status: "outvoted", acks, highestPromise, full: [] } : null;
   }

@@ -65,7 +65,8 @@ export class ConditionWatcher {
   }
 
   async #check(part: Part, budget: Budget): Promise<Outdated | null> {
-    if (this.#seemsToHold(part)) return null;
+    // The node may have stopped, and closed its store.
+    if (this.#atomic.intents.isOver(budget) || this.#seemsToHold(part)) return null;
     const read = await this.#atomic.committed(part.key, budget);
     if (read.status !== "decided" || conditionsHold(part.operation, read.result.value)) return null;
     return { index: part.index, failure: conditionFailed(read.result.value) };

@@ -222,6 +222,28 @@ test("a node that stops before a peer has accepted does not write to its store",
   expect(ballotOf(rowAt(c, 0))).toBe(0);
 });
 
+// Closing a store syncs it, which ends the wait for the promise. A read of the closed store is fatal.
+test.each([
+  ["a folded write", 3],
+  ["a prepare round", 1],
+])(
+  "a node that stops while it syncs the promise of %s does not read its store",
+  async (_, owners) => {
+    const c = healthy(owners, owners);
+    const { store, coordinator } = c.node(0);
+    store.autoCommit = false;
+    const added = c.begin(0);
+    await c.pass(5);
+    expect(promiseOf(rowAt(c, 0))).toBeGreaterThan(0);
+    coordinator.atomic.close();
+    store.commit();
+    store.read = () => {
+      throw new Error("The store is closed");
+    };
+    expect(await c.settle(added)).toMatchObject(NOT_DONE);
+  },
+);
+
 test("a peer refuses a folded write that is malformed, or arrives twice", async () => {
   const c = healthy();
   await c.change(0);
