@@ -36,6 +36,10 @@ export const BENCHMARKS = {
   start: node("throughput right after a start", "bench/start.ts"),
   "test-store": node("the start of a test store, and its advance of time", "bench/test-store.ts"),
   "anti-entropy": node("the traffic and duration of anti-entropy", "bench/anti-entropy.ts"),
+  traffic: node(
+    "bytes between nodes, when idle and for a request (needs root)",
+    "bench/traffic/main.ts",
+  ),
   overload: node("more load than the cluster can serve", "bench/overload/main.ts"),
   gray: node("requests while a peer is silent instead of dead", "bench/gray/main.ts"),
   paused: node("atomic keys while one node is paused again and again", "bench/paused-node.ts"),

@@ -457,6 +457,7 @@ export class ClusterParts {
       suspicion: this.suspicion,
       links: this.links,
       clocks: this.clocks,
+      nonce: this.identity.nonce,
       intervalMs: config.gossipIntervalMs,
       own: (bump) => this.#ownAfter(bump),
       ...gossipSync(this.options.env.logger, this),

@@ -71,6 +71,7 @@ export function ownEntry(state: OwnState): MemberEntry {
     knowsTransactions: true,
     takesFoldedWrites: true,
     hasPlatform: config.host !== undefined || config.lacksFullFsync === true,
+    takesHeartbeats: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: config.open,

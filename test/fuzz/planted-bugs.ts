@@ -57,6 +57,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     symptom: DIFFERS,
   },
   {
+    target: "gossip",
+    name: "a heartbeat makes the sequence of a report negative",
+    file: "src/cluster/members/gossip-compression.ts",
+    find: " && sequence >= 0",
+    replace: "",
+    symptom: /peers refuse/,
+  },
+  {
     target: "fast-path",
     name: "Transfer-Encoding is ignored",
     file: "runtimes/http-server/fast-path/plain-request.ts",

@@ -6,6 +6,7 @@ export const TARGETS = {
   "peer-request": async () => (await import("./targets/peer-heads.ts")).peerRequest,
   "peer-response": async () => (await import("./targets/peer-heads.ts")).peerResponse,
   "peer-frames": async () => (await import("./targets/peer-frames.ts")).peerFrames,
+  gossip: async () => (await import("./targets/gossip.ts")).gossip,
   "fast-path": async () => (await import("./targets/fast-path.ts")).fastPath,
   "batch-json": async () => (await import("./targets/batch.ts")).batchJson,
   "batch-msgpack": async () => (await import("./targets/batch.ts")).batchMsgpack,

@@ -4,7 +4,11 @@ import { createHash } from "node:crypto";
 import { decode, encode } from "@msgpack/msgpack";
 import { Cluster } from "../../src/cluster/cluster.ts";
 import type { ClusterConfig, ClusterOptions } from "../../src/cluster/layout/cluster-options.ts";
-import { decodeEntry, encodeEntry } from "../../src/cluster/members/member-entry.ts";
+import {
+  decodeEntry,
+  encodeEntry,
+  type MemberEntry,
+} from "../../src/cluster/members/member-entry.ts";
 import {
   type PeerChannel,
   PeerError,
@@ -119,6 +123,7 @@ export type Interference = (
 
 const RELEASED_ENTRY_FIELDS = 15;
 const RELEASED_GOSSIP_FIELDS = 7;
+const UNCOMPRESSED_GOSSIP_FIELDS = 8;
 
 export class ClusterWorld {
   readonly clock = new VirtualClock();
@@ -133,6 +138,10 @@ export class ClusterWorld {
   readonly released = new Set<number>();
   /** Indexes of nodes that report and relay no support for machine labels, as version 0.5.0. */
   readonly withoutMachines = new Set<number>();
+  /** Indexes of nodes that gossip whole entries only, and ignore heartbeats, as version 0.6.0. */
+  readonly withoutHeartbeats = new Set<number>();
+  /** Sees the fields of each message that is sent. */
+  onMessage?: (from: number, to: number, kind: MessageName, fields: WireFields) => void;
   latencyMs = 1;
   interfere: Interference = () => undefined;
   readonly #random: Random;
@@ -266,7 +275,7 @@ export class ClusterWorld {
       processReport: () => ({
         version: VERSION,
         diskBytes: 0,
-        freeBytes: 0,
+        freeBytes: live()?.freeBytes ?? 0,
         peerTls: null,
         isRebuilding: false,
       }),
@@ -425,6 +434,7 @@ export class ClusterWorld {
           return;
         }
         const response = await this.#respond(node, kind, request, self, options.timeoutMs);
+        if (!(response instanceof PeerError)) this.onMessage?.(index, from, kind, response);
         const bytes = response instanceof PeerError ? 0 : encode(response).length;
         const delayMs = this.interfere(index, from, kind, true, bytes);
         if (delayMs === null || !node.running) return;
@@ -432,6 +442,7 @@ export class ClusterWorld {
           settle(() => (response instanceof PeerError ? reject(response) : resolve(response))),
         );
       };
+      this.onMessage?.(from, index, kind, decode(request) as WireFields);
       const delayMs = this.interfere(from, index, kind, false, request.length);
       // On the target's clock: a stalled process reads its socket late.
       if (delayMs !== null) {
@@ -441,9 +452,11 @@ export class ClusterWorld {
     });
   }
 
-  /** Without what version 0.1.0 leaves out: the last field of gossip, and that of entries. */
+  /** Without what an older version leaves out: the last fields of gossip, and those of entries. */
   #asSpoken(index: number, kind: MessageName, fields: WireFields): WireFields {
-    if (this.withoutMachines.has(index)) return withoutLabels(fields);
+    const whole = kind === "gossip" ? fields.slice(0, UNCOMPRESSED_GOSSIP_FIELDS) : fields;
+    if (this.withoutMachines.has(index)) return withEntries(whole, WITHOUT_LABELS);
+    if (this.withoutHeartbeats.has(index)) return withEntries(whole, { takesHeartbeats: false });
     if (!this.released.has(index)) return fields;
     const known = withoutAbilities(fields);
     return kind === "gossip" ? known.slice(0, RELEASED_GOSSIP_FIELDS) : known;
@@ -462,7 +475,9 @@ export class ClusterWorld {
     }
     if (handler === undefined) return new PeerError("refused", "unknown_kind", kind);
     try {
-      const fields = decode(request) as WireFields;
+      const sent = decode(request) as WireFields;
+      const ignoresHeartbeats = kind === "gossip" && this.withoutHeartbeats.has(node.index);
+      const fields = ignoresHeartbeats ? sent.slice(0, UNCOMPRESSED_GOSSIP_FIELDS) : sent;
       const response = await handler(fields, { from, timeoutMs, diesMs: Number.POSITIVE_INFINITY });
       return decode(encode(this.#asSpoken(node.index, kind, response))) as WireFields;
     } catch (error) {
@@ -479,21 +494,21 @@ function isEntry(fields: WireFields): boolean {
   return fields.length > RELEASED_ENTRY_FIELDS && String(fields[0]).length === 32;
 }
 
-function withoutLabels(fields: WireFields): WireFields {
-  if (!isEntry(fields)) {
-    return fields.map((field) =>
-      Array.isArray(field) ? withoutLabels(field as WireFields) : field,
-    );
-  }
-  return encodeEntry({
-    ...decodeEntry(fields),
-    machine: undefined,
-    knowsMachines: false,
-    knowsStripes: false,
-    knowsTransactions: false,
-    hasPlatform: false,
-    takesFoldedWrites: false,
-  });
+const WITHOUT_LABELS = {
+  machine: undefined,
+  knowsMachines: false,
+  knowsStripes: false,
+  knowsTransactions: false,
+  hasPlatform: false,
+  takesFoldedWrites: false,
+  takesHeartbeats: false,
+};
+
+function withEntries(fields: WireFields, changes: Partial<MemberEntry>): WireFields {
+  if (isEntry(fields)) return encodeEntry({ ...decodeEntry(fields), ...changes });
+  return fields.map((field) =>
+    Array.isArray(field) ? withEntries(field as WireFields, changes) : field,
+  );
 }
 
 function withoutAbilities(fields: WireFields): WireFields {

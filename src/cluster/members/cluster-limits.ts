@@ -4,6 +4,10 @@
 export const KNOWN_MEMBERS_MAX = 2048;
 /** An ordinary gossip message carries the sender's entry and this many of the most recently updated ones. */
 export const GOSSIP_RECENT_ENTRIES = 64;
+/** Enough of a SHA-256 to tell apart the contents of gossiped entries that a node keeps at one time. */
+export const CONTENT_DIGEST_BYTES = 8;
+/** Contents kept of each member's entry. A heartbeat for an older one makes its gossip exchange take two requests. */
+export const CONTENTS_PER_MEMBER = 8;
 /** Members a node exchanges with in each round. */
 export const GOSSIP_FANOUT = 3;
 /** How often all counters are compared, so that updates that fell out of the recent entries still arrive. */

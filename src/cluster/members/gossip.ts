@@ -10,6 +10,7 @@ import {
   list,
   nodeId,
   nullable,
+  optional,
   struct,
   unusedNumber,
   wireStruct,
@@ -24,6 +25,7 @@ import {
   KNOWN_MEMBERS_MAX,
   SETTINGS_DIGEST_BYTES,
 } from "./cluster-limits.ts";
+import { compressed, type Entries, GossipCompression } from "./gossip-compression.ts";
 import type { LinkMonitor } from "./link-monitor.ts";
 import {
   compareLiveliness,
@@ -49,8 +51,7 @@ interface Heartbeat extends Liveliness {
 }
 
 /** What requests and responses share. */
-interface News extends Freshness {
-  readonly entries: readonly MemberEntry[];
+interface News extends Freshness, Entries {
   readonly suspects: readonly Heartbeat[];
   readonly wallMs: number;
 }
@@ -88,12 +89,14 @@ export const GOSSIP = controlMessage({
     digest: appended(nullable(list(heartbeat, KNOWN_MEMBERS_MAX + 1)), null),
     wallMs: unusedNumber,
     accessDigest,
+    compressed: optional(compressed),
   }),
   response: wireStruct<GossipResponse>({
     ...COMMON,
     wanted: list(nodeId, KNOWN_MEMBERS_MAX),
     wallMs: count,
     accessDigest,
+    compressed: optional(compressed),
   }),
 });
 
@@ -107,6 +110,8 @@ export interface GossipParts extends MemberParts {
     observe(peer: NodeId, wallMs: number, sentMs: number): void;
   };
   readonly self: NodeId;
+  /** That of this process. */
+  readonly nonce: number;
   readonly intervalMs: number;
   /** This node's entry; `bump` increments its counter first. */
   readonly own: (bump: boolean) => MemberEntry;
@@ -117,6 +122,7 @@ export interface GossipParts extends MemberParts {
 
 export class Gossip {
   readonly #parts: GossipParts;
+  readonly #compression: GossipCompression;
   readonly #calling = new Set<NodeId>();
   #nextFullMs = 0;
   #rounds = 0;
@@ -124,6 +130,7 @@ export class Gossip {
 
   constructor(parts: GossipParts) {
     this.#parts = parts;
+    this.#compression = new GossipCompression(parts.env.crypto, parts.nonce);
   }
 
   /** Starts one round of exchanges without waiting, so that a slow peer does not delay the others. */
@@ -146,6 +153,12 @@ export class Gossip {
 
   /** Handles `gossip`: merges the push and returns the pull. */
   respond(request: GossipRequest, from: NodeId): GossipResponse {
+    const { entries, respond } = this.#compression.onRequest(from, request);
+    const response = this.#respond({ ...request, entries }, from);
+    return { ...response, ...respond(response.entries) };
+  }
+
+  #respond(request: GossipRequest, from: NodeId): GossipResponse {
     const { own, members } = this.#parts;
     this.#merge(request, from, false);
     if (request.digest === null) {
@@ -171,10 +184,12 @@ export class Gossip {
     return { ...this.#news(newer), wanted };
   }
 
-  /** Fetches one member's freshness, outside the rounds. @throws PeerError */
+  /** Fetches one member's freshness, outside the rounds. Whole entries keep that to one request. @throws PeerError */
   async ask(node: NodeId): Promise<Freshness> {
     const request = { ...this.#news([this.#parts.own(false)]), digest: null };
-    const response = await this.#sendAndSample(node, request);
+    const sentMs = this.#parts.env.clock.monotonicMs();
+    const response = await this.#send(node, request);
+    this.#parts.clocks.observe(node, response.wallMs, sentMs);
     this.#merge(response, node, true);
     return freshnessOf(response);
   }
@@ -187,22 +202,24 @@ export class Gossip {
   }
 
   async #exchange(target: Member, full: boolean): Promise<void> {
-    const { env, own, members, suspicion, reachability, links } = this.#parts;
+    const { env, own, members, suspicion, reachability, links, clocks } = this.#parts;
     const to = target.entry.id;
     const round = this.#rounds;
     this.#calling.add(to);
     try {
       const entries = full ? [own(false)] : [own(false), ...members.recent(GOSSIP_RECENT_ENTRIES)];
       const message = { ...this.#news(entries), digest: full ? this.#digest() : null };
-      const response = await this.#sendAndSample(to, message);
-      reachability.note(to, true);
-      this.#merge(response, to, true);
-      links.note(target, true);
+      const { wanted } = await this.#sendCompressed(target, message, (response, sentMs) => {
+        clocks.observe(to, response.wallMs, sentMs);
+        reachability.note(to, true);
+        this.#merge(response, to, true);
+        links.note(target, true);
+      });
       if (this.#lastGoodRound < round) {
         this.#lastGoodRound = round;
         suspicion.goodRound();
       }
-      if (full) await this.#sendWanted(to, response);
+      if (full) await this.#sendWanted(target, wanted);
     } catch (error) {
       reachability.note(to, false, error);
       links.note(target, false);
@@ -212,18 +229,31 @@ export class Gossip {
     }
   }
 
-  async #sendWanted(to: NodeId, { wanted }: GossipResponse): Promise<void> {
+  async #sendWanted(target: Member, wanted: readonly NodeId[]): Promise<void> {
     const entries = wanted.flatMap((id) => this.#parts.members.get(id)?.entry ?? []);
-    if (entries.length > 0) await this.#send(to, { ...this.#news(entries), digest: null });
+    if (entries.length === 0) return;
+    await this.#sendCompressed(target, { ...this.#news(entries), digest: null });
   }
 
-  /** Each response carries the peer's wall clock. */
-  async #sendAndSample(to: NodeId, message: GossipRequest): Promise<GossipResponse> {
-    const { env, clocks } = this.#parts;
-    const sentMs = env.clock.monotonicMs();
-    const response = await this.#send(to, message);
-    clocks.observe(to, response.wallMs, sentMs);
-    return response;
+  /**
+   * Repeats the exchange once, with whole entries, if either side could not expand a heartbeat. `take` gets each
+   * response as it arrives, so that the rest of the first one does not wait. Returns the last.
+   */
+  async #sendCompressed(
+    target: Member,
+    message: GossipRequest,
+    take?: (response: GossipResponse, sentMs: number) => void,
+  ): Promise<GossipResponse> {
+    const to = target.entry.id;
+    for (let isRepeat = false; ; isRepeat = true) {
+      const request = { ...message, ...this.#compression.request(target.entry, message.entries) };
+      const sentMs = this.#parts.env.clock.monotonicMs();
+      const received = await this.#send(to, request);
+      const { entries, isComplete } = this.#compression.onResponse(to, request, received);
+      const response = { ...received, entries };
+      take?.(response, sentMs);
+      if (isComplete || isRepeat) return response;
+    }
   }
 
   #send(to: NodeId, message: GossipRequest): Promise<GossipResponse> {

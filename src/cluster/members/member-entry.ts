@@ -66,6 +66,8 @@ export interface Abilities {
   readonly hasPlatform: boolean;
   /** Knows the message `foldedWrite`. */
   readonly takesFoldedWrites: boolean;
+  /** Reads gossip in which heartbeats take the place of entries. */
+  readonly takesHeartbeats: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
    * add it.
@@ -129,6 +131,7 @@ const ABILITIES = [
   "knowsTransactions",
   "hasPlatform",
   "takesFoldedWrites",
+  "takesHeartbeats",
 ] as const;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;

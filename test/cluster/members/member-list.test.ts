@@ -6,57 +6,13 @@ import {
 } from "../../../src/cluster/members/member-entry.ts";
 import { MemberList, type MemberListHooks } from "../../../src/cluster/members/member-list.ts";
 import type { MemberReport } from "../../../src/cluster/members/member-report.ts";
-import {
-  parseMachineId,
-  parseNodeId,
-  parseRegionId,
-  parseZoneId,
-} from "../../../src/core/base/ids.ts";
+import { parseMachineId, parseNodeId } from "../../../src/core/base/ids.ts";
 import { FailureDetector } from "../../../src/core/layout/failure-detector.ts";
+import { entryOf } from "../../support/member-entries.ts";
 
-const NODE = parseNodeId("b".repeat(32));
+const NODE = entryOf({}).id;
 /** Fields that nodes of 0.1.0 write. */
 const RELEASED_FIELDS = 15;
-
-function entryOf(changes: Partial<MemberEntry>): MemberEntry {
-  return {
-    id: NODE,
-    incarnation: 1,
-    nonce: 1,
-    counter: 1,
-    url: "http://10.0.0.2:7070",
-    peerUrl: "http://10.0.0.2:7071",
-    region: parseRegionId("eu"),
-    zone: parseZoneId("a"),
-    role: "storage",
-    weight: 1,
-    keys: 0,
-    bytes: 0,
-    hints: { count: 0, bytes: 0 },
-    joinsOnOrder: false,
-    replaces: "",
-    wantsToJoin: false,
-    leaving: false,
-    clockIsOff: false,
-    takesPieces: true,
-    knowsTokens: true,
-    isOpenAnyway: false,
-    knowsRebalance: true,
-    knowsKinds: true,
-    knowsPartitionKeys: true,
-    knowsLimits: true,
-    takesSlices: true,
-    skipsNewRows: true,
-    knowsWindows: true,
-    knowsMachines: true,
-    knowsStripes: true,
-    knowsTransactions: true,
-    hasPlatform: true,
-    takesFoldedWrites: true,
-    evictsTokens: true,
-    ...changes,
-  };
-}
 
 /** As a node of 0.1.0 passes it on. */
 function passedOn(entry: MemberEntry): MemberEntry {
@@ -90,6 +46,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       knowsTransactions: false,
       hasPlatform: false,
       takesFoldedWrites: false,
+      takesHeartbeats: false,
       evictsTokens: false,
     }),
   );

@@ -96,6 +96,7 @@ describe("member entries", () => {
     knowsTransactions: true,
     hasPlatform: true,
     takesFoldedWrites: true,
+    takesHeartbeats: true,
     evictsTokens: true,
     knowsTokens: true,
     isOpenAnyway: false,
