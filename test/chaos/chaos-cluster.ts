@@ -1,4 +1,5 @@
 /** Six nodes in three regions, each in a network namespace. */
+
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import type { Runtime } from "../harness/dev-cluster.ts";
 import { until } from "../harness/requests.ts";
 import { ChaosNode, removeStaleDisks } from "./chaos-node.ts";
 import { Network } from "./network.ts";
+import type { Release } from "./release.ts";
 
 export const REGIONS = ["eu", "us", "ap"] as const;
 const NODES_PER_REGION = 2;
@@ -81,6 +83,18 @@ export class ChaosCluster {
     }
     await Promise.all(this.nodes.map((node) => node.ready()));
     await this.untilAllUp(60_000);
+  }
+
+  /**
+   * Starts all nodes with the release, as before a rolling upgrade, and then upgrades one node of each region, which the
+   * seed picks. Returns a line that says so.
+   */
+  async startMixed({ commit, program }: Release, seed: number): Promise<string> {
+    for (const node of this.nodes) node.release = program;
+    await this.start();
+    const ahead = this.nodes.filter(({ number }) => number % 2 === (seed >> (number >> 1)) % 2);
+    await this.upgrade(ahead);
+    return `nodes ${ahead.map(({ number }) => number).join()} are upgraded, the others run ${commit}`;
   }
 
   /** Restarts those of the nodes that run a release with today's program. */

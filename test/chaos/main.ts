@@ -16,13 +16,13 @@ import { rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { RELEASE_0_1, takeReleased } from "../harness/released-program.ts";
 import { COMMITS, commitOf } from "../harness/versions.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { type KeptRun, keepRun, keptRuns } from "./kept-runs.ts";
 import { NEMESES, type Nemesis } from "./nemeses.ts";
+import { type Release, releaseOf } from "./release.ts";
 import { chaosPage, lineOf } from "./report.ts";
-import { type Release, run } from "./run.ts";
+import { run } from "./run.ts";
 import { runStall } from "./stall.ts";
 
 const values = await readCommandLine({
@@ -72,20 +72,6 @@ const { runtime } = values;
 
 function say(line: string): void {
   process.stdout.write(`${line}\n`);
-}
-
-/** Exits without git's history. */
-function releaseOf(commit: string): Release | null {
-  if (commit === "none") return null;
-  const program = takeReleased(commit);
-  if (program === null) {
-    console.error(
-      `Cannot run ${commit}: git or this commit is missing. Run it in a clone with history.`,
-    );
-    process.exit(1);
-  }
-  process.once("exit", () => program.remove());
-  return { commit, program, rebalances: commit !== RELEASE_0_1 };
 }
 
 function chosen(): readonly { readonly nemesis: Nemesis; readonly release: Release | null }[] {

@@ -2,7 +2,6 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Runtime } from "../harness/dev-cluster.ts";
-import type { ReleasedProgram } from "../harness/released-program.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import { checkRows } from "./checkers/convergence.ts";
 import { checkVerify } from "./checkers/verify.ts";
@@ -12,6 +11,7 @@ import { type Coverage, coverageOf, uncovered } from "./coverage.ts";
 import { Health } from "./health.ts";
 import { History } from "./history.ts";
 import { type Nemesis, strikeWhile } from "./nemeses.ts";
+import type { Release } from "./release.ts";
 import { finalValues, ringOf, untilAgreed, untilHandedOver } from "./settle.ts";
 import { Workload } from "./workload.ts";
 
@@ -22,14 +22,6 @@ export const READS_PER_SECOND_MIN = 20;
 export const WRITES_PER_SECOND_MIN = 10;
 /** Clients go on for a while on the healed cluster. */
 const AFTER_HEALING_MS = 2_000;
-
-/** What some nodes run instead of today's program. */
-export interface Release {
-  readonly commit: string;
-  readonly program: ReleasedProgram;
-  /** Whether it can take part in a rebalance. Such a release also has today's storage format. */
-  readonly rebalances: boolean;
-}
 
 export interface RunOptions {
   readonly release: Release | null;
@@ -69,18 +61,10 @@ export async function run(options: RunOptions): Promise<RunResult> {
   const history = new History(join(directory, "history.jsonl"));
   const cluster = new ChaosCluster(directory, options.runtime);
   try {
-    for (const node of cluster.nodes) node.release = options.release?.program ?? null;
-    await cluster.start();
-    // As in a rolling upgrade, the release has created the cluster. The seed picks the node of each region that is ahead.
-    const ahead = cluster.nodes.filter(
-      ({ number }) => number % 2 === (options.seed >> (number >> 1)) % 2,
-    );
-    await cluster.upgrade(ahead);
-    if (options.release !== null) {
-      options.say(
-        `  nodes ${ahead.map(({ number }) => number).join()} are upgraded, the others run ${options.release.commit}`,
-      );
-    }
+    if (options.release === null) {
+      await cluster.start();
+      await cluster.untilAllUp(60_000);
+    } else options.say(`  ${await cluster.startMixed(options.release, options.seed)}`);
     return await new Run(options, cluster, history).whole();
   } finally {
     await cluster.close();

@@ -4,11 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import type { Runtime } from "../harness/dev-cluster.ts";
+import { commitOf } from "../harness/versions.ts";
 import { sleep } from "./atomic/scene.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import type { Violation } from "./checkers/violation.ts";
 import { Health } from "./health.ts";
 import { NEMESES } from "./nemeses.ts";
+import { releaseOf } from "./release.ts";
 import { generator } from "./run.ts";
 import { ALL } from "./strike.ts";
 
@@ -74,13 +76,17 @@ interface TrialCommand {
   readonly keep: string;
   /** See ChaosNode.preloads. */
   readonly preload?: string;
+  /** The version that one node of each region runs, or `none`. */
+  readonly released?: string;
 }
 
 /** Prints the result, and sets exit code 1 on any violation. */
 export async function runTrialCommand(
-  { name, usual, goal, unit, nemesis, runtime, seed, keep, preload }: TrialCommand,
+  command: TrialCommand,
   trial: (stage: Stage, cluster: ChaosCluster) => Promise<TrialResult>,
 ): Promise<void> {
+  const { name, usual, goal, unit, nemesis, runtime, seed, keep, preload } = command;
+  const release = releaseOf(commitOf(command.released ?? "none"));
   const say = (line: string): void => void process.stdout.write(`${line}\n`);
   const names = nemesis.flatMap((each) => (each === "usual" ? usual : [each]));
   const nemeses = names.flatMap((wanted) => NEMESES.filter((each) => each.name === wanted));
@@ -112,7 +118,8 @@ export async function runTrialCommand(
   };
   try {
     say(`${names.join(", ")} on ${runtime} (seed ${seed})`);
-    await cluster.start();
+    if (release === null) await cluster.start();
+    else say(await cluster.startMixed(release, seed));
     const urls = cluster.nodes.map(({ url }) => url);
     const stage = { urls, random: generator(seed), health, torment };
     const { lines, violations, histories } = await trial(stage, cluster);

@@ -251,13 +251,20 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-atomic-watch",
       what: "atomic keys, locks, counters, watches and mirrors under faults, on Node",
-      minutes: 14.2,
-      needs: CHAOS_NEEDS,
+      minutes: 21,
+      needs: [...CHAOS_NEEDS, "history"],
       sharesMachine: true,
       runs: [
         // Its check of availability allows no request to time out.
         {
           ...campaign("atomic", `chaos-atomic --runtime node --adds ${size(10_000, 100)} ${few}`),
+          isAlone: true,
+        },
+        {
+          ...campaign(
+            "atomic-mixed",
+            `chaos-atomic --released ${RELEASES.at(-1)} --adds ${size(10_000, 100)} ${few}`,
+          ),
           isAlone: true,
         },
         campaign("watch", `chaos-watch --runtime node --writes ${size(2_000, 100)} ${few}`),

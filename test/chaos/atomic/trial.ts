@@ -1,6 +1,7 @@
 /** All workloads on atomic keys and counters at once, under the caller's faults. */
 import type { Stage, TrialResult } from "../trial-command.ts";
 import { Availability } from "./availability.ts";
+import { FirstWrites } from "./first-writes.ts";
 import { Limits } from "./limits.ts";
 import { Locks } from "./locks.ts";
 import { Counters, ManagedNumbers, UniqueNumbers } from "./numbers.ts";
@@ -27,6 +28,7 @@ export async function runTrial(options: TrialOptions): Promise<TrialResult> {
     new ManagedNumbers(scene),
     new OwnKeyNumbers(scene, "dated"),
     new OwnKeyNumbers(scene, "undated"),
+    new FirstWrites(scene),
     new Counters(scene),
     new Locks(scene),
     new Limits(scene),
