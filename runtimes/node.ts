@@ -5,6 +5,8 @@ import { processLimit, threadPoolSize } from "./startup/thread-pool-size.ts";
 
 /** The first version with node:sqlite, the fallback where better-sqlite3 cannot be loaded. */
 const NODE_MIN = [22, 13] as const;
+/** The V8 of Node 24. Later ones lack the flag of `collectBuffersYoung`, and would print an error for it. */
+const YOUNG_BUFFERS_V8_MAX = 13;
 
 function isSupported(version: string): boolean {
   const [major = 0, minor = 0] = version.split(".").map(Number);
@@ -23,6 +25,17 @@ function sizeThreadPool(): void {
   process.env["UV_THREADPOOL_SIZE"] = String(size);
 }
 
+/**
+ * Lets minor collections free the buffers of large values (docs/decisions/0125-large-buffers-and-busy-peers.md). V8
+ * starts one when young buffers reach four times this size. With Node 24's default of 32, the full collection that follows
+ * each 64 MiB of buffers always comes first. The main thread's heap exists already, so its size does not change.
+ */
+function collectBuffersYoung(): void {
+  if (Number.parseInt(process.versions.v8, 10) <= YOUNG_BUFFERS_V8_MAX) {
+    setFlagsFromString("--scavenger-max-new-space-capacity-mb=4");
+  }
+}
+
 async function main(): Promise<never> {
   // libuv reads the variable when it first needs a thread, which older Nodes may have done.
   const maySizePool = Number.parseInt(process.versions.node, 10) >= 24;
@@ -31,6 +44,7 @@ async function main(): Promise<never> {
   setFlagsFromString("--heap-growing-percent=100");
   // Little outlives a request, so one thread scavenges it faster than helper threads can be scheduled.
   setFlagsFromString("--no-parallel-scavenge");
+  collectBuffersYoung();
   // V8 discards all compiled code that uses typed arrays when the process first detaches a buffer. That would happen
   // during the first overload, when no core is free to compile it again.
   const buffer = new ArrayBuffer(1);
