@@ -182,6 +182,42 @@ describe("a stream", () => {
     expect(stats.framed).toBeGreaterThan(1);
   });
 
+  test("goes on carrying the requests to a busy peer, which is as slow by HTTP", async () => {
+    const { stats, load } = await streaming();
+    await load(100, 20, [80]);
+    const before = { ...stats };
+    expect(distinct(await load(200, 20, [80]))).toEqual(["answered 90", "pending"]);
+    // One request a second uses HTTP in any case.
+    expect(stats.framed - before.framed).toBeGreaterThanOrEqual(195);
+  });
+
+  test.each([
+    ["an idle peer", 0],
+    ["a busy peer", 80],
+  ])("leaves most requests to HTTP while it is the slower way to %s", async (_, workMs) => {
+    const { clock, stream, stats, load } = await streaming();
+    await load(100, 20, [workMs]);
+    // Congestion holds each frame for 80 ms, which is too short for a resend.
+    stream.requests = (frame) => {
+      clock.after(ONE_WAY_MS + 80, () => stream.served.onData(frame));
+      return [];
+    };
+    const before = { ...stats };
+    await load(200, 20, [workMs]);
+    expect(stats.framed - before.framed).toBeLessThan(30);
+    expect([stats.resent, stream.isClosed]).toEqual([0, false]);
+  });
+
+  test("is held to its distance again once the peer is no longer busy", async () => {
+    const { stats, load } = await streaming();
+    await load(100, 20, [80]);
+    await load(100, 100);
+    await load(2, 60, [80]);
+    const { framed } = stats;
+    await load(8, 100);
+    expect(stats.framed).toBe(framed);
+  });
+
   test("leaves a large response to HTTP, and is bypassed for as long as such responses go on", async () => {
     const { stats, load } = await streaming();
     const outcomes = await load(100, 100, [0, FRAME_BODY_BYTES_MAX]);

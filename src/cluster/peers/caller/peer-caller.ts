@@ -225,7 +225,9 @@ export class PeerCaller {
       const isFramed = fits && use.onHeard !== undefined && this.hasSession;
       const stream = isFramed ? this.#streams?.take(addressOf(), this.distanceMs, sentMs) : null;
       if (stream) return this.#callInFrame(stream, body, beganMs, sentMs, deadlineMs);
-      return this.call(body, beganMs, deadlineMs - env.clock.monotonicMs(), false, use);
+      const response = this.call(body, beganMs, deadlineMs - env.clock.monotonicMs(), false, use);
+      if (isFramed) this.#streams?.timeHttp(sentMs, response);
+      return response;
     };
     this.resender.race(sentMs, resendAfterMs(medianMs, body.length), send, request);
   }

@@ -24,13 +24,16 @@ const BYPASS_MS = 5_000;
 /** One request in this time uses HTTP, so that the other lanes find a pooled connection that is known to work. */
 const HTTP_EVERY_MS = 1_000;
 /**
- * While a request has waited this much longer than the peer's distance, new ones use HTTP. On a congested link a stream
- * gets only one connection's share, and a lost packet holds up all that follows.
+ * While a request has waited this much longer than it would by HTTP, new ones use HTTP. On a congested link a stream
+ * gets only one connection's share, and a lost packet holds up all that follows. A busy peer is slow either way, and
+ * HTTP would only add to its work.
  */
 const LATE_MS = 40;
+/** The weight of a new response in the average time of HTTP, of which there may be only one a second. */
+const HTTP_TRIP_GAIN = 1 / 4;
 /**
- * New requests keep using HTTP for this many round trips, up to BYPASS_MS. A nearby peer that is late is usually just
- * busy.
+ * New requests keep using HTTP for this many round trips, up to BYPASS_MS. A nearby peer that is late has usually just
+ * paused.
  */
 const LATE_BYPASS_TRIPS = 100;
 const EMPTY = new Uint8Array(0);
@@ -49,6 +52,8 @@ export class StreamKeeper {
   #stream: CallerStream | null = null;
   #isOpening = false;
   #httpMs = Number.NEGATIVE_INFINITY;
+  /** The smoothed round trip of the requests that `take` has left to HTTP. */
+  #httpTripMs = 0;
   #requests = 0;
   #countedSinceMs = Number.NEGATIVE_INFINITY;
   #retryMs = RETRY_MIN_MS;
@@ -64,7 +69,8 @@ export class StreamKeeper {
     if (this.#isOpening || nowMs < this.#bypassUntilMs || url !== this.#parts.url) return null;
     const stream = this.#stream;
     const isUsable = stream?.takesRequests === true && nowMs - stream.heardMs < IDLE_MS;
-    if (isUsable && nowMs - stream.owedSinceMs > distanceMs + LATE_MS) {
+    const usualMs = Math.max(distanceMs, this.#httpTripMs);
+    if (isUsable && nowMs - stream.owedSinceMs > usualMs + LATE_MS) {
       this.#bypassUntilMs = nowMs + Math.min(LATE_BYPASS_TRIPS * distanceMs, BYPASS_MS);
       return null;
     }
@@ -78,6 +84,15 @@ export class StreamKeeper {
     }
     if (++this.#requests >= BUSY_REQUESTS && nowMs >= this.#retryAtMs) void this.#open();
     return null;
+  }
+
+  /** Call for a request that `take` has left to HTTP. Its failure is the caller's to handle. */
+  timeHttp(sentMs: number, response: Promise<unknown>): void {
+    const note = (): void => {
+      const tripMs = this.#parts.env.clock.monotonicMs() - sentMs;
+      this.#httpTripMs += HTTP_TRIP_GAIN * (tripMs - this.#httpTripMs);
+    };
+    response.then(note, () => undefined);
   }
 
   noteLargeResponse(nowMs: number): void {
