@@ -2,7 +2,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { LoadResult } from "./load.ts";
 import type { Store } from "./peers-stores.ts";
-import { boundPerSecond, type Cost, costOf } from "./request-cost.ts";
+import { boundPerSecond, type Cost, costOf, medianCost } from "./request-cost.ts";
 import { threadTimesOf } from "./thread-times.ts";
 import { median, row } from "./usual.ts";
 
@@ -18,8 +18,6 @@ export interface Costed extends Outcome {
 export interface CostRow {
   readonly title: string;
   readonly rounds: readonly Costed[];
-  /** A machine of several members has no bound for one core. */
-  readonly hasMembers?: boolean;
 }
 
 export async function withCost<Result extends Outcome>(
@@ -48,7 +46,7 @@ export function printCosts(title: string, rows: readonly CostRow[], cores: numbe
   console.log("");
   row(...head);
   row(...head.map(() => "---"));
-  for (const { title, rounds, hasMembers } of rows) {
+  for (const { title, rounds } of rows) {
     const cost = medianCost(rounds.map(({ cost }) => cost));
     const bound = (each: number): number => Number(boundPerSecond(cost, each).toPrecision(2));
     row(
@@ -58,7 +56,7 @@ export function printCosts(title: string, rows: readonly CostRow[], cores: numbe
       ...[cost.allServersUs, cost.busiestServerUs, cost.busiestThreadUs].map((us) =>
         us === null ? "" : `${us.toFixed(us < 100 ? 1 : 0)} us`,
       ),
-      hasMembers === true ? "" : bound(1),
+      bound(1),
       bound(cores),
     );
   }
@@ -70,13 +68,4 @@ The bounds are calculated, not measured: requests a second for three servers wit
     1 s / max(busiest server / cores, busiest thread)
 They assume that a request costs the same at that rate, that clients run elsewhere, and that no disk or network limits it.
 etcd is assumed to use all cores of a server, although its Raft log and its apply loop are serial.`);
-}
-
-function medianCost(costs: readonly Cost[]): Cost {
-  const threadsUs = costs.flatMap(({ busiestThreadUs }) => busiestThreadUs ?? []);
-  return {
-    allServersUs: median(costs.map(({ allServersUs }) => allServersUs)),
-    busiestServerUs: median(costs.map(({ busiestServerUs }) => busiestServerUs)),
-    busiestThreadUs: threadsUs.length === 0 ? null : median(threadsUs),
-  };
 }

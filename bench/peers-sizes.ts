@@ -15,7 +15,7 @@ const SMALL_PER_SECOND = 100;
 /** The p99 of small requests beside puts of 1 MiB, as a share of etcd's. */
 const P99_GOAL = 0.25;
 /** etcd keeps every version, and more rounds would fill its database. */
-const ROUNDS_MAX = 3;
+const ETCD_ROUNDS_MAX = 3;
 
 interface Round {
   readonly puts: Costed;
@@ -58,11 +58,12 @@ export async function compareSize(
   }));
   for (const { store, long } of runs)
     await new Load({ ...small(store, "PUT"), ...long, isFill: true }).run();
-  for (let i = 0; i < Math.min(rounds, ROUNDS_MAX); i++) {
+  const etcd = runs.find(({ store }) => store.wire === "etcd");
+  const roundsMax = etcd === undefined ? rounds : ETCD_ROUNDS_MAX;
+  for (let i = 0; i < Math.min(rounds, roundsMax); i++) {
     const order = i % 2 === 0 ? runs : runs.toReversed();
     for (const { store, long, done } of order) done.push(await round(store, small, long));
   }
-  const etcd = runs.find(({ store }) => store.wire === "etcd");
   const missed: string[] = [];
   let failed = 0;
   for (const kind of ["gets", "puts"] as const) {

@@ -1,10 +1,11 @@
 /** The stores that `npm run bench -- peers` compares. Each has three local nodes and a replication factor of 3. */
 import { execFile } from "node:child_process";
-import { accessSync, constants, writeFileSync } from "node:fs";
+import { accessSync, constants, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { delimiter, join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
+import { bundleOf } from "../scripts/cached-bundle.ts";
 import { CliError } from "../src/program/platform/errors.ts";
 import { takeReleased } from "../test/harness/released-program.ts";
 import { NATS_BUCKET, openWire } from "../test/support/wires.ts";
@@ -75,11 +76,12 @@ async function versionOf(program: string): Promise<string> {
 
 const nodes = <T>(of: (index: number) => T): T[] => Array.from({ length: COPIES }, (_, i) => of(i));
 
+const RUNTIME_NAMES = { node: "Node", bun: "Bun" } as const;
 const OURS = { wire: "http", path: "/v1/kv/default/key-{n}" } as const;
 
 export function gyre(workspace: Workspace, runtime: Runtime, port: number): Store {
   const servers = workspace.cluster(runtime, `peers-${runtime}`, port, { logLevel: "error" });
-  return { ...OURS, title: `Gyre on ${runtime === "node" ? "Node" : "Bun"}`, servers };
+  return { ...OURS, title: `Gyre on ${RUNTIME_NAMES[runtime]}`, servers };
 }
 
 /** Gyre on Node without fsync on commit, to show what that costs. Checkpoints are still synced. */
@@ -97,12 +99,21 @@ export function releasedRoot(commit: string): string {
   return program.root;
 }
 
-export function released(workspace: Workspace, port: number, commit: string): Store {
-  const servers = workspace.cluster("node", "released", port, {
-    logLevel: "error",
-    root: releasedRoot(commit),
-  });
-  return { ...OURS, title: `Gyre ${commit} on Node`, servers };
+/** Runs as that version's package did: from its sources up to 0.3.0, and later as a bundle, like the working tree. */
+export function released(
+  workspace: Workspace,
+  runtime: Runtime,
+  port: number,
+  commit: string,
+): Store {
+  const root = releasedRoot(commit);
+  const { version } = JSON.parse(readFileSync(`${root}package.json`, "utf8")) as {
+    version: string;
+  };
+  const program = /^0\.[0-3]\./.test(version) ? { root } : { entry: bundleOf(runtime, root) };
+  const how = { logLevel: "error", ...program };
+  const servers = workspace.cluster(runtime, `released-${runtime}`, port, how);
+  return { ...OURS, title: `Gyre ${commit} on ${RUNTIME_NAMES[runtime]}`, servers };
 }
 
 /** The minimal store (least.ts), as a point of comparison. Runs on Bun, where it is faster. */

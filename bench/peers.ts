@@ -7,12 +7,12 @@
  * First measures peak throughput with 64 requests in flight in a closed loop, also with other guarantees
  * (peers-variants.ts). Then measures latency, from each request's due time, at half of the slowest store's peak. Gyre
  * also runs at a fifth of that peak, to show how much of its p99 is due to load. Values are 100 bytes. Then Gyre and etcd
- * take turns with machines of `--cores` (peers-cores.ts), and last get the longer values of `--sizes`. Prints Markdown
- * tables. Exits with 1 if Gyre fails a request with `--cores` or with longer values, and with `--goals` also if it misses
- * its goal.
+ * get the longer values of `--sizes`. Prints Markdown tables. Exits with 1 if Gyre fails a request with longer values,
+ * and with `--goals` also if it misses its goal.
  *
  * Servers that share a few cores hide that etcd can use every core of a server, and a node of Gyre hardly more than one.
  * So each rate comes with its processor time, and with the bounds that follow for more cores (request-cost.ts).
+ * `npm run bench -- scale --only cores` compares etcd with machines of `--cores`.
  *
  * A put is acknowledged when two of three nodes have fsynced it. NATS by default fsyncs only every two minutes, so from
  * 2.10 on it also runs with `sync_interval: always`. A get is served by two nodes of Gyre, by one of etcd after a
@@ -35,7 +35,6 @@ import { readCommandLine } from "../test/support/command-line.ts";
 import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";
 import { Processors } from "../test/support/processors.ts";
 import { Load, type LoadOptions, type LoadResult } from "./load.ts";
-import { compareCores } from "./peers-cores.ts";
 import { type Costed, printCosts, printFormula, withCost } from "./peers-costs.ts";
 import { compareSize } from "./peers-sizes.ts";
 import {
@@ -62,7 +61,7 @@ const values = await readCommandLine({
       of: ["node", "bun", "unsynced", "released", "least", "etcd", "nats"],
       default: "node,bun,etcd,nats",
       description:
-        "node and bun: Gyre on that runtime; unsynced: --durability process; released: --commit; least: bench/least.ts",
+        "node and bun: Gyre on that runtime; unsynced: --durability process; released: --commit, on the same runtimes; least: bench/least.ts",
     },
     commit: {
       type: "text",
@@ -78,15 +77,15 @@ const values = await readCommandLine({
     },
     skip: {
       type: "choices",
-      of: ["nothing", "variants", "cores"],
+      of: ["nothing", "variants"],
       default: "nothing",
-      description: "variants: other guarantees, and etcd at its leader; cores: Gyre with --cores",
+      description: "variants: other guarantees, and etcd at its leader",
     },
     cores: {
       type: "choice",
       of: ["2", "4", "8"],
       default: "4",
-      description: "Cores of each server in the bounds, and Gyre's --cores",
+      description: "Cores of each server in the bounds",
     },
     goals: GOALS_OPTION,
     seconds: { type: "count", default: 1, description: "Length of each measurement" },
@@ -131,7 +130,11 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
     if (stores.includes(runtime)) found.push(gyre(workspace, runtime, port + 10 * i));
   });
   if (stores.includes("unsynced")) found.push(unsynced(workspace, port + 110));
-  if (stores.includes("released")) found.push(released(workspace, port + 5, values.commit));
+  if (stores.includes("released")) {
+    if (stores.includes("node") || !stores.includes("bun"))
+      found.push(released(workspace, "node", port + 5, values.commit));
+    if (stores.includes("bun")) found.push(released(workspace, "bun", port + 115, values.commit));
+  }
   if (stores.includes("least")) found.push(least(workspace, port + 15));
   if (etcdPath !== null) {
     const options = { "quota-backend-bytes": 8 * 2 ** 30 };
@@ -326,11 +329,6 @@ try {
     if (size === "100") {
       await measure(stores, variants, "GET");
       await measure(stores, withPuts, "PUT");
-      if (values.skip.includes("cores") || !values.stores.includes("node")) continue;
-      const { rounds, seconds, warmup, port } = values;
-      const part = { cores, port: port + 120, rounds, seconds, warmupSeconds: warmup };
-      const failed = await compareCores(part, takeLong, smallLoad, progress);
-      process.exitCode ||= exitCodeOf({ failed, missed: 0 }, values.goals);
     } else {
       const outcome = await compareSize(size, takeLong, smallLoad, values.rounds, cores);
       process.exitCode ||= exitCodeOf(outcome, values.goals);

@@ -22,6 +22,11 @@ export function threadTimesOf(servers: readonly Server[]): ThreadTimes {
   });
 }
 
+/** True for a thread on which V8 or JavaScriptCore compiles. V8's also collects garbage. */
+export function isCompilerThread(id: string): boolean {
+  return /V8|JIT/.test(readProc(`${id}/comm`));
+}
+
 /** Empty if the process or thread has ended meanwhile. */
 function readProc(path: string): string {
   try {

@@ -2,7 +2,8 @@
  * The load of the measurement of cores, on bare sockets. Through `fetch`, one process could not keep the queues of
  * twelve members filled. So the real client only decides where each key goes, and its choices are then replayed.
  */
-import { connect } from "node:net";
+import { once } from "node:events";
+import { connect, type Socket } from "node:net";
 import { createClient } from "../../src/client/client.ts";
 import { LAYOUT } from "../../src/client/contract/wire.ts";
 import { routing } from "../../src/client/routing/routing.ts";
@@ -17,8 +18,6 @@ export type Method = "PUT" | "GET";
 export interface Target {
   readonly port: number;
   readonly keys: readonly string[];
-  /** How many members serve the port. It gets as many times the connections. */
-  readonly members: number;
   /** The header of a routed request. */
   readonly layout?: string;
 }
@@ -29,8 +28,8 @@ const POLL_MS = 200;
 const LEARN_KEYS = 50;
 
 /** Each machine's one address gets all keys. */
-export function sharedTargets({ servers, members }: Machines, keys: readonly string[]): Target[] {
-  return servers.map(({ port }) => ({ port, keys, members }));
+export function sharedTargets({ servers }: Machines, keys: readonly string[]): Target[] {
+  return servers.map(({ port }) => ({ port, keys }));
 }
 
 /** Where a routing client beside each machine sends the keys. @throws Error if some key is not routed */
@@ -48,7 +47,6 @@ export async function routedTargets(
       const target = targets.get(Number(port)) ?? {
         port: Number(port),
         keys: [],
-        members: 1,
         layout,
       };
       targets.set(target.port, target);
@@ -73,8 +71,6 @@ export interface Load {
   readonly method: Method;
   /** Over all targets. Each gets the share that its keys have, so an uneven placement shows. */
   readonly requests: number;
-  /** For each member. Each has one request open. */
-  readonly connections: number;
   /** Goes through the keys in order, instead of at random. */
   readonly isInOrder?: boolean;
 }
@@ -85,11 +81,46 @@ export interface Sent {
   readonly failures: string[];
 }
 
-export async function sendLoad(targets: readonly Target[], load: Load): Promise<Sent> {
-  const allKeys = targets.reduce((sum, { keys }) => sum + keys.length, 0);
+/** The connections to one target. Each has one request open during a load. */
+export interface Link {
+  readonly target: Target;
+  readonly sockets: readonly Socket[];
+}
+
+/** Divides the connections equally among the targets, and closes them after `use`. Opening them is no part of a load. */
+export async function withLinks<Result>(
+  targets: readonly Target[],
+  connections: number,
+  use: (links: readonly Link[]) => Promise<Result>,
+): Promise<Result> {
+  const links = targets.map((target) => ({
+    target,
+    sockets: Array.from({ length: Math.ceil(connections / targets.length) }, () =>
+      connect({ host: "127.0.0.1", port: target.port, noDelay: true }),
+    ),
+  }));
+  const all = links.flatMap(({ sockets }) => sockets);
+  try {
+    await Promise.all(all.map((socket) => once(socket, "connect")));
+    // Only a response shows that the server has accepted a connection, and not just its kernel.
+    const greet = (target: Target, socket: Socket): Promise<void> => {
+      const keys = target.keys.slice(0, 1);
+      return loop(socket, target, "GET", () => keys.pop(), ignore);
+    };
+    await Promise.all(links.flatMap(({ target, sockets }) => sockets.map((s) => greet(target, s))));
+    return await use(links);
+  } finally {
+    for (const socket of all) socket.destroy();
+  }
+}
+
+const ignore = (): void => undefined;
+
+export async function sendLoad(links: readonly Link[], load: Load): Promise<Sent> {
+  const allKeys = links.reduce((sum, { target }) => sum + target.keys.length, 0);
   const totals: Sent = { sent: 0, failures: [] };
-  const loops = targets.flatMap((target) => {
-    const { keys, members } = target;
+  const loops = links.flatMap(({ target, sockets }) => {
+    const { keys } = target;
     let left = Math.ceil((load.requests * keys.length) / allKeys);
     totals.sent += left;
     const nextKey = (): string | undefined => {
@@ -97,8 +128,8 @@ export async function sendLoad(targets: readonly Target[], load: Load): Promise<
       left--;
       return keys[load.isInOrder ? left % keys.length : Math.floor(Math.random() * keys.length)];
     };
-    return Array.from({ length: load.connections * members }, () =>
-      loop(target, load.method, nextKey, (text) => totals.failures.push(text)),
+    return sockets.map((socket) =>
+      loop(socket, target, load.method, nextKey, (text) => totals.failures.push(text)),
     );
   });
   await Promise.all(loops);
@@ -107,24 +138,24 @@ export async function sendLoad(targets: readonly Target[], load: Load): Promise<
 
 /** One connection, until there is no next key. */
 function loop(
+  socket: Socket,
   { port, layout }: Target,
   method: Method,
   nextKey: () => string | undefined,
   onFailure: (text: string) => void,
 ): Promise<void> {
   const wire = openWire("http", `127.0.0.1:${port}${layout ? `\r\n${LAYOUT}: ${layout}` : ""}`, 0);
-  const socket = connect({ host: "127.0.0.1", port, noDelay: true });
+  socket.removeAllListeners("data").removeAllListeners("close").removeAllListeners("error");
   return new Promise((resolve, reject) => {
     let pending: Buffer = Buffer.alloc(0);
     const next = (): void => {
       const key = nextKey();
-      if (key !== undefined) {
-        const path = `/v1/kv/default/${key}?sloppy=false`;
-        socket.write(wire.request({ method, path, body: VALUE }));
+      if (key === undefined) {
+        resolve();
         return;
       }
-      resolve();
-      socket.destroy();
+      const path = `/v1/kv/default/${key}?sloppy=false`;
+      socket.write(wire.request({ method, path, body: VALUE }));
     };
     socket.on("error", reject);
     socket.on("close", () => reject(new Error(`Port ${port} has closed a connection`)));

@@ -1,187 +1,191 @@
 /**
- * What more cores bring: the processor time of the busiest thread and of the busiest machine for one request, which bound
- * a cluster that has a core for each member (request-cost.ts). The gains are calculated from these bounds.
+ * What more cores bring: the processor time of the busiest thread and of the busiest server for one request, which bound
+ * a cluster whose servers have their cores to themselves (request-cost.ts). The gains are calculated from these bounds.
  *
- * Three nodes take turns with three machines of `--cores`, which are asked through their one address and as the routing
- * client asks them. Each member gets the same number of connections and requests, so all have equally deep queues and
- * are equally warm. Requests are strict. Each machine has a region of its own, without delay.
+ * etcd, three nodes and three machines of `--cores` take turns. The machines are asked through their one address and as
+ * the routing client asks them. Gyre's requests are strict, and each server has a region of its own, without delay.
+ *
+ * - Deeper queues make larger batches and cheaper requests, and a server at its limit has deep ones. So every store is
+ *   measured under two loads: `--connections` requests in flight for each server, and for each core.
+ * - A member serves a quarter of a node's requests, and takes longer until its code is compiled. So every store is
+ *   warmed until its compiler's threads take less than 5 % of each server's time.
+ * - Gossip and timers cost the same at any rate, so on shared cores they would inflate the time of a request. What each
+ *   thread spends without requests is measured in every round, and subtracted.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { until } from "../../test/harness/requests.ts";
-import { boundPerSecond, type Cost, costOf } from "../request-cost.ts";
-import { PEER_PORT, REGIONS, type Runtime } from "../servers.ts";
-import { threadTimesOf } from "../thread-times.ts";
-import { row } from "../usual.ts";
-import { type Method, routedTargets, sendLoad, sharedTargets, type Target } from "./cores-load.ts";
-import { Machines } from "./machines.ts";
+import {
+  boundPerSecond,
+  type Cost,
+  costOf,
+  type Interval,
+  idleTimes,
+  medianCost,
+  shareOf,
+} from "../request-cost.ts";
+import { REGIONS } from "../servers.ts";
+import { isCompilerThread } from "../thread-times.ts";
+import { median, row } from "../usual.ts";
+import type { Method } from "./cores-load.ts";
+import { observe, type Setup, type SetupOptions, startSetups, type Turn } from "./cores-setups.ts";
 import { judge } from "./tables.ts";
 
-export interface CoresOptions {
-  readonly runtime: Runtime;
-  readonly port: number;
-  readonly cores: number;
+export interface CoresOptions extends SetupOptions {
   readonly rounds: number;
-  /** These three are for each member. Gets are cheaper, so there are twice as many. */
   readonly connections: number;
-  readonly warmupPuts: number;
-  readonly puts: number;
+  readonly warmupMaxMs: number;
 }
 
-const METHODS = ["PUT", "GET"] as const;
-const KEYS_PER_MEMBER = 300;
-const FILL_MAX_MS = 120_000;
-/** For the third copy of the last puts. */
-const SETTLE_MS = 100;
+const METHODS = ["GET", "PUT"] as const;
+/** The share of a server's processor time below which its compiler has finished. */
+const WARM_SHARE = 0.05;
+/** Lets the work end that the last turn has left behind. */
+const REST_MS = 500;
+/** Two periods of gossip. */
+const IDLE_MS = 2_000;
 /** The goals are for machines of this size. */
 const GOAL_CORES = 4;
+/** The least gains over three nodes, with as many requests in flight for each member as for each node. */
+const GOALS: Readonly<Partial<Record<Setup["kind"], Record<Method, number>>>> = {
+  "one address": { GET: 1.8, PUT: 2.2 },
+  routed: { GET: 2.7, PUT: 2.7 },
+};
 
-interface Tally {
-  sent: number;
-  /** For each machine, in microseconds by thread. */
-  readonly times: readonly Map<string, number>[];
+/** A row of the table. */
+interface Case {
+  readonly setup: Setup;
+  readonly method: Method;
+  readonly inFlight: number;
+  /** Shared by the cases of a setup. */
+  readonly idle: Interval[];
+  readonly turns: Turn[];
+  /** The compiler's share of each turn. It is taken at once, because such a thread may end later. */
+  readonly shares: number[];
 }
 
-interface Setup {
-  readonly title: string;
-  readonly machines: Machines;
-  readonly targets: readonly Target[];
-  /** The least gain over three nodes. */
-  readonly goals?: Readonly<Record<Method, number>>;
-  readonly tallies: Readonly<Record<Method, Tally>>;
-}
-
-export function keysOf({ members }: Machines): string[] {
-  return Array.from({ length: KEYS_PER_MEMBER * REGIONS.length * members }, (_, n) => `key-${n}`);
-}
-
-function setupOf(fields: Omit<Setup, "tallies">): Setup {
-  const tally = (): Tally => ({ sent: 0, times: REGIONS.map(() => new Map()) });
-  return { ...fields, tallies: { PUT: tally(), GET: tally() } };
-}
-
-/** Repeats the puts if some fail, as they may just after a cluster has formed. */
-export async function fill(machines: Machines, say: (line: string) => void): Promise<void> {
-  const keys = keysOf(machines);
-  const load = { method: "PUT", requests: keys.length, connections: 16, isInOrder: true } as const;
-  const isFilled = async (): Promise<true | undefined> => {
-    const { failures } = await sendLoad(sharedTargets(machines, keys).slice(0, 1), load);
-    if (failures.length > 0) say(`${failures.length} puts failed, the first with ${failures[0]}`);
-    return failures.length === 0 || undefined;
-  };
-  await until("all keys to be written", isFilled, FILL_MAX_MS);
-}
-
-/** Prints two tables. Returns how many of the measured requests failed. */
+/** Prints the tables. Returns how many of the measured requests failed. */
 export async function measureCores(
   options: CoresOptions,
   say: (line: string) => void,
 ): Promise<number> {
-  const { runtime, port, cores, connections } = options;
-  const nodes = new Machines(runtime, port);
-  const machines = new Machines(runtime, port + 2 * PEER_PORT, cores);
-  for (const each of [nodes, machines]) {
-    await each.start();
-    say(`${REGIONS.length * each.members} nodes have formed a cluster`);
-    await fill(each, say);
+  const { cores, connections, rounds } = options;
+  const setups = await startSetups(options, say);
+  const idleOf = new Map(setups.all.map((setup): [Setup, Interval[]] => [setup, []]));
+  const light = REGIONS.length * connections;
+  const heavy = light * cores;
+  const cases = METHODS.flatMap((method) =>
+    [...idleOf].flatMap(([setup, idle]) =>
+      [...new Set([light, heavy])].map(
+        (inFlight): Case => ({ setup, method, inFlight, idle, turns: [], shares: [] }),
+      ),
+    ),
+  );
+  const heavyCases = cases.filter(({ inFlight }) => inFlight === heavy);
+  const cold = await warmUp(heavyCases, options.warmupMaxMs, say);
+  for (let round = 0; round < rounds; round++) {
+    for (const one of round % 2 === 0 ? cases : cases.toReversed()) {
+      const turn = await one.setup.takeTurn(one.method, one.inFlight);
+      one.turns.push(turn);
+      one.shares.push(shareOf(turn.spent, isCompilerThread));
+    }
+    await pause(REST_MS);
+    const rest = (): Promise<object> => pause(IDLE_MS, {});
+    await Promise.all(
+      [...idleOf].map(async ([{ servers }, idle]) => idle.push(await observe(servers, rest))),
+    );
+    say(`round ${round + 1} of ${rounds}`);
   }
-  say("both clusters hold their keys");
-  const base = setupOf({
-    title: "3 nodes",
-    machines: nodes,
-    targets: sharedTargets(nodes, keysOf(nodes)),
-  });
-  const others = [
-    setupOf({
-      title: `3 machines of ${cores}, through the one address`,
-      machines,
-      targets: sharedTargets(machines, keysOf(machines)),
-      goals: { PUT: 2.2, GET: 1.8 },
-    }),
-    setupOf({
-      title: `3 machines of ${cores}, with the routing client`,
-      machines,
-      targets: await routedTargets(machines, keysOf(machines)),
-      goals: { PUT: 2.7, GET: 2.7 },
-    }),
-  ];
-  let failed = 0;
-  const run = async (setup: Setup, method: Method, puts: number): Promise<number> => {
-    const requests = puts * (method === "GET" ? 2 : 1) * REGIONS.length * setup.machines.members;
-    const done = await sendLoad(setup.targets, { method, requests, connections });
-    failed += done.failures.length;
-    if (done.failures.length > 0)
-      say(`${setup.title}: ${done.failures.length} failed, the first with ${done.failures[0]}`);
-    await pause(SETTLE_MS);
-    return done.sent;
-  };
-  for (const method of METHODS) {
-    await run(base, method, options.warmupPuts);
-    for (const setup of others) await run(setup, method, options.warmupPuts / others.length);
-  }
-  say("they are warm");
-  // Cold nodes may shed load, which does not affect the figures.
-  failed = 0;
-  const turns = METHODS.flatMap((method) => [base, ...others].map((setup) => ({ setup, method })));
-  for (let round = 0; round < options.rounds; round++) {
-    for (const { setup, method } of round % 2 === 0 ? turns : turns.toReversed())
-      await count(setup, method, () => run(setup, method, options.puts));
-    say(`round ${round + 1} of ${options.rounds}`);
-  }
-  await Promise.all([nodes.remove(), machines.remove()]);
-  printTimes(base, others);
-  if (cores === GOAL_CORES) printGoals(base, others);
+  await setups.remove();
+  printCases(cases, cores);
+  if (cores === GOAL_CORES) printGoals(cases, light, heavy);
+  for (const one of cold) console.log(`NOT WARM within --warmup-max: ${titleOf(one)}`);
+  const failed = cases.flatMap(({ turns }) => turns).reduce((sum, turn) => sum + turn.failed, 0);
   console.log(`\n${failed} measured requests failed`);
   return failed;
 }
 
-async function count(setup: Setup, method: Method, run: () => Promise<number>): Promise<void> {
-  const tally = setup.tallies[method];
-  const before = threadTimesOf(setup.machines.servers);
-  tally.sent += await run();
-  const after = threadTimesOf(setup.machines.servers);
-  tally.times.forEach((times, machine) => {
-    for (const [thread, us] of after[machine] ?? [])
-      times.set(thread, (times.get(thread) ?? 0) + us - (before[machine]?.get(thread) ?? 0));
-  });
-}
-
-function costIn({ tallies }: Setup, method: Method): Cost {
-  const { times, sent } = tallies[method];
-  return costOf([], times, sent, true);
-}
-
-/** Over three nodes on machines with as many cores, whose helper threads therefore run beside the busiest one. */
-function gainOf(base: Setup, setup: Setup, method: Method): number {
-  const cores = setup.machines.members;
-  return boundPerSecond(costIn(setup, method), cores) / boundPerSecond(costIn(base, method), cores);
-}
-
-function printTimes(base: Setup, others: readonly Setup[]): void {
-  console.log("");
-  row("", "all threads", "busiest machine", "busiest thread", "calculated gain");
-  row("---", "---", "---", "---", "---");
-  for (const method of METHODS) {
-    for (const setup of [base, ...others]) {
-      const { allServersUs, busiestServerUs, busiestThreadUs } = costIn(setup, method);
-      row(
-        `${method.toLowerCase()}, ${setup.title}`,
-        ...[allServersUs, busiestServerUs, busiestThreadUs].map((us) => `${us?.toFixed(0)} us`),
-        setup === base ? "" : gainOf(base, setup, method).toFixed(1),
-      );
+/**
+ * Returns the cases that are still cold after `maxMs`. They take turns, because one kind of request can make the compiler
+ * discard code that it has optimized for another. Cold nodes may shed load, which does not affect the figures.
+ */
+async function warmUp(
+  cases: readonly Case[],
+  maxMs: number,
+  say: (line: string) => void,
+): Promise<readonly Case[]> {
+  const endMs = performance.now() + maxMs;
+  const cold = new Set(cases);
+  while (cold.size > 0 && performance.now() < endMs) {
+    for (const one of cold) {
+      const { spent } = await one.setup.takeTurn(one.method, one.inFlight);
+      const share = shareOf(spent, isCompilerThread);
+      say(`warming ${titleOf(one)}: the compiler takes ${percent(share)}`);
+      if (share < WARM_SHARE) cold.delete(one);
     }
+  }
+  return [...cold];
+}
+
+const titleOf = ({ method, setup }: Case): string => `${method.toLowerCase()}: ${setup.title}`;
+
+const percent = (share: number): string => `${(100 * share).toFixed(1)} %`;
+
+/** The median of the rounds, beyond what the idle servers spend. */
+function netCost({ setup, turns, idle }: Case): Cost {
+  return medianCost(
+    turns.map(({ spent, tookMs, succeeded }) =>
+      costOf(idleTimes(idle, tookMs), spent, succeeded, setup.kind !== "etcd"),
+    ),
+  );
+}
+
+/** What `netCost` has subtracted from the time of all servers. */
+function idleUs({ turns, idle }: Case): number {
+  return median(
+    turns.map(
+      ({ tookMs, succeeded }) => costOf([], idleTimes(idle, tookMs), succeeded, false).allServersUs,
+    ),
+  );
+}
+
+function printCases(cases: readonly Case[], cores: number): void {
+  const head = [
+    "100 bytes",
+    "in flight",
+    "all servers",
+    "busiest server",
+    "busiest thread",
+    "idle time, subtracted",
+    "compiler",
+    `calculated bound: ${cores} cores each`,
+  ];
+  console.log("");
+  row(...head);
+  row(...head.map(() => "---"));
+  for (const one of cases) {
+    const cost = netCost(one);
+    const timesUs = [cost.allServersUs, cost.busiestServerUs, cost.busiestThreadUs, idleUs(one)];
+    row(
+      titleOf(one),
+      one.inFlight,
+      ...timesUs.map((us) => (us === null ? "" : `${us.toFixed(us < 100 ? 1 : 0)} us`)),
+      one.setup.kind === "etcd" ? "" : percent(median(one.shares)),
+      Number(boundPerSecond(cost, cores).toPrecision(2)),
+    );
   }
 }
 
-function printGoals(base: Setup, others: readonly Setup[]): void {
+/** The three nodes have as many cores as the machines, so their helper threads run beside the busiest one. */
+function printGoals(cases: readonly Case[], light: number, heavy: number): void {
+  const boundOf = (one: Case): number => boundPerSecond(netCost(one), GOAL_CORES);
+  const bases = cases.filter(({ setup, inFlight }) => setup.kind === "nodes" && inFlight === light);
   console.log("");
-  row("", "goal", "calculated", "verdict");
+  row(`${heavy} in flight, against 3 nodes with ${light}`, "goal", "calculated", "verdict");
   row("---", "---", "---", "---");
-  for (const setup of others) {
-    for (const method of METHODS) {
-      const gain = gainOf(base, setup, method);
-      const goal = setup.goals?.[method] ?? 0;
-      const title = `${method.toLowerCase()}, ${setup.title}`;
-      judge(title, `${goal} times 3 nodes`, `${gain.toFixed(2)} times`, gain >= goal);
-    }
+  for (const one of cases) {
+    const goal = GOALS[one.setup.kind]?.[one.method];
+    const base = bases.find(({ method }) => method === one.method);
+    if (goal === undefined || base === undefined || one.inFlight !== heavy) continue;
+    const gain = boundOf(one) / boundOf(base);
+    judge(titleOf(one), `${goal} times`, `${gain.toFixed(2)} times`, gain >= goal);
   }
 }

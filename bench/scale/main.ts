@@ -17,11 +17,12 @@
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
+import { CliError } from "../../src/program/platform/errors.ts";
 import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { exitCodeOf, GOALS_OPTION } from "../../test/support/goals.ts";
 import { Processors } from "../../test/support/processors.ts";
-import { releasedRoot } from "../peers-stores.ts";
+import { findProgram, releasedRoot } from "../peers-stores.ts";
 import { PEER_PORT, Workspace } from "../servers.ts";
 import { ScaleCluster } from "./cluster.ts";
 import { measureCores } from "./cores.ts";
@@ -53,9 +54,20 @@ const { runtime, port, commit, ...values } = await readCommandLine({
       default: "4",
       description: "Cores: of each machine",
     },
-    connections: { type: "count", default: 64, description: "Cores: for each member" },
-    "warmup-puts": { type: "count", default: 6_000, description: "Cores: for each member" },
-    puts: { type: "count", default: 1_200, description: "Cores: for each member, in each turn" },
+    stores: {
+      type: "choices",
+      of: ["etcd", "nodes", "machines"],
+      default: "etcd,nodes,machines",
+      description: "Cores: nodes is Gyre by default, and machines Gyre with --cores",
+    },
+    etcd: { type: "text", hint: "PATH", description: "Cores: path of etcd, if not on the PATH" },
+    connections: {
+      type: "count",
+      default: 64,
+      description: "Cores: requests in flight for each server, and then for each core",
+    },
+    "warmup-max": { type: "count", default: 600, description: "Cores: seconds, for all stores" },
+    puts: { type: "count", default: 8_000, description: "Cores: in each of Gyre's turns" },
     commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
     port: { type: "count", default: 7500, description: "First of the 200 ports used" },
     goals: GOALS_OPTION,
@@ -101,6 +113,19 @@ async function measureSizes(): Promise<void> {
   printGoals(results, commit, ratios);
 }
 
+/** Reports a missing etcd before anything starts. */
+function findEtcd(): string | null {
+  if (!values.only.includes("cores") || !values.stores.includes("etcd")) return null;
+  try {
+    return findProgram("etcd", values.etcd);
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    console.error(error.message);
+    process.exit(error.exitCode);
+  }
+}
+
+const etcdPath = findEtcd();
 // Other programs on the same cores make every figure meaningless.
 const processors = new Processors();
 await pause(500);
@@ -113,9 +138,11 @@ const coresOptions = {
   runtime,
   port,
   cores: Number(values.cores),
+  stores: values.stores,
+  etcdPath,
   rounds: values.rounds ?? 3,
   connections: values.connections,
-  warmupPuts: values["warmup-puts"],
+  warmupMaxMs: 1_000 * values["warmup-max"],
   puts: values.puts,
 };
 const failed = values.only.includes("cores") ? await measureCores(coresOptions, say) : 0;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { boundPerSecond, costOf } from "../../bench/request-cost.ts";
+import { boundPerSecond, costOf, idleTimes, shareOf } from "../../bench/request-cost.ts";
 
 const times = (...servers: Record<string, number>[]): Map<string, number>[] =>
   servers.map((threads) => new Map(Object.entries(threads)));
@@ -21,6 +21,40 @@ describe("the cost of a request", () => {
 
   test("has no busiest thread if work moves between threads", () => {
     expect(costOf(before, after, 10, false).busiestThreadUs).toBeNull();
+  });
+});
+
+describe("idle time", () => {
+  const idle = [
+    { spent: times({ a: 100, b: 0 }, { c: 20 }), tookMs: 1_000 },
+    { spent: times({ a: 9_000, b: 9_000 }, { c: 20 }), tookMs: 1_000 },
+    { spent: times({ a: 200, b: 0 }, { c: 40 }), tookMs: 2_000 },
+  ];
+
+  test("grows with the duration, and ignores an interval with leftover work", () => {
+    expect(idleTimes(idle, 3_000)).toEqual(times({ a: 300, b: 0 }, { c: 60 }));
+  });
+
+  test("is subtracted from each thread before the busiest one is chosen", () => {
+    const spent = times({ a: 700, b: 50 }, { c: 660 });
+    expect(costOf(idleTimes(idle, 3_000), spent, 10, true)).toEqual({
+      allServersUs: 105,
+      busiestServerUs: 60,
+      busiestThreadUs: 60,
+    });
+  });
+});
+
+describe("the share of the compiler's threads", () => {
+  const isCompiler = (id: string): boolean => id.startsWith("v8");
+
+  test("is that of the coldest server, over all its members", () => {
+    const spent = times({ a: 9_900, v8a: 100 }, { b: 40, v8b: 15, c: 40, v8c: 5 });
+    expect(shareOf(spent, isCompiler)).toBe(0.2);
+  });
+
+  test("is 0 for servers without such threads, even if one has spent nothing", () => {
+    expect(shareOf(times({ a: 500 }, { b: 0 }), isCompiler)).toBe(0);
   });
 });
 

@@ -459,11 +459,7 @@ function measurementSteps(size: Size): Step[] {
       minutes: 1.7,
       needs: ["etcd"],
       runs: [
-        npm(
-          "peers",
-          "bench",
-          `peers --stores node,etcd --sizes 100 --skip variants,cores ${rounds}`,
-        ),
+        npm("peers", "bench", `peers --stores node,etcd --sizes 100 --skip variants ${rounds}`),
       ],
       figures: [],
     },
