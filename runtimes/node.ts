@@ -27,8 +27,8 @@ function sizeThreadPool(): void {
 
 /**
  * Lets minor collections free the buffers of large values (docs/decisions/0125-large-buffers-and-busy-peers.md). V8
- * starts one when young buffers reach four times this size. With Node 24's default of 32, the full collection that follows
- * each 64 MiB of buffers always comes first. The main thread's heap exists already, so its size does not change.
+ * starts one when young buffers reach four times this size. With Node 24's default of 32, the full collection that
+ * follows each 64 MiB of buffers always comes first. The main thread's heap exists already, and keeps its size.
  */
 function collectBuffersYoung(): void {
   if (Number.parseInt(process.versions.v8, 10) <= YOUNG_BUFFERS_V8_MAX) {
