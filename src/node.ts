@@ -92,6 +92,7 @@ export interface GyreNode {
   readonly counters: Readonly<Counters>;
   /** The figures of anti-entropy and its Merkle trees. */
   readonly repair: Pick<DataPlane, "antiEntropy" | "trees">;
+  readonly readAhead: Pick<Store["readAhead"], "lateOperations" | "hungFetches">;
   readonly scheduler: Scheduler;
   /** The operator's interface to rebalancing. */
   readonly rebalancer: RebalanceControl;
@@ -177,6 +178,7 @@ export function createNode(options: NodeOptions): GyreNode {
     nodeId: data.nodeId,
     removed,
     repair: plane,
+    readAhead: store.readAhead,
     scheduler: base.scheduler,
     rebalancer: cluster.rebalancer,
     supervised: cluster.supervised,

@@ -18,7 +18,7 @@ const PROBE_PAUSE_MS = 5;
 /** One put in this many is read back. */
 const READ_BACK_EVERY = 20;
 
-export interface Done {
+interface Done {
   /** Keys that were read or written. */
   keys: number;
   failures: number;
@@ -70,6 +70,8 @@ class Connection {
 }
 
 export class Loads {
+  /** Puts of new keys that were acknowledged. */
+  keysAdded = 0;
   readonly #ports: readonly number[];
   readonly #contents: Contents;
   readonly #toReadBack: string[] = [];
@@ -99,21 +101,27 @@ export class Loads {
     return done;
   }
 
-  /** Gets one cached key until `work` ends, and adds the latencies to `timesMs`. That of a refusal is infinite. */
-  async probe<Result>(timesMs: number[], work: () => Promise<Result>): Promise<Result> {
-    const connection = this.#connect(0);
-    await this.#get(connection, keyAt(0));
+  /**
+   * Gets one cached key from each node until `work` ends, and adds the latencies to that node's list in `timesMs`. That
+   * of a refusal is infinite.
+   */
+  async probe<Result>(timesMs: readonly number[][], work: () => Promise<Result>): Promise<Result> {
+    const connections = timesMs.map((_, node) => this.#connect(node));
+    await Promise.all(connections.map((connection) => this.#get(connection, keyAt(0))));
     let isOver = false;
     const result = work().finally(() => {
       isOver = true;
     });
-    while (!isOver) {
-      const sentMs = performance.now();
-      const keys = await this.#get(connection, keyAt(0));
-      timesMs.push(keys === 0 ? Number.POSITIVE_INFINITY : performance.now() - sentMs);
-      await pause(PROBE_PAUSE_MS);
-    }
-    connection.socket.close();
+    const probeNode = async (connection: Connection, node: number): Promise<void> => {
+      while (!isOver) {
+        const sentMs = performance.now();
+        const keys = await this.#get(connection, keyAt(0));
+        timesMs[node]?.push(keys === 0 ? Number.POSITIVE_INFINITY : performance.now() - sentMs);
+        await pause(PROBE_PAUSE_MS);
+      }
+      connection.socket.close();
+    };
+    await Promise.all(connections.map(probeNode));
     return result;
   }
 
@@ -146,6 +154,7 @@ export class Loads {
   async #put(connection: Connection): Promise<number> {
     const index = this.#nextIndex++;
     const keys = await connection.send("PUT", keyAt(index), this.#contents.valueBytes);
+    this.keysAdded += keys;
     if (keys > 0 && index % READ_BACK_EVERY === 0) this.#toReadBack.push(keyAt(index));
     return keys;
   }

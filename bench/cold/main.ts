@@ -12,12 +12,12 @@ import { setTimeout as pause } from "node:timers/promises";
 import { bundleOf } from "../../scripts/cached-bundle.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { type Contents, fillDirectly } from "../direct-fill.ts";
-import { latency, runAndReport } from "../overload/report.ts";
+import { type Finding, latency, runAndReport } from "../overload/report.ts";
 import { REGIONS, type Runtime, type Server, Workspace } from "../servers.ts";
-import { type Done, LOADS, Loads } from "./loads.ts";
+import { LOADS, type LoadName, Loads } from "./loads.ts";
 import { type Misses, SlowDisk } from "./slow-disk.ts";
 
-const SETUP_NAMES = ["one", "three", "4kb", "bun"] as const;
+const SETUP_NAMES = ["one", "three", "uneven", "4kb", "bun"] as const;
 const SCENARIOS = ["walk", "idle", ...LOADS] as const;
 
 const values = await readCommandLine({
@@ -28,7 +28,14 @@ const values = await readCommandLine({
       type: "choices",
       of: SETUP_NAMES,
       default: SETUP_NAMES.join(),
-      description: "One node; three; one with values of 4 KB; one on Bun",
+      description:
+        "One node; three; three with one slower disk; one with values of 4 KB; one on Bun",
+    },
+    runtime: {
+      type: "choice",
+      of: ["node", "bun"],
+      default: "node",
+      description: "Of all setups but bun",
     },
     only: {
       type: "choices",
@@ -37,7 +44,7 @@ const values = await readCommandLine({
       description: "walk: during the walk after a start; idle: without load",
     },
     keys: { type: "count", default: 250_000, description: "Keys of 500 bytes. 4kb has a quarter" },
-    seconds: { type: "count", default: 5, description: "Length of each measurement" },
+    seconds: { type: "count", description: "Length of each measurement: 5, or 20 on three nodes" },
     delay: { type: "count", default: 500, description: "Microseconds for a read from the disk" },
     against: { type: "text", hint: "CHECKOUT", description: "Also measure these sources" },
     filled: {
@@ -45,6 +52,7 @@ const values = await readCommandLine({
       hint: "DIR",
       description: "Keep the filled directories here, and reuse them",
     },
+    goals: { type: "flag", description: "Fail if a speed goal is missed" },
     port: { type: "count", default: 7900, description: "First of the 100 ports used" },
   },
 });
@@ -52,25 +60,45 @@ const values = await readCommandLine({
 interface Setup extends Contents {
   readonly runtime: Runtime;
   readonly nodes: 1 | 3;
+  readonly seconds: number;
+  /** The last node's disk takes this many times as long as the others. */
+  readonly slowdown: number;
 }
 
-const ONE: Setup = { runtime: "node", nodes: 1, keys: values.keys, valueBytes: 500 };
+const ONE: Setup = {
+  runtime: values.runtime,
+  nodes: 1,
+  keys: values.keys,
+  valueBytes: 500,
+  seconds: values.seconds ?? 5,
+  slowdown: 1,
+};
+/** A node takes some seconds to fall behind the others. */
+const THREE: Setup = { ...ONE, nodes: 3, seconds: values.seconds ?? 20 };
 const SETUPS: Readonly<Record<(typeof SETUP_NAMES)[number], Setup>> = {
   one: ONE,
-  three: { ...ONE, nodes: 3 },
+  three: THREE,
+  uneven: { ...THREE, slowdown: 4 },
   "4kb": { ...ONE, keys: Math.ceil(values.keys / 4), valueBytes: 4_000 },
   bun: { ...ONE, runtime: "bun" },
 };
 const RECORD_CACHE_BYTES = 8 << 20;
 const POLL_MS = 250;
+/** The goal for a cached key's p99 beside cold puts, as a multiple of that without the disk's delay. */
+const P99_RATIO_MAX = 3;
+/** A dozen intervals of anti-entropy. */
+const CATCH_UP_MAX_MS = 120_000;
 const FILLED = values.filled ?? new Workspace().path;
 
 interface Running {
+  readonly setup: Setup;
   readonly servers: readonly Server[];
   readonly disks: readonly SlowDisk[];
   readonly loads: Loads;
   /** `figure` is compared with that of the other checkout. */
-  readonly report: (title: string, text: string, figure?: number) => void;
+  readonly report: (title: string, text: string, figure?: number, goal?: Finding["goal"]) => void;
+  /** Fails the run at its end, unless the other checkout is measured. */
+  readonly fail: (reason: string) => void;
 }
 
 const rounded = (figure: number): string =>
@@ -108,8 +136,8 @@ async function filled(setup: Setup): Promise<string> {
   return path;
 }
 
-/** The sums of some metrics over all nodes. */
-async function metrics(servers: readonly Server[], ...names: string[]): Promise<number[]> {
+/** For each of some metrics, its value on each node. */
+async function metricsByNode(servers: readonly Server[], ...names: string[]): Promise<number[][]> {
   const texts = await Promise.all(
     servers.map(async ({ port }) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text()),
   );
@@ -117,7 +145,13 @@ async function metrics(servers: readonly Server[], ...names: string[]): Promise<
     Number(
       new RegExp(`^gyre_${name} (.+)$`, "m").exec(text)?.[1] ?? assert.fail(`No metric ${name}`),
     );
-  return names.map((name) => texts.reduce((sum, text) => sum + valueIn(text, name), 0));
+  return names.map((name) => texts.map((text) => valueIn(text, name)));
+}
+
+/** The sums of some metrics over all nodes. */
+async function metrics(servers: readonly Server[], ...names: string[]): Promise<number[]> {
+  const byNode = await metricsByNode(servers, ...names);
+  return byNode.map((ofNodes) => ofNodes.reduce((sum, value) => sum + value, 0));
 }
 
 /** Waits for the Merkle trees and the usage counts, and until no node is rebuilding. */
@@ -131,31 +165,44 @@ async function untilSettled(servers: readonly Server[], keys = 0): Promise<void>
   }
 }
 
-function reportProbe({ report }: Running, name: string, timesMs: readonly number[]): void {
-  const p99Ms = timesMs.toSorted((a, b) => a - b)[Math.floor(0.99 * timesMs.length)];
-  report(`${name}: p99 of a cached key`, p99Ms === undefined ? "too short" : latency(p99Ms), p99Ms);
+const listsFor = ({ servers }: Running): number[][] => servers.map(() => []);
+
+/** Reports and returns the p99 of the worst node, which is NaN if a node has no sample. */
+function reportProbe(running: Running, name: string, timesMs: readonly number[][]): number {
+  const p99Of = (all: readonly number[]): number =>
+    all.toSorted((a, b) => a - b)[Math.floor(0.99 * all.length)] ?? Number.NaN;
+  const p99Ms = Math.max(...timesMs.map(p99Of));
+  const text = Number.isNaN(p99Ms) ? "too short" : latency(p99Ms);
+  running.report(`${name}: p99 of a cached key`, text, p99Ms);
+  const refused = timesMs.flat().filter((timeMs) => !Number.isFinite(timeMs)).length;
+  if (refused > 0) running.fail(`${name}: ${refused} gets of a cached key were refused`);
+  return p99Ms;
 }
 
 /** Only gets count after which every node was still seen to build its trees. */
 async function measureWalk(running: Running): Promise<void> {
   const poll = (): Promise<number[]> =>
     metrics(running.servers, "anti_entropy_trees_built", "anti_entropy_tree_rows_scanned_total");
-  const timesMs: number[] = [];
-  let confirmed = { gets: 0, rows: 0, seconds: 0 };
+  const timesMs = listsFor(running);
+  let confirmed = { gets: [] as number[], rows: 0, seconds: 0 };
   await running.loads.probe(timesMs, async () => {
     const [, rowsBefore = 0] = await poll();
     const beganMs = performance.now();
-    while (confirmed.seconds < values.seconds) {
+    while (confirmed.seconds < running.setup.seconds) {
       await pause(POLL_MS);
-      const gets = timesMs.length;
+      const gets = timesMs.map(({ length }) => length);
       const [built, rows = 0] = await poll();
       if (built !== 0) return;
       confirmed = { gets, rows: rows - rowsBefore, seconds: (performance.now() - beganMs) / 1000 };
     }
   });
   const { gets, rows, seconds } = confirmed;
-  reportProbe(running, "walk", timesMs.slice(0, gets));
-  if (gets === 0) return;
+  reportProbe(
+    running,
+    "walk",
+    timesMs.map((all, node) => all.slice(0, gets[node] ?? 0)),
+  );
+  if (seconds === 0) return;
   const rate = rows / seconds / running.servers.length;
   running.report(
     "walk: rows a second on a node",
@@ -164,19 +211,14 @@ async function measureWalk(running: Running): Promise<void> {
   );
 }
 
-async function measureLoad(
-  running: Running,
-  name: string,
-  load: () => Promise<Done>,
-): Promise<void> {
-  const { disks, loads, report } = running;
-  const misses = (kind: keyof Misses): number =>
-    disks.reduce((sum, disk) => sum + disk.misses[kind], 0);
-  const [blocking, background] = [misses("blocking"), misses("background")];
-  const timesMs: number[] = [];
+/** Returns the p99 of the cached key. */
+async function measureLoad(running: Running, name: string, load: LoadName): Promise<number> {
+  const { setup, disks, loads, report } = running;
+  const before = disks.map((disk) => disk.misses);
+  const timesMs = listsFor(running);
   const { keys, failures, tookMs } = await loads.probe(timesMs, async () => {
     const beganMs = performance.now();
-    return { ...(await load()), tookMs: performance.now() - beganMs };
+    return { ...(await loads.run(load, setup.seconds)), tookMs: performance.now() - beganMs };
   });
   const rate = (1000 * keys) / tookMs;
   report(
@@ -184,16 +226,50 @@ async function measureLoad(
     rounded(rate) + (failures > 0 ? `, ${failures} refused` : ""),
     rate,
   );
-  const reads = [misses("blocking") - blocking, misses("background") - background];
+  // A node with a slower disk may refuse the cold keys of its own clients.
+  if (failures > 0 && setup.slowdown === 1) running.fail(`${name}: ${failures} were refused`);
+  const worst = (kind: keyof Misses): number =>
+    Math.max(...disks.map((disk, node) => disk.misses[kind] - (before[node]?.[kind] ?? 0)));
   report(
     `${name}: blocking, background reads a key`,
-    reads.map((count) => (count / keys).toFixed(2)).join(", "),
+    [worst("blocking"), worst("background")].map((count) => (count / keys).toFixed(2)).join(", "),
   );
-  reportProbe(running, name, timesMs);
+  return reportProbe(running, name, timesMs);
 }
 
-async function measure(setup: Setup, report: Running["report"], root?: string): Promise<void> {
-  const { only, seconds, delay } = values;
+/** Waits until every node has every key that was put. The disks stay slow. */
+async function measureCatchUp(running: Running): Promise<void> {
+  const { setup, servers, loads, report } = running;
+  const lacking = async (): Promise<number> => {
+    const [rows = []] = await metricsByNode(servers, "rows");
+    return Math.max(setup.keys + loads.keysAdded, ...rows) - Math.min(...rows);
+  };
+  const timesMs = listsFor(running);
+  const beganMs = performance.now();
+  const atFirst = await lacking();
+  let left = atFirst;
+  await loads.probe(timesMs, async () => {
+    do {
+      await pause(POLL_MS);
+      left = await lacking();
+    } while (left > 0 && performance.now() - beganMs < CATCH_UP_MAX_MS);
+  });
+  const seconds = ((performance.now() - beganMs) / 1000).toFixed(1);
+  report(
+    "catching up: keys behind, and time",
+    `${atFirst}, ${left > 0 ? "over " : ""}${seconds} s`,
+  );
+  reportProbe(running, "catching up", timesMs);
+  if (left > 0) running.fail(`a node still lacks ${left} keys after ${seconds} s`);
+}
+
+async function measure(
+  setup: Setup,
+  { report, fail }: Pick<Running, "report" | "fail">,
+  root?: string,
+): Promise<void> {
+  const { only, delay } = values;
+  const { seconds } = setup;
   const workspace = new Workspace();
   cpSync(await filled(setup), workspace.path, { recursive: true });
   const servers = serversOf(workspace, setup, root);
@@ -202,13 +278,13 @@ async function measure(setup: Setup, report: Running["report"], root?: string): 
   const disks = files.map((file) => new SlowDisk(setup.runtime, file));
   for (const [at, server] of servers.entries()) server.wrapper = disks[at]?.wrapper ?? [];
   const setDelay = (delayUs: number): void => {
-    for (const disk of disks) disk.setDelay(delayUs);
+    for (const disk of disks) disk.setDelay(delayUs * (disk === disks.at(-1) ? setup.slowdown : 1));
   };
   const loads = new Loads(
     servers.map(({ port }) => port),
     setup,
   );
-  const running = { servers, disks, loads, report };
+  const running = { setup, servers, disks, loads, report, fail };
   setDelay(delay);
   await Promise.all(servers.map((server) => server.start()));
   assert.ok(
@@ -220,7 +296,7 @@ async function measure(setup: Setup, report: Running["report"], root?: string): 
   await untilSettled(servers, setup.keys);
   if (only.includes("idle")) {
     setDelay(delay);
-    const timesMs: number[] = [];
+    const timesMs = listsFor(running);
     await loads.probe(timesMs, () => pause(seconds * 1000));
     reportProbe(running, "idle", timesMs);
   }
@@ -228,9 +304,13 @@ async function measure(setup: Setup, report: Running["report"], root?: string): 
     setDelay(0);
     // Warms up the code, and lets the node notice that reads are fast again.
     await loads.run(name, seconds / 2);
-    await measureLoad(running, `${name}, no delay`, () => loads.run(name, seconds));
+    const warmMs = await measureLoad(running, `${name}, no delay`, name);
     setDelay(delay);
-    await measureLoad(running, name, () => loads.run(name, seconds));
+    const ratio = (await measureLoad(running, name, name)) / warmMs;
+    if (name !== "puts" || setup.nodes === 1) continue;
+    const goal = { text: `at most ${P99_RATIO_MAX}`, isMet: ratio <= P99_RATIO_MAX };
+    report("puts: that p99, as a multiple of no delay", ratio.toFixed(1), undefined, goal);
+    await measureCatchUp(running);
   }
   setDelay(0);
   await loads.readBack();
@@ -238,19 +318,26 @@ async function measure(setup: Setup, report: Running["report"], root?: string): 
   workspace.remove();
 }
 
-await runAndReport(false, async (note) => {
+await runAndReport(values.goals, async (note, fail) => {
   for (const name of values.setups) {
     const others = new Map<string, number | undefined>();
     const reportOther: Running["report"] = (title, measured, figure) => {
       others.set(title, figure);
       note({ title: `${name}, other checkout`, isGyre: true }, { title, measured });
     };
-    if (values.against !== undefined)
-      await measure(SETUPS[name], reportOther, `${resolve(values.against)}/`);
-    await measure(SETUPS[name], (title, text, figure) => {
+    if (values.against !== undefined) {
+      const mention = (reason: string): void => console.error(`${name}, other checkout, ${reason}`);
+      await measure(
+        SETUPS[name],
+        { report: reportOther, fail: mention },
+        `${resolve(values.against)}/`,
+      );
+    }
+    const report: Running["report"] = (title, text, figure, goal) => {
       const ratio = Number(figure) / Number(others.get(title));
       const measured = Number.isFinite(ratio) ? `${text} (${rounded(ratio)} times)` : text;
-      note({ title: name, isGyre: true }, { title, measured });
-    });
+      note({ title: name, isGyre: true }, { title, measured, ...(goal && { goal }) });
+    };
+    await measure(SETUPS[name], { report, fail: (reason) => fail(`${name}, ${reason}`) });
   }
 });

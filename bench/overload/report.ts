@@ -55,19 +55,25 @@ class Report {
 
 export type Note = (column: Column, finding: Finding) => void;
 
-/** Runs a benchmark, prints its table and exits. Each finding also goes to stderr at once, as progress. */
+/**
+ * Runs a benchmark, prints its table and exits. Each finding also goes to stderr at once, as progress. `fail` records a
+ * fault, which unlike a missed speed goal always sets the exit code.
+ */
 export async function runAndReport(
   goals: boolean,
-  measure: (note: Note) => Promise<void>,
+  measure: (note: Note, fail: (reason: string) => void) => Promise<void>,
 ): Promise<never> {
   const report = new Report();
+  const faults: string[] = [];
   // Other programs on the same cores make every figure meaningless.
   const processors = new Processors();
   await pause(500);
   console.log(`Before the run: ${processors}`);
   try {
-    await measure((column, finding) =>
-      console.error(`${column.title}, ${finding.title}: ${report.add(column, finding)}`),
+    await measure(
+      (column, finding) =>
+        console.error(`${column.title}, ${finding.title}: ${report.add(column, finding)}`),
+      (reason) => faults.push(reason),
     );
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
@@ -76,6 +82,7 @@ export async function runAndReport(
   }
   console.log("");
   report.print();
+  for (const reason of faults) console.log(`Failed: ${reason}`);
   // Also ends the servers and removes their data.
-  process.exit(exitCodeOf({ failed: 0, missed: report.missed }, goals));
+  process.exit(exitCodeOf({ failed: faults.length, missed: report.missed }, goals));
 }

@@ -182,6 +182,12 @@ function storeMetrics(store: Store): Metric[] {
     counter("read_wait_seconds", "Time that reads held the event loop.", figures.readWaitMs / 1000),
     counter("read_ahead_pages", "Database pages read in the background.", figures.readAheadPages),
     counter("read_ahead_seconds", "Summed time of background reads.", figures.readAheadMs / 1000),
+    counter(
+      "read_ahead_late",
+      "Operations whose rows were not read in time.",
+      figures.readAheadLate,
+    ),
+    counter("read_ahead_hung", "Background reads given up as hung.", figures.readAheadHung),
     gauge(
       "reading_ahead",
       "1 while slow reads keep read-ahead on.",

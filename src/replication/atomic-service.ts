@@ -19,7 +19,7 @@ import { PASS, type PassMessage } from "./atomic/pass-message.ts";
 import { castVote, durableVote, showRow, type Vote, type Voter } from "./atomic/vote.ts";
 import { encodeVote, VOTE, type VoteMessage } from "./atomic/vote-message.ts";
 import type { DataGuard } from "./data-guard.ts";
-import { notFormed, notReady, tooOld } from "./messages/refusals.ts";
+import { diskBehind, notFormed, notReady, tooOld } from "./messages/refusals.ts";
 import { deadlineOf, handedOverMs } from "./messages/travel-time.ts";
 import type { Needs } from "./replica/context.ts";
 import { isUnsynced } from "./replica/rows.ts";
@@ -63,7 +63,7 @@ export class AtomicService {
     const { key, proposal } = message;
     const route = this.#guard.owner(key);
     if (proposal !== null && r.membership.refusesWrites()) throw notFormed();
-    if (mustNotWait && (r.store.readAhead.isFetching(key) || isUnsynced(r, key))) throw wouldWait();
+    if (mustNotWait && isUnsynced(r, key)) throw wouldWait();
     r.counters[proposal === null ? "replicaReads" : "replicaWrites"]++;
     const vote =
       proposal === null
@@ -92,6 +92,7 @@ export class AtomicService {
   async #pass(message: PassMessage, context: MessageContext): Promise<JobOutcome> {
     const { layoutVersion, key, id, operation, isBulk, hops } = message;
     const deadlineMs = this.#accept(id, context);
+    if (context.lateKeys !== undefined) throw diskBehind();
     const fetching = this.#guard.admit(layoutVersion, context.from, key.namespace);
     if (fetching !== null) await fetching;
     this.#guard.refuseIfCopy();

@@ -44,7 +44,7 @@ import type {
   TransactOutcome,
   TransactRequest,
 } from "./replica/transaction-requests.ts";
-import { bulkPath, type RequestPath, singlePath } from "./request-path.ts";
+import { bulkPath, cachedPath, type RequestPath, singlePath } from "./request-path.ts";
 import { otherHomeMember } from "./routing/home-member.ts";
 import type { PutPlan } from "./routing/plan.ts";
 import { stillOwns } from "./routing/still-owns.ts";
@@ -57,6 +57,7 @@ type Timed = Pick<GetRequest, "namespace" | "timeoutMs">;
 export class Coordinator implements ReplicatedStore {
   readonly #r: Replication;
   readonly #single: RequestPath;
+  readonly #cached: RequestPath;
   readonly #bulk: RequestPath;
   readonly #slices: SliceScheduler;
   readonly #conditionals: ConditionalForwards;
@@ -70,6 +71,7 @@ export class Coordinator implements ReplicatedStore {
     this.#conditionals = new ConditionalForwards(r.env.clock);
     this.singles = new SingleRequests(r);
     this.#single = singlePath(r);
+    this.#cached = cachedPath(r);
     this.#bulk = bulkPath(r, this.singles);
     this.atomic = new AtomicKeys(r, this.#bulk.r);
     this.transactions = new Transactions(r, this.atomic);
@@ -96,8 +98,9 @@ export class Coordinator implements ReplicatedStore {
     );
   }
 
-  #pathOf({ isBulk }: GetRequest): RequestPath {
-    return isBulk === true ? this.#bulk : this.#single;
+  #pathOf({ isBulk, isCached }: GetRequest): RequestPath {
+    if (isBulk === true) return this.#bulk;
+    return isCached === true ? this.#cached : this.#single;
   }
 
   get(request: GetRequest, isFetched = false): GetOutcome | Promise<GetOutcome> {
@@ -199,7 +202,8 @@ export class Coordinator implements ReplicatedStore {
     start: (request: Request) => Done | Promise<Done>,
   ): Done | Failure | Promise<Done | Failure> {
     const { key } = request;
-    return this.#isCold(key) ? this.#afterFetching([key], request, use, start) : start(request);
+    if (this.#isCold(key)) return this.#afterFetching([key], request, use, start);
+    return start(this.#r.store.readAhead.isCold(key) ? request : { ...request, isCached: true });
   }
 
   #afterFetching<Request extends Timed, Done>(
@@ -212,9 +216,10 @@ export class Coordinator implements ReplicatedStore {
     const { readAhead } = this.#r.store;
     const deadlineMs = env.clock.monotonicMs() + request.timeoutMs;
     this.#running++;
-    const waitMaxMs = request.timeoutMs * READ_AHEAD_SHARE;
-    return readAhead.before<Done | Failure>(keys, use, waitMaxMs, () => {
+    const wait = { queue: "clients", maxMs: request.timeoutMs * READ_AHEAD_SHARE } as const;
+    return readAhead.before<Done | Failure>(keys, use, wait, (late) => {
       this.#running--;
+      if (late !== null) return { status: "overloaded" };
       const timeoutMs = deadlineMs - env.clock.monotonicMs();
       // After the deadline the client may write again, and this request would hide that write.
       return timeoutMs > 0 ? start({ ...request, timeoutMs }) : { status: "overloaded" };
@@ -367,6 +372,7 @@ export class Coordinator implements ReplicatedStore {
   /** Resolves when the running read repairs have finished. */
   async idle(): Promise<void> {
     await this.#single.reader.idle();
+    await this.#cached.reader.idle();
     await this.#bulk.reader.idle();
   }
 }

@@ -14,9 +14,10 @@ import type { NamespaceId, NodeId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { firstOwnerFor } from "../core/layout/fallbacks.ts";
-import type { RowUse } from "../env/disk.ts";
+import type { FetchWait } from "../storage/contract/read-ahead.ts";
 import type { Checks, DataMessage, Guard } from "./messages/declaration.ts";
 import {
+  diskBehind,
   diskStalled,
   hintsFull,
   namespaceNotFound,
@@ -30,10 +31,12 @@ import { type Route, routeOf } from "./routing/route.ts";
 
 type Deps = Needs<"env" | "hints" | "may" | "membership" | "refreshLayout" | "self" | "store">;
 
+type ColdTerms = Pick<DataMessage<unknown, unknown>, "isAwaited" | "lateKeys">;
+
 type Act = () => WireFields | Promise<WireFields>;
 
-/** The longest wait for cold keys. The cached keys of the same peer request wait with them. */
-const READ_AHEAD_WAIT_MS = { bypass: 20, message: 100, key: 2 };
+/** How long the cached keys of a message wait for its cold ones. Those then cost a second message each. */
+const SPLIT_AFTER_MS = { message: 100, key: 2 };
 
 export class DataGuard implements Guard {
   readonly #r: Deps;
@@ -61,7 +64,7 @@ export class DataGuard implements Guard {
     handle: Handler<Request, WireFields>,
   ): ServedMessage {
     const { layout, request: codec } = message;
-    const { hasher } = this.#r.env;
+    const { clock, hasher } = this.#r.env;
     const { store } = this.#r;
     const run = (
       request: Request,
@@ -86,33 +89,30 @@ export class DataGuard implements Guard {
         return run(request, fields, context);
       const keys = message.keysIn(request, hasher);
       const use = message.isRead?.(fields) ? "read" : "write";
-      return this.#afterReadAhead(keys, use, context, (later) => {
+      const arrivedMs = clock.monotonicMs();
+      // To the checks and the handler, the wait is like a delay in the network.
+      return store.readAhead.before(keys, use, this.#waitOf(message, keys, context), (late) => {
+        const waitedMs = clock.monotonicMs() - arrivedMs;
+        const later = { ...context, waitedMs, timeoutMs: context.timeoutMs - waitedMs };
         if (message.expires) this.#refuseIfExpired(later);
         if (message.expires && store.isFlooded) throw diskStalled();
-        return run(request, fields, later);
+        if (late === null) return run(request, fields, later);
+        if (message.lateKeys !== "in-handler" && !isWorthSplitting(message, keys, late, context))
+          throw diskBehind();
+        return run(request, fields, { ...later, lateKeys: late });
       });
     };
     return [message, handler];
   }
 
-  /** To the checks and the handler, the wait is like a delay in the network. */
-  #afterReadAhead(
-    keys: readonly Key[],
-    use: RowUse,
-    context: MessageContext,
-    act: (context: MessageContext) => ReturnType<Act>,
-  ): ReturnType<Act> {
-    const { env, store } = this.#r;
-    const deadlineMs = env.clock.monotonicMs() + context.timeoutMs;
-    const { bypass, message, key } = READ_AHEAD_WAIT_MS;
-    const waitMs = context.mustNotWait ? bypass : message + key * keys.length;
-    return store.readAhead.before(
-      keys,
-      use,
-      Math.min(waitMs, context.timeoutMs * READ_AHEAD_SHARE),
-      () => act({ ...context, timeoutMs: deadlineMs - env.clock.monotonicMs() }),
-      context.mustNotWait,
-    );
+  #waitOf(message: ColdTerms, keys: readonly Key[], context: MessageContext): FetchWait {
+    const queue = message.isAwaited ? "clients" : "replicas";
+    const maxMs = context.mustNotWait ? 0 : context.timeoutMs * READ_AHEAD_SHARE;
+    const { readAhead } = this.#r.store;
+    if (message.lateKeys !== "left-out" || keys.every((key) => readAhead.isCold(key)))
+      return { queue, maxMs };
+    const splitAfterMs = SPLIT_AFTER_MS.message + SPLIT_AFTER_MS.key * keys.length;
+    return { queue, maxMs, splitAfterMs };
   }
 
   /** The checks of a `key-owners` message. Nothing runs between them and `act`. */
@@ -222,6 +222,20 @@ export class DataGuard implements Guard {
     if (owner === null || isOwnedHereAlone(this.#r, route)) throw notOwner(route);
     if (this.#r.hints.isFull) throw hintsFull();
   }
+}
+
+/**
+ * Whether to serve the keys that are not late. The response to a read that must not wait replaces that to its original,
+ * which may be about to bring the cold keys. So it should not leave out most of them.
+ */
+function isWorthSplitting(
+  { lateKeys }: ColdTerms,
+  keys: readonly Key[],
+  late: ReadonlySet<string>,
+  { mustNotWait }: MessageContext,
+): boolean {
+  const served = keys.filter(({ id }) => !late.has(id)).length;
+  return lateKeys === "left-out" && served >= (mustNotWait ? keys.length / 2 : 1);
 }
 
 function versionOf(fields: WireFields): number {

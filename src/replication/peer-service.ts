@@ -37,6 +37,7 @@ import type { Checks } from "./messages/declaration.ts";
 import { encodeOutcome, FORWARD, type ForwardMessage } from "./messages/forward-message.ts";
 import { HINT, HINTS, type HintMessage } from "./messages/hint-messages.ts";
 import {
+  diskBehind,
   diskStalled,
   hintsFull,
   namespaceNotFound,
@@ -94,8 +95,8 @@ export class PeerService {
     return [
       guard.serveEncoded(WRITE, (message, context) => this.#merge(message, context)),
       guard.serveEncoded(READ, (message, context) => this.#read(message, context)),
-      guard.serveEncoded(WRITE_SLICE, (message, { from }) =>
-        handleWriteSlice(r, guard, message, from),
+      guard.serveEncoded(WRITE_SLICE, (message, context) =>
+        handleWriteSlice(r, guard, message, context),
       ),
       guard.serveEncoded(READ_SLICE, (message, context) =>
         handleReadSlice(r, guard, message, context),
@@ -196,11 +197,7 @@ export class PeerService {
     { from, timeoutMs, mustNotWait }: MessageContext,
   ): WireFields | Promise<WireFields> {
     const { owners } = this.#guard.route(message.key);
-    if (
-      mustNotWait &&
-      (this.#r.store.readAhead.isFetching(message.key) || isUnsynced(this.#r, message.key))
-    )
-      throw wouldWait();
+    if (mustNotWait && isUnsynced(this.#r, message.key)) throw wouldWait();
     this.#r.counters.replicaReads++;
     const isOwner = owners.all.includes(this.#r.self);
     const read = isOwner ? localRead : fallbackRead;
@@ -221,6 +218,7 @@ export class PeerService {
     if (admitted !== null) await admitted;
     const terms = this.#termsOf(message, context.from, deadlineMs);
     this.#remember(message.requestId, context.from);
+    if (context.lateKeys !== undefined) throw diskBehind();
     if (isForeignGiven(message.request.content.value)) {
       return this.#forwardLarge(message, context.from, deadlineMs);
     }

@@ -42,6 +42,9 @@ export interface StoreCounters {
   /** See DiskPages. */
   readonly readAheadPages: number;
   readonly readAheadMs: number;
+  /** See RowReadAhead. */
+  readonly readAheadLate: number;
+  readonly readAheadHung: number;
   /** On a busy processor it is also true for moments, until probes have shown that reads are fast. */
   readonly isReadingAhead: boolean;
   readonly cachedRecords: number;

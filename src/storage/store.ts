@@ -177,6 +177,8 @@ export class Store implements RecordStore {
       readWaitMs: this.#disk.pages?.times.waitMs ?? 0,
       readAheadPages: this.#disk.pages?.pagesRead ?? 0,
       readAheadMs: this.#disk.pages?.readMs ?? 0,
+      readAheadLate: this.readAhead.lateOperations,
+      readAheadHung: this.readAhead.hungFetches,
       isReadingAhead: this.#disk.pages?.times.isOn ?? false,
       cachedRecords: this.#cache.size,
       cachedBytes: this.#cache.bytes,

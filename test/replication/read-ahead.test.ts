@@ -1,7 +1,12 @@
 /** Who asks for pages, and what is checked after the wait for them. */
-import { beforeEach, describe, expect, test } from "bun:test";
-import type { MessageContext, WireFields } from "../../src/cluster/peers/wire/peer-channel.ts";
+import { beforeEach, describe, expect, spyOn, test } from "bun:test";
+import {
+  type MessageContext,
+  PeerError,
+  type WireFields,
+} from "../../src/cluster/peers/wire/peer-channel.ts";
 import { utf8Decode } from "../../src/core/base/bytes.ts";
+import { MESSAGE_LIFE_MS } from "../../src/core/base/limits.ts";
 import type { CausalRecord } from "../../src/core/records/version.ts";
 import { readChangedKeys } from "../../src/replication/backup/read-changes.ts";
 import { READ_SLICE } from "../../src/replication/get/read-slice-message.ts";
@@ -34,6 +39,8 @@ function pagesOf(index: number, isHolding = false): HeldPages {
 
 const pass = (ms: number): Promise<void> => c.clock.run(c.clock.monotonicMs() + ms);
 const put = (value: string) => c.node(0).coordinator.put(c.putRequest("k", value, ALL));
+/** Node 0 keeps reading pages, but each takes a second. */
+const fallBehind = (): void => pages.keepReading(100, 1_000);
 const rowCounts = (): number[] => c.nodes.map(({ store }) => store.rows.size);
 
 /** Time passes without timers, as in a paused process. */
@@ -55,12 +62,47 @@ describe("a coordinator", () => {
     expect(siblings?.map(({ value }) => utf8Decode(value as Uint8Array))).toEqual(["third"]);
   });
 
-  test("meets a short deadline although the fetches of all owners hang", async () => {
+  test("serves requests although the fetches of all owners hang", async () => {
     for (const index of [1, 2]) pagesOf(index, true);
-    const terms = { ...ALL, sloppy: false, timeoutMs: 80 };
+    const terms = { ...ALL, sloppy: false };
     expect((await c.put(0, "k", "v", terms)).status).toBe("ok");
     expect((await c.get(0, "k", terms)).status).toBe("ok");
-    expect((await c.list({ timeoutMs: 80 })).pages).toEqual([["k"]]);
+    expect((await c.list()).pages).toEqual([["k"]]);
+  });
+
+  test("refuses a put that its slow disk cannot serve in time, and stores nothing", async () => {
+    fallBehind();
+    expect((await c.settle(put("v"))).status).toBe("overloaded");
+    expect(rowCounts()).toEqual([0, 0, 0, 0]);
+  });
+
+  test("lists from other nodes while its own disk is behind", async () => {
+    await c.put(0, "cached", "v", ALL);
+    fallBehind();
+    const scan = spyOn(c.node(0).store, "scan");
+    expect((await c.list()).pages).toEqual([["cached"]]);
+    await pass(5_000);
+    expect([pages.asked, scan.mock.calls]).toEqual([["key order"], []]);
+  });
+
+  test("sends cached keys apart from cold ones, and only while it reads ahead", async () => {
+    pages.release();
+    const { coordinator, sent, store } = c.node(0);
+    store.isTight = false;
+    const keys = ["a", "cached1", "b", "cached2"];
+    const marks = async (): Promise<string[]> => {
+      sent.length = 0;
+      await c.settle(Promise.all(keys.map((key) => coordinator.put(c.putRequest(key, "v", ALL)))));
+      await c.settle(Promise.all(keys.map((key) => coordinator.get(c.getRequest(key, ALL)))));
+      const kinds = sent.map(({ fields, isCached = false }) => {
+        const names = keys.filter((key) => fields.flat().includes(key));
+        return `${isCached} ${[...new Set(names.map((name) => name.startsWith("cached")))]}`;
+      });
+      return [...new Set(kinds)].sort();
+    };
+    expect(await marks()).toEqual(["false false", "true true"]);
+    pages.times.isOn = false;
+    expect((await marks()).filter((mark) => mark.startsWith("true"))).toEqual([]);
   });
 
   test("stores nothing if the deadline has passed during the wait", async () => {
@@ -81,11 +123,12 @@ describe("a coordinator", () => {
 });
 
 describe("a replica", () => {
-  /** The response of node 0, or the code of its refusal. */
+  /** The response of a node, or the code of its refusal. */
   async function send(
     kind: MessageName,
     fields: WireFields,
     terms: Partial<MessageContext> = {},
+    to = 0,
   ): Promise<unknown> {
     const context = {
       from: c.node(1).id,
@@ -94,7 +137,7 @@ describe("a replica", () => {
       ...terms,
     };
     try {
-      return await c.node(0).handlers[kind]?.(fields, context);
+      return await c.node(to).handlers[kind]?.(fields, context);
     } catch (error) {
       return (error as { readonly code: string }).code;
     }
@@ -138,24 +181,99 @@ describe("a replica", () => {
     expect((await c.settle(page))?.isRebuilding).toBe(true);
   });
 
-  test("soon sends the cached keys of a message whose other key hangs", async () => {
-    const fields = READ_SLICE.request.encode({
+  test("that is behind never writes a row that it has not fetched, and refuses before the sender gives up", async () => {
+    fallBehind();
+    expect((await c.put(1, "k", "v")).status).toBe("ok");
+    const fields = c.node(1).sent.find(({ kind }) => kind === "write")?.fields ?? [];
+    const sentMs = c.clock.monotonicMs();
+    expect(await c.settle(send("write", fields))).toBe("overloaded");
+    expect(c.clock.monotonicMs() - sentMs).toBe(3_750);
+    expect(c.node(0).store.rows.size).toBe(0);
+  });
+
+  test("that is behind takes a write once it has fetched the row", async () => {
+    fallBehind();
+    const outcome = c.node(1).coordinator.put(c.putRequest("k", "v", ALL));
+    await pass(3_000);
+    expect(c.node(0).store.rows.size).toBe(0);
+    pages.release();
+    expect((await c.settle(outcome)).status).toBe("ok");
+    expect(c.node(0).store.rows.size).toBe(1);
+  });
+
+  test.each([
+    ["forward", {}],
+    ["pass", { kind: { kind: "atomic" } }],
+  ] as const)(
+    "that is behind refuses a %s, and its second copy as a duplicate",
+    async (name, options) => {
+      c = new ListCluster(["eu", "eu", "eu", "eu"], 3, options);
+      new RebalancingRing(c).give([0, 1, 2]);
+      await c.put(3, "k", "v");
+      const { to, fields = [] } = c.node(3).sent.find((sent) => sent.kind === name) ?? {};
+      const other = [0, 1, 2].find((index) => c.node(index).id !== to) as number;
+      pagesOf(other, true).keepReading(100, 1_000);
+      for (const code of ["overloaded", "duplicate"]) {
+        const diesMs = c.clock.monotonicMs() + MESSAGE_LIFE_MS;
+        expect(await c.settle(send(name, fields, { diesMs }, other))).toBe(code);
+      }
+    },
+  );
+
+  const readSlice = (...keys: string[]): WireFields =>
+    READ_SLICE.request.encode({
       layoutVersion: ring.document.version,
       namespace: c.namespace.id,
       wantsValues: true,
       bodyBytesMax: 100,
-      flat: ["cached", null, "cold", null],
+      flat: keys.flatMap((key) => [key, null]),
     });
+
+  test("soon sends the cached keys of a message, without its cold one", async () => {
     const responses: unknown[] = [];
-    for (const terms of [{}, { mustNotWait: true }] as const) {
-      void send("readSlice", fields, terms).then((response) => responses.push(response));
+    void send("readSlice", readSlice("cached", "cold")).then((one) => responses.push(one));
+    await pass(105);
+    expect(responses).toEqual([[expect.any(Array), null]]);
+  });
+
+  test("keeps a message of cold keys together", async () => {
+    const response = send("readSlice", readSlice("cold1", "cold2"));
+    await pass(500);
+    pages.release();
+    expect(await c.settle(response)).toEqual([expect.any(Array), expect.any(Array)]);
+  });
+
+  test("answers a read that must not wait at once, if half of its keys are cached", () => {
+    const context = {
+      from: c.node(1).id,
+      timeoutMs: 5_000,
+      diesMs: 5_000,
+      mustNotWait: true,
+    } as const;
+    const copy = (...keys: string[]) =>
+      c.node(0).handlers["readSlice"]?.(readSlice(...keys), context);
+    expect(copy("cached", "cold")).toEqual([expect.any(Array), null]);
+    expect(() => copy("cached", "cold1", "cold2")).toThrow(PeerError);
+    expect(pages.asked).toEqual([]);
+  });
+
+  test("acknowledges the cached rows of a message without its cold one, which follows alone", async () => {
+    fallBehind();
+    c.node(1).store.isTight = false;
+    const done: string[] = [];
+    for (const key of ["cold", "cached"]) {
+      const request = c.putRequest(key, "v", { ...ALL, sloppy: false });
+      void c
+        .node(1)
+        .coordinator.put(request)
+        .then(({ status }) => done.push(`${key} ${status}`));
     }
-    await pass(300);
-    const row = expect.any(Array);
-    expect(responses).toEqual([
-      [row, null],
-      [row, row],
-    ]);
+    await pass(200);
+    expect(c.node(1).sent.map(({ kind }) => kind)).toEqual(["writeSlice", "writeSlice", "write"]);
+    expect([done, c.node(0).store.rows.size]).toEqual([["cached ok"], 1]);
+    pages.release();
+    await pass(10);
+    expect([done, pages.asked]).toEqual([["cached ok", "cold ok"], ["write cold"]]);
   });
 });
 

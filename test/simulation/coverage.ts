@@ -113,6 +113,8 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "node fallbackCoordinations": "put coordinated by a fallback",
       "node piecesPushed": "piece of a large value pushed",
       "node readRepairs": "read repair",
+      "node lateOperations": "keys refused or left out, as read-ahead was late",
+      "node hungFetches": "hung read-ahead given up",
       "node hedgedReads": "hedged read",
       "request resent": "overdue request resent on a new connection",
       "node unknownReads": "response `unknown`",

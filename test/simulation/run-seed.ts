@@ -97,6 +97,7 @@ async function run(world: World): Promise<void> {
   world.network.beginFaults();
   const faults = new Faults(world, workload);
   faults.start();
+  world.mayDisksCrawl = true;
   world.overload.start();
   const lateness = new Lateness(world, workload);
   workload.schedule(options.safetyMs);
@@ -108,6 +109,7 @@ async function run(world: World): Promise<void> {
   const readers = options.watch && new Readers(world, options.watch, token);
   await clock.run(world.nowMs + options.safetyMs);
   faults.stop();
+  world.mayDisksCrawl = false;
   world.overload.stop();
   readers?.calm();
   await lateness.afterFaults();

@@ -63,6 +63,8 @@ export class World {
   readonly options: SimOptions;
   /** The nodes read ahead. */
   hasSlowDisks = false;
+  /** Their reads may then be too slow for a request. */
+  mayDisksCrawl = false;
   readonly clock = new VirtualClock({ isSealed: true });
   readonly trace: Trace;
   readonly nodes: readonly SimNode[];
@@ -406,7 +408,9 @@ export class World {
     const running = this.node(index).process?.node;
     if (running === null || running === undefined) return;
     const { perPeer: _, ...figures } = running.repair.antiEntropy.figures;
-    for (const [name, times] of Object.entries({ ...running.counters, ...figures })) {
+    const { lateOperations, hungFetches } = running.readAhead;
+    const all = { ...running.counters, ...figures, lateOperations, hungFetches };
+    for (const [name, times] of Object.entries(all)) {
       if (times > 0) this.count(`node ${name}`, times);
     }
   }

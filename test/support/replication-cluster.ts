@@ -107,6 +107,7 @@ export interface FakeNode {
     readonly fields: WireFields;
     readonly timeoutMs: number;
     readonly group: string | undefined;
+    readonly isCached: boolean | undefined;
   }[];
 }
 
@@ -434,7 +435,8 @@ export class ReplicationCluster {
     return {
       send: (to, message, fields, options) => {
         const kind = nameOf(message);
-        sent.push({ to, kind, fields, timeoutMs: options.timeoutMs, group: options.group });
+        const { timeoutMs, group, isCached } = options;
+        sent.push({ to, kind, fields, timeoutMs, group, isCached });
         return new Promise((resolve, reject) => {
           this.clock.after(1, () => {
             this.#deliver(from, to, kind, fields, options.timeoutMs).then(resolve, reject);

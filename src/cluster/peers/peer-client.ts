@@ -43,6 +43,7 @@ interface Peer {
   readonly lane: PeerLane;
   readonly direct: DirectLane;
   readonly heavy: PeerLane;
+  readonly cached: PeerLane;
   /** The lane of ReadBypass. */
   readonly copies: PeerLane;
   readonly pinger: Pinger;
@@ -110,7 +111,9 @@ export class PeerClient implements PeerChannel, PeerLag {
     const timeoutMs = Math.min(options.timeoutMs, this.#options.messageLifeMs);
     const isBulk = options.isBulk === true;
     if (options.lane === "batch") {
-      const single = options.isHeavy === true ? peer.heavy : peer.lane;
+      // The peer's health is judged by the main lane, which therefore gets the message if it has no other.
+      const light = options.isCached === true && !peer.lane.isIdle ? peer.cached : peer.lane;
+      const single = options.isHeavy === true ? peer.heavy : light;
       return (isBulk ? peer.bulk : single).send(kind, fields, timeoutMs, options.gather);
     }
     return (isBulk ? peer.bulkDirect : peer.direct).send(kind, fields, timeoutMs, options.group);
@@ -198,8 +201,8 @@ export class PeerClient implements PeerChannel, PeerLag {
 
   metrics(): readonly Metric[] {
     let queued = 0;
-    for (const { lane, heavy, bulk } of this.#peers.values()) {
-      queued += lane.queued + heavy.queued + bulk.queued;
+    for (const { lane, heavy, cached, bulk } of this.#peers.values()) {
+      queued += lane.queued + heavy.queued + cached.queued + bulk.queued;
     }
     return peerMetrics(this.stats, queued);
   }
@@ -209,6 +212,7 @@ export class PeerClient implements PeerChannel, PeerLag {
     for (const peer of this.#peers.values()) {
       peer.lane.close();
       peer.heavy.close();
+      peer.cached.close();
       peer.bulk.close();
       peer.copies.close();
       peer.pinger.close();
@@ -245,6 +249,7 @@ export class PeerClient implements PeerChannel, PeerLag {
       lane,
       direct: new DirectLane(laneOptions),
       heavy: new PeerLane(laneOptions),
+      cached: new PeerLane({ ...laneOptions, bypass, mayStream: true }),
       copies,
       bulk: new PeerLane({ ...laneOptions, bypass }),
       bulkDirect: new DirectLane(laneOptions, BULK_LIMITS),

@@ -545,10 +545,10 @@ export const STALE_CACHE_BYTES_MIN = 4 * MIB;
 export const STALE_SECONDS_MAX = 86_400;
 /** Gets, puts and lists that one node coordinates concurrently. More: an immediate 503 overloaded. */
 export const COORDINATED_MAX = 16_384;
-/** Rows that a node reads ahead at once. More: the operation reads its row on the event loop. */
+/** Fetches in one queue of read-ahead. More: the operation is refused as overloaded. Also the most that may hang. */
 export const READ_AHEAD_KEYS_MAX = 16_384;
-/** The longest wait for read-ahead. Longer: the operation reads its rows on the event loop. */
-export const READ_AHEAD_WAIT_MAX_MS = 1_000;
+/** A fetch may count as hung after this long. Its operations then read their rows on the event loop. */
+export const READ_AHEAD_STALL_MS = 1_000;
 /** Watchers of one node. More: 503 overloaded. */
 export const WATCHERS_MAX = 10_000;
 /** Events that wait for one reader. Beyond it the watcher falls behind, and catches up at its reader's pace. */

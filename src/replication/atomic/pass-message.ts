@@ -189,4 +189,5 @@ export const PASS = dataMessage({
   request: { encode: encodePass, decode: (fields, hasher) => decodePass(hasher, fields) },
   response: PASS_OUTCOME,
   keysIn: ({ key }) => [key],
+  lateKeys: "in-handler",
 });

@@ -65,6 +65,7 @@ export const READ_SLICE = dataMessage({
     Array.from({ length: flat.length / 2 }, (_, at) =>
       decodeKeyText(hasher, namespace, flat, 2 * at),
     ),
+  lateKeys: "left-out",
 });
 
 /** Keys in one message. */
@@ -158,7 +159,7 @@ export function handleReadSlice(
   r: LocalRead & Needs<"self">,
   guard: { route(key: Key): Route },
   message: ReadSliceMessage,
-  { timeoutMs, mustNotWait }: MessageContext,
+  { timeoutMs, mustNotWait, lateKeys }: MessageContext,
 ): WireFields | Promise<WireFields> {
   const { namespace, flat, bodyBytesMax } = message;
   // Version 0.3.0 sends no copy that could overtake this message.
@@ -178,7 +179,7 @@ export function handleReadSlice(
     const key = decodeKeyText(r.env.hasher, namespace, flat, 2 * at);
     encoded.push(null);
     if (bytes > RESPONSE_BYTES_MAX || !guard.route(key).owners.all.includes(r.self)) continue;
-    if (mustNotWait && r.store.readAhead.isFetching(key)) continue;
+    if (lateKeys?.has(key.id)) continue;
     const response = readOrNull(r, key, bodyBytesMax ? timeoutMs : 0, mayWait);
     if (!(response instanceof Promise)) put(at, response);
     else pending.push(response.then((late) => put(at, late)).catch(() => undefined));

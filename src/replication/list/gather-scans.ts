@@ -1,5 +1,6 @@
 /** Scans enough nodes to meet the consistency level in every shard of a list. */
 
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { KeyRange } from "../../core/base/key-range.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -191,13 +192,14 @@ async function scanNode(
   return ask(r, node, SCAN, request, { timeoutMs, lane: "direct" });
 }
 
-/** An unreadable page on the local disk counts as a missing response, like a peer's failure. */
+/** An unreadable page, or a local disk that is too slow, counts as a missing response, like a peer's failure. */
 async function scanSelf(r: Deps, request: TimedScan): Promise<ScanResponse | null> {
   try {
     const scan = scanLocal(r, request, request.deadlineMs - r.env.clock.monotonicMs());
     const response = await r.deadlines.until(request.deadlineMs, scan);
     return response === LATE ? null : response;
   } catch (error) {
+    if (error instanceof PeerError) return null;
     if (!(error instanceof SqliteError) || error.kind === "other") throw error;
     r.env.logger.warn("own-scan-failed", { error: error.message });
     return null;

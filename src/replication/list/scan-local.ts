@@ -1,23 +1,32 @@
 import { keyAfter } from "../../core/base/bytes.ts";
-import { SCAN_RESPONSE_BYTES_MAX, SCAN_SLICE_ROWS } from "../../core/base/limits.ts";
+import {
+  REQUEST_TIMEOUT_MAX_MS,
+  SCAN_RESPONSE_BYTES_MAX,
+  SCAN_SLICE_ROWS,
+} from "../../core/base/limits.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import { nextTurn } from "../../env/worker.ts";
 import type { ScanMessage, ScanResponse, ScanRow } from "../messages/data-messages.ts";
+import { diskBehind } from "../messages/refusals.ts";
 import { READ_AHEAD_SHARE } from "../messages/travel-time.ts";
 import type { Needs } from "../replica/context.ts";
 import { keyOf, noteUnreadable } from "../replica/rows.ts";
 
 type Deps = Needs<"env" | "may" | "rebuild" | "store">;
 
-/** This node's next rows in key order, tombstones included. Yields between slices, so that puts are not held up. */
+/**
+ * This node's next rows in key order, tombstones included. Yields between slices, so that puts are not held up.
+ * @throws PeerError refused `overloaded` if they cannot be read ahead in time
+ */
 export async function scanLocal(
   r: Deps,
   message: ScanMessage,
-  timeoutMs = Number.POSITIVE_INFINITY,
+  timeoutMs = REQUEST_TIMEOUT_MAX_MS,
 ): Promise<ScanResponse> {
   const { readAhead } = r.store;
-  if (readAhead.isActive)
-    await readAhead.range(message, message.limit, timeoutMs * READ_AHEAD_SHARE);
+  const waitMaxMs = timeoutMs * READ_AHEAD_SHARE;
+  if (readAhead.isActive && !(await readAhead.range(message, message.limit, waitMaxMs)))
+    throw diskBehind();
   const rows: ScanRow[] = [];
   const { namespace } = message;
   let { start, end } = message;

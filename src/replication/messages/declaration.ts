@@ -59,6 +59,12 @@ export interface DataMessage<Request, Response, Asked = unknown, Name extends st
     Checks {
   /** The keys whose rows are read ahead, before the checks. Only with `key-owners` and `in-handler`. */
   keysIn?(request: NoInfer<Request>, hasher: Hasher): readonly Key[];
+  /**
+   * What happens if read-ahead is too late for some of them. By default the guard refuses with `overloaded`. With
+   * `left-out` it does so only if all are late, and the sender asks again for those that the response leaves out. Then,
+   * and with `in-handler`, the handler must obey `MessageContext.lateKeys`.
+   */
+  readonly lateKeys?: "left-out" | "in-handler";
   readonly request: RequestCodec<Request>;
   readonly response: {
     encode(response: Response, request: NoInfer<Request>): WireFields;

@@ -58,6 +58,7 @@ export const FORWARD = dataMessage({
   },
   response: { encode: encodeOutcome, decode: decodeOutcome },
   keysIn: ({ request }) => [request.key],
+  lateKeys: "in-handler",
 });
 
 const CONTEXT_ENTRIES_MAX = 4096;

@@ -13,6 +13,10 @@ export function diskStalled(): PeerError {
   return new PeerError("refused", "overloaded", "This node's disk is stalled");
 }
 
+export function diskBehind(): PeerError {
+  return new PeerError("refused", "overloaded", "This node's disk cannot read the rows in time");
+}
+
 export function outdatedDatabase(): PeerError {
   return notReady("this node's database is outdated");
 }

@@ -14,15 +14,15 @@ const PATIENCE_BYTES_PER_MS = 10_000;
 export const HOP_SHARE = 0.9;
 /** A deadline may be noticed 20 ms late. */
 const RESPONSE_MARGIN_MS = 25;
-/** A request waits for read-ahead for at most this share of its time, so that it can still succeed without. */
-export const READ_AHEAD_SHARE = 0.25;
+/** A request waits for read-ahead for this share of its time, and is then refused while its sender still listens. */
+export const READ_AHEAD_SHARE = 0.75;
 /** Clock drift can make a message seem this much older than it is. See PEER_SESSION_LIFE_MS. */
 const AGE_ERROR_MS = 2_000;
 
 /** The monotonic deadline of a request that another node has handed over. Null if its sender has given up. */
 export function deadlineOf(context: MessageContext, nowMs: number, lifeMs: number): number | null {
   // The message may have waited in the socket while this process was paused.
-  const ageMs = nowMs - (context.diesMs - lifeMs);
+  const ageMs = nowMs - (context.diesMs - lifeMs) - (context.waitedMs ?? 0);
   return ageMs > context.timeoutMs + AGE_ERROR_MS ? null : nowMs + context.timeoutMs;
 }
 

@@ -1,5 +1,9 @@
 /** The writes of several puts in one message, with one ack (docs/internals/protocol/data-messages.md). */
-import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
+import type {
+  MessageContext,
+  WireFields,
+  WireValue,
+} from "../../cluster/peers/wire/peer-channel.ts";
 import { readArray, readBytes, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type NamespaceId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
@@ -58,6 +62,7 @@ export const WRITE_SLICE = dataMessage({
     decode: (fields, { owners }: OwnerCount) => decodeSliceAck(fields, owners),
   },
   keysIn: ({ rows }) => rows.map(({ key }) => key),
+  lateKeys: "left-out",
 });
 
 /** Appends the owners that `all` lacks. Both sides do that for each row in turn, and so get the same list. */
@@ -97,7 +102,7 @@ export function handleWriteSlice(
   r: RecordMerge & Needs<"actors" | "may">,
   guard: { owner(key: Key): Route },
   { rows }: WriteSliceMessage,
-  from: NodeId,
+  { from, lateKeys }: Pick<MessageContext, "from" | "lateKeys">,
 ): Promise<WireFields> {
   const owners: NodeId[] = [];
   for (const { key } of rows) {
@@ -109,7 +114,7 @@ export function handleWriteSlice(
   const sequences: number[] = [];
   const skipped: number[] = [];
   rows.forEach((row, at) => {
-    const sequence = mergeRow(r, row, from);
+    const sequence = lateKeys?.has(row.key.id) ? null : mergeRow(r, row, from);
     if (sequence === null) skipped.push(at);
     else sequences.push(sequence);
   });

@@ -25,6 +25,8 @@ interface KeyRequest {
   readonly session: SessionDemand | null;
   /** It runs in a slice of a batch. */
   readonly isBulk?: boolean;
+  /** Set by the coordinator while it reads ahead: its own row of the key is in memory. */
+  readonly isCached?: true;
 }
 
 export interface GetRequest extends KeyRequest {

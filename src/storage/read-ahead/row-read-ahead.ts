@@ -1,34 +1,44 @@
 /**
- * Makes operations wait while their pages are fetched off the event loop (docs/internals/read-ahead.md). A fetch is
- * only a hint: if it fails or takes too long, the operation runs anyway.
+ * Makes operations wait while their pages are fetched off the event loop (docs/internals/read-ahead.md). If a fetch
+ * fails or hangs, the operation runs anyway. If it is only late, the operation does not get the row.
  */
 import { compareBytes } from "../../core/base/bytes.ts";
 import { type Key, positionOf } from "../../core/base/key.ts";
-import { READ_AHEAD_KEYS_MAX, READ_AHEAD_WAIT_MAX_MS } from "../../core/base/limits.ts";
 import { Semaphore } from "../../core/collections/semaphore.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Disk, DiskPages, RowRange, RowUse } from "../../env/disk.ts";
 import { within } from "../../env/worker.ts";
-import type { ReadAhead, ScanWindow } from "../contract/read-ahead.ts";
+import type { FetchWait, ReadAhead, ScanWindow } from "../contract/read-ahead.ts";
+import { FetchQueue, type StartFetch } from "./fetch-queue.ts";
+import { HungFetches } from "./hung-fetches.ts";
 
-/** More would make all of them late, instead of ending them in order. */
-const LOOKUPS_AT_ONCE = { requests: 64, background: 16 };
+/** More would make all of them late, instead of ending them in order. A list reads many pages side by side. */
+const FETCHES_AT_ONCE = { requests: 64, lists: 8, background: 16 };
+/** A fetch hangs if it takes as long as this many reads in a row. Background reads also wait longer for a thread. */
+const HUNG_AFTER_READS = { row: 64, rangeOrBackground: 1_024 };
 /** The rows that background work fetches in one go. In key order, several share a page. */
 const WINDOW_ROWS = { lookups: 256, keyOrder: 1_024 };
 
 type PagedDisk = Pick<Disk, "pages" | "sideTableUsage">;
 
+interface RowFetch {
+  /** The operations that wait for the row, in order of arrival. */
+  readonly waiting: Set<(id: string) => void>;
+  /** Null once it has started. */
+  start: StartFetch | null;
+}
+
 export class RowReadAhead implements ReadAhead {
+  /** Operations that did not get all their rows in time. */
+  lateOperations = 0;
   readonly #disk: PagedDisk;
   readonly #times: { readonly isOn: boolean };
   readonly #clock: Clock;
   readonly #isCached: (key: Key) => boolean;
-  /** By key id, the operations that wait for its row, in order of arrival. */
-  readonly #waiting = new Map<string, (() => void)[]>();
-  readonly #lookups = new Semaphore(LOOKUPS_AT_ONCE.requests);
-  /** Fetches that have not ended, although their operations may have. */
-  #fetches = 0;
-  #lateScans = 0;
+  /** By key id. */
+  readonly #fetches = new Map<string, RowFetch>();
+  readonly #queues: Readonly<Record<FetchWait["queue"] | "lists", FetchQueue>>;
+  readonly #hung: HungFetches;
   /** Operations start together at the end of the turn, so that they share messages and a commit. */
   #ready: (() => void)[] = [];
   #isClosed = false;
@@ -38,61 +48,99 @@ export class RowReadAhead implements ReadAhead {
     this.#times = disk.pages?.times ?? { isOn: false };
     this.#clock = clock;
     this.#isCached = isCached;
+    this.#hung = new HungFetches(clock, disk.pages ?? { pagesRead: 0, readMs: 0 });
+    this.#queues = {
+      clients: new FetchQueue(clock, FETCHES_AT_ONCE.requests),
+      replicas: new FetchQueue(clock, FETCHES_AT_ONCE.requests),
+      lists: new FetchQueue(clock, FETCHES_AT_ONCE.lists),
+    };
   }
 
   get isActive(): boolean {
-    return this.#times.isOn || this.#waiting.size > 0;
+    return this.#times.isOn || this.#fetches.size > 0;
+  }
+
+  /** Fetches that were given up. */
+  get hungFetches(): number {
+    return this.#hung.total;
   }
 
   isFetching(key: Key): boolean {
-    return this.#waiting.has(key.id);
+    return this.#fetches.has(key.id);
   }
 
   isCold(key: Key): boolean {
     return this.isFetching(key) || (this.#mayFetch && !this.#isCached(key));
   }
 
-  before: ReadAhead["before"] = (keys, use, waitMaxMs, act, skipsLate = false) => {
+  before: ReadAhead["before"] = (keys, use, wait, act) => {
     const cold = keys.filter((key) => this.isCold(key));
-    if (cold.length === 0) return act();
+    if (cold.length === 0) return act(null);
+    const missing = new Set(cold.map(({ id }) => id));
+    const queue = this.#queues[wait.queue];
+    const isAdmitted = queue.admits(wait.maxMs) || cold.every((key) => this.isFetching(key));
+    if (wait.maxMs <= 0) return act(missing);
+    if (!isAdmitted) {
+      this.lateOperations++;
+      return act(missing);
+    }
     return new Promise((resolve, reject) => {
-      let left = cold.length;
-      const arrive = (): void => {
-        if (--left !== 0) return;
+      const run = (late: ReadonlySet<string> | null): void => {
         timer.cancel();
         try {
-          resolve(act());
+          resolve(act(late));
         } catch (error) {
           reject(error);
         }
       };
-      const timer = this.#clock.after(Math.min(waitMaxMs, READ_AHEAD_WAIT_MAX_MS), () => {
-        // The other operations of these keys run too, which keeps their order.
-        if (!skipsLate) for (const key of cold) this.#release(key.id);
-        if (left === 0) return;
-        left = 1;
-        arrive();
+      const arrive = (id: string): void => {
+        if (missing.delete(id) && missing.size === 0) run(null);
+      };
+      const { maxMs, splitAfterMs = maxMs } = wait;
+      const timer = this.#clock.after(Math.min(maxMs, splitAfterMs), () => {
+        for (const id of missing) this.#leave(id, arrive, splitAfterMs < maxMs);
+        this.lateOperations++;
+        run(missing);
       });
-      for (const key of cold) (this.#waiting.get(key.id) ?? this.#fetch(key, use)).push(arrive);
+      for (const key of cold) {
+        const fetch = this.#fetches.get(key.id) ?? this.#newFetch(key, use);
+        fetch.waiting.add(arrive);
+        // A fetch may be in both queues, so that a client does not wait behind the backlog of replicas.
+        if (fetch.start !== null) queue.add(fetch.start);
+      }
     });
   };
 
   rows: ReadAhead["rows"] = async (items, use, keyOf) => {
-    for (let at = 0; at < items.length && this.#mayScan; at += WINDOW_ROWS.lookups) {
-      const lookups = new Semaphore(LOOKUPS_AT_ONCE.background);
+    for (let at = 0; at < items.length && this.#mayFetch; at += WINDOW_ROWS.lookups) {
+      const lookups = new Semaphore(FETCHES_AT_ONCE.background);
       const lookUp = async (key: Key | null): Promise<void> => {
-        if (key === null || !this.#times.isOn || (use !== "remove" && this.#isCached(key))) return;
-        await this.#readRow(key, use, true);
+        if (key === null || !this.#mayFetch || (use !== "remove" && this.#isCached(key))) return;
+        await this.#hung.watch(this.#readRow(key, use, true), HUNG_AFTER_READS.rangeOrBackground);
       };
       const some = items.slice(at, at + WINDOW_ROWS.lookups);
-      const all = Promise.allSettled(some.map((item) => lookups.take(() => lookUp(keyOf(item)))));
-      if (!(await this.#waitFor(all, some.length))) return;
+      await Promise.allSettled(some.map((item) => lookups.take(() => lookUp(keyOf(item)))));
+      this.#throwIfClosed();
     }
   };
 
-  async range(range: RowRange, limit: number, waitMaxMs: number): Promise<void> {
-    if (this.#mayScan)
-      await this.#waitFor(this.#pages.readRange(range, limit, false), 1, waitMaxMs);
+  async range(range: RowRange, limit: number, waitMaxMs: number): Promise<boolean> {
+    if (!this.#mayFetch) return true;
+    const { lists } = this.#queues;
+    const fetched = Promise.withResolvers<true>();
+    const start = async (): Promise<void> => {
+      if (this.#mayFetch) await this.#readRange(range, limit, false);
+      fetched.resolve(true);
+    };
+    if (lists.admits(waitMaxMs)) {
+      lists.add(start);
+      const isFetched = await within(this.#clock, waitMaxMs, fetched.promise);
+      lists.delete(start);
+      this.#throwIfClosed();
+      if (isFetched) return true;
+    }
+    this.lateOperations++;
+    return false;
   }
 
   window(): ScanWindow {
@@ -106,9 +154,10 @@ export class RowReadAhead implements ReadAhead {
           namespace = range.namespace;
           left = 0;
         }
-        if (left > 0 || !this.#mayScan) return;
+        if (left > 0 || !this.#mayFetch) return;
         left = isKeyOrder ? (rows ?? keyOrder) : Math.min(rows ?? lookups, lookups);
-        await this.#waitFor(this.#pages.readRange(range, left, true), lookups);
+        await this.#readRange(range, left, true);
+        this.#throwIfClosed();
       },
       take: (rows) => {
         if (left === 0) return rows;
@@ -131,56 +180,57 @@ export class RowReadAhead implements ReadAhead {
   /** Runs the waiting operations, while the store still takes them. */
   close(): void {
     this.#isClosed = true;
-    for (const id of this.#waiting.keys()) this.#release(id);
+    for (const id of this.#fetches.keys()) this.#release(id);
+    this.#hung.close();
   }
 
   get #mayFetch(): boolean {
-    return this.#times.isOn && this.#fetches < READ_AHEAD_KEYS_MAX && !this.#isClosed;
-  }
-
-  /** A long scan would wait for each of its windows, and time out. So none waits while a late fetch has not ended. */
-  get #mayScan(): boolean {
-    return this.#mayFetch && this.#lateScans === 0;
+    return this.#times.isOn && !this.#isClosed && !this.#hung.areAllHanging;
   }
 
   get #pages(): DiskPages {
     return this.#disk.pages as DiskPages;
   }
 
-  /** False if the fetches are late. */
-  async #waitFor(fetching: Promise<unknown>, fetches: number, maxMs = Infinity): Promise<boolean> {
-    this.#fetches += fetches;
-    const ended = Promise.allSettled([fetching]).then(() => {
-      this.#fetches -= fetches;
-      return true;
-    });
-    const hasEnded = await within(this.#clock, Math.min(maxMs, READ_AHEAD_WAIT_MAX_MS), ended);
+  #throwIfClosed(): void {
     if (this.#isClosed) throw new Error("Cannot read rows: the store was closed");
-    if (hasEnded) return true;
-    this.#lateScans++;
-    void ended.then(() => this.#lateScans--);
-    return false;
   }
 
-  /** Returns the key's new queue. */
-  #fetch(key: Key, use: RowUse): (() => void)[] {
-    const queue: (() => void)[] = [];
-    this.#waiting.set(key.id, queue);
-    this.#fetches++;
-    const ended = (): void => {
-      this.#fetches--;
-      if (this.#ready.length === 0) this.#clock.endOfTurn(this.#startReady);
-      this.#ready.push(() => this.#waiting.get(key.id) === queue && this.#release(key.id));
-    };
-    const lookUp = (): Promise<unknown> => {
-      // Its operations have given up waiting, and read the row themselves.
-      if (this.#waiting.get(key.id) !== queue) return Promise.resolve();
+  #newFetch(key: Key, use: RowUse): RowFetch {
+    const start = async (): Promise<void> => {
+      this.#dequeue(fetch);
       const row = this.#readRow(key, use, false);
-      if (this.#disk.sideTableUsage().size === 0) return row;
-      return Promise.allSettled([row, this.#readRow(key, "side-row", false)]);
+      const hasSideRows = this.#disk.sideTableUsage().size > 0;
+      await this.#hung.watch(
+        hasSideRows ? Promise.allSettled([row, this.#readRow(key, "side-row", false)]) : row,
+        HUNG_AFTER_READS.row,
+      );
+      if (this.#isClosed) return;
+      if (this.#ready.length === 0) this.#clock.endOfTurn(this.#startReady);
+      this.#ready.push(() => this.#release(key.id));
     };
-    this.#lookups.take(lookUp).then(ended, ended);
-    return queue;
+    const fetch: RowFetch = { waiting: new Set(), start };
+    this.#fetches.set(key.id, fetch);
+    return fetch;
+  }
+
+  #dequeue(fetch: RowFetch): void {
+    if (fetch.start === null) return;
+    this.#queues.clients.delete(fetch.start);
+    this.#queues.replicas.delete(fetch.start);
+    fetch.start = null;
+  }
+
+  /** Ends an operation's wait for one key. A fetch that has not started is dropped if nothing will need it. */
+  #leave(id: string, arrive: (id: string) => void, willReturn: boolean): void {
+    const fetch = this.#fetches.get(id) as RowFetch;
+    fetch.waiting.delete(arrive);
+    if (!willReturn && fetch.waiting.size === 0 && fetch.start !== null) this.#release(id);
+  }
+
+  #readRange(range: RowRange, limit: number, isBackground: boolean): Promise<void> {
+    const fetching = this.#pages.readRange(range, limit, isBackground);
+    return this.#hung.watch(fetching, HUNG_AFTER_READS.rangeOrBackground);
   }
 
   #readRow({ hash, namespace, bytes }: Key, use: RowUse, isBackground: boolean): Promise<void> {
@@ -195,8 +245,10 @@ export class RowReadAhead implements ReadAhead {
   };
 
   #release(id: string): void {
-    const queue = this.#waiting.get(id) ?? [];
-    this.#waiting.delete(id);
-    for (const arrive of queue) arrive();
+    const fetch = this.#fetches.get(id);
+    if (fetch === undefined) return;
+    this.#fetches.delete(id);
+    this.#dequeue(fetch);
+    for (const arrive of fetch.waiting) arrive(id);
   }
 }

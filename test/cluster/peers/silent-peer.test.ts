@@ -222,6 +222,27 @@ describe("a ping", () => {
   });
 });
 
+test("a cached key waits neither in nor behind the requests of cold ones", async () => {
+  const { bob, pass, send } = await world();
+  bob.writeMs = 1_000;
+  for (let i = 0; i < 20; i++) {
+    void send();
+    await pass(2);
+  }
+  const outcomes: string[] = [];
+  void send(MESSAGES.scan, { ...BATCH, isCached: true }).then((outcome) => outcomes.push(outcome));
+  await pass(11);
+  expect(outcomes).toEqual(["answered"]);
+});
+
+test("a peer that gets only cached keys is still found overdue", async () => {
+  const { client, pass, send, swallow } = await world();
+  swallow(Number.POSITIVE_INFINITY);
+  void send(MESSAGES.write, { ...BATCH, isCached: true });
+  await pass(200);
+  expect(client.isOverdue(BOB)).toBe(true);
+});
+
 test("a heavy record shares no request with small ones", async () => {
   const { wire, pass, send } = await world();
   void Promise.all([send(), send(MESSAGES.write, { ...BATCH, isHeavy: true }), send()]);

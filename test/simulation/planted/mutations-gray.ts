@@ -132,8 +132,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "latency",
     schedule: "thin-link",
     file: "src/cluster/peers/peer-client.ts",
-    find: "options.isHeavy === true ? peer.heavy : peer.lane",
-    replace: "peer.lane",
+    find: "options.isHeavy === true ? peer.heavy : light",
+    replace: "light",
   },
   {
     name: "gray: an owner competes with a writer that it cannot reach",

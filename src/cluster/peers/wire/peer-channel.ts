@@ -97,6 +97,8 @@ export interface SendOptions {
   readonly isBulk?: boolean;
   /** In the batch lane: a record above HEAVY_RECORD_BYTES. It travels in a third lane, unless `isBulk` is set. */
   readonly isHeavy?: boolean;
+  /** In the batch lane: its keys are cached, while others come from a slow disk. It avoids the requests of those. */
+  readonly isCached?: boolean;
 }
 
 /** Sends one message to a member and returns the fields of its response. */
@@ -122,10 +124,14 @@ export interface MessageContext {
   readonly from: NodeId;
   /** Milliseconds left of the sender's deadline when the message arrived. */
   readonly timeoutMs: number;
+  /** How long the message has waited here for read-ahead. That was subtracted from `timeoutMs`. */
+  readonly waitedMs?: number;
   /** Local monotonic time after which the message must not be acted on: D after it began, see MESSAGE_LIFE_MS. */
   readonly diesMs: number;
   /** Only for reads: leave out a row that is not durable, or throw `wouldWait()`, instead of waiting for the disk. */
   readonly mustNotWait?: true;
+  /** The ids of the keys whose rows were not read ahead in time. The handler must not touch those rows. */
+  readonly lateKeys?: ReadonlySet<string>;
   /** Calls `act` once the handler's result has been copied into the response, and its bytes may be reused. */
   readonly whenEncoded?: (act: () => void) => void;
 }
