@@ -309,7 +309,12 @@ async function measure(
     const ratio = (await measureLoad(running, name, name)) / warmMs;
     if (name !== "puts" || setup.nodes === 1) continue;
     const goal = { text: `at most ${P99_RATIO_MAX}`, isMet: ratio <= P99_RATIO_MAX };
-    report("puts: that p99, as a multiple of no delay", ratio.toFixed(1), undefined, goal);
+    report(
+      "puts: that p99, as a multiple of no delay",
+      ratio.toFixed(1),
+      undefined,
+      setup.slowdown === 1 ? goal : undefined,
+    );
     await measureCatchUp(running);
   }
   setDelay(0);
