@@ -40,7 +40,7 @@ interface Compressed {
   /** Identifies the sender's process. */
   readonly nonce: number;
   readonly heartbeats: readonly Heartbeat[];
-  /** In a response: some heartbeat of the request could not be expanded. */
+  /** In a response: some heartbeat of the request could not be expanded. In a request: it repeats an exchange. */
   readonly hasMissed: boolean;
 }
 
@@ -98,10 +98,10 @@ export class GossipCompression {
   }
 
   /** The entries of a request to the process of which `to` is the newest entry. */
-  request(to: MemberEntry, entries: readonly MemberEntry[]): Entries {
+  request(to: MemberEntry, entries: readonly MemberEntry[], isRepeat = false): Entries {
     if (!to.takesHeartbeats) return { entries };
     const peer = this.#peers.get(to.id);
-    return this.#compress(peer?.nonce === to.nonce ? peer : undefined, entries, false);
+    return this.#compress(peer?.nonce === to.nonce ? peer : undefined, entries, isRepeat);
   }
 
   /** Expands a request. `respond` compresses the entries of its response. */
@@ -115,7 +115,9 @@ export class GossipCompression {
     const peer = this.#peer(from, request.compressed.nonce);
     const { entries, isComplete } = this.#expand(request);
     this.#note(peer, entries);
-    const respond = (own: readonly MemberEntry[]) => this.#compress(peer, own, !isComplete);
+    // A repeat is the last attempt, so its response has no heartbeats, even for contents that the request has brought.
+    const trusted = request.compressed.hasMissed ? undefined : peer;
+    const respond = (own: readonly MemberEntry[]) => this.#compress(trusted, own, !isComplete);
     return { entries, respond };
   }
 

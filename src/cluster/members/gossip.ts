@@ -246,7 +246,8 @@ export class Gossip {
   ): Promise<GossipResponse> {
     const to = target.entry.id;
     for (let isRepeat = false; ; isRepeat = true) {
-      const request = { ...message, ...this.#compression.request(target.entry, message.entries) };
+      const pushed = this.#compression.request(target.entry, message.entries, isRepeat);
+      const request = { ...message, ...pushed };
       const sentMs = this.#parts.env.clock.monotonicMs();
       const received = await this.#send(to, request);
       const { entries, isComplete } = this.#compression.onResponse(to, request, received);

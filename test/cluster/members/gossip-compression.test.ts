@@ -165,3 +165,17 @@ test("a heartbeat that would give a report a negative sequence is not expanded",
   exchange(a, b, [idleEntry(1)]);
   expect(exchange(a, b, [idleEntry(0)])).toMatchObject({ form: "h/", pushed: [] });
 });
+
+// A later version's digest covers fields that this one drops, so the two name one entry differently.
+test("the response to a repeat is complete, even if the sides disagree on every digest", () => {
+  const sha256 = (bytes: Uint8Array) => systemCrypto.sha256(systemCrypto.sha256(bytes));
+  const later = { ...sideOf(1), compression: new GossipCompression({ sha256 }, 1) };
+  const b = sideOf(2);
+  expect(exchange(later, b, [idleEntry(1)], [idleEntry(2)]).isComplete).toBe(false);
+  const repeat = later.compression.request(b.own, [idleEntry(1)], true);
+  const response = b.compression.onRequest(later.own.id, repeat).respond([idleEntry(2)]);
+  expect(later.compression.onResponse(b.own.id, repeat, response)).toEqual({
+    entries: [idleEntry(2)],
+    isComplete: true,
+  });
+});

@@ -172,7 +172,7 @@ test.each(["restarted", "downgraded"])(
   "a peer that was %s unnoticed gets the whole entries one round trip after the heartbeats",
   async (how) => {
     const world = await steadyWorld(2, () => false);
-    const requests: { atMs: number; entries: number; heartbeats: number }[] = [];
+    const requests: { atMs: number; entries: number; heartbeats: number; isRepeat: boolean }[] = [];
     // Past the comparison of all counters, so that the next request has both entries.
     await world.runFor(2_000);
     // Its own requests would announce the new process.
@@ -185,13 +185,24 @@ test.each(["restarted", "downgraded"])(
       if (kind !== "gossip" || from !== 0) return;
       const { entries, compressed } = GOSSIP.request.decode(fields);
       const heartbeats = compressed?.heartbeats.length ?? 0;
-      requests.push({ atMs: world.clock.monotonicMs(), entries: entries.length, heartbeats });
+      const isRepeat = compressed?.hasMissed ?? false;
+      requests.push({
+        atMs: world.clock.monotonicMs(),
+        entries: entries.length,
+        heartbeats,
+        isRepeat,
+      });
     };
     await world.until(() => requests.length >= 2, 1_000, "two requests");
     const atMs = requests[0]?.atMs ?? 0;
     expect(requests).toEqual([
-      { atMs, entries: 0, heartbeats: 2 },
-      { atMs: atMs + 2 * world.latencyMs, entries: 2, heartbeats: 0 },
+      { atMs, entries: 0, heartbeats: 2, isRepeat: false },
+      {
+        atMs: atMs + 2 * world.latencyMs,
+        entries: 2,
+        heartbeats: 0,
+        isRepeat: how === "restarted",
+      },
     ]);
     const seen = countCompressed(world, 1);
     await world.runFor(2_000);
