@@ -47,7 +47,9 @@ export const LINK_PROBES_PER_ROUND_MAX = 128;
 export const LARGE_PROBE_BYTES = 9_216;
 /** How long a large probe waits, and how often it is repeated while it fails. Enough for a link of 20 kbit/s. */
 export const LARGE_PROBE_MS = 4_000;
-/** How often a working link gets a large probe. In a cluster of more than eight members, it gets fewer. */
+/** The padding of a short probe between two large ones. It fills a packet of ordinary Ethernet. */
+export const SHORT_PROBE_BYTES = 1_500;
+/** How often a working link gets a large probe. In a cluster of more than eight members, some are short ones. */
 export const LARGE_PROBE_INTERVAL_MS = 30_000;
 /** A link counts as cut after it has lost this many large probes in a row, and carried a small one beside each. */
 export const LARGE_PROBES_LOST = 3;

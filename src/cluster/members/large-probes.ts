@@ -11,12 +11,14 @@ import { stallMs } from "../../core/layout/failure-detector.ts";
 import { PeerError, type WireFields } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import {
+  GOSSIP_RECENT_ENTRIES,
   LARGE_PROBE_BYTES,
   LARGE_PROBE_INTERVAL_MS,
   LARGE_PROBE_MS,
   LARGE_PROBES_LOST,
   LINK_RESTORED_PROBES,
   REACH_PROBE_MS,
+  SHORT_PROBE_BYTES,
 } from "./cluster-limits.ts";
 import type { MemberParts } from "./member-list.ts";
 
@@ -44,6 +46,8 @@ export class LargeProbes {
   readonly #parts: ProbeParts;
   readonly #node: NodeId;
   #sentMs = Number.NEGATIVE_INFINITY;
+  /** A probe before this time is a short one. */
+  #fullDueMs = 0;
   /** Large probes in a row that were lost while the small one arrived. */
   #losses = 0;
   /** Responses in a row. */
@@ -56,24 +60,35 @@ export class LargeProbes {
 
   /** Call when another message was lost, perhaps because of its size. */
   hasten(): void {
+    this.#fullDueMs = 0;
     if (!Number.isFinite(this.dueMs)) return;
     this.dueMs = Math.min(this.dueMs, this.#sentMs + LARGE_PROBE_MS);
   }
 
   /** Sends one, and updates `state`. Never rejects. */
   async probe(): Promise<void> {
-    const { env, peers } = this.#parts;
+    const { env } = this.#parts;
     const request = PROBE.request.encode(this.#node);
     const isInDoubt = this.#responses === 0 && Number.isFinite(this.#sentMs);
     this.#sentMs = env.clock.monotonicMs();
     this.dueMs = Number.POSITIVE_INFINITY;
     const small = isInDoubt ? this.#send(request, REACH_PROBE_MS) : "unknown";
-    const large = await this.#send([...request, PADDING], LARGE_PROBE_MS);
+    const isFull = this.#sentMs >= this.#fullDueMs;
+    const padding = isFull ? PADDING : PADDING.subarray(0, SHORT_PROBE_BYTES);
+    const large = await this.#send([...request, padding], LARGE_PROBE_MS);
     this.#judge(large, await small);
-    // However large the cluster is, a node sends one routine probe per LARGE_PROBE_MS on average.
-    const routineMs = Math.max(LARGE_PROBE_INTERVAL_MS, peers().length * LARGE_PROBE_MS);
-    const isWell = large === "arrived" && this.state === "passing";
-    this.dueMs = this.#sentMs + (isWell ? routineMs : LARGE_PROBE_MS);
+    this.#schedule(isFull, large === "arrived" && this.state === "passing");
+  }
+
+  #schedule(wasFull: boolean, isWell: boolean): void {
+    const peers = this.#parts.peers().length;
+    // However large the cluster is, a node sends one routine probe of full size per LARGE_PROBE_MS on average.
+    const routineMs = Math.max(LARGE_PROBE_INTERVAL_MS, peers * LARGE_PROBE_MS);
+    if (!isWell) this.#fullDueMs = this.#sentMs + LARGE_PROBE_MS;
+    else if (wasFull) this.#fullDueMs = this.#sentMs + routineMs;
+    // With this many heartbeats, even idle gossip fills a packet, and its loss hastens the probe.
+    if (peers >= GOSSIP_RECENT_ENTRIES) this.dueMs = this.#fullDueMs;
+    else this.dueMs = Math.min(this.#fullDueMs, this.#sentMs + LARGE_PROBE_INTERVAL_MS);
   }
 
   #judge(large: Fate, small: Fate): void {
