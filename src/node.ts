@@ -316,6 +316,7 @@ function createMembership(
       meta: store.meta,
       channel: client,
       roundTripMs: (node) => client.roundTripMs(node),
+      lostRequests: (node) => client.lostRequests(node),
       onNewProcess: (node) => client.noteRestart(node),
       self: data.nodeId,
       clusterId: data.clusterId,

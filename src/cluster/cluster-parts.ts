@@ -365,11 +365,12 @@ export class ClusterParts {
   }
 
   #makeLinks(): LinkMonitor {
-    const { env, channel, self } = this.options;
+    const { env, channel, self, lostRequests } = this.options;
     const { members, layouts, suspicion } = this;
     const peers = (): NodeId[] =>
       (layouts.known()?.document.members ?? []).map(({ id }) => id).filter((id) => id !== self);
-    return new LinkMonitor({ env, channel, members, peers, stalls: () => suspicion.stalls });
+    const stalls = (): number => suspicion.stalls;
+    return new LinkMonitor({ env, channel, members, peers, stalls, lostRequests });
   }
 
   #makeJoining(newcomers: Newcomers): Joining {

@@ -93,6 +93,7 @@ export interface TestNode {
   work: Partial<RebalanceWork>;
   clock: NodeClock;
   cluster: Cluster;
+  channel: PeerChannel;
   handlers: HandlersByName;
   running: boolean;
   /** Its copy check is pending. */
@@ -250,15 +251,18 @@ export class ClusterWorld {
     directory: Pick<TestNode, "index" | "id" | "meta" | "clusterId" | "incarnation">,
     config: ClusterConfig,
     actorIsNew: boolean,
-  ): Pick<TestNode, "clock" | "cluster" | "handlers" | "incarnation"> {
+  ): Pick<TestNode, "clock" | "cluster" | "channel" | "handlers" | "incarnation"> {
     const { index, id, meta, clusterId } = directory;
     const incarnation = directory.incarnation + 1;
     const clock = this.clock.clockFor();
     const live = (): TestNode | undefined => this.nodes.find((node) => node.index === index);
+    const lostRequests = new Map<NodeId, number>();
+    const channel = this.#channel(index, id, clock, lostRequests);
     const options: ClusterOptions = {
       env: this.#env(index, clock),
       meta,
-      channel: this.#channel(index, id, clock),
+      channel,
+      lostRequests: (node) => lostRequests.get(node) ?? 0,
       roundTripMs: () => undefined,
       onNewProcess: () => undefined,
       self: id,
@@ -299,7 +303,7 @@ export class ClusterWorld {
       setCopyRate: () => undefined,
     };
     const cluster = new Cluster(options, worker);
-    return { clock, cluster, handlers: byName(cluster.handlers), incarnation };
+    return { clock, cluster, channel, handlers: byName(cluster.handlers), incarnation };
   }
 
   /** By default a node copies instantly, and is empty when it owns nothing. */
@@ -351,9 +355,15 @@ export class ClusterWorld {
     };
   }
 
-  #channel(from: number, self: NodeId, clock: NodeClock): PeerChannel {
-    const call = (...[target, kind, fields, options]: CallOf): Promise<WireFields> =>
-      this.#call(from, self, clock, target, kind, fields, options);
+  /** Counts the requests to each node that time out in `lost`. */
+  #channel(from: number, self: NodeId, clock: NodeClock, lost: Map<NodeId, number>): PeerChannel {
+    const call = (...[target, kind, fields, options]: CallOf): Promise<WireFields> => {
+      const response = this.#call(from, self, clock, target, kind, fields, options);
+      response.catch((error: PeerError) => {
+        if (target && error.code === "timeout") lost.set(target.id, (lost.get(target.id) ?? 0) + 1);
+      });
+      return response;
+    };
     // Like PeerClient, send only probes before the handshake.
     const met = new Set<TestNode>();
     const send = async (...[target, kind, fields, options]: CallOf): Promise<WireFields> => {

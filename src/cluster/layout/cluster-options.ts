@@ -66,6 +66,8 @@ export interface ClusterOptions {
   readonly channel: PeerChannel;
   /** Measured round-trip time to the node. Undefined before its first response. */
   readonly roundTripMs: (node: NodeId) => number | undefined;
+  /** How many requests of any kind to the node have got no response. It never falls. */
+  readonly lostRequests: (node: NodeId) => number;
   /** Called when a member has restarted. */
   readonly onNewProcess: (node: NodeId) => void;
   readonly self: NodeId;

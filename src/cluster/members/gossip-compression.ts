@@ -40,7 +40,10 @@ interface Compressed {
   /** Identifies the sender's process. */
   readonly nonce: number;
   readonly heartbeats: readonly Heartbeat[];
-  /** In a response: some heartbeat of the request could not be expanded. In a request: it repeats an exchange. */
+  /**
+   * In a response: some heartbeat of the request could not be expanded. In a request: the sender has
+   * missed a heartbeat or a response, so this exchange has whole entries only.
+   */
   readonly hasMissed: boolean;
 }
 
@@ -101,7 +104,8 @@ export class GossipCompression {
   request(to: MemberEntry, entries: readonly MemberEntry[], isRepeat = false): Entries {
     if (!to.takesHeartbeats) return { entries };
     const peer = this.#peers.get(to.id);
-    return this.#compress(peer?.nonce === to.nonce ? peer : undefined, entries, isRepeat);
+    const isTrusted = peer?.nonce === to.nonce && !isRepeat;
+    return this.#compress(isTrusted ? peer : undefined, entries, isRepeat);
   }
 
   /** Expands a request. `respond` compresses the entries of its response. */

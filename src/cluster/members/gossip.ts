@@ -153,6 +153,7 @@ export class Gossip {
 
   /** Handles `gossip`: merges the push and returns the pull. */
   respond(request: GossipRequest, from: NodeId): GossipResponse {
+    if (request.compressed?.hasMissed) this.#parts.links.noteMissed(from);
     const { entries, respond } = this.#compression.onRequest(from, request);
     const response = this.#respond({ ...request, entries }, from);
     return { ...response, ...respond(response.entries) };
@@ -238,6 +239,8 @@ export class Gossip {
   /**
    * Repeats the exchange once, with whole entries, if either side could not expand a heartbeat. `take` gets each
    * response as it arrives, so that the rest of the first one does not wait. Returns the last.
+   *
+   * After a lost request it starts with the repeat. That tells the peer, whose response may have been too large.
    */
   async #sendCompressed(
     target: Member,
@@ -245,7 +248,7 @@ export class Gossip {
     take?: (response: GossipResponse, sentMs: number) => void,
   ): Promise<GossipResponse> {
     const to = target.entry.id;
-    for (let isRepeat = false; ; isRepeat = true) {
+    for (let isRepeat = this.#parts.links.takeLoss(target); ; isRepeat = true) {
       const pushed = this.#compression.request(target.entry, message.entries, isRepeat);
       const request = { ...message, ...pushed };
       const sentMs = this.#parts.env.clock.monotonicMs();

@@ -35,7 +35,10 @@ const DROPS_LARGE = {
 
 const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
 
-export type LinkMonitorParts = MemberParts & ProbeParts;
+export interface LinkMonitorParts extends MemberParts, ProbeParts {
+  /** Rises whenever a request to the member gets no response. */
+  readonly lostRequests: (node: NodeId) => number;
+}
 
 /** The way from this node to one process of a member. */
 interface Link {
@@ -52,6 +55,10 @@ interface Link {
   suspectedMs: number;
   /** Responses in a row, while it is cut. */
   responses: number;
+  /** That of the parts, at the last tick. */
+  lostRequests: number;
+  /** A request has been lost since the last gossip exchange began. */
+  hasLoss: boolean;
 }
 
 export class LinkMonitor {
@@ -90,12 +97,25 @@ export class LinkMonitor {
       return;
     }
     if (link.failures === 0 && Number.isFinite(link.probeAtMs)) link.probeAtMs = 0;
-    link.large.hasten();
+    this.#onLoss(link);
+  }
+
+  /** Whether a request to the member has been lost since the last call. */
+  takeLoss(member: Member): boolean {
+    const link = this.#linkTo(member);
+    if (link?.hasLoss !== true) return false;
+    link.hasLoss = false;
+    return true;
+  }
+
+  /** The member has missed something from this node. Only the sender can check a direction for large packets. */
+  noteMissed(node: NodeId): void {
+    this.#links.get(node)?.large.hasten();
   }
 
   /** Starts the probes that are due, without waiting for them. Call once per gossip round. */
   tick(): void {
-    const { env, members, peers } = this.#parts;
+    const { env, members, peers, lostRequests } = this.#parts;
     const nowMs = env.clock.monotonicMs();
     const current = new Set(peers());
     for (const node of this.#links.keys()) if (!current.has(node)) this.#links.delete(node);
@@ -105,6 +125,9 @@ export class LinkMonitor {
       const member = members.get(node);
       const link = member && this.#linkTo(member);
       if (member === undefined || link === undefined) continue;
+      const lost = lostRequests(node);
+      if (lost > link.lostRequests) this.#onLoss(link);
+      link.lostRequests = lost;
       if (link.probeAtMs <= nowMs) due.push([member, link]);
       if (link.state === "working" && link.large.dueMs <= nowMs) largeDue.push([member, link]);
     }
@@ -136,6 +159,8 @@ export class LinkMonitor {
       failingSinceMs: 0,
       suspectedMs: Number.POSITIVE_INFINITY,
       responses: 0,
+      lostRequests: this.#parts.lostRequests(id),
+      hasLoss: false,
     };
     this.#links.set(id, link);
     return link;
@@ -183,6 +208,12 @@ export class LinkMonitor {
     const fields = { node: member.entry.id, address: member.entry.peerUrl };
     if (isDropped) logger.warn("link-cut", { ...fields, ...DROPS_LARGE });
     else logger.info("link-restored", fields);
+  }
+
+  /** The cause may be the size of the request or of its response. Idle gossip is too small to show that. */
+  #onLoss(link: Link): void {
+    link.hasLoss = true;
+    link.large.hasten();
   }
 
   #onFailure(link: Link, sentMs: number): void {

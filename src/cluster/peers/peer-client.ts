@@ -179,6 +179,11 @@ export class PeerClient implements PeerChannel, PeerLag {
     return this.#peers.get(node)?.caller.silentForMs() ?? 0;
   }
 
+  /** How many requests to the node have got no response, on any lane. It never falls. */
+  lostRequests(node: NodeId): number {
+    return this.#peers.get(node)?.caller.lostRequests ?? 0;
+  }
+
   /** Forgets the failures of the node's previous process. */
   noteRestart(node: NodeId): void {
     const peer = this.#peers.get(node);

@@ -53,7 +53,7 @@ async function run(takesHeartbeats: boolean) {
       own: (bump: boolean) => entryOf(self, bump ? ++counter : counter),
       suspicion: { accusations: () => [], goodRound: ignore },
       reachability: { note: ignore },
-      links: { note: ignore },
+      links: { note: ignore, noteMissed: ignore, takeLoss: () => false },
       clocks: { wallMs: () => 0, observe: ignore },
       freshness: () => FRESHNESS,
       onFreshness: ignore,

@@ -1,9 +1,13 @@
 import { expect, test } from "bun:test";
 import type { LinksReport } from "../../../src/cluster/members/member-report.ts";
 import { type ClusterWorld, formedWorld, type TestNode } from "../../support/cluster-world.ts";
+import { MESSAGES } from "../../support/peer-messages.ts";
 
 /** Gossip among three nodes fits, and so does a jumbo frame's worth of anything else. */
 const JUMBO_BYTES = 9_000;
+
+/** The heartbeats of twelve nodes fit, but not their whole entries. */
+const TUNNEL_BYTES = 1_400;
 
 const nodeAt = (world: ClusterWorld, index: number): TestNode => world.nodes[index] as TestNode;
 
@@ -46,6 +50,42 @@ test("lost gossip does not wait for the next routine probe", async () => {
   await world.runFor(24_000);
   expect(links(world)?.dropsLarge).toEqual([nodeAt(world, 1).id]);
 });
+
+test.each([
+  ["request", 0, 1],
+  ["response", 1, 0],
+])(
+  "nor does a lost %s, although idle gossip passes",
+  async (_what, sender, receiver) => {
+    const world = await steadyWorld(12);
+    // The message `read` stands for one with a large value.
+    world.interfere = (from, to, kind, _isResponse, bytes) =>
+      from === 0 && to === 1 && (bytes > TUNNEL_BYTES || kind === "read") ? null : undefined;
+    const options = { timeoutMs: 1_000, lane: "batch" } as const;
+    const { channel } = nodeAt(world, sender);
+    await world.runFor(3_000);
+    expect(world.logged("gossip-failed")).toEqual([]);
+    const sent = channel.send(nodeAt(world, receiver).id, MESSAGES.read, [], options);
+    await expect(world.settle(sent)).rejects.toThrow("No answer");
+    // The routine probe would find it after 37 s.
+    await world.runFor(sender === 0 ? 17_000 : 22_000);
+    expect(world.logged("link-cut")).toMatchObject([{ node: 0 }]);
+    // Whole entries go on failing, and so count against the peer in the choice of replicas.
+    const failed = world.logged("gossip-failed").filter(({ node }) => node === 0);
+    expect(failed.length).toBeGreaterThan(1);
+
+    world.interfere = () => undefined;
+    await world.runFor(15_000);
+    let largest = 0;
+    world.interfere = (from, to, kind, _isResponse, bytes) => {
+      if (from + to === 1 && kind === "gossip") largest = Math.max(largest, bytes);
+      return undefined;
+    };
+    await world.runFor(5_000);
+    expect([largest > 0, largest < TUNNEL_BYTES]).toEqual([true, true]);
+  },
+  60_000,
+);
 
 test("after a restart, such a link is unconfirmed until it is found again", async () => {
   const world = await steadyWorld();

@@ -53,7 +53,7 @@ test.each([
   expect(path.sent).toEqual(expected);
 });
 
-test("the probe after lost gossip has the full size", async () => {
+test("the probe after a lost request has the full size", async () => {
   const { path, probes, runUntil } = await linkAmong(24);
   probes.hasten();
   await runUntil(10_000);

@@ -487,6 +487,7 @@ describe("the batch lane", () => {
       alice.client.send(BOB, MESSAGES.write, [1], { timeoutMs: 1_000, lane: "direct" }),
     );
     expect(alice.client.silentForMs(BOB)).toBe(0);
+    expect([alice.client.lostRequests(BOB), alice.client.lostRequests(ALICE)]).toEqual([3, 0]);
   });
 
   test("measures round trips and percentiles of recent responses", async () => {

@@ -59,6 +59,8 @@ export interface Repeatable extends Outcome {
 export class PeerCaller {
   /** When the last response arrived. */
   heardMs = Number.NEGATIVE_INFINITY;
+  /** The requests that have got no response. Unlike `silentForMs`, the responses to other requests do not reset it. */
+  lostRequests = 0;
   readonly resender: Resender;
   readonly #options: PeerCallerOptions;
   readonly #logLimiter: LogLimiter;
@@ -408,6 +410,7 @@ export class PeerCaller {
 
   #noteFailure(calledMs: number): void {
     this.#options.stats.failures++;
+    this.lostRequests++;
     const isNews = calledMs >= this.#answeredSentMs;
     if (isNews && this.#unanswered++ === 0) this.#unansweredSinceMs = calledMs;
   }
