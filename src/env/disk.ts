@@ -163,6 +163,8 @@ export interface DiskPages {
   /** Whether to read ahead now, and how long the event loop has waited for reads in all. */
   readonly times: { readonly isOn: boolean; readonly waitMs: number };
   readonly pagesRead: number;
+  /** The reads that have ended. One may bring many pages of a large body. */
+  readonly reads: number;
   /** The sum of the reads' durations, including their wait for a thread and for the event loop. */
   readonly readMs: number;
   readRow(row: PositionCursor, use: RowUse, isBackground: boolean): Promise<void>;

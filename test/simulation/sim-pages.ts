@@ -22,6 +22,7 @@ export function simPages(clock: Clock, random: SeededRandom, world: DiskWorld): 
     const tookMs = random.between(0, mostMs);
     await sleep(clock, tookMs);
     pages.pagesRead++;
+    pages.reads++;
     pages.readMs += tookMs;
   };
   const read = async (): Promise<void> => {
@@ -50,6 +51,6 @@ export function simPages(clock: Clock, random: SeededRandom, world: DiskWorld): 
       return phase.isOn;
     },
   };
-  const pages = { times, pagesRead: 0, readMs: 0, readRow: read, readRange: read };
+  const pages = { times, pagesRead: 0, reads: 0, readMs: 0, readRow: read, readRange: read };
   return pages;
 }

@@ -8,6 +8,7 @@ import { RowReadAhead } from "../../src/storage/read-ahead/row-read-ahead.ts";
 export class HeldPages implements DiskPages {
   readonly times = { isOn: true, waitMs: 0 };
   pagesRead = 0;
+  reads = 0;
   readMs = 0;
   readonly readAhead: RowReadAhead;
   /** Such as "write k", "key order" and "ring order". */
@@ -45,6 +46,7 @@ export class HeldPages implements DiskPages {
   keepReading(everyMs: number, tookMs: number): void {
     this.#clock.after(everyMs, () => {
       this.pagesRead++;
+      this.reads++;
       this.readMs += tookMs;
       this.keepReading(everyMs, tookMs);
     });

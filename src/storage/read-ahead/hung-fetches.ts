@@ -14,9 +14,9 @@ const STALLS_TO_SUSPEND = 2;
 /** How long fetching is then suspended, unless a page arrives. */
 const SUSPENDED_MS = 5_000;
 
-type Progress = Pick<DiskPages, "pagesRead" | "readMs">;
+type Progress = Pick<DiskPages, "pagesRead" | "reads" | "readMs">;
 
-interface Watched extends Progress {
+interface Watched extends Pick<Progress, "reads" | "readMs"> {
   readonly readsMax: number;
   readonly end: () => void;
   checks: number;
@@ -55,8 +55,8 @@ export class HungFetches {
    */
   watch(fetching: Promise<unknown>, readsMax: number): Promise<void> {
     return new Promise((end) => {
-      const { pagesRead, readMs } = this.#pages;
-      const watched = { pagesRead, readMs, readsMax, end, checks: 0 };
+      const { reads, readMs } = this.#pages;
+      const watched = { reads, readMs, readsMax, end, checks: 0 };
       const ended = (): void => {
         if (!this.#watched.delete(watched)) this.#hung--;
         end();
@@ -74,7 +74,7 @@ export class HungFetches {
   }
 
   readonly #check = (): void => {
-    const { pagesRead, readMs } = this.#pages;
+    const { pagesRead, reads, readMs } = this.#pages;
     if (pagesRead !== this.#pagesSeen) {
       this.#pagesSeen = pagesRead;
       this.#quietChecks = 0;
@@ -82,7 +82,7 @@ export class HungFetches {
     } else if (this.#watched.size > 0) this.#quietChecks++;
     for (const watched of this.#watched) {
       if (++watched.checks < STALL_CHECKS) continue;
-      const usualReadMs = (readMs - watched.readMs) / Math.max(1, pagesRead - watched.pagesRead);
+      const usualReadMs = (readMs - watched.readMs) / Math.max(1, reads - watched.reads);
       const isOvertaken = watched.checks * CHECK_MS > watched.readsMax * usualReadMs;
       if (isOvertaken || this.#quietChecks >= STALL_CHECKS) this.#giveUp(watched);
     }

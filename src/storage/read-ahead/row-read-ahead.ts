@@ -48,7 +48,7 @@ export class RowReadAhead implements ReadAhead {
     this.#times = disk.pages?.times ?? { isOn: false };
     this.#clock = clock;
     this.#isCached = isCached;
-    this.#hung = new HungFetches(clock, disk.pages ?? { pagesRead: 0, readMs: 0 });
+    this.#hung = new HungFetches(clock, disk.pages ?? { pagesRead: 0, reads: 0, readMs: 0 });
     this.#queues = {
       clients: new FetchQueue(clock, FETCHES_AT_ONCE.requests),
       replicas: new FetchQueue(clock, FETCHES_AT_ONCE.requests),
@@ -199,12 +199,8 @@ export class RowReadAhead implements ReadAhead {
   #newFetch(key: Key, use: RowUse): RowFetch {
     const start = async (): Promise<void> => {
       this.#dequeue(fetch);
-      const row = this.#readRow(key, use, false);
-      const hasSideRows = this.#disk.sideTableUsage().size > 0;
-      await this.#hung.watch(
-        hasSideRows ? Promise.allSettled([row, this.#readRow(key, "side-row", false)]) : row,
-        HUNG_AFTER_READS.row,
-      );
+      // Otherwise a queue would advance only as fetches are given up, and most of its operations would be refused.
+      if (!this.#hung.areAllHanging) await this.#fetchRow(key, use);
       if (this.#isClosed) return;
       if (this.#ready.length === 0) this.#clock.endOfTurn(this.#startReady);
       this.#ready.push(() => this.#release(key.id));
@@ -212,6 +208,15 @@ export class RowReadAhead implements ReadAhead {
     const fetch: RowFetch = { waiting: new Set(), start };
     this.#fetches.set(key.id, fetch);
     return fetch;
+  }
+
+  #fetchRow(key: Key, use: RowUse): Promise<void> {
+    const row = this.#readRow(key, use, false);
+    const hasSideRows = this.#disk.sideTableUsage().size > 0;
+    return this.#hung.watch(
+      hasSideRows ? Promise.allSettled([row, this.#readRow(key, "side-row", false)]) : row,
+      HUNG_AFTER_READS.row,
+    );
   }
 
   #dequeue(fetch: RowFetch): void {

@@ -38,6 +38,7 @@ export interface PagesOptions {
 export class SqlitePages implements DiskPages {
   readonly times: ReadTimes;
   pagesRead = 0;
+  reads = 0;
   readMs = 0;
   readonly #options: PagesOptions;
   readonly #rootRows: SqliteStatement;
@@ -155,6 +156,7 @@ export class SqlitePages implements DiskPages {
       if (this.times.isProbeDue) this.times.noteProbe(file.timeRead(at));
       const bytes = await file.read(at, count * PAGE_BYTES, isBackground);
       this.pagesRead += count;
+      this.reads++;
       this.readMs += clock.monotonicMs() - beganMs;
       return bytes;
     };

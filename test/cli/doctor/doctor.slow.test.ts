@@ -378,7 +378,14 @@ test("status --wait outlasts a node that does not listen yet, and a cluster that
 test("a member whose requests wait for reads, for as long as it has clients", async () => {
   const times = { isOn: true, waitMs: 0 };
   const read = () => Promise.resolve();
-  const pages: DiskPages = { times, pagesRead: 8, readMs: 4_000, readRow: read, readRange: read };
+  const pages: DiskPages = {
+    times,
+    pagesRead: 8,
+    reads: 8,
+    readMs: 4_000,
+    readRow: read,
+    readRange: read,
+  };
   const { cluster, succeed, examine, idOf, environment } = await start(
     onSecond((options) => {
       Object.defineProperty(options.data.disk, "pages", { value: pages });

@@ -267,3 +267,10 @@ test.each([
   await recover();
   expect(pages.readAhead.isCold(key("k"))).toBe(true);
 });
+
+test("after two stalls in a row the queued operations run too, instead of hanging in turn", async () => {
+  for (const name of many(1_000)) start("served", [name], { maxMs: 3_750 });
+  await pass(4_000);
+  expect([ran.length, new Set(ran)]).toEqual([1_000, new Set(["served"])]);
+  expect(pages.asked.length).toBe(128);
+});

@@ -1,19 +1,25 @@
 /** The page reader against SQLite itself. PROPERTY_SEED selects other files and queries. */
 import { afterAll, describe, expect, test } from "bun:test";
-import { closeSync, ftruncateSync, openSync, rmSync, writeSync } from "node:fs";
+import { closeSync, ftruncateSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { FormatError } from "../../../src/core/base/errors.ts";
+import { parseNamespaceId } from "../../../src/core/base/ids.ts";
+import { makeKey } from "../../../src/core/base/key.ts";
+import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
 import type { DiskScan, PositionCursor } from "../../../src/env/disk.ts";
 import type { SqliteDatabase } from "../../../src/env/sqlite.ts";
+import { sleep } from "../../../src/env/worker.ts";
 import { BTreePage, columnsOf } from "../../../src/storage/read-ahead/b-tree-page.ts";
 import { PageReader } from "../../../src/storage/read-ahead/page-reader.ts";
+import { RowReadAhead } from "../../../src/storage/read-ahead/row-read-ahead.ts";
 import { SqlitePages } from "../../../src/storage/read-ahead/sqlite-pages.ts";
 import { LargeBodies } from "../../../src/storage/tables/large-bodies.ts";
 import { PAGE_BYTES } from "../../../src/storage/tables/schema.ts";
 import { scanKeys, scanPositions } from "../../../src/storage/tables/sqlite-scan.ts";
 import { prepareStatements, type Statements } from "../../../src/storage/tables/statements.ts";
 import { SeededRandom } from "../../simulation/seeded-random.ts";
+import { createTestHasher } from "../../support/hasher.ts";
 import { pagedDatabase, pagesIn, randomName } from "../../support/paged-database.ts";
 import { systemDriver, temporaryDirectory } from "../../support/sqlite-drivers.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
@@ -223,4 +229,28 @@ test("a scan of damaged pages with hundreds of cells decodes a bounded number of
   );
   expect(await scan.catch((error: unknown) => error)).toBeInstanceOf(FormatError);
   expect(decoded).toBeLessThan(2_000);
+});
+
+test("a slow fetch of large bodies does not pass for a hung one, although each read brings many pages", async () => {
+  const path = join(directory.path, "large-bodies.db");
+  pagedDatabase(driver, path, new SeededRandom(SEED), 0);
+  const database = driver.open(path);
+  const key = makeKey(await createTestHasher(), parseNamespaceId(1), "k");
+  database.prepare("INSERT INTO record VALUES (1, ?, 0, 1, x'01', x'')").run(key.bytes);
+  const siblings = new Uint8Array(3 * LARGE_VALUE_BYTES);
+  database.prepare("INSERT INTO large_body VALUES (1, 0, ?, NULL)").run(siblings);
+  const bytes = readFileSync(path);
+  const clock = new VirtualClock();
+  const read = (at: number, length: number): Promise<Uint8Array> =>
+    sleep(clock, 400).then(() => bytes.subarray(at, at + length));
+  const open = () => ({ read, timeRead: () => 0, close: () => undefined });
+  const pages = new SqlitePages(database, { clock, mode: "always", open }, () => false);
+  const disk = { pages, sideTableUsage: () => new Map() };
+  const readAhead = new RowReadAhead(disk, clock, () => false);
+  const wait = { queue: "clients", maxMs: 10_000 } as const;
+  const fetched = readAhead.before([key], "read", wait, () => pages.pagesRead);
+  await clock.run(10_000);
+  database.close();
+  expect(readAhead.hungFetches).toBe(0);
+  expect(await fetched).toBeGreaterThan(siblings.length / PAGE_BYTES);
 });
