@@ -499,9 +499,10 @@ export class ClusterWorld {
   }
 }
 
-/** Member entries, which begin with an id, occur in several kinds of messages. */
+/** Member entries occur in several kinds of messages. They begin with an id, and unlike a list of ids hold numbers. */
 function isEntry(fields: WireFields): boolean {
-  return fields.length > RELEASED_ENTRY_FIELDS && String(fields[0]).length === 32;
+  const hasNumbers = fields.some((field) => typeof field === "number");
+  return fields.length > RELEASED_ENTRY_FIELDS && String(fields[0]).length === 32 && hasNumbers;
 }
 
 const WITHOUT_LABELS = {
