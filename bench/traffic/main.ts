@@ -41,7 +41,7 @@ const values = await readCommandLine({
 });
 
 const PORT = 22_100;
-/** Lets the reports of the load age, and the connections that it opened become idle. */
+/** Lets the connections that the load has opened become idle. */
 const SETTLE_MS = 15_000;
 const REQUESTS = 500;
 const VALUE = new Uint8Array(200);

@@ -17,19 +17,30 @@ import { LIVELINESS } from "../peers/wire/probe-message.ts";
 import { boolean, count, exactBytes, list, number, struct } from "../peers/wire/wire-struct.ts";
 import { CONTENT_DIGEST_BYTES, CONTENTS_PER_MEMBER, KNOWN_MEMBERS_MAX } from "./cluster-limits.ts";
 import { encodeEntry, type MemberEntry } from "./member-entry.ts";
+import { durationMs } from "./member-report.ts";
 
 /** The known members and this node. */
 const SUBJECTS_MAX = KNOWN_MEMBERS_MAX + 1;
 
-/** What changes on an idle member. A figure that the entry lacks is 0. */
+/** What changes on an idle member. A figure that the entry lacks is as in NO_FIGURES. */
 interface Figures {
   readonly counter: number;
   readonly readsWindow: number;
   /** Other programs write to the member's disk too. */
   readonly freeBytes: number;
+  /** It keeps changing for a minute after the last write. */
+  readonly fsyncMs: number | null;
+  /** Writes to any other member change it. */
+  readonly peersFsyncMs: number | null;
 }
 
-const NO_FIGURES: Figures = { counter: 0, readsWindow: 0, freeBytes: 0 };
+const NO_FIGURES: Figures = {
+  counter: 0,
+  readsWindow: 0,
+  freeBytes: 0,
+  fsyncMs: null,
+  peersFsyncMs: null,
+};
 
 interface Heartbeat extends Figures {
   /** Names the content, and with it the member and its process. */
@@ -55,6 +66,8 @@ export const compressed = struct<Compressed>({
       counter: count,
       readsWindow: count,
       freeBytes: number(0, Number.MAX_VALUE),
+      fsyncMs: durationMs,
+      peersFsyncMs: durationMs,
     }),
     SUBJECTS_MAX,
   ),
@@ -231,19 +244,25 @@ class Contents {
 }
 
 function figuresOf({ counter, report }: MemberEntry): Figures {
-  const freeBytes = report?.process?.freeBytes ?? 0;
-  return { counter, readsWindow: report?.reads?.window ?? 0, freeBytes };
+  return {
+    counter,
+    readsWindow: report?.reads?.window ?? 0,
+    freeBytes: report?.process?.freeBytes ?? 0,
+    fsyncMs: report?.disk.fsyncMs ?? null,
+    peersFsyncMs: report?.disk.peersFsyncMs ?? null,
+  };
 }
 
 /** The sequences of a report rise with the counter, so a content has their distance from it, which may be negative. */
 function withFigures(entry: MemberEntry, figures: Figures): MemberEntry {
-  const { counter, readsWindow, freeBytes } = figures;
+  const { counter, readsWindow, freeBytes, fsyncMs, peersFsyncMs } = figures;
   if (entry.report === undefined) return { ...entry, counter };
-  const { sequence, process, serving, reads } = entry.report;
+  const { sequence, disk, process, serving, reads } = entry.report;
   const rise = counter - entry.counter;
   const report = {
     ...entry.report,
     sequence: sequence + rise,
+    disk: { ...disk, fsyncMs, peersFsyncMs },
     process: process && { ...process, freeBytes },
     serving: serving && { ...serving, sequence: serving.sequence + rise },
     reads: reads && { ...reads, window: readsWindow },

@@ -128,7 +128,7 @@ export function newestReport(report: MemberReport, other: MemberReport): MemberR
   return isWhole ? newest : { ...newest, serving, reads };
 }
 
-const durationMs = nullable(number(0));
+export const durationMs = nullable(number(0));
 const VERSION_CHARACTERS_MAX = 64;
 const POLICY_CHARACTERS_MAX = 256;
 /** The sender cuts longer texts. */

@@ -13,6 +13,7 @@ import {
   encodeEntry,
   type MemberEntry,
 } from "../../../src/cluster/members/member-entry.ts";
+import type { DiskReport } from "../../../src/cluster/members/member-report.ts";
 import { hexToBytes } from "../../../src/core/base/bytes.ts";
 import { parseNodeId } from "../../../src/core/base/ids.ts";
 import { entryOf, idleEntry } from "../../support/member-entries.ts";
@@ -91,7 +92,22 @@ test("a content's digest is that of the example in the protocol's description", 
     counter: 7,
     readsWindow: 0,
     freeBytes: 500,
+    fsyncMs: null,
+    peersFsyncMs: null,
   });
+});
+
+test("new fsync times need only a heartbeat, but a slow disk sends the entry whole", () => {
+  const [a, b] = [sideOf(1), sideOf(2)];
+  const withDisk = (counter: number, disk: DiskReport): MemberEntry => {
+    const entry = idleEntry(counter);
+    return { ...entry, report: { ...entry.report, sequence: counter - 1, disk } };
+  };
+  exchange(a, b, [withDisk(1, { fsyncMs: 2, peersFsyncMs: null, isSlow: false })]);
+  const changed = withDisk(2, { fsyncMs: 0.25, peersFsyncMs: 1.5, isSlow: false });
+  expect(exchange(a, b, [changed])).toMatchObject({ form: "h/", pushed: [changed] });
+  const slow = withDisk(3, { fsyncMs: 90, peersFsyncMs: 1.5, isSlow: true });
+  expect(exchange(a, b, [slow]).form).toBe("E/");
 });
 
 test.each([
