@@ -145,7 +145,7 @@ function render(
     ...openLines(nodes),
     ...hintLines(nodes),
     ...(cluster.antiEntropy === undefined ? [] : [repairLine(cluster.antiEntropy)]),
-    ...(cluster.reaping === undefined ? [] : reapingLines(cluster.reaping)),
+    ...(cluster.reaping === undefined ? [] : reapingLines(cluster.reaping, nodes)),
     ...(cluster.restore === undefined ? [] : restoreLines(cluster.restore)),
     ...outdatedLines(nodes),
     ...backupLines(cluster),
@@ -253,11 +253,21 @@ function repairLine(view: AntiEntropyView): string {
 }
 
 /** Empty in normal operation. */
-function reapingLines(view: ReapingView): string[] {
+export function reapingLines(
+  view: Pick<ReapingView, "postponed" | "restoredRows" | "quarantinedRows">,
+  nodes: readonly Pick<NodeView, "id" | "state">[],
+): string[] {
   const lines: string[] = [];
   if (view.postponed !== null) {
     const { by, sinceMs, reason } = view.postponed;
-    lines.push(`Reaping postponed by node ${by.slice(0, 8)} (${reason}) since ${isoTime(sinceMs)}`);
+    // The reaper reports a wait until it has made progress again, which can be long after the node has returned.
+    const hasReturned =
+      reason === "down" && nodes.some(({ id, state }) => id === by && state === "up");
+    if (!hasReturned) {
+      lines.push(
+        `Reaping of deleted and expired keys has waited for node ${by.slice(0, 8)} (${reason}) since ${isoTime(sinceMs)}`,
+      );
+    }
   }
   if (view.restoredRows > 0) {
     lines.push(`Restored rows waiting for a response from every other owner: ${view.restoredRows}`);
