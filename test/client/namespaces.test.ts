@@ -151,3 +151,11 @@ claim("the error for a missing namespace names the kind that the call needs", as
     expect((await errorOf(call(plain))).message).toContain("create absent --kind plain`");
   }
 });
+
+// A program whose first request was a get was told to create a plain namespace, in which its transaction then failed.
+claim("the error of a get in a missing namespace warns that the kind is final", async () => {
+  const { message } = await errorOf(cluster.client(0, { namespace: "absent" }).get("k"));
+  expect(message).toContain(
+    "--kind plain`. Its kind cannot change later, and locks and transactions need `--kind atomic`",
+  );
+});

@@ -107,9 +107,12 @@ function creationAdvice(namespace: string, neededFor: Refusal["neededFor"]): str
   const command = `gyre namespace create ${namespace}`;
   const request = `PUT /v1/namespaces/${namespace}`;
   if (neededFor === null || neededFor === "batch") {
-    // A batch is refused before its operations are read.
-    const note = neededFor === null ? "" : ". Add, touch and take need `--kind atomic`";
-    return `: create it with \`${command}\` or ${request}${note}`;
+    // A get or a put suits several kinds, and a batch is refused before its operations are read.
+    const note =
+      neededFor === null
+        ? "Its kind cannot change later, and locks and transactions need `--kind atomic`"
+        : "Add, touch and take need `--kind atomic`";
+    return `: create it with \`${command}\` or ${request}. ${note}`;
   }
   if (neededFor === "transaction") {
     return `: create it with \`${command} --kind atomic --transactions true\` or ${request} {"kind":"atomic","transactions":true}`;
