@@ -103,6 +103,26 @@ claim("a failed check or bound is a result that names its key, and writes nothin
   expect(await textsOf("b:other", "b:n")).toEqual([undefined, "3"]);
 });
 
+claim("an error that concerns one operation names its key", async () => {
+  const client = connect();
+  await client.put("named:text", "words");
+  const begin = () => client.transaction().put("named:other", "x");
+  for (const transaction of [
+    begin().add("named:text"),
+    begin().put("named:text", "x".repeat(70_000)),
+    begin().check("named:text", "unquoted"),
+  ]) {
+    const { message, stack } = (await reasonOf(transaction.commit())) as Error;
+    for (const text of [message, stack]) expect(text).toContain('(key "named:text")');
+  }
+});
+
+// The advice was only to omit the amount, which adds 1.
+claim("the error for an amount of NaN says where its null comes from", async () => {
+  const error = await reasonOf(connect().transaction().add("nan", Number.NaN).commit());
+  expect(String(error)).toContain('"by": it is null, which is also how JSON writes NaN');
+});
+
 claim("a mistake that would lose a write, a check or an expiry is a TypeError", async () => {
   const client = connect();
   const begin = () => client.transaction().check("k", null).put("k", "v");

@@ -114,17 +114,23 @@ export function adviseKind(
   moreFlags = "",
 ): unknown {
   if (error instanceof GyreError && error.code === "namespace_not_found") {
-    const before = error.message;
     // A second sentence of the server stays: it names other kinds that would do.
-    error.message = before.replace(
-      /"(.*?)".*?(?=\. |$)/,
-      (_, name) =>
-        `"${name}": create it with \`gyre namespace create ${name} ${kindFlags(kind, windowSeconds)}${moreFlags}\``,
+    reword(
+      error,
+      error.message.replace(
+        /"(.*?)".*?(?=\. |$)/,
+        (_, name) =>
+          `"${name}": create it with \`gyre namespace create ${name} ${kindFlags(kind, windowSeconds)}${moreFlags}\``,
+      ),
     );
-    // An uncaught error is printed from its stack, which has a copy of the message.
-    error.stack &&= error.stack.replace(before, () => error.message);
   }
   return error;
+}
+
+/** An uncaught error is printed from its stack, which has a copy of the message. */
+export function reword(error: Error, message: string): void {
+  error.stack &&= error.stack.replace(error.message, () => message);
+  error.message = message;
 }
 
 /** Null if the header is absent, or is neither seconds nor a date (RFC 9110, section 10.2.3). */

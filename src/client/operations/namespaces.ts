@@ -21,7 +21,7 @@ import { limitsOf, withInherited } from "../encoding/inherited.ts";
 import { errorOf, jsonOf } from "../transport/failures.ts";
 import type { Pacer, Requester } from "../transport/request.ts";
 
-const TRANSACTIONS_FLAG = " --transactions true";
+export const TRANSACTIONS_FLAG = " --transactions true";
 
 /** Rejects if the namespace is missing, also where a 404 is a result, with the command that creates it. */
 export async function inNamespace(

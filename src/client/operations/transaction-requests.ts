@@ -1,7 +1,7 @@
 /** The two requests of /v1/transaction: a commit, and a read of several keys. */
 import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
 import { checkCall, checkString, fieldsOf, wrongType } from "../contract/checks.ts";
-import { adviseKind, GyreError, ownError } from "../contract/errors.ts";
+import { adviseKind, GyreError, ownError, reword } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { COMMIT_OPTIONS } from "../contract/option-names.ts";
 import type { CommitOptions, Entry, TransactionResult } from "../contract/transaction-types.ts";
@@ -16,7 +16,7 @@ import { errorOf, jsonOf } from "../transport/failures.ts";
 import type { Requester } from "../transport/request.ts";
 import { IS_BROWSER, type Outgoing } from "../transport/upload.ts";
 import type { Defaults } from "./defaults.ts";
-import { fetchNamespace } from "./namespaces.ts";
+import { fetchNamespace, TRANSACTIONS_FLAG } from "./namespaces.ts";
 import type { WireOperation } from "./transaction-builder.ts";
 
 type Keyed = readonly Pick<WireOperation, "key">[];
@@ -49,6 +49,7 @@ export async function commit(
     return { ok: true, ...committed };
   } catch (error) {
     const refused = error instanceof GyreError && operations[Number(error.problem["index"])];
+    if (refused) reword(error, `${error.message} (key ${JSON.stringify(refused.key)})`);
     // `ok: false` promises that nothing was written.
     if (!refused || error.status !== 412 || !error.reason || error.indeterminate)
       throw await explained(error, pacer, namespace, { timeoutMs: leftMs(), signal });
@@ -142,9 +143,9 @@ export async function explained(
     if (isOld)
       return ownError(400, endpoint, {
         code: "transactions_disabled",
-        detail: `${endpoint} has no transactions in "${namespace}": they need nodes newer than 0.5.0, and an atomic namespace with --transactions true`,
+        detail: `${endpoint} has no transactions in "${namespace}": they need nodes newer than 0.5.0, and an atomic namespace with${TRANSACTIONS_FLAG}`,
         indeterminate,
       });
   }
-  return adviseKind(error, "atomic", undefined, " --transactions true");
+  return adviseKind(error, "atomic", undefined, TRANSACTIONS_FLAG);
 }

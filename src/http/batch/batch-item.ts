@@ -198,7 +198,9 @@ function integerField(item: BatchItem, name: string): number | null {
 function givenField(item: BatchItem, name: string): unknown {
   const value = item[name];
   if (value !== null) return value;
-  throw invalid(`Cannot read "${name}": it is null; omit the field instead`);
+  throw invalid(
+    `Cannot read "${name}": it is null, which is also how JSON writes NaN and Infinity. Give it a value, or omit the field`,
+  );
 }
 
 /** The metadata as JSON text, from `metadata` (any JSON; null means none) or `metadataText`. @throws Refusal */
