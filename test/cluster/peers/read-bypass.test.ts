@@ -179,7 +179,7 @@ test("gossip passes a blocked lane, in rounds and outside them", async () => {
   const gossip = new Gossip({
     env: { clock, random: { below: () => 0 }, logger: { debug: () => undefined } },
     reachability: { note: () => undefined },
-    links: { note: () => undefined },
+    links: { note: () => undefined, takeLoss: () => false },
     channel: client,
     members: { merge: () => undefined, others: () => [{ entry: { ...news.entries[0], id: BOB } }] },
     suspicion: { accusations: () => [], goodRound: () => undefined },
