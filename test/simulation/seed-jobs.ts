@@ -1,7 +1,9 @@
 /** Spreads seeds and schedules over child processes. Each child gets the next seed when it finishes one. */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { coreWaitMs } from "../../runtimes/system/core-wait.ts";
 import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
 import type { Variant } from "./profile.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
@@ -9,8 +11,9 @@ import { runSeed, type SeedResult } from "./run-seed.ts";
 const MAIN = fileURLToPath(new URL("./main.ts", import.meta.url));
 const SCHEDULES_MAIN = fileURLToPath(new URL("./directed/main.ts", import.meta.url));
 /**
- * A seed that takes longer fails, and its child is killed. The limit is generous because the machine may be busy. A
- * real hang is a loop of microtasks, in which no virtual time passes and no deadline fires.
+ * A seed that takes longer fails, and its child is killed. Where the system tells, its waits for a core do not count,
+ * because the gate runs seeds at a low priority.
+ * A real hang is a loop of microtasks, in which no virtual time passes and no deadline fires.
  */
 export const SEED_LIMIT_MS = 120_000;
 /** The limit is counted in ticks, so a run that was suspended for an hour misses only one tick and continues. */
@@ -99,11 +102,15 @@ export function startChild(main: string): SeedChild {
   let reject: ((error: Error) => void) | null = null;
   createInterface({ input: stdout }).on("line", (line) => resolve?.(line));
   child.on("exit", (code) => reject?.(new Error(`a simulator process ended with ${code}`)));
+  const waitedMs = (): number =>
+    coreWaitMs(() => readFileSync(`/proc/${child.pid}/schedstat`, "latin1")) ?? 0;
   return {
     run: async (job) => {
       let ticks = 0;
+      const waitedBeforeMs = waitedMs();
       const timer = setInterval(() => {
-        if (++ticks * TICK_MS < SEED_LIMIT_MS) return;
+        const lostMs = Math.max(0, waitedMs() - waitedBeforeMs);
+        if (++ticks * TICK_MS - lostMs < SEED_LIMIT_MS) return;
         reject?.(new Error(`seed ${job.seed} took more than ${SEED_LIMIT_MS} ms`));
         child.kill("SIGKILL");
       }, TICK_MS);
