@@ -409,6 +409,8 @@ test("a member whose requests wait for reads, for as long as it has clients", as
     "gyre_read_wait_seconds_total 100",
     "gyre_read_ahead_pages_total 8",
     "gyre_read_ahead_seconds_total 4",
+    "gyre_read_ahead_late_total 0",
+    "gyre_read_ahead_hung_total 0",
     "gyre_reading_ahead 1",
     "gyre_read_bound 1",
   ]);

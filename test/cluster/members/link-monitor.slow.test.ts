@@ -63,6 +63,7 @@ test("a link that carries no gossip is probed, and found to be cut", async () =>
     } as unknown as LinkMonitorParts),
     peers: () => [peer],
     stalls: () => 0,
+    lostRequests: () => 0,
   });
   const run = async (ms: number): Promise<void> => {
     for (let passedMs = 0; passedMs < ms; passedMs += 500) {
