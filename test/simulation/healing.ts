@@ -3,14 +3,13 @@
  * operations must succeed, the membership must settle, and all owners must converge without help.
  */
 
-import { RECEIPTS_MAX } from "../../src/core/base/limits.ts";
 import { staysAvailable } from "./availability.ts";
 import { divergence, pendingSideRow, strayRows } from "./checkers/convergence.ts";
 import type { KeyResponse } from "./client-call.ts";
-import type { ExcuseName } from "./excuses.ts";
 import type { Faults } from "./faults/faults.ts";
 import { FORM_LIMIT_MS, membersNotUp, untilReady } from "./forming.ts";
 import type { KeyState } from "./key-state.ts";
+import { fullOfReceiptsMs } from "./late/full-ledgers.ts";
 import { setQuotas } from "./quotas.ts";
 import { copiesOf } from "./ring/owner-sets.ts";
 import { ringComesToRest } from "./ring/rest.ts";
@@ -105,7 +104,11 @@ async function tryStrictly(
     open++;
     return (response) => {
       open--;
-      if (response?.code === "overloaded" && mayBeFullOfReceipts(world, key)) {
+      if (
+        response?.code === "overloaded" &&
+        key?.kind === "atomic" &&
+        fullOfReceiptsMs(world) > 0
+      ) {
         world.excuse("receipts from a clock that was ahead", what);
       } else if (response === null || response.status >= 500) refused.push(what);
     };
@@ -125,14 +128,6 @@ async function tryStrictly(
   }
   await world.clock.runUntil(() => open === 0, 20_000, "the strict operations after healing end");
   return refused;
-}
-
-/** Only the tiny ledgers of some worlds can fill up, and only a time outside the promise keeps them full. */
-function mayBeFullOfReceipts({ clocks, kinds, options }: World, key?: KeyState): boolean {
-  if (key?.kind !== "atomic" || options.kinds?.receipts.max === RECEIPTS_MAX) return false;
-  const aheadMs = (excuses: Set<ExcuseName> | null): number =>
-    clocks.errors("atomic", excuses)(0, kinds.wallMs).startAheadMs;
-  return aheadMs(new Set()) > aheadMs(null);
 }
 
 export function strictTermsOf(key: KeyState): Terms {

@@ -44,10 +44,14 @@ export function castVote(r: Voter, key: Key, route: Route, proposal: Proposal | 
   if (proposal !== null) r.store.settle();
   let stored = r.store.read(key);
   let before = promiseOf(stored.state === "record" ? stored.record : null);
+  let { sequence } = stored;
   if (proposal !== null) {
     if (ballotOf(proposal.record) === 0) before = Math.max(before, reapedTerm(r, route));
     const { record, head, needsReserve } = proposal;
-    if (r.replica.merge(key, record, head, needsReserve).changed) stored = r.store.read(key);
+    const merged = r.replica.merge(key, record, head, needsReserve);
+    // A write that fills the batch commits it. If that fails, the row is the old one again, and is durable.
+    sequence = merged.sequence;
+    if (merged.changed) stored = r.store.read(key);
   }
   if (stored.state === "unknown") {
     r.counters.unknownReads++;
@@ -63,7 +67,7 @@ export function castVote(r: Voter, key: Key, route: Route, proposal: Proposal | 
     generations: r.actors.generationsOf(route.owners.all),
     record,
   };
-  return { vote, sequence: stored.sequence };
+  return { vote, sequence };
 }
 
 /** The vote, once the row that it shows is durable. Rejects with DiskFullError if the row was rolled back. */

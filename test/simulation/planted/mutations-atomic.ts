@@ -75,7 +75,7 @@ const BUGS: readonly Mutation[] = [
     rule: "A term has one holder",
     schedule: "same-term",
     file: PROPOSER,
-    find: "({ before }) => (before < term ? term : null)",
+    find: "({ before, promise }) => (before < term && promise >= term ? term : null)",
     replace: "({ before, ballot }) => (before <= term && ballot < term * TERM_STEPS ? term : null)",
   },
   {

@@ -1,6 +1,7 @@
 /** After healing, the nodes alone finish or abort what was left, and competing transactions commit. */
 import { hasIntent, isPending } from "../../../src/core/intents/pending-rows.ts";
 import { decodeRecord } from "../../../src/core/records/record-codec.ts";
+import { fullOfReceiptsMs } from "../late/full-ledgers.ts";
 import type { World } from "../world.ts";
 import type { TransactionClients } from "./transaction-clients.ts";
 import type { TransactionOp } from "./transaction-history.ts";
@@ -9,6 +10,8 @@ const SWEEP_LIMIT_MS = 60_000;
 const PROGRESS_LIMIT_MS = 30_000;
 const STEP_MS = 100;
 const COMPETING_ONE_IN = 4;
+
+type Start = (node: number, onEnd: (op: TransactionOp) => void) => void;
 
 /** Waits until no owner has an intent or a decision. No client may send anything meanwhile. */
 export async function nothingIsLeft(world: World): Promise<void> {
@@ -55,19 +58,23 @@ export async function transactionsSucceed(
   await succeedAt(world, "read of all keys", nodes.slice(0, 1), (node, onEnd) =>
     clients.read(keys, node, onEnd),
   );
+  // Waiting out the documented refusals keeps the demand that every writer succeeds.
+  const fullMs = fullOfReceiptsMs(world);
   const writers = world.options.seed % COMPETING_ONE_IN === 0 ? 2 : 1;
-  await succeedAt(world, "transaction", nodes.slice(-writers), (node, onEnd) => {
+  const write: Start = (node, onEnd) => {
     const retries = { headers: {}, issuedMs: null, attemptsMax: 1 };
     clients.start({ parts: clients.writeAll(), node, retries, onEnd });
-  });
+  };
+  await succeedAt(world, "transaction", nodes.slice(-writers), write, fullMs);
 }
 
-/** Repeats the operation at each of the nodes until it has succeeded there. */
+/** Repeats the operation at each of the nodes until it has succeeded there. Keys may refuse it for `fullMs`. */
 async function succeedAt(
   world: World,
   what: string,
   nodes: readonly number[],
-  start: (node: number, onEnd: (op: TransactionOp) => void) => void,
+  start: Start,
+  fullMs = 0,
 ): Promise<void> {
   const endMs = world.nowMs + PROGRESS_LIMIT_MS;
   const waiting = new Set(nodes);
@@ -79,6 +86,11 @@ async function succeedAt(
   for (const node of nodes) tryAt(node);
   while (waiting.size > 0 && world.nowMs < endMs) await world.clock.run(world.nowMs + STEP_MS);
   if (waiting.size === 0) return;
+  if (fullMs > 0) {
+    world.excuse("receipts from a clock that was ahead", what);
+    await world.clock.run(world.nowMs + fullMs);
+    return await succeedAt(world, what, [...waiting], start);
+  }
   world.violate(
     "liveness",
     `no ${what} succeeds at node ${[...waiting].join(" or ")} within ${PROGRESS_LIMIT_MS} ms`,
