@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { promiseOf, promiseRecord, TERM_STEPS } from "../../../src/core/atomic/columns.ts";
 import { RECEIPTS_MAX, STAMP_MAX } from "../../../src/core/base/limits.ts";
+import { DiskFullError } from "../../../src/env/disk.ts";
 import { AtomicCluster, KEY } from "../../support/atomic-cluster.ts";
 import { fillDisk } from "../../support/replication-cluster.ts";
 
@@ -133,6 +134,27 @@ describe("one faulty owner stops nothing", () => {
     expect(await c.change(first)).toMatchObject({ status: "disk-full" });
     expect(await c.text(first)).toBe("2");
   });
+
+  test.each(["this version", "0.6.0"])(
+    "a promise is rolled back within its write, at owners of %s: it is no vote",
+    async (version) => {
+      const c = new AtomicCluster();
+      const [first, ...peers] = c.order;
+      for (const { store } of peers.map((at) => c.node(at))) {
+        // A write that fills the batch commits it, and returns even if that fails. 0.6.0 then waits for the old row.
+        const rolledBack = version === "0.6.0" ? 0 : Number.MAX_SAFE_INTEGER;
+        const whenDurable = store.whenDurable.bind(store);
+        store.write = () => rolledBack;
+        store.whenDurable = (sequence) =>
+          sequence === Number.MAX_SAFE_INTEGER
+            ? Promise.reject(new DiskFullError("full"))
+            : whenDurable(sequence);
+      }
+      const status = version === "0.6.0" ? "quorum-not-reached" : "disk-full";
+      expect(await c.change(first)).toMatchObject({ status });
+      expect(c.total("atomicWrites")).toBe(0);
+    },
+  );
 
   test("the writer's row is damaged", async () => {
     const c = new AtomicCluster();
