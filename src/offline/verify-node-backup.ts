@@ -16,10 +16,15 @@ export interface BackupReport {
   readonly findings: readonly Finding[];
 }
 
-/** Also true of a machine's unfinished backup. Only a data directory has an identity. */
+/** A node creates these in its directory, so they tell one that has lost its identity from an unfinished backup. */
+const FILES_OF_A_START = ["lock", "high-water"];
+
+/** Also true of an unfinished backup, which has no manifest. Only a data directory has an identity. */
 export function isNodeBackup(files: Files, path: string): boolean {
-  if (IDENTITY_FILES.some((name) => files.exists(`${path}/${name}`))) return false;
-  return [path, memberBackupPath(path, 0)].some((one) => files.exists(`${one}/${MANIFEST_FILE}`));
+  const has = (name: string): boolean => files.exists(`${path}/${name}`);
+  if (IDENTITY_FILES.some(has)) return false;
+  if (has(MANIFEST_FILE) || files.exists(memberBackupPath(path, 0))) return true;
+  return has("gyre.db") && !FILES_OF_A_START.some(has);
 }
 
 export async function verifyNodeBackup(files: Files, backup: string): Promise<BackupReport> {

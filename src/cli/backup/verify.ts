@@ -186,7 +186,7 @@ function headingOf(findings: DirectoryReport["findings"]): string {
   const damage = findings.filter((finding) => finding.kind === "damage").length;
   const headings = {
     sound: "sound",
-    damaged: `${damage} faults found`,
+    damaged: `${counted(damage, "fault")} found`,
     unknown: "could not be checked",
   };
   return headings[verdictOf(findings)];

@@ -1,9 +1,19 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { createDataWorld } from "../../../runtimes/cli/data-world.ts";
 import { runCli } from "../../../src/cli/main.ts";
 import { SCRUBBED_AT_META } from "../../../src/storage/contract/meta-names.ts";
+import { IDENTITY_FILES } from "../../../src/storage/directory/identity-file.ts";
 import { createFakePlatform, type FakePlatform } from "../../support/cli-platform.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
@@ -52,7 +62,7 @@ describe("gyre verify", () => {
   test("names every fault and ends with 1", async () => {
     damageOneValue();
     expect(await platform.run("verify", data)).toBe(1);
-    expect(platform.outText()).toContain("1 faults found");
+    expect(platform.outText()).toContain("1 fault found");
     expect(platform.outText()).toMatch(/DAMAGE {2}row 1\/[0-9a-f]{8}: a value is damaged/);
   });
 
@@ -98,6 +108,31 @@ describe("gyre verify", () => {
     expect(await platform.run("verify", backup)).toBe(1);
     expect(platform.outText()).toContain("DAMAGE  manifest.json");
     expect(state()).toEqual(before);
+  });
+
+  test("calls a backup without a manifest incomplete, also as a machine's first member", async () => {
+    const [backup, machine] = [join(temporary.path, "backup"), join(temporary.path, "machine")];
+    expect(await platform.run("backup", "--data", data, "--to", backup)).toBe(0);
+    rmSync(join(backup, "manifest.json"));
+    const expectIncomplete = async (path: string): Promise<void> => {
+      const before = readdirSync(path);
+      expect(await platform.run("verify", path)).toBe(1);
+      expect(platform.outText()).toContain(
+        `${path}, a node backup: 1 fault found\n  DAMAGE  manifest.json: it is missing, so the backup is incomplete`,
+      );
+      expect(await platform.run("verify", path, "--repair")).toBe(2);
+      expect(readdirSync(path)).toEqual(before);
+    };
+    await expectIncomplete(backup);
+    mkdirSync(join(machine, "members"), { recursive: true });
+    renameSync(backup, join(machine, "members/0"));
+    await expectIncomplete(machine);
+  });
+
+  test("does not take a data directory that has lost its identity for a backup", async () => {
+    for (const name of IDENTITY_FILES) rmSync(join(data, name));
+    expect(await platform.run("verify", data)).toBe(1);
+    expect(platform.outText()).toContain(`DAMAGE  ${IDENTITY_FILES[0]}: it is missing`);
   });
 
   test("takes a directory with an identity for a node's, even if it has a manifest", async () => {
