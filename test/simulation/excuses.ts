@@ -52,8 +52,7 @@ export const EXCUSES = {
   },
   "receipts from a clock that was ahead": {
     section: "docs/reference/atomic.md#expiry",
-    accepts:
-      "a 503 `overloaded` or a late transaction after healing, in worlds whose ledgers hold only a few receipts",
+    accepts: "a 503 `overloaded` after healing, in worlds whose ledgers hold only a few receipts",
   },
   "owner not upgraded": {
     section: "docs/reference/version-differences.md#late-requests-and-wrong-clocks",

@@ -3,15 +3,14 @@ import { hasIntent, isPending } from "../../../src/core/intents/pending-rows.ts"
 import { decodeRecord } from "../../../src/core/records/record-codec.ts";
 import { fullOfReceiptsMs } from "../late/full-ledgers.ts";
 import type { World } from "../world.ts";
-import type { TransactionClients } from "./transaction-clients.ts";
-import type { TransactionOp } from "./transaction-history.ts";
+import type { OnEnd, TransactionClients } from "./transaction-clients.ts";
 
 const SWEEP_LIMIT_MS = 60_000;
 const PROGRESS_LIMIT_MS = 30_000;
 const STEP_MS = 100;
 const COMPETING_ONE_IN = 4;
 
-type Start = (node: number, onEnd: (op: TransactionOp) => void) => void;
+type Start = (node: number, onEnd: OnEnd) => void;
 
 /** Waits until no owner has an intent or a decision. No client may send anything meanwhile. */
 export async function nothingIsLeft(world: World): Promise<void> {
@@ -68,7 +67,7 @@ export async function transactionsSucceed(
   await succeedAt(world, "transaction", nodes.slice(-writers), write, fullMs);
 }
 
-/** Repeats the operation at each of the nodes until it has succeeded there. Keys may refuse it for `fullMs`. */
+/** Repeats the operation at each node until it has succeeded there. Keys may be `overloaded` for `fullMs`. */
 async function succeedAt(
   world: World,
   what: string,
@@ -78,15 +77,17 @@ async function succeedAt(
 ): Promise<void> {
   const endMs = world.nowMs + PROGRESS_LIMIT_MS;
   const waiting = new Set(nodes);
+  const lastCodes = new Map<number, string | undefined>();
   const tryAt = (node: number): void =>
-    start(node, ({ result }) => {
+    start(node, ({ result }, reply) => {
+      lastCodes.set(node, reply?.problem.code);
       if (result?.status === "ok") waiting.delete(node);
       else if (world.nowMs < endMs) world.clock.after(STEP_MS, () => tryAt(node));
     });
   for (const node of nodes) tryAt(node);
   while (waiting.size > 0 && world.nowMs < endMs) await world.clock.run(world.nowMs + STEP_MS);
   if (waiting.size === 0) return;
-  if (fullMs > 0) {
+  if (fullMs > 0 && [...waiting].every((node) => lastCodes.get(node) === "overloaded")) {
     world.excuse("receipts from a clock that was ahead", what);
     await world.clock.run(world.nowMs + fullMs);
     return await succeedAt(world, what, [...waiting], start);

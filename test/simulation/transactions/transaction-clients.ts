@@ -24,12 +24,15 @@ import { wireOf } from "./transaction-wire.ts";
 /** Numbers an operation, which counts as open until its `onEnd` is called. */
 export type Begin = () => { readonly id: number; readonly onEnd: (reply: Reply | null) => void };
 
+/** The reply is that of the last attempt, and null if none arrived. */
+export type OnEnd = (op: TransactionOp, reply: Reply | null) => void;
+
 export interface TransactionCall {
   readonly parts: readonly TransactionPart[];
   readonly node: number;
   /** By default they are drawn. */
   readonly retries?: Retries;
-  readonly onEnd?: (op: TransactionOp) => void;
+  readonly onEnd?: OnEnd;
 }
 
 /** In the order of `TransactionOptions.mix`. */
@@ -97,7 +100,7 @@ export class TransactionClients {
     });
   }
 
-  read(keys: readonly KeyState[], node: number, onEnd?: (op: TransactionOp) => void): void {
+  read(keys: readonly KeyState[], node: number, onEnd?: OnEnd): void {
     const parts = keys.map((key): TransactionPart => ({ key, request: { op: "get" }, ttlMs: 0 }));
     this.start({ parts, node, ...(onEnd && { onEnd }) });
   }
@@ -131,7 +134,7 @@ export class TransactionClients {
         drawn.release?.();
         this.#ended(op, startMs);
         onEnd(reply);
-        call.onEnd?.(op);
+        call.onEnd?.(op, reply);
       },
     });
     sending.attempt(node);
