@@ -260,7 +260,7 @@ export function reapingLines(
   const lines: string[] = [];
   if (view.postponed !== null) {
     const { by, sinceMs, reason } = view.postponed;
-    // The reaper reports a wait until it has made progress again, which can be long after the node has returned.
+    // Up to 0.6.0, the reaper reports a wait until it has made progress again, long after the node has returned.
     const hasReturned =
       reason === "down" && nodes.some(({ id, state }) => id === by && state === "up");
     if (!hasReturned) {

@@ -113,7 +113,11 @@ export class Reaper implements Worker {
   }
 
   status(): ReaperStatus {
-    const postponed = this.#postponed;
+    const { membership } = this.#reaping.r;
+    // The wait counts as backlog until a round succeeds, which can be long after the member has returned.
+    const hasReturned =
+      this.#postponed?.reason === "down" && membership.liveness(this.#postponed.by) !== "down";
+    const postponed = hasReturned ? null : this.#postponed;
     const kept = this.#keptBefore;
     if (postponed !== null) return { state: "postponed", postponed, kept };
     const isResting = this.#restUntilMs > this.#reaping.r.env.clock.monotonicMs();

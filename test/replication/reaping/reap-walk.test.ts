@@ -250,6 +250,7 @@ test("is no longer postponed when all members are back and nothing is due", asyn
   await c.pass(WALK_MS);
   expect(c.reapers[0]?.reaper.status()).toMatchObject({ state: "postponed" });
   c.down.delete(c.node(2).id);
+  expect(c.reapers[0]?.reaper.status()).toMatchObject({ state: "resting", postponed: null });
   await c.pass(10 * GRACE_MS);
   expect(c.reapers[0]?.reaper.status()).toMatchObject({ postponed: null });
 });
