@@ -29,6 +29,9 @@ export const CLOCK_TICK_MS = 10;
 /** Offset from a node's client port to its peer port. */
 export const PEER_PORT = 50;
 
+/** A cluster that has too little processor time may never form. */
+const READY_MAX_MS = 300_000;
+
 export type Runtime = "node" | "bun";
 
 const PRELOAD = { node: "--import", bun: "--preload" } as const;
@@ -141,6 +144,8 @@ export class Server {
         // Not listening yet.
       }
       if (child.exitCode !== null) throw new Error(`${program} does not start`);
+      if (performance.now() - startedMs > READY_MAX_MS)
+        throw new Error(`The server on port ${this.port} is not ready after ${READY_MAX_MS} ms`);
       await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
   }
