@@ -24,7 +24,7 @@ export interface Target {
 
 const LEARN_MAX_MS = 60_000;
 const POLL_MS = 200;
-/** The client learns the addresses from a few keys. Polls with all would delay its lookups beyond their timeout. */
+/** The client learns the addresses from a few keys, so that a poll is short. */
 const LEARN_KEYS = 50;
 
 /** Each machine's one address gets all keys. */
@@ -57,11 +57,15 @@ export async function routedTargets(
     const client = createClient({ endpoints, routing, world: { fetch: record } });
     const isRouted = async (some: readonly string[]): Promise<true | undefined> => {
       targets.clear();
-      await Promise.all(some.map((key) => client.put(key, "")));
+      // One at a time, because the calls of a burst travel in batches, whose keys are not recorded.
+      for (const key of some) await client.put(key, "");
       return targets.has(machine.port) ? undefined : true;
     };
     for (const some of [keys.slice(0, LEARN_KEYS), keys])
       await until("the client to route all keys", () => isRouted(some), LEARN_MAX_MS, POLL_MS);
+    const recorded = [...targets.values()].reduce((sum, target) => sum + target.keys.length, 0);
+    if (recorded !== keys.length)
+      throw new Error(`The client has sent ${recorded} single puts for ${keys.length} keys`);
     all.push(...targets.values());
   }
   return all;
