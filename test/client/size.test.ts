@@ -28,7 +28,7 @@ function shippedBytes(contents: string): number {
 
 const CLIENT = 'export * from "./client.ts";';
 
-test("a bundler ships about 32 KiB of the client, and nothing of a runtime", () => {
+test("a bundler ships about 33 KiB of the client, and nothing of a runtime", () => {
   // The runtimes' gzip differ by 1 %. This is the figure of Deno, which compresses least.
   expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(33_600);
   expect(minified(CLIENT).length).toBeLessThanOrEqual(87_200);
