@@ -138,7 +138,13 @@ export class Deaths {
     const files = filesOf(node);
     files.arm(targets.map(({ keys, traps }) => ({ keys, traps })));
     await parallel(targets, AT_ONCE, async (target) => {
-      const client = createClient({ endpoints: [node.url], namespace: ATOMIC, retries: 0 });
+      const client = createClient({
+        endpoints: [node.url],
+        namespace: ATOMIC,
+        retries: 0,
+        // Each stopped request keeps its connection, and there are more of them than the default bound allows.
+        connections: Number.POSITIVE_INFINITY,
+      });
       this.#calls.push(target.request.send(client));
       const what = `node ${number} to reach ${JSON.stringify(target.traps)}`;
       await until(what, () => files.hasSprung(target) || undefined, 20_000, 20);
