@@ -14,6 +14,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
+import { signalChild } from "../runtimes/system/signal-process.ts";
 import { BENCHMARKS, CAMPAIGNS } from "../scripts/commands.mjs";
 
 const ROOT = resolve(import.meta.dirname, "..");
@@ -190,7 +191,7 @@ describe.each([
   ] as const)("gets %s, and its end is passed on", async (signal, end) => {
     const child = spawn(NODE, argsOf(), { stdio: ["ignore", "pipe", "inherit"] });
     await once(child.stdout, "data");
-    child.kill(signal);
+    signalChild(child, signal);
     expect(await once(child, "close")).toEqual([...end]);
   });
 });

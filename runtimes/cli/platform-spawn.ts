@@ -8,6 +8,7 @@ import { fileURLToPath } from "node:url";
 import type { StoredProgram } from "../../src/program/platform/machine.ts";
 import type { ChildNode, RuntimeName, SpawnOptions } from "../../src/program/platform/platform.ts";
 import { shellLine } from "../../src/program/remote/command-line.ts";
+import { signalChild } from "../system/signal-process.ts";
 import { NODE_FLAGS } from "./node-flags.ts";
 
 /** How the running program was started: from files, or as a single executable. */
@@ -72,7 +73,7 @@ export async function spawnGyre(program: Program, options: SpawnOptions): Promis
     child.stdin?.on("error", () => {
       // The child is gone, which `exited` reports.
     });
-    return { pid: child.pid ?? 0, exited, signal: (name) => void child.kill(name) };
+    return { pid: child.pid ?? 0, exited, signal: (name) => signalChild(child, name) };
   } finally {
     closeSync(log);
   }

@@ -8,6 +8,7 @@ import type {
   MemberStart,
 } from "../../src/program/platform/supervision.ts";
 import { processLimit, threadPoolSize } from "../startup/thread-pool-size.ts";
+import { signalChild } from "../system/signal-process.ts";
 import type { SharedLog } from "../system/stderr-logger.ts";
 import { notePid } from "./orphans.ts";
 
@@ -69,10 +70,10 @@ export function spawnMember(
   return {
     pid,
     terminate: () => {
-      child.kill("SIGTERM");
-      child.kill("SIGCONT");
+      signalChild(child, "SIGTERM");
+      signalChild(child, "SIGCONT");
     },
-    kill: () => void child.kill("SIGKILL"),
+    kill: () => signalChild(child, "SIGKILL"),
   };
 }
 

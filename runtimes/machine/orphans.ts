@@ -10,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Logger } from "../../src/env/logger.ts";
 import { STOP_TIMEOUT_MS } from "../../src/program/platform/supervision.ts";
 import { readIfThere } from "../system/read-if-there.ts";
+import { signalProcess } from "../system/signal-process.ts";
 import { removeIfPossible } from "./run-directory.ts";
 
 const POLL_MS = 50;
@@ -42,10 +43,11 @@ export async function endOrphans(directory: string, root: string, logger: Logger
     };
     if (isMember()) {
       logger.warn("orphan-stopping", { pid });
-      signal(pid, "SIGTERM");
-      signal(pid, "SIGCONT");
+      // If it is another user's, the start fails on its lock.
+      signalProcess(pid, "SIGTERM");
+      signalProcess(pid, "SIGCONT");
       if (!(await hasEndedWithin(pid, STOP_TIMEOUT_MS)) && isMember()) {
-        signal(pid, "SIGKILL");
+        signalProcess(pid, "SIGKILL");
         if (!(await hasEndedWithin(pid, KILL_TIMEOUT_MS))) return;
       }
     }
@@ -76,12 +78,4 @@ function hasEnded(pid: number): boolean {
   if (process.platform !== "linux") return !commandOf(pid).includes(" serve ");
   const status = readIfThere(`/proc/${pid}/status`);
   return status === "" || (/^State:\s+Z/m.test(status) && /^Threads:\s+1$/m.test(status));
-}
-
-function signal(pid: number, name: NodeJS.Signals): void {
-  try {
-    process.kill(pid, name);
-  } catch {
-    // It has just ended. If it is another user's, the start fails on its lock.
-  }
 }

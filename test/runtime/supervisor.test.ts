@@ -14,7 +14,7 @@ import { reservePorts } from "../../runtimes/machine/reserve-ports.ts";
 import { lockRunDirectory } from "../../runtimes/machine/run-directory.ts";
 import { createSystemFiles } from "../../runtimes/system/system-files.ts";
 import type { LogFields } from "../../src/env/logger.ts";
-import type { MemberReport } from "../../src/program/platform/supervision.ts";
+import type { MemberExit, MemberReport } from "../../src/program/platform/supervision.ts";
 import { freePorts } from "../harness/ports.ts";
 import { startChild } from "../support/child.ts";
 
@@ -120,4 +120,32 @@ test("a member's lines arrive whole and named, also through a log that is behind
     { event: "long", text: "0".repeat(200_000), memberIndex: 2 },
     { event: "member-output", text: '{"event":"cut', memberIndex: 2 },
   ]);
+});
+
+/** A shell as a member, once it has set this trap for SIGTERM. It then waits for its input to end. */
+async function memberWithTrap(action: string) {
+  const script = `trap '${action}' TERM; echo '{"kind":"started"}'; read line`;
+  const log = { logger: recordingLogger([]), relay: () => undefined, isBehind: () => false };
+  const { promise: started, resolve: onReport } = Promise.withResolvers<MemberReport>();
+  const { promise: exited, resolve: onExit } = Promise.withResolvers<MemberExit>();
+  const member = spawnMember(
+    { command: ["sh", "-c", script], log, runDirectory: directory },
+    { index: 0, count: 1, args: [], variables: {}, onReport, onExit },
+  );
+  await started;
+  return { member, exited };
+}
+
+test("a member that ignores the request to stop can still be killed", async () => {
+  const { member, exited } = await memberWithTrap("");
+  member.terminate();
+  member.kill();
+  expect(await exited).toEqual({ code: null, signal: "SIGKILL" });
+});
+
+test("a paused member wakes up to stop, and its own exit code is reported", async () => {
+  const { member, exited } = await memberWithTrap("exit 5");
+  process.kill(Number(member.pid), "SIGSTOP");
+  member.terminate();
+  expect(await exited).toEqual({ code: 5, signal: null });
 });
