@@ -46,8 +46,7 @@ function leftOut(files: readonly string[], names: readonly string[], runtime?: s
 /** The arguments with which the release checks call scripts/test.mjs. */
 function releaseSuites(nodesOn?: "bun"): string[] {
   return RELEASE_RUNS.filter(
-    ({ command, env }) =>
-      command[1] === "scripts/test.mjs" && env?.["GYRE_E2E_RUNTIME"] === nodesOn,
+    ({ command, env }) => command[1] === "scripts/test.mjs" && env?.["E2E_RUNTIME"] === nodesOn,
   ).flatMap(({ command }) => command.slice(2));
 }
 

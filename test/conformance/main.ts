@@ -100,7 +100,7 @@ async function runOn(runtime: Runtime, index: number): Promise<void> {
       GYRE_URLS: cluster.nodes.map((_, at) => cluster.clientUrlOf(at)).join(),
       GYRE_TOKEN: await cluster.createAdminToken(),
       ...(values.https && { NODE_EXTRA_CA_CERTS: join(cluster.directory, "ca.pem") }),
-      GYRE_E2E_RUNTIME: runtime,
+      E2E_RUNTIME: runtime,
       COMPARISON_OPERATIONS: String(values.operations),
       COMPARISON_SEED: String(values.seed),
     };

@@ -293,7 +293,9 @@ describe.each(PROXIES)("$name", (proxy) => {
       const put = await ask("/v1/kv/default/large", { method: "PUT", body: value, headers });
       expect(put.statusCode).toBe(204);
       const got = await ask("/v1/kv/default/large", { headers });
-      expect(got.headers["content-length"]).toBe(String(value.length));
+      // Bun sends a large value chunked (docs/reference/api.md), and the proxy keeps that.
+      const length = E2E_RUNTIME === "bun" ? undefined : String(value.length);
+      expect(got.headers["content-length"]).toBe(length);
       expect(value.equals(await bodyOf(got))).toBe(true);
       // Longer than the proxies accept by default, and full of escapes that they might decode.
       const key = `a%2Fb%20c+%25/${"%C3%BC".repeat(200)}`;

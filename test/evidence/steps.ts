@@ -326,7 +326,7 @@ function suiteSteps(size: Size): Step[] {
       needs: [...E2E_NEEDS, "disk"],
       runs: size(e2e, [suite("e2e-dev")]).map((run) => ({
         ...run,
-        env: { GYRE_E2E_RUNTIME: "bun", TMPDIR: DISK_FOLDER },
+        env: { E2E_RUNTIME: "bun", TMPDIR: DISK_FOLDER },
       })),
       figures: [passed("tests"), SKIPPED],
     },

@@ -15,8 +15,8 @@ const READY_MS = 120_000;
 /** The default of `--member-port-step`. */
 const MEMBER_PORT_STEP = 100;
 
-/** Which runtime the end-to-end tests start: GYRE_E2E_RUNTIME=bun runs them all on Bun. */
-export const E2E_RUNTIME: Runtime = runtimeOf(process.env["GYRE_E2E_RUNTIME"] ?? "node");
+/** Which runtime the end-to-end tests start: E2E_RUNTIME=bun runs them all on Bun. */
+export const E2E_RUNTIME: Runtime = runtimeOf(process.env["E2E_RUNTIME"] ?? "node");
 
 function runtimeOf(name: string): Runtime {
   if (name === "node" || name === "bun" || name === "deno") return name;

@@ -9,8 +9,7 @@ import { type RunningWorker, startWorkerd } from "./workerd.ts";
 const COMPATIBILITY_DATE = "2026-07-01";
 /** Bun.serve cannot set the HTTP reason phrase. */
 const HAS_REASONS =
-  process.env["GYRE_E2E_RUNTIME"] !== "bun" ||
-  process.env["GYRE_URLS"]?.startsWith("https:") === true;
+  process.env["E2E_RUNTIME"] !== "bun" || process.env["GYRE_URLS"]?.startsWith("https:") === true;
 
 /** By the binding's name. */
 type Targets = Readonly<Record<string, { readonly namespace: string; readonly token: string }>>;
