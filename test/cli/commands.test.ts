@@ -370,7 +370,7 @@ describe("data commands", () => {
     expect(platform.outText()).toContain("Namespaces: default");
     expect(platform.outText()).toMatch(/^Hints: 6 writes .*\(60 B\)$/m);
     expect(platform.outText()).toContain(
-      "Repair by this node: trees built; 3 rounds with 1 co-owners, 1 records sent, 2 received\n",
+      "Repair by this node: trees built; 3 rounds with 1 co-owner, 1 record sent, 2 received\n",
     );
   });
 

@@ -245,10 +245,11 @@ function hintLines(nodes: readonly NodeView[]): string[] {
 
 function repairLine(view: AntiEntropyView): string {
   const { trees, rounds, peers, rowsSent, rowsReceived, mismatches } = view;
-  const trouble = mismatches === 0 ? "" : `; ${mismatches} trees were wrong: see the log`;
+  const trouble =
+    mismatches === 0 ? "" : `; ${counted(mismatches, "tree was", "trees were")} wrong: see the log`;
   return (
-    `Repair by this node: trees ${trees}; ${rounds} rounds with ${peers.length} co-owners, ` +
-    `${rowsSent} records sent, ${rowsReceived} received${trouble}`
+    `Repair by this node: trees ${trees}; ${counted(rounds, "round")} with ${counted(peers.length, "co-owner")}, ` +
+    `${counted(rowsSent, "record")} sent, ${rowsReceived} received${trouble}`
   );
 }
 
