@@ -91,6 +91,8 @@ export interface TestNode {
   fsyncMs: number | null;
   /** Overrides the rebalance progress that #work would report. */
   work: Partial<RebalanceWork>;
+  /** In bytes per second. */
+  copyRate: number;
   clock: NodeClock;
   cluster: Cluster;
   channel: PeerChannel;
@@ -185,6 +187,7 @@ export class ClusterWorld {
       work: {},
       running: true,
       mayVote: true,
+      copyRate: 100_000,
       asksFirst: true,
       replaced: 0,
       removed: 0,
@@ -299,8 +302,11 @@ export class ClusterWorld {
     };
     const worker = {
       work: () => this.#work(live()),
-      copyRate: () => 100_000,
-      setCopyRate: () => undefined,
+      copyRate: () => live()?.copyRate ?? 100_000,
+      setCopyRate: (bytesPerSecond: number) => {
+        const node = live();
+        if (node !== undefined) node.copyRate = bytesPerSecond;
+      },
     };
     const cluster = new Cluster(options, worker);
     return { clock, cluster, channel, handlers: byName(cluster.handlers), incarnation };

@@ -170,6 +170,6 @@ export interface RebalanceControl {
    * continues with its own layout and rows. `lost` lists the nodes that will never return. Call it on one node only.
    */
   force(lost: readonly NodeId[]): Promise<OrderOutcome>;
-  /** Applies to all members, until they restart. */
+  /** Applies to all members and to the nodes that wait to join, until they restart. */
   setCopyRate(bytesPerSecond: number): Promise<OrderOutcome>;
 }

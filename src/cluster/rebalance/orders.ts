@@ -216,7 +216,7 @@ export class RebalanceOrders implements RebalanceControl {
   }
 
   async setCopyRate(bytesPerSecond: number): Promise<OrderOutcome> {
-    const { layouts, worker, channel, self, members } = this.#parts;
+    const { layouts, worker, channel, self, members, admission } = this.#parts;
     const current = layouts.current();
     if (current === undefined) return unavailable(NO_LAYOUT);
     worker.setCopyRate(bytesPerSecond);
@@ -224,9 +224,15 @@ export class RebalanceOrders implements RebalanceControl {
     const others = current.document.members.filter(
       ({ id, role }) => id !== self && role === "storage" && members.get(id)?.state !== "down",
     );
+    // A node that joins does the copying, so it needs the rate before it is admitted. One that does not respond is no
+    // reason to fail: it may have been stopped, and it is not admitted while it is out of reach.
+    const waiting = admission
+      .waiting(current)
+      .map(({ entry }) => entry)
+      .filter(({ role }) => role === "storage");
     const request = { act: "copyRate", bytesPerSecond } as const;
     const responses = await Promise.allSettled(
-      others.map(({ id }) => call(channel, id, RING, request, VOTER_REQUEST)),
+      [...others, ...waiting].map(({ id }) => call(channel, id, RING, request, VOTER_REQUEST)),
     );
     const silent = others.filter((_, i) => responses[i]?.status === "rejected").map(({ id }) => id);
     if (silent.length === 0) return { status: "ordered", layoutVersion: layouts.version };

@@ -40,6 +40,31 @@ describe("an operator", () => {
     await world.until(() => shardsOf(late) === joins?.unitsAfter, 20_000, "its share");
   });
 
+  // The node that joins does the copying, so a rate that only members got would limit nothing.
+  test("sets the copy rate of all members, and of a node that waits to join", async () => {
+    const { world, first } = await withData(4);
+    const late = world.add({ region: "us" });
+    await world.runFor(3_000);
+    expect(layoutOf(first).members.map(({ id }) => id)).not.toContain(late.id);
+    const outcome = await world.settle(first.cluster.rebalancer.setCopyRate(65_536));
+    expect(outcome.status).toBe("ordered");
+    expect(world.nodes.map(({ copyRate }) => copyRate)).toEqual(Array(5).fill(65_536));
+  });
+
+  test("hears of a member that kept its copy rate, but not of a waiting node that has stopped", async () => {
+    const { world, first, last } = await withData(4);
+    const late = world.add({ region: "us" });
+    await world.runFor(3_000);
+    const setRate = () => world.settle(first.cluster.rebalancer.setCopyRate(65_536));
+    world.kill(late);
+    expect((await setRate()).status).toBe("ordered");
+    world.kill(last);
+    expect(await setRate()).toEqual({
+      status: "unavailable",
+      reason: `These nodes did not respond and keep their rate: ${last.id}`,
+    });
+  });
+
   test("removes a dead member that never reported support for rebalancing", async () => {
     const world = new ClusterWorld();
     for (let i = 0; i < 4; i++) world.add({ bootstrapExpect: 4 }).keys = 100;
