@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { encodeHintNote } from "../../src/replication/replica/hint-note.ts";
 import { createTestHasher } from "../support/hasher.ts";
 import { mayLoseOneMore } from "./fault-atlas.ts";
 import { dotOf, HandMade } from "./hand-made.ts";
@@ -28,6 +29,17 @@ describe("the only committed copy of a write may be damaged", () => {
     expect(atlas.mayForgetRow(0, made.key)).toBe(false);
     refused.status = "info";
     expect(atlas.mayForgetRow(0, made.key)).toBe(true);
+  });
+
+  // Seed 51: the only owner of a w=1 write was damaged, and the fallback dropped its hint on that owner's word.
+  test("when a fallback has a hint of it, unless that owner alone ends the hint's custody", async () => {
+    for (const needed of [1, 2]) {
+      const made = new HandMade(await createTestHasher());
+      const record = made.record(made.begin("put"), dotOf(0, 1), null, null);
+      made.store(0, record, dotOf(0, 1));
+      made.keep(2, 1, record, encodeHintNote({ needed, sinceMs: 0 }));
+      expect(made.world.atlas.mayForgetRow(0, made.key)).toBe(needed === 2);
+    }
   });
 
   // Seed 8269: a power cut undid the repair of a corrupt row, and the atlas still considered it repaired.

@@ -9,8 +9,9 @@ import { covers } from "../../src/core/records/context.ts";
 import { decodeHead } from "../../src/core/records/record-codec.ts";
 import type { Context, Dot } from "../../src/core/records/version.ts";
 import type { DiskRow } from "../../src/env/disk.ts";
+import { decodeHintNote } from "../../src/replication/replica/hint-note.ts";
 import type { Mint } from "./checkers/dot-reuse.ts";
-import { isHintSideTable } from "./holdings.ts";
+import { heldAt, holdsAll, isHintSideTable } from "./holdings.ts";
 import type { KeyState } from "./key-state.ts";
 import type { Ledger } from "./ledger.ts";
 import { areApart, machinesAmong, trueLabels } from "./machines/labels.ts";
@@ -203,7 +204,7 @@ export class FaultAtlas {
     const row = one.rowOf(key);
     if (row === undefined || !one.lacksValue(row)) return;
     const others = this.#nodes.filter(({ index }) => index !== node);
-    const contexts = others.flatMap(({ index }) => this.#contextsAt(index, key));
+    const contexts = others.flatMap(({ index }) => this.#contextsAt(index, key, [node]));
     const isOnlyHere = (dot: Dot): boolean => {
       const mint = key.dots.of(dot);
       if (mint === undefined || this.#ledger.op(mint.op).needed > 1) return false;
@@ -270,7 +271,9 @@ export class FaultAtlas {
     const others = this.#nodes.map((one) => one.index).filter((index) => !nodes.includes(index));
     const damaged = others.filter((index) => this.#isDamaged(index, key));
     if (this.#failures(nodes, damaged, [key]) >= majority(fewestCopies(key))) return false;
-    const contexts = others.flatMap((index) => this.#contextsAt(index, key));
+    const contexts = others.flatMap((index) =>
+      this.#contextsAt(index, key, [...nodes, ...damaged]),
+    );
     return this.#promisedDots(key).every((dot) => contexts.some((context) => covers(context, dot)));
   }
 
@@ -287,7 +290,11 @@ export class FaultAtlas {
     return [...ackedDots(key), ...dots];
   }
 
-  #contextsAt(node: number, key: KeyState): Context[] {
+  /**
+   * A fallback drops a hint once W owners have said that they hold it, and that response may be in flight. So a hint is
+   * no copy of its own if W of the `failing` nodes have held it.
+   */
+  #contextsAt(node: number, key: KeyState, failing: readonly number[] = []): Context[] {
     const contexts: Context[] = [];
     const one = this.#nodes[node];
     const row = this.#ledger.rotten.has(`${node}/${key.name}`) ? undefined : one?.durableRowOf(key);
@@ -295,9 +302,10 @@ export class FaultAtlas {
     if (isWhole && key.owners.includes(node)) contexts.push(decodeHead(row.head).context);
     for (const side of one?.disk.durableSideRows() ?? []) {
       if (!isHintSideTable(side.sideTable) || one?.lacksValue(side) === true) continue;
-      if (this.#ledger.keyOf(side) === key) {
-        contexts.push(decodeHead(side.head).context);
-      }
+      if (this.#ledger.keyOf(side) !== key) continue;
+      const { context } = decodeHead(side.head);
+      const holders = failing.filter((index) => holdsAll(heldAt(key, index), context));
+      if (holders.length < decodeHintNote(side.note).needed) contexts.push(context);
     }
     return contexts;
   }

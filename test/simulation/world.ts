@@ -139,13 +139,14 @@ export class World {
       lifeMs: reapingLifeMs(options),
       report,
     });
-    this.atlas = new FaultAtlas(this.ledger, this.nodes, fewestOwners(options), () =>
-      this.ring === null ? null : this.ring.voterSets(),
-    );
     this.custodian = new Custodian(this.ledger, this.nodes, {
       report,
       nowMs: () => this.nowMs,
     });
+    // After the custodian, because the atlas reads the holdings that it records at each commit.
+    this.atlas = new FaultAtlas(this.ledger, this.nodes, fewestOwners(options), () =>
+      this.ring === null ? null : this.ring.voterSets(),
+    );
     this.#votes = new VoteBook(this.nodes, report);
     const { onNoted } = this.ledger;
     this.ledger.onNoted = (index, name) => {
