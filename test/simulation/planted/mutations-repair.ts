@@ -99,7 +99,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/handoff/handoff-row.ts",
     find: "custodyEnded: writes.every((set) => missingIn(set) <= 0),",
     replace: "custodyEnded: round.holders.size >= 1,",
-    seed: 6,
+    seed: 51,
   },
   {
     name: "a hint is dropped when it is sent, not when it is acknowledged",
