@@ -66,6 +66,8 @@ static int (*real_fsync)(int);
 static int (*real_fdatasync)(int);
 static int (*real_close)(int);
 static int (*real_unlink)(const char *);
+static int (*real_unlinkat)(int, const char *, int);
+static int (*real_remove)(const char *);
 static int (*real_rename)(const char *, const char *);
 
 __attribute__((constructor)) static void init(void) {
@@ -79,6 +81,8 @@ __attribute__((constructor)) static void init(void) {
   real_fdatasync = dlsym(RTLD_NEXT, "fdatasync");
   real_close = dlsym(RTLD_NEXT, "close");
   real_unlink = dlsym(RTLD_NEXT, "unlink");
+  real_unlinkat = dlsym(RTLD_NEXT, "unlinkat");
+  real_remove = dlsym(RTLD_NEXT, "remove");
   real_rename = dlsym(RTLD_NEXT, "rename");
   data_dir = getenv("GYRE_POWER_DATA");
   log_dir = getenv("GYRE_POWER_LOG");
@@ -105,7 +109,8 @@ static uint64_t now_ns(void) {
 /* Records an operation with the bytes that it replaces: `old`, or if that is null, those in the file now. */
 static void record_over(int fd, uint64_t type, off_t offset, const void *old, const void *bytes, size_t length) {
   struct stat st;
-  if (fstat(fd, &st) != 0) return;
+  /* A deleted file does not outlive the cut. */
+  if (fstat(fd, &st) != 0 || st.st_nlink == 0) return;
   char path[4096];
   log_path(path, sizeof path, st.st_ino);
   int log = real_open(path, O_CREAT | O_WRONLY | O_APPEND, 0600);
@@ -473,6 +478,23 @@ int unlink(const char *path) {
   init();
   forget_path(path);
   return real_unlink(path);
+}
+
+/* A recursive removal names each file relative to its open directory. */
+int unlinkat(int directory, const char *name, int flags) {
+  init();
+  char link[64], parent[4096] = {0}, path[8400];
+  snprintf(link, sizeof link, "/proc/self/fd/%d", directory);
+  int is_relative = name[0] != '/' && readlink(link, parent, sizeof parent - 1) > 0;
+  snprintf(path, sizeof path, "%s%s%s", parent, is_relative ? "/" : "", name);
+  forget_path(path);
+  return real_unlinkat(directory, name, flags);
+}
+
+int remove(const char *path) {
+  init();
+  forget_path(path);
+  return real_remove(path);
 }
 
 int rename(const char *from, const char *to) {
