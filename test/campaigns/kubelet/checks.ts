@@ -75,7 +75,7 @@ export async function runChecks(operator: Operator, old: Version, today: Version
   operator.helm(today, ["createCluster=false"]);
   await check(today, "Helm upgrades to today's chart and image");
   checkPermissions(operator);
-  const warning = `Host ${HOST_NAME} in eu runs nodes that count as 3 machines`;
+  const warning = `Host ${HOST_NAME} in region eu runs nodes that count as 3 machines`;
   const isNamed = () => operator.gyre("status").includes(warning) || undefined;
   await until("gyre status to name the shared host", isNamed, 120_000, 3_000);
 
