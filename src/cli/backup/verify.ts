@@ -208,7 +208,7 @@ function render(path: string, report: DirectoryReport, isRepairRequested: boolea
   if (database !== null) {
     const { rows, values, bytes, asideRows, restoredRows, damagedRows, sequence } = database;
     lines.push(
-      `  ${rows} rows with ${values} values and tombstones (${humanBytes(bytes)}), ${asideRows} in the side table, ` +
+      `  ${counted(rows, "row")} with ${counted(values, "value or tombstone", "values and tombstones")} (${humanBytes(bytes)}), ${asideRows} in the side table, ` +
         `${damagedRows} damaged; newest change ${sequence}`,
       `  gyre.db ${humanBytes(report.databaseBytes)}, log ${humanBytes(report.logBytes)}`,
     );
@@ -218,7 +218,7 @@ function render(path: string, report: DirectoryReport, isRepairRequested: boolea
     }
     if (restoredRows > 0) {
       lines.push(
-        `  ${restoredRows} restored rows, set apart until the other owners have been consulted`,
+        `  ${counted(restoredRows, "restored row")}, set apart until the other owners have been consulted`,
       );
     }
   }

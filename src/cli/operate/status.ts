@@ -275,7 +275,7 @@ export function reapingLines(
   }
   if (view.quarantinedRows > 0) {
     lines.push(
-      `Quarantine: ${view.quarantinedRows} restored rows that may have been deleted since: see \`gyre quarantine list\``,
+      `Quarantine: ${counted(view.quarantinedRows, "restored row")} that may have been deleted since: see \`gyre quarantine list\``,
     );
   }
   return lines;

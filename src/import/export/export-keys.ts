@@ -11,7 +11,7 @@ import {
 import { findTargetAndLimit } from "../../program/remote/bulk-target.ts";
 import { connect, namespaceOf } from "../../program/remote/connection.ts";
 import { guardAndPace } from "../../program/remote/target-guard.ts";
-import { terminalName } from "../../program/text/output.ts";
+import { counted, terminalName } from "../../program/text/output.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import type { BulkFormat } from "../formats/bulk-item.ts";
 import { closing, formatItem, opening } from "../formats/bulk-write.ts";
@@ -89,7 +89,7 @@ export async function exportKeys(platform: Platform, flags: ExportFlags): Promis
       onPage: output.remember,
       onLeftOut: (key, reason) =>
         platform.stderr.write(`left out ${terminalName(JSON.stringify(key))}: ${reason}\n`),
-      onProgress: (items) => progress.update(items, `${items} keys`),
+      onProgress: (items) => progress.update(items, counted(items, "key")),
       isStopped: () => stop.asked,
     });
     if (end.complete) await output.write(closing(format));
@@ -98,8 +98,9 @@ export async function exportKeys(platform: Platform, flags: ExportFlags): Promis
     stop.forget();
     await output.close();
   }
-  await progress.end(`${end.items} keys`);
-  if (!end.complete) throw new CliError(`Stopped after ${end.items} keys${output.resumeHint}`);
+  await progress.end(counted(end.items, "key"));
+  if (!end.complete)
+    throw new CliError(`Stopped after ${counted(end.items, "key")}${output.resumeHint}`);
   await output.finish();
   const { items, leftOut } = end;
   const { bytes, sum: sha256 } = output.written();

@@ -17,6 +17,7 @@ import { withRetries } from "../../program/remote/resume.ts";
 import type { PacedGuard } from "../../program/remote/target-guard.ts";
 import { OverloadThrottle } from "../../program/remote/throttle.ts";
 import { getInParts } from "../../program/remote/value-parts.ts";
+import { counted } from "../../program/text/output.ts";
 import type { ExportedValue } from "../formats/bulk-write.ts";
 
 /** Fewer under a rate limit. */
@@ -248,7 +249,7 @@ function checked(key: ListedKey, response: BatchResult): BatchResult {
 function notRead(keys: readonly ListedKey[], response: BatchResult | undefined): CliError {
   const reason = String(response?.error?.["detail"] ?? "no response");
   return new CliError(
-    `Cannot read ${keys.length} keys, such as ${JSON.stringify(keys[0]?.name)}: ${reason}`,
+    `Cannot read ${counted(keys.length, "key")}, such as ${JSON.stringify(keys[0]?.name)}: ${reason}`,
     { exitCode: EXIT.notReached },
   );
 }

@@ -1,5 +1,6 @@
 /** Reports progress on stderr: a bar on a terminal, periodic lines elsewhere. */
 import type { Platform, ProgressBar } from "../platform/platform.ts";
+import { counted } from "./output.ts";
 
 const LINE_INTERVAL_MS = 5_000;
 /** An unchanged line is repeated rarely, only to show that the command is still waiting. */
@@ -73,7 +74,7 @@ export function yieldingProgress(
   return {
     onProgress: async (done, total) => {
       progress ??= startProgress(platform, label, total, isQuiet);
-      progress.update(Math.min(done, total), `${done} rows`);
+      progress.update(Math.min(done, total), counted(done, "row"));
       await new Promise<void>((resolve) => platform.clock.endOfTurn(resolve));
     },
     end: async () => {

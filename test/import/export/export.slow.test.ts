@@ -81,6 +81,21 @@ describe("export", () => {
     },
   );
 
+  test("reports the progress of a slow export, and a single key in the singular", async () => {
+    await put("a", "1");
+    let isFirst = true;
+    platform.servers.set(ORIGIN, async (request) => {
+      if (isFirst && request.target.startsWith("/v1/keys/")) {
+        isFirst = false;
+        const { monotonicMs } = platform.clock;
+        platform.clock.monotonicMs = () => monotonicMs() + 6_000;
+      }
+      return await real(request);
+    });
+    expect(await platform.run("export", "x.ndjson")).toBe(0);
+    expect(platform.errText()).toMatch(/: 1 key\n/);
+  });
+
   test("ends although each page is followed by more new keys than it had", async () => {
     let count = 1_500;
     await fill(count);
