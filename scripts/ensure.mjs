@@ -48,6 +48,31 @@ export function ensureEdgeRuntimes() {
   return install(join(ROOT, "scripts", "edge-runtimes"));
 }
 
+/**
+ * The path of the oldest Node that `engines` allows, or of the newest release. `ensureNode` installs it.
+ * @param {"oldest" | "newest"} age
+ */
+export function nodeProgram(age) {
+  return join(nodeFolder(age), "node_modules", ".bin", "node");
+}
+
+/**
+ * Installs the oldest or the newest Node if necessary, and returns its path.
+ * @param {"oldest" | "newest"} age
+ */
+export async function ensureNode(age) {
+  await installPrograms(nodeFolder(age), ["node"]);
+  return nodeProgram(age);
+}
+
+/**
+ * Each is a package of its own, so that a step downloads only the one that it runs.
+ * @param {"oldest" | "newest"} age
+ */
+function nodeFolder(age) {
+  return join(ROOT, "scripts", `${age}-node`);
+}
+
 /** Installs the clients and hosts of `npm run campaign -- conformance`. They work without their install scripts. */
 export function ensureConformance() {
   return install(join(ROOT, "test", "conformance"));

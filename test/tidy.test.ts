@@ -26,6 +26,8 @@ const LOCKS = [
   "package-lock.json",
   "scripts/runtimes/package-lock.json",
   "scripts/edge-runtimes/package-lock.json",
+  "scripts/oldest-node/package-lock.json",
+  "scripts/newest-node/package-lock.json",
   "test/conformance/package-lock.json",
 ] as const;
 

@@ -24,9 +24,8 @@ export async function sqliteDrivers(options: DriverOptions = {}): Promise<Sqlite
     );
   } else {
     if (RUNTIME === "node") {
-      drivers.push(
-        await (await import("../../runtimes/sqlite/sqlite-better.ts")).loadBetterSqlite(options),
-      );
+      const better = await import("../../runtimes/sqlite/sqlite-better.ts");
+      if (better.canLoadBetterSqlite()) drivers.push(await better.loadBetterSqlite(options));
     }
     drivers.push(
       await (await import("../../runtimes/sqlite/sqlite-node.ts")).loadNodeSqlite(options),
