@@ -43,7 +43,8 @@ function wrap(database: Database, canWrite: boolean): LibraryDatabase {
   if (canWrite) detachBeforeExit.add(detach);
   return {
     detach,
-    exec: (sql) => database.run(sql),
+    // Only this library refuses an empty list of statements.
+    exec: (sql) => sql.trim() === "" || database.run(sql),
     prepare: (sql) => {
       const statement = database.prepare(sql);
       statements.push(statement);

@@ -40,6 +40,9 @@ interface Sharing {
 /** With `wal_autocheckpoint=0`, no other statement changes the database file. */
 const CHECKPOINTS = /\bwal_checkpoint\b/i;
 
+/** A write that returns rows. */
+const RETURNS = /\bRETURNING\b/i;
+
 /** Keeps open databases reachable: the libraries close a garbage-collected one, which would release its file lock. */
 const openConnections = new Set<SqliteConnection>();
 /** Abandoned connections that could not be closed without a checkpoint. */
@@ -159,6 +162,7 @@ class SqliteConnection implements SqliteDatabase {
   prepare(sql: string): SqliteStatement {
     if (this.#shared.isAbandoned) throw abandonedError();
     const statement = this.#translated(() => this.#database.prepare(sql));
+    if (RETURNS.test(sql)) return new Statement(runToEnd(statement), this.#shared);
     if (!CHECKPOINTS.test(sql)) return new Statement(statement, this.#shared);
     return new Statement(preceded(statement, this.#beforeCheckpoint), this.#shared);
   }
@@ -243,6 +247,18 @@ function preceded(statement: LibraryStatement, act: () => void): LibraryStatemen
     run: (...values) => after().run(...values),
     get: (...values) => after().get(...values),
     all: (...values) => after().all(...values),
+  };
+}
+
+/**
+ * The same statement, except that it never stops at its first row. Outside a transaction, a write commits when it ends.
+ * Most libraries ignore the errors of a statement that they end early, and so would report a failed commit as done.
+ */
+function runToEnd(statement: LibraryStatement): LibraryStatement {
+  return {
+    run: (...values) => statement.all(...values),
+    get: (...values) => statement.all(...values)[0],
+    all: (...values) => statement.all(...values),
   };
 }
 

@@ -33,7 +33,7 @@ const FAILED_WRITE = 778;
 /** A database, its log and its shared memory. */
 const DATABASE_FILES = 3;
 
-/** The messages of sqlite3_errstr, which are all that Deno's node:sqlite provides, and one of Node's own. */
+/** The messages of sqlite3_errstr, which are all that Deno's node:sqlite provides. */
 const KIND_OF_TEXT: readonly (readonly [string, Kind])[] = [
   ["database is locked", "busy"],
   ["database table is locked", "busy"],
@@ -42,8 +42,6 @@ const KIND_OF_TEXT: readonly (readonly [string, Kind])[] = [
   ["malformed database schema", "corrupt"],
   ["database or disk is full", "full"],
   ["file is not a database", "not-a-database"],
-  // A number above 2^53 in a row. Gyre never writes one.
-  ["Value is too large", "corrupt"],
 ];
 
 /**

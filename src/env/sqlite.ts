@@ -1,7 +1,15 @@
-/** A parameter or a result value. Integers must stay below 2^53, because drivers round larger ones. */
+/**
+ * A parameter or a result value. An empty blob or string is never NULL, and an integer above 2^53 is rounded when it is
+ * read. REQUIRES: no NUL in a string, because some libraries end the result there.
+ */
 export type SqlValue = string | number | Uint8Array | null;
 export type SqlRow = Readonly<Record<string, SqlValue>>;
 
+/**
+ * REQUIRES: one statement that SQLite 3.47 accepts without optional features, such as `dbstat` or the math functions.
+ * Each plain `?` gets a value, and `get` and `all` are only for a statement that returns columns. A number may be bound
+ * as INTEGER or as REAL, so cast it before a division.
+ */
 export interface SqliteStatement {
   run(...values: SqlValue[]): void;
   /** Undefined on all drivers when there is no row. Blobs are plain Uint8Arrays that the caller may keep. */

@@ -32,7 +32,7 @@ export function repairLargeBodies(database: SqliteDatabase): void {
   }
 }
 
-/** Reads no bodies. `counted` is cast because node:sqlite refuses to return an integer above 2^53. */
+/** Reads no bodies. `counted` is cast because damage may have changed its type. */
 function* rowsWithLargeBodies(database: SqliteDatabase): Generator<SqlRow> {
   for (const [table, keys] of Object.entries(PRIMARY_KEYS)) {
     const names = keys.join(", ");

@@ -48,7 +48,7 @@ const SIDE_ROWS_OF = `SELECT ${SIDE_ROW_COLUMNS} FROM aside WHERE namespace = ? 
 const SIDE_ROWS_AFTER = `SELECT ${SIDE_ROW_COLUMNS} FROM aside
   WHERE (namespace, key) > (?, ?) ORDER BY namespace, key, shelf LIMIT ?`;
 
-/** A corrupt id can exceed 2^53, and node:sqlite refuses to return such an integer. */
+/** The cast makes a number of a corrupt id, whatever its type. */
 const NAMESPACE_AFTER =
   "SELECT CAST(namespace AS REAL) AS id FROM record WHERE namespace > ? ORDER BY namespace LIMIT 1";
 
@@ -107,7 +107,7 @@ export function prepareStatements(database: SqliteDatabase): Statements {
       scanPositions("named.place >= ?"),
       scanPositions("(named.place, named.namespace, named.key) > (?, ?, ?)"),
     ],
-    // A corrupt position can exceed 2^53, and node:sqlite refuses to return such an integer.
+    // The cast makes a number of a corrupt position, whatever its type.
     positionBehind: database.prepare(
       `SELECT CAST(named.place AS REAL) AS place, row.place IS named.place AS isPlaced
        FROM record AS named INDEXED BY record_place
