@@ -49,12 +49,24 @@ export function damageBehindMarkers(
   } else {
     logger.error("exits-unexplained", {
       reason: symptom,
+      driver: options.driver.name,
       consequence:
         "the node keeps ending itself, but no damage was found in its database, which it keeps",
-      advice: "check the machine's memory and limits, and report the fail-stop lines as a bug",
+      advice: adviceFor(symptom),
     });
   }
   return null;
+}
+
+/** What to do about an error that recurs on a sound database. Only its text has outlived the process. */
+function adviceFor(symptom: string): string {
+  if (/out of memory|allocation failed/i.test(symptom))
+    return "the process ran out of memory: check the machine's memory and the process's limits";
+  if (/unable to open database|readonly database/.test(symptom))
+    return "SQLite could not open or write a file: check the data directory's owner and mount, and the limit of open files";
+  if (/malformed|not a database/.test(symptom))
+    return "a read has returned wrong bytes: look for disk and memory errors in the kernel's log";
+  return "the error in `reason` is probably a bug in Gyre or its SQLite driver: report this line and the fail-stop lines";
 }
 
 /**

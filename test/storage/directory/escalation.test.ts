@@ -205,6 +205,22 @@ for (const driver of await sqliteDrivers()) {
       expect(run(readAll).map(({ event }) => event)).toContain("exits-unexplained");
     });
 
+    test.each([
+      ["NOT NULL constraint failed: aside.body", /^the error .* bug/],
+      ["out of memory", /ran out of memory/],
+      ["attempt to write a readonly database", /owner/],
+      ["database disk image is malformed", /wrong bytes/],
+    ])("on an intact database is explained by its own error: %s", (message, advice) => {
+      fill(path);
+      for (let start = 0; start < 2; start++) exits(failWrite("other", message));
+      const line = run(nothing).find(({ event }) => event === "exits-unexplained");
+      expect(line?.fields).toMatchObject({
+        reason: expect.stringContaining(message),
+        driver: driver.name,
+        advice: expect.stringMatching(advice),
+      });
+    });
+
     test("is not assumed after I/O errors", () => {
       fillWithDamage();
       for (let start = 0; start < 3; start++) exits(failWrite("io"));
