@@ -17,6 +17,8 @@ export const COMMITS = {
   "0.5.0": "bcfb43b982c280e47d77693ffdec7d03fbc53837",
   /** Adds machine labels, `--cores` and transactions. Storage format 7, once the layout has a label or transactions. */
   "0.6.0": "68c6314401ef642d0be25aa4e5b75b28e629dc6b",
+  /** Adds folded atomic writes, a bounded client and `gyre/testing`, with the storage formats of 0.6.0. */
+  "0.7.0": "5b8d58f450b7e2c1a79e5210b9965c758b0f5e51",
 } as const;
 
 /** The shortest abbreviation that git accepts. */

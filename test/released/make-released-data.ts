@@ -13,6 +13,7 @@ import {
   RELEASE_0_4,
   RELEASE_0_5,
   RELEASE_0_6,
+  RELEASE_0_7,
   RELEASE_KINDS,
   RELEASES,
   type ReleasedProgram,
@@ -38,6 +39,7 @@ const FORMATS = {
   [RELEASE_0_4]: 6,
   [RELEASE_0_5]: 6,
   [RELEASE_0_6]: 7,
+  [RELEASE_0_7]: 7,
 } as const;
 
 async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS): Promise<string> {
