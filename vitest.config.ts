@@ -49,7 +49,11 @@ export default defineConfig({
           include: ["test/e2e/**/*.test.ts"],
           // Each file starts real clusters and mostly waits for them, so three files keep two cores busy.
           maxWorkers: 3,
-          globalSetup: ["test/e2e/support/state-folder.ts", "test/e2e/support/shared-bundle.ts"],
+          globalSetup: [
+            "test/e2e/support/state-folder.ts",
+            "test/e2e/support/chosen-node.ts",
+            "test/e2e/support/shared-bundle.ts",
+          ],
         },
       },
     ],

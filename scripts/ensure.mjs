@@ -48,6 +48,9 @@ export function ensureEdgeRuntimes() {
   return install(join(ROOT, "scripts", "edge-runtimes"));
 }
 
+/** The flags with which the oldest Node runs TypeScript. */
+export const STRIP_TYPES = ["--experimental-strip-types", "--disable-warning=ExperimentalWarning"];
+
 /**
  * The path of the oldest Node that `engines` allows, or of the newest release. `ensureNode` installs it.
  * @param {"oldest" | "newest"} age

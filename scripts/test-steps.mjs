@@ -1,6 +1,6 @@
 // The steps of scripts/test.mjs, and which of them each command runs. Must run on Node 18.
 // A test file's name and folder alone decide its steps (test-files.mjs). test/gate.test.ts fails for a file without one.
-import { ensureEdgeRuntimes } from "./ensure.mjs";
+import { ensureEdgeRuntimes, ensureNode, nodeProgram, STRIP_TYPES } from "./ensure.mjs";
 import { hasTag, isAdapter, isEndToEnd, isIn, isLogic, isUnit, TEST_FILES } from "./test-files.mjs";
 import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports.mjs";
 
@@ -14,7 +14,7 @@ import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports
  * @property {string[]} [files] test files, which are appended to the command. Each must appear in the report
  * @property {string} [report]
  * @property {Record<string, string>} [env]
- * @property {() => Promise<void>} [install]
+ * @property {() => Promise<unknown>} [install]
  * @property {boolean} [onDisk]
  * @property {boolean} [hasLowPriority]
  */
@@ -55,6 +55,12 @@ export const STEPS = {
   coverage: { command: ["node", "scripts/coverage.ts"], count: oneCheck },
   node: unit("node", NODE, () => true),
   "node-contract": unit("node-contract", NODE, isContract),
+  "oldest-contract": {
+    ...unit("oldest-contract", [nodeProgram("oldest")], isContract),
+    // As a variable, the flags also reach the tests' child processes.
+    env: { NODE_OPTIONS: STRIP_TYPES.join(" ") },
+    install: () => ensureNode("oldest"),
+  },
   "node-platform": unit("node-platform", NODE, (path) => !isLogic(path) && !isContract(path)),
   "node-https": {
     ...unit("node-https", NODE, (path) => isIn(path, ["runtime"])),
@@ -101,7 +107,7 @@ export const STEPS = {
 export const GROUPS = {
   quick: ["types+lint", "dead-code+node-contract", "bun-quick+sim-quick", "work+e2e-dev"],
   full: [
-    "bun-slow,node-platform,deno-adapters+sim-seeds,work-routing",
+    "bun-slow,node-platform,oldest-contract,deno-adapters+sim-seeds,work-routing",
     "e2e-edge+sim-schedules",
     "e2e-alone",
     "e2e-rest",

@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
+import { nodeProgram } from "../scripts/ensure.mjs";
 import { stepsOf } from "./evidence/steps.ts";
 
 const ROOT = resolve(import.meta.dirname, "..");
@@ -67,6 +68,12 @@ test("the gate runs every unit test on Bun, and all but those of logic on Node",
   expect(leftOut(UNIT_FILES, GATE, "node")).toEqual(UNIT_FILES.filter(isLogic));
 });
 
+test("the gate runs the storage contract on every SQLite driver", () => {
+  const contract = UNIT_FILES.filter((path) => path.startsWith("test/contract/"));
+  for (const runtime of ["bun", "node", "deno", nodeProgram("oldest")])
+    expect(leftOut(contract, GATE, runtime)).toEqual([]);
+});
+
 test("no test of logic uses a real socket, directory, thread or SQLite", () => {
   const adapter =
     /"node:(?:net|https?|tls|worker_threads|sqlite)"|\/(?:sqlite-drivers|data-directories|child|system-files)\.ts"/;
@@ -82,6 +89,17 @@ test("the release checks run every unit test on Node and Bun, and every end-to-e
   expect(leftOut(UNIT_FILES, releaseSuites(), "bun")).toEqual([]);
   expect(leftOut(END_TO_END_FILES, releaseSuites("bun"))).toEqual([]);
 });
+
+test.each(["oldest", "newest"] as const)(
+  "the release checks run every end-to-end test with nodes on the %s Node",
+  (age) => {
+    const start = `env E2E_NODE=${age} node scripts/test.mjs `;
+    const suites = RELEASE_RUNS.map(({ command }) => command.join(" "))
+      .filter((line) => line.startsWith(start))
+      .map((line) => line.slice(start.length));
+    expect(leftOut(END_TO_END_FILES, suites)).toEqual([]);
+  },
+);
 
 test("the release checks run every campaign", () => {
   const run = RELEASE_RUNS.flatMap(({ command }) =>

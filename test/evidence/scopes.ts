@@ -59,6 +59,8 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   work: { covers: EVERYTHING },
   "ordinary-user": { covers: ["runtimes/", "bin/"] },
   "e2e-on-bun": { covers: [...STORAGE, "runtimes/", ...COMMANDS, "deploy/"] },
+  "e2e-on-oldest-node": { covers: [...STORAGE, "runtimes/", ...COMMANDS] },
+  "e2e-on-newest-node": { covers: [...STORAGE, "runtimes/", ...COMMANDS] },
   conformance: { covers: [...API, ...MACHINES] },
   https: { covers: ["runtimes/tls/", "runtimes/http-server/"] },
   s3: { covers: BACKUPS },

@@ -1,4 +1,25 @@
-import { ensureNode } from "../../scripts/ensure.mjs";
+/** The two ends of the range of Nodes that Gyre supports. All other tests run on the pinned one. */
+import process from "node:process";
+import { ensureNode, nodeProgram, STRIP_TYPES } from "../../scripts/ensure.mjs";
+
+const AGES = ["oldest", "newest"] as const;
+type Age = (typeof AGES)[number];
+
+/** The Node on which the end-to-end tests start nodes and commands, if it is not the pinned one. */
+export const E2E_NODE: Age | undefined = ageOf(process.env["E2E_NODE"]);
+
+function ageOf(text: string | undefined): Age | undefined {
+  const age = AGES.find((each) => each === text);
+  if (age === undefined && text)
+    throw new Error(`Cannot use E2E_NODE=${text}: choose from ${AGES.join(", ")}`);
+  return age;
+}
+
+/** The command that runs the file `entry`. REQUIRES: that Node is installed. */
+export function nodeCommand(age: Age, entry: string): readonly [string, ...string[]] {
+  const flags = age === "oldest" && entry.endsWith(".ts") ? STRIP_TYPES : [];
+  return [nodeProgram(age), ...flags, entry];
+}
 
 /**
  * Returns the paths of the oldest Node that `engines` allows and of the newest release. The first call installs them
