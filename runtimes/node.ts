@@ -26,7 +26,7 @@ function sizeThreadPool(): void {
 }
 
 /**
- * Lets minor collections free the buffers of large values (docs/decisions/0125-large-buffers-and-busy-peers.md). V8
+ * Lets minor collections free the buffers of large values (docs/decisions/0025-where-the-time-goes.md). V8
  * starts one when young buffers reach four times this size. With Node 24's default of 32, the full collection that
  * follows each 64 MiB of buffers always comes first. The main thread's heap exists already, and keeps its size.
  */

@@ -1,5 +1,5 @@
 /**
- * Finds the receipt of a write without leaving one (decision 113): for a write that is invalid now, or that full disks
+ * Finds the receipt of a write without leaving one (decision 61): for a write that is invalid now, or that full disks
  * have refused. Its first attempt may have been stored all the same.
  */
 import type { AtomicWrite } from "../../core/atomic/apply.ts";
