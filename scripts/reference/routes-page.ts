@@ -68,9 +68,18 @@ const COMMON_HEADERS = Object.keys(COMPONENTS.headers).filter((name) =>
   ROUTES.flatMap(successesOf).every(([, response]) => response.headers?.[name] !== undefined),
 );
 
+/** The parameters that the page describes once, in a section of their own. */
+const SHARED_PARAMETERS = sharedParameters();
+
 export function routesPage(): string {
   const groups = [...Map.groupBy(ROUTES, ({ tags }) => tags.join(", "))];
-  const sections = [...groups.map(([tag]) => tag), "Response headers", "Errors", "Schemas"];
+  const sections = [
+    ...groups.map(([tag]) => tag),
+    "Shared parameters",
+    "Response headers",
+    "Errors",
+    "Schemas",
+  ];
   return page("Routes and headers", "`src/http/openapi/`", [
     "Every HTTP route, with its parameters, headers and bodies. A running node serves the same as `/openapi.json`.\n" +
       "[The HTTP API](api.md) explains what the requests do, and [Cloudflare's protocols](cloudflare.md#the-binding) adds\n" +
@@ -79,6 +88,7 @@ export function routesPage(): string {
       "[access tokens](../operations/access-tokens.md).",
     sections.map((section) => `- ${link(section, section)}`).join("\n"),
     ...groups.flatMap(([tag, routes]) => groupSection(tag, routes)),
+    ...sharedParametersSection(),
     ...headersSection(),
     ...errorsSection(),
     ...schemasSection(),
@@ -97,21 +107,17 @@ function groupSection(tag: string, routes: readonly Route[]): readonly string[] 
 }
 
 function routeBlocks(route: Route): readonly string[] {
-  // Each route on a key has a twin that takes the key in its query, and differs in nothing else.
-  const original = ROUTES.find(({ operationId }) => route.operationId === `${operationId}ByQuery`);
+  const original = originalOf(route);
   if (original !== undefined) {
-    const own = route.parameters.filter(({ $ref }) =>
-      original.parameters.every((other) => other.$ref !== $ref),
-    );
     const twin = link(code(original.name), original.name);
-    return [`Like ${twin}, but with the key in the query.`, parameterTable(own)];
+    return [`Like ${twin}, but with the key in the query.`, ...parameterBlocks(route)];
   }
-  const { summary, description, security, parameters, requestBody, responses } = route;
+  const { summary, description, security, requestBody, responses } = route;
   const sentences = [`${summary}.`, description, security && "It needs no access token."];
   const errors = Object.entries(responses).filter(([, response]) => "$ref" in response);
   return [
     prose(sentences.filter((sentence) => sentence !== undefined).join(" ")),
-    parameterTable(parameters),
+    ...parameterBlocks(route),
     ...(requestBody === undefined
       ? []
       : [
@@ -121,6 +127,11 @@ function routeBlocks(route: Route): readonly string[] {
     responseTable(successesOf(route)),
     `${link("Errors", "Errors")}: ${errors.map(([status]) => status).join(", ")}.`,
   ];
+}
+
+/** Each route on a key has a twin that takes the key in its query, and differs in nothing else. */
+function originalOf(twin: Route): Route | undefined {
+  return ROUTES.find(({ operationId }) => twin.operationId === `${operationId}ByQuery`);
 }
 
 function successesOf({ responses }: Operation): readonly (readonly [string, ApiResponse])[] {
@@ -135,18 +146,59 @@ function parameterAt({ $ref }: Reference): Parameter {
   return parameter;
 }
 
-function parameterTable(references: readonly Reference[]): string {
-  const rows = references
+/** The parameters that a route accepts. For a twin, only those that its original lacks. */
+function parametersOf(route: Route): readonly Parameter[] {
+  const inherited = originalOf(route)?.parameters.map(parameterAt) ?? [];
+  return route.parameters
     .map(parameterAt)
-    .filter(({ deprecated }) => deprecated !== true)
-    .map(
-      ({ name, in: place, required, schema, description }): Row => [
-        code(name),
-        required && place !== "path" ? `${place}, required` : place,
-        typeOf(schema),
-        prose(description),
-      ],
-    );
+    .filter((parameter) => parameter.deprecated !== true && !inherited.includes(parameter));
+}
+
+/**
+ * The parameters of several routes. A name can have several meanings, as `If-Match` has for reads and writes. Only the
+ * most frequent is shared, so that a name and a place identify one row.
+ */
+function sharedParameters(): readonly Parameter[] {
+  const uses = Map.groupBy(ROUTES.flatMap(parametersOf), (parameter) => parameter);
+  const countOf = (parameter: Parameter): number => uses.get(parameter)?.length ?? 0;
+  const repeated = [...uses.keys()].filter((parameter) => countOf(parameter) > 1);
+  const meanings = Map.groupBy(repeated, ({ name, in: place }) => `${place} ${name}`);
+  return [...meanings.values()].flatMap((namesakes) =>
+    namesakes.toSorted((a, b) => countOf(b) - countOf(a)).slice(0, 1),
+  );
+}
+
+/** Names a route's shared parameters, and describes its others. */
+function parameterBlocks(route: Route): readonly string[] {
+  const parameters = parametersOf(route);
+  const shared = parameters.filter((parameter) => SHARED_PARAMETERS.includes(parameter));
+  const lists = byPlace(shared).map(
+    ([place, listed]) => `${codeList(listed.map(({ name }) => name))} (${place})`,
+  );
+  const heading = link("Shared parameters", "Shared parameters");
+  return [
+    shared.length === 0 ? "" : `${heading}: ${lists.join("; ")}.`,
+    parameterTable(parameters.filter((parameter) => !shared.includes(parameter))),
+  ];
+}
+
+function byPlace(parameters: readonly Parameter[]): readonly (readonly [string, Parameter[]])[] {
+  return [...Map.groupBy(parameters, placeOf)];
+}
+
+function placeOf({ in: place, required }: Parameter): string {
+  return required && place !== "path" ? `${place}, required` : place;
+}
+
+function parameterTable(parameters: readonly Parameter[]): string {
+  const rows = parameters.map(
+    (parameter): Row => [
+      code(parameter.name),
+      placeOf(parameter),
+      typeOf(parameter.schema),
+      prose(parameter.description),
+    ],
+  );
   return table(["parameter", "in", "type", "meaning"], rows);
 }
 
@@ -178,6 +230,14 @@ function fieldTable(schemas: readonly Schema[]): string {
     ["field", "type", "meaning"],
     schemas.flatMap((schema) => fieldRows(schema)),
   );
+}
+
+function sharedParametersSection(): readonly string[] {
+  return [
+    "## Shared parameters",
+    "Each route above names those that it accepts. If a route's own table has one of these names, it has the meaning given there.",
+    parameterTable(byPlace(SHARED_PARAMETERS).flatMap(([, parameters]) => parameters)),
+  ];
 }
 
 function headersSection(): readonly string[] {
