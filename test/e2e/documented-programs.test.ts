@@ -104,7 +104,7 @@ async function load<T>(name: string): Promise<T> {
 }
 
 interface Application {
-  fetch(request: Request, env?: object): Response | Promise<Response>;
+  fetch(request: Request): Response | Promise<Response>;
 }
 
 const ask = (path: string, init?: RequestInit) => new Request(`http://app.example${path}`, init);
@@ -129,18 +129,6 @@ describe("the program for", () => {
     const put = ask("/", { method: "PUT", body: '{"name":"Ann"}' });
     expect((await route.PUT(put, context)).status).toBe(204);
     expect(await (await route.GET(ask("/"), context)).json()).toEqual({ name: "Ann" });
-  });
-
-  test("a Worker makes a page once", async () => {
-    const { default: worker } = await load<{ readonly default: Application }>("A Worker");
-    const read = async (path: string) => {
-      const response = await worker.fetch(ask(path), { GYRE_URLS: `${url},${url}` });
-      return `${response.headers.get("content-type")} ${await response.text()}`;
-    };
-    const first = await read("/a?x");
-    expect(first).toContain("text/html <h1>Made at");
-    expect(await read("/a")).toBe(first);
-    expect(await read("/b")).not.toBe(first);
   });
 
   test("Bun knows who is logged in", async () => {

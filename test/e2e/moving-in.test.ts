@@ -63,8 +63,17 @@ async function useNewNamespace(): Promise<void> {
   expect(response.ok, await response.text()).toBe(true);
 }
 
-function stepsOf(page: string): string {
-  const blocks = readFileSync(join(GUIDES, page), "utf8").matchAll(/^```sh\n([\s\S]*?)^```$/gm);
+/** The sections of the README, by heading. Some of them are the guides for simple sources. */
+const SECTIONS = new Map(
+  readFileSync(join(GUIDES, "README.md"), "utf8")
+    .split(/^#+ /m)
+    .map((section) => [section.slice(0, section.indexOf("\n")), section]),
+);
+
+/** A guide is named by its file, or by its heading in the README. */
+function stepsOf(guide: string): string {
+  const prose = SECTIONS.get(guide) ?? readFileSync(join(GUIDES, guide), "utf8");
+  const blocks = prose.matchAll(/^```sh\n([\s\S]*?)^```$/gm);
   return [...blocks].map(([, block]) => block).join("");
 }
 
@@ -86,12 +95,13 @@ async function expectStored(expected: Readonly<Record<string, Stored>>): Promise
 
 test("every guide with steps is run here", () => {
   const source = readFileSync(import.meta.filename, "utf8");
-  const pages = readdirSync(GUIDES).filter((page) => stepsOf(page) !== "");
-  expect(pages.filter((page) => !source.includes(`stepsOf("${page}")`))).toEqual([]);
+  const pages = readdirSync(GUIDES).filter((page) => page !== "README.md");
+  const guides = [...pages, ...SECTIONS.keys()].filter((guide) => stepsOf(guide) !== "");
+  expect(guides.filter((guide) => !source.includes(`stepsOf("${guide}")`))).toEqual([]);
 });
 
 test("the guides for JSON maps and CSV", async () => {
-  await shell(stepsOf("json-map.md") + stepsOf("csv.md"));
+  await shell(stepsOf("A JSON map") + stepsOf("csv.md"));
   await expectStored({
     motd: { value: "Welcome" },
     limits: { value: '{"rate":1.50}' },
@@ -122,7 +132,7 @@ test("the guide for Workers KV, and then Gyre's own API as the source", async ()
 test("the guide for unstorage", async () => {
   const output = await shell(`mkdir -p .data/kv/users
     (cd .data/kv; printf '\\0\\377' > users/7; printf '{}' > 'users/7$'; : > é; ln -s .. link; mkfifo pipe)
-    ${stepsOf("unstorage.md")}`);
+    ${stepsOf("An unstorage folder")}`);
   expect(output).toContain("skipped 2 (symbolic link or special file)");
   await expectStored({
     "users:7": { value: new Uint8Array([0, 0xff]) },
