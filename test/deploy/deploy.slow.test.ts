@@ -305,7 +305,7 @@ describe("gyre.service", () => {
   const unit = readFileSync(join(DEPLOY, "gyre.service"), "utf8");
 
   test.each([
-    ["../docs/operations/manual-setup.md", /^(GYRE_\w+)=(.*)$/gm],
+    ["../docs/operations/systemd.md", /^(GYRE_\w+)=(.*)$/gm],
     ["gyre.service", /^# +(GYRE_\w+)=(\S*)/gm],
   ])("the settings in %s start a founder that other nodes can reach", (name, setting) => {
     const found = readFileSync(join(DEPLOY, name), "utf8").matchAll(setting);

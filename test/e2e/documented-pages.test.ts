@@ -174,7 +174,7 @@ describe.skipIf(TOOLS.length < 3)("the examples of", () => {
     // These need a source to import from, so moving-in.test.ts runs them.
     if (page.startsWith("docs/guides/moving-in/")) continue;
     // The steps for systemd use Linux-only options of install, chown and sed.
-    const needsLinux = /^deploy\/|\/(?:production|manual-setup|https)\.md$/.test(page);
+    const needsLinux = /^deploy\/|\/(?:production|systemd|https)\.md$/.test(page);
     test.skipIf(needsLinux && process.platform !== "linux")(page, () => {
       for (const file of [faults, calls]) rmSync(file, { force: true });
       const script = here(textIn(page, "sh"));
