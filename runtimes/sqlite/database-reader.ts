@@ -6,6 +6,12 @@ import { framesOf, type ReadLog, readLogHeader } from "../../src/env/sqlite-log.
 import { CAN_READ_AHEAD } from "../system/page-file.ts";
 import { fileIdOf } from "./close-unwritten.ts";
 
+/**
+ * SQLite locks bytes from this offset on, and never stores anything in their page. On Windows, locks are mandatory,
+ * and reading those bytes through another descriptor fails (https://www.sqlite.org/fileformat2.html section 1.4).
+ */
+const LOCK_PAGE_AT = 2 ** 30;
+
 /** The database as of its newest commit. Pages are counted from 0. */
 export interface CommittedState {
   readonly pages: number;
@@ -77,16 +83,26 @@ export class DatabaseReader {
     return bytes.subarray(0, this.#log === null ? 0 : readFully(this.#log, bytes, from));
   };
 
-  /** Blocks. What lies beyond the end of the file reads as zeros. */
+  /** Blocks. The lock page, and what lies beyond the end of the file, read as zeros. */
   readPage(page: number): Uint8Array {
     const bytes = new Uint8Array(this.pageBytes);
-    readFully(this.#descriptor(), bytes, page * this.pageBytes);
+    const at = page * this.pageBytes;
+    if (at !== LOCK_PAGE_AT) readFully(this.#descriptor(), bytes, at);
     return bytes;
   }
 
   /** Fills `bytes` from the page `first` on, like `readPage`. It blocks only where a background read drops locks. */
   async readPages(first: number, bytes: Uint8Array): Promise<void> {
     const at = first * this.pageBytes;
+    const lockPage = LOCK_PAGE_AT - at;
+    if (lockPage < 0 || lockPage >= bytes.length) return await this.#readRange(at, bytes);
+    const afterLockPage = lockPage + this.pageBytes;
+    await this.#readRange(at, bytes.subarray(0, lockPage));
+    bytes.fill(0, lockPage, afterLockPage);
+    await this.#readRange(at + afterLockPage, bytes.subarray(afterLockPage));
+  }
+
+  async #readRange(at: number, bytes: Uint8Array): Promise<void> {
     let done = 0;
     for (let count = -1; count !== 0 && done < bytes.length; done += count) {
       const rest = bytes.subarray(done);
