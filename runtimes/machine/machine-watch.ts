@@ -4,7 +4,11 @@ import type { ServeConfig } from "../../src/config/config.ts";
 import type { Files } from "../../src/env/files.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import { startWorker } from "../../src/env/worker.ts";
-import { backupsTo, MachineMonitor } from "../../src/machine/monitor/machine-monitor.ts";
+import {
+  type MachineBackups,
+  MachineMonitor,
+  machineBackups,
+} from "../../src/machine/monitor/machine-monitor.ts";
 import type { MemberProcess, MemberStart } from "../../src/program/platform/supervision.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import { channelToMember } from "../startup/monitor-channel.ts";
@@ -22,6 +26,7 @@ interface Parts {
 
 export class MachineWatch {
   readonly #parts: Parts;
+  readonly #backups: MachineBackups;
   readonly #monitor: MachineMonitor;
   readonly #opened: Opened[] = [];
 
@@ -30,11 +35,12 @@ export class MachineWatch {
     const { backupDirectory: given } = config;
     const place = { path, ...(given !== null && { backupDirectory: resolve(given) }) };
     this.#parts = parts;
+    this.#backups = machineBackups({ ...place, files, logger, clock });
     this.#monitor = new MachineMonitor({
       clock,
       logger,
       processStats,
-      backup: backupsTo(files, place, clock),
+      backup: this.#backups.backup,
     });
   }
 
@@ -42,6 +48,7 @@ export class MachineWatch {
   async open(indexes: readonly number[]): Promise<void> {
     const { config, channelDirectory, logger } = this.#parts;
     const monitor = this.#monitor;
+    void this.#backups.removeUnfinished();
     for (const index of indexes) {
       const { channel, connect, close } = channelToMember(channelDirectory, index, {
         clock,

@@ -64,12 +64,12 @@ export class SnapshotCopy {
     this.#failure ??= { error };
   }
 
-  /** Resolves once the copy is complete and synced. */
-  async run(): Promise<void> {
+  /** Resolves once the copy is complete and synced. `proceed` is awaited before each slice, and may throw. */
+  async run(proceed?: () => Promise<void>): Promise<void> {
     let file: FileHandle | undefined;
     try {
       file = await onWriteThread(() => open(this.#path, "r+"));
-      await this.#copyTo(file);
+      await this.#copyTo(file, proceed);
     } catch (error) {
       this.cancel(error);
       throw this.#failure?.error;
@@ -82,11 +82,12 @@ export class SnapshotCopy {
     }
   }
 
-  async #copyTo(file: FileHandle): Promise<void> {
+  async #copyTo(file: FileHandle, proceed?: () => Promise<void>): Promise<void> {
     const { pageBytes } = this.#source;
     const buffer = new Uint8Array(SLICE_BYTES);
     const size = this.#pages * pageBytes;
     for (let at = 0; at < size; at += SLICE_BYTES) {
+      await proceed?.();
       const slice = buffer.subarray(0, Math.min(SLICE_BYTES, size - at));
       await this.#readSlice(file, slice);
       for (let done = 0; done < slice.length; ) {

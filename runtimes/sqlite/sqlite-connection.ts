@@ -171,7 +171,7 @@ class SqliteConnection implements SqliteDatabase {
     for (const copy of this.#copies) copy.beforeCheckpoint();
   };
 
-  async backupTo(path: string): Promise<void> {
+  async backupTo(path: string, proceed?: () => Promise<void>): Promise<void> {
     if (this.#shared.isAbandoned) throw abandonedError();
     let copy: SnapshotCopy | undefined;
     try {
@@ -179,7 +179,7 @@ class SqliteConnection implements SqliteDatabase {
       closeSync(openSync(path, "wx", 0o600));
       copy = new SnapshotCopy(this.#reader, path);
       this.#copies.add(copy);
-      await copy.run();
+      await copy.run(proceed);
     } catch (error) {
       throw this.#shared.translate(nameOpenFiles(error));
     } finally {

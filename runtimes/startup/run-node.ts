@@ -200,6 +200,7 @@ function openDirectory(
   const probe = new VolumeProbe(path, PROBED_FILES);
   const options = { ...dataOptions(config, path), recentSpace: probe.space, onLongStep };
   const data = openData({ ...options, ...access, ...env });
+  if (config.member === null) void data.removeUnfinishedBackups();
   const volume = monitorVolume(env, probe, data.checkPath);
   return { data, volume, diskBytes: () => freeSpaceAt(path).bytes };
 }

@@ -23,6 +23,7 @@ import { dirname } from "node:path";
 import { type Files, NO_INODES } from "../../src/env/files.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { destinationFault } from "./destination-fault.ts";
+import { fetchFreeSpace } from "./disk-size.ts";
 import { idOf, isDatabaseOpen, takeLock } from "./file-lock.ts";
 import { lacksInodesFor } from "./free-space.ts";
 import {
@@ -43,6 +44,8 @@ import { freeGradually, openValueFiles } from "./value-files.ts";
 const OWNER_FILE = 0o600;
 const OWNER_DIRECTORY = 0o700;
 const READABLE_BY_ALL = 0o004;
+/** A stream reads 64 KiB at a time, so this is 4 MiB. */
+const CHUNKS_PER_STEP = 64;
 /** Errors that rule out a hard link: another file system, one without links, or too many links. */
 const NO_LINK: readonly unknown[] = ["EXDEV", "EPERM", "ENOTSUP", "ENOSYS", "EMLINK"];
 
@@ -77,6 +80,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
     ...(CAN_READ_AHEAD && { openPages: openPageFile }),
     closeToOthers,
     destinationFault,
+    freeSpace: fetchFreeSpace,
     sha256: sha256Of,
     copySync: (from, to) =>
       replaceDurably(to, (file) => {
@@ -209,9 +213,13 @@ async function share(from: string, to: string): Promise<void> {
   }
 }
 
-async function sha256Of(path: string): Promise<string> {
+async function sha256Of(path: string, proceed?: () => Promise<void>): Promise<string> {
   const hash = createHash("sha256");
-  for await (const chunk of createReadStream(path)) hash.update(chunk as Uint8Array);
+  let chunks = 0;
+  for await (const chunk of createReadStream(path)) {
+    hash.update(chunk as Uint8Array);
+    if (++chunks % CHUNKS_PER_STEP === 0) await proceed?.();
+  }
   return hash.digest("hex");
 }
 

@@ -1,3 +1,4 @@
+import type { DiskSpace } from "./disk.ts";
 import type { ValueFiles } from "./value-files.ts";
 
 /** One descriptor for syncing a file that others write. A failed write is reported to only one of its fsyncs. */
@@ -37,6 +38,8 @@ export interface Files {
    * such fault, or only one that may pass by itself. The path need not exist.
    */
   destinationFault(path: string): string | null;
+  /** Of the disk that holds this path, without blocking the event loop. Both sizes are 0 if they are unknown. */
+  freeSpace(path: string): Promise<DiskSpace>;
   /** @throws Error if the disk fails, because a file that seems to be missing may be removed or replaced. */
   exists(path: string): boolean;
   isSymbolicLink(path: string): boolean;
@@ -80,8 +83,8 @@ export interface Files {
    * Restricts a world-readable file or directory to its owner. Skips one that is shared with a group or is not ours.
    */
   closeToOthers(path: string): void;
-  /** Hex SHA-256 of a file of any size, without blocking the event loop. */
-  sha256(path: string): Promise<string>;
+  /** Hex SHA-256 of a file of any size, without blocking the event loop. `proceed` is called periodically, and may throw. */
+  sha256(path: string, proceed?: () => Promise<void>): Promise<string>;
   /** Copies (0600) a file of any size without blocking. The bytes are durable; the name is after `syncDirectory`. */
   copy(from: string, to: string): Promise<void>;
   /** Like `copy`, for an immutable file. Within one file system it makes a hard link, which takes no space. */

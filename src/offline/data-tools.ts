@@ -20,7 +20,7 @@ import {
   verifyDirectory,
   whileStopped,
 } from "../storage/directory/verify-directory.ts";
-import { holdingsMeta, holdingsOf } from "./holdings.ts";
+import { holdingsMeta, holdingsOf, holdsOnlyCopy } from "./holdings.ts";
 import { accessIn, openIfReleased, type RestoredAccess } from "./restored-access.ts";
 import { newCluster, sameCluster } from "./restored-cluster.ts";
 import { isNodeBackup } from "./verify-node-backup.ts";
@@ -147,6 +147,8 @@ export type Restored = Manifest & {
   readonly access: RestoredAccess;
   /** Absent if there are none. */
   readonly namespacesWithTransactions?: readonly string[];
+  /** The damage that the restore has repaired. Absent if there was none. */
+  readonly repaired?: string;
 };
 
 /** `first` is described in RestoreParts. @throws DataDirectoryError */
@@ -160,6 +162,7 @@ export async function restoreData(
   let access: RestoredAccess = { isOpen: false, validTokens: [] };
   let holdings: Manifest["holdings"];
   let names: readonly string[] = [];
+  let repaired: string | undefined;
   const goesBack = !wholeCluster && name === undefined;
   const alone = goesBack ? "running" : "none";
   const addedMeta: RestoreParts["addedMeta"] = (found, { nodeId }) => {
@@ -174,11 +177,19 @@ export async function restoreData(
       ? sameCluster(manifest)
       : newCluster(found, manifest, { name, wholeCluster, hasher });
   const parts = { backup, target, first, addedMeta, afresh: goesBack ? null : afresh };
-  const manifest = await restoreBackup({ ...world, ...parts });
+  const manifest = await restoreBackup({
+    ...world,
+    ...parts,
+    isOnlyCopy: holdsOnlyCopy,
+    onRepaired: (fault) => {
+      repaired = fault;
+    },
+  });
   return {
     ...manifest,
     ...(holdings !== undefined && { holdings }),
     access,
+    ...(repaired !== undefined && { repaired }),
     ...(names.length > 0 && { namespacesWithTransactions: names }),
   };
 }

@@ -18,12 +18,21 @@ import {
   unconfirmedIn,
 } from "../replication/replica/restore-gaps.ts";
 import { ShardSet, shardsOf } from "../replication/replica/shard-set.ts";
+import { isOnlyCopy } from "../replication/routing/held-elsewhere.ts";
 import { REBUILDING_META } from "../storage/contract/meta-names.ts";
 import type { BackupMeta, Holdings } from "../storage/directory/manifest.ts";
 
 /** Undefined if the node had not joined a cluster, or its layout is unreadable: the rows are still worth saving. */
 export function holdingsOf(meta: BackupMeta, node: NodeId): Holdings | undefined {
   return examine(meta, node)?.holdings;
+}
+
+/** Whether the node is the sole owner of any shard. True if its layout is unreadable. */
+export function holdsOnlyCopy(meta: BackupMeta, node: NodeId): boolean {
+  const stored = meta.get(DOCUMENT);
+  if (stored === undefined) return false;
+  const document = orNull(() => decodeLayout(stored));
+  return document === null || isOnlyCopy(compileLayout(document), node);
 }
 
 /**

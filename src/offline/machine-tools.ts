@@ -1,6 +1,8 @@
 /** The operations of data-tools.ts on all members of a stopped machine. */
 import { memberDirectory } from "../config/config-members.ts";
 import { shellWord } from "../core/text/shell-word.ts";
+import { prepareTarget } from "../storage/directory/backup.ts";
+import { refuseUnlessFits } from "../storage/directory/backup-space.ts";
 import { attempt, DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import { MANIFEST_FILE } from "../storage/directory/manifest.ts";
 import { BESIDE_MEMBER_0, notEmpty } from "../storage/directory/restore.ts";
@@ -103,7 +105,13 @@ export async function backupStoppedMachine(
   const members = presentMembers(world, root);
   const lockNext = async (locked: readonly MemberSource[]): Promise<MachineSummary> => {
     const next = members[locked.length];
-    if (next === undefined) return await backupMachine(world.files, target, machine, locked);
+    if (next === undefined) {
+      const { files } = world;
+      const sources = members.map(({ path }) => path);
+      await prepareTarget(files, target);
+      await refuseUnlessFits({ files, target }, sources);
+      return await backupMachine(files, target, machine, locked);
+    }
     const { index, path: data } = next;
     return await whileStopped({ ...world, path: data }, (access) => {
       const backupTo = (target: string) =>
@@ -152,9 +160,11 @@ export async function restoreMachine(
     writeMachine(files, root, manifest.machine);
     const members = all.map(({ access: _, ...member }) => member);
     const names = new Set(all.flatMap((member) => member.namespacesWithTransactions ?? []));
+    const repaired = all.find((member) => member.repaired !== undefined)?.repaired;
     return {
       ...summaryOf(manifest.machine.label, members),
       access: accessOf(all),
+      ...(repaired !== undefined && { repaired }),
       ...(names.size > 0 && { namespacesWithTransactions: [...names] }),
     };
   } catch (error) {

@@ -1,6 +1,14 @@
 /** The contract of SqliteDatabase.backupTo (src/env/sqlite.ts), on real files. */
 import { afterAll, afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { copyFileSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  copyFileSync,
+  openSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { join } from "node:path";
 import { DatabaseReader } from "../../runtimes/sqlite/database-reader.ts";
 import { SnapshotCopy } from "../../runtimes/sqlite/snapshot-copy.ts";
@@ -74,6 +82,29 @@ function shrink(database: SqliteDatabase): void {
   database.exec("DELETE FROM item WHERE id > 100");
   database.exec("PRAGMA incremental_vacuum");
 }
+
+// On Windows such a read fails. Here the page has contents, which show whether it was read.
+test("a backup never reads the page that SQLite locks at 1 GiB", async () => {
+  const lockPage = 2 ** 30 / PAGE_BYTES;
+  const sparse = openSync(file, "w");
+  const ones = new Uint8Array(5 * PAGE_BYTES).fill(1);
+  writeSync(sparse, ones, 0, ones.length, (lockPage - 2) * PAGE_BYTES);
+  closeSync(sparse);
+  const reader = new DatabaseReader(file, PAGE_BYTES);
+  const sumsFrom = async (first: number, pages: number): Promise<number[]> => {
+    const bytes = new Uint8Array(pages * PAGE_BYTES).fill(9);
+    await reader.readPages(first, bytes);
+    return Array.from({ length: pages }, (_, page) =>
+      bytes.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES).reduce((sum, byte) => sum + byte),
+    );
+  };
+  expect(await sumsFrom(lockPage - 2, 2)).toEqual([PAGE_BYTES, PAGE_BYTES]);
+  expect(await sumsFrom(lockPage - 1, 3)).toEqual([PAGE_BYTES, 0, PAGE_BYTES]);
+  expect(await sumsFrom(lockPage, 4)).toEqual([0, PAGE_BYTES, PAGE_BYTES, 0]);
+  expect(reader.readPage(lockPage).includes(1)).toBe(false);
+  expect(reader.readPage(lockPage + 1).includes(0)).toBe(false);
+  reader.close();
+});
 
 for (const driver of await sqliteDrivers({ ownsProcess: true })) {
   describe(`a backup with ${driver.name}`, () => {
@@ -154,6 +185,14 @@ for (const driver of await sqliteDrivers({ ownsProcess: true })) {
       await copy.run();
       reader.close();
       expectSnapshot(driver);
+    });
+
+    test("ends with the error of its caller's check", async () => {
+      let slices = 0;
+      const proceed = (): Promise<void> =>
+        ++slices < 3 ? Promise.resolve() : Promise.reject(new Error("injected"));
+      await expect(openFilled(driver).backupTo(target, proceed)).rejects.toThrow("injected");
+      expect(statSync(target).size).toBe(2 * 2 ** 20);
     });
 
     test("leaves the database locked", async () => {

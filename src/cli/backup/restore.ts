@@ -162,6 +162,7 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
   const what = isOfMachine(manifest) ? `machine ${manifest.machine}` : `node ${manifest.nodeId}`;
   await platform.stdout.write(
     `${data}: ${what} as of ${madeAt}, ${counted(manifest.rows, "row")}\n` +
+      repairNote(manifest) +
       holdingsNote(manifest) +
       ofTransactions +
       nextStep(wholeCluster, newCluster) +
@@ -169,6 +170,11 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
       accessNote(manifest.access),
   );
   return EXIT.done;
+}
+
+function repairNote({ repaired }: Restored): string {
+  if (repaired === undefined) return "";
+  return `The backup's database was damaged (${repaired}), so it was rebuilt from its rows. Check the disk of the node that made it.\n`;
 }
 
 /** A token revoked after the backup is valid again until the node learns of the revocation. */

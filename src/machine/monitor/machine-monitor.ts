@@ -2,9 +2,10 @@
  * The part of a supervisor that speaks for its machine: readiness, metrics and node backups. Members that get such a
  * request on the shared address pass it on to here, so the response does not depend on who took the connection.
  */
+
+import { memberDirectory } from "../../config/config-members.ts";
 import { gauge, type Metric } from "../../core/base/metrics.ts";
 import type { Clock } from "../../env/clock.ts";
-import type { Files } from "../../env/files.ts";
 import type { LocalChannel } from "../../env/local-channel.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { ProcessStats } from "../../env/process-stats.ts";
@@ -21,8 +22,10 @@ import {
 import { statsMetrics } from "../../node/process-metrics.ts";
 import { backupMachine, type MemberSource } from "../../offline/machine-backup.ts";
 import { MACHINE_FILE, readMachine } from "../../offline/machine-directory.ts";
-import { newBackupPath } from "../../storage/directory/backup.ts";
+import { refuseUnlessFits } from "../../storage/directory/backup-space.ts";
+import { BackupsDirectory, type BackupsParts } from "../../storage/directory/backups-directory.ts";
 import { DataDirectoryError } from "../../storage/directory/data-directory-error.ts";
+import { findIdentity, IDENTITY_FILES } from "../../storage/directory/identity-file.ts";
 import { GAUGE_RULES } from "./gauge-rules.ts";
 import { machineReadiness } from "./machine-readiness.ts";
 import { MergedMetrics } from "./merged-metrics.ts";
@@ -182,22 +185,42 @@ export class MachineMonitor implements Worker {
   }
 }
 
+type BackupsPlace = Omit<BackupsParts, "maker">;
+
+export interface MachineBackups {
+  /** Writes one backup of these members. @throws DataDirectoryError */
+  backup(members: readonly MemberSource[]): Promise<MadeBackup>;
+  /** As BackupsDirectory.removeUnfinished. */
+  removeUnfinished(): Promise<void>;
+}
+
 /** The machine's backups go where those of a single node would. */
-export function backupsTo(
-  files: Files,
-  place: Parameters<typeof newBackupPath>[0],
-  clock: Clock,
-): Parts["backup"] {
-  return async (members) => {
-    const machine = readMachine(files, place.path);
-    if (machine === null) {
-      throw new DataDirectoryError(
-        `Cannot back up now: ${place.path}/${MACHINE_FILE} is missing. Restart the machine with its --machine`,
-      );
-    }
-    const path = newBackupPath(place, clock.wallMs());
-    return { path, manifest: await backupMachine(files, path, machine, members) };
+export function machineBackups(parts: BackupsPlace): MachineBackups {
+  const { files, path: root } = parts;
+  const directory = new BackupsDirectory({ ...parts, maker: () => makerOf(parts) });
+  return {
+    backup: async (members) => {
+      const machine = readMachine(files, root);
+      if (machine === null) {
+        throw new DataDirectoryError(
+          `Cannot back up now: ${root}/${MACHINE_FILE} is missing. Restart the machine with its --machine`,
+        );
+      }
+      const sources = members.map(({ index }) => memberDirectory(root, index));
+      return await directory.add(async (target) => {
+        await refuseUnlessFits({ files, target, running: {} }, sources);
+        return await backupMachine(files, target, machine, members);
+      });
+    },
+    removeUnfinished: () => directory.removeUnfinished(),
   };
+}
+
+/** The id of member 0 if it still exists. A label is the second choice, because another cluster may use it too. */
+function makerOf({ files, path }: BackupsPlace): string {
+  const found = findIdentity(files, `${path}/${IDENTITY_FILES[0]}`);
+  if (found.state === "whole") return found.identity.nodeId;
+  return `${readMachine(files, path)?.label} ${path}`;
 }
 
 /** A member that is ready has a layout and the access tokens. */

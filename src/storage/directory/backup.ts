@@ -8,6 +8,12 @@ import { RESTORED_META } from "../contract/meta-names.ts";
 import { RESTORED_SIDE_TABLE } from "../contract/side-tables.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import type { Durability } from "../tables/schema.ts";
+import {
+  BackupSpaceError,
+  type BackupSpaceParts,
+  refuseUnlessFits,
+  stopIfSpaceIsNeeded,
+} from "./backup-space.ts";
 import { DataDirectoryError, failure } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import {
@@ -25,9 +31,12 @@ import { type DatabaseFigures, type Finding, verifyDatabase } from "./verify-dat
 
 const DATABASE_FILE = "gyre.db";
 const SECRET_FILE = "secret";
+/** Names the maker of a backup until its manifest is written (backups-directory.ts). */
+export const UNFINISHED_FILE = "unfinished";
 
 export interface BackupParts
-  extends Pick<DataDirectoryOptions, "files" | "driver" | "hasher" | "holdingsOf"> {
+  extends Pick<DataDirectoryOptions, "files" | "driver" | "hasher" | "holdingsOf">,
+    Pick<BackupSpaceParts, "running"> {
   /** Gyre's version. */
   readonly version: string;
   readonly nowMs: number;
@@ -52,28 +61,22 @@ class UnsoundBackupError extends DataDirectoryError {}
 
 /**
  * Writes a consistent copy of one node's database and its large values. Every row and value is read back before the
- * manifest is written. A plain file copy would not do: without its log the file is inconsistent. @throws
- * DataDirectoryError. The target is then unchanged, unless the copy failed verification.
+ * manifest is written. SQLite's check of the structure cannot yield, so it is left to the restore (restore-repair.ts).
+ * @throws DataDirectoryError. The target is then unchanged, unless the copy failed verification.
  */
 export async function makeBackup(parts: BackupParts): Promise<Manifest> {
   const { files, target } = parts;
   await prepareTarget(files, target);
+  await refuseUnlessFits(parts, [parts.data]);
   try {
     return await fill(parts);
   } catch (error) {
     if (!(error instanceof UnsoundBackupError)) {
-      for (const name of files.list(target)) await files.removeDirectory(`${target}/${name}`);
+      for (const name of contentsOf(files, target))
+        await files.removeDirectory(`${target}/${name}`);
     }
     throw error;
   }
-}
-
-/** Where the backup goes that a running node or machine begins at `nowMs`. */
-export function newBackupPath(
-  { path, backupDirectory }: Pick<DataDirectoryOptions, "path" | "backupDirectory">,
-  nowMs: number,
-): string {
-  return `${backupDirectory ?? `${path}/backups`}/backup-${Math.floor(nowMs)}`;
 }
 
 /** Creates the directory of a backup. @throws DataDirectoryError unless it is empty and will last. */
@@ -85,20 +88,26 @@ export async function prepareTarget(files: Files, target: string): Promise<void>
   } catch (error) {
     throw failure(`create ${target}`, "Choose another directory.", error);
   }
-  if (files.list(target).length > 0) {
+  if (contentsOf(files, target).length > 0) {
     throw new DataDirectoryError(
       `Cannot back up to ${target}: it is not empty. Choose another one.`,
     );
   }
 }
 
+function contentsOf(files: Files, target: string): string[] {
+  return files.list(target).filter((name) => name !== UNFINISHED_FILE);
+}
+
 async function fill(parts: BackupParts): Promise<Manifest> {
   const { files, source, target, data } = parts;
   const copy = `${target}/${DATABASE_FILE}`;
+  const proceed = (): Promise<void> => stopIfSpaceIsNeeded(parts, data);
   try {
-    await source.backupTo(copy);
+    await source.backupTo(copy, proceed);
     await files.syncAsync(copy);
   } catch (error) {
+    if (error instanceof SqliteError && error.cause instanceof BackupSpaceError) throw error.cause;
     throw failure(
       `copy the database to ${copy}`,
       isDamage(error)
@@ -107,7 +116,7 @@ async function fill(parts: BackupParts): Promise<Manifest> {
       error,
     );
   }
-  refuseUndecided(parts, copy);
+  refuseIfRestoring(parts, copy);
   const large = files.valueFiles(`${target}/${VALUES_DIRECTORY}`, true);
   const taken = new BackedUpValues(parts, (sibling) => valueFault(parts.hasher, large, sibling));
   const figures = await readBack(parts, copy, taken);
@@ -122,7 +131,8 @@ async function fill(parts: BackupParts): Promise<Manifest> {
   const listed: BackedUpFile[] = [];
   for (const name of names) {
     const file = `${target}/${name}`;
-    listed.push({ name, bytes: files.sizeBytes(file) ?? 0, sha256: await files.sha256(file) });
+    const sha256 = await files.sha256(file, proceed);
+    listed.push({ name, bytes: files.sizeBytes(file) ?? 0, sha256 });
   }
   const manifest: Manifest = {
     gyre: parts.version,
@@ -140,21 +150,25 @@ async function fill(parts: BackupParts): Promise<Manifest> {
   return manifest;
 }
 
+/** Saves reading a copy that would be refused. It uses an index, so if it meets damage the read-back decides. */
+function refuseIfRestoring(parts: BackupParts, copy: string): void {
+  const isUndecided = (database: SqliteDatabase): boolean =>
+    database.prepare("SELECT 1 FROM meta WHERE name = ?").get(RESTORED_META) !== undefined ||
+    database.prepare("SELECT 1 FROM aside WHERE shelf = ? LIMIT 1").get(RESTORED_SIDE_TABLE) !==
+      undefined;
+  try {
+    if (reading(parts, copy, isUndecided)) throw undecidedError();
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+  }
+}
+
 /**
  * A restored node keeps rows in a side table until their other owners respond. The backup does not verify those rows,
  * and a second restore would confuse such a row with the node's newer row for the same key.
  */
-function refuseUndecided(parts: BackupParts, copy: string): void {
-  const isUndecided = reading(
-    parts,
-    copy,
-    (database) =>
-      database.prepare("SELECT 1 FROM meta WHERE name = ?").get(RESTORED_META) !== undefined ||
-      database.prepare("SELECT 1 FROM aside WHERE shelf = ? LIMIT 1").get(RESTORED_SIDE_TABLE) !==
-        undefined,
-  );
-  if (!isUndecided) return;
-  throw new DataDirectoryError(
+function undecidedError(): DataDirectoryError {
+  return new DataDirectoryError(
     "Cannot back up now: the node was restored, and some of its rows still await confirmation by their other owners. " +
       "Try again when `restoredRows` of `/v1/cluster` is 0, and keep the backup that it was restored from until then.",
   );
@@ -178,7 +192,7 @@ async function readBack(
   copy: string,
   values: BackedUpValues,
 ): Promise<DatabaseFigures> {
-  const { hasher, onProgress } = parts;
+  const { hasher, data } = parts;
   const faults: Finding[] = [];
   let figures: DatabaseFigures | null = null;
   try {
@@ -189,8 +203,17 @@ async function readBack(
         onFinding: (finding) => {
           if (finding.kind === "damage") faults.push(finding);
         },
-        onProgress,
-        valueFault: (sibling) => values.take(sibling),
+        onProgress: async (rowsDone, rowsTotal) => {
+          await stopIfSpaceIsNeeded(parts, data);
+          await parts.onProgress(rowsDone, rowsTotal);
+        },
+        onSideRow: (sideTable) => {
+          if (sideTable === RESTORED_SIDE_TABLE) throw undecidedError();
+        },
+        valueFault: async (sibling) => {
+          await stopIfSpaceIsNeeded(parts, data);
+          return await values.take(sibling);
+        },
         structure: false,
       }),
     );
@@ -202,7 +225,7 @@ async function readBack(
   if (fault === undefined && figures !== null) return figures;
   throw new UnsoundBackupError(
     `Cannot verify the backup ${copy}: ${faults.length} faults, the first in ${fault?.where}: ${fault?.what}. ` +
-      "It is kept without a manifest. Run `gyre verify` to check the node's own files.",
+      "It has no manifest, and cannot be restored. Run `gyre verify` to check the node's own files.",
   );
 }
 

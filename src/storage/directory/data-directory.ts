@@ -8,7 +8,8 @@ import { nextTurn, sleep } from "../../env/worker.ts";
 import { ACTOR_META, NODE_META, REBUILDING_META } from "../contract/meta-names.ts";
 import { Reserve, reserveBytesOf } from "../space/reserve.ts";
 import type { SqliteDisk } from "../sqlite/sqlite-disk.ts";
-import { makeBackup, newBackupPath } from "./backup.ts";
+import { makeBackup } from "./backup.ts";
+import { BackupsDirectory } from "./backups-directory.ts";
 import { attempt, DataDirectoryError, DirectoryLostError } from "./data-directory-error.ts";
 import type { DatabaseFileOptions, DataDirectoryOptions } from "./data-directory-options.ts";
 import { BIRTH_META, birthOf } from "./database-birth.ts";
@@ -54,6 +55,8 @@ export interface DataDirectory {
    * @throws DataDirectoryError
    */
   backup(version: string, commitNow: () => boolean, into?: string): Promise<BackedUp>;
+  /** As BackupsDirectory.removeUnfinished. A machine's member must leave that to its supervisor. */
+  removeUnfinishedBackups(): Promise<void>;
   /** Calls `failStop` if the path no longer leads to this directory. Every file operation by path does so too. */
   checkPath(): void;
   /** Closes the disk, if the store has not, and releases the lock. Idempotent. */
@@ -150,7 +153,6 @@ function openLocked(
   search.start();
   const valueFiles = files.valueFiles(valuesPath, options.durability === "power");
   const values = new KeptValues(valueFiles, () => disk.isTight || isNearlyFull(options, space));
-  let backingUp = false;
   return {
     nodeId: file.identity.nodeId,
     get clusterId() {
@@ -168,42 +170,54 @@ function openLocked(
     forgotten: state === "behind" ? "rows" : mayHaveForgotten(state),
     ...(options.freeSpace !== undefined && { freeSpace: options.recentSpace ?? options.freeSpace }),
     ownSecret: () => ownSecret(files, random, `${path}/secret`),
-    backup: async (version, commitNow, into) => {
-      if (backingUp) throw new DataDirectoryError("Cannot back up now: another backup is running");
-      backingUp = true;
-      const endKeeping = values.keep();
-      try {
-        const { clock } = options;
-        const nowMs = clock.wallMs();
-        const pause = (): Promise<void> => nextTurn(clock);
-        const backupTo = async (copy: string): Promise<void> => {
-          while (!commitNow()) await sleep(clock, COMMIT_RETRY_MS);
-          await disk.backupTo(copy);
-        };
-        const target = into ?? newBackupPath(options, nowMs);
-        const manifest = await makeBackup({
-          ...options,
-          ...file.identity,
-          version,
-          nowMs,
-          target,
-          data: path,
-          source: { backupTo },
-          withSecret: false,
-          onProgress: pause,
-        });
-        return { path: target, manifest };
-      } finally {
-        await endKeeping();
-        backingUp = false;
-      }
-    },
+    ...backupsOf(options, file, disk, values),
     checkPath: lock.check,
     ...endings(options, lock, disk, () => {
       search.stop();
       highWater.close();
     }),
   };
+}
+
+function backupsOf(
+  options: DataDirectoryOptions,
+  file: IdentityFile,
+  disk: SqliteDisk,
+  values: KeptValues,
+): Pick<DataDirectory, "backup" | "removeUnfinishedBackups"> {
+  const { clock, path } = options;
+  const directory = new BackupsDirectory({ ...options, maker: () => file.identity.nodeId });
+  let backingUp = false;
+  const backup: DataDirectory["backup"] = async (version, commitNow, into) => {
+    if (backingUp) throw new DataDirectoryError("Cannot back up now: another backup is running");
+    backingUp = true;
+    const endKeeping = values.keep();
+    const backupTo: SqliteDisk["backupTo"] = async (copy, proceed) => {
+      while (!commitNow()) await sleep(clock, COMMIT_RETRY_MS);
+      await disk.backupTo(copy, proceed);
+    };
+    const fill = (target: string): Promise<Manifest> =>
+      makeBackup({
+        ...options,
+        ...file.identity,
+        version,
+        nowMs: clock.wallMs(),
+        target,
+        data: path,
+        source: { backupTo },
+        running: { isDiskFull: () => disk.isTight },
+        withSecret: false,
+        onProgress: () => nextTurn(clock),
+      });
+    try {
+      if (into === undefined) return await directory.add(fill);
+      return { path: into, manifest: await fill(into) };
+    } finally {
+      await endKeeping();
+      backingUp = false;
+    }
+  };
+  return { backup, removeUnfinishedBackups: () => directory.removeUnfinished() };
 }
 
 function endings(

@@ -33,7 +33,7 @@ function openForReading({ files, driver }: Parts, file: string): SqliteDatabase 
   return {
     exec: (sql) => database.exec(sql),
     prepare: (sql) => database.prepare(sql),
-    backupTo: (to) => database.backupTo(to),
+    backupTo: (to, proceed) => database.backupTo(to, proceed),
     close,
     abandon: close,
   };

@@ -1,4 +1,5 @@
 import { utf8Encode } from "../../core/base/bytes.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import type { Files } from "../../env/files.ts";
 import {
   ACTOR_META,
@@ -15,6 +16,7 @@ import { DirectoryLock } from "./directory-lock.ts";
 import { encodeIdentity, type Identity } from "./identity.ts";
 import { IDENTITY_FILES } from "./identity-file.ts";
 import { type BackupMeta, decodeManifest, MANIFEST_FILE, type Manifest } from "./manifest.ts";
+import { repairIfDamaged } from "./restore-repair.ts";
 import { readValueList, VALUE_LIST_FILE } from "./value-list.ts";
 import { VALUES_DIRECTORY } from "./values-directory.ts";
 
@@ -41,6 +43,10 @@ export interface RestoreParts extends Pick<DataDirectoryOptions, "files" | "driv
     found: RestoredMeta,
     manifest: Manifest,
   ) => ReadonlyMap<string, Uint8Array | null>;
+  /** Whether some rows of the restored node exist on no other, by its meta rows. Without it they are taken to. */
+  readonly isOnlyCopy?: (meta: BackupMeta, node: NodeId) => boolean;
+  /** Called if the backup's database had damage that lost no row, and the restored one does not. */
+  readonly onRepaired?: (fault: string) => void;
   /**
    * Null if the node rejoins a running cluster and learns the newest layout there. Otherwise only other restored nodes
    * can know a newer layout than the backup, and this function returns the node's identity and meta changes.
@@ -105,7 +111,9 @@ async function fill(parts: RestoreParts, manifest: Manifest): Promise<void> {
     }
     made.push("gyre.db-wal", "gyre.db-shm", VALUES_DIRECTORY);
     if (manifest.values !== undefined) await copyValues(parts);
-    const afresh = markRestored(parts, manifest);
+    const fault = await repairIfDamaged(parts, `${target}/gyre.db`);
+    if (fault !== null) parts.onRepaired?.(fault);
+    const { afresh, isOnlyCopy } = markRestored(parts, manifest);
     // Otherwise a power cut could keep the name of the identity, and lose that of the database.
     await files.syncDirectory(target);
     // Written last, so that an interrupted restore leaves no identity and a node refuses the directory.
@@ -115,6 +123,8 @@ async function fill(parts: RestoreParts, manifest: Manifest): Promise<void> {
       createdAtMs: manifest.createdAtMs,
       boots: manifest.boots + BOOTS_SKIPPED,
       database: afresh === null ? "doubtful" : "ready",
+      // The node sets this from its layout too, but only after a start that could already discard the database.
+      onlyCopy: isOnlyCopy || undefined,
     };
     for (const name of IDENTITY_FILES) {
       made.push(name);
@@ -154,7 +164,10 @@ async function checkBackup({ files, backup }: RestoreParts): Promise<Manifest> {
   return manifest;
 }
 
-function markRestored(parts: RestoreParts, manifest: Manifest): Afresh | null {
+function markRestored(
+  parts: RestoreParts,
+  manifest: Manifest,
+): { readonly afresh: Afresh | null; readonly isOnlyCopy: boolean } {
   const { driver, hasher, target } = parts;
   const disk = openSqliteDisk(driver, `${target}/gyre.db`, {
     durability: "power",
@@ -178,7 +191,8 @@ function markRestored(parts: RestoreParts, manifest: Manifest): Afresh | null {
       else disk.setMeta(name, value);
     }
     disk.commit();
-    return afresh;
+    const nodeId = afresh?.identity.nodeId ?? manifest.nodeId;
+    return { afresh, isOnlyCopy: parts.isOnlyCopy?.(found, nodeId) ?? true };
   } finally {
     disk.close();
   }

@@ -56,6 +56,8 @@ export interface VerifyDatabaseParts {
   readonly onDoubt?: () => void;
   /** Called periodically, and may yield to other work. */
   readonly onProgress: (rowsDone: number, rowsTotal: number) => Promise<void>;
+  /** Called for each readable row of a side table. */
+  readonly onSideRow?: (sideTable: string) => void;
   /** Checks the file of a large value. Returns its fault, or null. */
   readonly valueFault: (sibling: Sibling) => Promise<string | null>;
   /** Also run SQLite's integrity check, which is thorough but cannot yield. */
@@ -102,11 +104,18 @@ class Verification {
     if (!this.#guard("header", () => this.#header())) return this.#figures;
     if (structure) this.#guard("tree", () => this.#structure());
     const restored = this.#restoredTables();
-    const uncounted = ["aside", ...restored].map((table) => this.#count(table));
-    const total = uncounted.reduce((sum, count) => sum + count, this.#counter("rows"));
+    const indexed = this.#count("aside");
+    const counts = [this.#counter("rows"), indexed, ...restored.map((table) => this.#count(table))];
+    const total = counts.reduce((sum, count) => sum + count);
     for (const table of ["record", "aside", ...restored]) {
       if (table.includes("aside")) await this.#sideRows(table, total);
       else await this.#records(table, total);
+    }
+    // No counter covers the side rows, but their index has an entry for each.
+    const { asideRows } = this.#figures;
+    if (indexed > asideRows) {
+      this.#parts.onDoubt?.();
+      this.#damage("aside", `its index has ${indexed} rows, but there are ${asideRows}`);
     }
     this.#guard("counter", () => this.#usage());
     this.#guard("meta", () => {
@@ -192,6 +201,7 @@ class Verification {
   async #sideRows(table: string, total: number): Promise<void> {
     const names = ["namespace", "key", "shelf"];
     await this.#walk(table, names, ["place", "sequence", "note"], total, (row) => {
+      this.#parts.onSideRow?.(row["shelf"] as string);
       this.#row(row, { sideTable: row["shelf"] as string, note: row["note"] as Uint8Array });
     });
   }
@@ -324,13 +334,15 @@ class Verification {
     return value;
   }
 
+  /** SQLite counts an index if there is one. 0 if that fails: whether rows are lost shows when they are read. */
   #count(table: string): number {
-    let count = 0;
-    this.#guard(table, () => {
+    try {
       const sql = `SELECT count(*) AS count FROM ${table}`;
-      count = Number(this.#parts.database.prepare(sql).get()?.["count"] ?? 0);
-    });
-    return count;
+      return Number(this.#parts.database.prepare(sql).get()?.["count"] ?? 0);
+    } catch (error) {
+      if (!(error instanceof SqliteError)) throw error;
+      return 0;
+    }
   }
 }
 

@@ -107,10 +107,10 @@ export class RenewableDatabase implements SqliteDatabase {
     };
   }
 
-  async backupTo(path: string): Promise<void> {
+  async backupTo(path: string, proceed?: () => Promise<void>): Promise<void> {
     this.#copies++;
     try {
-      await this.#database.backupTo(path);
+      await this.#database.backupTo(path, proceed);
     } finally {
       this.#copies--;
     }

@@ -305,8 +305,8 @@ export class SqliteDisk implements Disk {
     return true;
   }
 
-  backupTo(path: string): Promise<void> {
-    return this.#database.backupTo(path);
+  backupTo(path: string, proceed?: () => Promise<void>): Promise<void> {
+    return this.#database.backupTo(path, proceed);
   }
 
   get isLazy(): boolean {

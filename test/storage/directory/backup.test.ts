@@ -149,9 +149,7 @@ for (const driver of drivers) {
         await expect(directory.backup("1.2.3", () => true)).rejects.toThrow(
           "the node was restored",
         );
-        for (const name of readdirSync(join(target, "backups"))) {
-          expect(readdirSync(join(target, "backups", name))).toEqual([]);
-        }
+        expect(readdirSync(join(target, "backups"))).toEqual([]);
       };
       await refused();
       while (store.isRestoring) {

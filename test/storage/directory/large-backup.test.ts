@@ -77,7 +77,7 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
         file.includes("/values/") ? Promise.reject(new Error("injected")) : files.syncAsync(file);
       const node = await used({ ...files, syncAsync }, "process");
       await expect(backedUp(node)).rejects.toThrow("injected");
-      expect(readdirSync(join(path, "backups"), { recursive: true })).toHaveLength(1);
+      expect(readdirSync(join(path, "backups"), { recursive: true })).toEqual([]);
       close(node);
     });
 
@@ -223,9 +223,7 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       const share = (): Promise<void> => Promise.reject(new Error("no room"));
       const node = await used({ ...files, share });
       await expect(backedUp(node)).rejects.toThrow("another disk");
-      for (const name of readdirSync(join(path, "backups"))) {
-        expect(readdirSync(join(path, "backups", name))).toEqual([]);
-      }
+      expect(readdirSync(join(path, "backups"))).toEqual([]);
       close(node);
     });
   },
