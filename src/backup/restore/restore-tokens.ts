@@ -1,7 +1,7 @@
 /** Loads the access tokens of a backup, and lists them. */
 import type { Api } from "../../http/openapi/api.ts";
 import { getJson } from "../../program/remote/connection.ts";
-import { isoTime, table, terminalName } from "../../program/text/output.ts";
+import { tokenTable } from "../../program/text/token-table.ts";
 import type { StoredTokens } from "../cluster/backup-files.ts";
 import { BACKUP_PATH, type Session } from "../cluster/backup-session.ts";
 
@@ -42,22 +42,5 @@ export async function loadTokens(
 }
 
 export function describeTokens(tokens: readonly ListedToken[], nowMs: number): string {
-  const rows = tokens.map(({ id, name, expires, revoked, grants }) => [
-    `gyre_${id}_...`,
-    terminalName(name),
-    stateOf(revoked, expires, nowMs),
-    (grants ?? [])
-      .map(
-        ({ allow, namespace }) =>
-          allow.join(",") + (namespace === undefined ? "" : ` in ${namespace}`),
-      )
-      .join("; "),
-  ]);
-  return `${table(["TOKEN", "NAME", "STATE", "ALLOWS"], rows)}A token that another cluster revoked after the backup is valid here: revoke it with \`gyre token revoke\`.\n`;
-}
-
-function stateOf(revoked: boolean, expires: number | null, nowMs: number): string {
-  if (revoked) return "revoked";
-  if (expires === null) return "valid";
-  return expires * 1000 <= nowMs ? "expired" : `valid until ${isoTime(expires * 1000)}`;
+  return `${tokenTable(tokens, nowMs)}A token that another cluster revoked after the backup is valid here: revoke it with \`gyre token revoke\`.\n`;
 }

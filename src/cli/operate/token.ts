@@ -5,14 +5,14 @@ import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { connectAsAdmin } from "../../program/remote/admin-key.ts";
 import { getJson, jsonOf } from "../../program/remote/connection.ts";
 import { parseExpires } from "../../program/text/expiry.ts";
-import { isoTime, printJson, table, terminalName } from "../../program/text/output.ts";
+import { printJson } from "../../program/text/output.ts";
+import { tokenTable } from "../../program/text/token-table.ts";
 import { operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { ADMIN_ARGS, JSON_ARG } from "../kit/flags.ts";
 
 type GrantView = Api<"CreatedToken">["grants"][number];
 type NotEnforcing = Pick<Api<"RevokedToken">, "away" | "tooOld" | "openAnyway">;
-type TokenView = Api<"Tokens">["tokens"][number];
 
 const KEY_RIGHTS = "read,list,write";
 
@@ -129,33 +129,6 @@ export const tokenListCommand = makeCommand({
     return EXIT.done;
   },
 });
-
-function tokenTable(tokens: readonly TokenView[], nowMs: number): string {
-  if (tokens.length === 0) return "There are no access tokens\n";
-  const rows = tokens.map((token) => [
-    token.id,
-    terminalName(token.name) || "-",
-    stateOf(token, nowMs),
-    token.grants === null
-      ? "unknown to this node's version"
-      : token.grants.map(grantText).join("; "),
-    isoTime(token.created * 1000),
-  ]);
-  return table(["ID", "NAME", "STATE", "ALLOWS", "CREATED"], rows);
-}
-
-function stateOf({ revoked, expires }: TokenView, nowMs: number): string {
-  if (revoked) return "revoked";
-  if (expires === null) return "valid";
-  return `${expires * 1000 <= nowMs ? "expired" : "until"} ${isoTime(expires * 1000)}`;
-}
-
-function grantText({ allow, namespace, prefix }: GrantView): string {
-  const rights = allow.join(",");
-  if (namespace === undefined) return rights;
-  const place = namespace === "*" ? "all namespaces" : namespace;
-  return `${rights} in ${place}${prefix === undefined ? "" : `, keys ${terminalName(prefix)}...`}`;
-}
 
 export const tokenRevokeCommand = makeCommand({
   name: "token revoke",

@@ -265,6 +265,8 @@ describe("a cluster backup", () => {
         "read",
         "--namespace",
         "default",
+        "--prefix",
+        "k",
         ...secret,
         "--json",
       ];
@@ -291,7 +293,10 @@ describe("a cluster backup", () => {
     const restore = ["restore", "b", "--only-tokens"];
     expect(await cli(target, stored).run(...restore)).toBe(1);
     expect(await cli(target, stored).run(...restore, ...secret, "--namespace", "default")).toBe(2);
-    await succeeds(cli(target, stored), ...restore, ...secret);
+    const restored = await succeeds(cli(target, stored), ...restore, ...secret);
+    const listed = (await succeeds(cli(target), "token", "list", ...secret)).outText();
+    expect(listed).toContain("keys k...");
+    expect(restored.outText()).toContain(listed);
     expect(await reads()).toEqual(["new", 401, "new"]);
     await succeeds(cli(target), "token", "revoke", revokedHere.id, ...secret);
     const again = cli(target, stored);
