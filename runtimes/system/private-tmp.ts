@@ -6,7 +6,7 @@ import process from "node:process";
 /** Linux follows no more links in one path. */
 const LINKS_MAX = 40;
 /** `PrivateTmp=yes` binds such a directory of the host. Its name has the boot id and the unit. */
-const HOST_DIRECTORY = /\/systemd-private-[0-9a-f]{32}-[^/]+\/tmp(?:\/|$)/;
+const HOST_DIRECTORY = /\/systemd-private-([0-9a-f]{32})-[^/]+\/tmp(?:\/|$)/;
 /** `PrivateTmp=disconnected`, which `DynamicUser` implies since systemd 257, binds these directories of a new tmpfs. */
 const TMPFS_ROOTS: Readonly<Record<string, string>> = { "/tmp": "/tmp", "/var/tmp": "/var-tmp" };
 
@@ -44,6 +44,13 @@ export function isOnPrivateMount(path: string, mountinfo: string): boolean {
       // A service without a private /var/tmp gets the whole tmpfs, closed to other users.
       (TMPFS_ROOTS[point] === root || (point === "/tmp" && options.includes("mode=700"))),
   );
+}
+
+/** The boot id, as 32 hex digits. Undefined unless the process has a private /tmp or /var/tmp on the host's. */
+export function bootIdOfPrivateTmp(mountinfo: string): string | undefined {
+  const mounts = mountinfo.split("\n").filter(Boolean).map(parseMount);
+  const roots = ["/tmp", "/var/tmp"].map((path) => visibleMount(path, mounts)?.root ?? "");
+  return roots.flatMap((root) => HOST_DIRECTORY.exec(root)?.[1] ?? [])[0];
 }
 
 function parseMount(line: string): Mount {

@@ -19,6 +19,9 @@ import {
 import type { Plan } from "./plan.ts";
 import { UNITS } from "./units.ts";
 
+/** Settings that a released unit had, and today's has not. */
+const RETIRED_LINES = ["ProcSubset=pid"];
+
 const HTTPS_GROUP = "gyre-https";
 /** The unit's ProtectHome and PrivateTmp hide these from the node. */
 const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
@@ -124,12 +127,13 @@ export async function unitChanges(
 
 /**
  * Without a setting such as GYRE_DATA, the node would start on an empty directory. Today's units have every line of
- * those of earlier versions, which wrote `%d` for the credentials. So any other line is the operator's.
+ * those of earlier versions, which wrote `%d` for the credentials, except RETIRED_LINES. So any other line is the
+ * operator's.
  * @throws CliError
  */
 function refuseEdits(path: string, before: string, content: string): void {
   const linesOf = (unit: string): string[] => unit.split("\n").map((line) => line.trim());
-  const known = new Set(linesOf(content));
+  const known = new Set([...linesOf(content), ...RETIRED_LINES]);
   const numbers = linesOf(before.replaceAll("%d/", "/run/credentials/%n/")).flatMap(
     (line, index) => (known.has(line) || /^(?:[#;]|$)/.test(line) ? [] : [index + 1]),
   );

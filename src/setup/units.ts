@@ -45,6 +45,7 @@ StateDirectoryMode=0700
 UMask=0077
 
 # Not MemoryDenyWriteExecute: the JavaScript engine compiles at run time.
+# Not ProcSubset: it hides the boot id, by which nodes notice that they share a host.
 NoNewPrivileges=yes
 CapabilityBoundingSet=
 AmbientCapabilities=
@@ -60,7 +61,6 @@ ProtectKernelLogs=yes
 ProtectKernelModules=yes
 ProtectKernelTunables=yes
 ProtectProc=invisible
-ProcSubset=pid
 LockPersonality=yes
 RemoveIPC=yes
 RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX

@@ -1,5 +1,6 @@
 /** Finds nodes that fail together without the cluster knowing it, and a machine that has most voters. */
 
+import { hostSource } from "../../config/host-names.ts";
 import { isLoopback } from "../../config/loopback.ts";
 import { sharedHosts, sharedHostText } from "../../core/layout/shared-hosts.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
@@ -21,7 +22,9 @@ export function machineFindings(examined: Examined): Finding[] {
   return [
     ...missingMembers(examined),
     ...reportedHosts(examined),
-    ...[sharedAddresses, waitingLabels, voters].flatMap((check) => check(examined) ?? []),
+    ...[hiddenHosts, sharedAddresses, waitingLabels, voters].flatMap(
+      (check) => check(examined) ?? [],
+    ),
   ];
 }
 
@@ -69,7 +72,7 @@ function hostOf({ peerUrl = "" }: NodeView): string | null {
   return isLoopback(hostname.replace(/^\[|\]$/g, "")) ? null : hostname;
 }
 
-/** The hosts that several storage nodes advertise, of which at least one has no label. Reports overrule an address. */
+/** The hosts that several storage nodes advertise, of which at least one has no label. Given names overrule that. */
 function unlabelledHosts(examined: Examined): [host: string, nodes: NodeView[]][] {
   return [...Map.groupBy(storageOf(examined), hostOf)].flatMap(([host, nodes]) =>
     host !== null &&
@@ -82,7 +85,16 @@ function unlabelledHosts(examined: Examined): [host: string, nodes: NodeView[]][
 }
 
 function areOnDistinctHosts(nodes: readonly NodeView[]): boolean {
-  return new Set(nodes.flatMap(({ host }) => host ?? [])).size === nodes.length;
+  return haveGivenHosts(nodes) && new Set(nodes.map(({ host }) => host)).size === nodes.length;
+}
+
+function haveGivenHosts(nodes: readonly NodeView[]): boolean {
+  return nodes.every(({ host }) => hostSource(host) === "given");
+}
+
+/** Whether `reportedHosts` says all there is to say about these nodes. */
+function areHostsKnown(nodes: readonly NodeView[]): boolean {
+  return haveGivenHosts(nodes) || sharedHosts(nodes)[0]?.nodes.length === nodes.length;
 }
 
 /** Never serious: a cluster that passed before its nodes reported their hosts must still pass after its upgrade. */
@@ -97,10 +109,29 @@ function reportedHosts({ members, commandLine }: Examined): Finding[] {
   }));
 }
 
+/** A system container shows nothing of its host, which any other storage node of its region may share. */
+function hiddenHosts(examined: Examined): Finding | null {
+  const storage = storageOf(examined);
+  const containers = storage.filter(
+    ({ host, region }) =>
+      hostSource(host) === "container" &&
+      storage.some((other) => other.region === region && other.host !== host),
+  );
+  if (containers.length === 0) return null;
+  return {
+    check: "hosts",
+    severity: "warning",
+    problem: `Nodes in system containers cannot tell whether they share a host: ${some(containers.map(({ id }) => id.slice(0, 8)))}`,
+    advice:
+      "Restart the nodes one by one with the name of their computer in --host-name. Before you stop one:",
+    command: examined.commandLine("cluster can-stop NODE"),
+  };
+}
+
 /** Never serious, because it is a guess: machines behind one NAT gateway share an address too. */
 function sharedAddresses(examined: Examined): Finding | null {
   const hosts = unlabelledHosts(examined)
-    .filter(([, nodes]) => nodes.some(({ host }) => host === undefined))
+    .filter(([, nodes]) => !areHostsKnown(nodes))
     .map(([host, nodes]) => `${host} (${counted(nodes.length, "node")})`);
   if (hosts.length === 0) return null;
   const isTooOld = examined.ring !== null && examined.ring.voters === undefined;
@@ -108,7 +139,7 @@ function sharedAddresses(examined: Examined): Finding | null {
     check: "machines",
     severity: "warning",
     problem: `Nodes without --machine seem to share a host: ${some(hosts)}. Each counts as a failure of its own, so one disk may hold every copy of an acknowledged write`,
-    advice: `${isTooOld ? "Upgrade every node, because 0.5.0 has no labels. Restart" : "Restart"} them one by one with the name of their machine in --machine, as in docs/operations/rebalancing.md. Then:`,
+    advice: `${isTooOld ? "Upgrade every node, because 0.5.0 has no labels. Restart" : "Restart"} them one by one with the name of their machine in --machine, as in docs/operations/rebalancing.md. If they only share an address, give each its own --host-name instead. Then:`,
     command: examined.commandLine("cluster plan"),
   };
 }

@@ -59,3 +59,25 @@ test("different hosts behind one address are no risk, but a runtime that does no
     expect.stringMatching(new RegExp(`^warning durability: .*${idOf(2)}.*Bun on macOS`)),
   ]);
 });
+
+test.each([
+  ["different", "b", ["warning machines", "warning voters"]],
+  ["equal", "a", ["warning hosts", "warning voters"]],
+])("%s boot ids behind one address leave a warning", async (_, digit, expected) => {
+  const at = (port: number, digit: string) => ({
+    host: `boot-${digit.repeat(12)}`,
+    peerUrl: `http://10.0.0.9:${port}`,
+  });
+  const { cluster, examine } = await startWith(at(1, "a"), at(2, digit), {});
+  await cluster.pass(2_000);
+  expect((await examine()).map((line) => line.split(":")[0])).toEqual(expected);
+});
+
+test("a node in a system container is asked for the name of its host", async () => {
+  const host = `container-${"a".repeat(12)}`;
+  const { cluster, examine, idOf } = await startWith({ host }, { host: "container-2" }, {});
+  await cluster.pass(2_000);
+  expect(await examine()).toEqual([
+    `warning hosts: Nodes in system containers cannot tell whether they share a host: ${idOf(0)}`,
+  ]);
+});
