@@ -16,7 +16,8 @@ import {
   type Stats,
   statSync,
 } from "node:fs";
-import { join, relative, resolve, sep } from "node:path";
+import { basename, dirname, join, relative, resolve, sep } from "node:path";
+import process from "node:process";
 import type { Files } from "../../src/env/files.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { effectiveUserId } from "./process-user.ts";
@@ -39,7 +40,7 @@ interface DataAccess {
 
 /**
  * Each file gets its owner as it is created, so that an interrupted command leaves none of root's. Returns `access`
- * itself unless this process is root and `directory` is another user's.
+ * itself unless this process is root and `directory` is another user's, or a part of another user's data directory.
  * @throws Error if a link there is unsafe, and its path within `directory` matches `used`.
  */
 export function keepingOwner(
@@ -47,10 +48,10 @@ export function keepingOwner(
   directory: string,
   used: RegExp = ANY_PATH,
 ): DataAccess {
-  const root = resolve(directory);
+  const root = owningDirectory(resolve(directory));
   const owner = otherOwnerOf(root);
   if (owner === null) return access;
-  refuseUnsafeLinks(root, owner, used);
+  for (const path of new Set([root, resolve(directory)])) refuseUnsafeLinks(path, owner, used);
   const { files, driver } = access;
   /** Wraps an operation that creates the path in its argument number `at`. */
   const giving =
@@ -110,6 +111,33 @@ export function keepOwnerOfEntries(root: string, directory: string): void {
   for (const name of readdirSync(directory)) keepOwnerOf(root, join(directory, name));
 }
 
+/** A copy that root makes gets the owner of its original. This makes it root's, like any other new file. */
+export function ownCopy(path: string): void {
+  if (effectiveUserId() !== ROOT) return;
+  const copy = lstatSync(path);
+  if (copy.uid === ROOT || copy.nlink > 1) return;
+  ifChownWorks(() => lchownSync(path, ROOT, process.getegid?.() ?? ROOT));
+}
+
+function ifChownWorks(act: () => void): void {
+  try {
+    act();
+  } catch (error) {
+    if (!NO_CHOWN.includes((error as NodeJS.ErrnoException).code)) throw error;
+  }
+}
+
+/**
+ * The directory whose owner the files in `directory` must have. That of a machine's member, or of a node of `gyre dev`,
+ * may be missing or just made by root. The directory around it then tells the owner.
+ */
+function owningDirectory(directory: string): string {
+  if (otherOwnerOf(directory) !== null || !/^\d+$/.test(basename(directory))) return directory;
+  const parent = dirname(directory);
+  if (basename(parent) === "members") return owningDirectory(dirname(parent));
+  return existsSync(join(parent, "dev.json")) ? parent : directory;
+}
+
 /** Null unless this process is root, the directory is another user's, and its node does not run as root. */
 function otherOwnerOf(directory: string): Stats | null {
   const found = effectiveUserId() === ROOT ? statIfPossible(directory) : undefined;
@@ -166,11 +194,7 @@ function giveAway(root: string, path: string, owner: Stats, isSynced: boolean): 
   if (!absolute.startsWith(root + sep)) return;
   let parent = root;
   for (const name of absolute.slice(root.length + 1).split(sep)) {
-    try {
-      giveEntry(parent, name, owner, isSynced);
-    } catch (error) {
-      if (!NO_CHOWN.includes((error as NodeJS.ErrnoException).code)) throw error;
-    }
+    ifChownWorks(() => giveEntry(parent, name, owner, isSynced));
     parent = join(parent, name);
   }
 }

@@ -23,6 +23,7 @@ import { dirname } from "node:path";
 import { type Files, NO_INODES } from "../../src/env/files.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { destinationFault } from "./destination-fault.ts";
+import { ownCopy } from "./directory-owner.ts";
 import { fetchFreeSpace } from "./disk-size.ts";
 import { idOf, isDatabaseOpen, takeLock } from "./file-lock.ts";
 import { lacksInodesFor } from "./free-space.ts";
@@ -85,6 +86,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
     copySync: (from, to) =>
       replaceDurably(to, (file) => {
         copyFileSync(from, file, constants.COPYFILE_FICLONE);
+        ownCopy(file);
         chmodSync(file, OWNER_FILE);
       }),
     copy: copyOf,
@@ -200,6 +202,7 @@ function openMark(path: string): { write(bytes: Uint8Array): void; close(): void
 
 async function copyOf(from: string, to: string): Promise<void> {
   await copyFile(from, to, constants.COPYFILE_EXCL);
+  ownCopy(to);
   await chmod(to, OWNER_FILE);
   await syncAsync(to);
 }

@@ -69,6 +69,34 @@ describe.skipIf(process.geteuid?.() !== 0)("in another user's data directory, ro
     expect([ownersIn(at("backup")), ownersIn(at("second"))]).toEqual([["0:0"], ["0:0"]]);
   });
 
+  // A copy by root keeps the owner of its original.
+  test("gives a third user's backup to the directory's owner, also if that is root", async () => {
+    for (const name of readdirSync(at("backup"))) chownSync(at("backup", name), USER + 9, GROUP);
+    for (const name of ["data", "new"]) {
+      expect(await gyre("restore", at("backup"), "--data", at(name))).toBe(0);
+      const { files } = await createDataWorld(driver, at(name));
+      files.copySync(at("backup", "gyre.db"), at(name, "gyre.db.copy"));
+    }
+    expect([ownersIn(at("data")), ownersIn(at("new"))]).toEqual([[`${USER}:${GROUP}`], ["0:0"]]);
+  });
+
+  test("restores a member, or a node of gyre dev, into a directory that is missing or just made", async () => {
+    writeFileSync(at("data", "dev.json"), "{}");
+    chownSync(at("data", "dev.json"), USER, GROUP);
+    for (const name of ["members/1", "1", "2", "3/members/1"]) {
+      if (name === "2") mkdirSync(at("data", name));
+      expect(await gyre("restore", at("backup"), "--data", at("data", name))).toBe(0);
+      expect(ownersIn(at("data"))).toEqual([`${USER}:${GROUP}`]);
+    }
+  });
+
+  test("restores no member through that user's link to a directory of root's", async () => {
+    for (const path of [at("private"), at("data", "members")]) mkdirSync(path);
+    plantLink(at("private"), "data", "members", "1");
+    expect(await gyre("restore", at("backup"), "--data", at("data", "members", "1"))).toBe(1);
+    expect(readdirSync(at("private"))).toEqual([]);
+  });
+
   test("leaves a node that runs as root as it is, with its links", async () => {
     chownSync(at("source"), USER, GROUP);
     plantLink(at("backup"), "source", "members");
