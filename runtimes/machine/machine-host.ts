@@ -4,8 +4,10 @@ import { resolve } from "node:path";
 import process from "node:process";
 import type { ServeConfig } from "../../src/config/config.ts";
 import { PATH_REPLACED } from "../../src/env/env.ts";
+import { refuseCopiedBackup } from "../../src/offline/machine-directory.ts";
 import type { MachineHost } from "../../src/program/platform/supervision.ts";
 import { openProcessLog } from "../startup/process-log.ts";
+import { explainDenial } from "../system/denied-access.ts";
 import { keepingOwner, keepOwnerOfEntries } from "../system/directory-owner.ts";
 import { endAbruptly } from "../system/exit.ts";
 import { createSystemFiles } from "../system/system-files.ts";
@@ -34,7 +36,9 @@ export async function openMachineHost(
   const { logger } = log;
   const root = resolve(config.dataDirectory);
   const { files } = keepingOwner({ files: createSystemFiles(NO_SQLITE), driver: NO_SQLITE }, root);
-  const run = await lockRunDirectory(root);
+  refuseCopiedBackup(files, root);
+  const explained = (error: unknown): unknown => explainDenial(error, root);
+  const run = await lockRunDirectory(root).catch((error) => Promise.reject(explained(error)));
   const held: HeldSocket[] = [];
   try {
     keepOwnerOfEntries(root, run.path);
@@ -42,7 +46,7 @@ export async function openMachineHost(
     finishDiscards(files, root, logger);
   } catch (error) {
     run.release();
-    throw error;
+    throw explained(error);
   }
   const watch = new MachineWatch({ config, root, channelDirectory: run.path, files, logger });
   return {
@@ -51,6 +55,7 @@ export async function openMachineHost(
     channelDirectory: run.path,
     logger,
     files,
+    explained,
     reserve: (listeners) => reservePorts(listeners, held),
     watch: (indexes) => watch.open(indexes).finally(() => keepOwnerOfEntries(root, run.path)),
     spawn: (start) =>

@@ -10,13 +10,14 @@ import { IN_MEMORY, type SqliteDriver } from "../../src/env/sqlite.ts";
 import type { Transport } from "../../src/env/transport.ts";
 import { startWorker } from "../../src/env/worker.ts";
 import { BODY_LIMITS, createNode, type GyreNode, PEER_LISTENER_LIMITS } from "../../src/node.ts";
-import { refuseSeveralMembers } from "../../src/offline/machine-directory.ts";
+import { refuseCopiedBackup, refuseSeveralMembers } from "../../src/offline/machine-directory.ts";
 import { openData, openScratchData, PROBED_FILES } from "../../src/offline/open-data.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import type { ClientFetch } from "../http-server/listener.ts";
 import { createNetTransport } from "../peer-transport/transport-net.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
 import { coreWaitMs } from "../system/core-wait.ts";
+import { expectAccessToValues, explainDenial } from "../system/denied-access.ts";
 import { keepingOwner } from "../system/directory-owner.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
@@ -87,7 +88,9 @@ export async function runNode(
   const dataDirectory = world.inMemory ? IN_MEMORY : resolve(config.dataDirectory);
   const opened: Opened[] = [];
   try {
+    refuseCopiedBackup(files, dataDirectory);
     if (config.member === null) refuseSeveralMembers(files, dataDirectory);
+    if (!world.inMemory) expectAccessToValues(dataDirectory);
     const { https, url } = await openHttps(config, env, opened);
     const health = await openHealth(config, logger, opened);
     const { data, volume, diskBytes } = world.inMemory
@@ -146,7 +149,7 @@ export async function runNode(
     };
   } catch (error) {
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
-    throw error;
+    throw explainDenial(error, config.member?.root ?? dataDirectory);
   }
 }
 

@@ -6,6 +6,7 @@ import { promisify } from "node:util";
 import { DiskFullError } from "../../src/env/disk.ts";
 import { onWriteThread, spareThreads } from "../../src/env/spare-threads.ts";
 import type { ValueFile, ValueFiles } from "../../src/env/value-files.ts";
+import { nameDeniedValue } from "./denied-access.ts";
 import { nameDiskFault } from "./disk-fault.ts";
 import { FileSyncs } from "./file-syncs.ts";
 import { lackOfSpace } from "./free-space.ts";
@@ -144,7 +145,7 @@ function sizeOf(path: string): number | undefined {
   try {
     return statSync(path, { throwIfNoEntry: false })?.size;
   } catch (error) {
-    throw nameDiskFault(error);
+    throw nameDiskFault(nameDeniedValue(error, path));
   }
 }
 
@@ -167,7 +168,7 @@ async function withNamedErrors<T>(act: string, path: string, run: () => Promise<
     return await run();
   } catch (cause) {
     const lack = lackOfSpace(cause);
-    if (lack === undefined) throw nameDiskFault(nameOpenFiles(cause));
+    if (lack === undefined) throw nameDiskFault(nameDeniedValue(nameOpenFiles(cause), path));
     throw new DiskFullError(`Cannot ${act} ${path}: ${lack}`, { cause });
   }
 }

@@ -12,13 +12,23 @@ import { ConfigError } from "../config/config-error.ts";
 import { memberDirectory } from "../config/config-members.ts";
 import { utf8Encode } from "../core/base/bytes.ts";
 import { MACHINE_NAME } from "../core/base/ids.ts";
+import { shellWord } from "../core/text/shell-word.ts";
 import type { Files } from "../env/files.ts";
+import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import { IDENTITY_FILES } from "../storage/directory/identity-file.ts";
+import { MANIFEST_FILE } from "../storage/directory/manifest.ts";
 
 export const MACHINE_FILE = "machine.json";
 
 /** The file's content while the members are being restored. */
 const RESTORING = '{"isRestoring":true}\n';
+
+/** Each pair is in a cluster backup, an unfinished one, or a repository. One name alone may be another program's. */
+const OF_CLUSTER_BACKUPS = [
+  ["cluster.json", "records"],
+  ["unfinished.json", "records"],
+  ["repository.json", "points"],
+] as const;
 
 export interface MachineRecord {
   /** Used unless `--machine` is given. */
@@ -130,4 +140,34 @@ export function refuseSeveralMembers(
       `to one process, start with --cores 1, wait until the others have drained and ${root}/members is empty, and ` +
       "then drop the option",
   );
+}
+
+/**
+ * A node or a machine would start empty beside a backup that was copied instead of restored. This only reads, so the
+ * copy can still be restored. @throws DataDirectoryError
+ */
+export function refuseCopiedBackup(files: Pick<Files, "exists">, path: string): void {
+  const has = (name: string): boolean => files.exists(`${path}/${name}`);
+  const refusal = (text: string) =>
+    new DataDirectoryError(`Cannot open data directory ${path}: ${text}`);
+  const restore = `Move its files elsewhere and run \`gyre restore BACKUP --data ${shellWord(path)}\``;
+  const isStarted = IDENTITY_FILES.some(has);
+  // In a data directory, member 0 has no directory of its own.
+  const first = `${path}/members/0`;
+  if (files.exists(`${first}/gyre.db`)) {
+    if (!isStarted) throw refusal(`it holds a copy of a machine's backup. ${restore}.`);
+    throw refusal(
+      `${first} is part of a machine's backup, which was copied here and is not served. ${restore}; ` +
+        `to go on without that backup, move ${first} elsewhere.`,
+    );
+  }
+  if (!isStarted && has(MANIFEST_FILE) && has("gyre.db")) {
+    throw refusal(`it holds a copy of a node's backup. ${restore}.`);
+  }
+  if (!holdsNode(files, path) && OF_CLUSTER_BACKUPS.some((names) => names.every(has))) {
+    throw refusal(
+      "it holds a cluster backup. Start the cluster on empty directories, and load the backup with " +
+        `\`gyre restore ${shellWord(path)} --url URL\`.`,
+    );
+  }
 }

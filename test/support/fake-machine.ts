@@ -143,6 +143,7 @@ export class FakeMachine {
         this.isStopping = true;
       },
       discard: (index) => Promise.resolve(void files.delete(identityOf(index))),
+      explained: (error) => error,
       endAsReplaced: () => {
         throw new Error("SIGALRM");
       },

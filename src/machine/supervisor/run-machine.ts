@@ -32,7 +32,9 @@ export async function runMachine(platform: Platform, request: MachineRequest): P
   const host = await platform.openMachineHost(request.config);
   let isReplaced = false;
   try {
-    const supervisor = await prepare(platform, host, request);
+    const supervisor = await prepare(platform, host, request).catch((error: unknown) => {
+      throw host.explained(error);
+    });
     if (stop.isAsked()) return;
     running = supervisor;
     supervisor.start();

@@ -63,6 +63,8 @@ export interface MachineHost {
   /** The members' lines go to the same log. */
   readonly logger: Logger;
   readonly files: Pick<Files, "read" | "write" | "list" | "exists" | "remove">;
+  /** Returns the error. If a lack of permission in `root` caused it, it then names the files and the remedy. */
+  explained(error: unknown): unknown;
   /**
    * Checks that the addresses are free, and keeps other supervisors off the shared ones until `close`.
    * @throws Error as a node that cannot listen does.
