@@ -355,6 +355,8 @@ export class Store implements RecordStore {
 
   beforeCommit: RecordStore["beforeCommit"] = () => this.#batch.beforeCommit();
 
+  afterCommit: RecordStore["afterCommit"] = (sequence) => this.#batch.afterCommit(sequence);
+
   isOpen: RecordStore["isOpen"] = (sequence) => this.#batch.isOpen(sequence);
 
   isDurable: RecordStore["isDurable"] = (sequence) => this.#batch.isDurable(sequence);

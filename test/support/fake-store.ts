@@ -75,6 +75,7 @@ export class FakeStore implements RecordStore {
   #before = new Map<string, Row | undefined>();
   #sequence = 0;
   #durable = 0;
+  readonly #rolledBack = new Set<number>();
   #epoch = 0;
   /** Shared by all that wait for the open batch, as in the real store. */
   #committed: PromiseWithResolvers<void> | null = null;
@@ -179,6 +180,7 @@ export class FakeStore implements RecordStore {
   }
 
   #refuseAll(): void {
+    for (let open = this.#durable + 1; open <= this.#sequence; open++) this.#rolledBack.add(open);
     this.#before.clear();
     this.#committed?.reject(new DiskFullError("full"));
     this.#committed = null;
@@ -194,6 +196,10 @@ export class FakeStore implements RecordStore {
     return this.#beforeCommit;
   }
 
+  afterCommit(sequence: number): Promise<void> {
+    return this.whenDurable(sequence).catch(ignore);
+  }
+
   isBacklogged = false;
   isStalled = false;
 
@@ -205,13 +211,12 @@ export class FakeStore implements RecordStore {
     return this.#durable;
   }
 
-  /** The fake forgets a rollback once it has refused its waiters. */
-  isRolledBack(): boolean {
-    return false;
+  isRolledBack(sequence: number): boolean {
+    return this.#rolledBack.has(sequence);
   }
 
   isOpen(sequence: number): boolean {
-    return !this.isDurable(sequence);
+    return sequence > this.#durable && !this.isRolledBack(sequence);
   }
 
   mayCountOn(): boolean {
@@ -232,10 +237,11 @@ export class FakeStore implements RecordStore {
   }
 
   isDurable(sequence: number): boolean {
-    return sequence <= this.#durable;
+    return sequence <= this.#durable && !this.isRolledBack(sequence);
   }
 
   whenDurable(sequence: number): Promise<void> {
+    if (this.isRolledBack(sequence)) return Promise.reject(new DiskFullError("full"));
     if (this.isDurable(sequence)) return DURABLE;
     this.#committed ??= Promise.withResolvers();
     return this.#committed.promise;
@@ -393,7 +399,9 @@ export class FakeStore implements RecordStore {
   }
 
   lastSequence(): number {
-    return this.#sequence;
+    let last = this.#sequence;
+    while (this.isRolledBack(last)) last--;
+    return last;
   }
 
   digestOf(key: Key): Uint8Array | null {

@@ -54,8 +54,8 @@ export function mayFold(r: FoldDeps, route: Route, leftMs: number): boolean {
 }
 
 /**
- * The proposer's vote of the prepare round, once it is durable. Null if it does not count, or the disk is full or slow.
- * REQUIRES: the term is above the promise of this node's row, and above the shard's reap horizon.
+ * The proposer's vote of the prepare round, once it is durable. Null if it says no or does not count, or the disk is
+ * full or slow.
  */
 export async function promiseHere(
   r: FoldDeps,
@@ -70,6 +70,8 @@ export async function promiseHere(
   try {
     const cast = castVote(r, key, route, { record, head: encodeHead(record) });
     if (!cast.vote.counts) return null;
+    // Rule 4. The term was chosen above the row's promise, unless that read of the row failed.
+    if (cast.vote.before >= term) return null;
     const vote = await r.deadlines.until(dueMs, durableVote(r, cast));
     return vote === LATE ? null : vote;
   } catch (error) {

@@ -19,7 +19,7 @@ import type { PutPlan } from "../routing/plan.ts";
 import { isResponsive, nearestFirst, type Route, routeOf } from "../routing/route.ts";
 import { VALUE_NOT_FETCHED } from "../values/own-values.ts";
 import { expectTime, wholeValue } from "../values/whole-values.ts";
-import type { ConditionalForwards } from "./conditional-forwards.ts";
+import type { ConditionalForward, ConditionalForwards } from "./conditional-forwards.ts";
 
 type Deps = RecordSend &
   Needs<"adoptRefusal" | "hints" | "localChannel" | "may" | "peerTimes" | "region" | "self">;
@@ -61,6 +61,16 @@ function bulkGroupOf(r: Deps, { content }: PutRequest, { owners }: Route): strin
   return owners.all.every((owner) => isResponsive(r, owner)) ? "bulk" : "bulk-degraded";
 }
 
+function groupOfAttempt(
+  r: Deps,
+  request: PutRequest,
+  route: Route,
+  attempt: number,
+): string | undefined {
+  if (request.isBulk === true) return bulkGroupOf(r, request, route);
+  return attempt === 0 ? groupOf(r, request, route) : undefined;
+}
+
 /** The node fetches a large value in pieces. A node of 0.1.0 cannot, and gets it whole. The caller keeps the value. */
 function sendPut(
   r: Deps,
@@ -98,7 +108,8 @@ export async function forwardPut(
   conditionals: ConditionalForwards,
   fallback: ((request: PutRequest) => Promise<PutOutcome>) | null = null,
 ): Promise<PutOutcome> {
-  const deadlineMs = r.env.clock.monotonicMs() + request.timeoutMs;
+  const { clock } = r.env;
+  const deadlineMs = clock.monotonicMs() + request.timeoutMs;
   const requestId = r.env.random.bytes(16);
   let { route } = plan;
   // A database that may be a copy does not act as a fallback.
@@ -108,42 +119,43 @@ export async function forwardPut(
   /** The nodes whose disks are full, each with its message. */
   const full = new Map<NodeId, string>();
   const terms: Terms = { owners: plan.route.owners.all.length, needed: plan.needed };
+  let conditional: ConditionalForward | null = null;
   // Bounded: every pass either returns or marks one more node as tried.
   for (let attempt = 0; attempt < MEMBERS_MAX; attempt++) {
+    while (conditional?.hasRivalsAt(full) && clock.monotonicMs() < deadlineMs) {
+      const leftMs = Math.ceil(deadlineMs - clock.monotonicMs());
+      await within(clock, leftMs, conditional.whenRivalEnds());
+    }
+    if (full.size > 0 && conditional?.isOvertaken) break;
     // A fallback is no help when owners are overloaded or all their disks are full: its hints would only add to that.
     const isFull = route.owners.reads.every((owner) => full.has(owner));
     const home = otherHomeMember(r, route);
     const node =
       settledCoordinator(r, home, conditionals.coordinatorOf(request), route, tried) ??
       nextCoordinator(r, request, route, tried, sloppy && !overloaded && !isFull);
-    const timeoutMs = deadlineMs - r.env.clock.monotonicMs();
-    if (node === null || timeoutMs <= 0) break;
+    const timeoutMs = deadlineMs - clock.monotonicMs();
+    const here = node === r.self ? fallback : undefined;
+    if (node === null || here === null || timeoutMs <= 0) break;
     tried.add(node);
-    conditionals.note(request, node, deadlineMs);
-    if (node === r.self) {
-      if (fallback === null) break;
-      const outcome = await fallback({ ...request, timeoutMs });
-      if (outcome.status !== "disk-full") return outcome;
-      full.set(node, outcome.disk ?? `node ${node}`);
-      continue;
-    }
+    conditional = conditionals.note(request, node, deadlineMs);
     const { layout, owners } = route;
     const isOwner = owners.reads.includes(node);
     const asFallback = !isOwner && node !== home;
     try {
       const encode = (put: PutRequest) => encodeForward(requestId, layout.version, put, asFallback);
-      let group: string | undefined;
-      if (request.isBulk === true) group = bulkGroupOf(r, request, route);
-      else if (attempt === 0) group = groupOf(r, request, route);
-      const response = await sendPut(r, node, request, encode, timeoutMs, group);
-      const outcome = outcomeOf(response, terms);
+      const group = groupOfAttempt(r, request, route, attempt);
+      const outcome = here
+        ? await here({ ...request, timeoutMs })
+        : outcomeOf(await sendPut(r, node, request, encode, timeoutMs, group), terms);
+      conditional?.end(outcome);
       // That node stored nothing, and others may have free space.
       if (outcome.status !== "disk-full") return outcome;
       full.set(node, outcome.disk ?? `node ${node}`);
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
-      if (error.outcome === "timeout") return notReached(terms, true);
-      if (error.outcome === "refused" && !TRY_ANOTHER.has(error.code)) return refusal(error, terms);
+      const failure = failureOf(error, terms);
+      conditional?.end(failure);
+      if (!mayTryAnother(error)) return failure;
       // The home member responds, and still coordinates the puts that it has accepted.
       if (node === home && error.code === "overloaded") return { status: "overloaded" };
       overloaded ||= isOwner && error.code === "overloaded";
@@ -239,7 +251,12 @@ function notReached({ owners, needed }: Terms, indeterminate: boolean): PutOutco
   };
 }
 
-function refusal(error: PeerError, terms: Terms): PutOutcome {
+function mayTryAnother({ outcome, code }: PeerError): boolean {
+  return outcome === "refused" ? TRY_ANOTHER.has(code) : outcome !== "timeout";
+}
+
+function failureOf(error: PeerError, terms: Terms): PutOutcome {
+  if (error.outcome === "timeout") return notReached(terms, true);
   if (error.code === "not_formed") return { status: "not-formed" };
   // "duplicate" and "internal" do not say whether the first attempt took effect.
   return notReached(terms, error.code === "internal" || error.code === "duplicate");

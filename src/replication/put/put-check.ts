@@ -98,6 +98,8 @@ export class PutCheck {
   ): CheckedPut | null {
     const { judged } = checked;
     if (judged === undefined) return checked;
+    // The write of a delete may roll the open batch back, and the condition must not rest on a row of that batch.
+    if (request.content.deleted) this.#r.store.settle();
     const { record, sequence } = this.local(request.key);
     if (sequence === before || descends(judged.context, record?.context ?? [])) return checked;
     const nowMs = this.#r.clock.nowForExpiryMs(request.session?.newestStamp);

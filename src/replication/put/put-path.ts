@@ -116,12 +116,24 @@ export class PutPath {
     const written = this.#write(put, plan, keptFor, deadlineMs);
     const isWritten = written.status === "written";
     if (isWritten && keptFor === null && this.#maySendBeforeSync(written, plan.route)) {
-      return this.#shared.add({ request, asFallback, deadlineMs, isRetry, plan, written });
+      const early = { request, asFallback, deadlineMs, isRetry, plan, written };
+      return put.judged === undefined ? this.#shared.add(early) : this.#sendAfterCommit(early);
     }
     return this.#sendAfterSync(attempt, plan, written, keptFor);
   }
 
-  /** For a put that SharedWrites has not sent, or cannot finish. */
+  /**
+   * Only the local row makes the rivals of a conditional put fail, so its record stays here while a full disk can still
+   * take that row back. It does not wait for the fsync: a crash that undoes the commit ends the rivals too.
+   */
+  async #sendAfterCommit(put: WrittenAttempt): Promise<PutOutcome> {
+    const { store, deadlines } = this.#r;
+    const ended = await deadlines.until(put.deadlineMs, store.afterCommit(put.written.sequence));
+    if (ended === LATE) return this.#late(put.request, put.plan, true);
+    return await this.#continueAlone(put, null);
+  }
+
+  /** For a put that was not sent together with others, or that SharedWrites cannot finish. */
   #continueAlone(put: WrittenAttempt, sent: Sent | null): Promise<PutOutcome> {
     const { store } = this.#r;
     const { request, plan, written, deadlineMs } = put;

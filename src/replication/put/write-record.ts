@@ -12,7 +12,7 @@ import { type PutPlan, putPlanOf } from "../routing/plan.ts";
 import type { Sent } from "./fan-out.ts";
 import { diskFull, noAcks } from "./put-outcomes.ts";
 import { SharedWrites, type WrittenPut } from "./shared-writes.ts";
-import { spread } from "./spread.ts";
+import { isAlone, spread } from "./spread.ts";
 
 type Outcome = { readonly status: "ok"; readonly acks: AckCounts } | Failure;
 
@@ -49,7 +49,9 @@ export async function writeRecord(
     const isOwner = plan.route.owners.all.includes(r.self);
     const sequence = isOwner ? r.replica.merge(request.key, record, head).sequence : 0;
     const write = { request, plan, written: { record, head, sibling, sequence }, deadlineMs };
-    return await (runs && !hasLargeValue(record) ? runs.add(write) : sendAlone(r, write, null));
+    // As for a put, a nearly full disk commits first, so that it can still refuse the record.
+    const mayShare = runs !== undefined && !hasLargeValue(record) && !(isOwner && r.store.isTight);
+    return await (mayShare ? runs.add(write) : sendAlone(r, write, null));
   } catch (error) {
     return diskFull(r.self, error);
   }
@@ -59,12 +61,16 @@ function planNow(r: Replication, request: RecordWrite["request"]): PutPlan | Fai
   return r.membership.refusesWrites() ? { status: "not-formed" } : putPlanOf(r, request);
 }
 
-/** @throws DiskFullError */
+/** Once the record has left, a full disk only costs this owner's ack. @throws DiskFullError if it has not */
 async function sendAlone(r: Replication, write: RecordWrite, sent: Sent | null): Promise<Outcome> {
   const { request, plan, written, deadlineMs } = write;
-  const durable = written.sequence > 0 && r.store.whenDurable(written.sequence);
-  if (durable && (await r.deadlines.until(deadlineMs, durable)) === LATE) return noAcks(plan, true);
-  const spreading = { keptFor: null, deadlineMs, durable: null, ...(sent && { sent }) };
+  const hasLeft = sent !== null && !isAlone(r, plan.route);
+  if (!hasLeft && written.sequence > 0) {
+    const synced = await r.deadlines.until(deadlineMs, r.store.whenDurable(written.sequence));
+    if (synced === LATE) return noAcks(plan, true);
+  }
+  const durable = hasLeft ? sent.durable : null;
+  const spreading = { keptFor: null, deadlineMs, durable, ...(sent && { sent }) };
   const again = (): PutPlan | Failure => planNow(r, request);
   const { isWon, acks, needed } = await spread(r, request.key, written, plan, again, spreading);
   if (isWon) return { status: "ok", acks };

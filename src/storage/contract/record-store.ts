@@ -178,7 +178,7 @@ export interface RecordStore {
   ): number;
   /**
    * Call before a delete reads the row that it replaces. On a full disk this commits or rolls back the open batch, so
-   * that the delete runs alone in the reserved space.
+   * that the delete runs alone in the reserved space. Nothing that was read before the call may be written after it.
    */
   settle(): void;
   /**
@@ -204,6 +204,8 @@ export interface RecordStore {
   whenMayCommit<Result>(act: () => Result): Promise<Awaited<Result>>;
   /** Resolves at the end of the turn. A caller that sends a row at that point must handle a failed commit. */
   beforeCommit(): Promise<void>;
+  /** Resolves when the write is no longer open: it is rolled back, or committed and perhaps not durable yet. */
+  afterCommit(sequence: number): Promise<void>;
   /** In the open batch, so a full disk may still roll it back. */
   isOpen(sequence: number): boolean;
   isRolledBack(sequence: number): boolean;

@@ -38,7 +38,7 @@ const DURABLE = Promise.resolve();
  *
  * Each write has a sequence, which is *open*, then *committed*, then *durable*. A full disk can roll back only an open
  * one, and a power cut can also undo a committed one. Nothing that depends on a write may leave the node before it is
- * durable, except after `beforeCommit`.
+ * durable, except after `beforeCommit` or `afterCommit`.
  *
  * Only UNSYNCED_COMMITS_MAX commits may wait for an fsync. The next transaction stays open until one is durable. It
  * also stays open during a checkpoint in the background.
@@ -74,6 +74,7 @@ export class CommitBatch {
   #bytes = 0;
   #waiters: PromiseWithResolvers<void> | null = null;
   #ahead: PromiseWithResolvers<void> | null = null;
+  #ended: PromiseWithResolvers<void> | null = null;
   #hasLeft = false;
 
   constructor(options: CommitBatchOptions) {
@@ -199,6 +200,13 @@ export class CommitBatch {
     this.#ahead ??= Promise.withResolvers<void>();
     this.#scheduleEnd();
     return this.#ahead.promise;
+  }
+
+  /** See RecordStore.afterCommit. */
+  afterCommit(sequence: number): Promise<void> {
+    if (!this.isOpen(sequence)) return DURABLE;
+    this.#ended ??= Promise.withResolvers<void>();
+    return this.#ended.promise;
   }
 
   /** See RecordStore.whenAllDurable. */
@@ -490,6 +498,8 @@ export class CommitBatch {
     this.#hasLeft = false;
     this.#ahead?.resolve();
     this.#ahead = null;
+    this.#ended?.resolve();
+    this.#ended = null;
     return waiters;
   }
 }

@@ -6,8 +6,10 @@ import {
   TERM_STEPS,
 } from "../../../src/core/atomic/columns.ts";
 import { ATOMIC_COLD_MS } from "../../../src/core/base/limits.ts";
-import { compileLayout } from "../../../src/core/layout/active-layout.ts";
+import { type ActiveLayout, compileLayout } from "../../../src/core/layout/active-layout.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
+import { promiseHere } from "../../../src/replication/atomic/folded-write.ts";
+import { type Route, routeOf } from "../../../src/replication/routing/route.ts";
 import { AtomicCluster, KEY } from "../../support/atomic-cluster.ts";
 import { fillDisk } from "../../support/replication-cluster.ts";
 
@@ -259,4 +261,17 @@ test("a peer refuses a folded write that is malformed, or arrives twice", async 
   ]) {
     expect(await refusalOf(bad)).toMatchObject({ code: "bad_message" });
   }
+});
+
+// The proposer chooses its term above its row's promise, but a read of the row can fail once.
+test("the proposer does not promise itself a term that it has promised before", async () => {
+  const c = healthy();
+  const r = c.node(0).replication;
+  const key = c.key(KEY);
+  const route = routeOf(r.membership.layout() as ActiveLayout, key) as Route;
+  const promise = (term: number) => c.settle(promiseHere(r, key, route, { term, leftMs: 5_000 }));
+  r.replica.merge(key, promiseRecord(7));
+  expect(await promise(6)).toBeNull();
+  expect(await promise(7)).toBeNull();
+  expect(await promise(8)).toMatchObject({ before: 7, promise: 8 });
 });

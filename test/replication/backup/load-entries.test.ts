@@ -14,6 +14,7 @@ const KEYS = 100;
 function threeOwners(): LargeCluster {
   const cluster = new LargeCluster();
   new RebalancingRing(cluster).give([0, 1, 2]);
+  for (const { store } of cluster.nodes) store.isTight = false;
   return cluster;
 }
 
@@ -48,6 +49,36 @@ test.each([0, 4])("a run through node %d needs a majority, and can be repeated",
   refusing = [cluster.node(2).id];
   expect(await load(cluster, at)).toBe("ok");
   expect(rowsIn(cluster)).toEqual([KEYS, KEYS, 0, 0, 0, 0]);
+});
+
+/** Node 0 finds its disk full at every commit, after the turn's messages have left. */
+function failCommits(cluster: LargeCluster): void {
+  const { store } = cluster.node(0);
+  store.commit = () => cluster.clock.after(0, () => store.rollback());
+}
+
+// It reported a full disk, which means that nothing was stored.
+test("a run that has left goes on at the other owners if its own commit fails", async () => {
+  const cluster = threeOwners();
+  failCommits(cluster);
+  expect(await load(cluster, 0)).toBe("ok");
+  expect(rowsIn(cluster)).toEqual([0, KEYS, KEYS, 0, 0, 0]);
+});
+
+test("a nearly full disk refuses a run before it leaves", async () => {
+  const cluster = threeOwners();
+  failCommits(cluster);
+  cluster.node(0).store.isTight = true;
+  expect(await load(cluster, 0)).toBe("disk-full");
+  expect(rowsIn(cluster)).toEqual([0, 0, 0, 0, 0, 0]);
+});
+
+test("a sole owner does not acknowledge a run whose commit fails", async () => {
+  const cluster = new LargeCluster();
+  new RebalancingRing(cluster).give([0]);
+  cluster.node(0).store.isTight = false;
+  failCommits(cluster);
+  expect(await load(cluster, 0)).toBe("disk-full");
 });
 
 test("owners that take no runs get single writes", async () => {

@@ -74,3 +74,49 @@ describe("a put", () => {
       expect(await cluster.settle(put)).toMatchObject({ status: "ok" });
   });
 });
+
+describe("a conditional put", () => {
+  const CREATE = { ifNoneMatch: { any: true } } as const;
+
+  // The peers acknowledged the first put, while the rollback hid it from the second, whose read was over.
+  test("that a full disk rolls back is stored nowhere, so its rival is the only winner", async () => {
+    const { cluster, coordinator, put, soon } = slowDisk();
+    const [first, second] = [put(CREATE), put(CREATE)];
+    await soon();
+    expect(cluster.nodes.filter(({ store }) => store.rows.size > 0)).toEqual([coordinator]);
+    coordinator.store.rollback();
+    coordinator.store.autoCommit = true;
+    expect(await cluster.settle(first)).toMatchObject({ status: "disk-full" });
+    expect(await cluster.settle(second)).toMatchObject({ status: "ok" });
+  });
+
+  test("is sent once it is committed, and does not wait for the fsync", async () => {
+    const { cluster, coordinator, put } = slowDisk();
+    coordinator.store.afterCommit = () => Promise.resolve();
+    expect(await cluster.settle(put(CREATE))).toMatchObject({ status: "ok" });
+    expect(coordinator.store.isDurable(coordinator.store.lastSequence())).toBe(false);
+  });
+
+  test("is indeterminate if its commit misses the deadline", async () => {
+    const { cluster, put } = slowDisk();
+    expect(await cluster.settle(put(CREATE))).toMatchObject({ indeterminate: true });
+  });
+
+  test("that deletes does not cover a put which its own commit rolls back", async () => {
+    const { cluster, coordinator, put, soon } = slowDisk();
+    const { store } = coordinator;
+    store.isTight = true;
+    store.autoCommit = true;
+    await cluster.settle(put());
+    store.autoCommit = false;
+    const dead = { deleted: true, contentType: "", ifMatch: { any: true } } as const;
+    const deleted = coordinator.coordinator.put(cluster.putRequest("k", "", dead));
+    const refused = put();
+    store.settle = () => store.rollback();
+    await soon();
+    store.commit();
+    expect(await cluster.settle(refused)).toMatchObject({ status: "disk-full" });
+    // The second dot of the first put's epoch. A context with the refused put's dot would force a new epoch.
+    expect(await cluster.settle(deleted)).toMatchObject({ dot: { epoch: 1, counter: 2 } });
+  });
+});

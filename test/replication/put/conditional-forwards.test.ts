@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
+import { DiskFullError } from "../../../src/env/disk.ts";
 import { HintCluster } from "../../support/hint-cluster.ts";
-import type { FakeNode } from "../../support/replication-cluster.ts";
+import { type FakeNode, fillDisk } from "../../support/replication-cluster.ts";
 
 const CREATE = { ifNoneMatch: { any: true }, timeoutMs: 1_000 } as const;
 
@@ -23,4 +24,39 @@ test("a conditional put follows an earlier one until its deadline, though anothe
   await world.putAt(sender, "k", "c", CREATE);
   const forwards = sender.sent.filter(({ kind }) => kind === "forward").map(({ to }) => to);
   expect<unknown>(forwards).toEqual([first, first, second, second]);
+});
+
+/** Three creates race at a node that owns nothing, and forwards them to `nearest`. */
+async function race(prepare: (nearest: FakeNode) => void): Promise<string[]> {
+  const world = new HintCluster();
+  const { owners, others } = world.positions("k");
+  const [nearest, sender] = [owners[0], others[0]] as [FakeNode, FakeNode];
+  Object.assign(sender.replication.membership, {
+    roundTripMs: (node: string) => (node === nearest.id ? 1 : 9),
+  });
+  Object.assign(sender.replication, { region: "elsewhere" });
+  prepare(nearest);
+  // The other owners hear of a put at `nearest` too late for a read to find it.
+  world.also = (from, _to, kind) =>
+    from === nearest.id && kind === "write" ? "refuse" : "deliver";
+  const terms = { ...CREATE, consistency: { level: "one" } } as const;
+  const puts = ["a", "b", "c"].map((value) =>
+    sender.coordinator.put(world.putRequest("k", value, terms)),
+  );
+  return (await world.settle(Promise.all(puts))).map(({ status }) => status).sort();
+}
+
+test("a conditional put that a full owner refuses goes to no other if its rival has fitted there", async () => {
+  const statuses = await race(({ store }) => {
+    const { write } = store;
+    store.write = () => {
+      store.write = write;
+      throw new DiskFullError("full");
+    };
+  });
+  expect(statuses).toEqual(["disk-full", "ok", "precondition-failed"]);
+});
+
+test("conditional puts that a full owner all refuses race on at the next one", async () => {
+  expect(await race(fillDisk)).toEqual(["ok", "precondition-failed", "precondition-failed"]);
 });

@@ -8,10 +8,9 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "duplicates",
     schedule: "late-forward",
     file: "src/replication/put/forward.ts",
-    find: "const response = await sendPut(r, node, request, encode, timeoutMs, group);",
-    replace: `const overdue = new Promise((resolve) => r.env.clock.after(r.peerTimes.overdueMs(node), () => resolve(null)));
-      const response = await Promise.race([sendPut(r, node, request, encode, timeoutMs, group), overdue]);
-      if (response === null) continue;`,
+    find: "outcomeOf(await sendPut(r, node, request, encode, timeoutMs, group), terms);",
+    replace: `await within(clock, r.peerTimes.overdueMs(node), sendPut(r, node, request, encode, timeoutMs, group).then((response) => outcomeOf(response, terms)));
+      if (outcome === undefined) continue;`,
   },
   {
     name: "gray: a forward is resent",

@@ -129,6 +129,19 @@ test("a full disk takes back the open transaction, and not the commit that is be
   expect([store.isDurable(committed), store.isDurable(open)]).toEqual([true, false]);
 });
 
+test.each([0, 1])("afterCommit ends with the open transaction, of which %d fail", async (full) => {
+  const { store, commit, write, disk } = slowStore();
+  const committed = commit("a");
+  const open = write("b", "b");
+  const ends = [committed, open].map(store.afterCommit);
+  await ends[0];
+  expect(await stateOf(ends[1] as Promise<void>)).toBe("waiting");
+  disk.fullCommits = full;
+  store.commitNow();
+  await Promise.all(ends);
+  expect([store.isRolledBack(open), store.isDurable(open)]).toEqual([full === 1, false]);
+});
+
 describe("a meta change", () => {
   const ONE = Uint8Array.of(1);
 
