@@ -174,7 +174,7 @@ function simulatorSteps(size: Size): Step[] {
       needs: [],
       runs: [
         ...PROFILES.map((profile) => {
-          const isCheap = profile.endsWith("smoke") || profile === "channel";
+          const isCheap = profile.endsWith("smoke") || ["channel", "full-disks"].includes(profile);
           const seeds = size(isCheap ? 1_000 : 200, 2);
           // The gate runs the first seeds.
           return campaign(profile, `sim --profile ${profile} --first 1001 --seeds ${seeds}`);

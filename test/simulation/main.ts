@@ -34,6 +34,7 @@ const SMOKE_SEEDS: Partial<Record<Profile, number>> = {
   machines: 6,
   channel: 6,
   transactions: 8,
+  "full-disks": 20,
 };
 const FRESH_SEEDS_MIN = 2;
 /** Results are saved in portions of this size, so an interrupted run with --table loses fewer seeds than this. */

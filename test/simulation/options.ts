@@ -263,6 +263,18 @@ export interface ChannelOptions {
   readonly rivals: number;
 }
 
+/** Commits fail far more often than `diskFullMs` makes them (full-disks/). */
+export interface FullDiskOptions {
+  /** Mean virtual ms until the next commit of some node fails. */
+  readonly failureMs: number;
+  /** The probability that a disk is nearly full for a while after a failed commit. */
+  readonly tightening: number;
+  /** How often conditional puts race at one node, and how often a retry meets other writes of its key. */
+  readonly contests: number;
+  /** Nothing else goes wrong, so a node has no reason to change a key's coordinator during a race. */
+  readonly isCalm: boolean;
+}
+
 export interface SimOptions {
   readonly seed: number;
   /** Storage members; gateways come after them. */
@@ -297,6 +309,7 @@ export interface SimOptions {
   readonly repairBytesPerSecond?: number;
   /** By default an fsync ends in the next turn. */
   readonly syncs?: SyncOptions;
+  readonly fullDisks?: FullDiskOptions;
   /** During the faults: the size of the windows of admission control, and the share of clients that leave. */
   readonly overload?: { readonly limitUnits: number; readonly leaving: number };
   /** Null: no tombstone is reaped during the run. */

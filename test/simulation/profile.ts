@@ -7,6 +7,7 @@
  * `machines` has small worlds whose nodes share machines, which `--machines` adds to any other profile.
  * `channel` has small machines whose members pass requests to each other.
  * `transactions` has worlds like those of `atomic`, whose clients also change and read several keys at once.
+ * `full-disks` has small worlds of each kind of key, in which many commits fail.
  */
 import { drawChannel } from "./channel/draw-channel.ts";
 import { withWrongClocks } from "./clocks/draw-clocks.ts";
@@ -18,6 +19,7 @@ import { drawRing } from "./draw-ring.ts";
 import { drawRingSmoke } from "./draw-ring-smoke.ts";
 import { drawSmoke } from "./draw-smoke.ts";
 import { drawWatch } from "./draw-watch.ts";
+import { drawFullDisks } from "./full-disks/draw-full-disks.ts";
 import { drawSmallMachines, withMachines } from "./machines/draw-machines.ts";
 import type { SimOptions } from "./options.ts";
 import { withOverload } from "./overload.ts";
@@ -37,7 +39,8 @@ export type Profile =
   | "quota"
   | "machines"
   | "channel"
-  | "transactions";
+  | "transactions"
+  | "full-disks";
 
 export const PROFILES = [
   "full",
@@ -53,6 +56,7 @@ export const PROFILES = [
   "machines",
   "channel",
   "transactions",
+  "full-disks",
 ] as const satisfies readonly Profile[];
 
 const BACKUPS = 24;
@@ -103,6 +107,7 @@ function drawProfile(seed: number, profile: Profile): SimOptions {
   }
   if (profile === "atomic") return drawKinds(seed);
   if (profile === "transactions") return drawTransactions(seed);
+  if (profile === "full-disks") return drawFullDisks(seed);
   if (profile === "watch") return drawWatch(seed);
   if (profile === "expiry") return drawExpiry(seed);
   if (profile === "quota") return drawQuota(seed);

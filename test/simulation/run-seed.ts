@@ -13,6 +13,7 @@ import { withCheckpointWorkers } from "./faults/checkpoint-faults.ts";
 import { Faults } from "./faults/faults.ts";
 import { withSyncs } from "./faults/slow-disks.ts";
 import { formCluster } from "./forming.ts";
+import { keptCalm } from "./full-disks/draw-full-disks.ts";
 import { withGrayFaults } from "./gray/draw-gray.ts";
 import { checkLatency } from "./gray/latency-trial.ts";
 import { converge, heal, strictOperationsSucceed } from "./healing.ts";
@@ -53,7 +54,7 @@ export async function runSeed(
   keepTrace = false,
 ): Promise<SeedResult> {
   const drawn = drawWorld(seed, variant);
-  const options = withGrayFaults(withCheckpointWorkers(withSyncs(withLateness(drawn))));
+  const options = keptCalm(withGrayFaults(withCheckpointWorkers(withSyncs(withLateness(drawn)))));
   const world = new World(options, hasher, keepTrace);
   try {
     await run(world);

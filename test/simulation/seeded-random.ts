@@ -73,6 +73,9 @@ const SALTS = {
   "local sockets": 0x766a0abb,
   "faults of the local channel": 0x81c2c92f,
   rivals: 0x92722c85,
+  "options of full disks": 0xa2bfe8a1,
+  "failing commits": 0xa81a664b,
+  contests: 0xc24b8b71,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

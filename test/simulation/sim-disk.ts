@@ -54,6 +54,8 @@ export class SimDisk {
   fullCommits = 0;
   /** All commits fail with a full disk. */
   full = false;
+  /** Called when a commit fails because the disk is full. */
+  onFull: () => void = () => undefined;
   /** The disk reports that it is nearly full, so that each delete is committed alone. */
   isTight = false;
   /** A checkpoint is due after this many commits. */
@@ -440,6 +442,7 @@ export class SimDisk {
     this.checkpoint.forbid("a commit is made");
     if (this.full || this.fullCommits > 0) {
       this.fullCommits = Math.max(0, this.fullCommits - 1);
+      this.onFull();
       throw new DiskFullError("the simulated disk is full");
     }
     // After a power cut the next start would take so many torn commits for damage.

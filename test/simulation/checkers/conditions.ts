@@ -1,6 +1,6 @@
 /**
- * Checks that a conditional write replaces only the values that its condition names
- * (docs/guides/conditional-writes.md). The coordinator reads on the client's behalf, so the new record's context shows
+ * Checks that a race at one node has one winner, and that a conditional write replaces only the values that its
+ * condition names (docs/guides/conditional-writes.md). The coordinator reads on the client's behalf, so the new record's context shows
  * what the write replaced.
  */
 import type { Op } from "../history.ts";
@@ -36,6 +36,30 @@ export function judgeReplaced(
       `op ${op.id} of ${key.name} (${op.condition} ${op.matched.join(" ")}) replaced op ${other.id}, which its condition does not name`,
     );
   }
+}
+
+/**
+ * Two puts with the same condition were sent to one node, and both are acknowledged. That is right if one has seen the
+ * other, as after a delete between them. `mayHaveFailed`: a coordinator may have crashed, or seemed unresponsive. A full
+ * disk is no such failure.
+ */
+export function judgeWinners(
+  report: Report,
+  key: KeyState,
+  [first, second]: readonly [Op, Op],
+  mayHaveFailed: boolean,
+): void {
+  if (first.past?.has(second.id) === true || second.past?.has(first.id) === true) return;
+  const [one, other] = [first, second].map(({ id }) => key.mintsOf.get(id)?.[0]);
+  // An acknowledged write without a dot is reported as lost.
+  if (one === undefined || other === undefined) return;
+  const isSameOwner =
+    one.node === other.node && one.start === other.start && key.owners.includes(one.node);
+  if (mayHaveFailed && !isSameOwner) return;
+  report(
+    "one-winner",
+    `ops ${first.id} and ${second.id} of ${key.name} both won at node ${first.node}, coordinated by ${one.node} and ${other.node}`,
+  );
 }
 
 /**

@@ -15,6 +15,7 @@ import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
 import { FOLDED_SCHEDULES } from "./folded.ts";
 import { FREEING_SCHEDULES } from "./freeing.ts";
+import { FULL_DISK_SCHEDULES } from "./full-disks.ts";
 import { GRAY_SCHEDULES } from "./gray.ts";
 import { INCREMENT_SCHEDULES } from "./increments.ts";
 import { LEAVING_SCHEDULES } from "./leaving.ts";
@@ -51,6 +52,7 @@ export const SCHEDULES = [
   ...ROLLBACK_SCHEDULES,
   ...RESTART_WAIT_SCHEDULES,
   ...SYNC_SCHEDULES,
+  ...FULL_DISK_SCHEDULES,
   ...CHECKPOINT_SCHEDULES,
   ...SLICE_SCHEDULES,
   ...LIST_SCHEDULES,

@@ -187,7 +187,7 @@ export class Stage {
     nodes: readonly [number, ...number[]],
     query = STRICT_READ,
     kind: "put" | "delete" = "put",
-    fields: Partial<Pick<WriteCall, "key" | "ttlSeconds" | "condition" | "bytes" | "repeats">> = {},
+    fields: Partial<Omit<WriteCall, "kind" | "node" | "client" | "terms" | "onResponse">> = {},
   ): () => Promise<boolean> {
     const call = { kind, key: this.key, node: nodes[0], known: null, terms: this.#termsOf(query) };
     this.#reached = nodes;

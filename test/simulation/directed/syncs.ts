@@ -13,7 +13,7 @@ const pollsOfA: Match = ({ kind, to, response }) =>
   kind === "changes" && to === A && response === null;
 
 /** Waits until the disk is idle, so that the next write is the commit whose fsync hangs. */
-async function hang(stage: Stage, index: number): Promise<void> {
+export async function hang(stage: Stage, index: number): Promise<void> {
   // The scrub stores its first time after some seconds.
   await stage.allow(undefined, 15_000);
   stage.world.node(index).heldSyncs = [];

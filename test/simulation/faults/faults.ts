@@ -1,4 +1,5 @@
 /** Injects faults during the fault phase, as the seed decides and the fault atlas allows. */
+import { failCommits } from "../full-disks/failing-commits.ts";
 import { Operator } from "../ring/operator.ts";
 import { StepCuts } from "../ring/step-cuts.ts";
 import type { Workload } from "../workload/workload.ts";
@@ -52,6 +53,7 @@ export class Faults {
     kit.repeat(faults.clockJumpMs, () => jumpClock(kit));
     wrongClocks(kit);
     slowDisks(kit);
+    failCommits(kit);
     checkpointFaults(kit);
     this.#machines.start();
     channelFaults(kit);
@@ -76,6 +78,7 @@ export class Faults {
     for (const one of nodes) {
       one.disk.fullCommits = 0;
       one.disk.full = false;
+      one.disk.isTight = false;
       one.disk.checkpoint.fault = null;
       one.slowSyncMs = 0;
       one.valueFiles.full = false;

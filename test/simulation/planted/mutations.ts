@@ -8,6 +8,7 @@ import { DEAD_KEY_MUTATIONS } from "./mutations-dead-keys.ts";
 import { FOLDED_MUTATIONS } from "./mutations-folded.ts";
 import { FOUNDING_MUTATIONS } from "./mutations-founding.ts";
 import { FREEING_MUTATIONS } from "./mutations-freeing.ts";
+import { FULL_DISK_MUTATIONS } from "./mutations-full-disks.ts";
 import { GRAY_MUTATIONS } from "./mutations-gray.ts";
 import { LIST_MUTATIONS } from "./mutations-lists.ts";
 import { MACHINE_MUTATIONS } from "./mutations-machines.ts";
@@ -219,6 +220,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESTART_MUTATIONS,
   ...FOUNDING_MUTATIONS,
   ...SYNC_MUTATIONS,
+  ...FULL_DISK_MUTATIONS,
   ...CHECKPOINT_MUTATIONS,
   ...RESPONSE_MUTATIONS,
   ...LIST_MUTATIONS,

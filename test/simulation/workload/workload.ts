@@ -1,5 +1,6 @@
 /** The clients. They get, put with and without a context, delete, list and send batches, at random nodes. */
 
+import { scheduleContests } from "../full-disks/contests.ts";
 import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
 import { KindClients } from "../kinds/kind-clients.ts";
@@ -90,6 +91,7 @@ export class Workload {
     const { options, clock } = this.#world;
     scheduleRaces(this.#desk, durationMs);
     scheduleRivals(this.#desk, durationMs);
+    scheduleContests(this.#desk, durationMs);
     const periods = options.reaping === null ? 1 : PERIODS;
     const periodMs = durationMs / periods;
     const activeMs = periods === 1 ? periodMs : periodMs * ACTIVE_SHARE;

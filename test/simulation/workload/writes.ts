@@ -30,6 +30,8 @@ export interface WriteCall {
   readonly matched?: readonly number[];
   /** Has an Idempotency-Key, and is sent again until the outcome is known. */
   readonly repeats?: boolean;
+  /** The first response is lost. Receives a function that retries at the same node. REQUIRES: `repeats`. */
+  readonly onLost?: (retry: () => void) => void;
   /** Drawn, unless given. */
   readonly terms?: Terms;
   /** Never give the value a TTL. */
@@ -83,6 +85,11 @@ export function write(desk: Desk, call: WriteCall): void {
         const reply = keyResponseOf(response, body, false, (token) => desk.readToken(key, token));
         desk.checkDurable(key, reply, `the response to op ${op.id}`);
         return () => {
+          if (call.onLost !== undefined && op.repeats === 0) {
+            op.repeats++;
+            call.onLost(() => (world.node(at).alive ? send(at) : desk.calls.giveUp([op])));
+            return;
+          }
           const isRetried = isUnknown(reply) && repeats && again();
           if (isRetried) return;
           writeDone(desk, op, key, call.client, session, reply);

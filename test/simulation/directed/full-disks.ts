@@ -1,0 +1,42 @@
+/** Schedules in which a full disk rolls back a row that another write of its key has relied on. */
+import { CALM } from "../draw-ring.ts";
+import { STRICT_READ } from "../terms.ts";
+import { A, B, C, type Schedule } from "./schedule.ts";
+import { hang, release } from "./syncs.ts";
+
+const CREATE = { condition: { name: "if-none-match", value: "*" } };
+
+export const FULL_DISK_SCHEDULES = [
+  {
+    // A retry reads an uncommitted put at A, and a tombstone at B. So it is committed alone, after the put has failed.
+    name: "retry-beside-refused-put",
+    owners: [A, B, C],
+    world: { faults: { ...CALM, diskFullMs: 1 } },
+    async play(stage) {
+      const { disk } = stage.world.node(A);
+      const retries: (() => void)[] = [];
+      const onLost = (retry: () => void): void => void retries.push(retry);
+      const retried = stage.beginWrite([A, C], STRICT_READ, "put", {
+        ...CREATE,
+        repeats: true,
+        onLost,
+      });
+      await stage.until("the first response is lost", () => retries.length > 0);
+      await stage.write([B, C], STRICT_READ, "delete");
+      await hang(stage, A);
+      disk.isTight = true;
+      // The fsync of the first put keeps the transaction of the second open.
+      stage.beginWrite([A]);
+      await stage.allow(undefined, 1);
+      const refused = stage.beginWrite([A]);
+      await stage.allow(undefined, 1);
+      disk.fullCommits = 1;
+      for (const retry of retries) retry();
+      await stage.until("the commit fails", () => disk.fullCommits === 0);
+      stage.letWritesReach([A, B, C]);
+      release(stage, A);
+      await retried();
+      if (await refused()) throw new Error("The put did not share the failed commit");
+    },
+  },
+] as const satisfies readonly Schedule[];

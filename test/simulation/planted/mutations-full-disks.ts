@@ -1,0 +1,34 @@
+/** Bugs that rely on a write which a full disk can still refuse. */
+import type { Mutation } from "./mutation.ts";
+
+export const FULL_DISK_MUTATIONS: readonly Mutation[] = [
+  {
+    name: "full disk: a conditional put is sent before its commit",
+    rule: "A race at one node has one winner",
+    checker: "one-winner",
+    profile: "full-disks",
+    file: "src/replication/put/put-path.ts",
+    find: "put.judged === undefined ? this.#shared.add(early) : this.#sendAfterCommit(early)",
+    replace: "this.#shared.add(early)",
+    seed: 7,
+  },
+  {
+    name: "full disk: a refused conditional put goes to the next owner ahead of its rivals",
+    rule: "A race at one node has one winner",
+    checker: "one-winner",
+    profile: "full-disks",
+    file: "src/replication/put/conditional-forwards.ts",
+    find: "return this.#race.underWay > 0 && nodes.has(this.#race.node);",
+    replace: "return false;",
+    seed: 106,
+  },
+  {
+    name: "full disk: a retry writes what it read before a rollback",
+    rule: "A refused put is stored nowhere",
+    checker: "honest-responses",
+    schedule: "retry-beside-refused-put",
+    file: "src/replication/replica/replica.ts",
+    find: "this.#mergeIntoRow(put.key, record)",
+    replace: "this.merge(put.key, record)",
+  },
+];
