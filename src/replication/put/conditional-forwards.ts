@@ -36,8 +36,8 @@ export class ConditionalForwards {
   }
 
   /**
-   * Holds until the put's deadline, not its response: at a low consistency level, the other owners get it later. Returns
-   * null for a put without a condition.
+   * Holds until the put's deadline, not its response: at a low consistency level, the other owners get it later.
+   * Returns null for a put without a condition.
    */
   note(request: PutRequest, node: NodeId, deadlineMs: number): ConditionalForward | null {
     if (!isConditional(request)) return null;
