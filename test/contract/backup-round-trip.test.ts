@@ -161,6 +161,15 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       expect(await expectAllServed(backup)).toContain("large body");
     });
 
+    test("restores a database in which the name of an index has a flipped bit", async () => {
+      const backup = await backUpDamaged((file) => {
+        const bytes = readFileSync(file);
+        bytes.write("R", bytes.indexOf("indexrecord_place") + "index".length);
+        writeFileSync(file, bytes);
+      });
+      expect(await expectAllServed(backup)).toContain("index");
+    });
+
     test("restores a database whose header forbids writes", async () => {
       const backup = await backUpDamaged((file) =>
         writeFileSync(file, readFileSync(file).fill(6, 18, 19)),

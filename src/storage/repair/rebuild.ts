@@ -20,6 +20,11 @@ export function structureFault(database: SqliteDatabase): string | null {
   // As the node's connection, which would otherwise fail on pages that this one accepts.
   database.exec("PRAGMA cell_size_check=ON");
   if (formatByTables(database) === null) return "the definitions of its tables are damaged";
+  // SQLite ignores the case of a name, but restored-tables.ts looks up an index's definition by it.
+  const index = database.prepare("SELECT 1 FROM sqlite_schema WHERE type = 'index' AND name = ?");
+  if (TABLES_WITH_BODIES.some((table) => index.get(`${table}_place`) === undefined)) {
+    return "the definition of an index is damaged";
+  }
   const fault = String(database.prepare("PRAGMA quick_check(1)").get()?.["quick_check"]);
   if (fault !== "ok") return fault.replace(/^\*\*\*.*\n/, "").replaceAll("\n", " ");
   // No checksum covers this column, and a restored row finds its body by it.
