@@ -83,7 +83,7 @@ export interface Files {
    * Restricts a world-readable file or directory to its owner. Skips one that is shared with a group or is not ours.
    */
   closeToOthers(path: string): void;
-  /** Hex SHA-256 of a file of any size, without blocking the event loop. `proceed` is called periodically, and may throw. */
+  /** Hex SHA-256 of a file of any size, without blocking the event loop. It awaits `proceed` periodically. */
   sha256(path: string, proceed?: () => Promise<void>): Promise<string>;
   /** Copies (0600) a file of any size without blocking. The bytes are durable; the name is after `syncDirectory`. */
   copy(from: string, to: string): Promise<void>;

@@ -64,7 +64,7 @@ export interface SqliteDatabase {
   /**
    * Writes a copy of the database as of its newest commit to a new path, without blocking. The connection may be used
    * meanwhile, and closing it fails the copy. REQUIRES: a file that no other connection changes. If this one writes, it
-   * has `journal_mode=WAL` and `wal_autocheckpoint=0`. `proceed` is awaited before each MiB, and its error ends the copy.
+   * has `journal_mode=WAL` and `wal_autocheckpoint=0`. `proceed` is awaited before each MiB, and may throw.
    * @throws SqliteError, after which the file at `path` is unusable.
    */
   backupTo(path: string, proceed?: () => Promise<void>): Promise<void>;
