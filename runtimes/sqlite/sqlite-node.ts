@@ -16,16 +16,29 @@ const EMPTY_BLOB = new Uint8Array(new ArrayBuffer(1), 0, 0);
  * @throws Error where the runtime has no node:sqlite (Node before 22.5).
  */
 export async function loadNodeSqlite({ ownsProcess }: DriverOptions = {}): Promise<SqliteDriver> {
-  const { DatabaseSync } = await import("node:sqlite").catch((cause: unknown) => {
+  const library = loadWithoutWarning();
+  if (library === undefined) {
     throw new Error(
       `Cannot load node:sqlite on Node ${process.versions.node}: Gyre needs Node 22.13 or newer.`,
-      { cause },
     );
-  });
+  }
+  const { DatabaseSync } = library;
   const open = (path: string, readOnly = false): LibraryDatabase =>
     wrap(new DatabaseSync(path, { readOnly }));
   const sharing = { openUri: open, library: { kind: "node:sqlite" } } as const;
   return createDriver("node:sqlite", open, ownsProcess ? sharing : undefined);
+}
+
+/** Node 22 warns that the module is experimental, in plain text among a command's output or a node's JSON lines. */
+function loadWithoutWarning(): typeof import("node:sqlite") | undefined {
+  const { emitWarning } = process;
+  // Loading is synchronous, so no other warning is lost.
+  process.emitWarning = () => undefined;
+  try {
+    return process.getBuiltinModule?.("node:sqlite");
+  } finally {
+    process.emitWarning = emitWarning;
+  }
 }
 
 function wrap(database: DatabaseSync): LibraryDatabase {

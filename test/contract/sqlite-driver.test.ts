@@ -1,7 +1,9 @@
 /** The contract of SqliteDriver (src/env/sqlite.ts), where the libraries behind it differ. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import process from "node:process";
 import {
   IN_MEMORY,
   type SqliteDatabase,
@@ -10,6 +12,7 @@ import {
 } from "../../src/env/sqlite.ts";
 import { pragmaNumber } from "../../src/storage/tables/schema.ts";
 import {
+  RUNTIME,
   sqliteDrivers,
   type TemporaryDirectory,
   temporaryDirectory,
@@ -53,6 +56,17 @@ const VALUES: [string, SqlValue][] = [
   ["the smallest safe integer", Number.MIN_SAFE_INTEGER],
   ["a fraction", 0.1],
 ];
+
+test("loading the drivers prints no warning about SQLite", () => {
+  const support = new URL("../support/sqlite-drivers.ts", import.meta.url).href;
+  const script = `import(${JSON.stringify(support)}).then((each) => each.sqliteDrivers())`;
+  // The gate hides experimental warnings on the oldest Node, which has one for stripping types too.
+  const options = process.env["NODE_OPTIONS"]?.replace("--disable-warning=ExperimentalWarning", "");
+  const env = { ...process.env, NODE_OPTIONS: options ?? "" };
+  const args = [RUNTIME === "deno" ? "eval" : "--eval", script];
+  const { status, stderr } = spawnSync(process.execPath, args, { env, encoding: "utf8" });
+  expect([status, stderr.match(/.*sqlite.*/gi)]).toEqual([0, null]);
+});
 
 for (const driver of await sqliteDrivers()) {
   describe(driver.name, () => {
