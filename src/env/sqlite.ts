@@ -8,7 +8,7 @@ export type SqlRow = Readonly<Record<string, SqlValue>>;
 /**
  * REQUIRES: one statement that SQLite 3.47 accepts without optional features, such as `dbstat` or the math functions.
  * Each plain `?` gets a value, and `get` and `all` are only for a statement that returns columns. A number may be bound
- * as INTEGER or as REAL, so cast it before a division.
+ * as INTEGER or as REAL, so cast it before a division. Most libraries ignore `journal_mode=OFF` and `writable_schema`.
  */
 export interface SqliteStatement {
   run(...values: SqlValue[]): void;

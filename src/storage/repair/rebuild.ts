@@ -36,7 +36,7 @@ export function structureFault(database: SqliteDatabase): string | null {
 }
 
 /**
- * Fills a new, empty database with the rows of the file `from`. It writes no journal and syncs nothing, so the result
+ * Fills a new, empty database with the rows of the file `from`. It syncs nothing and commits in steps, so the result
  * is unusable after an error or a crash. The caller must verify the rows. REQUIRES: `from` has no restored rows, and
  * no other connection. @throws SqliteError
  */
@@ -44,7 +44,6 @@ export function copyRows(database: SqliteDatabase, from: string): void {
   database.exec(`PRAGMA locking_mode=EXCLUSIVE;
     PRAGMA page_size=${PAGE_BYTES};
     PRAGMA auto_vacuum=INCREMENTAL;
-    PRAGMA journal_mode=OFF;
     PRAGMA synchronous=OFF`);
   migrate(database, false);
   database.prepare(`ATTACH ? AS ${OLD}`).run(from);
