@@ -17,6 +17,7 @@ import { freePorts } from "../harness/ports.ts";
 import { ask } from "../harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 import { ServeNode } from "../harness/serve-node.ts";
+import { E2E_NODE } from "../harness/supported-nodes.ts";
 
 setDefaultTimeout(120_000);
 
@@ -118,6 +119,7 @@ describe("a data directory", () => {
     expect(warnings.filter((event) => event["event"] !== "process-stalled")).toMatchObject([
       { event: "unknown-variable", name: "GYRE_REGOIN", didYouMean: "GYRE_REGION" },
       { event: "doubtful-path" },
+      ...(E2E_NODE === "oldest" ? [{ event: "sqlite-version-old" }] : []),
     ]);
     const listening = events.find((event) => event["event"] === "node-listening");
     expect(listening).toMatchObject({ data: `${data}\r`, starts: 2 });
