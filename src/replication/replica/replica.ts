@@ -161,25 +161,19 @@ export class Replica {
   /**
    * Merges a peer's record: commutative, idempotent, never refused. Returns the sequence that must be durable before
    * the ack. REQUIRES: the values are kept, so they are not views of a larger buffer; `incomingHead` is the record's
-   * head; the record contains no row of the open commit batch, which this call may roll back and then write anyway.
+   * head.
+   *
+   * `mayBeUncommitted`: the record may contain a put of the open commit batch. If that put is refused, this write must
+   * fail with it. So the batch is not settled first, which could roll the put back and then store it all the same.
    */
   merge(
     key: Key,
     incoming: CausalRecord,
     incomingHead?: Uint8Array,
     needsReserve = false,
+    mayBeUncommitted = false,
   ): { readonly sequence: number; readonly changed: boolean } {
-    if (hasTombstone(incoming)) this.#store.settle();
-    return this.#mergeIntoRow(key, incoming, incomingHead, needsReserve);
-  }
-
-  /** Fails together with the open commit batch, so `incoming` may contain rows of that batch. */
-  #mergeIntoRow(
-    key: Key,
-    incoming: CausalRecord,
-    incomingHead?: Uint8Array,
-    needsReserve = false,
-  ): ReturnType<Replica["merge"]> {
+    if (!mayBeUncommitted && hasTombstone(incoming)) this.#store.settle();
     const stored = this.#store.read(key);
     this.#clock.observe(newestStamp(incoming));
     const local = stored.state === "record" ? stored.record : withRemains(incoming, stored.remains);
@@ -263,10 +257,10 @@ export class Replica {
     const { bodyDigest, deleted } = put.content;
     const isSame = first.bodyDigest === bodyDigest && isDelete(first) === deleted;
     if (!isSame) return { status: "idempotency-mismatch" };
-    // The record may contain an uncommitted put. If that is refused, this write must fail with it.
+    const mayBeUncommitted = true;
     const kept =
       fallbackFor === null
-        ? this.#mergeIntoRow(put.key, record).sequence
+        ? this.merge(put.key, record, undefined, false, mayBeUncommitted).sequence
         : this.#keepAgain(
             put.key,
             record,

@@ -28,7 +28,7 @@ export const FULL_DISK_MUTATIONS: readonly Mutation[] = [
     checker: "honest-responses",
     schedule: "retry-beside-refused-put",
     file: "src/replication/replica/replica.ts",
-    find: "this.#mergeIntoRow(put.key, record)",
-    replace: "this.merge(put.key, record)",
+    find: "const mayBeUncommitted = true;",
+    replace: "const mayBeUncommitted = false;",
   },
 ];
