@@ -45,6 +45,8 @@ export async function narrowListsStayAvailable(world: World, workload: Workload)
   }
   // With a short timeout, jitter alone could let the gets succeed and the list fail (ring-smoke seed 1088).
   network.isSteady = true;
+  // So could a read that hangs at one of the owners that are left (full-disks seed 511).
+  world.mayDisksHang = false;
   // The failure detector may or may not have noticed.
   await world.clock.run(world.nowMs + random.pick([0, 0, 0, 1_000, 8_000]));
   if (!(await getWorks(world, workload, key, node))) return;

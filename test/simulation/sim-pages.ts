@@ -13,6 +13,7 @@ const CRAWLING_PAGES_MAX = 16;
 interface DiskWorld {
   readonly hasSlowDisks: boolean;
   readonly mayDisksCrawl: boolean;
+  readonly mayDisksHang: boolean;
   count(what: string): void;
 }
 
@@ -27,7 +28,7 @@ export function simPages(clock: Clock, random: SeededRandom, world: DiskWorld): 
   };
   const read = async (): Promise<void> => {
     world.count("read-ahead");
-    if (random.chance(CHANCE.hangs)) await new Promise(() => undefined);
+    if (random.chance(CHANCE.hangs) && world.mayDisksHang) await new Promise(() => undefined);
     if (phase.isCrawling) {
       const count = random.between(0, CRAWLING_PAGES_MAX);
       for (let page = 0; page < count && world.mayDisksCrawl; page++)

@@ -65,6 +65,8 @@ export class World {
   hasSlowDisks = false;
   /** Their reads may then be too slow for a request. */
   mayDisksCrawl = false;
+  /** A read may never end, also after healing. */
+  mayDisksHang = true;
   readonly clock = new VirtualClock({ isSealed: true });
   readonly trace: Trace;
   readonly nodes: readonly SimNode[];
