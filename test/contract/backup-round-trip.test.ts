@@ -107,6 +107,9 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       const data = `${backup}-restored`;
       const { repaired } = await restoreData(world, { backup, data, wholeCluster: true });
       expect(contentsOf(backup)).toEqual(before);
+      expect(world.files.list(data).filter((name) => name.startsWith("gyre.db"))).toEqual([
+        "gyre.db",
+      ]);
       const node = await SingleNode.start(driver, data);
       try {
         expect(node.errors).toEqual([]);
