@@ -8,6 +8,7 @@ import { machineBackups } from "../../../src/machine/monitor/machine-monitor.ts"
 import { writeMachine } from "../../../src/offline/machine-directory.ts";
 import { stopIfSpaceIsNeeded } from "../../../src/storage/directory/backup-space.ts";
 import { contentsOf, openTestDirectory } from "../../support/data-directories.ts";
+import { SingleNode } from "../../support/every-sort-of-row.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { writeLarge } from "../../support/large-rows.ts";
 import { systemDriver, temporaryDirectory } from "../../support/sqlite-drivers.ts";
@@ -131,6 +132,15 @@ describe("an unfinished backup", () => {
     expect(readdirSync(backups)).toEqual(["backup-0"]);
     expect(contentsOf(join(backups, "backup-0"))).toEqual(complete);
     expect(events()).toEqual(["unfinished-backup-removed"]);
+  });
+
+  test("is removed when its node starts", async () => {
+    await open(crashing).backUp();
+    opened?.close();
+    const node = await SingleNode.start(driver, path);
+    while (system.exists(join(backups, "backup-1"))) await new Promise(setImmediate);
+    await node.stop();
+    expect(readdirSync(backups)).toEqual(["backup-0"]);
   });
 
   test("is removed before the next backup", async () => {
