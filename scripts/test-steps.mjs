@@ -96,6 +96,8 @@ export const STEPS = {
   "e2e-rest": {
     ...endToEnd("e2e-rest", (path) => !isDev(path) && !isEdge(path) && !isAlone(path)),
     ...BUNDLED,
+    // Beforehand, because files that run side by side must not install into the same folder.
+    install: () => Promise.all([ensureNode("oldest"), ensureNode("newest")]),
   },
 };
 
