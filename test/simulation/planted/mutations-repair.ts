@@ -14,14 +14,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/list/scan-local.ts",
     find: "rows.push(...read);",
     replace: "rows.push(...read.filter((row) => row.head !== null));",
-    seed: 140,
+    seed: 4,
   },
   {
     name: "the next page of a list skips a key",
     file: "src/service/list.ts",
     find: "start.set(lastKey);",
     replace: "start.set(lastKey);\n  start[lastKey.length - 1] = (lastKey.at(-1) ?? 0) + 1;",
-    seed: 43,
+    seed: 38,
   },
   {
     name: "a value with a TTL vanishes at once",

@@ -160,6 +160,6 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     file: BATCH,
     find: "while (!this.mayCommitAlone) await this.#syncs.whenProgress();",
     replace: "",
-    seed: 30,
+    seed: 20,
   },
 ];

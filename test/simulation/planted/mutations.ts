@@ -92,7 +92,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: "src/storage/actor.ts",
     find: "this.#firstEpoch = this.#epoch + 1;",
     replace: "this.#firstEpoch = 0;",
-    seed: 26,
+    seed: 32,
   },
   {
     name: "reads before the commit",
@@ -160,14 +160,14 @@ export const MUTATIONS: readonly Mutation[] = [
     file: "src/replication/replica/rebuild-state.ts",
     find: "needed: Math.min(others.length, blockOf(present.length)) };",
     replace: "needed: Math.min(others.length, blockOf(present.length) - 1) };",
-    seed: 20,
+    seed: 8,
   },
   {
     name: "an unreadable row reports absent, and counts",
     file: "src/storage/rows/row-reader.ts",
     find: "return UNKNOWN;",
     replace: "return ABSENT;",
-    seed: 19,
+    seed: 8,
   },
   {
     name: "a row written over an unreadable one counts at once",
