@@ -31,6 +31,8 @@ import { type DatabaseFigures, type Finding, verifyDatabase } from "./verify-dat
 
 const DATABASE_FILE = "gyre.db";
 const SECRET_FILE = "secret";
+/** Reading rows back takes no space, and a check after each slice would slow it. */
+const SLICES_PER_SPACE_CHECK = 16;
 /** Names the maker of a backup until its manifest is written (backups-directory.ts). */
 export const UNFINISHED_FILE = "unfinished";
 
@@ -194,6 +196,7 @@ async function readBack(
 ): Promise<DatabaseFigures> {
   const { hasher, data } = parts;
   const faults: Finding[] = [];
+  let slices = 0;
   let figures: DatabaseFigures | null = null;
   try {
     figures = await readingAsync(parts, copy, (database) =>
@@ -204,7 +207,7 @@ async function readBack(
           if (finding.kind === "damage") faults.push(finding);
         },
         onProgress: async (rowsDone, rowsTotal) => {
-          await stopIfSpaceIsNeeded(parts, data);
+          if (slices++ % SLICES_PER_SPACE_CHECK === 0) await stopIfSpaceIsNeeded(parts, data);
           await parts.onProgress(rowsDone, rowsTotal);
         },
         onSideRow: (sideTable) => {
