@@ -23,7 +23,7 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
   {
     name: "channel: a passed write without a response is run again",
     checker: "counter-totals",
-    seed: 6,
+    seed: 29,
     profile: "channel",
     file: "src/http/machine/pass-requests.ts",
     find: "else if (sent && !isRead(req)) resolve(this.#unknownOutcome(req));",
@@ -41,7 +41,7 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
   {
     name: "channel: a call that its connection has lost counts as not sent",
     checker: "linearizable",
-    seed: 3,
+    seed: 71,
     profile: "channel",
     file: "src/machine/channel/link.ts",
     find: "writes < this.#writes",

@@ -76,14 +76,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/put/fan-out.ts",
     find: "if (!this.#plan.sloppy || !this.#mayAskFallbacks()) return;",
     replace: "if (!this.#mayAskFallbacks()) return;",
-    seed: 2,
+    seed: 4,
   },
   {
     name: "an empty response from a fallback counts",
     file: "src/replication/get/local-read.ts",
     find: "const response: ReadResponse = { record, counts: record !== null };",
     replace: "const response: ReadResponse = { record, counts: true };",
-    seed: 4,
+    seed: 8,
   },
   {
     name: "a fallback acknowledges before its commit",
@@ -113,7 +113,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/handoff/handoff.ts",
     find: "if (!delivery.custodyEnded) continue;",
     replace: "if (!delivery.custodyEnded && !this.#mayAbandon(hint)) continue;",
-    seed: 15,
+    seed: 63,
   },
   {
     name: "hints are never handed off",
@@ -127,14 +127,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/get/read-round.ts",
     find: "if (minimum === null) return true;\n    const nowMs",
     replace: "if (minimum !== undefined) return true;\n    const nowMs",
-    seed: 5,
+    seed: 6,
   },
   {
     name: "a session forgets what it had read when it writes",
     file: "src/core/records/session.ts",
     find: "if (!isOfKey || !descends(dots, entry.dots)) others.push(entry);",
     replace: "if (!isOfKey) others.push(entry);",
-    seed: 5,
+    seed: 6,
   },
   {
     name: "a session remembers nothing of what it reads",
@@ -240,7 +240,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     find: ": receiptOr(target.deferred, request, (one) => parts.store.put(one)));",
     replace:
       ': receiptOr(target.deferred, request, (one) => parts.store.put(one)));\n    if (done.status !== "ok") return this.#finish({ kind: "written", target, deleted: true, done: { context: null } });',
-    seed: 5,
+    seed: 10,
   },
   {
     name: "a write above a quota is refused without checking its receipt",
@@ -248,7 +248,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     find: "if (retry === undefined) return false;",
     replace: "return false;",
     profile: "quota",
-    seed: 10,
+    seed: 16,
   },
   {
     name: "a quota's refusal of a retry denies that the put was stored",

@@ -48,14 +48,14 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     file: "src/service/stale-cache.ts",
     find: "nowMs - entry.beganMs < staleMs &&",
     replace: "Math.floor((nowMs - entry.beganMs) / 1000) * 1000 < staleMs &&",
-    seed: 4,
+    seed: 42,
   },
   {
     name: "regional reads: a write leaves its key in the cache",
     file: "src/service/outcomes.ts",
     find: "key has changed.\n  staleCache.evict(target.key);",
     replace: "key has changed.",
-    seed: 15,
+    seed: 21,
   },
   {
     name: "regional reads: a list at `one` shows deleted and expired keys",

@@ -99,7 +99,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: "src/replication/get/local-read.ts",
     find: "holdsApart: true };\n  if (r.store.isDurable(sequence)) return response;",
     replace: "holdsApart: true };\n  if (sequence >= 0) return response;",
-    seed: 2,
+    seed: 5,
   },
   {
     name: "a replica acknowledges before its commit",
@@ -153,7 +153,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: "src/replication/replica/rebuild-state.ts",
     find: "= parts.forgotten || ",
     replace: "= ",
-    seed: 15,
+    seed: 7,
   },
   {
     name: "a rebuild ends after the first other owner",
