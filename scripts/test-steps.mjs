@@ -15,6 +15,7 @@ import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports
  * @property {string} [report]
  * @property {Record<string, string>} [env]
  * @property {() => Promise<unknown>} [install]
+ * @property {RegExp} [shown] lines of its output that are printed even if it passes
  * @property {boolean} [onDisk]
  * @property {boolean} [hasLowPriority]
  */
@@ -70,7 +71,8 @@ export const STEPS = {
   "deno-adapters": { ...unit("deno-adapters", DENO, isAdapter), ...ON_DISK },
   "deno-platform": unit("deno-platform", DENO, (path) => !isLogic(path) && !isAdapter(path)),
   layers: { command: ["node", "scripts/layers.ts"], count: countLastLine },
-  work: { command: ["node", "test/work/main.ts"], count: countLastLine },
+  size: { command: ["node", "test/work/client-size.ts"], count: oneCheck, shown: /KiB/ },
+  work: { command: ["node", "test/work/main.ts"], count: countLastLine, shown: / calls: / },
   "work-routing": {
     command: ["node", "test/work/routing.ts"],
     count: countLastLine,
@@ -107,7 +109,7 @@ export const STEPS = {
  * @type {Record<string, string[]>}
  */
 export const GROUPS = {
-  quick: ["types+lint", "dead-code+node-contract", "bun-quick+sim-quick", "work+e2e-dev"],
+  quick: ["types+lint", "dead-code+node-contract", "bun-quick+sim-quick", "size,work+e2e-dev"],
   full: [
     "bun-slow,node-platform,oldest-contract,deno-adapters+sim-seeds,work-routing",
     "e2e-edge+sim-schedules",

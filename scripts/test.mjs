@@ -5,7 +5,7 @@
 //   node scripts/test.mjs node bun     only these steps, in this order
 //   node scripts/test.mjs work+lint    these steps side by side. A side may be several steps: work+types,lint
 //
-// Prints a line for each step as it ends, the output of a step that failed, and the total. All else goes to a log.
+// Prints a line for each step as it ends, its figures, the output of a step that failed, and the total. All else goes to a log.
 // .ci/run and the release checks read the lines `FAILED in …`, those about skips, and the last: `N passed, N failed`.
 // The exit code is 0 only if nothing failed. Must run on Node 18, because it starts on the machine's own Node.
 import { spawn } from "node:child_process";
@@ -110,7 +110,7 @@ async function run(name, env, isBesideOthers) {
   const isOnNode = step.command[0] === "node";
   const reasons = (counts.skips ?? []).map((skip) => reasonFor(skip, isOnNode));
   const result = { name, seconds: (Date.now() - started) / 1000, reasons, ...counts };
-  reportStep(result, done);
+  reportStep(result, done, step.shown);
   return result;
 }
 
@@ -205,13 +205,18 @@ function countsOf(step, stdout) {
 /**
  * @param {Result} result
  * @param {Ended} done
+ * @param {RegExp} [shown]
  */
-function reportStep({ name, passed, failed, seconds, files = [], failures = [] }, done) {
+function reportStep({ name, passed, failed, seconds, files = [], failures = [] }, done, shown) {
   const counts = `${String(passed).padStart(5)} passed, ${failed} failed`;
   const line = `${failed === 0 ? "ok  " : "FAIL"}  ${name.padEnd(18)}${counts}${seconds.toFixed(1).padStart(8)} s`;
   log(`${line}\n`);
   console.log(line);
-  if (failed === 0) return;
+  if (failed === 0) {
+    const figures = done.stdout.split("\n").filter((text) => shown?.test(text));
+    for (const text of figures) console.log(`      ${text}`);
+    return;
+  }
   // Both test runners describe a file's failures on stderr, and vitest lists the files that passed on stdout.
   const isOfTests = failures.some((text) => files.some(({ path }) => text.startsWith(path)));
   console.log(`\n${(isOfTests ? done.stderr : done.output).trim()}\n`);

@@ -10,10 +10,9 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
-import { gzipSync } from "node:zlib";
-import { buildSync } from "esbuild";
 import { RUNTIMES, type Runtime } from "../../test/harness/dev-cluster.ts";
 import { RELEASE_0_6, takeReleased } from "../../test/harness/released-program.ts";
+import { clientBundle, gzippedBytes } from "../../test/support/client-bundle.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import type { Figures, Job } from "./caller.ts";
 import { runOn } from "./on-runtime.ts";
@@ -44,20 +43,6 @@ function median(figures: readonly number[] = []): number {
   return figures.toSorted((a, b) => a - b)[figures.length >> 1] ?? Number.NaN;
 }
 
-/** A Worker that imports only `createClient`. */
-function bundleBytes(root: string): number {
-  const { outputFiles } = buildSync({
-    stdin: { contents: 'export { createClient } from "./src/client/client.ts";', resolveDir: root },
-    bundle: true,
-    format: "esm",
-    minify: true,
-    platform: "neutral",
-    write: false,
-    logLevel: "error",
-  });
-  return gzipSync(outputFiles[0]?.contents ?? "", { level: 9 }).length;
-}
-
 async function measure(runtime: Runtime, job: Job): Promise<void> {
   for (const [name, row] of Object.entries(await runOn<Figures>(runtime, "caller.ts", job))) {
     const bare = median(row["fetch"]);
@@ -81,7 +66,9 @@ try {
   console.log("|---|---|---|---|---|---|---|");
   for (const runtime of runtimes)
     await measure(runtime, { ...counts, url, only, releasedRoot: released.root });
-  const [now, before] = [join(import.meta.dirname, "../.."), released.root].map(bundleBytes);
+  const [now, before] = [join(import.meta.dirname, "../.."), released.root].map((root) =>
+    gzippedBytes(clientBundle(["client.ts"], root)),
+  );
   console.log(`\nA Worker's bundle has ${now} bytes gzipped, and ${before} with 0.6.0.`);
 } finally {
   server.stdin.end();

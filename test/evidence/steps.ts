@@ -310,10 +310,10 @@ function suiteSteps(size: Size): Step[] {
     },
     {
       name: "work",
-      what: "the work budget of a put and a get, also with --cores 1",
+      what: "the work budget of a put and a get, also with --cores 1, and the client's sizes in its guide",
       minutes: 0.9,
       needs: [],
-      runs: [npm("supervised", "work", "--supervised")],
+      runs: [npm("supervised", "work", "--supervised"), npm("size", "size", "--check-guide")],
       figures: [passed("counts")],
     },
     {
