@@ -82,7 +82,8 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
   },
   "src/client": {
     contract: [],
-    transport: ["contract"],
+    undici: ["contract"],
+    transport: ["contract", "undici"],
     encoding: ["contract", "transport"],
     watch: ["contract", "transport", "encoding"],
     operations: ["contract", "transport", "encoding", "watch"],

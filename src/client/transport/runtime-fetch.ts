@@ -4,11 +4,7 @@
  * Every doubt counts as a wrapper, which costs only speed (decision 126).
  */
 import { isInNextJs } from "../contract/next-js.ts";
-
-/** What Node's `fetch` hands its requests to: a dispatcher of the library undici. */
-export interface Dispatcher {
-  dispatch(options: object, handler: object): unknown;
-}
+import type { Dispatcher } from "../undici/interface.ts";
 
 interface Globals {
   readonly process?: { readonly versions?: { readonly undici?: string } };

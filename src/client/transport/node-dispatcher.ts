@@ -1,0 +1,204 @@
+/**
+ * Sends a request through the dispatcher beneath Node's `fetch`, at a fraction of the cost. The bytes on the wire, the
+ * results and the errors are those of `fetch` (decision 126).
+ */
+import type { HttpResponse } from "../contract/http.ts";
+import type { Bytes } from "../contract/wire.ts";
+import { dispatchOptionsOf } from "../undici/dispatch-options.ts";
+import {
+  type Abort,
+  AsHandlerV2,
+  type Dispatcher,
+  type DispatchOptions,
+  type HandlerV1,
+  type RawFields,
+} from "../undici/interface.ts";
+import { RawHeaders } from "../undici/raw-headers.ts";
+import { replay } from "../undici/replay.ts";
+import { plainDispatcher, UNDICI_MAJOR } from "./runtime-fetch.ts";
+import type { Outgoing } from "./upload.ts";
+
+export interface Receiver {
+  onHeaders(headers: Headers): void;
+  onResponse(response: HttpResponse): void;
+  onError(error: unknown): void;
+}
+
+/** The versions whose `fetch` the tests compare with this file: those of Node 22 to 26. */
+const IS_KNOWN_UNDICI = UNDICI_MAJOR >= 6 && UNDICI_MAJOR <= 8;
+
+/** `fetch` returns these at once, and ignores whatever follows their headers. */
+const BODILESS_STATUSES = [204, 205, 304];
+/** `fetch` does not return these, and ignores their bodies. */
+const INTERPRETED_STATUSES = [407, 421];
+
+const RESOLVED = Promise.resolve();
+
+/**
+ * Returns the function that aborts the request, after which `onError` gets its reason. Returns undefined, having sent
+ * nothing, if `fetch` must be used. `receiver` is not called before this returns, and nothing follows `onResponse` or
+ * `onError`. It runs in the asynchronous context of the connection, and not of the caller.
+ */
+export function sendByDispatcher(
+  endpoint: string,
+  request: Outgoing,
+  headers: Readonly<Record<string, string>>,
+  receiver: Receiver,
+): Abort | undefined {
+  // A request without a subject may be a raw one, whose caller gets the response and expects real `Headers`.
+  if (!IS_KNOWN_UNDICI || request.streamed || !request.subject) return undefined;
+  const dispatcher = plainDispatcher();
+  const options = dispatcher && dispatchOptionsOf(endpoint, request, headers);
+  if (!options) return undefined;
+  const dispatch = new Dispatch(endpoint, dispatcher, options, receiver);
+  // As with `fetch`, a write does not leave if its caller aborts it at once.
+  void RESOLVED.then(() => dispatch.start());
+  return (reason) => dispatch.abort(reason);
+}
+
+/** One request and its response. */
+class Dispatch implements HandlerV1 {
+  readonly #endpoint: string;
+  readonly #dispatcher: Dispatcher;
+  readonly #request: DispatchOptions;
+  /** Node's own. The global one may be replaced before the response arrives. */
+  readonly #fetch = fetch;
+  /** Undefined once it has the outcome. */
+  #receiver: Receiver | undefined;
+  /** Set from when the request has a connection until the dispatcher has finished with it. */
+  #abortConnection: Abort | undefined;
+  /** Set once `fetch` has taken over. */
+  #replay: AbortController | undefined;
+  /** 0 until the headers arrive. */
+  #status = 0;
+  #fields: RawFields = [];
+  readonly #chunks: Uint8Array[] = [];
+
+  constructor(
+    endpoint: string,
+    dispatcher: Dispatcher,
+    request: DispatchOptions,
+    receiver: Receiver,
+  ) {
+    this.#endpoint = endpoint;
+    this.#dispatcher = dispatcher;
+    this.#request = request;
+    this.#receiver = receiver;
+  }
+
+  start(): void {
+    if (!this.#receiver) return;
+    try {
+      this.#dispatcher.dispatch(this.#request, UNDICI_MAJOR < 8 ? this : new AsHandlerV2(this));
+    } catch (error) {
+      this.onError(error);
+    }
+  }
+
+  abort(reason: unknown): void {
+    const receiver = this.#takeReceiver();
+    this.#replay?.abort(reason);
+    this.#closeConnection(reason);
+    receiver?.onError(reason);
+  }
+
+  onConnect(abort: Abort): void {
+    this.#abortConnection = abort;
+    // The request was aborted while it waited for the connection.
+    if (!this.#receiver) this.#closeConnection();
+  }
+
+  onHeaders(status: number, fields: RawFields): boolean {
+    if (status < 200) return true;
+    this.#status = status;
+    this.#fields = fields;
+    if (INTERPRETED_STATUSES.includes(status)) {
+      void this.#leaveToFetch();
+    } else {
+      this.#receiver?.onHeaders(new RawHeaders(fields));
+      if (!BODILESS_STATUSES.includes(status)) return true;
+      this.#respond(status, new RawHeaders(fields), new Uint8Array(0));
+    }
+    // Nobody waits for the body, so one that has not come with the headers must not hold the connection.
+    if (status !== 204) void RESOLVED.then(() => this.#closeConnection());
+    return true;
+  }
+
+  onData(chunk: Uint8Array): boolean {
+    this.#chunks.push(chunk);
+    return true;
+  }
+
+  onComplete(): void {
+    this.#abortConnection = undefined;
+    if (!this.#receiver || this.#replay) return;
+    const headers = new RawHeaders(this.#fields);
+    if (headers.has("content-encoding")) void this.#leaveToFetch();
+    else this.#respond(this.#status, headers, joined(this.#chunks));
+  }
+
+  onError(error: unknown): void {
+    this.#abortConnection = undefined;
+    if (!this.#replay) this.#takeReceiver()?.onError(fetchErrorOf(error, this.#status !== 0));
+  }
+
+  async #leaveToFetch(): Promise<void> {
+    this.#replay = new AbortController();
+    const status = this.#status;
+    const recording = {
+      request: this.#request,
+      status,
+      fields: this.#fields,
+      chunks: this.#chunks,
+    };
+    try {
+      const response = await replay(this.#fetch, this.#dispatcher, recording, this.#replay.signal);
+      if (INTERPRETED_STATUSES.includes(status)) this.#receiver?.onHeaders(response.headers);
+      const body = new Uint8Array(await response.arrayBuffer());
+      this.#respond(response.status, response.headers, body);
+    } catch (error) {
+      this.#takeReceiver()?.onError(error);
+    }
+  }
+
+  #respond(status: number, headers: Headers, body: Bytes): void {
+    const endpoint = this.#endpoint;
+    this.#takeReceiver()?.onResponse({ status, headers, body, endpoint, hidesHeaders: false });
+  }
+
+  #takeReceiver(): Receiver | undefined {
+    const receiver = this.#receiver;
+    this.#receiver = undefined;
+    return receiver;
+  }
+
+  /** A signal's reason can be any value, whereas the dispatcher needs an error. */
+  #closeConnection(reason?: unknown): void {
+    this.#abortConnection?.(
+      reason instanceof Error ? reason : new DOMException("The request was aborted", "AbortError"),
+    );
+  }
+}
+
+/** What `fetch`, or reading its body, throws for an error of the dispatcher. */
+function fetchErrorOf(cause: unknown, hasResponded: boolean): TypeError {
+  if (hasResponded) return new TypeError("terminated", { cause });
+  if ((cause as Error | undefined)?.name !== "AbortError")
+    return new TypeError("fetch failed", { cause });
+  // A proxy has refused the tunnel.
+  const cancelled = Object.assign(new DOMException("Request was cancelled."), { cause });
+  return new TypeError("fetch failed", { cause: cancelled });
+}
+
+/** Always a copy: a chunk shares its buffer with the headers, and callers may use the value's `buffer`. */
+function joined(chunks: readonly Uint8Array[]): Bytes {
+  let length = 0;
+  for (const chunk of chunks) length += chunk.length;
+  const bytes = new Uint8Array(length);
+  let offset = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, offset);
+    offset += chunk.length;
+  }
+  return bytes;
+}
