@@ -100,7 +100,9 @@ export function createApp(given: HttpDeps): HttpApp {
   const fetch = (request: Request, info?: RequestInfo): Response | Promise<Response> => {
     const req = openRequest(request, info);
     // Not `instanceof Response`: an application that embeds the node may have replaced that class.
-    if (!("requestId" in req)) return req;
+    return "requestId" in req ? serve(req) : req;
+  };
+  const serve = (req: HttpRequest): Response | Promise<Response> => {
     if (isCloudflare(req)) return serveCloudflare(parts, req);
     return req.path.startsWith(KV_PREFIX) ? kv.handle(req) : routed(req);
   };
@@ -117,11 +119,6 @@ export function createApp(given: HttpDeps): HttpApp {
   const { machine } = deps.service;
   if (machine === undefined) return app;
 
-  // The end of `fetch`, which does not call this, so that a single node pays nothing for passing.
-  const serve = (req: HttpRequest): Response | Promise<Response> => {
-    if (isCloudflare(req)) return serveCloudflare(parts, req);
-    return req.path.startsWith(KV_PREFIX) ? kv.handle(req) : routed(req);
-  };
   servePassedRequests(deps, machine, state, serve);
   const passer = new RequestPasser(deps, machine, serve);
   const fetchOrPass: HttpApp["fetch"] = (request, info) => {
@@ -306,21 +303,18 @@ function createRequestOpener(deps: HttpDeps, { bodies, backlog }: RequestState):
       bodies,
       heldBytes: 0,
       lease: null,
-      cors: null as HttpRequest["cors"],
+      responseHeaders: null as HttpRequest["responseHeaders"],
     };
     try {
       const { url } = request;
       ({ path: req.path, query: req.query } = targetOf(url, info));
-      req.cors = guard.check(url, method, req.headers, req.isHttps);
-      // Read in place, so that the requests of clients that do not route cost no further call.
-      const routedBy =
-        wire === undefined ? request.headers.get(LAYOUT_HEADER) : wire[LAYOUT_HEADER];
-      if (typeof routedBy === "string" && method !== "OPTIONS")
-        req.cors = withNewerLayout(deps, routedBy, req.cors);
+      const cors = guard.check(url, method, req.headers, req.isHttps);
+      const routedBy = method === "OPTIONS" ? null : req.headers.get(LAYOUT_HEADER);
+      req.responseHeaders = routedBy === null ? cors : withNewerLayout(deps, routedBy, cors);
       const timeout = req.headers.get(TIMEOUT_HEADER);
       if (timeout !== null) parseTimeout(timeout);
-      if (method !== "OPTIONS" || req.cors === null) return req;
-      return new Response(null, { status: 204, headers: guard.preflightHeaders(req.cors) });
+      if (method !== "OPTIONS" || cors === null) return req;
+      return new Response(null, { status: 204, headers: guard.preflightHeaders(cors) });
     } catch (error) {
       return isCloudflare(req) ? refuseCloudflare(req, error) : thrownResponse(req, error);
     }

@@ -1,10 +1,18 @@
-/** Compares the counted work of one kind of request with its budget. */
+/** Compares the counted work of one kind of request with its budget, and its function calls with the last release. */
+
+export type Counts = Readonly<Record<string, number>>;
+
+export interface Calls {
+  readonly total: number;
+  /** By file and function. */
+  readonly functions: Counts;
+}
 
 /** The mean work of one request, over all nodes. */
 export interface Work {
-  readonly totals: Readonly<Record<string, number>>;
-  /** Calls, by file and function. */
-  readonly functions: Readonly<Record<string, number>>;
+  /** Promises, SQL statements, peer requests and written bytes. */
+  readonly costs: Counts;
+  readonly calls: Calls;
 }
 
 export interface Verdict {
@@ -14,50 +22,68 @@ export interface Verdict {
 }
 
 /** Either way, so that a gain is written down and cannot be spent unnoticed. */
-const TOLERANCE = 0.01;
+const COST_TOLERANCE = 0.01;
+/** A function call costs little, and a tighter limit would fail a change for splitting a function. */
+const CALLS_RISE_MAX = 0.1;
 /** Counts are stored with this many decimals. */
 const DECIMALS = 3;
-/** Rarer functions are left out of the file, which would otherwise change with every timer. */
+/** Rarer functions, such as those of timers, are left out of the file. */
 const LISTED_CALLS_MIN = 0.1;
 const NAMED_MAX = 12;
 
 /** The form in which the work is stored. */
-export function budgetOf({ totals, functions }: Work): Work {
-  const rounded = (entries: [string, number][]): Record<string, number> =>
-    Object.fromEntries(entries.map(([name, count]) => [name, Number(count.toFixed(DECIMALS))]));
-  const listed = Object.entries(functions).filter(([, calls]) => calls >= LISTED_CALLS_MIN);
-  return {
-    totals: rounded(Object.entries(totals)),
-    functions: rounded(listed.sort(([a], [b]) => (a < b ? -1 : 1))),
-  };
+export function storedFormOf({ costs, calls }: Work): Work {
+  const round = (count: number): number => Number(count.toFixed(DECIMALS));
+  const rounded = (entries: [string, number][]): Counts =>
+    Object.fromEntries(entries.map(([name, count]) => [name, round(count)]));
+  const listed = Object.entries(calls.functions).filter(([, count]) => count >= LISTED_CALLS_MIN);
+  const functions = rounded(listed.sort(([a], [b]) => (a < b ? -1 : 1)));
+  return { costs: rounded(Object.entries(costs)), calls: { total: round(calls.total), functions } };
 }
 
-/** A total that this machine cannot measure is reported, and counts neither way. */
-export function judge(name: string, budget: Work, measured: Work): Verdict {
-  const work = budgetOf(measured);
+/**
+ * `allowed` has the budget's costs, and the calls of the release `version`. A cost that this machine cannot measure is
+ * reported, and counts neither way.
+ */
+export function judge(name: string, allowed: Work, version: string, measured: Work): Verdict {
+  const { costs, calls } = storedFormOf(measured);
   const lines: string[] = [];
   let passed = 0;
   let failed = 0;
-  for (const [what, allowed] of Object.entries(budget.totals)) {
-    const count = work.totals[what];
+  const report = (isMet: boolean, text: string): void => {
+    if (isMet) passed++;
+    else failed++;
+    lines.push(`${isMet ? "" : "FAILED "}${name} ${text}`);
+  };
+  const released = allowed.calls.total;
+  report(
+    calls.total <= (1 + CALLS_RISE_MAX) * released,
+    `calls: ${calls.total} (${released} in ${version}${change(released, calls.total)})`,
+  );
+  for (const [what, budget] of Object.entries(allowed.costs)) {
+    const count = costs[what];
     if (count === undefined) {
       lines.push(`${name} ${what}: cannot be measured on this system`);
       continue;
     }
-    const isMet = Math.abs(count - allowed) <= TOLERANCE * allowed;
-    if (isMet) passed++;
-    else failed++;
-    const change = allowed === 0 ? "" : `, ${signed(100 * (count / allowed - 1))} %`;
-    lines.push(`${isMet ? "" : "FAILED "}${name} ${what}: ${count} (budget ${allowed}${change})`);
+    const isMet = Math.abs(count - budget) <= COST_TOLERANCE * budget;
+    report(isMet, `${what}: ${count} (budget ${budget}${change(budget, count)})`);
   }
-  if (failed > 0) lines.push(`The calls of a ${name} that changed most:`, ...changes(budget, work));
+  if (failed > 0) {
+    lines.push(`The calls of a ${name} that changed most since ${version}:`);
+    lines.push(...largestChanges(allowed.calls.functions, calls.functions));
+  }
   return { lines, passed, failed };
 }
 
-function changes(before: Work, after: Work): string[] {
-  const names = new Set([...Object.keys(before.functions), ...Object.keys(after.functions)]);
+function change(before: number, after: number): string {
+  return before === 0 ? "" : `, ${signed(100 * (after / before - 1))} %`;
+}
+
+function largestChanges(before: Counts, after: Counts): string[] {
+  const names = new Set([...Object.keys(before), ...Object.keys(after)]);
   return [...names]
-    .map((name) => ({ name, by: (after.functions[name] ?? 0) - (before.functions[name] ?? 0) }))
+    .map((name) => ({ name, by: (after[name] ?? 0) - (before[name] ?? 0) }))
     .filter(({ by }) => by !== 0)
     .sort((a, b) => Math.abs(b.by) - Math.abs(a.by))
     .slice(0, NAMED_MAX)

@@ -1,8 +1,9 @@
 /**
  * The work budget: counts what a put and a get cost on three nodes (work-cluster.ts), and compares that with
- * budget.json. The counts repeat exactly, however busy the machine is. They miss native code and the socket adapters.
+ * budget.json, and the function calls with released-calls.json. The counts repeat exactly, however busy the machine is.
+ * They miss native code and the socket adapters.
  *
- *     npm run work [-- --update | --supervised]
+ *     npm run work [-- --update | --record-release | --supervised]
  *
  * With `--supervised`, the nodes are measured again as machines of `--cores 1`, which may cost at most 1 % more.
  */
@@ -14,18 +15,30 @@ import { join } from "node:path";
 import process from "node:process";
 import { promiseHooks } from "node:v8";
 import { readCommandLine } from "../support/command-line.ts";
-import { budgetOf, judge, type Work } from "./budget.ts";
+import { type Calls, type Counts, judge, storedFormOf, type Work } from "./budget.ts";
 import type { Shape } from "./work-cluster.ts";
 
 /** Without the optimizing compilers nothing is inlined, so no count depends on when they finish. */
 const V8_FLAGS = ["--max-optimized-bytecode-size=0", "--no-maglev", "--no-flush-bytecode"];
 const BUDGET = new URL("budget.json", import.meta.url);
+const RELEASED_CALLS = new URL("released-calls.json", import.meta.url);
+const MANIFEST = new URL("../../package.json", import.meta.url);
 /** Where Linux counts the bytes that a process writes. */
 const IO = "/proc/self/io";
 const KEYS = 2_000;
 const REQUESTS = 3_000;
 
-type Budgets = Record<"put" | "get", Work>;
+type ByRequest<Value> = Readonly<Record<"put" | "get", Value>>;
+type Measured = ByRequest<Work>;
+type ReleasedCalls = ByRequest<Calls> & { readonly version: string };
+
+function readJson<Value>(file: URL): Value {
+  return JSON.parse(readFileSync(file, "utf8"));
+}
+
+function writeJson(file: URL, value: object): void {
+  writeFileSync(file, `${JSON.stringify(value, null, 2)}\n`);
+}
 
 async function startCounting(): Promise<Session> {
   const inspector = new Session();
@@ -35,7 +48,7 @@ async function startCounting(): Promise<Session> {
   return inspector;
 }
 
-async function measure(inspector: Session, directory: string, shape: Shape): Promise<Budgets> {
+async function measure(inspector: Session, directory: string, shape: Shape): Promise<Measured> {
   // V8 counts only in functions that are compiled after the counting has started.
   const { WorkCluster } = await import("./work-cluster.ts");
   const cluster = new WorkCluster(KEYS);
@@ -51,14 +64,14 @@ async function measure(inspector: Session, directory: string, shape: Shape): Pro
     await cluster.run(method, REQUESTS);
     const after = totals();
     const functions = await takeCalls(inspector);
-    const calls = Object.values(functions).reduce((sum, each) => sum + each, 0);
+    const callCount = Object.values(functions).reduce((sum, each) => sum + each, 0);
     const each = Object.entries(after).map(([name, total]) => {
       const count = (total - (before[name] ?? 0)) / REQUESTS;
       // Linux also counts the 8 bytes with which a helper thread wakes the event loop, which happens a varying number
       // of times. Whole bytes leave those out, and still show a single page that SQLite writes.
       return [name, name === "fileBytes" ? Math.floor(count) : count];
     });
-    return { totals: { calls, ...Object.fromEntries(each) }, functions };
+    return { costs: Object.fromEntries(each), calls: { total: callCount, functions } };
   };
   // The gets begin only when the checkpoints and repairs after the puts have ended.
   return { put: await workOf("PUT", 1), get: await workOf("GET", 3) };
@@ -87,20 +100,23 @@ async function takeCalls(inspector: Session): Promise<Record<string, number>> {
   return calls;
 }
 
-function report(measured: Budgets, supervised: Budgets | undefined): number {
-  const budgets = JSON.parse(readFileSync(BUDGET, "utf8")) as Budgets;
-  const verdicts = (["put", "get"] as const).flatMap((name) => [
-    judge(name, budgets[name], measured[name]),
-    ...(supervised
-      ? [judge(`${name} with --cores 1`, budgetOf(measured[name]), supervised[name])]
-      : []),
-  ]);
+function report(measured: Measured, supervised: Measured | undefined): number {
+  const budget = readJson<ByRequest<Counts>>(BUDGET);
+  const released = readJson<ReleasedCalls>(RELEASED_CALLS);
+  const verdicts = (["put", "get"] as const).flatMap((name) => {
+    const against = (costs: Counts, title: string, work: Work) =>
+      judge(title, { costs, calls: released[name] }, released.version, work);
+    const alone = against(budget[name], name, measured[name]);
+    if (supervised === undefined) return [alone];
+    const { costs } = storedFormOf(measured[name]);
+    return [alone, against(costs, `${name} with --cores 1`, supervised[name])];
+  });
   const sum = (what: "passed" | "failed"): number =>
     verdicts.reduce((total, verdict) => total + verdict[what], 0);
   for (const line of verdicts.flatMap(({ lines }) => lines)) console.log(line);
   if (sum("failed") > 0) {
     console.log(
-      "If the change is intended, run `npm run work -- --update`. The commit must say why a count rose.",
+      "If a change of a cost is intended, run `npm run work -- --update`, and say in the commit why it rose. That does not raise the limit of the calls.",
     );
   }
   console.log(`${sum("passed")} passed, ${sum("failed")} failed`);
@@ -108,11 +124,15 @@ function report(measured: Budgets, supervised: Budgets | undefined): number {
 }
 
 async function main(): Promise<number> {
-  const { update, supervised } = await readCommandLine({
+  const { update, supervised, ...flags } = await readCommandLine({
     name: "npm run work --",
     description: "Counts the work of a put and a get, and compares it with the budget",
     options: {
-      update: { type: "flag", description: "Write the counts to test/work/budget.json" },
+      update: { type: "flag", description: "Write the costs to test/work/budget.json" },
+      "record-release": {
+        type: "flag",
+        description: "After a release: write its calls to test/work/released-calls.json",
+      },
       supervised: {
         type: "flag",
         description: "Also compare machines of --cores 1 with these nodes",
@@ -134,14 +154,16 @@ async function main(): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), "gyre-work-"));
   try {
     const inspector = await startCounting();
-    const { put, get } = await measure(inspector, directory, {});
-    if (update)
-      writeFileSync(
-        BUDGET,
-        `${JSON.stringify({ put: budgetOf(put), get: budgetOf(get) }, null, 2)}\n`,
-      );
+    const measured = await measure(inspector, directory, {});
+    const put = storedFormOf(measured.put);
+    const get = storedFormOf(measured.get);
+    if (update) writeJson(BUDGET, { put: put.costs, get: get.costs });
+    if (flags["record-release"]) {
+      const { version } = readJson<{ version: string }>(MANIFEST);
+      writeJson(RELEASED_CALLS, { version, put: put.calls, get: get.calls });
+    }
     return report(
-      { put, get },
+      measured,
       supervised ? await measure(inspector, directory, { cores: 1 }) : undefined,
     );
   } finally {

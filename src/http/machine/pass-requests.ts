@@ -146,7 +146,7 @@ export class RequestPasser {
       fieldsOf(req.headers),
       req.requestId,
       req.addressOf?.(req.raw) ?? null,
-      req.cors,
+      req.responseHeaders,
       Math.round((nowMs - req.startedMs) * 1000),
       flags,
     ];

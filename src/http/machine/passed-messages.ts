@@ -11,7 +11,7 @@ export type RequestHead = readonly [
   headers: WireHeaders,
   requestId: string,
   address: string | null,
-  cors: Readonly<HeaderRecord> | null,
+  responseHeaders: Readonly<HeaderRecord> | null,
   /** Whole microseconds from the start of the request to its passing. */
   elapsedUs: number,
   flags: number,

@@ -63,7 +63,17 @@ export function servePassedRequests(
 function requestOf(
   { env, service }: KeyDeps,
   { bodies, backlog }: RequestState,
-  [method, path, query, headers, requestId, address, cors, elapsedUs, flags]: RequestHead,
+  [
+    method,
+    path,
+    query,
+    headers,
+    requestId,
+    address,
+    responseHeaders,
+    elapsedUs,
+    flags,
+  ]: RequestHead,
   body: Uint8Array,
   call: ChannelCall,
 ): HttpRequest {
@@ -92,7 +102,7 @@ function requestOf(
     bodies,
     heldBytes: 0,
     lease: null,
-    cors,
+    responseHeaders,
   };
 }
 

@@ -121,7 +121,7 @@ export interface HttpRequest {
   heldBytes: number;
   lease: UploadLease | null;
   /** Headers for every response: those of CORS for an allowed foreign origin, and Gyre-Layout. Usually null. */
-  readonly cors: Readonly<Record<string, string>> | null;
+  readonly responseHeaders: Readonly<Record<string, string>> | null;
 }
 
 /** See Arrival in src/service/inputs.ts. */
@@ -203,7 +203,7 @@ export function plainHeaders(req: HttpRequest, contentType: string | null): Head
     "x-request-id": req.requestId,
   };
   if (contentType !== null) headers["content-type"] = contentType;
-  if (req.cors !== null) Object.assign(headers, req.cors);
+  if (req.responseHeaders !== null) Object.assign(headers, req.responseHeaders);
   return headers;
 }
 

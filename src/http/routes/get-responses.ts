@@ -88,7 +88,7 @@ export class GetResponses {
       headers["gyre-expires"] = head.expires;
       headers[DEFAULT_TTL_HEADER] = String(target.settings.defaultTtlSeconds);
     }
-    if (req.cors !== null) Object.assign(headers, req.cors);
+    if (req.responseHeaders !== null) Object.assign(headers, req.responseHeaders);
     if (isNotModified(req, head.etag, head.lastModified)) return notModified(req, headers);
     const { valueBytes } = sibling;
     const range = rangeOf(req, head.etag, valueBytes);

@@ -76,6 +76,6 @@ function writeHeaders(
   const context = deps.service.contextAfter(outcome);
   if (context !== null) headers["gyre-context"] = context;
   if (deps.config.durability === "process") headers["gyre-durability"] = "process";
-  if (req.cors !== null) Object.assign(headers, req.cors);
+  if (req.responseHeaders !== null) Object.assign(headers, req.responseHeaders);
   return headers;
 }
