@@ -65,6 +65,10 @@ export interface BatchSource<Result> extends Arrival {
   readonly writes?: Options;
   /** Each operation that starts in time gets a whole timeout, for a caller that waits longer than one batch. */
   readonly mayEndLate?: true;
+  /** Gets whose results would make the response larger are refused. It cannot raise BATCH_BYTES_MAX. */
+  readonly responseBytesMax?: number | undefined;
+  /** For the log. */
+  readonly requestId?: string;
   /** Receives all operations, and reports the size of the request. The interface limits both. */
   receive(
     caller: Caller,
@@ -173,6 +177,8 @@ class BatchRun<Result> {
   readonly #parts: ServiceParts;
   readonly #batch: Batch<Result>;
   readonly #timeSlice: TimeSlice;
+  /** The limit of the response, as far as gets are concerned. */
+  readonly #responseBytesMax: number;
   #responseBytes = 0;
   /** The gets that have returned. */
   #reads = 0;
@@ -191,6 +197,8 @@ class BatchRun<Result> {
     this.#batch = batch;
     this.#timeSlice = new TimeSlice(parts.env.clock);
     this.#session = batch.session;
+    const { responseBytesMax = BATCH_BYTES_MAX } = batch.source;
+    this.#responseBytesMax = Math.min(responseBytesMax, BATCH_BYTES_MAX);
   }
 
   async run(operations: readonly BatchItemInput[]): Promise<BatchDone<Result>> {
@@ -246,20 +254,36 @@ class BatchRun<Result> {
     const { parent, permit, view, source, client } = this.#batch;
     // Slices start one after another, so the client may leave in between.
     if (this.#isBulk && client.isGone()) return this.#skipped();
+    let writtenKey: string | null = null;
     try {
       const { kind, key, valueBytes = 0 } = item;
       if (key === null) throw invalid('Cannot read "key": want a string');
+      if (kind !== "get") writtenKey = key;
       const operation = { kind, permit, namespace: view.entry.name, key, client, valueBytes };
       const done = await this.#parts.entry.run(operation, parent, (running) =>
         this.#start(running, item),
       );
       return done instanceof Refusal ? source.render(done) : done;
     } catch (error) {
-      const refusal = refusalOf(error);
-      if (refusal !== null) return source.render(refusal);
-      this.#parts.env.logger.error("batch-item-failed", { error: hideTokens(String(error)) });
-      return source.render(new Refusal("internal", "The node hit a bug and logged it"));
+      if (error instanceof Refusal) return source.render(error);
+      const refusal = refusalOf(error) ?? this.#bug(error, writtenKey !== null);
+      if (writtenKey !== null && refusal.extra["indeterminate"] === true) {
+        this.#unsettledKeys.add(writtenKey);
+      }
+      return source.render(refusal);
     }
+  }
+
+  /** Logs the error. A write may have got to any point. */
+  #bug(error: unknown, isWrite: boolean): Refusal {
+    const { requestId } = this.#batch.source;
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    this.#parts.env.logger.error("batch-item-failed", {
+      ...(requestId !== undefined && { requestId }),
+      error: hideTokens(text),
+    });
+    const extra = isWrite ? { indeterminate: true } : {};
+    return new Refusal("internal", "The node hit a bug and logged it", extra);
   }
 
   /** @throws Refusal */
@@ -285,7 +309,8 @@ class BatchRun<Result> {
   }
 
   async #get(target: KeyTarget): Promise<Result> {
-    if (this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
+    if (this.#responseBytes >= this.#responseBytesMax)
+      throw responseTooLarge(this.#responseBytesMax);
     const request = keyRequest(
       target,
       this.#batch.reads,
@@ -306,7 +331,8 @@ class BatchRun<Result> {
       bytes += this.#batch.source.valueCost(sibling.valueBytes) + 2 * sibling.metadata.length;
     }
     this.#responseBytes += bytes;
-    if (this.#responseBytes > BATCH_BYTES_MAX) throw responseTooLarge();
+    if (this.#responseBytes > this.#responseBytesMax)
+      throw responseTooLarge(this.#responseBytesMax);
   }
 
   async #receive(intake: ValueIntake, pieces: Iterable<Uint8Array>): Promise<ReceivedValue> {
@@ -354,7 +380,9 @@ class BatchRun<Result> {
     const head = keyRequest(target, writes, this.#timeLeftMs(), this.#isBulk);
     const request = changeRequest(parts, permit, target, head, fields);
     // A value that was taken must be delivered, even beyond the limit. So a take is refused before it starts, or never.
-    if (fields.kind === "take" && this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
+    // It is a write, and so a sender's lower limit does not apply to it.
+    if (fields.kind === "take" && this.#responseBytes >= BATCH_BYTES_MAX)
+      throw responseTooLarge(BATCH_BYTES_MAX);
     refuseIfLate(request, source);
     const done = await (target.deferred === null
       ? parts.resentAdds.change(request, fields, checkQuota(parts, target))
@@ -401,9 +429,10 @@ function notAfterUnsettled(): Refusal {
   );
 }
 
-function responseTooLarge(): Refusal {
+function responseTooLarge(bytesMax: number): Refusal {
   return new Refusal(
     "payload_too_large",
-    "The response to the batch would be larger than 64 MiB: get this key in another request",
+    `The response to the batch would be larger than ${bytesMax} bytes: get this key in another request`,
+    { bytesMax },
   );
 }

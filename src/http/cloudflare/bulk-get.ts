@@ -7,10 +7,16 @@ import {
 import type { Sibling } from "../../core/records/version.ts";
 import { ValueLostError } from "../../replication/replica/requests.ts";
 import { batchOperation } from "../../service/operation.ts";
+import { refusalOf } from "../../service/refusal.ts";
 import type { Steps } from "../../service/service.ts";
 import { TimeSlice } from "../../service/time-slice.ts";
 import { readBody } from "../body/body.ts";
-import { plainHeaders, segmentsResponse, senderOf } from "../message/http-request.ts";
+import {
+  plainHeaders,
+  problemOfThrown,
+  segmentsResponse,
+  senderOf,
+} from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";
 import { closeSegments, type Segment, totalBytes, type ValueSegment } from "../message/segments.ts";
 import { type BulkGet, parseBulkGet } from "./bulk-bodies.ts";
@@ -45,7 +51,9 @@ async function readAll(call: Call, steps: Steps, frame: Frame): Promise<Response
     segments = await render(asked, found, frame, new TimeSlice(req.env.clock));
   } catch (error) {
     closeSegments([...found.values()]);
-    if (!(error instanceof ValueLostError)) throw error;
+    // This POST writes nothing, so a bug leaves no unknown outcome.
+    if (!(error instanceof ValueLostError))
+      throw refusalOf(error) ?? problemOfThrown(req, error, false);
     throw unavailable(
       `Cannot read a large value now: ${error.message}. Retry, or use another node`,
     );

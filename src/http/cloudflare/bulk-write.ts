@@ -121,6 +121,7 @@ async function writeSome(
     open: () => ({
       writes: new CallOptions(call),
       mayEndLate: true,
+      requestId: call.req.requestId,
       receive: () => Promise.resolve({ operations, bytes }),
       mayPredatePause: () => mayPredatePause(call.req),
       valueCost: () => 0,

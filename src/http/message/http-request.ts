@@ -348,7 +348,11 @@ export function thrownResponse(req: HttpRequest, error: unknown): Response {
 }
 
 /** An unexpected error is a bug: its stack goes to the log, never to the client. */
-export function problemOfThrown(req: HttpRequest, error: unknown): HttpProblem {
+export function problemOfThrown(
+  req: HttpRequest,
+  error: unknown,
+  isWrite = !isRead(req),
+): HttpProblem {
   const known = error instanceof HttpProblem ? error : refusalOf(error);
   if (known !== null) return problemOf(known);
   req.env.logger.error("request-failed", {
@@ -357,7 +361,7 @@ export function problemOfThrown(req: HttpRequest, error: unknown): HttpProblem {
     error: error instanceof Error ? (error.stack ?? error.message) : String(error),
   });
   // A write may have got to any point.
-  const extra = req.method === "GET" || req.method === "HEAD" ? {} : { indeterminate: true };
+  const extra = isWrite ? { indeterminate: true } : {};
   return new HttpProblem("internal", "The node hit a bug and logged it under this requestId", {
     extra,
   });

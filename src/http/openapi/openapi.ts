@@ -391,7 +391,8 @@ const MULTI_KEY_OPERATIONS: Operations = {
       "The operations are independent. In a plain namespace each key may occur once; in the others, operations " +
       "on one key run in order. Each result has the status of the equivalent single " +
       "request. Omit optional fields; null is not allowed. The response has the request's type. " +
-      "In MessagePack, values are bytes instead of base64.",
+      "In MessagePack, values are bytes instead of base64. `Accept: application/json; max-bytes=N` lowers the " +
+      "response's limit from 64 MiB to N bytes: gets that do not fit have the status 413, and writes are unaffected.",
     parameters: [
       "ns",
       "consistency",

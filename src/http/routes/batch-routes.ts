@@ -1,5 +1,6 @@
 /** `POST /v1/batch/{ns}`: up to 1,000 independent operations, each with its own status. */
 
+import { hideTokens } from "../../core/access/access-token.ts";
 import type { Caller } from "../../core/access/fair-shares.ts";
 import type { Permit } from "../../core/access/permit.ts";
 import { BATCH_BYTES_MAX } from "../../core/base/limits.ts";
@@ -21,7 +22,8 @@ import {
   senderOf,
 } from "../message/http-request.ts";
 import { BATCH_PREFIX } from "../message/paths.ts";
-import { HttpProblem, problemOf } from "../message/problem.ts";
+import { type HttpProblem, problemOf } from "../message/problem.ts";
+import { acceptedBytesMax } from "../request/accept.ts";
 import { conditionProblem } from "../request/conditions.ts";
 import { pathTail } from "../request/key-path.ts";
 import { QueryOptions } from "../request/options.ts";
@@ -54,6 +56,8 @@ async function batch(parts: KeyParts, req: HttpRequest, permit: Permit): Promise
       return {
         reads: new QueryOptions(query, "r"),
         writes: new QueryOptions(query, "w"),
+        responseBytesMax: acceptedBytesMax(req.headers.get("accept")),
+        requestId: req.requestId,
         receive: (caller) => readOperations(req, caller, form),
         mayPredatePause: () => mayPredatePause(req),
         valueCost: form.valueCost,
@@ -109,14 +113,16 @@ function itemJson(
   return item;
 }
 
-const NOT_FOUND = problemJson(new HttpProblem("not_found", "There is no value under this key"));
+/** `siblings`: the live ones, which the conflict policy has passed over for a delete. */
+function notFound(siblings: number): ItemJson {
+  const error = { code: "not_found", detail: "There is no value under this key", siblings };
+  return { status: 404, error };
+}
 
 export function readJson(parts: KeyParts, { fields }: BatchForm, read: Read): ItemJson {
-  const { chosen, acks } = read.found;
+  const { chosen, liveSiblings, acks } = read.found;
   const item: ItemJson =
-    chosen.length === 0
-      ? { status: NOT_FOUND.status, error: NOT_FOUND["error"] }
-      : { status: chosen.length > 1 ? 300 : 200 };
+    chosen.length === 0 ? notFound(liveSiblings) : { status: chosen.length > 1 ? 300 : 200 };
   addRead(item, parts, fields, read);
   const only = chosen.length === 1 ? chosen[0] : undefined;
   if (only !== undefined && only.metadata !== "")
@@ -129,7 +135,7 @@ export function readJson(parts: KeyParts, { fields }: BatchForm, read: Read): It
 function changeJson(parts: KeyParts, { fields }: BatchForm, changed: Changed): ItemJson {
   const { target, done } = changed;
   let item: ItemJson;
-  if (done.status === "absent") item = { ...NOT_FOUND };
+  if (done.status === "absent") item = notFound(0);
   else if (done.status === "taken") {
     item = {
       status: 200,
@@ -155,7 +161,9 @@ function changeJson(parts: KeyParts, { fields }: BatchForm, changed: Changed): I
   return item;
 }
 
-function problemJson(problem: HttpProblem): ItemJson {
-  const error = { code: problem.code, detail: problem.message, ...problem.extra };
-  return { status: problem.status, error };
+/** What the problem document of a single request says, and the ETag header of a failed condition. */
+function problemJson({ status, code, message, extra, headers }: HttpProblem): ItemJson {
+  const error = { code, detail: hideTokens(message), ...extra };
+  const { etag } = headers;
+  return etag === undefined ? { status, error } : { status, error, etag };
 }
