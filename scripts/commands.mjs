@@ -28,7 +28,10 @@ export const BENCHMARKS = {
   peers: node("Gyre beside etcd and NATS KV", "bench/peers.ts"),
   atomic: node("atomic keys, counters and transactions", "bench/atomic.ts"),
   bulk: node("batches, lists and other bulk work", "bench/bulk/main.ts"),
-  application: node("gets and puts through the default client", "bench/client/application.ts"),
+  application: node(
+    "gets and puts through the default client, beside etcd3",
+    "bench/client/application.ts",
+  ),
   client: node("the client's own processor time, beside bare fetch", "bench/client/main.ts"),
   watch: node("watches and mirrors", "bench/watch/main.ts"),
   regions: node("round trips between regions for each request", "bench/regions/main.ts"),

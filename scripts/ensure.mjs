@@ -48,6 +48,11 @@ export function ensureEdgeRuntimes() {
   return install(join(ROOT, "scripts", "edge-runtimes"));
 }
 
+/** Installs the package `etcd3`, which only `npm run bench -- application` needs. It works without install scripts. */
+export function ensureEtcdClient() {
+  return install(join(ROOT, "scripts", "etcd-client"));
+}
+
 /** The flags with which the oldest Node runs TypeScript. */
 export const STRIP_TYPES = ["--experimental-strip-types", "--disable-warning=ExperimentalWarning"];
 

@@ -21,11 +21,13 @@ const MANIFEST = JSON.parse(text("package.json"));
 /** The pinned Node, Bun and Deno are a separate package with its own lockfile. */
 const RUNTIMES = JSON.parse(text("scripts/runtimes/package.json"));
 const EDGE_RUNTIMES = JSON.parse(text("scripts/edge-runtimes/package.json"));
+const ETCD_CLIENT = JSON.parse(text("scripts/etcd-client/package.json"));
 const CONFORMANCE = JSON.parse(text("test/conformance/package.json"));
 const LOCKS = [
   "package-lock.json",
   "scripts/runtimes/package-lock.json",
   "scripts/edge-runtimes/package-lock.json",
+  "scripts/etcd-client/package-lock.json",
   "scripts/oldest-node/package-lock.json",
   "scripts/newest-node/package-lock.json",
   "test/conformance/package-lock.json",
@@ -456,7 +458,7 @@ function brokenLinks(page: string): string[] {
 }
 
 describe("dependencies", () => {
-  const direct = [MANIFEST, RUNTIMES, EDGE_RUNTIMES, CONFORMANCE].flatMap((manifest) =>
+  const direct = [MANIFEST, RUNTIMES, EDGE_RUNTIMES, ETCD_CLIENT, CONFORMANCE].flatMap((manifest) =>
     Object.entries<string>({ ...manifest.dependencies, ...manifest.devDependencies }),
   );
 
