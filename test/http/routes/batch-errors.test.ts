@@ -70,7 +70,10 @@ function failWith(fault: Failure | Error): void {
 }
 
 function post(namespace: string, ops: readonly Fields[], headers = {}): Promise<Response> {
-  return world.call("POST", `/v1/batch/${namespace}`, { body: JSON.stringify({ ops }), headers });
+  return world.call("POST", `/v1/batch/${namespace}`, {
+    body: JSON.stringify({ ops }),
+    headers: { "content-type": "application/json", ...headers },
+  });
 }
 
 async function batch(namespace: string, ops: readonly Fields[], headers = {}): Promise<Result[]> {
