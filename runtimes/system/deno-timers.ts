@@ -1,6 +1,6 @@
 /** On Deno, even a captured function of node:timers obeys the mock of node:test. So each call decides anew. */
 import timers from "node:timers";
-import { isFakeTimer } from "../../src/client/coalesce/tick.ts";
+import { isFakeTimer } from "../../src/client/transport/runtime.ts";
 import { atomicsTimers } from "./atomics-timers.ts";
 
 type Starter = "setTimeout" | "setInterval" | "setImmediate";

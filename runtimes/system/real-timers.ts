@@ -9,7 +9,7 @@ import { performance } from "node:perf_hooks";
 import process from "node:process";
 import timers from "node:timers";
 import { runInNewContext } from "node:vm";
-import { isFakeTimer } from "../../src/client/coalesce/tick.ts";
+import { isFakeTimer } from "../../src/client/transport/runtime.ts";
 import { atomicsTimers } from "./atomics-timers.ts";
 import { denoTimers } from "./deno-timers.ts";
 

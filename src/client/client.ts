@@ -1,21 +1,25 @@
 /** A client for the native HTTP API. It needs only fetch, so it runs on every runtime and in browsers. */
 
-import { isServerRuntime } from "./coalesce/tick.ts";
+import { createRequester } from "./calls/requester.ts";
+import type { CoalescingOptions } from "./coalesce/requester.ts";
+import { BATCHING, type Batching } from "./contract/batching.ts";
 import { checkTimeout, checkType, wrongType } from "./contract/checks.ts";
 import { CLIENT_OPTIONS } from "./contract/option-names.ts";
 import type { ClientOptions, GyreClient } from "./contract/types.ts";
 import { warnOfUnknown } from "./contract/warnings.ts";
 import { withInherited } from "./encoding/inherited.ts";
 import { DEFAULT_TIMEOUT_MS } from "./encoding/writes.ts";
+import { splitEndpoints } from "./endpoints/endpoint-list.ts";
 import { Client } from "./operations/methods.ts";
 import { Turns } from "./operations/turns.ts";
 import { WriteIds } from "./operations/write-ids.ts";
-import { pooledSender } from "./pool/pool.ts";
+import { poolOf } from "./queue/pool.ts";
 import { WrittenKeys } from "./transport/caching.ts";
-import { splitEndpoints } from "./transport/endpoints.ts";
-import { sharedHealth } from "./transport/health.ts";
+import { sendAtOnce } from "./transport/exchange.ts";
 import { createIssueClock } from "./transport/issue-clock.ts";
-import { createRequester } from "./transport/request.ts";
+import type { Link, Pacer, Requester } from "./transport/request.ts";
+import { isServerRuntime } from "./transport/runtime.ts";
+import { scopeOf } from "./transport/scope.ts";
 import { systemWorld } from "./transport/system-world.ts";
 
 export type { PreconditionReason } from "./contract/error-facts.ts";
@@ -36,27 +40,14 @@ const DEFAULT_RETRIES = 3;
 
 type FetchWithWorld = ClientOptions["fetch"] & { readonly gyreWorld?: ClientOptions["world"] };
 
+type Coalesce = (options: CoalescingOptions) => Requester & Pacer;
+
 /** @throws TypeError if an endpoint is not a URL, or an option has the wrong type. */
 export function createClient(options: ClientOptions): GyreClient {
-  if (typeof options !== "object") throw wrongType("options", options, "{ endpoints: url }");
-  checkTimeout(options.timeoutMs);
-  if (Number.isNaN(Number(options.retries ?? 0)))
-    throw wrongType("retries", options.retries, "a number");
-  const create = (options.coalesce || createRequester) as typeof createRequester;
-  if (typeof create !== "function")
-    throw wrongType("coalesce", create, "the export of gyre/client/coalesce");
-  const { writeFailover = "probe", routing } = options;
-  if (routing && typeof routing !== "function")
-    throw wrongType("routing", routing, "the export of gyre/client/routing");
-  if (writeFailover !== "probe" && writeFailover !== "strict")
-    throw wrongType("writeFailover", writeFailover, '"probe" or "strict"');
-  const { connections } = options;
-  if (connections !== undefined && !(connections >= 1 && Math.floor(connections) === connections))
-    throw wrongType("connections", connections, "a whole number from 1, or Infinity");
-  warnOfUnknown("createClient", options, CLIENT_OPTIONS);
+  checkOptions(options);
+  const { connections, routing, atomic } = options;
   // The fetch of a test store carries the store's clock, so that one option connects a client or an adapter to both.
   const fetch: FetchWithWorld | undefined = options.fetch;
-  checkType("fetch", fetch, "function");
   const given = {
     ...fetch?.gyreWorld,
     ...(fetch && { fetch }),
@@ -64,36 +55,68 @@ export function createClient(options: ClientOptions): GyreClient {
   };
   const world = { ...systemWorld(), ...given };
   const clock = createIssueClock(world);
-  const transport = {
-    endpoints: [options.endpoints].flat().flatMap(splitEndpoints),
-    timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
-    retries: options.retries ?? DEFAULT_RETRIES,
+  const link: Link = {
+    world,
     headers: {
       ...(options.token && { authorization: `Bearer ${options.token}` }),
       ...options.headers,
     },
-    world: { ...world, fetch: clock.fetch },
-    health: sharedHealth(given),
-    sender: pooledSender(given, world.nowMs, connections),
-    isStrict: writeFailover === "strict",
+    scope: scopeOf(given),
+    hasGivenFetch: given.fetch !== undefined,
+    batching: Reflect.get(options, BATCHING) as Batching | undefined,
+    onHeaders: clock.onHeaders,
+  };
+  // In a Worker one request must not wait for the I/O of another, and a browser has a bound of its own.
+  const pool = isServerRuntime(globalThis) ? poolOf(link, !given.nowMs) : undefined;
+  const transport: CoalescingOptions = {
+    ...link,
+    endpoints: [options.endpoints].flat().flatMap(splitEndpoints),
+    timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
+    retries: options.retries ?? DEFAULT_RETRIES,
+    isStrict: options.writeFailover === "strict",
+    pool,
+    connections,
+    dispatch: pool ? (attempt) => pool.send(attempt, connections) : sendAtOnce,
   };
   // Routing adds `route` for the requester, and `sendBatch` for the methods.
   if (routing) Object.assign(transport, routing(transport as never));
-  const requester = create(transport);
+  const requester = options.coalesce
+    ? (options.coalesce as Coalesce)(transport)
+    : createRequester(transport, transport.dispatch);
   const namespace = options.namespace ?? "default";
   const ids = new WriteIds(requester, clock);
-  const { atomic } = options;
   if (atomic) ids.atomic.add(namespace);
   return new Client(requester, {
     ...transport,
     namespace,
     ids,
     rateLimits: new Map(),
-    turns: isServerRuntime(globalThis) ? new Turns(world) : undefined,
+    turns: pool && new Turns(world),
+    // A given fetch may not be the runtime's at all, as that of an embedded node is not.
+    watchLimit: link.hasGivenFetch ? undefined : pool?.runtimeLimit,
     numbers: options.numbers ?? "value",
     hasTimeout: options.timeoutMs !== undefined,
     kindOf: (name, isChange) => (isChange || (atomic && name === namespace) ? "atomic" : "plain"),
     pacer: requester,
     written: new WrittenKeys(),
   });
+}
+
+/** @throws TypeError */
+function checkOptions(options: ClientOptions): void {
+  if (typeof options !== "object") throw wrongType("options", options, "{ endpoints: url }");
+  const { coalesce, routing, writeFailover = "probe", connections } = options;
+  checkTimeout(options.timeoutMs);
+  if (Number.isNaN(Number(options.retries ?? 0)))
+    throw wrongType("retries", options.retries, "a number");
+  if (coalesce && typeof coalesce !== "function")
+    throw wrongType("coalesce", coalesce, "the export of gyre/client/coalesce");
+  if (routing && typeof routing !== "function")
+    throw wrongType("routing", routing, "the export of gyre/client/routing");
+  if (writeFailover !== "probe" && writeFailover !== "strict")
+    throw wrongType("writeFailover", writeFailover, '"probe" or "strict"');
+  if (connections !== undefined && !(connections >= 1 && Math.floor(connections) === connections))
+    throw wrongType("connections", connections, "a whole number from 1, or Infinity");
+  warnOfUnknown("createClient", options, CLIENT_OPTIONS);
+  checkType("fetch", options.fetch, "function");
 }

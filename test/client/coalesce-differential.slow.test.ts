@@ -194,6 +194,8 @@ class Side {
 
   async #fetch(url: string, init: RequestInit): Promise<Response> {
     const outage = url.startsWith(NEAR) ? this.#tick?.outage : undefined;
+    // A call that has not left when the first failure arrives goes to the other address, so the tick must end first.
+    if (outage) await new Promise<void>((act) => this.#timers.push({ atMs: this.#nowMs + 1, act }));
     if (outage === "refuses") throw Object.assign(new Error("Refused"), { syscall: "connect" });
     if (outage === "502" || outage === "429")
       return new Response("A proxy", { status: Number(outage), headers: { "retry-after": "2" } });

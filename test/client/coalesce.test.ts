@@ -7,9 +7,11 @@ import {
   GyreConnectionError,
 } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
-import { CoalescingRequester } from "../../src/client/coalesce/requester.ts";
+import {
+  type CoalescingOptions,
+  CoalescingRequester,
+} from "../../src/client/coalesce/requester.ts";
 import { tickEndOf } from "../../src/client/coalesce/tick.ts";
-import type { RequesterOptions } from "../../src/client/transport/request.ts";
 import { reasonOf } from "../support/client-world.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../support/http-world.ts";
 
@@ -76,10 +78,10 @@ describe("one batch", () => {
     expect(sent).toEqual(["PUT", 3]);
   });
 
-  test("holds 256 operations and stays below 256 KiB", async () => {
+  test("starts small, then holds 256 operations, and stays below 256 KiB", async () => {
     await Promise.all(keys(600).map((key) => client.get(key)));
     await Promise.all(keys(10).map((key) => client.put(key, new Uint8Array(16 * 1024))));
-    expect(sent).toEqual([256, 256, 88, 8, 2]);
+    expect(sent).toEqual([8, 8, 8, 8, 8, 8, 8, 8, 256, 256, 24, 8, 2]);
   });
 
   test("has one set of options", async () => {
@@ -212,9 +214,9 @@ describe("a batch that fails", () => {
   test("has its gets retried, and its writes are not repeated", async () => {
     onNextRequest((deliver) => deliver().then(() => Promise.reject(new Error("Reset"))));
     const write = reasonOf(client.put("a", "1"));
-    await Promise.all(keys(10).map((key) => client.get(key)));
+    await Promise.all(keys(6).map((key) => client.get(key)));
     expect(await write).toMatchObject({ maybeSent: true });
-    expect([sent, world.store.puts.length]).toEqual([[11, 10], 1]);
+    expect([sent, world.store.puts.length]).toEqual([[7, 6], 1]);
   });
 
   test("because a proxy refuses it is replaced by single requests", async () => {
@@ -243,7 +245,7 @@ describe("in a Worker", () => {
   beforeEach(() => {
     const tickEnd = tickEndOf({ navigator: { userAgent: "Cloudflare-Workers" }, setImmediate });
     client = clientWith({
-      coalesce: (options: RequesterOptions) => new CoalescingRequester(options, tickEnd),
+      coalesce: (options: CoalescingOptions) => new CoalescingRequester(options, tickEnd),
     });
   });
 

@@ -3,8 +3,7 @@ import { beforeEach, describe, expect, test } from "bun:test";
 import { inspect } from "node:util";
 import { type ClientOptions, createClient, type GyreClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
-import { createEndpoints } from "../../src/client/transport/endpoints.ts";
-import { FAILED_ENDPOINTS_MAX, type Health } from "../../src/client/transport/health.ts";
+import { SHARED_ENTRIES_MAX, sharedWith } from "../../src/client/transport/scope.ts";
 import {
   broken,
   createNet,
@@ -310,10 +309,11 @@ describe("the health of endpoints", () => {
   });
 
   test("is bounded", () => {
-    const health: Health = new Map();
-    const endpoints = createEndpoints([EU], () => 0, health);
-    for (let i = 0; i <= FAILED_ENDPOINTS_MAX; i++) endpoints.failed(`http://node-${i}`, true);
-    expect(health.size).toBe(FAILED_ENDPOINTS_MAX);
-    expect(health.has("http://node-0")).toBe(false);
+    const scope = {};
+    const shared = sharedWith<object>();
+    const entryOf = (i: number): object => shared(scope, `http://node-${i}`, () => ({}));
+    const entries = Array.from({ length: SHARED_ENTRIES_MAX + 1 }, (_, i) => entryOf(i));
+    expect(entryOf(1)).toBe(entries[1] as object);
+    expect(entryOf(0)).not.toBe(entries[0] as object);
   });
 });

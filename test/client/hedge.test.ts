@@ -111,13 +111,14 @@ describe("a get", () => {
     const next = net.client.put("k", "v");
     const other = net.client.put("other", "v");
     await net.pass(1_000);
-    await net.at(1).respond(value);
+    await net.at(2).respond(value);
     expect(net.lines).toEqual([
       "eu POST /v1/batch/default",
+      "eu GET /readyz",
       `us ${GET}`,
       "us PUT /v1/kv/default/k",
     ]);
-    await net.at(2).respond(stored);
+    await net.at(3).respond(stored);
     await net.at(0).respond(json({ results: [{ status: 404 }, { status: 204 }] }));
     await Promise.all([next, other]);
     expect(await got).toBe("v");

@@ -77,8 +77,7 @@ test.each([
     return sizes.splice(0);
   };
   limit(10);
-  expect(await burst()).toEqual([30]);
-  if (!hasHeader) expect(await burst()).toEqual([30]);
+  expect(await burst()).toEqual([8, 8, 8, 6]);
   await time.sleep(5_000);
   expect(await burst()).toEqual([10, 10, 10]);
   limit(null);

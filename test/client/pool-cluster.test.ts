@@ -1,6 +1,7 @@
 /** Calls that the bound on connections has put into a batch get from whole nodes what they would get alone. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
+import { FORCED_BACKLOG } from "../support/client-batching.ts";
 import { ClientCluster } from "../support/client-cluster.ts";
 
 let cluster: ClientCluster;
@@ -14,7 +15,7 @@ const isBatch = ({ target }: { readonly target: string }): boolean => target.inc
 
 test("atomic writes whose batch has lost its response find their receipts, also alone", () =>
   cluster.run(async () => {
-    const client = cluster.client(0, { connections: 1, atomic: true });
+    const client = cluster.client(0, { ...FORCED_BACKLOG, atomic: true });
     let batches = 0;
     client.intercept = async (request, deliver) => {
       if (!isBatch(request)) return await deliver();
@@ -34,7 +35,7 @@ test("atomic writes whose batch has lost its response find their receipts, also 
 test("writes to a namespace that is not known to be atomic take effect once, if their node dies", () =>
   cluster.run(async () => {
     const { namespace } = cluster.client(0, { atomic: true });
-    const client = cluster.client(0, { connections: 1, namespace, atomic: false });
+    const client = cluster.client(0, { ...FORCED_BACKLOG, namespace, atomic: false });
     const other = cluster.client(0, { namespace });
     const keys = ["w", "x", "y", "z"];
     let isLost = false;
@@ -72,7 +73,7 @@ test("so do coalesced writes beside one with an idempotency key", () =>
 
 test("a failed condition in a batch is the error of its own call", () =>
   cluster.run(async () => {
-    const client = cluster.client(0, { connections: 1, atomic: true });
+    const client = cluster.client(0, { ...FORCED_BACKLOG, atomic: true });
     await client.put("taken", "v");
     const put = (key: string) => client.put(key, "v", { ifNoneMatch: "*" }).catch((error) => error);
     expect(await Promise.all(["first", "taken", "free"].map(put))).toMatchObject([
@@ -85,7 +86,7 @@ test("a failed condition in a batch is the error of its own call", () =>
 
 test("writes to a namespace that is wrongly taken for atomic succeed", () =>
   cluster.run(async () => {
-    const client = cluster.client(0, { connections: 1, atomic: true, namespace: "default" });
+    const client = cluster.client(0, { ...FORCED_BACKLOG, atomic: true, namespace: "default" });
     const keys = ["a", "b", "c"];
     await Promise.all(keys.map((key) => client.put(key, key)));
     expect(await Promise.all(keys.map((key) => client.getText(key)))).toEqual(keys);
@@ -93,7 +94,7 @@ test("writes to a namespace that is wrongly taken for atomic succeed", () =>
 
 test("a burst keeps to a rate limit, and succeeds", () =>
   cluster.run(async () => {
-    const client = cluster.client(0, { connections: 4, namespace: "limited" });
+    const client = cluster.client(0, { ...FORCED_BACKLOG, connections: 4, namespace: "limited" });
     await client.send({
       method: "PUT",
       target: "/v1/namespaces/limited",

@@ -3,9 +3,11 @@ import { beforeEach, describe, expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { type ClientOptions, createClient, type GyreClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
+import { BATCHING } from "../../src/client/contract/batching.ts";
 import type { ClientWorld } from "../../src/client/contract/http.ts";
 import type { TransactionOperations } from "../../src/client/contract/transaction-types.ts";
 import { unlessAborted } from "../../src/client/transport/signals.ts";
+import { FORCED_BACKLOG } from "../support/client-batching.ts";
 import { VirtualClock } from "../support/virtual-clock.ts";
 
 interface Seen {
@@ -63,8 +65,15 @@ beforeEach(() => {
   };
 });
 
-function clientWith(options: Partial<ClientOptions> = {}): GyreClient {
-  return createClient({ endpoints: A, world, ...options });
+/** Its `fetch` counts as the runtime's own, unless the options say otherwise. */
+function clientWith(options: Partial<ClientOptions> & { [BATCHING]?: unknown } = {}): GyreClient {
+  const all = { endpoints: A, world, [BATCHING]: "backlog", ...options };
+  return createClient(all);
+}
+
+/** Batches every call that waits. */
+function batching(options: Partial<ClientOptions> = {}): GyreClient {
+  return clientWith({ ...FORCED_BACKLOG, ...options });
 }
 
 function times<T>(count: number, call: (key: string, index: number) => T): T[] {
@@ -97,10 +106,9 @@ describe("the bound", () => {
     await succeeds(calls);
   });
 
-  test("it holds over all clients, whose calls share batches", async () => {
+  test("it holds over all clients, whose calls go singly if that is in time", async () => {
     await succeeds(times(2_000, (key) => clientWith().put(key, "v")));
-    expect(inFlightMax).toBe(240);
-    expect(sizes().slice(240)).toEqual([...times(6, () => 256), 224]);
+    expect([inFlightMax, seen.length]).toEqual([240, 2_000]);
   });
 
   test.each([
@@ -160,7 +168,7 @@ describe("the bound", () => {
     // A tick ends in real time.
     await new Promise((resolve) => setImmediate(resolve));
     await succeeds(calls);
-    expect([inFlightMax, seen.length]).toEqual([2, 8]);
+    expect([inFlightMax, seen.length]).toEqual([2, 10]);
   });
 
   test("a lock's renewal does not wait", async () => {
@@ -190,9 +198,7 @@ describe("the bound", () => {
 describe("batches", () => {
   test("only calls with the same token and headers share one", async () => {
     const variants = [{ token: "a" }, { token: "b" }, { token: "a", headers: { "x-app": "1" } }];
-    const calls = times(10, (key, i) =>
-      clientWith({ connections: 1, ...variants[i % 3] }).put(`${i % 3}/${key}`, "v"),
-    );
+    const calls = times(10, (key, i) => batching(variants[i % 3]).put(`${i % 3}/${key}`, "v"));
     await succeeds(calls);
     const batches = seen.slice(1).map(({ init, ops }) => {
       const headers = new Headers(init.headers);
@@ -229,7 +235,7 @@ describe("batches", () => {
   });
 
   test("two writes of one key never share one", async () => {
-    const client = clientWith({ connections: 1 });
+    const client = batching();
     await succeeds(["x", "a", "b", "a"].map((key) => client.put(key, "v")));
     expect(sizes()).toEqual([1, 2, 1]);
   });
@@ -240,14 +246,14 @@ describe("batches", () => {
     ["an overloaded node", () => problem(503, "overloaded")],
   ])("the calls of one that %s refuses go singly, without a retry", async (_, refuse) => {
     respond = (request) => (request.ops ? refuse() : succeed(request));
-    const client = clientWith({ connections: 1, retries: 0 });
+    const client = batching({ retries: 0 });
     await succeeds(times(4, (key) => client.put(key, "v")));
     expect([sizes(), inFlightMax]).toEqual([[1, 3, 1, 1, 1], 1]);
   });
 
   test("the writes of one that may have been executed are not sent again", async () => {
     respond = (request) => (request.ops ? new Response("", { status: 502 }) : succeed(request));
-    const client = clientWith({ connections: 1 });
+    const client = batching();
     const errors = await errorsOf(times(3, (key) => client.put(key, "v")));
     expect(errors).toMatchObject([undefined, { indeterminate: true }, { indeterminate: true }]);
     expect(sizes()).toEqual([1, 2]);
@@ -299,6 +305,10 @@ describe("a call that waits", () => {
 
   test("stays with a node that is slow but responds to a probe", async () => {
     delayOf = ({ url }) => (url.pathname === "/readyz" ? 10 : 4_000);
+    respond = (request) =>
+      request.url.pathname === "/readyz"
+        ? new Response("", { headers: { "gyre-majority": "reached" } })
+        : succeed(request);
     const client = clientWith({ endpoints: [A, B], connections: 1, timeoutMs: 60_000 });
     await succeeds(times(3, (key) => client.put(key, "v")));
     expect(seen.filter(({ url }) => url.origin === B)).toEqual([]);
@@ -368,7 +378,7 @@ describe("a call whose slow batch is refused, and which is slow again alone", ()
     ["a plain write", {}],
     ["an atomic write", { atomic: true }],
   ])("sends nothing after it has ended: %s", async (_, options) => {
-    const client = clientWith({ endpoints: [A, B], connections: 1, ...options });
+    const client = batching({ endpoints: [A, B], ...options });
     await succeeds(times(3, (key) => client.put(key, "v")));
     const count = seen.length;
     await succeeds([world.sleep(20_000)]);
@@ -464,13 +474,13 @@ describe("the async context of a request", () => {
     ["in a batch, and then alone", [1, 3, 1, 1, 1], (client, key) => client.put(key, "v")],
   ])("is that of its own call, which has waited and travels %s", async (_, expected, call) => {
     respond = (request) => (request.ops ? problem(503, "overloaded") : succeed(request));
-    const client = clientWith({ connections: 1 });
+    const client = batching();
     await succeeds(times(4, (key) => caller.run(key, () => call(client, key))));
     expect([sizes(), strangers]).toEqual([expected, []]);
   });
 
   test("is that of its own call for a hedge out of a batch", async () => {
-    const client = clientWith({ endpoints: [A, B], connections: 1 });
+    const client = batching({ endpoints: [A, B] });
     await succeeds(times(3, (key) => caller.run(key, () => client.get(key))));
     expect([seen.filter(({ url }) => url.origin === B).length, strangers]).toEqual([2, []]);
   });
@@ -481,7 +491,7 @@ test("a burst of plain puts leaves a dead node in batches, each put under the id
     if (request.url.origin === B) return succeed(request);
     throw Object.assign(new Error("Unable to connect"), { code: "ConnectionRefused" });
   };
-  const client = clientWith({ endpoints: [A, B] });
+  const client = batching({ endpoints: [A, B], connections: undefined });
   await succeeds(times(2_000, (key) => client.put(key, "v")));
   const writes = seen.flatMap(({ url, init, ops }) => {
     if (init.method === "GET") return [];

@@ -1,9 +1,8 @@
 /** Short timeouts, the time that a retry needs, timers, and the budgets that clients share. */
 import { expect, spyOn, test } from "bun:test";
+import { createRequester } from "../../src/client/calls/requester.ts";
 import { createClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
-import { GyreConnectionError } from "../../src/client/contract/errors.ts";
-import { createRequester } from "../../src/client/transport/request.ts";
 import { realTimers, systemWorld } from "../../src/client/transport/system-world.ts";
 import { HeldNet } from "../support/client-held.ts";
 import { createNet, EU, ready, refusal, rejection, US, value } from "../support/client-net.ts";
@@ -113,14 +112,17 @@ test("an application's fake timers do not time out a request in flight", async (
 
 test("a browser's write does not fail for Gyre-Timeout where old and new nodes share an address", async () => {
   const world = { ...systemWorld(), chance: () => 0 };
-  const options = { endpoints: [EU], timeoutMs: 10_000, retries: 1, headers: {}, world };
+  const link = { world, headers: {}, scope: {}, hasGivenFetch: true, onHeaders: () => undefined };
+  const options = { ...link, endpoints: [EU], timeoutMs: 10_000, retries: 1, isStrict: false };
   const asked: boolean[] = [];
-  const requester = createRequester(options, async (_, __, { endpoint, takesTimeout }) => {
-    asked.push(!!takesTimeout);
-    // An old node refuses the preflight, and a new one serves the request.
-    if (takesTimeout) throw new GyreConnectionError(endpoint, { cause: new TypeError("Failed") });
+  const requester = createRequester(options, (attempt) => {
+    const { endpoint, takesTimeout = false } = attempt.plan;
+    asked.push(takesTimeout);
     const headers = new Headers({ "gyre-timeout": "5000" });
-    return { status: 204, headers, body: new Uint8Array(), endpoint, hidesHeaders: true };
+    const response = { status: 204, headers, body: new Uint8Array(), endpoint, hidesHeaders: true };
+    // An old node refuses the preflight, and a new one serves the request.
+    if (takesTimeout) attempt.onError(new TypeError("Failed"));
+    else attempt.onResponse(response);
   });
   for (const repeatable of [false, false, true])
     await requester.send({ method: "PUT", target: "/", repeatable, accept: [204] });

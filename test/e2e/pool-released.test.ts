@@ -8,12 +8,13 @@ import {
   takeReleased,
 } from "../harness/released-program.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
+import { FORCED_BACKLOG } from "../support/client-batching.ts";
 import { KIND_CALLS, PLAIN_CALLS, TRANSACTION_CALLS } from "./client-suite/everyday-cases.ts";
 
 const KEYS = ["a", "b", "c", "d"];
 
 async function storesPlainBurst(endpoints: string): Promise<void> {
-  const client = createClient({ endpoints, connections: 1 });
+  const client = createClient({ endpoints, ...FORCED_BACKLOG });
   await Promise.all(KEYS.map((key) => client.put(key, key)));
   expect(await Promise.all(KEYS.map((key) => client.getText(key)))).toEqual(KEYS);
 }
@@ -32,7 +33,7 @@ async function findsReceipts(endpoints: string): Promise<void> {
   };
   const options = { endpoints, namespace: "atomic", atomic: true };
   await createClient(options).createNamespace("atomic", { kind: "atomic" });
-  const client = createClient({ ...options, connections: 1, world: { fetch: lossy } });
+  const client = createClient({ ...options, ...FORCED_BACKLOG, world: { fetch: lossy } });
   // A second execution would fail the condition.
   const once = { ifNoneMatch: "*", ttl: 60, metadata: { é: 1 } };
   const written = await Promise.all(KEYS.map((key) => client.put(key, key, once)));

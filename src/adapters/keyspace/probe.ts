@@ -27,7 +27,7 @@ export async function probe(
     target: withQuery(keyPath(namespace, name), { conflict: "latest" }),
     headers: { range: "bytes=0-0" },
     repeatable: true,
-    isGet: true,
+    kind: "lookup",
     fresh: true,
     accept: [200, 206, 404, 416],
   });

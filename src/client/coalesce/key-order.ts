@@ -18,7 +18,7 @@ export class KeyOrder {
     keys: readonly string[],
     isRead: boolean,
     start: (turn: Promise<unknown> | undefined) => Promise<T>,
-    inFlight: () => Promise<void> | undefined,
+    inFlight: () => Promise<unknown> | undefined,
   ): Promise<T> {
     const all = keys.map((key) => this.#pendingOf(key));
     const ahead: Promise<unknown>[] = [];

@@ -1,160 +1,130 @@
 /**
- * A requester that coalesces. Above the ordinary retry loop it orders calls by key, and below it, it gathers their
- * attempts into batches. Each call therefore retries and fails over as it would alone.
+ * A requester that coalesces. Above the ordinary retry loop it orders calls by key. Below it, it holds their attempts
+ * until the tick ends, and then hands them to the queue, which forms the batches. Each call therefore retries and fails
+ * over as it would alone.
  */
 
+import { type Operation, operationOf } from "../batching/operation.ts";
+import { createRequester, type RequesterOptions } from "../calls/requester.ts";
 import { checkCall } from "../contract/checks.ts";
-import { GyreConnectionError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
-import { type Attempt, exchange } from "../transport/attempt.ts";
-import { createEndpoints } from "../transport/endpoints.ts";
-import {
-  createRequester,
-  type Pacer,
-  type Requester,
-  type RequesterOptions,
-} from "../transport/request.ts";
-import { onAbort } from "../transport/signals.ts";
-import { sharedTimers } from "../transport/system-world.ts";
-import { type Outgoing, Upload } from "../transport/upload.ts";
-import { type Batch, batchesOf, type Member } from "./batch.ts";
+import { parseEndpoint } from "../endpoints/endpoint-list.ts";
+import { Pool } from "../queue/pool.ts";
+import type { Queue } from "../queue/queue.ts";
+import type { Attempt } from "../transport/attempt.ts";
+import { type Outgoing, type Pacer, policyOf, type Requester } from "../transport/request.ts";
+import { unlessAborted } from "../transport/signals.ts";
+import { sharedTimers, type Timers } from "../transport/system-world.ts";
+import { unsentError } from "../transport/unsent.ts";
+import { Upload } from "../transport/upload.ts";
 import { KeyOrder } from "./key-order.ts";
-import { type OnTimeout, watchMember } from "./member.ts";
-import { altersRequests, type Operation, operationOf } from "./operation.ts";
-import { BatchSizes } from "./sizes.ts";
 import type { TickEnd } from "./tick.ts";
+
+export interface CoalescingOptions extends RequesterOptions {
+  /** Sends an attempt without coalescing. */
+  readonly dispatch: (attempt: Attempt) => void;
+  /** Undefined where calls must not wait for each other. */
+  readonly pool: Pool | undefined;
+  readonly connections: number | undefined;
+}
 
 /** All that calls share. Nothing here outlives the tick, so a Worker's request never waits for another's I/O. */
 interface Tick {
   readonly order: KeyOrder;
-  readonly members: Set<Member>;
-  /** By deadline. A timer for each call would cost as much as the rest of it. */
-  readonly timeouts: ReturnType<typeof sharedTimers>;
+  readonly attempts: Map<Attempt, Operation>;
+  /** A timer for each call would cost as much as the rest of it. */
+  readonly timers: Timers;
   readonly ended: Promise<void>;
   activity: number;
 }
 
-interface Call extends Outgoing {
-  readonly operation?: Operation | null;
-  body?: NonNullable<Outgoing["body"]>;
+/** A copy of a request, which belongs to one call. */
+interface Ordered extends Outgoing {
   timeoutMs?: number | undefined;
-  /** The batch that carried the latest attempt. */
-  batch?: Batch | undefined;
+  lastAttempt?: Attempt;
 }
 
 export class CoalescingRequester implements Requester, Pacer {
   readonly countdown: Pacer["countdown"];
   readonly pause: Pacer["pause"];
-  readonly #options: RequesterOptions;
+  readonly #options: CoalescingOptions;
   readonly #tickEnd: TickEnd;
   readonly #retrying: Requester;
-  readonly #send: typeof exchange;
-  readonly #canBatch: boolean;
-  readonly #sizes: BatchSizes;
-  /** Named in the error of a call that times out before its turn. */
-  readonly #firstEndpoint: string;
   #tick: Tick | undefined;
 
-  constructor(options: RequesterOptions, tickEnd: TickEnd) {
-    const attempt: typeof exchange = (_world, call, each) => this.#attempt(call, each);
-    const retrying = createRequester(options, attempt);
+  constructor(options: CoalescingOptions, tickEnd: TickEnd) {
+    const retrying = createRequester(options, (attempt) => this.#hold(attempt));
     this.countdown = retrying.countdown;
     this.pause = retrying.pause;
     this.#options = options;
     this.#tickEnd = tickEnd;
     this.#retrying = retrying;
-    this.#send = options.sender?.send ?? exchange;
-    this.#sizes = new BatchSizes(retrying.countdown);
-    this.#canBatch = !Object.keys(options.headers).some(altersRequests);
-    this.#firstEndpoint = createEndpoints(options.endpoints, () => 0).order(true)[0] as string;
   }
 
-  async send(request: Outgoing): Promise<HttpResponse> {
-    const { subject, method, body } = request;
-    if (subject === undefined) return await this.#retrying.send(request);
-    checkCall(request);
+  async send(given: Outgoing): Promise<HttpResponse> {
+    const { subject, body } = given;
+    if (subject === undefined) return await this.#retrying.send(given);
+    checkCall(given);
     const tick = this.#currentTick();
     const keys = subject.keys.map((key) => `${subject.namespace}/${key}`);
     // The read of an update counts as a write, so that its put cannot overtake the reads before it.
-    const isRead = !subject.forUpdate && (method === "GET" || request.isGet === true);
-    const operation = this.#canBatch ? operationOf(request) : null;
-    const call: Call = { ...request, operation };
+    const isRead = !subject.forUpdate && policyOf(given).isRead;
+    const request: Ordered = { ...given };
     const start = (ahead: Promise<unknown> | undefined): Promise<HttpResponse> => {
       // The source of a stream may read the key. In this tick, that read would wait for the put that waits for it.
       const turn = body instanceof Upload ? Promise.all([ahead, tick.ended]) : ahead;
-      // The caller may reuse its buffer as soon as the call returns, as it may with fetch.
-      if (ArrayBuffer.isView(body) && (turn !== undefined || operation !== null))
-        call.body = body.slice();
-      return turn === undefined ? this.#retrying.send(call) : this.#sendAfter(turn, call);
+      if (turn === undefined) return this.#retrying.send(request);
+      return this.#sendAfter(turn, request, tick.timers);
     };
-    return await tick.order.add(keys, isRead, start, () => call.batch?.ended);
+    return await tick.order.add(keys, isRead, start, () => request.lastAttempt?.batchEnded);
   }
 
   /** The wait counts against the call's timeout. */
-  async #sendAfter(turn: Promise<unknown>, call: Call): Promise<HttpResponse> {
-    const leftMs = this.countdown(call.timeoutMs);
-    const { promise, resolve, reject } = withResolvers<unknown>();
-    const stops = [
-      onAbort(call.signal, reject),
-      this.#onTimeout(leftMs(), (cause) =>
-        reject(new GyreConnectionError(this.#firstEndpoint, { cause })),
-      ),
-    ];
-    void turn.then(resolve);
-    try {
-      await promise;
-    } finally {
-      for (const stop of stops) stop();
-    }
-    call.timeoutMs = leftMs();
-    return await this.#retrying.send(call);
-  }
-
-  async #attempt(call: Call, attempt: Attempt): Promise<HttpResponse> {
-    const { world } = this.#options;
-    if (!call.operation) return await this.#send(world, call, attempt);
-    const leftMs = this.countdown(attempt.leftMs);
-    const response = await this.#inBatch(call, call.operation, attempt);
-    if (response !== null) return response;
-    call.batch = undefined;
-    return await this.#send(world, call, { ...attempt, leftMs: leftMs() });
-  }
-
-  /** Fails like `exchange`. Null if the call must travel alone after all. */
-  async #inBatch(call: Call, operation: Operation, attempt: Attempt): Promise<HttpResponse | null> {
-    const { members } = this.#currentTick();
-    const { promise, resolve, reject } = withResolvers<HttpResponse | null>();
-    const hasRetries = this.#options.retries > 0;
-    const member: Member = { request: call, operation, attempt, hasRetries, resolve, reject };
-    members.add(member);
-    let hasLost = false;
-    const onTimeout: OnTimeout = (delayMs, act) => this.#onTimeout(delayMs, act);
-    const stop = watchMember(member, onTimeout, (isLoser) => {
-      hasLost = isLoser;
-      members.delete(member);
+  async #sendAfter(
+    turn: Promise<unknown>,
+    request: Ordered,
+    timers: Timers,
+  ): Promise<HttpResponse> {
+    const leftMs = this.countdown(request.timeoutMs);
+    let stopTimer: (() => void) | undefined;
+    const waited = new Promise((resolve, reject) => {
+      const timeOut = (): void =>
+        reject(unsentError(parseEndpoint(this.#options.endpoints[0] as string), "blocked"));
+      stopTimer = timers(Math.max(1, Math.ceil(leftMs())), timeOut);
+      void turn.then(resolve);
     });
     try {
-      return await promise;
+      await unlessAborted(waited, request.signal);
     } finally {
-      // The next call on the key need not wait for a get that has lost its race.
-      if (!hasLost) call.batch = member.batch;
-      stop();
+      stopTimer?.();
     }
+    request.timeoutMs = leftMs();
+    return await this.#retrying.send(request);
   }
 
-  /** The result cancels it. */
-  #onTimeout(delayMs: number, act: (reason: unknown) => void): () => void {
-    const { world } = this.#options;
-    const { timeouts } = this.#currentTick();
-    const deadlineMs = Math.ceil(world.nowMs() + delayMs);
-    return timeouts(deadlineMs, Math.max(1, Math.ceil(delayMs)), act);
+  #hold(attempt: Attempt): void {
+    const operation = operationOf(attempt.plan);
+    if (!operation) {
+      this.#options.dispatch(attempt);
+      return;
+    }
+    (attempt.plan.request as Ordered).lastAttempt = attempt;
+    attempt.wait();
+    this.#currentTick().attempts.set(attempt, operation);
   }
 
-  /** A batch never waits for a connection, because its members would blame the node. They wait singly instead. */
-  #sendBatch(batch: Batch): void {
-    const { world, sender } = this.#options;
-    if (sender?.hasRoom(batch.endpoint) === false) batch.disband();
-    else batch.send(world, this.#send);
+  #release(attempts: Tick["attempts"]): void {
+    const { world, pool: shared, connections, retries } = this.#options;
+    // Without a shared pool, the calls of this tick wait only for each other.
+    const pool = shared ?? new Pool(world.nowMs, false);
+    const bound = shared ? connections : Number.POSITIVE_INFINITY;
+    const queues = new Set<Queue>();
+    for (const [attempt, operation] of attempts) {
+      const queue = pool.queueOf(attempt.plan.endpoint, bound);
+      queue.addCoalesced(attempt, operation, retries > 0);
+      queues.add(queue);
+    }
+    for (const queue of queues) queue.drain();
   }
 
   #currentTick(): Tick {
@@ -164,36 +134,22 @@ export class CoalescingRequester implements Requester, Pacer {
   }
 
   #beginTick(): Tick {
-    const { promise: ended, resolve } = withResolvers<void>();
-    const order = new KeyOrder();
+    let resolve: () => void;
     const tick: Tick = {
-      order,
-      members: new Set(),
-      timeouts: sharedTimers(this.#options.world),
-      ended,
+      order: new KeyOrder(),
+      attempts: new Map(),
+      timers: sharedTimers(this.#options.world),
+      ended: new Promise((resolveEnded) => {
+        resolve = resolveEnded;
+      }),
       activity: 0,
     };
     const end = (): void => {
       this.#tick = undefined;
-      for (const batch of batchesOf(tick.members, this.#sizes)) this.#sendBatch(batch);
+      this.#release(tick.attempts);
       resolve();
     };
     this.#tickEnd(end, () => tick.activity);
     return tick;
   }
-}
-
-/** Promise.withResolvers, which older browsers lack. */
-function withResolvers<T>(): {
-  readonly promise: Promise<T>;
-  readonly resolve: (value: T) => void;
-  readonly reject: (error: unknown) => void;
-} {
-  let resolve: (value: T) => void = () => undefined;
-  let reject: (error: unknown) => void = resolve as () => void;
-  const promise = new Promise<T>((resolvePromise, rejectPromise) => {
-    resolve = resolvePromise;
-    reject = rejectPromise;
-  });
-  return { promise, resolve, reject };
 }

@@ -10,6 +10,9 @@ export type Bytes = ReturnType<typeof Uint8Array.of>;
 /** The header with the caller's `issuedMs`. */
 export const ISSUED = "gyre-issued";
 
+/** The id and the issue time that the client gives a write. Plain namespaces ignore it. */
+export const WRITE_ID = "gyre-write-id";
+
 /** Only the responses of atomic keys have this header. */
 export const REVISION = "gyre-revision";
 
@@ -100,6 +103,12 @@ export function toBytes(value: string | Uint8Array | ArrayBuffer): Bytes {
   if (typeof given === "object" || typeof given === "function" || given === undefined)
     throw new TypeError(`Cannot put ${String(given)}: want text or bytes, or putJson`);
   return new TextEncoder().encode(String(given));
+}
+
+/** Like `toBytes`, but the caller may reuse its buffer at once, although the call may still wait or be retried. */
+export function ownBytes(value: string | Uint8Array | ArrayBuffer): Bytes {
+  const bytes = toBytes(value);
+  return typeof value === "object" ? bytes.slice() : bytes;
 }
 
 /** Unlike instanceof, this also recognizes objects of another realm, as in Jest or Next.js. */

@@ -1,10 +1,10 @@
 /** The entry point of gyre/client/rate-limit: exact limits on atomic keys, and local ones on counters. */
 
 import { type Decision, WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
-import { isServerRuntime } from "../coalesce/tick.ts";
 import { checkCall, wrongType } from "../contract/checks.ts";
 import type { GyreClient } from "../contract/types.ts";
 import { type Known, warnOfUnknown } from "../contract/warnings.ts";
+import { isServerRuntime } from "../transport/runtime.ts";
 import { wallMsOf } from "../transport/system-world.ts";
 import { type Algorithm, callFor, worldOf } from "./algorithm.ts";
 import { FixedWindow } from "./fixed.ts";

@@ -1,21 +1,24 @@
 /** Translates the response to a batch into the responses that its requests would have had alone. */
 import { parseJson } from "../../core/encoding/json-numbers.ts";
+import { GyreConnectionError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import type { BatchResult } from "../contract/types.ts";
 import type { Readable } from "../contract/value.ts";
 import {
   type Bytes,
+  CONTENT_TYPE,
   encodeMetadata,
   fromBase64,
   fromUtf8,
   isPlainHeader,
-  LAYOUT,
+  JSON_TYPE,
   toBytes,
 } from "../contract/wire.ts";
-import { errorOf, mayBeExecuted } from "../transport/failures.ts";
-import type { Outgoing } from "../transport/upload.ts";
+import type { Outcome } from "../transport/attempt.ts";
+import { errorOf, jsonOf, mayBeExecuted } from "../transport/failures.ts";
+import type { Outgoing } from "../transport/request.ts";
 
-export interface Item extends Omit<BatchResult, keyof Readable | "error"> {
+export interface ItemResult extends Omit<BatchResult, keyof Readable | "error"> {
   readonly siblingCount?: number;
   readonly error?: { readonly code: string; readonly detail: string };
 }
@@ -31,40 +34,54 @@ const TITLES: Readonly<Record<string, string>> = {
   disk_full: "The disk is full and nothing was stored",
 };
 /** Alone, these come with `Retry-After: 1`. */
-const TRANSIENT = new Set(["not_formed", "not_ready", "overloaded"]);
+const TRANSIENT = new Set(["not_formed", "not_ready", "overloaded", "session_not_reached"]);
 const NOTHING = new Uint8Array(0);
 
 /** Null unless the response has one result for each operation. */
-export function itemsOf({ status, body }: HttpResponse, count: number): readonly Item[] | null {
+export function itemsOf(
+  { status, body }: HttpResponse,
+  count: number,
+): readonly ItemResult[] | null {
   if (status !== 200) return null;
   try {
     const text = fromUtf8(body);
     // Preserving numbers makes parsing several times slower, and only metadata needs it.
     const parsed = text.includes('"metadata"') ? parseJson(text, "notation") : JSON.parse(text);
-    const { results } = parsed as { readonly results: readonly Item[] };
+    const { results } = parsed as { readonly results: readonly ItemResult[] };
     return results.length === count && results.every(({ status }) => status > 0) ? results : null;
   } catch {
     return null;
   }
 }
 
-/** For a batch that failed as a whole: whether a request should take that response as its own, or travel alone. */
-export function sharesFailure({ method }: Outgoing, { status }: HttpResponse): boolean {
-  // Something other than Gyre accepted the batch, so a write may have been executed.
-  if (status < 300) return method !== "GET";
+/** For a batch without results. Null if the request must be sent again alone, as for `responseOf`. */
+export function outcomeWithoutItem(
+  { method }: Outgoing,
+  batch: HttpResponse,
+  takesRefusals: boolean,
+): Outcome | null {
+  const { status, endpoint } = batch;
+  // A bug may concern only another operation, and a success that cannot be read only the batch.
+  if (status < 300 || status === 500) {
+    if (method === "GET") return null;
+    if (isCut(batch)) return new GyreConnectionError(endpoint, { cause: "the response was cut" });
+    return Object.assign(errorOf(batch), { indeterminate: true });
+  }
   // Other refusals may concern only the batch: its size, its route or its method.
-  return status >= 500 || status === 408 || status === 429;
+  if (!(status > 500 || status === 408 || status === 429)) return null;
+  return takesRefusals || mayBeExecuted(errorOf(batch)) ? batch : null;
 }
 
-/** For a batch that failed as a whole. A node that hits a bug may have got anywhere. */
-export function executedNothing(response: HttpResponse): boolean {
-  return response.status >= 400 && response.status !== 500 && !mayBeExecuted(errorOf(response));
+/** A proxy that ends a body by closing its connection can cut it without an error. */
+function isCut(batch: HttpResponse): boolean {
+  const isJson = batch.headers.get(CONTENT_TYPE)?.startsWith(JSON_TYPE) === true;
+  return batch.status === 200 && isJson && Object.keys(jsonOf(batch)).length === 0;
 }
 
 /** Null if the request must be sent again alone. That is only so for a read, or a write that was not executed. */
 export function responseOf(
   request: Outgoing,
-  item: Item,
+  item: ItemResult,
   batch: HttpResponse,
 ): HttpResponse | null {
   if (!isConclusive(request, item)) return null;
@@ -77,26 +94,32 @@ export function responseOf(
   if (metadata !== undefined) headers.set("gyre-metadata", encodeMetadata(metadata));
   if (expires !== undefined) headers.set("gyre-expires", String(expires));
   if (item.revision !== undefined) headers.set("gyre-revision", String(item.revision));
-  const layout = batch.headers.get(LAYOUT);
-  if (layout !== null) headers.set(LAYOUT, layout);
   let body: Bytes = item.value === undefined ? NOTHING : fromBase64(item.value);
   if (error !== undefined) {
     const { code } = error;
     const requestId = batch.headers.get("x-request-id");
     if (requestId !== null) headers.set("x-request-id", requestId);
     if (TRANSIENT.has(code)) headers.set("retry-after", "1");
-    const problem = { type: `/docs#${code}`, title: TITLES[code], status, requestId, ...error };
+    const problem = {
+      type: `/docs#${code}`,
+      title: TITLES[code],
+      status,
+      requestId,
+      // A node that hits a bug may have got anywhere. Those up to 0.7.0 say so only for a single write.
+      ...(status === 500 && { indeterminate: request.method !== "GET" }),
+      ...error,
+    };
     body = toBytes(JSON.stringify(problem));
   }
   return { status, headers, body, endpoint: batch.endpoint, hidesHeaders: batch.hidesHeaders };
 }
 
 /** Whether the batch ran out of time before this operation started. Alone, it might have been served. */
-export function wasLeftOut({ error }: Item): boolean {
+export function wasLeftOut({ error }: ItemResult): boolean {
   return error?.code === "overloaded" && error.detail.includes("batch");
 }
 
-function isConclusive({ subject }: Outgoing, item: Item): boolean {
+function isConclusive({ subject }: Outgoing, item: ItemResult): boolean {
   const { status, error } = item;
   if (status === 200) {
     if (subject?.forUpdate && item.expires !== undefined) return false;

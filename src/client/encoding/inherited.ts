@@ -1,6 +1,6 @@
 import type { CallOptions } from "../contract/types.ts";
 import type { Known } from "../contract/warnings.ts";
-import type { Outgoing } from "../transport/upload.ts";
+import type { Outgoing } from "../transport/request.ts";
 
 type Limits = Pick<CallOptions, "timeoutMs" | "signal"> & Pick<Outgoing, "urgent">;
 

@@ -3,8 +3,9 @@
 import { cannotUse, isObject, wrongType } from "../contract/checks.ts";
 import type { AddOptions, BatchOperation, PutValue, WriteOptions } from "../contract/types.ts";
 import { ISSUED, JSON_TYPE, randomId, toBase64, toBytes } from "../contract/wire.ts";
-import { sizeOf } from "../transport/attempt.ts";
-import { type Outgoing, Upload } from "../transport/upload.ts";
+import type { Outgoing } from "../transport/request.ts";
+import { sizeOf } from "../transport/timeouts.ts";
+import { Upload } from "../transport/upload.ts";
 import { withInherited } from "./inherited.ts";
 
 export const DEFAULT_TIMEOUT_MS = 10_000;

@@ -2,9 +2,9 @@
 
 import { GyreConnectionError, GyreError, isTimeout, ownError } from "../contract/errors.ts";
 import type { CallOptions } from "../contract/types.ts";
-import { SERVER_RESPONDS_MS } from "../transport/attempt.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import { after } from "../transport/system-world.ts";
+import { SERVER_RESPONDS_MS } from "../transport/timeouts.ts";
 import type { Defaults } from "./defaults.ts";
 import type { Ticket, Timing } from "./turns.ts";
 

@@ -10,8 +10,7 @@ import { limitsOf, pick } from "../encoding/inherited.ts";
 import { readBatch, resultOf } from "../encoding/responses.ts";
 import { wireOperation } from "../encoding/writes.ts";
 import { mayBeExecuted } from "../transport/failures.ts";
-import type { Requester } from "../transport/request.ts";
-import type { Outgoing } from "../transport/upload.ts";
+import type { Outgoing, Requester } from "../transport/request.ts";
 import type { Defaults } from "./defaults.ts";
 import { inNamespace } from "./namespaces.ts";
 import { fitsAgain, REDATES_MAX } from "./write-ids.ts";
@@ -59,7 +58,7 @@ export async function sendBatch(
       ...(issuedMs && { timeoutMs: leftMs() }),
     };
     const sent = needsId ? ids.send(sender, namespace, request, issuedMs) : sender.send(request);
-    return inNamespace(sent, defaults.kindOf(namespace, request.isChange));
+    return inNamespace(sent, defaults.kindOf(namespace, request.kind === "change"));
   };
   let hadMs = leftMs();
   const response = await send(operations);
@@ -101,6 +100,8 @@ export function batchRequest(
   options: BatchOptions,
 ): Outgoing {
   const isGet = operations.every(({ op }) => op === "get");
+  const hasChange = operations.some(({ op }) => ["add", "touch", "take"].includes(op));
+  const writeKind = hasChange ? "change" : "write";
   return {
     method: "POST",
     target: withQuery(
@@ -110,8 +111,7 @@ export function batchRequest(
     headers: { [CONTENT_TYPE]: JSON_TYPE, accept: JSON_TYPE },
     body: JSON.stringify({ ops: operations }),
     repeatable: isGet,
-    isGet,
-    isChange: operations.some(({ op }) => ["add", "touch", "take"].includes(op)),
+    kind: isGet ? "get" : writeKind,
     accept: [200],
     subject: { namespace, keys: operations.map(({ key }) => key) },
     ...limitsOf(options),

@@ -11,7 +11,6 @@ import type { WriteIds } from "./write-ids.ts";
 
 export interface Defaults extends WatchContext {
   readonly hasTimeout: boolean;
-  readonly retries: number;
   /** Has no session. */
   readonly pacer: Requester & Pacer;
   readonly written: WrittenKeys;

@@ -77,11 +77,11 @@ import {
   hasTag,
   JSON_TYPE,
   keyPath,
+  ownBytes,
   REVISION,
-  toBytes,
   withQuery,
 } from "../contract/wire.ts";
-import { limitsOf, pick, pickKnown } from "../encoding/inherited.ts";
+import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
 import {
   liveValues,
   readGetResponse,
@@ -94,9 +94,9 @@ import {
   readWritten,
 } from "../encoding/responses.ts";
 import { type ChangeQuery, longTimeoutMs, writeHeaders } from "../encoding/writes.ts";
-import type { Requester } from "../transport/request.ts";
+import type { Outgoing, Requester } from "../transport/request.ts";
 import { SessionRequester } from "../transport/session.ts";
-import { isStream, type Outgoing, Upload } from "../transport/upload.ts";
+import { isStream, Upload } from "../transport/upload.ts";
 import { openMirror } from "../watch/mirror.ts";
 import { watch } from "../watch/watch.ts";
 import { runBatch } from "./batch.ts";
@@ -133,15 +133,10 @@ const REQUEST_FIELDS: Known<Outgoing> = {
   fresh: true,
   streamed: true,
   accept: true,
+  kind: false,
   subject: false,
-  isChange: false,
-  isGet: false,
-  urgent: false,
-  confirmAtomic: false,
-  mayBeCounter: false,
-  isTransaction: false,
   partOf: false,
-  avoided: false,
+  urgent: false,
 };
 
 export class Client implements GyreClient {
@@ -164,7 +159,9 @@ export class Client implements GyreClient {
 
   send(request: Outgoing): Promise<HttpResponse> {
     warnOfUnknown("send", request, REQUEST_FIELDS);
-    return this.#requester.send(request);
+    const { kind, body } = request;
+    if (kind !== undefined || !ArrayBuffer.isView(body)) return this.#requester.send(request);
+    return this.#requester.send({ ...withInherited(request), body: ownBytes(body) });
   }
 
   session(token?: string): GyreSession {
@@ -232,7 +229,7 @@ export class Client implements GyreClient {
         accept: `${JSON_TYPE}, */*;q=0.5`,
         ...(ifNoneMatch && { "if-none-match": ifNoneMatch }),
       },
-      isGet: true,
+      kind: "get",
       accept: ifNoneMatch ? [200, 300, 304, 404] : [200, 300, 404],
       fresh: fresh || this.#defaults.written.has(this.#namespace(options), key),
       ...mode,
@@ -248,18 +245,19 @@ export class Client implements GyreClient {
   ): Promise<HttpResponse> {
     const { ids, kindOf, written } = this.#defaults;
     const namespace = this.#namespace(options);
+    const isGet = fields.kind === "get";
     const request = {
       target: withQuery(keyPath(namespace, key), query),
       subject: { namespace, keys: [key], forUpdate },
       // Not for a key that the client made: a record forgets it, so a late retry could apply an update twice.
-      repeatable: fields.isGet || options.idempotencyKey !== undefined,
+      repeatable: isGet || options.idempotencyKey !== undefined,
       ...limitsOf(options),
       ...fields,
     };
-    if (!fields.isGet) written.add(namespace, key);
-    const isDated = !fields.isGet && (options.issuedMs || options.idempotencyKey === undefined);
+    if (!isGet) written.add(namespace, key);
+    const isDated = !isGet && (options.issuedMs || options.idempotencyKey === undefined);
     const sent = isDated ? ids.send(this, namespace, request) : this.send(request);
-    const response = await inNamespace(sent, kindOf(namespace, fields.isChange));
+    const response = await inNamespace(sent, kindOf(namespace, fields.kind === "change"));
     if (response.headers.has(REVISION)) ids.atomic.add(namespace);
     else if (response.status === 204) ids.atomic.delete(namespace);
     return response;
@@ -285,7 +283,7 @@ export class Client implements GyreClient {
     if (options.metadata !== undefined) headers["gyre-metadata"] = encodeMetadata(options.metadata);
     if (!isStream(value)) {
       const isBlob = value instanceof Blob || hasTag(value, "Blob") || hasTag(value, "File");
-      return await this.#write(key, options, headers, isBlob ? (value as Blob) : toBytes(value));
+      return await this.#write(key, options, headers, isBlob ? (value as Blob) : ownBytes(value));
     }
     const upload = new Upload(value);
     try {
@@ -321,6 +319,7 @@ export class Client implements GyreClient {
     const query = pick(options, "consistency", "w", "sloppy", "conflict", "ttl", "expires");
     const response = await this.#onKey(key, options, query, {
       method: body ? "PUT" : "DELETE",
+      kind: "write",
       headers,
       accept: [204],
       timeoutMs: options.timeoutMs ?? (this.#defaults.hasTimeout ? undefined : longTimeoutMs(body)),
@@ -358,7 +357,7 @@ export class Client implements GyreClient {
     return this.#onKey(key, options, query, {
       method: "POST",
       headers: writeHeaders(options),
-      isChange: true,
+      kind: "change",
       accept: "add" in change ? [200] : [200, 204, 404],
     });
   }

@@ -47,7 +47,7 @@ export async function fetchNamespace(
     method: "GET",
     target: namespacePath("namespaces", namespace),
     repeatable: true,
-    isGet: true,
+    kind: "lookup",
     accept: [200],
     ...limitsOf(options),
   });

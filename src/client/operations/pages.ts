@@ -6,7 +6,7 @@ import type { ListedKey, ListOptions, ListPage } from "../contract/types.ts";
 import { warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import { namespacePath, withQuery } from "../contract/wire.ts";
 import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
-import type { Outgoing } from "../transport/upload.ts";
+import type { Outgoing } from "../transport/request.ts";
 
 /** A node refuses a larger page. */
 const PAGE_KEYS_MAX = 1000;
@@ -77,7 +77,7 @@ export function listRequest(namespace: string, options: ListOptions): Outgoing {
     method: "GET",
     target,
     repeatable: true,
-    isGet: true,
+    kind: "lookup",
     accept: [200],
     ...limitsOf(options),
   };

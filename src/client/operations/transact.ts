@@ -31,7 +31,8 @@ export async function transact<Keys extends readonly string[]>(
   warnOfUnknown("transact", options, CALL_OPTIONS);
   const namespace = options.namespace ?? defaults.namespace;
   const attempts = new Attempts(defaults, options, READS_PER_COMMIT);
-  const steps: Requester = { send: (request) => sender.send({ ...request, partOf: attempts }) };
+  const partOf = { hasWaited: false };
+  const steps: Requester = { send: (request) => sender.send({ ...request, partOf }) };
   const call = () => ({ ...pickKnown(options, CALL_OPTIONS), timeoutMs: attempts.leftMs() });
   /**
    * A refusal of a check or a bound that `change` has added. A node names only one failure, so the keys that were read

@@ -13,8 +13,8 @@ import { readJson, readSibling } from "../encoding/responses.ts";
 import { writeHeaders } from "../encoding/writes.ts";
 import { hidesRefusal } from "../transport/attempt.ts";
 import { errorOf, jsonOf } from "../transport/failures.ts";
-import type { Requester } from "../transport/request.ts";
-import { IS_BROWSER, type Outgoing } from "../transport/upload.ts";
+import type { Outgoing, Requester } from "../transport/request.ts";
+import { IS_BROWSER } from "../transport/upload.ts";
 import type { Defaults } from "./defaults.ts";
 import { fetchNamespace, TRANSACTIONS_FLAG } from "./namespaces.ts";
 import type { WireOperation } from "./transaction-builder.ts";
@@ -108,9 +108,7 @@ export function transactionRequest(
     headers: { [CONTENT_TYPE]: JSON_TYPE, accept: JSON_TYPE, ...headers },
     body: JSON.stringify({ ops: operations }),
     repeatable: true,
-    isGet,
-    isTransaction: true,
-    isChange: !isGet,
+    kind: isGet ? "getTogether" : "commit",
     accept: [200],
     subject: { namespace, keys: operations.map(({ key }) => key), forUpdate },
   };

@@ -4,14 +4,16 @@
  */
 import { GyreError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
-import { ISSUED, randomId } from "../contract/wire.ts";
-import { limitsOf } from "../encoding/inherited.ts";
+import { ISSUED, randomId, WRITE_ID } from "../contract/wire.ts";
 import type { IssueClock } from "../transport/issue-clock.ts";
-import type { Pacer, Requester } from "../transport/request.ts";
-import { canResend, IS_BROWSER, type Outgoing } from "../transport/upload.ts";
-import { fetchNamespace } from "./namespaces.ts";
-
-export const WRITE_ID = "gyre-write-id";
+import {
+  canResend,
+  type Outgoing,
+  type Pacer,
+  type Requester,
+  type RequestKind,
+} from "../transport/request.ts";
+import { IS_BROWSER } from "../transport/upload.ts";
 
 /** A new issue time can be out of date again when it arrives. */
 export const REDATES_MAX = 5;
@@ -37,11 +39,10 @@ export class WriteIds {
   readonly atomic = new Set<string>();
   readonly clock: IssueClock;
   readonly #idle: Lane[] = [];
-  readonly #plain: Requester & Pacer;
+  readonly #pacer: Pacer;
 
-  /** `plain` has no session, whose queue would make a lookup wait for the write that waits for it. */
-  constructor(plain: Requester & Pacer, clock: IssueClock) {
-    this.#plain = plain;
+  constructor(pacer: Pacer, clock: IssueClock) {
+    this.#pacer = pacer;
     this.clock = clock;
   }
 
@@ -52,19 +53,14 @@ export class WriteIds {
     request: Outgoing,
     firstIssuedMs = this.clock.nowMs(),
   ): Promise<HttpResponse> {
-    const confirmAtomic: Outgoing["confirmAtomic"] = (timeoutMs, signal, avoided) => {
-      const send: Requester["send"] = (lookup) => this.#plain.send({ ...lookup, avoided });
-      return fetchNamespace({ send }, namespace, { ...limitsOf(request), timeoutMs, signal }).then(
-        ({ kind, endpoint }) => (kind === "atomic" ? endpoint : undefined),
-        () => undefined,
-      );
-    };
-    if (request.headers?.[ISSUED]) return await sender.send({ ...request, confirmAtomic });
-    const repeatable = request.isChange || this.atomic.has(namespace);
+    if (request.headers?.[ISSUED])
+      return await sender.send({ ...request, kind: datedKind(request, true) });
+    const isAtomic = this.atomic.has(namespace);
+    const repeatable = request.kind !== "write" || isAtomic;
     // The CORS policy of nodes up to version 0.2.0 does not allow the header.
     if (IS_BROWSER && !repeatable) return await sender.send(request);
     const lane = this.#idle.pop() ?? { id: randomId(), sequence: 0 };
-    const leftMs = this.#plain.countdown(request.timeoutMs);
+    const leftMs = this.#pacer.countdown(request.timeoutMs);
     let { timeoutMs } = request;
     let issuedMs = firstIssuedMs;
     lane.sequence++;
@@ -80,11 +76,7 @@ export class WriteIds {
             ...request,
             headers,
             timeoutMs,
-            ...(repeatable && {
-              repeatable,
-              confirmAtomic,
-              mayBeCounter: !this.atomic.has(namespace),
-            }),
+            ...(repeatable && { repeatable, kind: datedKind(request, isAtomic) }),
           });
         } catch (error) {
           // The key has refused the time on this client's clock, and no attempt has taken effect or is still open.
@@ -103,4 +95,9 @@ export class WriteIds {
       this.#idle.push(lane);
     }
   }
+}
+
+function datedKind({ kind }: Outgoing, isAtomic: boolean): RequestKind {
+  if (kind === "write") return "atomicWrite";
+  return isAtomic ? "atomicChange" : "firstChange";
 }

@@ -1,14 +1,17 @@
 /**
  * Learns the owners of namespaces, and which of their addresses work. All of that happens in the background: a call
- * gets what is known now. The clients that share their health share this knowledge too. Like health it is plain data,
+ * gets what is known now. The clients of a scope share this knowledge. It is plain data,
  * because in a Worker one request must not await another's promise, and a lookup may be cancelled without a trace.
  */
 
-import type { ClientWorld, HttpResponse } from "../contract/http.ts";
+import { isClientError } from "../contract/errors.ts";
+import type { HttpResponse } from "../contract/http.ts";
 import { LAYOUT, namespacePath } from "../contract/wire.ts";
-import { exchange } from "../transport/attempt.ts";
+import { stateOf } from "../endpoints/endpoint-state.ts";
+import { exchange } from "../transport/exchange.ts";
 import { jsonOf } from "../transport/failures.ts";
-import type { Health } from "../transport/health.ts";
+import type { Link } from "../transport/request.ts";
+import { sharedWith } from "../transport/scope.ts";
 import { type Owner, OwnerTable } from "./owner-table.ts";
 
 /** A lookup that no call waits for keeps a process from exiting for at most this long. */
@@ -41,22 +44,15 @@ interface Knowledge {
   readonly addresses: Map<string, Lookup<number>>;
 }
 
-const shared = new WeakMap<Health, Knowledge>();
-
-export interface DirectoryOptions {
-  readonly world: ClientWorld;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly health: Health;
-}
+const shared = sharedWith<Knowledge>();
 
 export class Directory {
-  readonly #options: DirectoryOptions;
+  readonly #link: Link;
   readonly #known: Knowledge;
 
-  constructor(options: DirectoryOptions) {
-    this.#options = options;
-    this.#known = shared.get(options.health) ?? { tables: new Map(), addresses: new Map() };
-    shared.set(options.health, this.#known);
+  constructor(link: Link) {
+    this.#link = link;
+    this.#known = shared(link.scope, "", () => ({ tables: new Map(), addresses: new Map() }));
   }
 
   /** The owners near a configured endpoint. An old table stays in use until a new one arrives. */
@@ -89,12 +85,12 @@ export class Directory {
    * or a mapped port, the address that a node advertises may belong to another cluster.
    */
   isConfirmed({ url, machineUrl }: Owner, table: OwnerTable, namespace: string): boolean {
-    const { health, world } = this.#options;
+    const link = this.#link;
     const lookup = this.#lookupIn(this.#known.addresses, `${table.clusterId} ${url}`);
     if (!lookup) return false;
     const avoidedUntilMs = Math.max(
-      health.get(url)?.endMs ?? 0,
-      health.get(machineUrl)?.endMs ?? 0,
+      stateOf(link, url).avoidedUntilMs,
+      stateOf(link, machineUrl).avoidedUntilMs,
     );
     if (lookup.value !== undefined && lookup.value >= avoidedUntilMs) return true;
     lookup.value = undefined;
@@ -105,8 +101,8 @@ export class Directory {
       const response = await this.#get(url, namespacePath("namespaces", namespace), headers);
       if (response.headers.get("gyre-cluster") !== table.clusterId)
         throw new Error("Not a node of this cluster");
-      lookup.value = world.nowMs();
-      health.delete(url);
+      lookup.value = link.world.nowMs();
+      stateOf(link, url).onConfirmed();
       return 0;
     });
     return false;
@@ -116,7 +112,7 @@ export class Directory {
   #lookupIn<Value>(lookups: Map<string, Lookup<Value>>, name: string): Lookup<Value> | undefined {
     const known = lookups.get(name);
     if (known) return known;
-    const nowMs = this.#options.world.nowMs();
+    const nowMs = this.#link.world.nowMs();
     for (const [oldest, lookup] of lookups) {
       if (lookups.size < LOOKUPS_MAX) break;
       lookups.delete(oldest);
@@ -133,7 +129,7 @@ export class Directory {
 
   /** `ask` resolves with the time until it is due again. */
   #askIfDue(lookup: Lookup<unknown>, ask: () => Promise<number>): void {
-    const { world } = this.#options;
+    const { world } = this.#link;
     if (world.nowMs() < lookup.dueMs) return;
     // This holds if a Worker ends before the response.
     lookup.dueMs = world.nowMs() + RETRY_MS;
@@ -155,12 +151,14 @@ export class Directory {
   }
 
   /** One attempt, which follows no redirect. */
-  #get(endpoint: string, target: string, more = {}): Promise<HttpResponse> {
-    const { world, headers } = this.#options;
-    return exchange(
-      world,
-      { method: "GET", target, headers: more, repeatable: true, fresh: true, accept: [] },
-      { endpoint, headers, leftMs: LOOKUP_TIMEOUT_MS, othersLeft: 0 },
+  async #get(endpoint: string, target: string, headers = {}): Promise<HttpResponse> {
+    const outcome = await exchange(
+      this.#link,
+      endpoint,
+      { method: "GET", target, headers, repeatable: true, fresh: true, accept: [] },
+      LOOKUP_TIMEOUT_MS,
     );
+    if (isClientError(outcome)) throw outcome;
+    return outcome;
   }
 }

@@ -2,7 +2,7 @@
 
 import { SHORT_BYTES_MAX, shortXxHash64 } from "../../core/base/short-xxhash.ts";
 import { fromBase64 } from "../contract/wire.ts";
-import { parseEndpoint } from "../transport/endpoints.ts";
+import { parseEndpoint } from "../endpoints/endpoint-list.ts";
 
 export interface Owner {
   /** Reaches this member alone. */

@@ -1,202 +1,252 @@
-/** One HTTP exchange with one server. */
+/**
+ * One attempt of one call at one endpoint. It owns the signal, the timers and the error, whether it waits, travels
+ * alone or travels in a batch. So the way that it takes cannot change what it reports.
+ */
 
-import {
-  type ClientError,
-  GyreConnectionError,
-  GyreHeaderError,
-  isOpaque,
-} from "../contract/errors.ts";
-import type { ClientWorld, HttpRequest, HttpResponse } from "../contract/http.ts";
-import { TIMEOUT } from "../contract/wire.ts";
-import { cacheOptions } from "./caching.ts";
-import { onAbort, unlessAborted } from "./signals.ts";
-import { after } from "./system-world.ts";
-import { IS_BROWSER, type Outgoing, Upload } from "./upload.ts";
+import { type ClientError, GyreConnectionError, isOpaque } from "../contract/errors.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import type { Abort, Receiver } from "./receiver.ts";
+import type { Link, Outgoing } from "./request.ts";
+import { onAbort } from "./signals.ts";
+import { after, type Timers } from "./system-world.ts";
+import { headerTimeoutMs, slowAfterMs, uploadMs } from "./timeouts.ts";
+import { unsentError } from "./unsent.ts";
 
-/** A healthy server responds within its own 5 s timeout, if only to report a missed quorum. */
-export const SERVER_RESPONDS_MS = 6_000;
-/** With a timeout too short for that, a server gets this share of the time that is left. */
-const SERVER_SHARE = 0.6;
-/** The slowest upload that the server tolerates (64 KiB/s). The client does not fail over sooner. */
-const UPLINK_BYTES_PER_MS = 64;
-/** How long a server may take to send its response headers before it counts as slow. */
-export const HEDGE_MS = 1_000;
+/** A response, or a failure of the attempt itself. */
+export type Outcome = HttpResponse | ClientError;
 
-/** Longer than the timeout of any node. A call may have no timeout at all. */
-const TIMEOUT_HEADER_MS_MAX = 3_600_000;
-
-/** Their fetch resends a request when a kept-alive connection dies, unless the body is a stream. */
-const RESENDS = "Bun" in globalThis || "Deno" in globalThis;
-
-/** The failures that came before any response, from a fetch that does not say why. */
-const unexplained = new WeakSet<ClientError>();
-
-/** Whether this failure of `exchange` can be a refused connection as well as a lost response. */
-export function hidesRefusal(error: ClientError): boolean {
-  return unexplained.has(error);
-}
-
-export interface Attempt {
+export interface AttemptPlan {
+  readonly link: Link;
+  readonly request: Outgoing;
   readonly endpoint: string;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly leftMs: number;
-  /** How many more servers may be tried after this one. */
-  readonly othersLeft: number;
-  readonly hedge?: Hedge | undefined;
+  /** On the client's monotonic clock. */
+  readonly deadlineMs: number;
+  /** How many more servers may be tried after this one. Default: none. */
+  readonly othersLeft?: number;
   /** The server has shown that it accepts the header Gyre-Timeout, and the request can be repeated if it does not. */
   readonly takesTimeout?: boolean;
   /** An earlier attempt may have been executed. */
   readonly isRepeat?: boolean;
-  readonly departure?: Departure;
-}
-
-/** Only the time since an attempt has left the client says something about its server. */
-export interface Departure {
-  /** A queue sets it anew, and to Infinity while the attempt waits. */
-  sentMs: number;
-}
-
-/** Links an attempt to the race that it is part of. */
-export interface Hedge extends Departure {
+  readonly observer?: Observer;
   /** Called if the response headers are late. That can happen twice: in a batch, and then alone. */
-  onSlow(): void;
-  /** Set by the attempt. Ends it, also if it has already returned a stream. */
-  cancel?: (reason?: unknown) => void;
-  /** Set by the race if it cancels the attempt, and the cancellation must not count against its server. */
-  isExcused?: true;
+  readonly onSlow?: ((attempt: Attempt) => void) | undefined;
 }
 
-/** Returns a response of any status. @throws GyreConnectionError, GyreHeaderError, or the reason of an abort. */
-export async function exchange(
-  world: ClientWorld,
-  request: Outgoing,
-  attempt: Attempt,
-): Promise<HttpResponse> {
-  const { endpoint, hedge } = attempt;
-  const { body, signal } = request;
-  if (signal?.aborted) throw signal.reason;
-  const headers = headersOf({ ...attempt.headers, ...request.headers });
-  const controller = new AbortController();
-  const upload = body instanceof Upload ? body : undefined;
-  const abort = (reason: unknown): void => controller.abort(reason);
-  const leftMs = Math.max(1, Math.ceil(attempt.leftMs));
-  const waitMs = headerTimeoutMs(request, leftMs, attempt.othersLeft);
-  // In a browser the header needs a preflight, which a get does not have otherwise, and which 0.6.0 would refuse.
-  if (!upload && (!IS_BROWSER || (attempt.takesTimeout && request.method !== "GET")))
-    headers.set(TIMEOUT, String(Math.min(waitMs, leftMs, TIMEOUT_HEADER_MS_MAX)));
-  const stopTimeout = after(world, leftMs, abort);
-  const stopHeaderTimeout = waitMs < leftMs ? after(world, waitMs, abort) : undefined;
-  const stopSignal = onAbort(signal, abort);
-  const stopHedge = hedge && after(world, slowAfterMs(leftMs) + uploadMs(request), hedge.onSlow);
-  if (hedge) hedge.cancel = abort;
-  let hasResponded = false;
-  const failure = (error: unknown): unknown => {
-    if (signal?.aborted) return signal.reason;
-    if (upload?.failure) return upload.failure.error;
-    // Next.js stops a prerender by throwing from fetch, and recognizes its error by the digest.
-    if (typeof (error as { digest?: unknown } | null)?.digest === "string") return error;
-    const { aborted, reason } = controller.signal;
-    const failed = new GyreConnectionError(endpoint, { cause: aborted ? reason : error });
-    if (!(aborted || hasResponded) && isOpaque(error)) unexplained.add(failed);
-    return failed;
-  };
-  let stream: ReadableStream<Uint8Array> | undefined;
-  try {
-    const response = await world.fetch(endpoint + request.target, {
-      method: request.method,
-      headers,
-      redirect: "manual",
-      signal: controller.signal,
-      ...cacheOptions(request.fresh, headers),
-      ...(upload
-        ? { body: await unlessAborted(upload.open(abort), controller.signal), duplex: "half" }
-        : bodyOptions(body as HttpRequest["body"], request.isChange)),
+/** The call that an attempt belongs to. */
+export interface Observer {
+  /** Sees the outcome before anything else happens, and returns it or a replacement. */
+  judge(outcome: Outcome, attempt: Attempt): Outcome;
+  /** Asked while the attempt waits: whether a call that began now would go elsewhere. */
+  shouldMove?(): boolean;
+  /** Called while the attempt waits, and nothing ahead of it gets a response. */
+  onStall?(): void;
+}
+
+/** By the failures that came before any response, from a fetch that does not say why: the request that has failed. */
+const unexplained = new WeakMap<ClientError, object>();
+
+/** Whether this failure can be a refused connection as well as a lost response. */
+export function hidesRefusal(error: ClientError): boolean {
+  return unexplained.has(error);
+}
+
+/** The same object for the failures of all calls in one batch. REQUIRES: hidesRefusal(error). */
+export function failedRequestOf(error: ClientError): object {
+  return unexplained.get(error) as object;
+}
+
+/** Each call of a batch needs an error of its own, because calls add to their errors. */
+export function copyOfFailure(error: ClientError): GyreConnectionError {
+  const copy = new GyreConnectionError(error.endpoint, { cause: error.cause });
+  if (hidesRefusal(error)) unexplained.set(copy, failedRequestOf(error));
+  return copy;
+}
+
+export class Attempt implements Receiver {
+  readonly plan: AttemptPlan;
+  /** Rejects only with what is not the attempt's own failure: a signal's reason, or an error of the caller's code. */
+  readonly outcome: Promise<Outcome>;
+  /** The time that it had at its start. */
+  readonly givenMs: number;
+  /** When it last left the client, or Infinity while it waits. Only the time since then tells of its server. */
+  sentMs: number;
+  isEnded = false;
+  /** Set while it is on the wire alone. */
+  abortRequest: Abort | undefined;
+  /** Resolves when the last batch that has carried it is over. That batch may outlive it. */
+  batchEnded: Promise<unknown> | undefined;
+  #resolve: (outcome: Outcome) => void = ignore;
+  #reject: (error: unknown) => void = ignore;
+  #hasHeaders = false;
+  /** Tells the queue or the batch that holds the attempt. */
+  #onEnd: ((response: HttpResponse | undefined) => void) | undefined;
+  #resume: ((act: () => void) => void) | undefined;
+  #stopSignal: (() => void) | undefined;
+  #stopDeadline: (() => void) | undefined;
+  #stopHeaderTimeout: (() => void) | undefined;
+  #stopSlow: (() => void) | undefined;
+
+  /** The attempt has already ended if its signal has aborted. */
+  constructor(plan: AttemptPlan) {
+    this.plan = plan;
+    this.sentMs = plan.link.world.nowMs();
+    this.givenMs = plan.deadlineMs - this.sentMs;
+    this.outcome = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
     });
-    hasResponded = true;
-    stopHeaderTimeout?.();
-    stopHedge?.();
-    if (upload?.failure) throw upload.failure.error;
-    const { status } = response;
-    if (request.streamed && status === 200 && response.body)
-      stream = guarded(response.body, failure, stopSignal);
-    return {
-      status,
-      headers: response.headers,
-      body: new Uint8Array(stream ? [] : await response.arrayBuffer()),
-      endpoint,
-      hidesHeaders: response.type === "cors",
-      ...(stream && { stream }),
-    };
-  } catch (error) {
-    throw failure(error);
-  } finally {
-    stopHeaderTimeout?.();
-    stopHedge?.();
-    stopTimeout();
-    if (!stream) stopSignal();
+    const { signal } = plan.request;
+    if (signal?.aborted) this.reject(signal.reason);
+    else if (signal) this.#stopSignal = onAbort(signal, (reason) => this.reject(reason));
+  }
+
+  get leftMs(): number {
+    return this.plan.deadlineMs - this.plan.link.world.nowMs();
+  }
+
+  /**
+   * Begins a wait, in which nothing has been sent, or nothing executed. Without `timers`, the wait must end within the
+   * current turn of the event loop. REQUIRES: the first wait begins in the async context of the call.
+   */
+  wait(timers?: Timers, onEnd?: () => void): void {
+    this.#stopTimers();
+    this.#resume ??= captureContext();
+    this.#onEnd = onEnd;
+    this.sentMs = Number.POSITIVE_INFINITY;
+    this.#stopDeadline = timers?.(Math.max(1, Math.ceil(this.leftMs)), () =>
+      this.end(unsentError(this.plan.endpoint, "late")),
+    );
+  }
+
+  /**
+   * Starts the timers of a request that leaves now, and returns how long it waits for response headers.
+   * @param needMs how long such requests have lately taken.
+   */
+  depart(
+    onEnd?: (response: HttpResponse | undefined) => void,
+    needMs = 0,
+    shared?: Timers,
+  ): number {
+    const { link, request, deadlineMs, onSlow } = this.plan;
+    const timers: Timers = shared ?? ((delayMs, act) => after(link.world, delayMs, act));
+    this.#stopTimers();
+    this.#onEnd = onEnd;
+    this.#hasHeaders = false;
+    this.sentMs = link.world.nowMs();
+    const leftMs = Math.max(1, Math.ceil(deadlineMs - this.sentMs));
+    // Keeping time for another node would break off an attempt that is about to succeed.
+    const othersLeft = leftMs < 2 * needMs ? 0 : (this.plan.othersLeft ?? 0);
+    const waitMs = Math.min(leftMs, headerTimeoutMs(request, leftMs, othersLeft));
+    this.#stopDeadline = timers(leftMs, (cause) => this.#timeOut(cause));
+    if (waitMs < leftMs) this.#stopHeaderTimeout = timers(waitMs, (cause) => this.#timeOut(cause));
+    if (onSlow) {
+      // The timer may be shared, but a hedge is a request of this call alone.
+      const slow = (): void => this.inContext(() => this.isEnded || onSlow(this));
+      this.#stopSlow = timers(slowAfterMs(leftMs) + uploadMs(request), slow);
+    }
+    return waitMs;
+  }
+
+  /** Runs `act` in the async context of the call, from which a `fetch` may take credentials or a trace. */
+  inContext(act: () => void): void {
+    if (this.#resume) this.#resume(act);
+    else act();
+  }
+
+  onHeaders(headers: Headers): void {
+    this.#hasHeaders = true;
+    this.#stopHeaderTimeout?.();
+    this.#stopSlow?.();
+    this.#stopHeaderTimeout = undefined;
+    this.#stopSlow = undefined;
+    this.plan.link.onHeaders(headers);
+  }
+
+  onResponse(response: HttpResponse): void {
+    this.end(response);
+  }
+
+  onError(cause: unknown): void {
+    if (this.isEnded) return;
+    // Next.js stops a prerender by throwing from fetch, and recognizes its error by the digest.
+    if (typeof (cause as { digest?: unknown } | null)?.digest === "string") {
+      this.reject(cause);
+      return;
+    }
+    const error = new GyreConnectionError(this.plan.endpoint, { cause });
+    if (!this.#hasHeaders && isOpaque(cause)) unexplained.set(error, {});
+    this.end(error);
+  }
+
+  /** Only the first end counts. The observer judges it before the next waiting attempt can take its place. */
+  end(outcome: Outcome): void {
+    if (!this.#finish()) return;
+    this.#resolve(this.plan.observer?.judge(outcome, this) ?? outcome);
+    this.#onEnd?.(outcome instanceof Error ? undefined : outcome);
+  }
+
+  /** Ends it with an error that says nothing about the server, and that nobody may interpret or change. */
+  reject(error: unknown): void {
+    if (!this.#finish()) return;
+    this.abortRequest?.(error);
+    this.#reject(error);
+    this.#onEnd?.(undefined);
+  }
+
+  /** For an attempt whose outcome nobody wants any more. Also ends a stream that it has already returned. */
+  cancel(): void {
+    const wasOpen = this.#finish();
+    this.abortRequest?.();
+    if (!wasOpen) return;
+    this.#resolve(new GyreConnectionError(this.plan.endpoint, { cause: "it was cancelled" }));
+    this.#onEnd?.(undefined);
+  }
+
+  #timeOut(cause: unknown): void {
+    this.end(new GyreConnectionError(this.plan.endpoint, { cause }));
+    this.abortRequest?.(cause);
+  }
+
+  /** False if it has already ended. */
+  #finish(): boolean {
+    if (this.isEnded) return false;
+    this.isEnded = true;
+    this.#stopTimers();
+    this.#stopSignal?.();
+    return true;
+  }
+
+  #stopTimers(): void {
+    this.#stopDeadline?.();
+    this.#stopHeaderTimeout?.();
+    this.#stopSlow?.();
+    this.#stopDeadline = undefined;
+    this.#stopHeaderTimeout = undefined;
+    this.#stopSlow = undefined;
   }
 }
 
-function bodyOptions(body: HttpRequest["body"], isChange: boolean | undefined): object {
-  if (!(isChange && RESENDS)) return body === undefined ? {} : { body };
-  // The pipe hides the Blob, which a runtime could read again.
-  const once = new Blob([body ?? ""]).stream().pipeThrough(new TransformStream());
-  return { body: once, duplex: "half" };
-}
-
-/** A body that fails with the client's own errors, and calls `onEnd` when it is over. */
-function guarded(
-  body: ReadableStream<Uint8Array>,
-  failure: (error: unknown) => unknown,
-  onEnd: () => void,
-): ReadableStream<Uint8Array> {
-  const reader = body.getReader();
-  reader.closed.then(onEnd, onEnd);
-  const pull = (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> =>
-    reader.read().then(
-      ({ done, value }) => (done ? controller.close() : controller.enqueue(value)),
-      (error) => controller.error(failure(error)),
-    );
-  return new ReadableStream({ pull, cancel: (why) => reader.cancel(why) }, { highWaterMark: 0 });
+function ignore(): undefined {
+  return undefined;
 }
 
 /**
- * How long to wait for response headers. Each remaining server gets an equal share, so that one that hangs cannot use
- * up the timeout, but no less than a healthy server may need. A request that cannot go elsewhere gets all the time.
+ * The result runs a function in a microtask, in the current async context. A promise runs its continuation in the
+ * context that has registered it, whoever resolves it.
  */
-export function headerTimeoutMs(request: Outgoing, leftMs: number, othersLeft: number): number {
-  if (!request.repeatable || request.body instanceof Upload) return leftMs;
-  // A hedge leaves a silent server without ending its attempt, which may still succeed.
-  const share = request.isGet || request.confirmAtomic ? 1 : SERVER_SHARE;
-  const healthyMs = Math.min(SERVER_RESPONDS_MS, leftMs * share);
-  return Math.ceil(Math.max(leftMs / (othersLeft + 1), uploadMs(request), healthyMs));
-}
-
-/** When an attempt counts as slow. With a short timeout, half of it is kept for another server. */
-export function slowAfterMs(leftMs: number): number {
-  return Math.min(HEDGE_MS, Math.ceil(leftMs / 2));
-}
-
-/** REQUIRES: the body is no stream. */
-function uploadMs({ body }: Outgoing): number {
-  return Math.ceil(sizeOf(body as HttpRequest["body"]) / UPLINK_BYTES_PER_MS);
-}
-
-export function sizeOf(body: Exclude<Outgoing["body"], Upload>): number {
-  return typeof body === "object" && "size" in body ? body.size : (body?.length ?? 0);
-}
-
-/** Validates headers up front, because fetch reports a bad one like a network error. @throws GyreHeaderError */
-function headersOf(fields: Readonly<Record<string, string>>): Headers {
-  const headers = new Headers();
-  for (const [name, value] of Object.entries(fields)) {
-    try {
-      headers.set(name, value);
-    } catch {
-      const shown = JSON.stringify(value).replace(/(gyre_.*?_).*/, "$1...");
-      // biome-ignore lint/style/useErrorCause: the cause may quote the value, which may hold an access token.
-      throw new GyreHeaderError(`Cannot send ${shown} as ${name}: want a line of Latin-1`);
-    }
-  }
-  return headers;
+function captureContext(): (act: () => void) => void {
+  const acts: (() => void)[] = [];
+  let wake: () => void;
+  const wait = (): void =>
+    void new Promise<void>((resolve) => {
+      wake = resolve;
+    }).then(() => {
+      wait();
+      for (const act of acts.splice(0)) act();
+    });
+  wait();
+  return (act) => {
+    acts.push(act);
+    wake();
+  };
 }

@@ -7,12 +7,9 @@ import {
   GyreError,
   isFromGyre,
   isTimeout,
-  lacksFiles,
 } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { CONTENT_TYPE, fromUtf8 } from "../contract/wire.ts";
-import type { Endpoints } from "./endpoints.ts";
-import { unsentReasonOf } from "./unsent.ts";
 
 /** The server is healthy, but the request may succeed on another one, or later. */
 const TRANSIENT_STATUSES = [408, 429, 507];
@@ -41,17 +38,8 @@ export function isDown(error: ClientError): boolean {
   );
 }
 
-function isUnhealthy(error: ClientError): boolean {
+export function isUnhealthy(error: ClientError): boolean {
   return isDown(error) || UNHEALTHY_STATUSES.includes((error as GyreError).status);
-}
-
-/** Records how an attempt has ended. A refusal that concerns only the request shows that the server works. */
-export function noteOutcome(endpoints: Endpoints, endpoint: string, error?: ClientError): void {
-  // The request has not left this process.
-  if (error && (unsentReasonOf(error) || lacksFiles(error))) return;
-  if (error && isUnhealthy(error) && !(error as GyreError).contended)
-    endpoints.failed(endpoint, isDown(error));
-  else endpoints.succeeded(endpoint);
 }
 
 export function isRetryable(error: ClientError): boolean {

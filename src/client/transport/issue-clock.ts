@@ -8,8 +8,8 @@ const TOLERANCE_MS = 3_000;
 export interface IssueClock {
   /** Whole ms since 1970. */
   nowMs(): number;
-  /** The world's fetch, which also reads the cluster's time from each response. */
-  readonly fetch: ClientWorld["fetch"];
+  /** Reads the cluster's time. Call with the headers of each response. */
+  readonly onHeaders: (headers: Headers) => void;
   /** Call with the problem document of a write that this clock has dated. */
   refused(problem: { readonly horizonMs?: number }): void;
 }
@@ -34,23 +34,16 @@ export function createIssueClock(world: ClientWorld): IssueClock {
     const medianMs = Math.round(Math.max(Math.min(ownMs, dateMs), laterMs));
     return Math.abs(medianMs - ownMs) > TOLERANCE_MS ? medianMs : ownMs;
   };
-  // Workers and browsers throw "Illegal invocation" if their fetch is called as a method of another object.
-  const { fetch } = world;
   return {
     nowMs,
-    fetch: async (url, init) => {
-      const response = await fetch(url, init);
-      const { headers } = response;
+    onHeaders: (headers) => {
       const text = headers.get("date");
       // The first response of each second is the closest to the cluster's time. One from a cache has an old date.
-      if (text && text !== date && !headers.get("cache-control")?.includes("max-age")) {
-        const dateMs = Date.parse(text);
-        if (dateMs) {
-          offsetMs = dateMs - world.nowMs();
-          date = text;
-        }
-      }
-      return response;
+      if (!text || text === date || headers.get("cache-control")?.includes("max-age")) return;
+      const dateMs = Date.parse(text);
+      if (!dateMs) return;
+      offsetMs = dateMs - world.nowMs();
+      date = text;
     },
     refused: ({ horizonMs }) => {
       if (!horizonMs) return;

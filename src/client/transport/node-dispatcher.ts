@@ -2,7 +2,6 @@
  * Sends a request through the dispatcher beneath Node's `fetch`, at a fraction of the cost. The bytes on the wire, the
  * results and the errors are those of `fetch` (decision 126).
  */
-import type { HttpResponse } from "../contract/http.ts";
 import type { Bytes } from "../contract/wire.ts";
 import { dispatchOptionsOf } from "../undici/dispatch-options.ts";
 import {
@@ -15,14 +14,9 @@ import {
 } from "../undici/interface.ts";
 import { RawHeaders } from "../undici/raw-headers.ts";
 import { replay } from "../undici/replay.ts";
+import type { Receiver } from "./receiver.ts";
+import type { Outgoing } from "./request.ts";
 import { plainDispatcher, UNDICI_MAJOR } from "./runtime-fetch.ts";
-import type { Outgoing } from "./upload.ts";
-
-export interface Receiver {
-  onHeaders(headers: Headers): void;
-  onResponse(response: HttpResponse): void;
-  onError(error: unknown): void;
-}
 
 /** The versions whose `fetch` the tests compare with this file: those of Node 22 to 26. */
 const IS_KNOWN_UNDICI = UNDICI_MAJOR >= 6 && UNDICI_MAJOR <= 8;

@@ -1,8 +1,7 @@
 import { checkCall } from "../contract/checks.ts";
 import type { HttpResponse } from "../contract/http.ts";
-import type { Requester } from "./request.ts";
+import type { Outgoing, Requester } from "./request.ts";
 import { unlessAborted } from "./signals.ts";
-import type { Outgoing } from "./upload.ts";
 
 const HEADER = "gyre-session";
 /** The header value that starts a session. */

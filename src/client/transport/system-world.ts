@@ -55,24 +55,29 @@ export function after(
   return () => clearTimeout(timer);
 }
 
-/** Like `after`, but calls with the same `key` share one timer, which is cleared when the last of them cancels. */
-export function sharedTimers(
-  world: ClientWorld,
-): (key: number, delayMs: number, act: (reason: unknown) => void) => () => void {
+/** Calls `act` with a TimeoutError after the delay. The result cancels that. */
+export type Timers = (delayMs: number, act: (reason: unknown) => void) => () => void;
+
+/**
+ * Timers that are due in the same millisecond share one of the runtime's, which is cleared when the last of them is
+ * cancelled. Use the result only briefly: an application's test may have stopped the clock.
+ */
+export function sharedTimers(world: ClientWorld): Timers {
   const timers = new Map<number, readonly [Set<(reason: unknown) => void>, () => void]>();
-  return (key, delayMs, act) => {
-    const known = timers.get(key);
+  return (delayMs, act) => {
+    const dueMs = Math.ceil(world.nowMs() + delayMs);
+    const known = timers.get(dueMs);
     const acts = (known?.[0] ?? new Set()).add(act);
     const fire = (reason: unknown): void => {
-      timers.delete(key);
+      timers.delete(dueMs);
       for (const each of acts) each(reason);
     };
     const timer = known ?? [acts, after(world, delayMs, fire)];
-    timers.set(key, timer);
+    timers.set(dueMs, timer);
     return () => {
       if (!acts.delete(act) || acts.size > 0) return;
       timer[1]();
-      if (timers.get(key) === timer) timers.delete(key);
+      if (timers.get(dueMs) === timer) timers.delete(dueMs);
     };
   };
 }

@@ -3,15 +3,21 @@ import { GyreConnectionError } from "../contract/errors.ts";
 
 const unsent = new WeakMap<object, UnsentReason>();
 
-/** `late`: too little time is left for any attempt. `moved`: another node should get the request. */
-export type UnsentReason = "late" | "moved";
+/**
+ * `late`: too little time is left for any attempt. `moved`: another node should get the request. `blocked`: an
+ * earlier call on its key has used up the time.
+ */
+export type UnsentReason = "late" | "moved" | "blocked";
+
+const WHY: Readonly<Record<UnsentReason, string>> = {
+  late: "too little time was left after waiting for a connection. Make fewer calls at once, or raise timeoutMs",
+  moved: "it has failed while the request was waiting for a connection",
+  blocked: "an earlier call on the same key did not end in time",
+};
 
 export function unsentError(endpoint: string, reason: UnsentReason): GyreConnectionError {
-  const isLate = reason === "late";
-  const why = isLate
-    ? "too little time was left after waiting for a connection. Make fewer calls at once, or raise timeoutMs"
-    : "the requests ahead of it got no response";
-  const cause = { name: isLate ? "TimeoutError" : "AbortError", message: why };
+  const why = WHY[reason];
+  const cause = { name: reason === "moved" ? "AbortError" : "TimeoutError", message: why };
   const error = new GyreConnectionError(endpoint, { cause: Object.assign(new Error(), cause) });
   const before = error.message;
   const message = `The request was not sent to ${endpoint}: ${why}`;

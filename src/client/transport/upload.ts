@@ -1,7 +1,6 @@
 /** A value that is put from a stream. */
 
 import { isObject } from "../contract/checks.ts";
-import type { HttpRequest } from "../contract/http.ts";
 import { type ByteStream, type Bytes, toBytes } from "../contract/wire.ts";
 
 /** A failed attempt can be repeated if it has consumed no more than this. */
@@ -10,46 +9,8 @@ const REPLAY_BYTES_MAX = 256 * 1024;
 /** Browsers stream a request body only over HTTP/2, or not at all. */
 export const IS_BROWSER = "XMLHttpRequest" in globalThis || "importScripts" in globalThis;
 
-export interface Outgoing extends Omit<HttpRequest, "body"> {
-  readonly body?: NonNullable<HttpRequest["body"]> | Upload;
-  /** What the request reads or writes, for coalescing. Lists and raw requests have none. */
-  readonly subject?: {
-    readonly namespace: string;
-    readonly keys: readonly string[];
-    /** The read of an update, which needs the header Gyre-Default-Ttl if the value expires. */
-    readonly forUpdate?: true | undefined;
-  };
-  /** An add, touch or take, or a batch with one. The runtime must not resend it. */
-  readonly isChange?: boolean;
-  /** It is `repeatable` only if `confirmAtomic` says so, and nothing yet suggests that it will. */
-  readonly mayBeCounter?: boolean;
-  /** A get, or a batch of gets. It may be sent to several servers at once. */
-  readonly isGet?: boolean;
-  /** A commit or a `getTogether`. */
-  readonly isTransaction?: true;
-  /** The same object for all requests of a call that share its timeout. */
-  readonly partOf?: object;
-  /** These endpoints are tried last. */
-  readonly avoided?: readonly string[];
-  /** The renewal of a lease. No budget limits it, and no pause takes more than a quarter of its remaining time. */
-  readonly urgent?: true | undefined;
-  /**
-   * Only for a dated write. Asked before it is hedged, or repeated after an attempt that may have been executed.
-   * Resolves with a server that has just said that the namespace is atomic. Never rejects.
-   */
-  readonly confirmAtomic?: (
-    leftMs: number,
-    signal: AbortSignal | undefined,
-    avoided: readonly string[],
-  ) => Promise<string | undefined>;
-}
-
 export function isStream(value: unknown): value is ByteStream {
   return isObject(value) && ("getReader" in value || Symbol.asyncIterator in value);
-}
-
-export function canResend({ body }: Outgoing): boolean {
-  return !(body instanceof Upload) || body.canReplay;
 }
 
 export class Upload {

@@ -5,10 +5,10 @@ import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import type { WatchEvent, WatchPut } from "../contract/watch-types.ts";
 import { CONTENT_TYPE, fromBase64 } from "../contract/wire.ts";
 import { Value } from "../encoding/content.ts";
-import { exchange } from "../transport/attempt.ts";
-import { createEndpoints } from "../transport/endpoints.ts";
-import { errorOf, isDown, serverErrorOf } from "../transport/failures.ts";
-import type { RequesterOptions } from "../transport/request.ts";
+import { stateOf } from "../endpoints/endpoint-state.ts";
+import { exchange } from "../transport/exchange.ts";
+import { errorOf, serverErrorOf } from "../transport/failures.ts";
+import type { Link } from "../transport/request.ts";
 import { onAbort } from "../transport/signals.ts";
 import { wallMsOf } from "../transport/system-world.ts";
 import { createEventParser, type EventFields } from "./event-parser.ts";
@@ -19,7 +19,8 @@ const CLOCK_JUMP_MS = 1_000;
 const LAST_CHANCE_MS = 250;
 const EVENT_STREAM = "text/event-stream";
 
-export interface Connection extends RequesterOptions {
+export interface Connection extends Link {
+  readonly timeoutMs: number;
   readonly endpoint: string;
   readonly target: string;
   readonly omitDeleted?: boolean | undefined;
@@ -76,27 +77,21 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
   }
 }
 
-/** Tells other calls only whether a node is there: one that cannot watch may serve all other requests well. */
 async function open(
   connection: Connection,
   headers: Record<string, string>,
 ): Promise<HttpResponse> {
-  const { world, health, endpoint, target, silenceMs, signal } = connection;
-  const endpoints = createEndpoints([endpoint], world.nowMs, health);
-  try {
-    const response = await exchange(
-      world,
-      { method: "GET", target, headers, repeatable: true, streamed: true, accept: [200], signal },
-      { ...connection, leftMs: Math.min(connection.timeoutMs, silenceMs()), othersLeft: 0 },
-    );
-    const error = serverErrorOf(response);
-    if (error) throw error;
-    if (endpoints.isDown(endpoint)) endpoints.succeeded(endpoint);
-    return response;
-  } catch (error) {
-    if (isClientError(error) && isDown(error)) endpoints.failed(endpoint, true);
-    throw error;
-  }
+  const { endpoint, target, timeoutMs, silenceMs, signal } = connection;
+  const outcome = await exchange(
+    connection,
+    endpoint,
+    { method: "GET", target, headers, repeatable: true, streamed: true, accept: [200], signal },
+    Math.min(timeoutMs, silenceMs()),
+  );
+  const error = isClientError(outcome) ? outcome : serverErrorOf(outcome);
+  stateOf(connection, endpoint).onWatch(error);
+  if (error) throw error;
+  return outcome as HttpResponse;
 }
 
 /**

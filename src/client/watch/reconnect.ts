@@ -11,8 +11,8 @@ import {
 import type { WatchEvent, WatchOptions } from "../contract/watch-types.ts";
 import { namespacePath, withQuery } from "../contract/wire.ts";
 import { pick } from "../encoding/inherited.ts";
-import { createEndpoints } from "../transport/endpoints.ts";
-import type { RequesterOptions } from "../transport/request.ts";
+import { endpointOrder } from "../endpoints/endpoint-list.ts";
+import type { Link } from "../transport/request.ts";
 import { onAbort, unlessAborted } from "../transport/signals.ts";
 import { connect } from "./connection.ts";
 
@@ -27,7 +27,12 @@ const SILENCE_CAP_MS = 60_000;
 const RECONNECT_BASE_MS = 250;
 const RECONNECT_CAP_MS = 5_000;
 
-export interface WatchContext extends RequesterOptions {
+export interface WatchContext extends Link {
+  readonly endpoints: readonly string[];
+  readonly timeoutMs: number;
+  readonly retries: number;
+  /** Present where the runtime may limit the requests of a process. */
+  readonly watchLimit?: { beginWatch(): () => void } | undefined;
   readonly namespace: string;
   readonly numbers: KeptNumbers;
   /** For the error if the namespace is missing. */
@@ -64,11 +69,27 @@ function silenceMsOf({ beat }: WatchOptions, isCatchingUp: boolean, rounds: numb
 }
 
 /** Servers that are known to be unhealthy come last. */
-function bestFirst({ endpoints, world, health }: WatchContext): string[] {
-  return [...new Set(createEndpoints(endpoints, world.nowMs, health).order(true))];
+function bestFirst(context: WatchContext): string[] {
+  const states = endpointOrder(context, context.endpoints)(true);
+  return [...new Set(states.map(({ url }) => url))];
 }
 
+/** A watch counts for all its life, so that it cannot lose its place when it reconnects. */
 export async function* reconnecting(
+  context: WatchContext,
+  options: WatchOptions,
+  signal: AbortSignal,
+  renewal: Renewal,
+): Events {
+  const endWatch = context.watchLimit?.beginWatch();
+  try {
+    yield* followStreams(context, options, signal, renewal);
+  } finally {
+    endWatch?.();
+  }
+}
+
+async function* followStreams(
   context: WatchContext,
   options: WatchOptions,
   signal: AbortSignal,

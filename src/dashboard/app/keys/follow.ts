@@ -32,6 +32,9 @@ const CONTEXT: Omit<WatchContext, "namespace"> = {
   timeoutMs: REQUEST_TIMEOUT_MS,
   retries: 0,
   headers: {},
+  scope: {},
+  hasGivenFetch: true,
+  onHeaders: () => undefined,
   numbers: "value",
   world: {
     fetch: authorizedFetch,

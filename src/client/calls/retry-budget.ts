@@ -7,8 +7,10 @@ export const TOKENS_PER_CALL = 0.1;
 
 /** One call's access to the budget. */
 export interface Allowance {
-  /** Forfeits the token of the failed attempt, if it had one. True if none is left and retries have been failing. */
+  /** Ask after a failed attempt. True if no token is left and retries have been failing, counting that attempt. */
   isSpent(): boolean;
+  /** Gives up the token of the failed attempt, if it had one. */
+  forfeit(): void;
   /** False if no token is free. Unless the budget is spent, others may soon return theirs. */
   borrow(): boolean;
   /** Call once, at the end. A call that a server has served returns its token. */
@@ -33,10 +35,8 @@ export function createRetryBudget(): () => Allowance {
     tokens = Math.min(TOKENS_MAX + calls++ * TOKENS_PER_CALL, tokens + TOKENS_PER_CALL);
     isFailing &&= tokens < TOKENS_MAX;
     return {
-      isSpent: () => {
-        settle(false);
-        return isFailing && tokens < 1;
-      },
+      isSpent: () => (isFailing || hasToken) && tokens < 1,
+      forfeit: () => settle(false),
       borrow: () => {
         hasToken = tokens >= 1;
         if (hasToken) tokens--;

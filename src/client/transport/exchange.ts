@@ -1,0 +1,134 @@
+/** Puts one request on the wire, and reads its response. */
+
+import { GyreConnectionError, GyreHeaderError } from "../contract/errors.ts";
+import type { HttpRequest, HttpResponse } from "../contract/http.ts";
+import { TIMEOUT } from "../contract/wire.ts";
+import { Attempt, type Outcome } from "./attempt.ts";
+import { cacheOptions } from "./caching.ts";
+import type { Abort } from "./receiver.ts";
+import { type Link, type Outgoing, policyOf } from "./request.ts";
+import { onAbort, unlessAborted } from "./signals.ts";
+import { IS_BROWSER, Upload } from "./upload.ts";
+
+/** Longer than the timeout of any node. A call may have no timeout at all. */
+const TIMEOUT_HEADER_MS_MAX = 3_600_000;
+
+/** Their fetch resends a request when a kept-alive connection dies, unless the body is a stream. */
+const RESENDS = "Bun" in globalThis || "Deno" in globalThis;
+
+/** A request outside any call and any queue, such as a probe. Returns a response of any status. */
+export function exchange(
+  link: Link,
+  endpoint: string,
+  request: Outgoing,
+  leftMs: number,
+): Promise<Outcome> {
+  const attempt = new Attempt({ link, request, endpoint, deadlineMs: link.world.nowMs() + leftMs });
+  sendAtOnce(attempt);
+  return attempt.outcome;
+}
+
+export function sendAtOnce(attempt: Attempt): void {
+  if (!attempt.isEnded) transmit(attempt, attempt.depart());
+}
+
+/** Ends the attempt sooner or later, and never throws. `waitMs` is the result of its `depart`. */
+export function transmit(attempt: Attempt, waitMs: number): void {
+  if (attempt.isEnded) return;
+  const { link, request, takesTimeout } = attempt.plan;
+  const headers = { ...link.headers, ...request.headers };
+  // In a browser the header needs a preflight, which a get does not have otherwise, and which 0.6.0 would refuse.
+  const mayHaveTimeout = !IS_BROWSER || (takesTimeout && request.method !== "GET");
+  if (mayHaveTimeout && !(request.body instanceof Upload))
+    headers[TIMEOUT] = String(Math.min(waitMs, TIMEOUT_HEADER_MS_MAX));
+  sendByFetch(attempt, headers).catch((error) => attempt.reject(error));
+}
+
+/** Rejects only with the caller's own errors: an invalid header, or the failure of an upload's source. */
+async function sendByFetch(
+  attempt: Attempt,
+  fields: Readonly<Record<string, string>>,
+): Promise<void> {
+  const { link, request, endpoint } = attempt.plan;
+  const headers = headersOf(fields);
+  const controller = new AbortController();
+  const abort: Abort = (reason) => controller.abort(reason);
+  const upload = request.body instanceof Upload ? request.body : undefined;
+  attempt.abortRequest = abort;
+  // Workers and browsers throw "Illegal invocation" if their fetch is called as a method of another object.
+  const { fetch } = link.world;
+  try {
+    const response = await fetch(endpoint + request.target, {
+      method: request.method,
+      headers,
+      redirect: "manual",
+      signal: controller.signal,
+      ...cacheOptions(request.fresh, headers),
+      ...(upload
+        ? { body: await unlessAborted(upload.open(abort), controller.signal), duplex: "half" }
+        : bodyOptions(request)),
+    });
+    if (upload?.failure) throw upload.failure.error;
+    // A given fetch may ignore its signal.
+    if (attempt.isEnded) return await response.body?.cancel();
+    attempt.onHeaders(response.headers);
+    const { status } = response;
+    const source = request.streamed && status === 200 ? response.body : null;
+    const received: HttpResponse = {
+      status,
+      headers: response.headers,
+      body: new Uint8Array(source ? [] : await response.arrayBuffer()),
+      endpoint,
+      hidesHeaders: response.type === "cors",
+      ...(source && { stream: guarded(source, endpoint, request.signal, abort) }),
+    };
+    attempt.onResponse(received);
+  } catch (error) {
+    if (upload?.failure) throw upload.failure.error;
+    attempt.onError(error);
+  }
+}
+
+/** REQUIRES: the body is no stream. */
+function bodyOptions(request: Outgoing): object {
+  const body = request.body as HttpRequest["body"];
+  if (!(RESENDS && policyOf(request).isSentOnce)) return body === undefined ? {} : { body };
+  // The pipe hides the Blob, which a runtime could read again.
+  const once = new Blob([body ?? ""]).stream().pipeThrough(new TransformStream());
+  return { body: once, duplex: "half" };
+}
+
+/** A body that outlives its attempt. It still ends with the call's signal, and fails with the client's own errors. */
+function guarded(
+  body: ReadableStream<Uint8Array>,
+  endpoint: string,
+  signal: AbortSignal | undefined,
+  abort: Abort,
+): ReadableStream<Uint8Array> {
+  const reader = body.getReader();
+  const stopSignal = onAbort(signal, abort);
+  reader.closed.then(stopSignal, stopSignal);
+  const failure = (cause: unknown): unknown =>
+    signal?.aborted ? signal.reason : new GyreConnectionError(endpoint, { cause });
+  const pull = (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> =>
+    reader.read().then(
+      ({ done, value }) => (done ? controller.close() : controller.enqueue(value)),
+      (cause) => controller.error(failure(cause)),
+    );
+  return new ReadableStream({ pull, cancel: (why) => reader.cancel(why) }, { highWaterMark: 0 });
+}
+
+/** Validates headers up front, because fetch reports a bad one like a network error. @throws GyreHeaderError */
+function headersOf(fields: Readonly<Record<string, string>>): Headers {
+  const headers = new Headers();
+  for (const [name, value] of Object.entries(fields)) {
+    try {
+      headers.set(name, value);
+    } catch {
+      const shown = JSON.stringify(value).replace(/(gyre_.*?_).*/, "$1...");
+      // biome-ignore lint/style/useErrorCause: the cause may quote the value, which may hold an access token.
+      throw new GyreHeaderError(`Cannot send ${shown} as ${name}: want a line of Latin-1`);
+    }
+  }
+  return headers;
+}

@@ -1,0 +1,22 @@
+/** What the client may assume of the runtime. */
+
+export interface Globals {
+  readonly navigator?: { readonly userAgent?: string };
+  readonly setImmediate?: (act: () => void) => unknown;
+}
+
+/**
+ * True where one caller may wait for the I/O of another. In a Worker it must not: a request's I/O is cancelled when
+ * that request ends. Workers can have `setImmediate` and `process` too, so only the runtime's name tells, and an
+ * unknown runtime counts as a Worker.
+ */
+export function isServerRuntime(globals: Globals): boolean {
+  return /^(?:Node\.js|Bun|Deno)\//.test(globals.navigator?.userAgent ?? "");
+}
+
+/** Vitest, Jest and Bun give their fakes a `clock`. Those of node:test are bound methods, or nameless on Deno. */
+export function isFakeTimer(timer: { readonly name: string } | undefined): boolean {
+  if (timer === undefined) return false;
+  const { name } = timer;
+  return "clock" in timer || name.startsWith("bound #") || (!name && "Deno" in globalThis);
+}
