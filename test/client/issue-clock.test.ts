@@ -161,3 +161,14 @@ describe("the caller's idempotency key", () => {
     expect(writes).toEqual([]);
   });
 });
+
+// With a fraction, a node read the digits after the point as the time, and refused the write.
+test("an issue time is whole, whatever the world's clock returns", async () => {
+  const ids: (string | null)[] = [];
+  const fetch = (_url: string, init: RequestInit): Promise<Response> => {
+    ids.push(new Headers(init.headers).get("gyre-write-id"));
+    return Promise.resolve(new Response("1"));
+  };
+  await createClient({ endpoints: EU, world: { fetch, wallMs: () => 1_000.5 } }).add("k");
+  expect(ids).toEqual([expect.stringMatching(/^[^.]+\.1\.1000$/)]);
+});

@@ -27,7 +27,7 @@ export function createIssueClock(world: ClientWorld): IssueClock {
   /** Likewise, of the last refusal. */
   let refusalOffsetMs = Number.NEGATIVE_INFINITY;
   const nowMs = (): number => {
-    const ownMs = world.wallMs?.() ?? untrackedNowMs();
+    const ownMs = Math.floor(world.wallMs?.() ?? untrackedNowMs());
     const monotonicMs = world.nowMs();
     const dateMs = offsetMs + monotonicMs;
     const laterMs = Math.min(Math.max(ownMs, dateMs), refusalOffsetMs + monotonicMs);
