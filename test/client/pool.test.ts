@@ -251,6 +251,15 @@ describe("batches", () => {
     expect([sizes(), inFlightMax]).toEqual([[1, 3, 1, 1, 1], 1]);
   });
 
+  test("the calls of one that a proxy cannot forward fail as they would alone", async () => {
+    respond = (request) => (request.ops ? new Response("", { status: 521 }) : succeed(request));
+    const client = batching({ retries: 0 });
+    const errors = await errorsOf(times(3, (key) => client.put(key, "v")));
+    const refused = { status: 521, indeterminate: false };
+    expect(errors).toMatchObject([undefined, refused, refused]);
+    expect(sizes()).toEqual([1, 2]);
+  });
+
   test("the writes of one that may have been executed are not sent again", async () => {
     respond = (request) => (request.ops ? new Response("", { status: 502 }) : succeed(request));
     const client = batching();

@@ -15,7 +15,7 @@ import {
   toBytes,
 } from "../contract/wire.ts";
 import type { Outcome } from "../transport/attempt.ts";
-import { errorOf, jsonOf, mayBeExecuted } from "../transport/failures.ts";
+import { errorOf, isDown, jsonOf, mayBeExecuted } from "../transport/failures.ts";
 import type { Outgoing } from "../transport/request.ts";
 
 export interface ItemResult extends Omit<BatchResult, keyof Readable | "error"> {
@@ -69,7 +69,9 @@ export function outcomeWithoutItem(
   }
   // Other refusals may concern only the batch: its size, its route or its method.
   if (!(status > 500 || status === 408 || status === 429)) return null;
-  return takesRefusals || mayBeExecuted(errorOf(batch)) ? batch : null;
+  const error = errorOf(batch);
+  // A proxy that reaches no node fails single requests too, and the endpoint's state must hear of it.
+  return takesRefusals || isDown(error) || mayBeExecuted(error) ? batch : null;
 }
 
 /** A proxy that ends a body by closing its connection can cut it without an error. */
