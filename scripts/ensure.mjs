@@ -53,6 +53,11 @@ export function ensureEtcdClient() {
   return install(join(ROOT, "scripts", "etcd-client"));
 }
 
+/** Installs msw and undici, which only test/e2e/node-dispatcher.test.ts needs. */
+export function ensureHttpLibraries() {
+  return install(join(ROOT, "scripts", "http-libraries"));
+}
+
 /** The flags with which the oldest Node runs TypeScript. */
 export const STRIP_TYPES = ["--experimental-strip-types", "--disable-warning=ExperimentalWarning"];
 

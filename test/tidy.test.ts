@@ -22,12 +22,14 @@ const MANIFEST = JSON.parse(text("package.json"));
 const RUNTIMES = JSON.parse(text("scripts/runtimes/package.json"));
 const EDGE_RUNTIMES = JSON.parse(text("scripts/edge-runtimes/package.json"));
 const ETCD_CLIENT = JSON.parse(text("scripts/etcd-client/package.json"));
+const HTTP_LIBRARIES = JSON.parse(text("scripts/http-libraries/package.json"));
 const CONFORMANCE = JSON.parse(text("test/conformance/package.json"));
 const LOCKS = [
   "package-lock.json",
   "scripts/runtimes/package-lock.json",
   "scripts/edge-runtimes/package-lock.json",
   "scripts/etcd-client/package-lock.json",
+  "scripts/http-libraries/package-lock.json",
   "scripts/oldest-node/package-lock.json",
   "scripts/newest-node/package-lock.json",
   "test/conformance/package-lock.json",
@@ -461,7 +463,14 @@ function brokenLinks(page: string): string[] {
 }
 
 describe("dependencies", () => {
-  const direct = [MANIFEST, RUNTIMES, EDGE_RUNTIMES, ETCD_CLIENT, CONFORMANCE].flatMap((manifest) =>
+  const direct = [
+    MANIFEST,
+    RUNTIMES,
+    EDGE_RUNTIMES,
+    ETCD_CLIENT,
+    HTTP_LIBRARIES,
+    CONFORMANCE,
+  ].flatMap((manifest) =>
     Object.entries<string>({ ...manifest.dependencies, ...manifest.devDependencies }),
   );
 

@@ -35,8 +35,13 @@ test.each<[string, unknown]>([
 
 test("in Next.js no fetch is the runtime's, and nothing is sent beneath it", () => {
   Reflect.set(globalThis, NEXT_MARK, true);
-  const subject = { namespace: "default", keys: ["k"] };
-  const request = { method: "GET", target: "/k", repeatable: true, accept: [], subject } as const;
+  const request = {
+    method: "GET",
+    target: "/k",
+    repeatable: true,
+    accept: [],
+    kind: "get",
+  } as const;
   const receiver = { onHeaders: () => 0, onResponse: () => 0, onError: () => 0 };
   expect(isRuntimeFetch()).toBe(false);
   expect(sendByDispatcher("http://127.0.0.1:26000", request, {}, receiver)).toBeUndefined();

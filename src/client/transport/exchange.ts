@@ -5,6 +5,7 @@ import type { HttpRequest, HttpResponse } from "../contract/http.ts";
 import { TIMEOUT } from "../contract/wire.ts";
 import { Attempt, type Outcome } from "./attempt.ts";
 import { cacheOptions } from "./caching.ts";
+import { sendByDispatcher } from "./node-dispatcher.ts";
 import type { Abort } from "./receiver.ts";
 import { type Link, type Outgoing, policyOf } from "./request.ts";
 import { onAbort, unlessAborted } from "./signals.ts";
@@ -35,13 +36,17 @@ export function sendAtOnce(attempt: Attempt): void {
 /** Ends the attempt sooner or later, and never throws. `waitMs` is the result of its `depart`. */
 export function transmit(attempt: Attempt, waitMs: number): void {
   if (attempt.isEnded) return;
-  const { link, request, takesTimeout } = attempt.plan;
+  const { link, request, endpoint, takesTimeout } = attempt.plan;
   const headers = { ...link.headers, ...request.headers };
   // In a browser the header needs a preflight, which a get does not have otherwise, and which 0.6.0 would refuse.
   const mayHaveTimeout = !IS_BROWSER || (takesTimeout && request.method !== "GET");
   if (mayHaveTimeout && !(request.body instanceof Upload))
     headers[TIMEOUT] = String(Math.min(waitMs, TIMEOUT_HEADER_MS_MAX));
-  sendByFetch(attempt, headers).catch((error) => attempt.reject(error));
+  const abort = link.hasGivenFetch
+    ? undefined
+    : sendByDispatcher(endpoint, request, headers, attempt);
+  if (abort) attempt.abortRequest = abort;
+  else sendByFetch(attempt, headers).catch((error) => attempt.reject(error));
 }
 
 /** Rejects only with the caller's own errors: an invalid header, or the failure of an upload's source. */

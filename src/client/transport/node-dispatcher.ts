@@ -5,7 +5,6 @@
 import type { Bytes } from "../contract/wire.ts";
 import { dispatchOptionsOf } from "../undici/dispatch-options.ts";
 import {
-  type Abort,
   AsHandlerV2,
   type Dispatcher,
   type DispatchOptions,
@@ -14,7 +13,7 @@ import {
 } from "../undici/interface.ts";
 import { RawHeaders } from "../undici/raw-headers.ts";
 import { replay } from "../undici/replay.ts";
-import type { Receiver } from "./receiver.ts";
+import type { Abort, Receiver } from "./receiver.ts";
 import type { Outgoing } from "./request.ts";
 import { plainDispatcher, UNDICI_MAJOR } from "./runtime-fetch.ts";
 
@@ -39,8 +38,9 @@ export function sendByDispatcher(
   headers: Readonly<Record<string, string>>,
   receiver: Receiver,
 ): Abort | undefined {
-  // A request without a subject may be a raw one, whose caller gets the response and expects real `Headers`.
-  if (!IS_KNOWN_UNDICI || request.streamed || !request.subject) return undefined;
+  if (!IS_KNOWN_UNDICI || request.streamed) return undefined;
+  // The caller of a raw request gets the response, and expects real `Headers`.
+  if ((request.kind ?? "raw") === "raw") return undefined;
   const dispatcher = plainDispatcher();
   const options = dispatcher && dispatchOptionsOf(endpoint, request, headers);
   if (!options) return undefined;

@@ -50,8 +50,8 @@ const destinations = new Map<string, Destination | null>();
 const lowerNames = new Map<string, string | null>();
 
 /**
- * Undefined if `fetch` might alter or refuse the request. The result has its own copy of the body.
- * REQUIRES: the global `fetch` is Node's own.
+ * Undefined if `fetch` might alter or refuse the request.
+ * REQUIRES: the global `fetch` is Node's own, and nobody changes the body's bytes.
  */
 export function dispatchOptionsOf(
   endpoint: string,
@@ -94,12 +94,10 @@ function bodyOf({ method, body }: PlainRequest): Bytes | string | null | undefin
   const takesBody = method === "PUT" || method === "POST";
   if (body === undefined)
     return takesBody || method === "GET" || method === "DELETE" ? null : undefined;
-  if (!takesBody) return undefined;
-  if (typeof body === "string") return body.length > BODY_LENGTH_MAX ? undefined : body;
-  if (!(body instanceof Uint8Array) || body.length > BODY_LENGTH_MAX) return undefined;
-  const { buffer } = body;
-  const isOrdinary = buffer instanceof ArrayBuffer && !buffer.resizable && !buffer.detached;
-  return isOrdinary ? new Uint8Array(body) : undefined;
+  const isBuffered = typeof body === "string" || body instanceof Uint8Array;
+  return takesBody && isBuffered && body.length <= BODY_LENGTH_MAX
+    ? (body as Bytes | string)
+    : undefined;
 }
 
 /** In the order and the spelling of `fetch`. The dispatcher adds Host, Connection and Content-Length. */

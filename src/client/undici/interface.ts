@@ -22,11 +22,9 @@ export type RawText = (Uint8Array | string) & { toString(encoding: "latin1"): st
 /** Names and values in turn. Over HTTP/2, a repeated header has a list of values. */
 export type RawFields = readonly (RawText | readonly RawText[])[];
 
-export type Abort = (reason: unknown) => void;
-
 /** The callbacks of Node's `fetch` up to undici 7. */
 export interface HandlerV1 {
-  onConnect(abort: Abort): void;
+  onConnect(abort: (reason: unknown) => void): void;
   onHeaders(status: number, fields: RawFields, resume: () => void): boolean;
   onData(chunk: Uint8Array): boolean;
   onComplete(): void;
