@@ -1,7 +1,8 @@
 /** Calls that the bound on connections has put into a batch get from whole nodes what they would get alone. */
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import type { GyreClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
-import { FORCED_BACKLOG } from "../support/client-batching.ts";
+import { BATCHING_WAYS, FORCED_BACKLOG } from "../support/client-batching.ts";
 import { ClientCluster } from "../support/client-cluster.ts";
 
 let cluster: ClientCluster;
@@ -12,6 +13,17 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 const isBatch = ({ target }: { readonly target: string }): boolean => target.includes("/batch/");
+
+function createLimited(client: GyreClient, name: string, perSecond: number): Promise<unknown> {
+  return client.send({
+    method: "PUT",
+    target: `/v1/namespaces/${name}`,
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ requestsPerSecondPerNode: perSecond }),
+    repeatable: true,
+    accept: [200, 201],
+  });
+}
 
 test("atomic writes whose batch has lost its response find their receipts, also alone", () =>
   cluster.run(async () => {
@@ -95,17 +107,47 @@ test("writes to a namespace that is wrongly taken for atomic succeed", () =>
 test("a burst keeps to a rate limit, and succeeds", () =>
   cluster.run(async () => {
     const client = cluster.client(0, { ...FORCED_BACKLOG, connections: 4, namespace: "limited" });
-    await client.send({
-      method: "PUT",
-      target: "/v1/namespaces/limited",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify({ requestsPerSecondPerNode: 50 }),
-      repeatable: true,
-      accept: [200, 201],
-    });
+    await createLimited(client, "limited", 50);
     await cluster.sleep(3_000);
     const startMs = cluster.lockClock.nowMs();
     await Promise.all(Array.from({ length: 400 }, (_, i) => client.put(`k${i}`, "v")));
     expect(client.sent.some(isBatch)).toBe(true);
     expect(cluster.lockClock.nowMs() - startMs).toBeGreaterThan(1_000);
   }));
+
+describe.each(BATCHING_WAYS)("%s", (way, options) => {
+  const name = way.replaceAll(" ", "-");
+
+  test("a burst far above a rate limit does not lock other programs out", () =>
+    cluster.run(async () => {
+      const namespace = `slow-${name}`;
+      const other = cluster.client(0, { namespace, retries: 0 });
+      await createLimited(other, namespace, 10);
+      await cluster.sleep(3_000);
+      const client = cluster.client(0, { ...options, namespace, retries: 0 });
+      await Promise.allSettled(Array.from({ length: 800 }, (_, i) => client.get(`k${i}`)));
+      expect(client.sent.some(isBatch)).toBe(true);
+      await cluster.sleep(1_500);
+      expect(await other.get("k")).toMatchObject({ status: "missing" });
+    }));
+
+  test("large values among those that were expected to be small make no large response", () =>
+    cluster.run(async () => {
+      const client = cluster.client(0, { ...options, namespace: "default" });
+      const keys = Array.from({ length: 40 }, (_, i) => `${name}-${i}`);
+      const getAll = () => Promise.all(keys.map((key) => client.getText(key)));
+      await getAll();
+      const value = "x".repeat(200_000);
+      const writer = cluster.client(0, { namespace: "default" });
+      for (const key of keys) await writer.put(key, value);
+      let largest = 0;
+      client.intercept = async (_, deliver) => {
+        const response = await deliver();
+        largest = Math.max(largest, (await response.clone().arrayBuffer()).byteLength);
+        return response;
+      };
+      expect((await getAll()).filter((text) => text === value)).toHaveLength(keys.length);
+      expect(largest).toBeGreaterThan(2 * value.length);
+      expect(largest).toBeLessThan(4.1 * 2 ** 20);
+    }));
+});

@@ -14,6 +14,9 @@ import { Upload } from "../transport/upload.ts";
  */
 export type FlowKind = "read" | "write" | "sameKeyWrite" | "unbounded" | "batch";
 
+/** A coalesced call with a shorter timeout waits only for a connection. It may have no time for a second round trip. */
+const WINDOWED_TIMEOUT_MS_MIN = 5_000;
+
 export function flowKindOf(request: Outgoing): FlowKind {
   if (!request.subject || request.body instanceof Upload) return "unbounded";
   return policyOf(request).isRead ? "read" : "write";
@@ -84,7 +87,7 @@ export class Flows {
       const [first] = flow.entries;
       if (!first) {
         if (flow.inFlight === 0) this.#flows.delete(flow.name);
-      } else if (!flow.sizes || flow.inFlight < flow.sizes.windowFor(isGet(first))) {
+      } else if (fitsWindow(flow, first)) {
         this.#flows.delete(flow.name);
         this.#flows.set(flow.name, flow);
         return flow;
@@ -122,6 +125,10 @@ export class Flows {
   }
 }
 
-function isGet({ operation }: QueueEntry): boolean {
-  return operation?.isGet === true;
+function fitsWindow(
+  { sizes, inFlight }: Flow,
+  { attempt, operation, isCoalesced }: QueueEntry,
+): boolean {
+  if (!sizes || (isCoalesced && attempt.givenMs < WINDOWED_TIMEOUT_MS_MIN)) return true;
+  return inFlight < sizes.windowFor(operation?.isGet === true);
 }

@@ -13,13 +13,14 @@ import { batchIfLate, needsConnections } from "./backlog.ts";
 import { Durations } from "./durations.ts";
 import { type Flow, type FlowKind, Flows, flowKindOf, type QueueEntry } from "./flows.ts";
 
-/** How often a backlog is examined. */
+/** How often a backlog is examined, or after this share of the timeout of its first call if that is sooner. */
 const CHECK_MS = 100;
+const CHECK_SHARE = 0.1;
 /**
- * After this many checks without any response, the waiting calls have the node probed. Checks are counted instead of
- * time, because a process that is busy making calls reads no responses.
+ * After this long without any response, the waiting calls have the node probed. It is added up from the intervals of
+ * checks, because a process that is busy making calls reads no responses.
  */
-const SILENT_CHECKS_MAX = 10;
+const SILENT_MS_MAX = 1_000;
 /** A request of the kind `unbounded` stops counting against the bound after this long. */
 const UNBOUNDED_MS_MAX = 1_000;
 
@@ -53,7 +54,7 @@ export class Queue {
   /** For the deadlines of the attempts that have begun to wait since the last check. */
   #timers: Timers | undefined;
   #stopChecks: (() => void) | undefined;
-  #silentChecks = 0;
+  #silentMs = 0;
 
   constructor(host: QueueHost, nowMs: () => number, connections: number | undefined) {
     this.connections = connections;
@@ -111,7 +112,8 @@ export class Queue {
     attempt.wait(this.#timers, () => this.#remove(entry));
     if (this.#stopChecks) return;
     this.#host.noteWaiting(this, true);
-    this.#checkLater(world);
+    const intervalMs = Math.min(CHECK_MS, Math.ceil(attempt.givenMs * CHECK_SHARE));
+    this.#checkAfter(world, Math.max(1, intervalMs));
   }
 
   #remove(entry: QueueEntry): void {
@@ -120,7 +122,7 @@ export class Queue {
     this.#stopChecks?.();
     this.#stopChecks = undefined;
     this.#timers = undefined;
-    this.#silentChecks = 0;
+    this.#silentMs = 0;
     this.needsConnections = false;
     this.#host.noteWaiting(this, false);
   }
@@ -133,8 +135,7 @@ export class Queue {
       // it does not refuse one that has hardly waited. But the timeout of a commit is only what its read has left.
       const leastMs = isDelayedCommit(attempt) ? needMs : Math.min(needMs, attempt.givenMs / 2);
       if (attempt.plan.observer?.shouldMove?.()) refuse(attempt, "moved");
-      else if (attempt.leftMs <= leastMs && attempt.leftMs < attempt.givenMs)
-        refuse(attempt, "late");
+      else if (attempt.leftMs <= leastMs) refuse(attempt, "late");
       else yield entry;
     }
   }
@@ -206,7 +207,7 @@ export class Queue {
   #noteEnd({ kind, startMs }: Slot, response: HttpResponse | undefined): void {
     if (!response) return;
     const nowMs = this.#nowMs();
-    this.#silentChecks = 0;
+    this.#silentMs = 0;
     if (kind !== "unbounded") this.#durations.note(kind, nowMs - startMs, nowMs);
   }
 
@@ -224,9 +225,11 @@ export class Queue {
     return oldest && oldest.kind !== "unbounded" ? nowMs - oldest.startMs : 0;
   }
 
-  #checkLater(world: ClientWorld): void {
-    this.#stopChecks = after(world, CHECK_MS, () => {
-      this.#checkLater(world);
+  #checkAfter(world: ClientWorld, intervalMs: number): void {
+    this.#stopChecks = after(world, intervalMs, () => {
+      this.#silentMs += intervalMs;
+      // The backlog may outlast the call with the short timeout, and each check costs as much as it is long.
+      this.#checkAfter(world, Math.min(CHECK_MS, 2 * intervalMs));
       this.#check();
     });
   }
@@ -235,7 +238,7 @@ export class Queue {
     const nowMs = this.#nowMs();
     const flows = this.#flows;
     this.#timers = undefined;
-    const isStalled = ++this.#silentChecks >= SILENT_CHECKS_MAX;
+    const isStalled = this.#silentMs >= SILENT_MS_MAX;
     for (const { entries } of flows.active())
       for (const { attempt } of entries) {
         const { observer } = attempt.plan;
@@ -249,7 +252,7 @@ export class Queue {
     this.needsConnections = needsConnections(backlog, this.needsConnections);
     for (const slot of [...this.#slots]) {
       if (slot.kind !== "unbounded" || nowMs - slot.startMs < UNBOUNDED_MS_MAX) continue;
-      this.#silentChecks = 0;
+      this.#silentMs = 0;
       this.#release(slot);
     }
     this.drain();

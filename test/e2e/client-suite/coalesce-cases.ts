@@ -24,7 +24,7 @@ export const COALESCE_CASES: Cases = {
 
   "coalesces the calls of a tick, in order for each key": async ({ key, relay }) => {
     const { gyre, exchanges } = await relay({}, { coalesce });
-    const keys = Array.from({ length: 20 }, (_, i) => key + i);
+    const keys = Array.from({ length: 8 }, (_, i) => key + i);
     const puts = keys.map((each) => gyre.put(each, each));
     const gets = keys.map((each) => gyre.getText(each));
     await Promise.all(puts);

@@ -51,6 +51,8 @@ export const ROUTING_CASES: Cases = {
     const coalescing = createClient({ ...options, coalesce });
     const getAll = async () =>
       same(await Promise.all(keys.map((k) => coalescing.getText(k))), keys);
+    // The first batches to each node are small.
+    await getAll();
     same(new Set(await originsOf("/v1/", getAll)).size, NODES);
     same(sent.length, NODES);
 
