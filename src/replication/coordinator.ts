@@ -18,6 +18,7 @@ import { readHere } from "./get/read-here.ts";
 import { listKeys } from "./list/list.ts";
 import { READ_AHEAD_SHARE } from "./messages/travel-time.ts";
 import { ConditionalForwards } from "./put/conditional-forwards.ts";
+import { delegatePut } from "./put/delegate.ts";
 import { withEvictedWrites } from "./put/evicted-condition.ts";
 import { forwardPut } from "./put/forward.ts";
 import type { Replication } from "./replica/context.ts";
@@ -46,7 +47,6 @@ import type {
 } from "./replica/transaction-requests.ts";
 import { bulkPath, cachedPath, type RequestPath, singlePath } from "./request-path.ts";
 import { otherHomeMember } from "./routing/home-member.ts";
-import type { PutPlan } from "./routing/plan.ts";
 import { stillOwns } from "./routing/still-owns.ts";
 import { Transactions } from "./transactions/transactions.ts";
 import { OwnersReader } from "./values/owners-reader.ts";
@@ -68,7 +68,7 @@ export class Coordinator implements ReplicatedStore {
 
   constructor(r: Replication) {
     this.#r = r;
-    this.#conditionals = new ConditionalForwards(r.env.clock);
+    this.#conditionals = new ConditionalForwards(r.env.clock, r.self);
     this.singles = new SingleRequests(r);
     this.#single = singlePath(r);
     this.#cached = cachedPath(r);
@@ -285,31 +285,9 @@ export class Coordinator implements ReplicatedStore {
       const prepared = withEvictedWrites(r, reader, plan, request, request.session);
       return prepared.then((put) => ("status" in put ? put : this.#put(put)));
     }
-    if (isOwner) return this.#delegate(request, plan);
+    if (isOwner) return delegatePut({ r, putPath }, request, plan, this.#conditionals);
     this.#r.counters.forwards++;
     return forwardPut(r, request, plan, this.#conditionals, (put) => putPath.coordinate(put, true));
-  }
-
-  /** Prefers another owner because this node's clock is off or it has just started. If none accepts, it coordinates. */
-  async #delegate(request: PutRequest, plan: PutPlan): Promise<PutOutcome> {
-    const startMs = this.#r.env.clock.monotonicMs();
-    const { r, putPath } = this.#pathOf(request);
-    // An unresponsive owner would hold the put until its deadline and leave it indeterminate.
-    const { route } = plan;
-    const others = route.owners.reads.filter(
-      (owner) => owner !== this.#r.self && !this.#r.peerTimes.isSilent(owner),
-    );
-    if (others.length === 0) return putPath.coordinate(request, false, plan);
-    this.#r.counters.forwards++;
-    const owners = { ...route.owners, reads: others };
-    const toOthers = { ...plan, route: { ...route, owners } };
-    const outcome = await forwardPut(r, request, toOthers, this.#conditionals);
-    const isRefused = outcome.status === "quorum-not-reached" && !outcome.indeterminate;
-    const isFull = outcome.status === "overloaded" || outcome.status === "disk-full";
-    if (!isRefused && !isFull) return outcome;
-    const timeoutMs = request.timeoutMs - (this.#r.env.clock.monotonicMs() - startMs);
-    // After the deadline the client may write again. A put that started later would hide that write with a newer stamp.
-    return timeoutMs > 0 ? putPath.coordinate({ ...request, timeoutMs }) : outcome;
   }
 
   /** Runs a forwarded put, which is never forwarded again. REQUIRES: see PutPath.coordinate. */

@@ -14,6 +14,8 @@ interface Race {
   /** The coordinator of the latest one. */
   node: NodeId;
   untilMs: number;
+  /** The deadline of the put that this node last took back, after it had failed to delegate it. */
+  takenBackUntilMs: number;
   underWay: number;
   /** How many have ended with an outcome that may have stored the put. */
   wins: number;
@@ -23,16 +25,18 @@ interface Race {
 
 export class ConditionalForwards {
   readonly #clock: Clock;
+  readonly #self: NodeId;
   /** By key id. Evicts the oldest. */
   readonly #races = new BoundedMap<string, Race>(COORDINATED_MAX);
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, self: NodeId) {
     this.#clock = clock;
+    this.#self = self;
   }
 
   /** The coordinator of the puts that this one may be racing, or null. */
   coordinatorOf(request: PutRequest): NodeId | null {
-    return isConditional(request) ? (this.#raceOf(request)?.node ?? null) : null;
+    return this.#raceOf(request)?.node ?? null;
   }
 
   /**
@@ -41,7 +45,14 @@ export class ConditionalForwards {
    */
   note(request: PutRequest, node: NodeId, deadlineMs: number): ConditionalForward | null {
     if (!isConditional(request)) return null;
-    const race = this.#raceOf(request) ?? { node, untilMs: 0, underWay: 0, wins: 0, nextEnd: null };
+    const race = this.#raceOf(request) ?? {
+      node,
+      untilMs: 0,
+      takenBackUntilMs: 0,
+      underWay: 0,
+      wins: 0,
+      nextEnd: null,
+    };
     race.node = node;
     race.untilMs = Math.max(race.untilMs, deadlineMs);
     this.#races.delete(request.key.id);
@@ -49,8 +60,45 @@ export class ConditionalForwards {
     return new ConditionalForward(race);
   }
 
-  #raceOf({ key }: PutRequest): Race | undefined {
-    const race = this.#races.get(key.id);
+  /** How many rivals of this put may have been stored so far. */
+  winsOf(request: PutRequest): number {
+    return this.#raceOf(request)?.wins ?? 0;
+  }
+
+  /** Resolves when the next rival ends. Null unless some are under way at another node. */
+  nextEndElsewhere(request: PutRequest): Promise<void> | null {
+    const race = this.#raceOf(request);
+    if (race === undefined || race.underWay === 0 || race.node === this.#self) return null;
+    return nextEndOf(race);
+  }
+
+  /** Whether this owner coordinates the rivals of this put itself, although it would rather delegate them. */
+  areTakenBack(request: PutRequest): boolean {
+    const race = this.#raceOf(request);
+    if (race?.node !== this.#self) return false;
+    return race.underWay > 0 || this.#clock.monotonicMs() < race.takenBackUntilMs;
+  }
+
+  /**
+   * Runs a put that this owner does not delegate after all, and makes its rivals follow. Those do not prolong that
+   * state, or a key that is renewed often would stay with a wrong clock for good.
+   */
+  async takeBack(
+    request: PutRequest,
+    deadlineMs: number,
+    coordinate: () => Promise<PutOutcome>,
+  ): Promise<PutOutcome> {
+    const isFirst = !this.areTakenBack(request);
+    const conditional = this.note(request, this.#self, deadlineMs);
+    const race = this.#raceOf(request);
+    if (isFirst && race !== undefined) race.takenBackUntilMs = deadlineMs;
+    const outcome = await coordinate();
+    conditional?.end(outcome);
+    return outcome;
+  }
+
+  #raceOf(request: PutRequest): Race | undefined {
+    const race = isConditional(request) ? this.#races.get(request.key.id) : undefined;
     return race !== undefined && this.#clock.monotonicMs() < race.untilMs ? race : undefined;
   }
 }
@@ -89,7 +137,11 @@ export class ConditionalForward {
   }
 
   whenRivalEnds(): Promise<void> {
-    this.#race.nextEnd ??= Promise.withResolvers<void>();
-    return this.#race.nextEnd.promise;
+    return nextEndOf(this.#race);
   }
+}
+
+function nextEndOf(race: Race): Promise<void> {
+  race.nextEnd ??= Promise.withResolvers<void>();
+  return race.nextEnd.promise;
 }

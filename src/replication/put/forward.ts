@@ -127,6 +127,7 @@ export async function forwardPut(
       await within(clock, leftMs, conditional.whenRivalEnds());
     }
     if (full.size > 0 && conditional?.isOvertaken) break;
+    if (fallback === null && conditionals.areTakenBack(request)) break;
     // A fallback is no help when owners are overloaded or all their disks are full: its hints would only add to that.
     const isFull = route.owners.reads.every((owner) => full.has(owner));
     const home = otherHomeMember(r, route);

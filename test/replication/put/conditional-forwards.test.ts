@@ -60,3 +60,76 @@ test("a conditional put that a full owner refuses goes to no other if its rival 
 test("conditional puts that a full owner all refuses race on at the next one", async () => {
   expect(await race(fillDisk)).toEqual(["ok", "precondition-failed", "precondition-failed"]);
 });
+
+/** An owner whose clock is off, and the two to which it delegates. None hears of a put at another in time. */
+function delegating() {
+  const world = new HintCluster();
+  const [sender, first, second] = world.positions("k").owners as [FakeNode, FakeNode, FakeNode];
+  Object.assign(sender.replication.membership, {
+    roundTripMs: (node: string) => (node === first.id ? 1 : 9),
+  });
+  Object.assign(sender.replication, { region: "elsewhere", clockIsOff: () => true });
+  // Every quorum read includes `second`.
+  world.also = (from, to, kind) =>
+    kind === "forward" || ([from, to].includes(second.id) && kind !== "write")
+      ? "deliver"
+      : "refuse";
+  const terms = { ...CREATE, consistency: { level: "one" } } as const;
+  const create = async (): Promise<string> =>
+    (await sender.coordinator.put(world.putRequest("k", "v", terms))).status;
+  const forwards = (): number => sender.sent.filter(({ kind }) => kind === "forward").length;
+  return { world, sender, first, second, create, forwards };
+}
+
+/** Only the next write fails. `then` runs as it does. */
+function refuseOnce({ store }: FakeNode, then?: () => void): void {
+  const { write } = store;
+  store.write = () => {
+    store.write = write;
+    then?.();
+    throw new DiskFullError("full");
+  };
+}
+
+test("an owner does not coordinate a put that it has delegated if a rival has fitted at the full owner", async () => {
+  const { world, first, second, create } = delegating();
+  refuseOnce(first);
+  fillDisk(second);
+  const statuses = await world.settle(Promise.all([create(), create()]));
+  expect(statuses.sort()).toEqual(["disk-full", "ok"]);
+});
+
+test("delegated puts that all other owners refuse race on at their own node", async () => {
+  const { world, first, second, create } = delegating();
+  fillDisk(first);
+  fillDisk(second);
+  const statuses = await world.settle(Promise.all([create(), create()]));
+  expect(statuses.sort()).toEqual(["ok", "precondition-failed"]);
+});
+
+test("a delegated put that joins the race at the last owner does not win beside the first", async () => {
+  const { world, first, second, create } = delegating();
+  const late = Promise.withResolvers<string>();
+  refuseOnce(first);
+  fillDisk(second);
+  const { write } = second.store;
+  refuseOnce(second, () => {
+    second.store.write = write;
+    late.resolve(create());
+  });
+  const statuses = await world.settle(Promise.all([create(), late.promise]));
+  expect(statuses.filter((status) => status === "ok")).toEqual(["ok"]);
+});
+
+test("rivals follow a put that came back to its own node, but do not keep the key there", async () => {
+  const { world, first, second, create, forwards } = delegating();
+  refuseOnce(first);
+  refuseOnce(second);
+  expect(await world.settle(create())).toBe("ok");
+  await world.clock.run(world.clock.monotonicMs() + CREATE.timeoutMs / 2);
+  expect(await world.settle(create())).toBe("precondition-failed");
+  expect(forwards()).toBe(2);
+  await world.clock.run(world.clock.monotonicMs() + CREATE.timeoutMs / 2);
+  await world.settle(create());
+  expect(forwards()).toBe(3);
+});
