@@ -37,10 +37,18 @@ export function nameDeniedValue(cause: unknown, path: string): unknown {
   return message === undefined ? cause : new DiskFaultError(message, { cause });
 }
 
-/** A node would start without that directory, and take every large value for damaged. @throws Error */
+/**
+ * A node would start without that directory, and take every large value for damaged. This tries a real lookup, because
+ * `accessSync` can deny what works: Deno's ignores groups, ACLs and root's privileges. @throws Error
+ */
 export function expectAccessToValues(dataDirectory: string): void {
   const values = join(dataDirectory, "values");
-  if (deniedAt(values) !== undefined) throw new Error(`Cannot use ${values}: permission denied`);
+  try {
+    statSync(join(values, "any-value"));
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code !== "EACCES") return;
+    throw new Error(`Cannot use ${values}: permission denied`, { cause });
+  }
 }
 
 function isDenial(error: unknown): error is Error {

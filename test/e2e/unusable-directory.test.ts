@@ -95,6 +95,26 @@ describe.skipIf(IS_ROOT && lackOf("root") !== null)("after a restore by hand", (
     await whileDenied(path, async () => expectRemedy(await refusal(data, more), path));
   });
 
+  // Deno's `accessSync` denied both, and Node's and Bun's the second.
+  test.each([
+    ["through its group", 0o770],
+    ["only for reading", 0o550],
+  ])("a node that may use its values %s starts, and serves them", async (_how, mode) => {
+    const path = join(data, "values");
+    const before = statSync(path);
+    if (IS_ROOT) chownSync(path, 1, 0);
+    chmodSync(path, mode);
+    const node = await serve(data, []);
+    try {
+      await node.ready(100_000);
+      expect((await ask(node.url + LARGE)).body.length).toBe(300_000);
+    } finally {
+      await node.stop();
+      chownSync(path, before.uid, before.gid);
+      chmodSync(path, before.mode);
+    }
+  });
+
   test("a large value that is denied is named, and is served once the remedy is applied", async () => {
     const path = join(data, "values", readdirSync(join(data, "values"))[0] ?? "");
     const node = await serve(data, []);
