@@ -10,7 +10,7 @@ import { DataDirectoryError } from "../storage/directory/data-directory-error.ts
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
 import { IDENTITY_FILES } from "../storage/directory/identity-file.ts";
 import { openSqliteDisk } from "../storage/sqlite/open-sqlite-disk.ts";
-import { holdingsOf } from "./holdings.ts";
+import { holdingsOf, holdsOnlyCopy } from "./holdings.ts";
 import { MemoryValueFiles } from "./memory-value-files.ts";
 import type { NodeData } from "./node-data.ts";
 
@@ -19,7 +19,13 @@ export const PROBED_FILES: readonly string[] = IDENTITY_FILES;
 
 /** @throws DataDirectoryError with advice for the operator. */
 export function openData(options: DataDirectoryOptions): DataDirectory {
-  return openDataDirectory({ ...options, vitalMeta: [DOCUMENT], trustMeta: [BELONGS], holdingsOf });
+  return openDataDirectory({
+    ...options,
+    vitalMeta: [DOCUMENT],
+    trustMeta: [BELONGS],
+    holdingsOf,
+    isOnlyCopy: holdsOnlyCopy,
+  });
 }
 
 /** Whether a start has failed because of the data directory. A start also reads and writes it after `openData`. */

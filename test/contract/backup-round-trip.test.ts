@@ -11,7 +11,8 @@ import { verifyNodeBackup } from "../../src/offline/verify-node-backup.ts";
 import { QUARANTINE_SIDE_TABLE } from "../../src/storage/contract/side-tables.ts";
 import { makeBackup } from "../../src/storage/directory/backup.ts";
 import { DataDirectoryError } from "../../src/storage/directory/data-directory-error.ts";
-import { decodeIdentity } from "../../src/storage/directory/identity.ts";
+import { decodeIdentity, encodeIdentity } from "../../src/storage/directory/identity.ts";
+import { IDENTITY_FILES } from "../../src/storage/directory/identity-file.ts";
 import { readingAsync } from "../../src/storage/directory/reading.ts";
 import { contentsOf, openTestDirectory } from "../support/data-directories.ts";
 import { damagePage, PAGE_DAMAGE, pagesBySort } from "../support/database-pages.ts";
@@ -191,6 +192,44 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       damaging("record_place leaf", "zeroed")(`${data}/gyre.db`);
       expect(() => openTestDirectory(driver, data)).toThrow("on no other node");
       expect(existsSync(`${data}/gyre.db.damaged-1`)).toBe(false);
+    });
+
+    /** Releases up to 0.7.0 restored without the mark `onlyCopy`. */
+    async function restoreUnmarked(wholeCluster: boolean): Promise<string> {
+      const backup = await backUpDamaged(() => undefined);
+      const data = `${backup}-restored`;
+      await restoreData(world, { backup, data, wholeCluster });
+      const identity = decodeIdentity(readFileSync(`${data}/identity.json`));
+      const unmarked = encodeIdentity({ ...identity, onlyCopy: undefined });
+      for (const name of IDENTITY_FILES) writeFileSync(`${data}/${name}`, unmarked);
+      return data;
+    }
+
+    test.each([
+      ["record_place leaf", false],
+      ["record_place leaf", true],
+      ["schema", true],
+    ])(
+      `that 0.7.0 has restored is not discarded for a damaged "%s" (whole cluster: %p)`,
+      async (sort, wholeCluster) => {
+        const data = await restoreUnmarked(wholeCluster);
+        damaging(sort, "zeroed")(`${data}/gyre.db`);
+        expect(() => openTestDirectory(driver, data)).toThrow("on no other node");
+        expect(existsSync(`${data}/gyre.db.damaged-1`)).toBe(false);
+      },
+    );
+
+    test("of a node that is no sole owner may be discarded after a restore", async () => {
+      const source = join(temporary.path, "no-owner");
+      const directory = openTestDirectory(driver, source);
+      const { path: backup } = await directory.backup("1.2.3", () => true);
+      directory.close();
+      const data = `${source}-restored`;
+      await restoreData(world, { backup, data, wholeCluster: false });
+      const [page = Number.NaN] = pagesBySort(driver, `${data}/gyre.db`).get("record leaf") ?? [];
+      damagePage(`${data}/gyre.db`, page, PAGE_DAMAGE.zeroed);
+      openTestDirectory(driver, data).close();
+      expect(existsSync(`${data}/gyre.db.damaged-1`)).toBe(true);
     });
 
     test("whose repair fails leaves the target empty", async () => {

@@ -1,4 +1,5 @@
 import type { Hasher } from "../../core/base/hasher.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { DiskSpace, ReadAheadMode } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
@@ -8,7 +9,7 @@ import type { Random } from "../../env/random.ts";
 import type { SqliteDriver } from "../../env/sqlite.ts";
 import type { SqliteDiskOptions } from "../sqlite/sqlite-disk-options.ts";
 import type { Durability } from "../tables/schema.ts";
-import type { HoldingsReader } from "./manifest.ts";
+import type { BackupMeta, HoldingsReader } from "./manifest.ts";
 
 export interface DataDirectoryOptions {
   readonly path: string;
@@ -35,6 +36,8 @@ export interface DataDirectoryOptions {
   readonly trustMeta?: readonly string[];
   /** Describes a backup's data for its manifest. */
   readonly holdingsOf?: HoldingsReader;
+  /** Whether some rows of a restored node exist on no other, by its meta rows. Without it they are taken to. */
+  readonly isOnlyCopy?: (meta: BackupMeta, node: NodeId) => boolean;
   /** Where `backup` creates its directories. Defaults to `backups` in the data directory. */
   readonly backupDirectory?: string;
   /**

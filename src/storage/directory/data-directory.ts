@@ -14,6 +14,7 @@ import { attempt, DataDirectoryError, DirectoryLostError } from "./data-director
 import type { DatabaseFileOptions, DataDirectoryOptions } from "./data-directory-options.ts";
 import { BIRTH_META, birthOf } from "./database-birth.ts";
 import { DatabaseFile, type OpenedDatabase } from "./database-file.ts";
+import { fromMeta } from "./diagnosis.ts";
 import { DirectoryLock } from "./directory-lock.ts";
 import { damageBehind } from "./escalation.ts";
 import { settleOwner } from "./foreign-database.ts";
@@ -21,6 +22,7 @@ import { HighWater } from "./high-water.ts";
 import type { DatabaseState } from "./identity.ts";
 import { IdentityFile } from "./identity-file.ts";
 import type { Manifest } from "./manifest.ts";
+import { BOOTS_SKIPPED } from "./restore.ts";
 import { KeptValues, MissingValuesSearch, pathOfValues } from "./values-directory.ts";
 
 /** How often a backup tries to end the open transaction while the log is waiting for an fsync. */
@@ -133,6 +135,17 @@ function restrictDatabases({ path, files }: DataDirectoryOptions): void {
   });
 }
 
+/**
+ * Releases up to 0.7.0 did not set `onlyCopy` when they restored. Until its first start, a restored directory has a
+ * raised boot count and no `databaseBirth`. It counts as the only copy unless its layout proves otherwise.
+ */
+function markRestoredOnlyCopy(options: DataDirectoryOptions, file: IdentityFile): void {
+  const { nodeId, boots, databaseBirth, onlyCopy } = file.identity;
+  if (onlyCopy === true || databaseBirth !== undefined || boots < BOOTS_SKIPPED) return;
+  const isOnlyCopy = fromMeta(options, "gyre.db", (meta) => options.isOnlyCopy?.(meta, nodeId));
+  if (isOnlyCopy !== false) file.save({ onlyCopy: true });
+}
+
 function openLocked(
   options: DataDirectoryOptions,
   lock: DirectoryLock,
@@ -143,6 +156,7 @@ function openLocked(
   const valuesPath = pathOfValues(path, files);
   const file = new IdentityFile(options);
   settleOwner(options, file);
+  markRestoredOnlyCopy(options, file);
   const highWater = attempt(
     `open ${path}/high-water`,
     "Make it readable and writable.",

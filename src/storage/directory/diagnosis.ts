@@ -8,6 +8,7 @@ import { bytesOf, numberOf } from "../tables/row-bytes.ts";
 import { damagedMeta, isMetaComplete } from "../tables/sqlite-meta.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import { HEADER_BYTES } from "./file-header.ts";
+import type { BackupMeta } from "./manifest.ts";
 import { reading } from "./reading.ts";
 
 type Parts = Pick<DataDirectoryOptions, "path" | "files" | "driver" | "hasher">;
@@ -25,10 +26,22 @@ export function countSideRows(parts: Parts): number | null {
 
 /** The node that the database `name` belongs to. Null if it cannot be read, or its meta rows are damaged. */
 export function ownerOf(parts: Parts, name: string): NodeId | null {
-  const read = (database: SqliteDatabase): NodeId | null => {
+  return fromMeta(parts, name, (meta) => {
+    const owner = meta.get(NODE_META);
+    return owner === undefined ? null : parseNodeId(byteString(owner));
+  });
+}
+
+/** What `use` finds in the meta rows of the database `name`. Null if they cannot be read, or are damaged. */
+export function fromMeta<T>(parts: Parts, name: string, use: (meta: BackupMeta) => T): T | null {
+  const read = (database: SqliteDatabase): T | null => {
     if (damagedMeta(database, parts.hasher).length > 0 || !isMetaComplete(database)) return null;
-    const row = database.prepare("SELECT value FROM meta WHERE name = ?").get(NODE_META);
-    return row === undefined ? null : parseNodeId(byteString(bytesOf(row["value"])));
+    const select = database.prepare("SELECT value FROM meta WHERE name = ?");
+    const get = (row: string): Uint8Array | undefined => {
+      const found = select.get(row);
+      return found === undefined ? undefined : bytesOf(found["value"]);
+    };
+    return use({ get });
   };
   try {
     return readingIfThere(parts, read, name);

@@ -1,5 +1,4 @@
 import { utf8Encode } from "../../core/base/bytes.ts";
-import type { NodeId } from "../../core/base/ids.ts";
 import type { Files } from "../../env/files.ts";
 import {
   ACTOR_META,
@@ -24,7 +23,7 @@ import { VALUES_DIRECTORY } from "./values-directory.ts";
  * Added to the backup's boot count: the node may have started since, and peers accept only the highest count. It is far
  * below the largest jump that peers accept (INCARNATION_JUMP_MAX, 2^20).
  */
-const BOOTS_SKIPPED = 2 ** 16;
+export const BOOTS_SKIPPED = 2 ** 16;
 /**
  * An empty directory may contain our own locks, the directory that ext4 creates on every new file system, and the
  * databases that were kept of drained members, which an operator must not delete to make way.
@@ -33,7 +32,8 @@ const NOT_DATA: readonly string[] = ["lock", "supervisor", "lost+found", "draine
 /** The directory of a machine's member 0 also holds these, which belong to the machine. */
 export const BESIDE_MEMBER_0: readonly string[] = ["machine.json", "members"];
 
-export interface RestoreParts extends Pick<DataDirectoryOptions, "files" | "driver" | "hasher"> {
+export interface RestoreParts
+  extends Pick<DataDirectoryOptions, "files" | "driver" | "hasher" | "isOnlyCopy"> {
   readonly backup: string;
   readonly target: string;
   /** Runs once the backup is checked and the target is locked, before any file is copied. */
@@ -43,8 +43,6 @@ export interface RestoreParts extends Pick<DataDirectoryOptions, "files" | "driv
     found: RestoredMeta,
     manifest: Manifest,
   ) => ReadonlyMap<string, Uint8Array | null>;
-  /** Whether some rows of the restored node exist on no other, by its meta rows. Without it they are taken to. */
-  readonly isOnlyCopy?: (meta: BackupMeta, node: NodeId) => boolean;
   /** Called if the backup's database had damage that lost no row, and the restored one does not. */
   readonly onRepaired?: (fault: string) => void;
   /**
