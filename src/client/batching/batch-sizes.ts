@@ -99,12 +99,12 @@ export class BatchSizes {
     if (gets > 0) this.#onResults(gets, response.body.length);
   }
 
-  /** A batch of `operations` has been served, while its flow had `inFlight` operations in flight. */
-  onServed(operations: number, inFlight: number, durationMs: number): void {
+  /** A batch has ended with `served` operations done, while its flow had `inFlight` operations in flight. */
+  onEnd(served: number, inFlight: number, durationMs: number): void {
     // Little's law: the throughput is the number in flight over their duration.
     const fitting = (inFlight * WINDOW_TARGET_MS) / Math.max(1, durationMs);
     // The first batch to return has not waited behind the others, so the window grows by steps.
-    const grown = Math.max(this.#window, Math.min(fitting, this.#window + 2 * operations));
+    const grown = Math.max(this.#window, Math.min(fitting, this.#window + 2 * served));
     const window = durationMs > WINDOW_TARGET_MS ? fitting : grown;
     this.#window = Math.max(OPERATIONS_MAX, Math.min(WINDOW_MAX, window));
   }

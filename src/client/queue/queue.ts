@@ -175,7 +175,7 @@ export class Queue {
     const waitMs = carrier.depart((response) => {
       const inFlight = Math.max(inFlightAtStart, flow.inFlight);
       const durationMs = this.#nowMs() - slot.startMs;
-      if (response?.status === 200 || !response) sizes.onServed(operations, inFlight, durationMs);
+      sizes.onEnd(response?.status === 200 ? operations : 0, inFlight, durationMs);
       flow.inFlight -= operations;
       this.#noteEnd(slot, response);
       // Its items may have yet to return to the queue, and its flow may have waited for the window.
