@@ -24,6 +24,10 @@ export const LAYOUT = "gyre-layout";
 export const CONTENT_TYPE = "content-type";
 export const JSON_TYPE = "application/json";
 
+/** Made at their first use, because a test environment may supply the classes only after the import. */
+let encoder: TextEncoder | undefined;
+let decoder: TextDecoder | undefined;
+
 export type ByteStream = ReadableStream<Uint8Array> | AsyncIterable<Uint8Array | string>;
 
 /** The path of a key, in a form that no URL parser on the way alters (api.md, "Keys"). */
@@ -36,6 +40,9 @@ export function namespacePath(route: string, namespace: string): string {
   return `/v1/${route}/${encodeURIComponent(namespace)}`;
 }
 
+/** Most keys are like this, and need neither checks nor escapes. */
+const PLAIN_KEY = /^[\w-]+$/;
+
 /** A segment that is empty, "." or "..", a backslash, or U+0000. */
 const FRAGILE = /(^|\/)\.{0,2}(\/|$)|[\\\0]/;
 
@@ -46,6 +53,7 @@ const FRAGILE = /(^|\/)\.{0,2}(\/|$)|[\\\0]/;
  */
 export function keyTarget(base: string, key: string): string {
   checkString("a key", key);
+  if (PLAIN_KEY.test(key)) return `${base}/${key}`;
   if (/\p{Surrogate}/u.test(key))
     throw cannotUse("a key with a lone surrogate: it has no UTF-8 form");
   if (FRAGILE.test(key)) return `${base}?key=${encodeURIComponent(key)}`;
@@ -102,7 +110,8 @@ export function toBytes(value: string | Uint8Array | ArrayBuffer): Bytes {
   }
   if (typeof given === "object" || typeof given === "function" || given === undefined)
     throw new TypeError(`Cannot put ${String(given)}: want text or bytes, or putJson`);
-  return new TextEncoder().encode(String(given));
+  encoder ??= new TextEncoder();
+  return encoder.encode(String(given));
 }
 
 /** Like `toBytes`, but the caller may reuse its buffer at once, although the call may still wait or be retried. */
@@ -117,7 +126,8 @@ export function hasTag(value: unknown, tag: string): boolean {
 }
 
 export function fromUtf8(bytes: Uint8Array): string {
-  return new TextDecoder().decode(bytes);
+  decoder ??= new TextDecoder();
+  return decoder.decode(bytes);
 }
 
 /** String.fromCharCode takes one argument per character, and runtimes limit the number of arguments. */

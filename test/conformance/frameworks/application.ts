@@ -6,11 +6,14 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import { buildSync } from "esbuild";
+import { ensureNode } from "../../../scripts/ensure.mjs";
 import { freePorts } from "../../harness/ports.ts";
+import { E2E_NODE } from "../../harness/supported-nodes.ts";
 import { until } from "../adapters/setup.ts";
 
 export const CONFORMANCE = resolve(import.meta.dirname, "..");
 export const ROOT = resolve(CONFORMANCE, "../..");
+const NODE = E2E_NODE ? await ensureNode(E2E_NODE) : process.execPath;
 /** Ends a build that hangs, and a server that is left over. */
 const PROCESS_TIMEOUT_MS = 290_000;
 const ENV = {
@@ -73,7 +76,7 @@ export function createApplication(files: Files): string {
 /** Runs a script to its end. @throws if it fails, after printing its output. */
 export async function run(cwd: string, args: readonly string[]): Promise<void> {
   const options = { cwd, env: ENV, timeout: PROCESS_TIMEOUT_MS };
-  await promisify(execFile)(process.execPath, args, options).catch((cause) => {
+  await promisify(execFile)(NODE, args, options).catch((cause) => {
     console.error(`${cause.stdout}${cause.stderr}`);
     throw new Error(`${args.join(" ")} failed`, { cause });
   });
@@ -83,7 +86,7 @@ export async function run(cwd: string, args: readonly string[]): Promise<void> {
 export async function start(cwd: string, args: readonly string[], more = {}): Promise<string> {
   const [port] = await freePorts(1);
   const env = { ...ENV, ...more, HOST: "127.0.0.1", PORT: String(port) };
-  const server = spawn(process.execPath, args, {
+  const server = spawn(NODE, args, {
     cwd,
     env,
     stdio: ["ignore", "ignore", "inherit"],
