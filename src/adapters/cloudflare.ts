@@ -1,8 +1,10 @@
 /** The entry point of gyre/cloudflare: a Workers KV binding for any runtime, on top of the client. */
 
 import type { GyreError } from "../client/contract/errors.ts";
+import type { ByteStream, Bytes } from "../client/contract/wire.ts";
 import { worldOf } from "../client/coordination/algorithm.ts";
 import { wallMsOf } from "../client/transport/system-world.ts";
+import { isStream } from "../client/transport/upload.ts";
 import {
   ENTRY_POINT,
   parseKey,
@@ -40,12 +42,13 @@ export function createKVNamespace(options: KVNamespaceOptions): GyreKVNamespace 
       return { ...(await call("GET", () => readOne(connection, key, as))), cacheStatus: null };
     },
     async put(key, value, given) {
-      await call("PUT", () =>
-        client.put(parseKey(key), parseValue(value), {
+      const foreign = new Set<unknown>();
+      const put = () =>
+        client.put(parseKey(key), noteFailures(parseValue(value), foreign), {
           namespace,
           ...parsePut(given, wallMsOf(worldOf(client))),
-        }),
-      );
+        });
+      await call("PUT", put, foreign);
     },
     async delete(key) {
       await call("DELETE", () => client.delete(parseKey(key), { namespace }));
@@ -54,11 +57,43 @@ export function createKVNamespace(options: KVNamespaceOptions): GyreKVNamespace 
   } as GyreKVNamespace;
 }
 
-/** Words a refusal as a binding does. */
-async function call<T>(method: string, act: () => Promise<T>): Promise<T> {
+/** Adds what a stream throws to `failures`. Like the client, it locks the stream only once it is put. */
+function noteFailures(value: Bytes | ByteStream, failures: Set<unknown>): Bytes | ByteStream {
+  if (!isStream(value)) return value;
+  const noting = async <T>(read: () => Promise<T>): Promise<T> => {
+    try {
+      return await read();
+    } catch (error) {
+      failures.add(error);
+      throw error;
+    }
+  };
+  const iterate = (): AsyncIterator<unknown> => {
+    const { next, cancel } = sourceOf(value);
+    return { next: () => noting(next), return: cancel } as AsyncIterator<unknown>;
+  };
+  return { [Symbol.asyncIterator]: iterate } as ByteStream;
+}
+
+function sourceOf(stream: ByteStream): { next(): Promise<unknown>; cancel(): unknown } {
+  if ("getReader" in stream) {
+    const reader = stream.getReader();
+    return { next: () => reader.read(), cancel: () => reader.cancel() };
+  }
+  const iterator = stream[Symbol.asyncIterator]();
+  return { next: () => iterator.next(), cancel: () => iterator.return?.() };
+}
+
+/** Words a refusal as a binding does. `foreign` has the application's own errors, which may look like one. */
+async function call<T>(
+  method: string,
+  act: () => Promise<T>,
+  foreign?: ReadonlySet<unknown>,
+): Promise<T> {
   try {
     return await act();
   } catch (cause) {
+    if (foreign?.has(cause)) throw cause;
     // By name, because a shared client may come from the package's other build, with its own GyreError.
     const { name, status, message, indeterminate } = Object(cause) as Partial<
       Refusal | GyreError

@@ -138,7 +138,7 @@ describe("the caller's idempotency key", () => {
 
   test("has its issuedMs in a batch", async () => {
     const { client, writes } = scripted("atomic", () =>
-      Promise.resolve(Response.json({ results: [] })),
+      Promise.resolve(Response.json({ results: [{ status: 204 }] })),
     );
     await client.batch([{ op: "delete", key: "k", ...own }]);
     expect(await writes[0]?.json()).toEqual({

@@ -69,5 +69,7 @@ function nextBatch(operations: Iterable<BatchOperation>, sizeMax: number): Batch
 
 /** The batch ran out of time, or its response out of space. A smaller one may succeed. */
 function wasLeftOut({ status, error }: BatchResult): boolean {
+  // An earlier copy of the batch may have executed the write, and another could undo a later one.
+  if (error?.["indeterminate"] === true) return false;
   return status === 413 || error?.["code"] === "overloaded";
 }

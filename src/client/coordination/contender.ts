@@ -1,6 +1,8 @@
 /** One caller's attempts to acquire a lock. */
+
 import { GyreError } from "../contract/errors.ts";
 import type { CallOptions } from "../contract/types.ts";
+import { isOwnError } from "../operations/own-errors.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import { type Found, isConflict, msOf, read, unlessConflict } from "./keys.ts";
 import { checkKind, explain } from "./kinds.ts";
@@ -56,7 +58,7 @@ export class Contender {
         await unlessAborted(this.reservation.request(call), call.signal);
       return undefined;
     } catch (error) {
-      if (isConflict(error)) return undefined;
+      if (isOwnError(error, call) && isConflict(error)) return undefined;
       return await explain(error, client, "atomic", "a lock", call);
     }
   }

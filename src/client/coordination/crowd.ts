@@ -1,6 +1,7 @@
 /** Gets a write through to a key that has more writers at once than it has room for receipts. */
-import { GyreError } from "../contract/errors.ts";
+
 import type { CallOptions } from "../contract/types.ts";
+import { isOwnGyreError } from "../operations/own-errors.ts";
 import type { Call } from "./algorithm.ts";
 
 /**
@@ -16,7 +17,7 @@ export async function outlastCrowd<T>(
       return await write(call("write"));
     } catch (error) {
       const isCrowded =
-        error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
+        isOwnGyreError(error, call()) && error.code === "receipt_dropped" && !error.indeterminate;
       // With `contended`, the client has found that another attempt would not be answered in time.
       if (!isCrowded || error.contended || (call().timeoutMs ?? 0) <= 1) throw error;
     }

@@ -1,7 +1,8 @@
 /** An exact fixed window: a number that expires with the window, changed by bounded adds. */
+
 import type { Decision } from "../../core/atomic/window-log.ts";
-import { GyreConnectionError, GyreError } from "../contract/errors.ts";
 import type { AddOptions, GyreClient, GyreValue } from "../contract/types.ts";
+import { afterWrite, isOwnGyreError } from "../operations/own-errors.ts";
 import type { Algorithm, Call } from "./algorithm.ts";
 import { outlastCrowd } from "./crowd.ts";
 import { isConflict, msOf } from "./keys.ts";
@@ -50,12 +51,12 @@ export class FixedWindow implements Algorithm {
       this.#keys.remember(key, isExpected && at === key ? decision.resetMs : 0);
       if (isExpected || isLast) return decision;
       // The add met a new window, which may be another limiter's, or a key that has lost its expiry.
-      count = await this.#open(key, call, true).catch(failAfter(decision));
+      count = await this.#open(key, call, true).catch(failAfter(decision, call));
       if (count.at === at) {
         const endMs = count.resetMs ?? this.#window.nowMs() + this.#window.windowMs;
         return ends ? decision : { ...decision, resetMs: endMs };
       }
-      if (decision.allowed) await this.#subtract(at, cost, call).catch(failAfter(decision));
+      if (decision.allowed) await this.#subtract(at, cost, call).catch(failAfter(decision, call));
       decision = undefined;
     }
   }
@@ -74,9 +75,9 @@ export class FixedWindow implements Algorithm {
     // The add's error comes first, because only it can say that the request may have counted.
     opened.catch(() => undefined);
     const decision = await added;
-    const count = await opened.catch(failAfter(decision));
+    const count = await opened.catch(failAfter(decision, call));
     if (count.at === key) return { count, decision };
-    if (decision?.allowed) await this.#subtract(key, cost, call).catch(failAfter(decision));
+    if (decision?.allowed) await this.#subtract(key, cost, call).catch(failAfter(decision, call));
     return { count };
   }
 
@@ -160,7 +161,7 @@ export class FixedWindow implements Algorithm {
       );
       return { allowed: true, remaining: max - value, resetMs: msOf(expires) };
     } catch (error) {
-      if (!(error instanceof GyreError)) throw error;
+      if (!isOwnGyreError(error, call())) throw error;
       const { reason, value, expiresAtMs = Number.POSITIVE_INFINITY } = error.problem;
       if (reason === "out_of_range" && Number(value) + cost > max) {
         const remaining = Math.max(0, max - Number(value));
@@ -181,7 +182,7 @@ export class FixedWindow implements Algorithm {
         );
         return;
       } catch (error) {
-        if (!isConflict(error)) throw error;
+        if (!(isOwnGyreError(error, call()) && isConflict(error))) throw error;
         left = Number(error.problem["value"] ?? 0);
       }
     }
@@ -189,13 +190,9 @@ export class FixedWindow implements Algorithm {
 }
 
 /** For `catch`: once an add has counted the request, a later error must not say that nothing was written. */
-function failAfter(decision: Decision | undefined): (error: unknown) => never {
+function failAfter(decision: Decision | undefined, call: Call): (error: unknown) => never {
   return (error) => {
-    if (decision?.allowed && error instanceof GyreError)
-      throw Object.assign(error, { indeterminate: true });
-    if (decision?.allowed && error instanceof GyreConnectionError)
-      throw Object.assign(error, { maybeSent: true });
-    throw error;
+    throw decision?.allowed ? afterWrite(error, call()) : error;
   };
 }
 

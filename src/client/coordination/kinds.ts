@@ -1,7 +1,9 @@
 /** Tells the user of a lock or a rate limiter that its namespace is of the wrong kind. */
-import { adviseKind, GyreError, kindFlags } from "../contract/errors.ts";
+
+import { adviseKind, kindFlags } from "../contract/errors.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
 import { fetchNamespace } from "../operations/namespaces.ts";
+import { isForeign, isOwnGyreError } from "../operations/own-errors.ts";
 
 export type Kind = "atomic" | "counters";
 
@@ -19,7 +21,7 @@ export async function checkKind(
 ): Promise<void> {
   const namespace = call.namespace ?? client.namespace;
   const { kind } = await fetchNamespace(client, namespace, call).catch((error) =>
-    Promise.reject(adviseKind(error, wanted)),
+    Promise.reject(isForeign(error, call) ? error : adviseKind(error, wanted)),
   );
   if (kind === wanted) return;
   throw new WrongKindError(
@@ -33,8 +35,9 @@ export async function explain(
   error: unknown,
   ...check: Parameters<typeof checkKind>
 ): Promise<never> {
+  const [, wanted, , call] = check;
+  if (!isOwnGyreError(error, call)) throw error;
   // Other kinds refuse an add like this.
-  if (error instanceof GyreError && (error.status === 400 || error.status === 405))
-    await checkKind(...check);
-  throw adviseKind(error, check[1]);
+  if (error.status === 400 || error.status === 405) await checkKind(...check);
+  throw adviseKind(error, wanted);
 }

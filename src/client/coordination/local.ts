@@ -1,6 +1,8 @@
 /** An approximate window: a counter, changed in the nearest region. */
+
 import type { Decision } from "../../core/atomic/window-log.ts";
 import type { GyreClient } from "../contract/types.ts";
+import { ignoreOwn } from "../operations/own-errors.ts";
 import type { Algorithm, Call } from "./algorithm.ts";
 import { msOf } from "./keys.ts";
 import { checkKind } from "./kinds.ts";
@@ -24,7 +26,7 @@ export class LocalWindow implements Algorithm {
     if (value <= limit) return { allowed: true, remaining: limit - value, resetMs };
     const remaining = Math.max(0, limit - (value - cost));
     // A refused request must not use up the room that cheaper ones fit into. If this fails, it does, until the reset.
-    if (remaining > 0) await this.#add(key, -cost, call).catch(() => undefined);
+    if (remaining > 0) await this.#add(key, -cost, call).catch(ignoreOwn(call()));
     return { allowed: false, remaining, resetMs };
   }
 

@@ -1,9 +1,11 @@
 /** The entry point of gyre/client/lock: locks with a lease and a fencing token (decision 75). */
+
 import { checkCall, checkFunction } from "../contract/checks.ts";
 import { GyreError, retryAfterMs } from "../contract/errors.ts";
 import { CALL_OPTIONS } from "../contract/option-names.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
 import { type Known, warnOfUnknown, warnOnce } from "../contract/warnings.ts";
+import { ignoreOwn, isOwnError } from "../operations/own-errors.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import { worldOf } from "./algorithm.ts";
 import { Contender, holderOf } from "./contender.ts";
@@ -191,7 +193,7 @@ async function poll(
       const lease = await contender.attempt(timeoutMs, leftMs() > 0);
       if (lease !== undefined) return lease;
     } catch (error) {
-      if (!isTransient(error)) throw error;
+      if (!(isOwnError(error, { signal }) && isTransient(error))) throw error;
       // A key that is busy with other waiters is no outage. The caller gives up as it would for a holder.
       const isBusy = error instanceof GyreError && error.contended && !error.indeterminate;
       if (leftMs() <= 0 && !isBusy) throw error;
@@ -214,10 +216,7 @@ async function timeoutOf(
   // A refused write does not show the holder.
   const holder =
     contender.holder ??
-    (await read(client, key, call).then(
-      (got) => got && holderOf(got),
-      () => undefined,
-    ));
+    (await read(client, key, call).then((got) => got && holderOf(got), ignoreOwn(call)));
   let why = "others took it first";
   if (holder !== undefined) {
     const end = Number.isFinite(holder.expiresMs) ? new Date(holder.expiresMs) : undefined;

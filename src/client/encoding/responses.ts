@@ -1,4 +1,5 @@
 import { type KeptNumbers, parseJson } from "../../core/encoding/json-numbers.ts";
+import { type ClientError, GyreConnectionError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import type {
   AddResult,
@@ -19,9 +20,10 @@ import {
   decodeMetadata,
   fromBase64,
   fromUtf8,
+  JSON_TYPE,
   REVISION,
 } from "../contract/wire.ts";
-import { errorOf } from "../transport/failures.ts";
+import { errorOf, jsonOf } from "../transport/failures.ts";
 import { Result, resolved, Value } from "./content.ts";
 
 export function readGetResponse(
@@ -94,6 +96,27 @@ function readKeyState(response: HttpResponse): Omit<AddResult, "value"> {
   };
 }
 
+/** Reads the response to a write. If it is a success and `read` fails, the error says that the write may be stored. */
+export function readSuccess<T>(response: HttpResponse, read: (response: HttpResponse) => T): T {
+  try {
+    return read(response);
+  } catch (error) {
+    throw response.status < 300 ? unreadableError(response) : error;
+  }
+}
+
+/**
+ * For the success of a write that cannot be read. A proxy that ends a body by closing its connection can cut it
+ * without an error, which is reported like any other lost response.
+ */
+export function unreadableError(response: HttpResponse): ClientError {
+  const { headers, endpoint } = response;
+  const isJson = headers.get(CONTENT_TYPE)?.startsWith(JSON_TYPE) === true;
+  const isCut = isJson ? Object.keys(jsonOf(response)).length === 0 : headers.has(REVISION);
+  if (isCut) return new GyreConnectionError(endpoint, { cause: "the response was cut" });
+  return Object.assign(errorOf(response), { indeterminate: true });
+}
+
 export function readWritten(response: HttpResponse): WriteResult {
   return {
     context: contextOf(response),
@@ -148,16 +171,20 @@ export function readBatch(
   numbers: KeptNumbers,
   operations: readonly BatchOperation[],
 ): BatchResult[] {
-  const { results } = readJson(response, numbers, "results") as { readonly results: BatchResult[] };
-  return results.map((result, i) =>
-    // The refusal of a repeated write says nothing about its earlier attempt.
-    resultOf(
-      result,
-      response,
-      operations[i]?.key,
-      response.isRepeat && operations[i]?.op !== "get",
-    ),
-  );
+  const read = (): BatchResult[] => {
+    const { results } = readJson(response, numbers, "results") as {
+      readonly results: BatchResult[];
+    };
+    return operations.map(({ op, key }, i) => {
+      const result = results[i];
+      if (!result?.status) throw errorOf(response);
+      // The refusal of a repeated write says nothing about its earlier attempt. A node that hits a bug may have got
+      // anywhere, which those up to 0.7.0 say only for a single write.
+      const isUncertain = op !== "get" && (response.isRepeat || result.status === 500);
+      return resultOf(result, response, key, isUncertain);
+    });
+  };
+  return operations.every(({ op }) => op === "get") ? read() : readSuccess(response, read);
 }
 
 export function resultOf(

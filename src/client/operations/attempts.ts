@@ -1,11 +1,18 @@
 /** Decides when a read-modify-write call may make its next request, and when it must give up (decision 111). */
 
-import { GyreConnectionError, GyreError, isTimeout, ownError } from "../contract/errors.ts";
+import {
+  type ClientError,
+  GyreConnectionError,
+  type GyreError,
+  isTimeout,
+  ownError,
+} from "../contract/errors.ts";
 import type { CallOptions } from "../contract/types.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import { after } from "../transport/system-world.ts";
 import { SERVER_RESPONDS_MS } from "../transport/timeouts.ts";
 import type { Defaults } from "./defaults.ts";
+import { isOwnError } from "./own-errors.ts";
 import type { Ticket, Timing } from "./turns.ts";
 
 /** A repeat competes with other calls, so it needs this many times the expected duration of its write. */
@@ -59,7 +66,10 @@ export class Attempts {
     } catch (error) {
       // The node has responded to this call before, and now had less time than a healthy one may need.
       const wasRushed = this.#setback && isShort && !this.#hasTime();
-      throw wasRushed && isLate(error) ? Object.assign(this.#timedOut(), { cause: error }) : error;
+      const isOwn = isOwnError(error, { signal: this.#signal });
+      throw wasRushed && isOwn && isLate(error)
+        ? Object.assign(this.#timedOut(), { cause: error })
+        : error;
     } finally {
       this.#timing = { ...this.#timing, readMs: world.nowMs() - startMs };
     }
@@ -205,7 +215,7 @@ export function tooLate(endpoint: string): GyreError {
 }
 
 /** Whether the client, or the node on its behalf, has stopped waiting. */
-function isLate(error: unknown): boolean {
+function isLate(error: ClientError): boolean {
   if (error instanceof GyreConnectionError) return isTimeout(error.cause);
-  return error instanceof GyreError && error.code === "quorum_not_reached";
+  return error.code === "quorum_not_reached";
 }

@@ -1,6 +1,6 @@
 /** Implements GyreClient.batch. */
+
 import { checkNamespace, wrongType } from "../contract/checks.ts";
-import { type GyreError, isClientError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { BATCH_OPTIONS } from "../contract/option-names.ts";
 import type { BatchOperation, BatchOptions, BatchResult } from "../contract/types.ts";
@@ -13,6 +13,7 @@ import { mayBeExecuted } from "../transport/failures.ts";
 import type { Outgoing, Requester } from "../transport/request.ts";
 import type { Defaults } from "./defaults.ts";
 import { inNamespace } from "./namespaces.ts";
+import { isOwnError } from "./own-errors.ts";
 import { fitsAgain, REDATES_MAX } from "./write-ids.ts";
 
 /** The limit of a node. */
@@ -58,7 +59,7 @@ export async function sendBatch(
       ...(issuedMs && { timeoutMs: leftMs() }),
     };
     const sent = needsId ? ids.send(sender, namespace, request, issuedMs) : sender.send(request);
-    return inNamespace(sent, defaults.kindOf(namespace, request.kind === "change"));
+    return inNamespace(sent, defaults.kindOf(namespace, request.kind === "change"), request);
   };
   let hadMs = leftMs();
   const response = await send(operations);
@@ -77,9 +78,9 @@ export async function sendBatch(
       const next = readBatch(await send(rest, horizonMs + 1), numbers, rest);
       for (const i of again) results[i] = next.shift() as BatchResult;
     } catch (failure) {
-      if (!isClientError(failure)) throw failure;
+      if (!isOwnError(failure, limitsOf(options))) throw failure;
       // The other operations have taken effect, so the call must not fail as a whole.
-      const isUncertain = mayBeExecuted(failure) || (failure as GyreError).status === 200;
+      const isUncertain = mayBeExecuted(failure);
       for (const i of again)
         results[i] = resultOf(
           results[i] as BatchResult,
@@ -129,10 +130,10 @@ function redatable(
   const refused = new Set<string>();
   const blocked = new Set<string>();
   const indexes = operations.flatMap(({ op, key }, i) => {
-    const { error, status } = results[i] ?? {};
+    const { error } = results[i] ?? {};
     if (error?.["code"] === "receipt_dropped") refused.add(key);
     if (!refused.has(key)) return [];
-    if (op !== "get" && (!error || error["indeterminate"] || status === 500)) blocked.add(key);
+    if (op !== "get" && (!error || error["indeterminate"])) blocked.add(key);
     return i;
   });
   return indexes.filter((i) => !blocked.has((operations[i] as BatchOperation).key));

@@ -1,5 +1,7 @@
 /** Deletes many keys in paced batches, for `deleteAll`, the command, the dashboard and the adapters (decision 95). */
+
 import { GyreConnectionError, GyreError, isRateLimited, retryAfterMs } from "../contract/errors.ts";
+import { isForeign, type Sources } from "./own-errors.ts";
 import type { Pace, Time } from "./pace.ts";
 
 /** Far below the server's 1,000, because all operations of a batch share one timeout. */
@@ -100,9 +102,9 @@ function isOverload(failure: unknown): boolean {
 }
 
 /** Waits out overload, and a short fault. REQUIRES: requests throw the client's errors. */
-export function retryOn(time: Time): Retry {
+export function retryOn(time: Time, call: Sources = {}): Retry {
   return async (failure, retries) => {
-    // What else is thrown, such as the reason of an abort, may be any value.
+    if (isForeign(failure, call)) return false;
     if (!(failure instanceof GyreConnectionError || (failure && isTransient(failure as Outcome))))
       return false;
     const isBusy = isOverload(failure);

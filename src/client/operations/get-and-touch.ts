@@ -1,10 +1,11 @@
 /** Implements GyreClient.getAndTouch. Nodes have no such operation, but a batch runs those of one key in order. */
+
 import { checkCall, checkWrite } from "../contract/checks.ts";
-import { GyreError, isClientError } from "../contract/errors.ts";
 import { CALL_OPTIONS, TOUCH_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
 import type {
   BatchOperation,
   BatchResult,
+  CallOptions,
   GyreClient,
   TouchedValue,
   TouchOptions,
@@ -14,6 +15,7 @@ import { keyPath } from "../contract/wire.ts";
 import { pick, pickKnown } from "../encoding/inherited.ts";
 import { readSibling } from "../encoding/responses.ts";
 import type { Defaults } from "./defaults.ts";
+import { afterWrite, isOwnGyreError } from "./own-errors.ts";
 
 /** A batch does not retry an operation that fails, so whatever it leaves undone is sent again as a single request. */
 export async function getAndTouch(
@@ -36,7 +38,7 @@ export async function getAndTouch(
     { op: "get", key },
   ] as BatchOperation[];
   const [touched, read] = isUnconditional(options)
-    ? await client.batch(operations, call()).catch(ignoreInvalid)
+    ? await client.batch(operations, call()).catch(ignoreInvalid(call()))
     : [];
   if (touched?.error?.["code"] === "not_found") return undefined;
   let isTouched = touched?.status === 204;
@@ -51,10 +53,7 @@ export async function getAndTouch(
     if (got.status !== "found") return undefined;
     return Object.assign(got.value, pick(got, "revision", "etag")) as TouchedValue;
   } catch (error) {
-    // The error must not say that nothing was written.
-    if (isClientError(error) && (isTouched || touched?.error?.["indeterminate"]))
-      Object.assign(error, { [error instanceof GyreError ? "indeterminate" : "maybeSent"]: true });
-    throw error;
+    throw isTouched || touched?.error?.["indeterminate"] ? afterWrite(error, call()) : error;
   }
 }
 
@@ -66,7 +65,9 @@ function isUnconditional(options: TouchOptions): boolean {
 }
 
 /** A plain namespace refuses the batch for its repeated key. The single touch then gets an error that helps. */
-function ignoreInvalid(error: unknown): readonly BatchResult[] {
-  if (error instanceof GyreError && error.status === 400 && !error.indeterminate) return [];
-  throw error;
+function ignoreInvalid(call: CallOptions): (error: unknown) => readonly BatchResult[] {
+  return (error) => {
+    if (isOwnGyreError(error, call) && error.status === 400 && !error.indeterminate) return [];
+    throw error;
+  };
 }

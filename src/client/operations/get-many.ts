@@ -84,7 +84,7 @@ async function readInBatch(
   const gets = keys.map((key) => ({ op: "get", key }) as const);
   const batch = batchRequest(namespace, gets, { ...options, conflict });
   const request = { ...batch, target: withQuery(batch.target, { r }) };
-  const response = await inNamespace(client.send(request), defaults.kindOf(namespace));
+  const response = await inNamespace(client.send(request), defaults.kindOf(namespace), request);
   const items = itemsOf(response, keys.length);
   if (!items) throw errorOf(response);
   const alone: string[] = [];

@@ -1,6 +1,5 @@
 /** Implements lists with `values: true`, also against nodes up to version 0.3.0, which lack the option. */
 
-import type { GyreError } from "../contract/errors.ts";
 import type {
   BatchResult,
   GyreClient,
@@ -12,8 +11,9 @@ import type {
 } from "../contract/types.ts";
 import { fromBase64 } from "../contract/wire.ts";
 import { Value } from "../encoding/content.ts";
-import { pick, withInherited } from "../encoding/inherited.ts";
+import { limitsOf, pick, withInherited } from "../encoding/inherited.ts";
 import { liveValues, readSiblings, type WireSibling } from "../encoding/responses.ts";
+import { isOwnGyreError } from "./own-errors.ts";
 import type { Time } from "./pace.ts";
 import { RateLimitCache } from "./rate-limit-cache.ts";
 
@@ -42,8 +42,9 @@ export async function valuePage(
     consistency: options.consistency ?? "quorum",
     sloppy: false,
   };
-  const page = await fetchPage(options).catch((error: GyreError | undefined) => {
-    if (error?.status !== 400 || !error.message.includes('option "values"')) throw error;
+  const page = await fetchPage(options).catch((error: unknown) => {
+    const isInvalid = isOwnGyreError(error, terms) && error.status === 400;
+    if (!(isInvalid && error.message.includes('option "values"'))) throw error;
     return listAndBatch(client, options, terms, fetchPage);
   });
   const keys: ListedValue[] = [];
@@ -90,7 +91,7 @@ async function listAndBatch(
   const wanted = { ...withInherited(options), values: false };
   let page = await fetchPage(wanted);
   const rateLimit = new RateLimitCache(client, options.namespace ?? client.namespace, client.time);
-  await rateLimit.refresh(page.keys.length);
+  await rateLimit.refresh(page.keys.length, limitsOf(options));
   let bytes = 0;
   const fitting = page.keys.filter(({ size }) => {
     bytes += size;

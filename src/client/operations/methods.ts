@@ -87,6 +87,7 @@ import {
   readGetResponse,
   readJson,
   readStream,
+  readSuccess,
   readSum,
   readTaken,
   readTouched,
@@ -257,7 +258,7 @@ export class Client implements GyreClient {
     if (!isGet) written.add(namespace, key);
     const isDated = !isGet && (options.issuedMs || options.idempotencyKey === undefined);
     const sent = isDated ? ids.send(this, namespace, request) : this.send(request);
-    const response = await inNamespace(sent, kindOf(namespace, fields.kind === "change"));
+    const response = await inNamespace(sent, kindOf(namespace, fields.kind === "change"), request);
     if (response.headers.has(REVISION)) ids.atomic.add(namespace);
     else if (response.status === 204) ids.atomic.delete(namespace);
     return response;
@@ -333,13 +334,14 @@ export class Client implements GyreClient {
     checkWrite(options);
     warnOfUnknown("add", options, ADD_OPTIONS);
     const change = { add: by, ...pick(options, "min", "max", "windowMs", "atMs") };
-    return readSum(await this.#change(key, change, options));
+    return readSuccess(await this.#change(key, change, options), readSum);
   }
 
   async touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {
     if (options !== undefined) checkWrite(options);
     warnOfUnknown("touch", options, TOUCH_OPTIONS);
-    return readTouched(await this.#change(key, { touch: true }, options), key);
+    const response = await this.#change(key, { touch: true }, options);
+    return readSuccess(response, () => readTouched(response, key));
   }
 
   getAndTouch(key: string, options = {} as TouchOptions): Promise<TouchedValue | undefined> {
@@ -349,7 +351,8 @@ export class Client implements GyreClient {
   async take(key: string, options: WriteOptions = {}): Promise<TakenValue | undefined> {
     checkWrite(options);
     warnOfUnknown("take", options, DELETE_OPTIONS);
-    return readTaken(await this.#change(key, { take: true }, options), this.#defaults.numbers, key);
+    const response = await this.#change(key, { take: true }, options);
+    return readSuccess(response, () => readTaken(response, this.#defaults.numbers, key));
   }
 
   #change(key: string, change: ChangeQuery, options: PutOptions = {}): Promise<HttpResponse> {
@@ -377,6 +380,7 @@ export class Client implements GyreClient {
     const response = await inNamespace(
       this.send(listRequest(namespace, options)),
       this.#defaults.kindOf(namespace),
+      limitsOf(options),
     );
     return readJson(response, this.#defaults.numbers, "keys") as ListPage;
   }
@@ -459,10 +463,7 @@ export class Client implements GyreClient {
     return {
       client: this,
       defaults: this.#defaults,
-      read: async (key, options) => {
-        const response = await this.#get(key, options, { forUpdate: true });
-        return [this.#parse(response, key, options), response];
-      },
+      read: (key, options) => this.#get(key, options, { forUpdate: true }),
     };
   }
 }

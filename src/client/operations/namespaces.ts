@@ -1,4 +1,5 @@
 /** Looks up and creates namespaces. */
+
 import { checkString, fieldsOf } from "../contract/checks.ts";
 import {
   adviseKind,
@@ -18,8 +19,10 @@ import type {
 import { warnOfUnknown } from "../contract/warnings.ts";
 import { CONTENT_TYPE, fromUtf8, JSON_TYPE, namespacePath } from "../contract/wire.ts";
 import { limitsOf, withInherited } from "../encoding/inherited.ts";
+import { readSuccess } from "../encoding/responses.ts";
 import { errorOf, jsonOf } from "../transport/failures.ts";
 import type { Pacer, Requester } from "../transport/request.ts";
+import { afterWrite, isForeign, isOwnGyreError, type Sources } from "./own-errors.ts";
 
 export const TRANSACTIONS_FLAG = " --transactions true";
 
@@ -27,6 +30,7 @@ export const TRANSACTIONS_FLAG = " --transactions true";
 export async function inNamespace(
   sent: Promise<HttpResponse>,
   kind: NamespaceKind,
+  call: Sources,
 ): Promise<HttpResponse> {
   try {
     const response = await sent;
@@ -34,7 +38,7 @@ export async function inNamespace(
       throw errorOf(response);
     return response;
   } catch (error) {
-    throw adviseKind(error, kind);
+    throw isForeign(error, call) ? error : adviseKind(error, kind);
   }
 }
 
@@ -90,8 +94,8 @@ export async function makeNamespace(
   const call = () => ({ timeoutMs: leftMs(), signal });
   const look = () => fetchNamespace(sender, name, call());
   let isRepeat: boolean | undefined;
-  let found = await look().catch((error: GyreError) => {
-    if (error?.code === "namespace_not_found") return error;
+  let found = await look().catch((error: unknown) => {
+    if (isOwnGyreError(error, { signal }) && error.code === "namespace_not_found") return error;
     throw error;
   });
   if (found instanceof GyreError) {
@@ -111,15 +115,21 @@ export async function makeNamespace(
       accept: [200, 201, 403, 412],
       ...call(),
     });
-    if (response.status === 201) return readNamespace(response);
+    if (response.status === 201) return readSuccess(response, readNamespace);
+    isRepeat = response.isRepeat;
     if (response.status === 403) {
       const { problem, message } = errorOf(response);
       const flags = ruleFlags(partitionKey) + (transactions ? TRANSACTIONS_FLAG : "");
       adviseKind(found, kind, windowSeconds, flags);
-      throw new GyreError(response, { ...problem, detail: `${message}. ${found.message}` });
+      throw new GyreError(response, {
+        ...problem,
+        detail: `${message}. ${found.message}`,
+        ...(isRepeat && { indeterminate: true }),
+      });
     }
-    isRepeat = response.isRepeat;
-    found = await look();
+    found = await look().catch((error: unknown) => {
+      throw isRepeat || response.status === 200 ? afterWrite(error, { signal }) : error;
+    });
   }
   const { endpoint, ...namespace } = found;
   // A creation sends every option, and the server refuses an unknown one. It has settings that the type lacks.

@@ -1,12 +1,13 @@
 /** Lists: the request for a page, and the iteration over all pages. */
+
 import { cannotUse, checkList, checkType } from "../contract/checks.ts";
-import { GyreError } from "../contract/errors.ts";
 import { LIST_OPTIONS, PAGE_OPTIONS } from "../contract/option-names.ts";
 import type { ListedKey, ListOptions, ListPage } from "../contract/types.ts";
 import { warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import { namespacePath, withQuery } from "../contract/wire.ts";
 import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
 import type { Outgoing } from "../transport/request.ts";
+import { isOwnGyreError } from "./own-errors.ts";
 
 /** A node refuses a larger page. */
 const PAGE_KEYS_MAX = 1000;
@@ -95,7 +96,7 @@ export async function* pagesOf<Key extends ListedKey>(
     try {
       page = await fetchPage(wanted);
     } catch (error) {
-      const isExpired = error instanceof GyreError && error.code === "invalid_cursor";
+      const isExpired = isOwnGyreError(error, limitsOf(options)) && error.code === "invalid_cursor";
       if (!(isExpired && last)) throw error;
       const rest = options.reverse === true ? { end: last } : { start: last };
       wanted = { ...withInherited(options), ...rest, cursor: undefined };

@@ -1,12 +1,22 @@
 /** Implements GyreClient.count and deleteAll. Each holds one page of keys at a time. */
+
 import { cannotUse, checkCall, checkFunction, checkList, checkType } from "../contract/checks.ts";
 import { COUNT_OPTIONS, DELETE_ALL_OPTIONS, RANGE_OPTIONS } from "../contract/option-names.ts";
-import type { CountOptions, DeleteAllOptions, GyreClient, ListOptions } from "../contract/types.ts";
+import type {
+  BatchOperation,
+  BatchResult,
+  CountOptions,
+  DeleteAllOptions,
+  GyreClient,
+  ListOptions,
+} from "../contract/types.ts";
 import { warnOfUnknown } from "../contract/warnings.ts";
 import { limitsOf, pick, pickKnown } from "../encoding/inherited.ts";
+import { mayBeExecuted } from "../transport/failures.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import type { Defaults } from "./defaults.ts";
 import { deleteKeys, retryOn, withRetry } from "./deletion.ts";
+import { afterWrite, isOwnError } from "./own-errors.ts";
 import { BULK_SHARE, type Time } from "./pace.ts";
 import { pagesOf } from "./pages.ts";
 import { RateLimitCache } from "./rate-limit-cache.ts";
@@ -43,22 +53,40 @@ export async function deleteRange(
   if (!range.prefix && options.all !== true)
     throw cannotUse("deleteAll without a prefix: pass all: true if every key may be deleted");
   const batchOptions = pick(options, "namespace", "timeoutMs", "signal", "consistency", "sloppy");
-  const retry = defaults.retries ? retryOn(time) : undefined;
+  const retry = defaults.retries ? retryOn(time, batchOptions) : undefined;
   let deleted = 0;
-  for await (const { keys } of pagesOf(range, (next) => withRetry(retry, () => listPage(next)))) {
+  let mayHaveDeleted = false;
+  const fail = (error: unknown): never => {
+    throw mayHaveDeleted ? afterWrite(error, batchOptions) : error;
+  };
+  const read = <T>(request: () => Promise<T>): Promise<T> => withRetry(retry, request).catch(fail);
+  const send = async (operations: readonly BatchOperation[]): Promise<readonly BatchResult[]> => {
+    try {
+      const results = await client.batch(operations, batchOptions);
+      mayHaveDeleted ||= results.some(({ error }) => !error || error["indeterminate"] === true);
+      return results;
+    } catch (error) {
+      mayHaveDeleted ||= isOwnError(error, batchOptions) && mayBeExecuted(error);
+      return fail(error);
+    }
+  };
+  for await (const { keys } of pagesOf(range, (next) => read(() => listPage(next)))) {
     await deleteKeys(
       keys.map(({ name }) => name),
       {
         pace,
         retry,
-        refresh: (keysLeft) => withRetry(retry, () => refresh(deleted + keysLeft)),
-        send: (operations) => client.batch(operations, batchOptions),
+        refresh: (keysLeft) => read(() => refresh(deleted + keysLeft)),
+        send,
         onDeleted: ({ length }) => {
           deleted += length;
           return options.onProgress?.(deleted);
         },
         // Reading a failed result throws its GyreError.
-        onFailed: (_, result) => result.text(),
+        onFailed: (_, result) =>
+          Promise.resolve()
+            .then(() => result.text())
+            .catch(fail),
       },
     );
   }
@@ -80,18 +108,15 @@ function startJob(
     nowMs: world.nowMs,
     sleep: (delayMs) => unlessAborted(world.sleep(delayMs, signal), signal),
   };
-  const rateLimit = new RateLimitCache(
-    { send: (request) => pacer.send({ ...request, ...limitsOf(range) }) },
-    range.namespace ?? namespace,
-    time,
-  );
+  const rateLimit = new RateLimitCache(pacer, range.namespace ?? namespace, time);
+  const refresh = (operations: number): Promise<void> =>
+    rateLimit.refresh(operations, limitsOf(range));
   const pace = rateLimit.pace(BULK_SHARE);
   let pages = 0;
   const listPage = async (wanted: ListOptions) => {
-    await rateLimit.refresh(++pages);
+    await refresh(++pages);
     await pace.turn(1);
     return await client.listPage(wanted);
   };
-  const refresh = (operations: number): Promise<void> => rateLimit.refresh(operations);
   return { range, listPage, time, pace, refresh };
 }

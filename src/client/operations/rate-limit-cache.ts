@@ -1,8 +1,10 @@
 /** A namespace's rate limit, for a sender that does not read the namespace's settings anyway. */
+
 import type { CallOptions } from "../contract/call-options.ts";
 import type { GyreError } from "../contract/errors.ts";
 import type { Requester } from "../transport/request.ts";
 import { fetchNamespace } from "./namespaces.ts";
+import { isForeign } from "./own-errors.ts";
 import { Pace, type Time } from "./pace.ts";
 
 /** How long a changed limit may go unnoticed. */
@@ -37,13 +39,17 @@ export class RateLimitCache {
       // Concurrent calls use the old limit. They share no promise: a Worker must not wait for another request's I/O.
       this.#readMs = nowMs;
     }
-    const found = await fetchNamespace(this.#sender, this.#namespace, options).catch(ignoreRefusal);
+    const found = await fetchNamespace(this.#sender, this.#namespace, options).catch(
+      ignoreRefusal(options),
+    );
     this.#perSecond = found?.requestsPerSecondPerNode ?? null;
     this.#readMs = nowMs;
   }
 }
 
 /** A proxy may pass only the routes of keys. Any other refusal is repeated for the batch itself. */
-function ignoreRefusal(error: Partial<GyreError> | undefined): undefined {
-  if ((error?.status ?? 500) >= 500) throw error;
+function ignoreRefusal(call: CallOptions): (error: Partial<GyreError> | undefined) => undefined {
+  return (error) => {
+    if (isForeign(error, call) || (error?.status ?? 500) >= 500) throw error;
+  };
 }

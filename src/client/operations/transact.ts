@@ -1,4 +1,5 @@
 /** Read-modify-write for several keys: implements GyreClient.transact. */
+
 import { cannotUse, checkFunction } from "../contract/checks.ts";
 import { GyreConnectionError, GyreError } from "../contract/errors.ts";
 import { CALL_OPTIONS } from "../contract/option-names.ts";
@@ -13,6 +14,7 @@ import { pickKnown } from "../encoding/inherited.ts";
 import type { Requester } from "../transport/request.ts";
 import { Attempts } from "./attempts.ts";
 import type { Defaults } from "./defaults.ts";
+import { isOwnError, isOwnGyreError } from "./own-errors.ts";
 import { type Draft, TransactionBuilder } from "./transaction-builder.ts";
 import { commit, readTogether } from "./transaction-requests.ts";
 
@@ -45,7 +47,7 @@ export async function transact<Keys extends readonly string[]>(
   try {
     for (;;) {
       const entries = await attempts.read(() =>
-        readTogether(defaults, steps, keys, call(), true).catch(failBeforeCommit),
+        readTogether(defaults, steps, keys, call(), true).catch(failBeforeCommit(call())),
       );
       const etags = entries.map(({ etag }) => etag).join();
       if (refused?.etags === etags) {
@@ -69,7 +71,7 @@ export async function transact<Keys extends readonly string[]>(
       );
       const result = await attempts
         .write(() => commit(defaults, steps, all, call()))
-        .catch(kept && returnInvalid);
+        .catch(kept && returnInvalid(call()));
       if (result instanceof GyreError) {
         refused = { etags, result };
         attempts.afterRefusal({ key: kept?.key });
@@ -88,14 +90,19 @@ export async function transact<Keys extends readonly string[]>(
 }
 
 /** After a lost read the outcome is known: no commit is open, and any earlier one was refused. */
-function failBeforeCommit(error: unknown): never {
-  throw error instanceof GyreConnectionError ? Object.assign(error, { maybeSent: false }) : error;
+function failBeforeCommit(call: CallOptions): (error: unknown) => never {
+  return (error) => {
+    const isLost = isOwnError(error, call) && error instanceof GyreConnectionError;
+    throw isLost ? Object.assign(error, { maybeSent: false }) : error;
+  };
 }
 
 /** Passes on any error but a 400 that has written nothing. */
-function returnInvalid(error: unknown): GyreError {
-  if (error instanceof GyreError && error.status === 400 && !error.indeterminate) return error;
-  throw error;
+function returnInvalid(call: CallOptions): (error: unknown) => GyreError {
+  return (error) => {
+    if (isOwnGyreError(error, call) && error.status === 400 && !error.indeterminate) return error;
+    throw error;
+  };
 }
 
 function refuseCommit(): never {

@@ -1,7 +1,8 @@
 /** The two requests of /v1/transaction: a commit, and a read of several keys. */
+
 import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
 import { checkCall, checkString, fieldsOf, wrongType } from "../contract/checks.ts";
-import { adviseKind, GyreError, ownError, reword } from "../contract/errors.ts";
+import { adviseKind, type GyreError, ownError, reword } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { COMMIT_OPTIONS } from "../contract/option-names.ts";
 import type { CommitOptions, Entry, TransactionResult } from "../contract/transaction-types.ts";
@@ -9,7 +10,7 @@ import type { BatchResult, CallOptions } from "../contract/types.ts";
 import { warnOfUnknown } from "../contract/warnings.ts";
 import { CONTENT_TYPE, JSON_TYPE, namespacePath } from "../contract/wire.ts";
 import { limitsOf, pickKnown } from "../encoding/inherited.ts";
-import { readJson, readSibling } from "../encoding/responses.ts";
+import { readJson, readSibling, unreadableError } from "../encoding/responses.ts";
 import { writeHeaders } from "../encoding/writes.ts";
 import { hidesRefusal } from "../transport/attempt.ts";
 import { errorOf, jsonOf } from "../transport/failures.ts";
@@ -17,6 +18,7 @@ import type { Outgoing, Requester } from "../transport/request.ts";
 import { IS_BROWSER } from "../transport/upload.ts";
 import type { Defaults } from "./defaults.ts";
 import { fetchNamespace, TRANSACTIONS_FLAG } from "./namespaces.ts";
+import { isForeign, isOwnGyreError } from "./own-errors.ts";
 import type { WireOperation } from "./transaction-builder.ts";
 
 type Keyed = readonly Pick<WireOperation, "key">[];
@@ -48,7 +50,7 @@ export async function commit(
     ids.atomic.add(namespace);
     return { ok: true, ...committed };
   } catch (error) {
-    const refused = error instanceof GyreError && operations[Number(error.problem["index"])];
+    const refused = isOwnGyreError(error, request) && operations[Number(error.problem["index"])];
     if (refused) reword(error, `${error.message} (key ${JSON.stringify(refused.key)})`);
     // `ok: false` promises that nothing was written.
     if (!refused || error.status !== 412 || !error.reason || error.indeterminate)
@@ -116,7 +118,7 @@ export function transactionRequest(
 
 export function readCommitted(response: HttpResponse): { revision: number; etag: string } {
   const { revision, etag } = jsonOf(response);
-  if (typeof etag !== "string") throw errorOf(response);
+  if (typeof etag !== "string") throw unreadableError(response);
   return { revision: Number(revision), etag };
 }
 
@@ -124,6 +126,7 @@ export function readCommitted(response: HttpResponse): { revision: number; etag:
  * The error to throw for a failed request. A node of 0.5.0 or older lacks the route, which looks like a wrong address.
  * Up to 0.2.0 its CORS policy also refuses a commit's headers, which a browser reports like a lost response. A look at
  * the namespace tells these cases apart: a wrong address has none, and a node of 0.2.0 has no atomic one.
+ * @throws the reason of an abort.
  */
 export async function explained(
   error: unknown,
@@ -131,12 +134,16 @@ export async function explained(
   namespace: string,
   options: CallOptions,
 ): Promise<unknown> {
+  if (isForeign(error, options)) throw error;
   const { wrongAddress, status, endpoint, indeterminate } = Object(error) as GyreError;
   const lacksRoute = wrongAddress && status === 404;
   if (lacksRoute || (IS_BROWSER && hidesRefusal(error as GyreError))) {
     const isOld = await fetchNamespace(sender, namespace, options).then(
       ({ kind }) => lacksRoute || kind !== "atomic",
-      (failure) => failure?.code === "namespace_not_found",
+      (failure) => {
+        if (isForeign(failure, options)) throw failure;
+        return failure?.code === "namespace_not_found";
+      },
     );
     if (isOld)
       return ownError(400, endpoint, {

@@ -1,11 +1,10 @@
 /** Read-modify-write: implements GyreClient.update and updateJson. */
+
 import { checkCall, checkFunction, checkWrite } from "../contract/checks.ts";
-import { GyreError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { PUT_OPTIONS, UPDATE_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
 import type {
   Changed,
-  GetResult,
   GyreClient,
   GyreValue,
   PutOptions,
@@ -17,10 +16,11 @@ import type {
 import { warnOfUnknown } from "../contract/warnings.ts";
 import { JSON_TYPE } from "../contract/wire.ts";
 import { pickKnown, withInherited } from "../encoding/inherited.ts";
-import { liveValues } from "../encoding/responses.ts";
+import { liveValues, readGetResponse } from "../encoding/responses.ts";
 import { Attempts } from "./attempts.ts";
 import type { Defaults } from "./defaults.ts";
 import { fetchNamespace } from "./namespaces.ts";
+import { isOwnGyreError } from "./own-errors.ts";
 
 /** Each takes one round trip between replicas. */
 const READS_PER_WRITE = 1;
@@ -28,8 +28,8 @@ const READS_PER_WRITE = 1;
 export interface Updater {
   readonly client: GyreClient;
   readonly defaults: Defaults;
-  /** A get that also returns its response. */
-  read(key: string, options: ReadOptions): Promise<readonly [GetResult, HttpResponse]>;
+  /** Sends a get. */
+  read(key: string, options: ReadOptions): Promise<HttpResponse>;
 }
 
 /** How update and updateJson differ. */
@@ -95,9 +95,10 @@ async function repeatUpdate<Given, Next>(
   /** A refusal of the write that may only mean that the value which was read has expired since. */
   let refused: { readonly etag: string; readonly error: unknown } | undefined;
   for (;;) {
-    const [got, response] = await attempts.read(() =>
+    const response = await attempts.read(() =>
       read(key, { ...call(), resolve, conflict, fresh: true }),
     );
+    const got = readGetResponse(response, defaults.numbers, key, resolve);
     const etag = got.status === "missing" ? undefined : got.etag;
     if (refused && refused.etag === etag) throw refused.error;
     const values = liveValues(got);
@@ -112,6 +113,7 @@ async function repeatUpdate<Given, Next>(
       ...(ifUnchanged && { ...condition, conflict }),
       context: got.context,
     };
+    const encoded = value === null ? null : format.encode(value);
     let expires: number | undefined;
     try {
       if (value === null) {
@@ -130,10 +132,10 @@ async function repeatUpdate<Given, Next>(
         expires: expires ?? write.expires,
         ...call(),
       };
-      return { ...(await attempts.write(() => client.put(key, format.encode(value), put))), value };
+      return { ...(await attempts.write(() => client.put(key, encoded as PutValue, put))), value };
     } catch (error) {
       // After an attempt that may be stored, calling `change` again could apply it twice.
-      if (!(error instanceof GyreError) || error.indeterminate) throw error;
+      if (!isOwnGyreError(error, { signal }) || error.indeterminate) throw error;
       if (error.status === 400 && expires && etag !== undefined && attempts.leftMs() > 0)
         refused = { etag, error };
       else if (mayLose && error.code === "precondition_failed")

@@ -2,7 +2,7 @@
  * Makes the writes to atomic keys take effect once, without knowing a namespace's kind beforehand (decision 63).
  * Each write carries a Gyre-Write-Id, which plain namespaces ignore, and is repeated only if its namespace is atomic.
  */
-import { GyreError } from "../contract/errors.ts";
+
 import type { HttpResponse } from "../contract/http.ts";
 import { ISSUED, randomId, WRITE_ID } from "../contract/wire.ts";
 import type { IssueClock } from "../transport/issue-clock.ts";
@@ -14,6 +14,7 @@ import {
   type RequestKind,
 } from "../transport/request.ts";
 import { IS_BROWSER } from "../transport/upload.ts";
+import { isOwnGyreError } from "./own-errors.ts";
 
 /** A new issue time can be out of date again when it arrives. */
 export const REDATES_MAX = 5;
@@ -81,7 +82,9 @@ export class WriteIds {
         } catch (error) {
           // The key has refused the time on this client's clock, and no attempt has taken effect or is still open.
           const isRefused =
-            error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
+            isOwnGyreError(error, request) &&
+            error.code === "receipt_dropped" &&
+            !error.indeterminate;
           if (!isRefused || !canResend(request)) throw error;
           timeoutMs = leftMs();
           if (!fitsAgain(hadMs, timeoutMs)) throw Object.assign(error, { contended: true });

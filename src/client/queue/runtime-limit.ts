@@ -40,7 +40,7 @@ export class RuntimeLimit {
     return this.requests === 0 || this.requests + this.#watches < this.#max - kept;
   }
 
-  /** Call the result once, when the watch has ended. @throws RangeError if there are too many. */
+  /** Call the result when the watch has ended. Only its first call counts. @throws RangeError if there are too many. */
   beginWatch(): () => void {
     // A limit that was set very low still allows some.
     const watchesMax = Math.max(this.#max - KEPT_FOR_QUEUES, Math.floor(this.#max / 2));
@@ -49,7 +49,10 @@ export class RuntimeLimit {
         `Cannot open another watch: ${this.#watches} are open, and Bun allows a process only ${this.#max} requests. Watch a common prefix, or start Bun with a higher ${VARIABLE}`,
       );
     this.#watches++;
+    let isOpen = true;
     return () => {
+      if (!isOpen) return;
+      isOpen = false;
       this.#watches--;
       this.#onRoom();
     };

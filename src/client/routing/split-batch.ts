@@ -1,10 +1,11 @@
 /** Sends a batch as one request for each owner of its keys. */
 
-import { type ClientError, GyreError, isClientError } from "../contract/errors.ts";
+import { type ClientError, GyreError } from "../contract/errors.ts";
 import type { BatchOperation, BatchOptions, BatchResult } from "../contract/types.ts";
 import { Result } from "../encoding/content.ts";
 import { BATCH_OPS_MAX, sendBatch } from "../operations/batch.ts";
 import type { Defaults } from "../operations/defaults.ts";
+import { isOwnError } from "../operations/own-errors.ts";
 import { mayBeExecuted } from "../transport/failures.ts";
 import type { Requester } from "../transport/request.ts";
 import type { Owner } from "./owner-table.ts";
@@ -27,14 +28,14 @@ export async function sendSplit(
   const sendPart = async (indexes: readonly number[]): Promise<void> => {
     const part = indexes.map((index) => operations[index] as BatchOperation);
     const done = await sendBatch(defaults, sender, part, options).catch((error: unknown) => {
-      if (!isClientError(error)) throw error;
+      if (!isOwnError(error, { signal: options.signal })) throw error;
       failures.push(error);
       return part.map((operation) => failedResult(operation, error));
     });
     for (const [at, index] of indexes.entries()) results[index] = done[at] as BatchResult;
   };
   await Promise.all(parts.map(sendPart));
-  if (failures.length === parts.length) throw failures.find(isUncertain) ?? failures[0];
+  if (failures.length === parts.length) throw failures.find(mayBeExecuted) ?? failures[0];
   return results;
 }
 
@@ -61,18 +62,13 @@ function partsOf(
   return [...parts.values()];
 }
 
-/** A success that cannot be read may have been executed too. */
-function isUncertain(error: ClientError): boolean {
-  return mayBeExecuted(error) || (error as GyreError).status < 300;
-}
-
 /** Without a refusal to quote, it is a 503, like that of an operation whose replicas did not respond. */
 function failedResult({ op }: BatchOperation, error: ClientError): BatchResult {
   const refusal = error instanceof GyreError && !error.wrongAddress ? error : undefined;
   const problem = {
     code: refusal?.code ?? "unavailable",
     detail: error.message,
-    indeterminate: op !== "get" && isUncertain(error),
+    indeterminate: op !== "get" && mayBeExecuted(error),
   };
   const origin = { headers: new Headers(), endpoint: error.endpoint };
   return new Result({ status: refusal?.status ?? 503, error: problem }, origin);

@@ -71,7 +71,7 @@ export async function openMirror(
     await mirror.reaches(NEVER);
   } catch (error) {
     await mirror.closed;
-    throw options.signal?.reason ?? error;
+    throw options.signal?.aborted ? options.signal.reason : error;
   }
   return disposable(mirror, () => {
     mirror.close();

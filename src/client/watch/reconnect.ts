@@ -1,6 +1,7 @@
 /** A watch that outlives its connections: it resumes from the last `sync`, at whichever server works. */
 import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
 import {
+  adviseKind,
   GyreConnectionError,
   GyreError,
   isFromGyre,
@@ -56,6 +57,10 @@ function targetOf(context: WatchContext, options: WatchOptions): string {
   return withQuery(path, pick(options, "prefix", "key", "state", "values", "beat", "expiries"));
 }
 
+function advised(error: unknown, context: WatchContext, { namespace }: WatchOptions): unknown {
+  return adviseKind(error, context.kindOf?.(namespace ?? context.namespace));
+}
+
 /**
  * How long a server may send nothing. A connection that is current loses nothing by leaving, so three beats are enough.
  * One that catches up has no id for what it has received, and the next would begin again: if overloaded servers stall
@@ -82,9 +87,12 @@ export async function* reconnecting(
   renewal: Renewal,
 ): Events {
   const endWatch = context.watchLimit?.beginWatch();
+  // The `finally` runs only later, or never if nobody asks for another event.
+  const stopSignal = endWatch && onAbort(signal, endWatch);
   try {
     yield* followStreams(context, options, signal, renewal);
   } finally {
+    stopSignal?.();
     endWatch?.();
   }
 }
@@ -167,7 +175,7 @@ async function* followStreams(
       if (!hasProgressed) throw new GyreConnectionError(endpoint, { cause: "the stream ended" });
     } catch (error) {
       if (!cut.signal.aborted) {
-        if (!isTransient(error)) throw error;
+        if (!isTransient(error)) throw advised(error, context, options);
         pauseMs = noteFailure(endpoint, error);
         if (isRateLimited(error)) kept = endpoint;
       }

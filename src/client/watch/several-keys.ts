@@ -76,12 +76,22 @@ export async function* watchKeys(
   const inbox = new Inbox();
   let hasSynced = false;
   let hasReset = false;
+  /** What `onRetry` has thrown belongs to the application. */
+  const foreign = new Set<unknown>();
+  const onRetry: WatchOptions["onRetry"] = (failure) => {
+    try {
+      options.onRetry?.(failure);
+    } catch (error) {
+      foreign.add(error);
+      throw error;
+    }
+  };
   const begin = (key: string, lastEventId?: string): Part => {
     const stop = new AbortController();
     const own = {};
     // After its first `sync` a watch never gives up.
     const retries = hasSynced ? Number.POSITIVE_INFINITY : options.retries;
-    const events = watchOne({ ...options, key, lastEventId, retries }, stop.signal, own);
+    const events = watchOne({ ...options, key, lastEventId, retries, onRetry }, stop.signal, own);
     const part = { key, events, stop, renewal: own, isBlank: !lastEventId };
     inbox.expect(part);
     return part;
@@ -97,7 +107,7 @@ export async function* watchKeys(
       const { part, event, error } = await inbox.next();
       if (signal.aborted) return;
       if (part.stop.signal.aborted) continue;
-      if (!event) throw explain(error, parts);
+      if (!event) throw foreign.has(error) ? error : explain(error, parts);
       if (event.type !== "reset") part.isBlank = false;
       if (event.type === "sync") {
         part.sync = event;

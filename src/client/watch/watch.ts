@@ -1,7 +1,6 @@
 /** Implements GyreClient.watch: checks the options, and follows a prefix, a key or several keys until it is stopped. */
 import { checkCall, checkFunction, checkList, checkType, fieldsOf } from "../contract/checks.ts";
 import { disposable } from "../contract/disposal.ts";
-import { adviseKind } from "../contract/errors.ts";
 import { WATCH_OPTIONS } from "../contract/option-names.ts";
 import { warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import type { WatchOptions } from "../contract/watch-types.ts";
@@ -43,8 +42,7 @@ async function* untilStopped(
       yield event;
     }
   } catch (error) {
-    if (!stop.signal.aborted)
-      throw adviseKind(error, context.kindOf?.(options.namespace ?? context.namespace));
+    if (!stop.signal.aborted) throw error;
   } finally {
     stopSignal();
   }
