@@ -178,12 +178,12 @@ describe("batches", () => {
   });
 
   test("the calls of one that a proxy cannot forward fail as they would alone", async () => {
-    respond = (request) => (request.ops ? new Response("", { status: 521 }) : succeed(request));
-    const client = batching({ retries: 0 });
-    const errors = await errorsOf(times(3, (key) => client.put(key, "v")));
+    net.respond = (request) => (request.ops ? new Response("", { status: 521 }) : succeed(request));
+    const client = net.batchingClient({ retries: 0 });
+    const errors = await net.errorsOf(times(3, (key) => client.put(key, "v")));
     const refused = { status: 521, indeterminate: false };
     expect(errors).toMatchObject([undefined, refused, refused]);
-    expect(sizes()).toEqual([1, 2]);
+    expect(net.sizes()).toEqual([1, 2]);
   });
 
   test("the writes of one that may have been executed are not sent again", async () => {
