@@ -74,7 +74,8 @@ test.each([
   };
   const burst = async (): Promise<number[]> => {
     await Promise.allSettled(Array.from({ length: 30 }, (_, i) => client.get(`k${i}`)));
-    return sizes.splice(0);
+    // Without retries, the calls of a refused batch go singly.
+    return sizes.splice(0).filter((size) => size > 1);
   };
   limit(10);
   expect(await burst()).toEqual([8, 8, 8, 6]);

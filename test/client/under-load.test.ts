@@ -222,6 +222,12 @@ describe.each(BATCHING_WAYS)("%s", (_, options) => {
   });
 });
 
+test("a single write has an unknown outcome after a success that is not Gyre's, as in a batch", async () => {
+  net.respond = () => new Response("<p>Thanks");
+  const errors = await net.errorsOf([net.client().put("k", "v"), net.client().delete("k")]);
+  expect(errors).toMatchObject(times(2, () => ({ wrongAddress: true, indeterminate: true })));
+});
+
 test("a coalesced write that times out behind another one of its key was not sent", async () => {
   const client = net.client({ coalesce });
   const calls = [client.put("k", "1"), client.put("k", "2", { timeoutMs: 100 })];

@@ -186,6 +186,9 @@ export class Call implements HedgedCall {
     }
     if (!this.request.accept.includes(outcome.status)) {
       const error = errorOf(outcome);
+      // A proxy may have passed the write on, and changed the status of its success.
+      if (outcome.status < 300 && this.request.subject && !policyOf(this.request).isRead)
+        asIndeterminate(error);
       endpoint.onResponse(attempt, outcome, error);
       return this.#noteFailure(endpoint, error, attempt);
     }

@@ -1,22 +1,20 @@
 /** Translates the response to a batch into the responses that its requests would have had alone. */
 import { parseJson } from "../../core/encoding/json-numbers.ts";
-import { GyreConnectionError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import type { BatchResult } from "../contract/types.ts";
 import type { Readable } from "../contract/value.ts";
 import {
   type Bytes,
-  CONTENT_TYPE,
   encodeMetadata,
   fromBase64,
   fromUtf8,
   isPlainHeader,
-  JSON_TYPE,
   toBytes,
 } from "../contract/wire.ts";
 import type { Outcome } from "../transport/attempt.ts";
-import { errorOf, isDown, jsonOf, mayBeExecuted } from "../transport/failures.ts";
+import { errorOf, isDown, mayBeExecuted } from "../transport/failures.ts";
 import type { Outgoing } from "../transport/request.ts";
+import { unreadableError } from "./responses.ts";
 
 export interface ItemResult extends Omit<BatchResult, keyof Readable | "error"> {
   readonly siblingCount?: number;
@@ -60,24 +58,17 @@ export function outcomeWithoutItem(
   batch: HttpResponse,
   takesRefusals: boolean,
 ): Outcome | null {
-  const { status, endpoint } = batch;
+  const { status } = batch;
   // A bug may concern only another operation, and a success that cannot be read only the batch.
   if (status < 300 || status === 500) {
     if (method === "GET") return null;
-    if (isCut(batch)) return new GyreConnectionError(endpoint, { cause: "the response was cut" });
-    return Object.assign(errorOf(batch), { indeterminate: true });
+    return unreadableError(batch);
   }
   // Other refusals may concern only the batch: its size, its route or its method.
   if (!(status > 500 || status === 408 || status === 429)) return null;
   const error = errorOf(batch);
   // A proxy that reaches no node fails single requests too, and the endpoint's state must hear of it.
   return takesRefusals || isDown(error) || mayBeExecuted(error) ? batch : null;
-}
-
-/** A proxy that ends a body by closing its connection can cut it without an error. */
-function isCut(batch: HttpResponse): boolean {
-  const isJson = batch.headers.get(CONTENT_TYPE)?.startsWith(JSON_TYPE) === true;
-  return batch.status === 200 && isJson && Object.keys(jsonOf(batch)).length === 0;
 }
 
 /** Null if the request must be sent again alone. That is only so for a read, or a write that was not executed. */
