@@ -121,6 +121,10 @@ export const CAMPAIGNS = {
     "test/campaigns/kubelet/main.ts",
   ),
   monitoring: node("the alert rules in a real Prometheus", "test/campaigns/monitoring.ts"),
+  "client-differential": node(
+    "the same calls alone, waiting and in batches, while things fail",
+    "test/campaigns/client-differential/main.ts",
+  ),
   fuzz: node("malformed input for each parser", "test/fuzz/main.ts"),
   conformance: node("unmodified third-party clients and hosts", "scripts/conformance.mjs"),
 };

@@ -51,6 +51,7 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   "power-cuts": { covers: STORAGE, sample: "seed-5" },
   corruptions: { covers: STORAGE, sample: "seed-1" },
   fuzz: { covers: EVERYTHING },
+  "client-differential": { covers: ["src/client/", "src/http/", "src/service/"] },
   founders: { covers: SIMULATED },
   schedules: { covers: SIMULATED },
   simulator: { covers: [...SIMULATED, ...LOCAL_CHANNEL], sample: "full" },

@@ -147,6 +147,15 @@ function simulatorSteps(size: Size): Step[] {
       figures: [passed("targets and planted bugs")],
     },
     {
+      name: "client-differential",
+      what: "the same calls of the client alone, waiting and in batches, while things fail",
+      minutes: 5,
+      needs: [],
+      sharesMachine: true,
+      runs: [campaign("seeds", `client-differential --seeds ${size(2_000, 2)}`)],
+      figures: [passed("seeds")],
+    },
+    {
       name: "founders",
       what: "simulated founding of a cluster under faults",
       minutes: 0.7,
