@@ -299,6 +299,21 @@ test("a lack of file descriptors is not sent, and is no evidence against a node"
   expect(net.seen.map(({ url }) => url.origin)).toEqual([A, A]);
 });
 
+test("nor is that of a watch", async () => {
+  const stop = new AbortController();
+  const cause = Object.assign(new Error("connect EMFILE"), { code: "EMFILE", syscall: "connect" });
+  net.respond = (request) => {
+    if (request.url.origin === A) throw new TypeError("fetch failed", { cause });
+    stop.abort();
+    return succeed(request);
+  };
+  const client = net.client({ endpoints: [A, B] });
+  await net.errorsOf([Array.fromAsync(client.watch({ key: "k", signal: stop.signal }))]);
+  net.respond = succeed;
+  await net.succeeds([client.put("k", "v")]);
+  expect(net.seen.map(({ url }) => url.origin)).toEqual([A, B, A]);
+});
+
 describe("a call whose slow batch is refused, and which is slow again alone", () => {
   beforeEach(() => {
     net.delayOf = ({ url }) => (url.pathname === "/readyz" ? 10 : 1_200);

@@ -166,7 +166,7 @@ export class EndpointState {
 
   /** A watch has connected, or not. That only tells whether a node is there: one that cannot watch may serve calls. */
   onWatch(error: ClientError | undefined): void {
-    if (error && isDown(error)) this.#enter("down");
+    if (error && isDown(error)) this.#judge(error);
     else if (!error && this.status === "down") this.#recover();
   }
 
