@@ -170,10 +170,11 @@ describe("a caller that gives up", () => {
   test("leaves the others in the batch, which is aborted when the last one leaves", async () => {
     const held = holdNextRequest();
     const [first, second] = [new AbortController(), new AbortController()];
-    const aborted = reasonOf(client.put("a", "1", { signal: first.signal }));
+    const aborted = reasonOf(client.put("a", "1", { signal: first.signal, timeoutMs: 4_000 }));
     const late = reasonOf(client.put("b", "1", { timeoutMs: 50 }));
-    const last = reasonOf(client.get("c", { signal: second.signal }));
+    const last = reasonOf(client.get("c", { signal: second.signal, timeoutMs: 4_000 }));
     await turns();
+    expect(sent).toEqual([3]);
     first.abort("first");
     timeouts.get(50)?.abort(new DOMException("", "TimeoutError"));
     expect([await aborted, await late]).toEqual(["first", expect.any(GyreConnectionError)]);

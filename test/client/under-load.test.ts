@@ -265,3 +265,40 @@ test("adds that have hardly waited are sent, although a download has been slow",
   await net.succeeds([client.get("video")]);
   await net.succeeds(times(5, (key) => client.add(key, 1, { timeoutMs: 2_000 })));
 });
+
+describe("a refused call is retried", () => {
+  const refusedOnce = (key: string): typeof net.respond => {
+    let isRefused = false;
+    return (request) => {
+      if (isRefused || !keysOf(request).includes(key)) return succeed(request);
+      isRefused = true;
+      return problem(503, "overloaded");
+    };
+  };
+
+  test("although it has waited for most of its time", async () => {
+    net.respond = refusedOnce("k39");
+    const client = net.client({ connections: 1, [BATCHING]: undefined });
+    await net.succeeds(times(40, (key) => client.put(key, "v")));
+  });
+
+  test("although it has no timeout", async () => {
+    net.respond = refusedOnce("k");
+    await net.succeeds([net.client({ timeoutMs: Number.POSITIVE_INFINITY }).put("k", "v")]);
+  });
+});
+
+test("a coalesced call with a short timeout does not wait behind a burst with longer ones", async () => {
+  const client = net.client({ coalesce });
+  const calls = times(2_000, (key) => client.get(key));
+  await net.succeeds([...calls, client.get("short", { timeoutMs: 250 })]);
+});
+
+test("a result that cannot be read fails only its own call, and frees the connection", async () => {
+  const results = [{ status: 503, error: { code: "overloaded" } }, { status: 204 }];
+  net.respond = (request) => (request.ops ? Response.json({ results }) : succeed(request));
+  const client = net.client({ coalesce, connections: 1, retries: 0 });
+  const errors = await net.errorsOf(times(2, (key) => client.put(key, "v")));
+  expect(errors).toMatchObject([{ maybeSent: true }, undefined]);
+  await net.succeeds([client.put("next", "v")]);
+});

@@ -177,8 +177,8 @@ function outcomeFor(
 ): Outcome | null {
   const { request } = attempt.plan;
   if (!result) return outcomeWithoutItem(request, response, takesRefusals);
-  if (wasLeftOut(result) && !takesRefusals) return null;
   try {
+    if (wasLeftOut(result) && !takesRefusals) return null;
     return responseOf(request, result, response);
   } catch (cause) {
     return new GyreConnectionError(response.endpoint, { cause });

@@ -62,7 +62,7 @@ export class Call implements HedgedCall {
   /** The Retry-After of each server tried, in ms; least recently tried first. */
   readonly #tried = new Map<EndpointState, number>();
   #attempts = 0;
-  /** How long the last failed attempt took. */
+  /** How long the last failed attempt took, without its wait in the client. */
   #tookMs = 0;
   /** The error of an attempt that may have been executed. */
   #uncertain: ClientError | undefined;
@@ -199,7 +199,7 @@ export class Call implements HedgedCall {
   #noteFailure(endpoint: EndpointState, error: ClientError, attempt: Attempt): ClientError {
     const { request } = this;
     if (!isCounted(error, this.#context.retries)) this.#attempts--;
-    this.#tookMs = attempt.givenMs - attempt.leftMs;
+    this.#tookMs = Math.max(0, this.#context.world.nowMs() - attempt.sentMs);
     this.#tried.delete(endpoint);
     this.#tried.set(endpoint, retryAfterMs(error));
     if (request.method !== "GET" && !policyOf(request).isRead && mayBeExecuted(error))

@@ -37,7 +37,7 @@ export interface CallState {
   readonly othersLeft: number;
   /** The shortest Retry-After of the endpoints tried. */
   readonly retryAfterMs: number;
-  /** How long the failed attempt took. */
+  /** How long the failed attempt took, without its wait in the client. */
   readonly tookMs: number;
   /** Whether its node has shown that it keeps to the client's timeout. */
   readonly takesTimeout: boolean;

@@ -70,7 +70,9 @@ export class Flows {
     const { plan } = entry.attempt;
     const sizes = batchSizesOf(plan.link, plan.endpoint, plan.request.subject?.namespace);
     entry.operation = operation;
-    this.#join(entry, groupOf(entry.attempt, operation, entry.isCoalesced), "batch", sizes);
+    // An entry that ignores the window must not stand behind one that waits for it.
+    const name = `${ignoresWindow(entry)} ${groupOf(entry.attempt, operation, entry.isCoalesced)}`;
+    this.#join(entry, name, "batch", sizes);
   }
 
   /** Does nothing if its wait has already ended. */
@@ -125,10 +127,11 @@ export class Flows {
   }
 }
 
-function fitsWindow(
-  { sizes, inFlight }: Flow,
-  { attempt, operation, isCoalesced }: QueueEntry,
-): boolean {
-  if (!sizes || (isCoalesced && attempt.givenMs < WINDOWED_TIMEOUT_MS_MIN)) return true;
-  return inFlight < sizes.windowFor(operation?.isGet === true);
+function fitsWindow({ sizes, inFlight }: Flow, first: QueueEntry): boolean {
+  if (!sizes || ignoresWindow(first)) return true;
+  return inFlight < sizes.windowFor(first.operation?.isGet === true);
+}
+
+function ignoresWindow({ attempt, isCoalesced }: QueueEntry): boolean {
+  return isCoalesced && attempt.givenMs < WINDOWED_TIMEOUT_MS_MIN;
 }
