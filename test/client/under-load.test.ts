@@ -302,3 +302,38 @@ test("a result that cannot be read fails only its own call, and frees the connec
   expect(errors).toMatchObject([{ maybeSent: true }, undefined]);
   await net.succeeds([client.put("next", "v")]);
 });
+
+describe("writes whose endpoints were all down", () => {
+  let client: GyreClient;
+  const probes = (): Seen[] => net.seen.filter(({ url }) => url.pathname === "/readyz");
+
+  beforeEach(async () => {
+    client = net.client({ endpoints: [A, B], retries: 0 });
+    net.respond = () => new Response("no upstream", { status: 502 });
+    await net.errorsOf([A, B].map((endpoints) => net.client({ endpoints, retries: 0 }).get("k")));
+    net.respond = succeed;
+  });
+
+  test("share one probe, and so keep to the bound", async () => {
+    await net.succeeds(times(2_000, (key) => client.put(key, "v")));
+    expect([probes().length, net.inFlightMax]).toEqual([1, 240]);
+  });
+
+  test("fail unsent if it fails", async () => {
+    net.respond = () => new Response("no upstream", { status: 502 });
+    const errors = await net.errorsOf(times(2, (key) => client.put(key, "v")));
+    expect(errors).toMatchObject([NOT_SENT, NOT_SENT]);
+    expect(errors[0]).not.toBe(errors[1]);
+  });
+
+  test("are not failed by the abort or the short timeout of another", async () => {
+    const controller = new AbortController();
+    const calls = [
+      client.put("short", "v", { timeoutMs: 100 }),
+      client.put("aborted", "v", { signal: controller.signal }),
+      client.put("k", "v"),
+    ];
+    net.clock.after(50, () => controller.abort("enough"));
+    expect(await net.errorsOf(calls)).toMatchObject([NOT_SENT, "enough", undefined]);
+  });
+});

@@ -162,7 +162,7 @@ export class Call implements HedgedCall {
 
   #dispatchIfUp(attempt: Attempt, endpoint: EndpointState): void {
     const context = this.#context;
-    failureIfDown(context, endpoint, this.leftMs(), this.request.signal).then(
+    failureIfDown(context, endpoint, this.#deadlineMs, this.request.signal).then(
       (failure) => (failure ? attempt.end(failure) : attempt.isEnded || context.dispatch(attempt)),
       (error) => attempt.reject(error),
     );

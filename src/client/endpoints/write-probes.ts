@@ -4,6 +4,8 @@ import { type ClientError, GyreConnectionError, isTimeout } from "../contract/er
 import { failedRequestOf } from "../transport/attempt.ts";
 import { isDown } from "../transport/failures.ts";
 import type { Link } from "../transport/request.ts";
+import { isServerRuntime } from "../transport/runtime.ts";
+import { sharedWith } from "../transport/scope.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import type { EndpointOrder } from "./endpoint-list.ts";
 import { type EndpointState, stateOf } from "./endpoint-state.ts";
@@ -12,6 +14,13 @@ import { type EndpointState, stateOf } from "./endpoint-state.ts";
 const CONFIRM_MS_MAX = 5_000;
 /** A probe that no call waits for keeps a process from exiting for at most this long. */
 const BACKGROUND_MS = 2_000;
+/** Writes share a probe if they would wait about equally long for it: within a fifth. */
+const STEPS_PER_DOUBLING = 4;
+
+/** By the step of their timeout. Probes pass the queue by, so one for each write of a burst would have no bound. */
+type OpenProbes = Map<number, Promise<ClientError | undefined>>;
+
+const openProbes = sharedWith<OpenProbes>();
 
 /** By the failed request, so that the calls of a batch share one probe. They all belong to one request of a Worker. */
 const confirmations = new WeakMap<object, Promise<boolean>>();
@@ -46,17 +55,43 @@ export function confirmUnreachable(
 export async function failureIfDown(
   link: Link,
   endpoint: EndpointState,
-  leftMs: number,
+  deadlineMs: number,
   signal: AbortSignal | undefined,
 ): Promise<GyreConnectionError | undefined> {
-  const waitMs = Math.min(leftMs / 2, CONFIRM_MS_MAX);
-  const failure = await endpoint.probe(link, waitMs, signal);
+  const waitMs = Math.min((deadlineMs - link.world.nowMs()) / 2, CONFIRM_MS_MAX);
+  const open = openProbesOf(link, endpoint);
+  const step = Math.round(STEPS_PER_DOUBLING * Math.log2(waitMs));
+  let probe = open.get(step);
+  if (probe !== undefined) {
+    // The abort or the invalid header of the write that has sent it does not concern this one.
+    const [{ status }] = await unlessAborted(Promise.allSettled([probe]), signal);
+    if (status === "rejected") return await failureIfDown(link, endpoint, deadlineMs, signal);
+  } else {
+    probe = probeForWrites(link, endpoint, waitMs, signal).finally(() => open.delete(step));
+    open.set(step, probe);
+  }
+  const failure = await probe;
   if (!(failure && isDown(failure))) return undefined;
-  // With a short timeout a healthy node can be too far away for this probe, and for that of every later write.
-  if (waitMs < BACKGROUND_MS && isTimeout(failure.cause))
-    endpoint.probeInBackground(link, BACKGROUND_MS);
   const cause = failure instanceof GyreConnectionError ? failure.cause : failure;
   return Object.assign(new GyreConnectionError(endpoint.url, { cause }), { maybeSent: false });
+}
+
+/** In a Worker each write has its own, because one request must not await another's promise. */
+function openProbesOf({ scope }: Link, { url }: EndpointState): OpenProbes {
+  return isServerRuntime(globalThis) ? openProbes(scope, url, () => new Map()) : new Map();
+}
+
+async function probeForWrites(
+  link: Link,
+  endpoint: EndpointState,
+  waitMs: number,
+  signal: AbortSignal | undefined,
+): Promise<ClientError | undefined> {
+  const failure = await endpoint.probe(link, waitMs, signal);
+  // With a short timeout a healthy node can be too far away for this probe, and for that of every later write.
+  if (waitMs < BACKGROUND_MS && failure && isTimeout(failure.cause))
+    endpoint.probeInBackground(link, BACKGROUND_MS);
+  return failure;
 }
 
 /**
