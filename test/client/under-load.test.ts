@@ -134,6 +134,15 @@ describe("writes that wait for an endpoint", () => {
     expect(net.seen.slice(1).map(({ url }) => url.origin)).toEqual([A, A, A]);
   });
 
+  test("fail unsent if every endpoint is down, as a new write does", async () => {
+    net.respond = () => new Response("no upstream", { status: 502 });
+    await net.errorsOf([net.client({ endpoints: B }).put("k", "v")]);
+    const client = net.client({ endpoints: [A, B], connections: 2 });
+    const errors = await net.errorsOf(times(10, (key) => client.put(key, "v")));
+    expect(errors.slice(2)).toMatchObject(times(8, () => NOT_SENT));
+    expect(net.seen.filter(({ init }) => init.method === "PUT")).toHaveLength(3);
+  });
+
   test("leave a frozen one, although the requests ahead have no other", async () => {
     net.delayOf = ({ url }) => (url.origin === A ? 60_000 : 150);
     const stuck = net.client({ connections: 1 }).put("stuck", "v");

@@ -125,10 +125,8 @@ export class Call implements HedgedCall {
     });
     if (attempt.isEnded) return attempt;
     endpoint.onAttempt();
-    // With one endpoint there is no better place for the write, so a probe would only delay it.
-    const mustProbe = endpoint.status === "down" && !isSafeToRepeat(request) && this.#hasChoice();
     if (isKeyAddress(endpoint.url)) attempt.reject(keyAddressError(endpoint.url));
-    else if (mustProbe) this.#dispatchIfUp(attempt, endpoint);
+    else if (this.#mustProbe(endpoint)) this.#dispatchIfUp(attempt, endpoint);
     else context.dispatch(attempt);
     return attempt;
   }
@@ -160,6 +158,11 @@ export class Call implements HedgedCall {
     return race(context, context.hedges, endpoint, this);
   }
 
+  /** With one endpoint there is no better place for the write, so a probe would only delay it. */
+  #mustProbe({ status }: EndpointState): boolean {
+    return status === "down" && !isSafeToRepeat(this.request) && this.#hasChoice();
+  }
+
   #dispatchIfUp(attempt: Attempt, endpoint: EndpointState): void {
     const context = this.#context;
     failureIfDown(context, endpoint, this.#deadlineMs, this.request.signal).then(
@@ -173,7 +176,9 @@ export class Call implements HedgedCall {
     return {
       judge: (outcome, attempt) => this.#judge(endpoint, outcome, attempt),
       shouldMove: () =>
-        endpoint.failures > failures && endpoint.status !== "healthy" && this.hasHealthyLeft(),
+        endpoint.failures > failures &&
+        endpoint.status !== "healthy" &&
+        (this.hasHealthyLeft() || this.#mustProbe(endpoint)),
       onStall: () => this.hasHealthyLeft() && endpoint.probeIfDue(this.#context),
     };
   }

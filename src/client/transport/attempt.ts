@@ -36,7 +36,7 @@ export interface AttemptPlan {
 export interface Observer {
   /** Sees the outcome before anything else happens, and returns it or a replacement. */
   judge(outcome: Outcome, attempt: Attempt): Outcome;
-  /** Asked while the attempt waits: whether a call that began now would go elsewhere. */
+  /** Asked while the attempt waits: whether a call that began now would go elsewhere, or probe first. */
   shouldMove?(): boolean;
   /** Called while the attempt waits, and nothing ahead of it gets a response. */
   onStall?(): void;
