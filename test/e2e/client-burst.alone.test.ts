@@ -4,6 +4,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { createClient } from "../../src/client/client.ts";
 import { commandOf, RUNTIMES, type Runtime } from "../harness/dev-cluster.ts";
+import { nodesOfClientSuite } from "../harness/released-program.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import type { Burst, BurstReport } from "./support/burst-child.ts";
 
@@ -11,11 +12,17 @@ setDefaultTimeout(120_000);
 
 const CHILD = `${import.meta.dirname}/support/burst-child.ts`;
 
+const { remove, ...release } = nodesOfClientSuite();
 let cluster: ServeCluster;
 let endpoints: string[];
 
 beforeAll(async () => {
-  cluster = new ServeCluster({ nodes: 3, regions: ["eu"], flags: ["--durability", "process"] });
+  cluster = new ServeCluster({
+    ...release,
+    nodes: 3,
+    regions: ["eu"],
+    flags: ["--durability", "process"],
+  });
   await cluster.start();
   endpoints = cluster.nodes.map(({ url }) => url);
   await createClient({ endpoints }).createNamespace("atomic", {
@@ -23,7 +30,7 @@ beforeAll(async () => {
     transactions: true,
   });
 });
-afterAll(() => cluster.close());
+afterAll(() => cluster.close().finally(remove));
 
 async function run(runtime: Runtime, burst: Burst, prefix: string): Promise<BurstReport> {
   const command = [...commandOf(runtime, CHILD), burst, prefix, ...endpoints];

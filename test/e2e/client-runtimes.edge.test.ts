@@ -3,6 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test
 import { join } from "node:path";
 import { build } from "esbuild";
 import { freePorts } from "../harness/ports.ts";
+import { nodesOfClientSuite } from "../harness/released-program.ts";
 import { ask, until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { SHARING_CASE } from "./client-suite/coalesce-cases.ts";
@@ -17,7 +18,9 @@ import { CASES } from "./client-suite/suite.ts";
 const SEED = Number(process.env["PROPERTY_SEED"] ?? 1);
 
 const [controlPort = 0] = await freePorts(1);
+const { remove, ...release } = nodesOfClientSuite();
 const cluster = new ServeCluster({
+  ...release,
   nodes: 3,
   regions: ["eu"],
   flags: ["--durability", "process", "--cors-origin", `http://127.0.0.1:${controlPort}`],
@@ -54,6 +57,7 @@ afterAll(async () => {
   for (const runner of runners.values()) await (await runner.catch(() => undefined))?.close();
   control.close();
   await cluster.close();
+  remove();
 });
 
 /** Undefined if the case passes. */

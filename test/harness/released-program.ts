@@ -57,3 +57,15 @@ export function takeReleased(
     remove: () => rmSync(root, { recursive: true, force: true }),
   };
 }
+
+/**
+ * For the suites of the client: with E2E_RELEASED=VERSION, their nodes are those of that release. Call `remove` at the end.
+ * @throws Error if the release is not in the git history.
+ */
+export function nodesOfClientSuite(): { program?: () => readonly string[]; remove(): void } {
+  const version = process.env["E2E_RELEASED"];
+  if (!version) return { remove: () => undefined };
+  const released = takeReleased(version);
+  if (released === null) throw new Error(`Cannot take ${version} from the git history`);
+  return { program: () => released.command("node"), remove: released.remove };
+}
