@@ -12,6 +12,7 @@ import {
 import { CLOCK_OFFSET_ALARM_MS } from "../src/cluster/time/time-limits.ts";
 import * as core from "../src/core/base/limits.ts";
 import { PARTITION_KEY_DEPTH_MAX } from "../src/core/base/partition-key.ts";
+import { LISTEN_BACKLOG } from "../src/env/listen-backlog.ts";
 import { TTL_SECONDS_MAX } from "../src/http/openapi/admin-bodies.ts";
 import { TARGET_CHARS_MAX } from "../src/http/request/target.ts";
 import { CURSOR_LIFE_MS } from "../src/service/sealer.ts";
@@ -143,6 +144,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "large values that a node receives during their uploads": count(core.PUSHED_VALUES_MAX),
   "wait for the next piece of such a value, or its record": time(core.PUSHED_VALUE_KEPT_MS),
   "a TLS handshake of a client": time(constantIn(listener, "HANDSHAKE_MS")),
+  "connections that wait to be accepted": `${count(LISTEN_BACKLOG)}, or 512 on Bun`,
   "client connections, on Node and Deno, and for HTTPS on Bun": count(
     constantIn(listener, "CONNECTIONS_MAX"),
   ),

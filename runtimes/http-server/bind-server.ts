@@ -1,9 +1,9 @@
 import type { Server } from "node:net";
+import { LISTEN_BACKLOG } from "../../src/env/listen-backlog.ts";
 import { clearInterval, setInterval } from "../system/real-timers.ts";
 import { type ClientListenOptions, urlOf } from "./listener.ts";
 
 const ACCEPT_AGAIN_MS = 1_000;
-const BACKLOG = 511;
 
 /** A server's internal handle, which no runtime documents. */
 interface Handle {
@@ -21,7 +21,9 @@ export async function bindServer(
 ): Promise<string> {
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
-    server.listen({ host, port, ...(reusePort === true && { reusePort }) }, () => {
+    // Bun ignores the backlog, and always asks for 512.
+    const options = { host, port, backlog: LISTEN_BACKLOG };
+    server.listen({ ...options, ...(reusePort === true && { reusePort }) }, () => {
       server.off("error", reject);
       server.on("error", onFailure);
       resolve();
@@ -40,7 +42,7 @@ export async function bindServer(
 function keepAccepting(server: Server): void {
   const again = setInterval(() => {
     const { _handle: handle } = server as Server & { readonly _handle?: Handle | null };
-    if (server.listening) handle?.listen?.(BACKLOG);
+    if (server.listening) handle?.listen?.(LISTEN_BACKLOG);
   }, ACCEPT_AGAIN_MS);
   again.unref();
   server.once("close", () => clearInterval(again));

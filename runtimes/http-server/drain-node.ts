@@ -1,6 +1,7 @@
 /** The orderly stop of a node:http server (docs/decisions/0050-draining-connections.md). */
 import type { Server, ServerResponse } from "node:http";
 import type { Server as Acceptor, Socket } from "node:net";
+import { LISTEN_BACKLOG } from "../../src/env/listen-backlog.ts";
 import {
   clearInterval,
   clearTimeout,
@@ -17,8 +18,6 @@ import type { TlsFront } from "./tls-front.ts";
 /** Node detaches a response from its socket once the kernel has all of it. */
 type HttpSocket = Socket & { readonly _httpMessage?: ServerResponse | null };
 
-/** The size of the kernel's accept queue. */
-const QUEUED_MAX = 511;
 /** While Deno has something to run, it polls its sockets only once in 61 turns. */
 const DENO_TURNS_PER_POLL = 64;
 
@@ -83,7 +82,8 @@ export class NodeDrain {
 
   /** Closing the listener resets the connections that the kernel has queued, and Node accepts only one per turn. */
   async #acceptQueued(): Promise<void> {
-    const limit = this.#accepted + QUEUED_MAX;
+    // Linux queues one more than the backlog.
+    const limit = this.#accepted + LISTEN_BACKLOG + 1;
     // The first turn may begin after its poll for I/O.
     await nextTurn();
     for (let before = -1; before < this.#accepted && this.#accepted < limit; await afterPoll()) {

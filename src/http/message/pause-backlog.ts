@@ -6,6 +6,7 @@
 import { BACKLOG_MAX_MS, BACKLOG_MIN_MS, LONG_PAUSE_MS } from "../../core/base/limits.ts";
 import { type MachineClock, withoutSkips } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
+import { LISTEN_BACKLOG } from "../../env/listen-backlog.ts";
 import type { Logger } from "../../env/logger.ts";
 import { WakefulClock } from "../../env/wakeful-clock.ts";
 import { nextTurn, sleep, type Worker } from "../../env/worker.ts";
@@ -15,7 +16,7 @@ const TICK_MS = 1_000;
  * Twice the length of a listener's accept queue. A turn of the event loop accepts at least one connection and reads the
  * ready sockets, so turns measure the progress through the backlog however slow the machine is.
  */
-const ACCEPT_TURNS = 1_024;
+const ACCEPT_TURNS = 2 * LISTEN_BACKLOG;
 /** Pipelined requests are handled one by one. They have run out when this many turns pass without an old one. */
 const QUIET_TURNS = 32;
 

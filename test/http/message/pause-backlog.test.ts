@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { BACKLOG_MAX_MS, BACKLOG_MIN_MS, LONG_PAUSE_MS } from "../../../src/core/base/limits.ts";
+import { LISTEN_BACKLOG } from "../../../src/env/listen-backlog.ts";
 import { PauseBacklog } from "../../../src/http/message/pause-backlog.ts";
 import { type CallInit, createHttpWorld, layoutOf, ORIGIN } from "../../support/http-world.ts";
 
@@ -57,7 +58,7 @@ describe("the backlog", () => {
   test("lasts for a whole accept queue on a slow machine, and then keeps only what began in it", async () => {
     const { time, backlog, turns, isOld } = await running();
     await turns(1, LONG_PAUSE_MS + 1);
-    await turns(1_000, 100);
+    await turns(2 * LISTEN_BACKLOG - 24, 100);
     expect(isOld()).toBe(true);
     const startedMs = time.monotonicMs;
     await turns(100, 100);
@@ -67,7 +68,7 @@ describe("the backlog", () => {
   test("lasts for the least time on a fast machine", async () => {
     const { turns, isOld } = await running();
     await turns(1, LONG_PAUSE_MS + 1);
-    await turns(2_000, 0);
+    await turns(4 * LISTEN_BACKLOG, 0);
     await turns(BACKLOG_MIN_MS - 1, 1);
     expect(isOld()).toBe(true);
     await turns(100, 1);
@@ -77,7 +78,7 @@ describe("the backlog", () => {
   test("goes on while old requests follow each other, but not for ever", async () => {
     const { turns, isOld } = await running();
     await turns(1, LONG_PAUSE_MS + 1);
-    await turns(2_000, 0);
+    await turns(4 * LISTEN_BACKLOG, 0);
     await turns(BACKLOG_MAX_MS / 10 - 1, 10, () => expect(isOld()).toBe(true));
     await turns(100, 10, isOld);
     expect(isOld()).toBe(false);
@@ -86,11 +87,11 @@ describe("the backlog", () => {
   test("starts again after a second pause", async () => {
     const { turns, isOld } = await running();
     await turns(1, LONG_PAUSE_MS + 1);
-    await turns(2_000, 0);
+    await turns(4 * LISTEN_BACKLOG, 0);
     await turns(1, LONG_PAUSE_MS + 1);
-    await turns(500, 10);
+    await turns(LISTEN_BACKLOG, 10);
     expect(isOld()).toBe(true);
-    await turns(1_000, 10);
+    await turns(2 * LISTEN_BACKLOG, 10);
     expect(isOld()).toBe(false);
   });
 });
