@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { build } from "esbuild";
 
 /**
- * The client stays outside the bundle, so that a store's clients throw the error classes of `require("gyre/client")`.
+ * The client stays outside the bundle, so that a store's clients share their state with those of `require("gyre/client")`.
  * @type {import("esbuild").Plugin}
  */
 const SHARED_CLIENT = {

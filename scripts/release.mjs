@@ -33,6 +33,7 @@ const name = `gyre-${version}`;
 if (given === undefined) rmSync(out, { recursive: true, force: true });
 mkdirSync(out, { recursive: true });
 run("npm", "pack", "--pack-destination", out);
+run(node, "scripts/pack-client.mjs", out);
 for (const runtime of ["node", "bun"]) {
   const file = `${name}-${runtime}-${process.platform}-${process.arch}`;
   run(node, `scripts/build-${runtime}.ts`, join(out, file));

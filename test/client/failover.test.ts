@@ -310,7 +310,7 @@ describe("the health of endpoints", () => {
 
   test("is bounded", () => {
     const scope = {};
-    const shared = sharedWith<object>();
+    const shared = sharedWith<object>("objects");
     const entryOf = (i: number): object => shared(scope, `http://node-${i}`, () => ({}));
     const entries = Array.from({ length: SHARED_ENTRIES_MAX + 1 }, (_, i) => entryOf(i));
     expect(entryOf(1)).toBe(entries[1] as object);

@@ -22,6 +22,7 @@ import { buildSync } from "esbuild";
 import { DevCluster, freeDevPort, RUNTIMES } from "../harness/dev-cluster.ts";
 import { freePorts } from "../harness/ports.ts";
 import {
+  CLIENT_TARBALL,
   expectBundledToBeListed,
   expectClusterOf,
   expectFilesAndSums,
@@ -182,7 +183,7 @@ function nodeOf(version: string): string {
 
 beforeAll(() => {
   run(["node", "scripts/release.mjs", "--out", release], ROOT, 600_000);
-  npm(emptyFolder("app"), "install", join(release, TARBALL));
+  npm(emptyFolder("app"), "install", join(release, TARBALL), join(release, CLIENT_TARBALL));
   const quickly = ["--prefer-offline", "--ignore-scripts"];
   npm(emptyFolder("app/runners"), "install", ...quickly, ...RUNNER_PACKAGES);
   writeFileSync(
@@ -422,7 +423,8 @@ describe("gyre/testing", () => {
   for (const runner of RUNNERS)
     test(`passes its guide's examples in ${runner.name}`, () => expectGuideToPass(runner, runners));
 
-  test("passes the tests of the example Worker", () => expectWorkerTestsToPass(app));
+  test("passes the tests of the example Worker, which uses gyre-client", () =>
+    expectWorkerTestsToPass(app));
 });
 
 describe("a bundled application runs a node", () => {

@@ -1,5 +1,5 @@
 /** Connects a request to the nearest nodes. */
-import { createClient, type GyreClient } from "gyre/client";
+import { createClient, type GyreClient } from "gyre-client";
 
 type Region = "eu" | "us" | "ap";
 

@@ -1,6 +1,6 @@
 /** Creates the Worker's namespaces. Run it before each deployment: it leaves existing ones unchanged. */
 import process from "node:process";
-import { createClient } from "gyre/client";
+import { createClient } from "gyre-client";
 
 const gyre = createClient({
   endpoints: process.env["GYRE_URL"] ?? "http://127.0.0.1:7101",

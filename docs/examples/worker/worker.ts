@@ -1,5 +1,5 @@
 /** A team's link shortener: members log in and create links, and anyone may follow them. */
-import { createRateLimiter } from "gyre/client/rate-limit";
+import { createRateLimiter } from "gyre-client/rate-limit";
 import { Hono } from "hono";
 import { deleteCookie, getCookie, setCookie } from "hono/cookie";
 import { createMiddleware } from "hono/factory";

@@ -28,7 +28,7 @@ const WINDOW_MAX = 32 * OPERATIONS_MAX;
 /** The window is what the node serves in this time, which is well within the node's timeout. */
 const WINDOW_TARGET_MS = 2_000;
 
-const shared = sharedWith<BatchSizes>();
+const shared = sharedWith<BatchSizes>("batchSizes");
 
 export function batchSizesOf({ scope, world }: Link, endpoint: string, namespace = ""): BatchSizes {
   return shared(scope, `${endpoint} ${namespace}`, () => new BatchSizes(world.nowMs));

@@ -18,7 +18,7 @@ export interface RequesterOptions
   readonly route?: (request: Outgoing) => Route | undefined;
 }
 
-const budgets = sharedWith<Pick<CallContext, "allowance" | "hedges">>();
+const budgets = sharedWith<Pick<CallContext, "allowance" | "hedges">>("budgets");
 
 /** `dispatch` sends an attempt, at once or later. @throws TypeError for invalid endpoints. */
 export function createRequester(

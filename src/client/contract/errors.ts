@@ -1,4 +1,5 @@
 import { isObject } from "./checks.ts";
+import { brand } from "./copies.ts";
 import type { ErrorFacts, KnownFacts, OtherFacts } from "./error-facts.ts";
 
 interface ResponseHead {
@@ -89,6 +90,7 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
     for (const name of FACTS) if (name in problem) this[name] = problem[name] as never;
   }
 }
+brand(GyreError, "GyreError");
 
 /** A refusal that the client makes itself. */
 export function ownError(
@@ -168,6 +170,7 @@ export function isFromGyre({ type }: GyreError["problem"]): boolean {
 export class GyreHeaderError extends TypeError {
   override readonly name = "GyreHeaderError";
 }
+brand(GyreHeaderError, "GyreHeaderError");
 
 /** A mirror cannot give a correct result. */
 export class GyreMirrorError extends Error {
@@ -187,6 +190,7 @@ export class GyreMirrorError extends Error {
     this.code = code;
   }
 }
+brand(GyreMirrorError, "GyreMirrorError");
 
 /** No response arrived: the connection was refused, broke or timed out. */
 export class GyreConnectionError extends Error {
@@ -201,6 +205,7 @@ export class GyreConnectionError extends Error {
     this.maybeSent = !withCauses(options.cause).some(provesNotSent);
   }
 }
+brand(GyreConnectionError, "GyreConnectionError");
 
 /** Error codes that mean that no connection was made. */
 const NOT_CONNECTED_CODES: readonly unknown[] = [

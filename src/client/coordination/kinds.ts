@@ -1,5 +1,6 @@
 /** Tells the user of a lock or a rate limiter that its namespace is of the wrong kind. */
 
+import { brand } from "../contract/copies.ts";
 import { adviseKind, kindFlags } from "../contract/errors.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
 import { fetchNamespace } from "../operations/namespaces.ts";
@@ -11,6 +12,7 @@ export type Kind = "atomic" | "counters";
 export class WrongKindError extends Error {
   override readonly name = "WrongKindError";
 }
+brand(WrongKindError, "WrongKindError");
 
 /** `user` names what needs the kind, such as "a lock". @throws WrongKindError */
 export async function checkKind(

@@ -1,4 +1,5 @@
 /** A lock that is held: renews its lease, notices its loss, and releases it. */
+import { brand } from "../contract/copies.ts";
 import { type Disposes, disposable } from "../contract/disposal.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
 import { wallMsOf } from "../transport/system-world.ts";
@@ -10,6 +11,7 @@ import { urgently } from "./urgency.ts";
 export class LockLostError extends Error {
   override readonly name = "LockLostError";
 }
+brand(LockLostError, "LockLostError");
 
 export interface LockHolder {
   /** Random, and different for each acquisition. */

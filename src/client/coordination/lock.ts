@@ -1,6 +1,7 @@
 /** The entry point of gyre/client/lock: locks with a lease and a fencing token (decision 75). */
 
 import { checkCall, checkFunction } from "../contract/checks.ts";
+import { brand } from "../contract/copies.ts";
 import { GyreError, retryAfterMs } from "../contract/errors.ts";
 import { CALL_OPTIONS } from "../contract/option-names.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
@@ -53,6 +54,7 @@ export class LockTimeoutError extends Error {
     this.holder = options?.holder;
   }
 }
+brand(LockTimeoutError, "LockTimeoutError");
 
 const TRY_OPTIONS: Known<TryLockOptions> = {
   leaseMs: true,

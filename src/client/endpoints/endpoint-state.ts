@@ -56,7 +56,7 @@ export type Status = "healthy" | "avoided" | "down";
 /** `unknown`: the node responds, but does not say that it reaches a majority, as none up to 0.6.0 does. */
 type ProbeResult = "passed" | "unknown" | "failed";
 
-const states = sharedWith<EndpointState>();
+const states = sharedWith<EndpointState>("endpoints");
 
 /** REQUIRES: `url` is a result of `parseEndpoint`. */
 export function stateOf({ scope, world }: Link, url: string): EndpointState {

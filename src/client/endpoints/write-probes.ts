@@ -20,7 +20,7 @@ const STEPS_PER_DOUBLING = 4;
 /** By the step of their timeout. Probes pass the queue by, so one for each write of a burst would have no bound. */
 type OpenProbes = Map<number, Promise<ClientError | undefined>>;
 
-const openProbes = sharedWith<OpenProbes>();
+const openProbes = sharedWith<OpenProbes>("probes");
 
 /** By the failed request, so that the calls of a batch share one probe. They all belong to one request of a Worker. */
 const confirmations = new WeakMap<object, Promise<boolean>>();

@@ -26,7 +26,7 @@ const IDLE_MS = 60_000;
 /** Captured, so that a test's fake timers do not stop the queue. */
 const { setImmediate } = globalThis as { setImmediate?: (act: () => void) => unknown };
 
-const pools = sharedWith<Pool>();
+const pools = sharedWith<Pool>("pools");
 
 /** REQUIRES: isServerRuntime. `isRealTime`: the clients have not been given a clock. */
 export function poolOf({ scope, world }: Link, isRealTime: boolean): Pool {

@@ -44,7 +44,7 @@ interface Knowledge {
   readonly addresses: Map<string, Lookup<number>>;
 }
 
-const shared = sharedWith<Knowledge>();
+const shared = sharedWith<Knowledge>("directories");
 
 export class Directory {
   readonly #link: Link;

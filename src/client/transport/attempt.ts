@@ -3,6 +3,7 @@
  * alone or travels in a batch. So the way that it takes cannot change what it reports.
  */
 
+import { hiddenField } from "../contract/copies.ts";
 import { type ClientError, GyreConnectionError, isOpaque } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import type { Abort, Receiver } from "./receiver.ts";
@@ -43,11 +44,11 @@ export interface Observer {
 }
 
 /** By the failures that came before any response, from a fetch that does not say why: the request that has failed. */
-const unexplained = new WeakMap<ClientError, object>();
+const unexplained = hiddenField<object>("unexplained");
 
 /** Whether this failure can be a refused connection as well as a lost response. */
 export function hidesRefusal(error: ClientError): boolean {
-  return unexplained.has(error);
+  return unexplained.get(error) !== undefined;
 }
 
 /** The same object for the failures of all calls in one batch. REQUIRES: hidesRefusal(error). */

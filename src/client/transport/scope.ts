@@ -8,8 +8,11 @@ import type { ClientWorld } from "../contract/http.ts";
 /** Of each sort of shared state. Beyond this, the oldest entry is forgotten. */
 export const SHARED_ENTRIES_MAX = 1_000;
 
-/** Stands for a group of clients. It has no content of its own: see `sharedWith`. */
-export type Scope = object;
+/**
+ * The state of a group of clients, by sort: see `sharedWith`. It is here rather than in the modules that use it, so
+ * that `coalesce` and `routing` of another copy of the package find the same.
+ */
+export type Scope = Record<string, Map<string, unknown>>;
 
 const byFetch = new WeakMap<object, WeakMap<object, Scope>>();
 
@@ -27,15 +30,15 @@ export function scopeOf(given: Partial<ClientWorld>): Scope {
   return scope;
 }
 
-/** Declares a sort of shared state. The result finds an entry, or keeps the one that `create` makes. */
-export function sharedWith<T>(): (scope: Scope, key: string, create: () => T) => T {
-  const byScope = new WeakMap<Scope, Map<string, T>>();
+/** Declares a sort of shared state by a unique name. The result finds an entry, or keeps the one from `create`. */
+export function sharedWith<T>(sort: string): (scope: Scope, key: string, create: () => T) => T {
   return (scope, key, create) => {
-    const entries = byScope.get(scope) ?? new Map<string, T>();
+    scope[sort] ??= new Map();
+    const entries = scope[sort] as Map<string, T>;
     const known = entries.get(key);
     if (known) return known;
     const entry = create();
-    byScope.set(scope, entries.set(key, entry));
+    entries.set(key, entry);
     if (entries.size > SHARED_ENTRIES_MAX) entries.delete(entries.keys().next().value as string);
     return entry;
   };

@@ -1,7 +1,8 @@
 /** The failure of an attempt that has ended in the client's own queue, and so says nothing about its node. */
+import { hiddenField } from "../contract/copies.ts";
 import { GyreConnectionError } from "../contract/errors.ts";
 
-const unsent = new WeakMap<object, UnsentReason>();
+const unsent = hiddenField<UnsentReason>("unsent");
 
 /**
  * `late`: too little time is left for any attempt. `moved`: another node should get the request. `blocked`: an

@@ -1,6 +1,7 @@
 /** A value that is put from a stream. */
 
 import { isObject } from "../contract/checks.ts";
+import { brand } from "../contract/copies.ts";
 import { type ByteStream, type Bytes, toBytes } from "../contract/wire.ts";
 
 /** A failed attempt can be repeated if it has consumed no more than this. */
@@ -92,3 +93,4 @@ export class Upload {
     }
   }
 }
+brand(Upload, "Upload");

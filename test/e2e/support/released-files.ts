@@ -16,11 +16,13 @@ const NAME = `gyre-${VERSION}`;
 const PLATFORM = `${process.platform}-${process.arch}`;
 
 export const TARBALL = `${NAME}.tgz`;
+export const CLIENT_TARBALL = `gyre-client-${VERSION}.tgz`;
 
 export function expectFilesAndSums(release: string): void {
   const files = [
     ...["Dockerfile", "LICENSES.txt", `${NAME}-bun-${PLATFORM}`, `${NAME}-chart.tgz`],
-    ...[`${NAME}-deploy.tar.gz`, `${NAME}-node-${PLATFORM}`, TARBALL, "sbom.cdx.json"],
+    ...[`${NAME}-deploy.tar.gz`, `${NAME}-node-${PLATFORM}`, TARBALL, CLIENT_TARBALL],
+    "sbom.cdx.json",
   ];
   expect(readdirSync(release).sort()).toEqual([...files, "SHA256SUMS"].sort());
   const sumOf = (file: string) =>

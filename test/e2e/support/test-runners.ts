@@ -143,7 +143,7 @@ export function expectGuideToPass(runner: Runner, folder: string): void {
   expectPasses(runner.command, at, runner.passed, 2 * TESTS.length + 1 + (underJsdom?.count ?? 0));
 }
 
-/** REQUIRES: `folder` resolves `gyre` and `hono`. */
+/** REQUIRES: `folder` resolves `gyre`, `gyre-client` and `hono`. */
 export function expectWorkerTestsToPass(folder: string): void {
   const at = join(folder, "worker");
   cpSync(join(ROOT, "docs/examples/worker"), at, { recursive: true });
