@@ -5,6 +5,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { type ClientOptions, createClient, GyreError } from "../../src/client/client.ts";
 import { reasonOf } from "../support/client-world.ts";
+import { firstWarningsOf } from "../support/warnings.ts";
 
 const PAGE_KEYS = 1_000;
 const prefix = "k";
@@ -55,6 +56,25 @@ function open(keyCount: number, options: Partial<ClientOptions> = {}, padding = 
   };
   return { node, world, client: createClient({ endpoints: "http://node", world, ...options }) };
 }
+
+describe.each(["count", "deleteAll"] as const)("%s", (method) => {
+  test.each<[object, string[]]>([
+    [{ prefix, start: "2026" }, ["start"]],
+    [{ prefix, start: "k1", end: "z" }, ["end"]],
+    [{ prefix: "key:", start: "k", end: "l" }, ["start", "end"]],
+    [{ prefix, start: "k", end: "k9" }, []],
+    [{ prefix, start: "", end: undefined }, []],
+    [{ start: "a", end: "z", ...(method === "deleteAll" && { all: true }) }, []],
+  ])("warns once of each bound outside the prefix, and runs (%#)", async (options, bounds) => {
+    const { client } = open(3);
+    const warnings = await firstWarningsOf(async () => {
+      expect([await client[method](options), await client[method](options)]).toEqual([3, 3]);
+    });
+    expect(warnings).toEqual(
+      bounds.map((name) => expect.stringContaining(`${method}'s ${name} does not begin`)),
+    );
+  });
+});
 
 describe("deleteAll", () => {
   test.each<[unknown, string]>([

@@ -10,7 +10,7 @@ import type {
   GyreClient,
   ListOptions,
 } from "../contract/types.ts";
-import { warnOfUnknown } from "../contract/warnings.ts";
+import { warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import { limitsOf, pick, pickKnown } from "../encoding/inherited.ts";
 import { mayBeExecuted } from "../transport/failures.ts";
 import { unlessAborted } from "../transport/signals.ts";
@@ -28,6 +28,7 @@ export async function countKeys(
 ): Promise<number> {
   const { range, listPage } = startJob(defaults, client, options);
   warnOfUnknown("count", options, COUNT_OPTIONS);
+  warnOfBounds("count", range);
   let count = 0;
   for await (const { keys } of pagesOf(range, listPage)) {
     count += keys.length;
@@ -52,6 +53,7 @@ export async function deleteRange(
   checkType("prefix", range.prefix, "string");
   if (!range.prefix && options.all !== true)
     throw cannotUse("deleteAll without a prefix: pass all: true if every key may be deleted");
+  warnOfBounds("deleteAll", range);
   const batchOptions = pick(options, "namespace", "timeoutMs", "signal", "consistency", "sloppy");
   const retry = defaults.retries ? retryOn(time, batchOptions) : undefined;
   let deleted = 0;
@@ -91,6 +93,20 @@ export async function deleteRange(
     );
   }
   return deleted;
+}
+
+/**
+ * A bound outside the prefix selects all of its keys or none. The warning quotes no key: it would then appear anew for
+ * each prefix, and keys may be private.
+ */
+function warnOfBounds(user: string, range: ListOptions): void {
+  for (const name of ["start", "end"] as const) {
+    const bound = range[name];
+    if (bound && !String(bound).startsWith(range.prefix ?? ""))
+      warnOnce(
+        `${user}'s ${name} does not begin with the prefix. It is a whole key: put the prefix first`,
+      );
+  }
 }
 
 /** Checks the options, and binds every request and pause to their signal. Sends nothing yet. */
