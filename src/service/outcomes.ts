@@ -169,7 +169,7 @@ export function failedWrite(
   failure: Failure,
 ): ConditionFailed | Refusal {
   if (failure.status !== "precondition-failed")
-    return refusalOfFailure(failure, entry.name, entry.kind);
+    return refusalOfFailure(failure, entry.name, entry.kind, request.retry?.issuedMs);
   const { etag } = failure;
   const { context, ifMatch, ifNoneMatch, retry } = request;
   // The condition that failed was not the client's, but the one by which the quota refused an earlier attempt.

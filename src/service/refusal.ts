@@ -214,7 +214,16 @@ function gapsNote({
   return `. The cluster was restored and is waiting for the members ${waitsFor.join(", ")}: see \`gyre status\``;
 }
 
-function atomicRefusal(failure: AtomicRefusal): Refusal {
+/** As seconds, these are the years 2001 to 5138. As milliseconds, they end in 1973. */
+const ISSUED_IN_SECONDS = { min: 1e9, max: 1e11 };
+
+function adviceOnUnit(issuedMs: number | null): string {
+  const { min, max } = ISSUED_IN_SECONDS;
+  if (issuedMs === null || issuedMs < min || issuedMs >= max) return "";
+  return `. The issue time ${issuedMs} looks like seconds: Gyre-Issued and issuedMs want milliseconds since 1970`;
+}
+
+function atomicRefusal(failure: AtomicRefusal, issuedMs: number | null): Refusal {
   switch (failure.status) {
     case "out-of-range":
       return new Refusal(
@@ -239,7 +248,7 @@ function atomicRefusal(failure: AtomicRefusal): Refusal {
     case "receipt-dropped":
       return new Refusal(
         "receipt_dropped",
-        "The key no longer remembers writes issued that long ago. This attempt did nothing; an earlier one may have taken effect",
+        `The key no longer remembers writes issued that long ago. This attempt did nothing; an earlier one may have taken effect${adviceOnUnit(issuedMs)}`,
         { horizonMs: failure.horizonMs },
       );
     case "too-many-lanes":
@@ -253,6 +262,7 @@ export function refusalOfFailure(
   failure: Failure,
   namespace: string,
   kind?: NamespaceEntry["kind"],
+  issuedMs: number | null = null,
 ): Refusal {
   switch (failure.status) {
     case "quorum-not-reached": {
@@ -313,7 +323,7 @@ export function refusalOfFailure(
     case "sequence-outdated":
     case "receipt-dropped":
     case "too-many-lanes":
-      return atomicRefusal(failure);
+      return atomicRefusal(failure, issuedMs);
     case "count-above-policy":
       return invalid(
         `Cannot wait for ${failure.asked} replicas: the namespace keeps ${failure.copies} copies of each key`,

@@ -199,7 +199,8 @@ async function transact(parts: ServiceParts, admitted: Admitted): Promise<Transa
     for (const target of written) auditWrite(parts.audit, target, done, { transaction: true });
   }
   if (done.status === "refused") return failedOperation(request, prepared, done);
-  if (done.status !== "committed") return refusalOfFailure(done, view.entry.name, "atomic");
+  if (done.status !== "committed")
+    return refusalOfFailure(done, view.entry.name, "atomic", retry?.issuedMs);
   return { kind: "committed", revision: done.revision, etag: done.etag, session };
 }
 
