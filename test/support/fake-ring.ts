@@ -1,5 +1,6 @@
 /** A ring with scripted responses, which records the requests that it gets. */
 import type {
+  CopyRateOutcome,
   OrderOutcome,
   PlanOutcome,
   RebalanceControl,
@@ -8,7 +9,7 @@ import type {
   RebalanceView,
 } from "../../src/cluster/rebalance/control.ts";
 import { type NodeId, parseNodeId } from "../../src/core/base/ids.ts";
-import type { NamedNode } from "../../src/core/text/node-names.ts";
+import type { AddressedNode, NamedNode } from "../../src/core/text/node-names.ts";
 
 const A = parseNodeId("0".repeat(31).concat("a"));
 const B = parseNodeId("0".repeat(31).concat("b"));
@@ -74,6 +75,7 @@ export class FakeRing implements RebalanceControl {
   views: RebalanceView[] = [SETTLED];
   planned: PlanOutcome = { status: "planned", plan: PLAN };
   ordered: OrderOutcome = { status: "ordered", layoutVersion: 4 };
+  missed: readonly AddressedNode[] = [];
 
   gone: NamedNode[] = [];
 
@@ -106,8 +108,9 @@ export class FakeRing implements RebalanceControl {
     return Promise.resolve(this.ordered);
   }
 
-  setCopyRate(bytesPerSecond: number): Promise<OrderOutcome> {
+  setCopyRate(bytesPerSecond: number): Promise<CopyRateOutcome> {
     this.asked.push(["setCopyRate", bytesPerSecond]);
-    return Promise.resolve(this.ordered);
+    const { ordered, missed } = this;
+    return Promise.resolve(ordered.status === "ordered" ? { ...ordered, missed } : ordered);
   }
 }

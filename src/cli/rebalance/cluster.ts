@@ -1,5 +1,7 @@
 /** `gyre cluster ...`: rebalances a running cluster. The operator's guide is docs/operations/rebalancing.md. */
 
+import { describeNode } from "../../core/text/node-names.ts";
+import type { Api } from "../../http/openapi/api.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { commandLineFor } from "../../program/remote/command-line.ts";
 import { connect } from "../../program/remote/connection.ts";
@@ -204,15 +206,21 @@ export const clusterRateCommand = makeCommand({
   examples: ["gyre cluster rate 16MiB"],
   run: async (args, platform) => {
     const bytesPerSecond = parseRate(args.rate);
-    await setCopyRate(await connect(platform, args), bytesPerSecond).catch(unchanged);
-    if (args.json === true) await printJson(platform, { bytesPerSecond });
-    else
-      await platform.stderr.write(
-        `each node copies up to ${humanBytes(bytesPerSecond)} per second until it restarts\n`,
-      );
+    const { missed } = await setCopyRate(await connect(platform, args), bytesPerSecond);
+    if (args.json === true) await printJson(platform, { bytesPerSecond, missed });
+    else await platform.stderr.write(rateText(bytesPerSecond, missed ?? []));
     return EXIT.done;
   },
 });
+
+function rateText(bytesPerSecond: number, missed: Api<"CopyRateSet">["missed"]): string {
+  const warnings = missed.map(
+    (node) =>
+      `warning: node ${describeNode(node, missed)} is out of reach, and has missed the new limit. Repeat this command when it is back\n`,
+  );
+  const who = missed.length === 0 ? "each node" : "each other node";
+  return `${warnings.join("")}${who} copies up to ${humanBytes(bytesPerSecond)} per second until it restarts\n`;
+}
 
 const UNITS: Readonly<Record<string, number>> = { "": 1, K: 1024, M: 1024 ** 2, G: 1024 ** 3 };
 

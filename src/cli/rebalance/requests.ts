@@ -30,8 +30,12 @@ export async function forceLayout(client: GyreClient, lost: readonly string[]): 
   await call(client, "POST", "force", { lost });
 }
 
-export async function setCopyRate(client: GyreClient, bytesPerSecond: number): Promise<void> {
-  await call(client, "PUT", "copy-rate", { bytesPerSecond });
+/** Nodes of 0.7.0 and older do not say who has missed it. */
+export async function setCopyRate(
+  client: GyreClient,
+  bytesPerSecond: number,
+): Promise<Partial<Api<"CopyRateSet">>> {
+  return await call(client, "PUT", "copy-rate", { bytesPerSecond });
 }
 
 async function call<T>(

@@ -106,6 +106,15 @@ export type PlanOutcome =
 export type OrderOutcome =
   { readonly status: "ordered"; readonly layoutVersion: number } | OrderRefusal;
 
+export type CopyRateOutcome =
+  | {
+      readonly status: "ordered";
+      readonly layoutVersion: number;
+      /** Members that are down and waiting nodes that did not respond. They keep their rate. */
+      readonly missed: readonly AddressedNode[];
+    }
+  | OrderRefusal;
+
 /** A member's part in the running rebalance. */
 export interface RebalanceMemberView extends AddressedNode {
   /** `removed` members are not listed. */
@@ -171,5 +180,5 @@ export interface RebalanceControl {
    */
   force(lost: readonly NodeId[]): Promise<OrderOutcome>;
   /** Applies to all members and to the nodes that wait to join, until they restart. */
-  setCopyRate(bytesPerSecond: number): Promise<OrderOutcome>;
+  setCopyRate(bytesPerSecond: number): Promise<CopyRateOutcome>;
 }

@@ -20,6 +20,7 @@ import {
 import type { MemberEntry } from "../members/member-entry.ts";
 import { call } from "../peers/wire/control-message.ts";
 import type {
+  CopyRateOutcome,
   OrderOutcome,
   OrderRefusal,
   PlanOutcome,
@@ -215,28 +216,38 @@ export class RebalanceOrders implements RebalanceControl {
     return { status: "ordered", layoutVersion: version };
   }
 
-  async setCopyRate(bytesPerSecond: number): Promise<OrderOutcome> {
+  async setCopyRate(bytesPerSecond: number): Promise<CopyRateOutcome> {
     const { layouts, worker, channel, self, members, admission } = this.#parts;
     const current = layouts.current();
     if (current === undefined) return unavailable(NO_LAYOUT);
     worker.setCopyRate(bytesPerSecond);
-    // Skip members that are down: a restart resets the rate to the node's own option anyway.
-    const others = current.document.members.filter(
-      ({ id, role }) => id !== self && role === "storage" && members.get(id)?.state !== "down",
-    );
+    const others = current.document.members
+      .filter(({ id, role }) => id !== self && role === "storage")
+      .map(({ id }) => id);
+    // A member that is down is not asked: a restart resets the rate to the node's own option anyway.
+    const up = others.filter((id) => members.get(id)?.state !== "down");
     // A node that joins does the copying, so it needs the rate before it is admitted. One that does not respond is no
     // reason to fail: it may have been stopped, and it is not admitted while it is out of reach.
     const waiting = admission
       .waiting(current)
-      .map(({ entry }) => entry)
-      .filter(({ role }) => role === "storage");
+      .filter(({ entry }) => entry.role === "storage")
+      .map(({ entry }) => entry.id);
+    const asked = [...up, ...waiting];
     const request = { act: "copyRate", bytesPerSecond } as const;
     const responses = await Promise.allSettled(
-      [...others, ...waiting].map(({ id }) => call(channel, id, RING, request, VOTER_REQUEST)),
+      asked.map((id) => call(channel, id, RING, request, VOTER_REQUEST)),
     );
-    const silent = others.filter((_, i) => responses[i]?.status === "rejected").map(({ id }) => id);
-    if (silent.length === 0) return { status: "ordered", layoutVersion: layouts.version };
-    return unavailable(`These nodes did not respond and keep their rate: ${silent.join(", ")}`);
+    const reached = new Set(asked.filter((_, i) => responses[i]?.status === "fulfilled"));
+    const silent = up.filter((id) => !reached.has(id));
+    if (silent.length > 0)
+      return unavailable(`These nodes did not respond and keep their rate: ${silent.join(", ")}`);
+    const missed = [...others, ...waiting]
+      .filter((id) => !reached.has(id))
+      .map((id) => {
+        const { url = "", peerUrl = "" } = members.get(id)?.entry ?? {};
+        return { id, url, peerUrl };
+      });
+    return { status: "ordered", layoutVersion: layouts.version, missed };
   }
 
   /**

@@ -61,7 +61,9 @@ export const REBALANCE_OPERATIONS: Operations = {
     summary: "Set how fast nodes copy during a rebalance",
     description: "The rate applies to each node, until that node restarts.",
     body: json("CopyRate"),
-    responses: { 200: ORDERED },
+    responses: {
+      200: response("All nodes have the rate, except those in `missed`.", json("CopyRateSet")),
+    },
     problems: ORDER_PROBLEMS,
   },
 };

@@ -322,6 +322,12 @@ function rebalanceSchemas({ text, int, number, flag } = primitives()) {
     PlanId: admin.applyBody(),
     CopyRate: admin.copyRateBody(),
     Ordered: z.object({ layoutVersion: int }),
+    CopyRateSet: z.object({
+      layoutVersion: int,
+      missed: list({ id: text, url: text, peerUrl: text }).describe(
+        "Nodes that keep their rate: members that are down, and waiting nodes that did not respond.",
+      ),
+    }),
     Plan: planSchema(),
     Change: z.object({
       layoutVersion: int,

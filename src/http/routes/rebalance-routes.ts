@@ -73,7 +73,10 @@ async function setRate(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): 
   const rebalancer = rebalancerOf(deps);
   const { bytesPerSecond } = await readAdminBody(req, copyRateBody());
   note.changes = { bytesPerSecond };
-  return orderedResponse(req, await rebalancer.setCopyRate(bytesPerSecond));
+  const outcome = await rebalancer.setCopyRate(bytesPerSecond);
+  if (outcome.status !== "ordered") throw refused(outcome);
+  const { layoutVersion, missed } = outcome;
+  return jsonResponse(req, 200, { layoutVersion, missed } satisfies Api<"CopyRateSet">);
 }
 
 function orderedResponse(req: HttpRequest, outcome: OrderOutcome): Response {

@@ -347,6 +347,23 @@ describe("the other commands", () => {
       ["setCopyRate", 524_288],
     ]);
   });
+
+  test("rate names a node that has missed the limit, and succeeds", async () => {
+    const missed = [{ id: NODE_B, url: "http://late.test", peerUrl: "http://late.test:7071" }];
+    world.ring.missed = missed;
+    expect(await platform.run("cluster", "rate", "1MiB")).toBe(0);
+    expect(platform.errText()).toContain(`${NODE_B.slice(0, 8)} (http://late.test)`);
+    expect(await platform.run("cluster", "rate", "1MiB", "--json")).toBe(0);
+    expect(JSON.parse(platform.outText())).toEqual({ bytesPerSecond: 1_048_576, missed });
+  });
+
+  test("rate works with a node of 0.7.0, which does not say who has missed it", async () => {
+    platform.servers.set(ORIGIN, () => Promise.resolve(Response.json({ layoutVersion: 4 })));
+    expect(await platform.run("cluster", "rate", "1MiB")).toBe(0);
+    expect(platform.errText()).not.toContain("warning");
+    expect(await platform.run("cluster", "rate", "1MiB", "--json")).toBe(0);
+    expect(JSON.parse(platform.outText())).toEqual({ bytesPerSecond: 1_048_576 });
+  });
 });
 
 test.each([

@@ -47,22 +47,27 @@ describe("an operator", () => {
     await world.runFor(3_000);
     expect(layoutOf(first).members.map(({ id }) => id)).not.toContain(late.id);
     const outcome = await world.settle(first.cluster.rebalancer.setCopyRate(65_536));
-    expect(outcome.status).toBe("ordered");
+    expect(outcome).toMatchObject({ status: "ordered", missed: [] });
     expect(world.nodes.map(({ copyRate }) => copyRate)).toEqual(Array(5).fill(65_536));
   });
 
-  test("hears of a member that kept its copy rate, but not of a waiting node that has stopped", async () => {
+  test("hears of each node that kept its copy rate, and fails only for a member that seems up", async () => {
     const { world, first, last } = await withData(4);
     const late = world.add({ region: "us" });
     await world.runFor(3_000);
     const setRate = () => world.settle(first.cluster.rebalancer.setCopyRate(65_536));
     world.kill(late);
-    expect((await setRate()).status).toBe("ordered");
+    expect(await setRate()).toMatchObject({
+      status: "ordered",
+      missed: [{ id: late.id, peerUrl: expect.stringContaining("http") }],
+    });
     world.kill(last);
     expect(await setRate()).toEqual({
       status: "unavailable",
       reason: `These nodes did not respond and keep their rate: ${last.id}`,
     });
+    await world.runFor(120_000);
+    expect(await setRate()).toMatchObject({ status: "ordered", missed: [{ id: last.id }] });
   });
 
   test("removes a dead member that never reported support for rebalancing", async () => {
