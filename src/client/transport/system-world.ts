@@ -1,4 +1,5 @@
 /** The network, time and randomness of the runtime. */
+import { hiddenField } from "../contract/copies.ts";
 import type { ClientWorld } from "../contract/http.ts";
 import { onAbort } from "./signals.ts";
 
@@ -37,6 +38,10 @@ function timeout(delayMs: number): AbortSignal {
   return AbortSignal.timeout(Math.min(delayMs, TIMEOUT_MS_MAX));
 }
 
+/** Marks the `timeout` above, in every copy of this module. */
+const isSystemTimeout = hiddenField<true>("systemTimeout");
+isSystemTimeout.set(timeout, true);
+
 /**
  * Calls `act` with a TimeoutError after the delay. The result cancels that. Use it instead of `world.timeout`, whose
  * timer cannot be cleared, counts against a Worker's 10,000, and costs several times as much.
@@ -48,7 +53,7 @@ export function after(
 ): () => void {
   const fire = (): void => act(new DOMException("The operation timed out", "TimeoutError"));
   if (world.after) return world.after(delayMs, fire);
-  if (world.timeout !== timeout) return onAbort(world.timeout(delayMs), act);
+  if (!isSystemTimeout.get(world.timeout)) return onAbort(world.timeout(delayMs), act);
   // Workers and browsers throw "Illegal invocation" if these are called as methods of another object.
   const { setTimeout, clearTimeout } = realTimers;
   const timer = setTimeout(fire, Math.min(delayMs, TIMEOUT_MS_MAX));

@@ -84,6 +84,13 @@ async function main() {
     assert.deepEqual([await isAllowed(), await binding.get(key)], [true, null]);
     assert.ok(lock.signal.reason instanceof theirLocks.LockLostError);
   }
+  // On the runtime's clock, a call sets only timers that it can clear.
+  const { timeout } = AbortSignal;
+  AbortSignal.timeout = () => assert.fail("a timer that cannot be cleared");
+  const fetch = (...args) => store.fetch(...args);
+  assert.equal(await theirs.createClient({ endpoints: store.url, fetch, coalesce }).getText("k"), undefined);
+  AbortSignal.timeout = timeout;
+
   store.outage();
   for (const client of Object.values(clients))
     await rejects(client.get("k"), ours.GyreConnectionError);
