@@ -208,7 +208,8 @@ claim("a sliding call that is nearly out of time is left out of the parts", asyn
 });
 
 claim("a fixed limiter whose read fails beside its add says that it may have counted", async () => {
-  const options = { algorithm: "fixed", limit: 9, windowSeconds: 61, nowMs } as const;
+  // No other test uses this window, because the process remembers each one that has met another on a key.
+  const options = { algorithm: "fixed", limit: 9, windowSeconds: 67, nowMs } as const;
   await createRateLimiter(cluster.client(), options).limit("beside");
   const client = cluster.client(0, { retries: 0 });
   client.intercept = ({ method }, deliver) => (method === "GET" ? contended() : deliver());
