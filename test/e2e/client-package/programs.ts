@@ -84,6 +84,13 @@ async function main() {
     assert.deepEqual([await isAllowed(), await binding.get(key)], [true, null]);
     assert.ok(lock.signal.reason instanceof theirLocks.LockLostError);
   }
+  // A long stream cannot be sent again, even with an idempotency key.
+  store.loseNextResponse();
+  const stream = new Blob(["x".repeat(300_000)]).stream();
+  const put = store.client({ coalesce }).put("long", stream, { idempotencyKey: "once" });
+  await rejects(put, ours.GyreConnectionError);
+  assert.equal((await store.client().getText("long")).length, 300_000);
+
   // On the runtime's clock, a call sets only timers that it can clear.
   const { timeout } = AbortSignal;
   AbortSignal.timeout = () => assert.fail("a timer that cannot be cleared");
