@@ -234,7 +234,7 @@ describe.skipIf(TOOLS.length < 3)("the JavaScript of", () => {
     const written = `${PREPARED[page] ?? ""}\n${textIn(page, "js", "ts")}`;
     const program = here(written.includes("createNode") ? await nodeHere(written) : written);
     const resolved = program
-      .replaceAll('"gyre/client"', `"${join(ROOT, "src/client/client.ts")}"`)
+      .replaceAll(/"gyre[/-]client"/g, `"${join(ROOT, "src/client/client.ts")}"`)
       .replaceAll('"gyre/testing"', `"${join(ROOT, "runtimes/testing.ts")}"`);
     writeFileSync(join(directory, "page.ts"), resolved);
     const { status, stderr } = run(join(PINNED, "node"), "page.ts");
