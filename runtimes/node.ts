@@ -19,7 +19,7 @@ function sizeThreadPool(): void {
   const size = threadPoolSize(asked, limit);
   if (Number(asked) > size) {
     process.stderr.write(
-      `gyre: Using ${size} threads instead of UV_THREADPOOL_SIZE=${asked}, because only ${limit} processes are allowed\n`,
+      `gyre: Using a thread pool of ${size} instead of UV_THREADPOOL_SIZE=${asked}, because processes are limited to ${limit}\n`,
     );
   }
   process.env["UV_THREADPOOL_SIZE"] = String(size);

@@ -241,7 +241,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Unresolved transactions lock {{ $value }} keys on {{ $labels.instance }}"
+          summary: "Keys that unresolved transactions lock on {{ $labels.instance }}: {{ $value }}"
           runbook_url: docs/operations/alerts.md#gyreintentsstalled
       - alert: GyreDiskStalls
         expr: histogram_quantile(0.99, rate(gyre_fsync_duration_seconds_bucket[5m])) > 0.5
@@ -388,7 +388,7 @@ groups:
         expr: gyre_restore_gaps > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} shards of {{ $labels.instance }} lack data after a restore or a rollback"
+          summary: "Shards of {{ $labels.instance }} that lack data after a restore or a rollback: {{ $value }}"
           runbook_url: docs/operations/alerts.md#gyrerestoregaps
       - alert: GyreWatchesStalling
         expr: increase(gyre_watch_stalls_total[2m]) > 0
@@ -447,7 +447,7 @@ groups:
         for: 15m
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value }} watchers"
+          summary: "Watchers at {{ $labels.instance }}: {{ $value }}"
           runbook_url: docs/operations/alerts.md#gyrewatchershigh
       - alert: GyreWatchersEvicted
         expr: increase(gyre_watch_evictions_total[10m]) > 0

@@ -199,11 +199,12 @@ function bindWithLimit(
     clientConnectionsMax() < share
       ? `the remaining file descriptors are reserved for files and peers. ${RAISE_LIMIT}`
       : "that is the most that a node accepts. Spread the clients over more nodes";
+  const limit = `${max} client ${max === 1 ? "connection" : "connections"}`;
   server.maxConnections = max;
   server.on("connection", (socket) => {
     socket.on("close", () => allOpen--);
     // Deno does not emit "drop", so report when the limit is reached.
-    if (++allOpen >= max) report(`Cannot accept more than ${max} client connections: ${reason}`);
+    if (++allOpen >= max) report(`Cannot accept more than ${limit}: ${reason}`);
     if (allOpen > max) socket.destroy();
   });
   return bindServer(server, options, (error) => report(String(nameOpenFiles(error))));

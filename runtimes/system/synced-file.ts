@@ -39,7 +39,9 @@ export function openSyncedFile(path: string): SyncedFile {
     writeStart: (bytes) => {
       const written = writeSync(file, bytes, 0, bytes.length, 0);
       if (written < bytes.length)
-        throw new Error(`Cannot write ${path}: it took ${written} of ${bytes.length} bytes`);
+        throw new Error(
+          `Cannot write ${path}: the write stopped at byte ${written} of ${bytes.length}`,
+        );
     },
     close: () => {
       // The number of a closed descriptor is reused, and a queued fsync would then reach another file.

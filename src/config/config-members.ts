@@ -1,4 +1,6 @@
 /** Derives the configuration of each member of a machine from that of the machine. Pure. */
+
+import { counted } from "../core/base/counted.ts";
 import { WEIGHT_MIN } from "../core/layout/layout-checks.ts";
 import { ConfigError } from "./config-error.ts";
 import { isWildcard, type ListenAddress } from "./config-values.ts";
@@ -155,7 +157,7 @@ export function checkMembers(
   }
   if (weight / cores < WEIGHT_MIN) {
     throw new ConfigError(
-      `Cannot divide --weight ${weight} among ${cores} members, want ${WEIGHT_MIN} or more for each`,
+      `Cannot divide --weight ${weight} among ${counted(cores, "member")}, want ${WEIGHT_MIN} or more for each`,
     );
   }
 }

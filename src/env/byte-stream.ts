@@ -1,5 +1,6 @@
 /** Reads lines and counted bytes from a source of chunks, holding one chunk at a time. */
 import { joinBytes } from "../core/base/bytes.ts";
+import { counted } from "../core/base/counted.ts";
 import { FormatError } from "../core/base/errors.ts";
 import { keptBytes } from "../core/base/slab.ts";
 
@@ -33,14 +34,14 @@ export class ByteStream {
       bytes += part.length;
       if (end > 0 && bytes <= bytesMax) return parts.length === 1 ? part : joinBytes(parts);
     }
-    throw new FormatError(`A line is longer than ${bytesMax} bytes`);
+    throw new FormatError(`A line is longer than ${counted(bytesMax, "byte")}`);
   }
 
   /** Exactly `bytes` bytes, in parts of at most `partBytesMax`. @throws FormatError if the source ends before. */
   async *parts(bytes: number, partBytesMax: number = bytes): AsyncGenerator<Uint8Array> {
     for (let left = bytes; left > 0; ) {
       if (this.#chunk.length === 0 && !(await this.#fill())) {
-        throw new FormatError(`The data ends ${left} bytes before the end of a value`);
+        throw new FormatError(`The data ends ${counted(left, "byte")} before the end of a value`);
       }
       const part = this.#take(Math.min(left, partBytesMax));
       left -= part.length;

@@ -11,6 +11,7 @@ import { CORES_MAX } from "../config/config-cores.ts";
 import { ConfigError } from "../config/config-error.ts";
 import { memberDirectory } from "../config/config-members.ts";
 import { utf8Encode } from "../core/base/bytes.ts";
+import { counted } from "../core/base/counted.ts";
 import { MACHINE_NAME } from "../core/base/ids.ts";
 import { shellWord } from "../core/text/shell-word.ts";
 import type { Files } from "../env/files.ts";
@@ -136,7 +137,7 @@ export function refuseSeveralMembers(
   if (members.length === 1) return;
   const cores = (members.at(-1)?.index ?? 0) + 1;
   throw new ConfigError(
-    `Cannot start without --cores: ${root} holds ${members.length} members. Start with --cores ${cores}. To go back ` +
+    `Cannot start without --cores: ${root} holds ${counted(members.length, "member")}. Start with --cores ${cores}. To go back ` +
       `to one process, start with --cores 1, wait until the others have drained and ${root}/members is empty, and ` +
       "then drop the option",
   );

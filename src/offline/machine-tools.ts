@@ -1,5 +1,6 @@
 /** The operations of data-tools.ts on all members of a stopped machine. */
 import { memberDirectory } from "../config/config-members.ts";
+import { counted } from "../core/base/counted.ts";
 import { shellWord } from "../core/text/shell-word.ts";
 import { prepareTarget } from "../storage/directory/backup.ts";
 import { refuseUnlessFits } from "../storage/directory/backup-space.ts";
@@ -185,7 +186,7 @@ async function checkMachineBackup(
 ): Promise<void> {
   if (newCluster !== undefined && !wholeCluster && members.length > 1) {
     throw new DataDirectoryError(
-      `Cannot make a cluster from ${backup} alone: each of its ${members.length} members would become a cluster of its own. ` +
+      `Cannot make a cluster from ${backup} alone: each of its ${counted(members.length, "member")} would become a cluster of its own. ` +
         "Restore every machine with --whole-cluster, also if this is the only one, or use a backup made with --cluster.",
     );
   }

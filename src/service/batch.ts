@@ -4,6 +4,7 @@ import { hideTokens } from "../core/access/access-token.ts";
 import type { Caller } from "../core/access/fair-shares.ts";
 import type { Permit } from "../core/access/permit.ts";
 import { concatBytes, isBytes } from "../core/base/bytes.ts";
+import { counted } from "../core/base/counted.ts";
 import { BATCH_BYTES_MAX, BATCH_UNSLICED_OPS_MAX, LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import type { Session } from "../core/records/session.ts";
 import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica/requests.ts";
@@ -432,7 +433,7 @@ function notAfterUnsettled(): Refusal {
 function responseTooLarge(bytesMax: number): Refusal {
   return new Refusal(
     "payload_too_large",
-    `The response to the batch would be larger than ${bytesMax} bytes: get this key in another request`,
+    `The response to the batch would be larger than ${counted(bytesMax, "byte")}: get this key in another request`,
     { bytesMax },
   );
 }

@@ -1,5 +1,6 @@
 /** Why an operation did not succeed. Each interface maps the codes to its own errors. */
 import type { AtomicRefusal } from "../core/atomic/operations.ts";
+import { counted } from "../core/base/counted.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { DiskFullError } from "../env/disk.ts";
@@ -108,7 +109,7 @@ NOT_ADMITTED.isShared = true;
 export function rateLimited(namespace: string, perSecond: number, seconds: number): Refusal {
   const refusal = new Refusal(
     "rate_limited",
-    `The namespace "${namespace}" is limited to ${perSecond} operations a second on each node. Nothing was done; retry after ${seconds} s`,
+    `The namespace "${namespace}" is limited to ${counted(perSecond, "operation")} a second on each node. Nothing was done; retry after ${seconds} s`,
     { indeterminate: false },
   );
   refusal.retryAfterSeconds = seconds;
@@ -126,7 +127,7 @@ export function quotaExceeded(
   const caveat = indeterminate ? "If it is a retry, an earlier attempt may have been stored. " : "";
   return new Refusal(
     "quota_exceeded",
-    `The namespace "${namespace}" holds ${bytes} bytes, above its quota of ${bytesMax}. This attempt was refused because it would enlarge its key. ${caveat}Delete keys, or raise bytesMax`,
+    `The namespace "${namespace}" holds ${counted(bytes, "byte")}, above its quota of ${bytesMax}. This attempt was refused because it would enlarge its key. ${caveat}Delete keys, or raise bytesMax`,
     { indeterminate },
   );
 }
@@ -178,9 +179,9 @@ function causeOf(failure: Extract<Failure, { status: "quorum-not-reached" }>): s
 /** A quorum can fail although the count is met, because it also matters which replicas respond. */
 function shortfallOf({ primary, fallback, of }: AckCounts, needed: number, did: string): string {
   const count = primary + fallback;
-  if (count < needed) return `${count} of the ${needed} required replicas ${did}`;
+  if (count < needed) return `${count} of the ${counted(needed, "required replica")} ${did}`;
   return (
-    `${count} of ${of} replicas ${did}, but an owner that the quorum needs is missing: a next owner while the key's ` +
+    `${count} of ${counted(of, "replica")} ${did}, but an owner that the quorum needs is missing: a next owner while the key's ` +
     "shard moves (see gyre cluster ring), or an owner that the consistency level requires"
   );
 }
@@ -189,7 +190,8 @@ function listShortfallOf({ shards, of, down, rebuilding, worksAtOne }: ListShort
   // The ids are shortened as in `gyre status`.
   const named = (label: string, nodes: readonly string[]): string =>
     nodes.length === 0 ? "" : `. ${label}: ${nodes.map((id) => id.slice(0, 8)).join(", ")}`;
-  const where = of === 1 ? "the shard that holds these keys" : `${shards} of ${of} shards`;
+  const where =
+    of === 1 ? "the shard that holds these keys" : `${shards} of ${counted(of, "shard")}`;
   return (
     `Cannot list: too few replicas responded in ${where}` +
     named("Nodes that are down or did not respond", down) +
@@ -306,7 +308,7 @@ export function refusalOfFailure(
     case "too-many-siblings":
       return new Refusal(
         "too_many_siblings",
-        `The key has ${failure.siblings} siblings: get it with conflict=siblings, merge them, and put the result with the context of that get`,
+        `The key has ${counted(failure.siblings, "sibling")}: get it with conflict=siblings, merge them, and put the result with the context of that get`,
         { siblings: failure.siblings },
       );
     case "precondition-failed":
@@ -326,12 +328,12 @@ export function refusalOfFailure(
       return atomicRefusal(failure, issuedMs);
     case "count-above-policy":
       return invalid(
-        `Cannot wait for ${failure.asked} replicas: the namespace keeps ${failure.copies} copies of each key`,
+        `Cannot wait for ${counted(failure.asked, "replica")}: the namespace keeps ${counted(failure.copies, "copy", "copies")} of each key`,
       );
     case "count-above-owners":
       return new Refusal(
         "quorum_not_reached",
-        `Cannot wait for ${failure.asked} replicas: only ${failure.owners} nodes currently own the key`,
+        `Cannot wait for ${counted(failure.asked, "replica")}: only ${counted(failure.owners, "node currently owns", "nodes currently own")} the key`,
         { indeterminate: false, needed: failure.asked, owners: failure.owners },
       );
   }

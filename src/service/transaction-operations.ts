@@ -3,6 +3,7 @@
 import type { RetryId } from "../core/atomic/operations.ts";
 import { AssertionError, assert } from "../core/base/assert.ts";
 import { concatBytes, isBytes } from "../core/base/bytes.ts";
+import { counted } from "../core/base/counted.ts";
 import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../core/base/limits.ts";
 import type { Env } from "../env/env.ts";
 import type { TransactionOperation } from "../replication/replica/transaction-requests.ts";
@@ -40,7 +41,9 @@ export function keyOperationsOf(
   items: readonly TransactionItemInput[],
 ): readonly KeyOperation[] {
   if (items.length === 0 || items.length > TRANSACTION_KEYS_MAX) {
-    throw invalid(`Cannot take ${items.length} operations: want 1 to ${TRANSACTION_KEYS_MAX}`);
+    throw invalid(
+      `Cannot take ${counted(items.length, "operation")}: want 1 to ${TRANSACTION_KEYS_MAX}`,
+    );
   }
   const operations = mapItems(items, (item, index): KeyOperation => {
     const { kind, key, valueBytes = 0 } = item;
@@ -84,7 +87,7 @@ export function prepareOperations(
   if (bytes <= TRANSACTION_BYTES_MAX) return prepared;
   throw new Refusal(
     "payload_too_large",
-    `The values of the transaction have ${bytes} bytes together: want at most ${TRANSACTION_BYTES_MAX}`,
+    `The values of the transaction have ${counted(bytes, "byte")} together: want at most ${TRANSACTION_BYTES_MAX}`,
     { bytesMax: TRANSACTION_BYTES_MAX },
   );
 }

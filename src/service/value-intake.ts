@@ -2,6 +2,7 @@
 
 import type { Caller } from "../core/access/fair-shares.ts";
 import { byteString } from "../core/base/bytes.ts";
+import { counted } from "../core/base/counted.ts";
 import type { Key } from "../core/base/key.ts";
 import {
   LARGE_VALUE_BYTES,
@@ -175,7 +176,7 @@ export class ValueIntake {
 }
 
 export function valueTooLarge(bytesMax: number): Refusal {
-  const message = `The value is larger than ${bytesMax} bytes`;
+  const message = `The value is larger than ${counted(bytesMax, "byte")}`;
   return new Refusal("payload_too_large", message, { bytesMax });
 }
 

@@ -1,5 +1,6 @@
 /** The rules for what a put or delete writes. A broken one throws a Refusal, or defers it (receipts.ts). */
 import { isBytes, utf8Encode, utf8Length } from "../core/base/bytes.ts";
+import { counted } from "../core/base/counted.ts";
 import { checkContentType, checkMetadataText } from "../core/base/key-rules.ts";
 import {
   EXPIRES_AT_LAST_MS,
@@ -108,7 +109,8 @@ export function expiresAtMsOf(
   }
   const seconds = expiry?.ttlSeconds ?? target.settings.defaultTtlSeconds;
   if (seconds === 0) return 0;
-  if (seconds < 0) throw invalid(`Cannot take a ttl of ${seconds} seconds: want 0 or more`);
+  if (seconds < 0)
+    throw invalid(`Cannot take a ttl of ${counted(seconds, "second")}: want 0 or more`);
   // Counted from the wrong one of two times, the TTL would be over at once or last far too long.
   if (parts.isClockUnsure()) {
     throw notReady(
@@ -160,6 +162,6 @@ export function idempotencyDigest(env: Env, fields: WriteFields): string {
   const bytes = utf8Encode(text);
   if (bytes.length > 0 && bytes.length <= IDEMPOTENCY_KEY_BYTES_MAX) return digest128(env, bytes);
   throw invalid(
-    `Cannot take an idempotency key of ${bytes.length} bytes: want 1 to ${IDEMPOTENCY_KEY_BYTES_MAX}`,
+    `Cannot take an idempotency key of ${counted(bytes.length, "byte")}: want 1 to ${IDEMPOTENCY_KEY_BYTES_MAX}`,
   );
 }

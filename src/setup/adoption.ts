@@ -8,6 +8,7 @@
  */
 import { z } from "zod";
 import { memberDirectory } from "../config/config-members.ts";
+import { counted } from "../core/base/counted.ts";
 import { CliError, usageError } from "../program/platform/errors.ts";
 import type { Machine } from "../program/platform/machine.ts";
 import type { CliFiles } from "../program/platform/platform.ts";
@@ -90,7 +91,7 @@ export async function adoptionChanges(
 ): Promise<AdoptionChanges> {
   if (cores < instances.length) {
     throw usageError(
-      `Cannot adopt ${instances.length} nodes as ${cores} members: give --cores ${instances.length}, and lower it in a second run`,
+      `Cannot adopt ${counted(instances.length, "node")} as ${counted(cores, "member")}: give --cores ${instances.length}, and lower it in a second run`,
     );
   }
   const record = { instances, variables: { ...variables, GYRE_CORES: String(cores) } };

@@ -4,6 +4,7 @@ import { CORES_MAX, coresForAll } from "../config/config-cores.ts";
 import { machineListeners } from "../config/config-members.ts";
 import { isWildcard, urlOf } from "../config/config-values.ts";
 import { isLoopback } from "../config/loopback.ts";
+import { counted } from "../core/base/counted.ts";
 import { idPrefix } from "../core/text/node-names.ts";
 import { decodeMachine, MACHINE_FILE } from "../offline/machine-directory.ts";
 import { CliError } from "../program/platform/errors.ts";
@@ -11,7 +12,6 @@ import type { CliFiles, Platform } from "../program/platform/platform.ts";
 import { observe } from "../program/remote/admin-key.ts";
 import { getJson } from "../program/remote/connection.ts";
 import type { ClusterView } from "../program/remote/views.ts";
-import { counted } from "../program/text/output.ts";
 import { type Setting, valuesOf } from "./drop-ins.ts";
 
 /** Numbers of members, where 0 stands for a single node without a supervisor. */
@@ -74,9 +74,9 @@ export async function planCores(
   const after = cores === "all" ? (record?.all ?? limits.all) : (cores ?? 0);
   const draining = (record?.leaving ?? []).map((index) => index + 1);
   const running = Math.max(before ?? 0, Number(present) || 0, ...draining);
-  if (after > 0 || (before ?? 0) <= 1) return { ...limits, before, after, running };
+  if (after > 0 || before === null || before <= 1) return { ...limits, before, after, running };
   throw new CliError(
-    `${dataDirectory} has ${before} members, and the options lack GYRE_CORES. Give --cores ${before} to keep them, or fewer to let the rest hand off their data`,
+    `${dataDirectory} has ${counted(before, "member")}, and the options lack GYRE_CORES. Give --cores ${before} to keep them, or fewer to let the rest hand off their data`,
   );
 }
 
@@ -113,7 +113,7 @@ export async function checkClusterSupportsCores(
 /** Null unless a single node leaves cores idle. */
 export function idleCoresHint({ available, all, after }: Cores): string | null {
   if (after > 0 || all === 1) return null;
-  return `The node uses one of this machine's ${available} cores. To use them all, run this again with --cores all, and give that on every machine.`;
+  return `The node uses one of this machine's ${counted(available, "core")}. To use them all, run this again with --cores all, and give that on every machine.`;
 }
 
 /** How many members the machine runs, and which ports the firewall must let through. */

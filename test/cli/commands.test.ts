@@ -440,9 +440,7 @@ describe("data commands", () => {
 
   test("explain shows partition and replicas", async () => {
     expect(await platform.run("explain", "a/b")).toBe(0);
-    expect(platform.outText()).toMatch(
-      /^"a\/b" .*no such key; 1 of 1 replicas .*\(partition 7\)$/m,
-    );
+    expect(platform.outText()).toMatch(/^"a\/b" .*no such key; 1 of 1 replica .*\(partition 7\)$/m);
   });
 
   test.each(["bash", "zsh", "fish"])(

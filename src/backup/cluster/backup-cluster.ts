@@ -1,7 +1,8 @@
 /** `gyre backup --cluster DIR`: writes all namespaces, keys and access tokens to this machine. */
+
+import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { counted } from "../../program/text/output.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import { type Manifest, type Namespace, totalsOf } from "./backup-files.ts";
 import { BackupOutput } from "./backup-output.ts";

@@ -1,10 +1,12 @@
 /** Checks a cluster backup against its checksums and its manifest, and describes it. */
+
+import { counted } from "../../core/base/counted.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import { type BackupEntry, valueBytesOfEntry } from "../../core/records/backup-entry.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { counted, humanBytes, isoTime, table, terminalName } from "../../program/text/output.ts";
+import { humanBytes, isoTime, table, terminalName } from "../../program/text/output.ts";
 import { placementText } from "../../program/text/placement.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import {
@@ -130,7 +132,7 @@ async function checkRecords(
   for (const { namespace, keys: want } of manifest.namespaces) {
     const found = keysOf.get(namespace.id) ?? 0;
     if (found !== want)
-      throw damaged(directory, `${namespace.name} has ${found} of its ${want} keys`);
+      throw damaged(directory, `${namespace.name} has ${found} of its ${counted(want, "key")}`);
   }
 }
 

@@ -1,7 +1,9 @@
 /** Adds one restore point to a repository. */
+
+import { counted } from "../../core/base/counted.ts";
 import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
 import { CliError } from "../../program/platform/errors.ts";
-import { counted, isoTime } from "../../program/text/output.ts";
+import { isoTime } from "../../program/text/output.ts";
 import { type Progress, startProgress } from "../../program/text/progress.ts";
 import { type Namespace, withGaps } from "../cluster/backup-files.ts";
 import type { Catalog, Session } from "../cluster/backup-session.ts";

@@ -1,13 +1,14 @@
 /** `gyre backup --cluster REPOSITORY`: adds a restore point, once or on a schedule, and applies the retention. */
 
 import { hideTokens } from "../../core/access/access-token.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkDestination } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { watchForStop } from "../../program/remote/bulk-command.ts";
 import { explainClientError } from "../../program/remote/client-errors.ts";
 import { parseDuration } from "../../program/text/duration.ts";
-import { counted, humanBytes, isoTime, printJson } from "../../program/text/output.ts";
+import { humanBytes, isoTime, printJson } from "../../program/text/output.ts";
 import { hasFile, MANIFEST_FILE, STATE_FILE } from "../cluster/backup-files.ts";
 import { inSession, type SessionFlags } from "../cluster/backup-session.ts";
 import { reportSuccess } from "../cluster/complete-reads.ts";

@@ -1,10 +1,10 @@
 /** Reads a chain of restore points as one backup: newest first, and each key only from the newest point that has it. */
 import { utf8Decode } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { isDeletion } from "../../core/records/backup-entry.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { concatChunks } from "../../program/platform/read-at-most.ts";
-import { counted } from "../../program/text/output.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import {
   type Manifest,

@@ -1,6 +1,7 @@
 /** `gyre verify REPOSITORY`: reads every part of all restore points, or of those that one point needs. */
+
+import { counted } from "../../core/base/counted.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { counted } from "../../program/text/output.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import { readIdentities, WrongIdentityError } from "../repository/part-codec.ts";
 import { type Part, type Point, partsOf } from "../repository/point.ts";

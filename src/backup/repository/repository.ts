@@ -2,6 +2,7 @@
 
 import { z } from "zod";
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import { CliError, EXIT } from "../../program/platform/errors.ts";
@@ -309,8 +310,9 @@ export function faultyPartIn(
       const path = partPath(point.generation, part);
       const facts = present.get(part.name);
       if (facts === undefined) return `${path} is missing`;
-      if ((facts.bytes ?? part.bytes) === part.bytes) continue;
-      return `${path} is altered: it has ${facts.bytes} bytes instead of ${part.bytes}`;
+      const bytes = facts.bytes ?? part.bytes;
+      if (bytes === part.bytes) continue;
+      return `${path} is altered: it has ${counted(bytes, "byte")} instead of ${part.bytes}`;
     }
   }
   return undefined;

@@ -3,9 +3,10 @@
  * its owners do not prove by stamp and hash is read back.
  */
 import { bytesToHex, equalBytes } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
 import { CliError } from "../../program/platform/errors.ts";
-import { counted, terminalName } from "../../program/text/output.ts";
+import { terminalName } from "../../program/text/output.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import type { Totals } from "../cluster/backup-files.ts";
 import type { Session } from "../cluster/backup-session.ts";

@@ -1,10 +1,10 @@
 /** `gyre restore DIR --url URL`: loads a cluster backup, or one of its namespaces, into a running cluster. */
 
 import { GyreError } from "../../client/contract/errors.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { jsonOf } from "../../program/remote/connection.ts";
-import { counted } from "../../program/text/output.ts";
 import { warnOfTransactions } from "../../program/text/transactions-warning.ts";
 import type { Namespace } from "../cluster/backup-files.ts";
 import {

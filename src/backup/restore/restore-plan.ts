@@ -1,10 +1,10 @@
 /** Decides where each namespace of a backup goes, and under which placement policy, before anything is written. */
 
+import { counted } from "../../core/base/counted.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { isSameKind, kindText } from "../../core/layout/namespace-kind.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
-import { counted } from "../../program/text/output.ts";
 import { type Placement, parsePlacement, placementText } from "../../program/text/placement.ts";
 import type { Manifest, Namespace } from "../cluster/backup-files.ts";
 import type { Catalog } from "../cluster/backup-session.ts";
@@ -125,7 +125,7 @@ function whyNotMet(
   }
   if (!("n" in was)) return whyNotInRegions(was, target, (copies) => copies);
   if (isDefault || machineRegions(target).length >= was.n) return null;
-  return `it had ${was.n} copies, and this cluster has ${machinesText(machineRegions(target).length, target)}`;
+  return `it had ${counted(was.n, "copy", "copies")}, and this cluster has ${machinesText(machineRegions(target).length, target)}`;
 }
 
 function whyNotAsMapped(

@@ -1,7 +1,8 @@
 /** Opens the restore point that `gyre restore REPOSITORY` is to load. It writes nothing to the repository. */
 
+import { counted } from "../../core/base/counted.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { counted, isoTime } from "../../program/text/output.ts";
+import { isoTime } from "../../program/text/output.ts";
 import { sumOfText } from "../cluster/backup-files.ts";
 import type { Backup } from "../cluster/verify-backup.ts";
 import {

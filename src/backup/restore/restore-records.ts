@@ -1,7 +1,7 @@
 /** Sends the records of a backup to a cluster, several requests at a time. */
 
+import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../../program/platform/errors.ts";
-import { counted } from "../../program/text/output.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import { CHECKPOINT_INTERVAL_MS, type Session } from "../cluster/backup-session.ts";
 import type { Backup } from "../cluster/verify-backup.ts";

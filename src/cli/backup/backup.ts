@@ -6,6 +6,7 @@ import { backupPoints } from "../../backup/points/backup-points.ts";
 import { REPOSITORY_FILE } from "../../backup/repository/point.ts";
 import { isS3 } from "../../backup/repository/s3-address.ts";
 import { BACKUP_INTERVAL_MAX_MS } from "../../core/base/backup-age.ts";
+import { counted } from "../../core/base/counted.ts";
 import type { Manifest } from "../../offline/data-tools.ts";
 import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import {
@@ -15,7 +16,7 @@ import {
 } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { parseDuration } from "../../program/text/duration.ts";
-import { counted, humanBytes, printJson } from "../../program/text/output.ts";
+import { humanBytes, printJson } from "../../program/text/output.ts";
 import { booleanFlag, type ParsedArgs, refuseFlags, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";

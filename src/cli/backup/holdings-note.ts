@@ -1,6 +1,6 @@
+import { counted } from "../../core/base/counted.ts";
 import type { Manifest } from "../../offline/data-tools.ts";
 import type { MachineSummary } from "../../offline/machine-tools.ts";
-import { counted } from "../../program/text/output.ts";
 
 export function isOfMachine(manifest: Manifest): manifest is MachineSummary {
   return "members" in manifest;
@@ -31,7 +31,7 @@ function noteOfNode({ holdings }: Manifest): string {
   if (holdings === undefined) return "";
   const { layoutVersion, isRebalancing, members, shards, held, incomplete } = holdings;
   const lines = [
-    `It holds ${held.count} of ${shards} shards, as of layout version ${layoutVersion} with ${counted(members.length, "storage node")}.`,
+    `It holds ${held.count} of ${counted(shards, "shard")}, as of layout version ${layoutVersion} with ${counted(members.length, "storage node")}.`,
   ];
   if (incomplete.count > 0) {
     lines.push(

@@ -1,9 +1,10 @@
 import { type PruneReport, parseKeep, pruneRepository } from "../../backup/points/prune.ts";
 import { isS3 } from "../../backup/repository/s3-address.ts";
+import { counted } from "../../core/base/counted.ts";
 import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkPath } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { counted, humanBytes, isoTime, printJson, table } from "../../program/text/output.ts";
+import { humanBytes, isoTime, printJson, table } from "../../program/text/output.ts";
 import type { ParsedArgs } from "../kit/arguments.ts";
 import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";

@@ -6,9 +6,10 @@ import type { Checked } from "../../backup/restore/restore-check.ts";
 import type { Restored } from "../../backup/restore/restore-cluster.ts";
 import { machineRegions, machinesText, type Planned } from "../../backup/restore/restore-plan.ts";
 import { describeTokens, type ListedToken } from "../../backup/restore/restore-tokens.ts";
+import { counted } from "../../core/base/counted.ts";
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { counted, humanBytes, printJson, table, terminalName } from "../../program/text/output.ts";
+import { humanBytes, printJson, table, terminalName } from "../../program/text/output.ts";
 import { placementText } from "../../program/text/placement.ts";
 import { clusterTransactionsNote } from "./transactions-note.ts";
 

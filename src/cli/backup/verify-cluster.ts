@@ -8,9 +8,10 @@ import {
 } from "../../backup/cluster/verify-backup.ts";
 import type { ChoiceFlags } from "../../backup/points/choose-point.ts";
 import { checkRepository, type Verified } from "../../backup/points/verify-points.ts";
+import { counted } from "../../core/base/counted.ts";
 import { EXIT, type ExitCode } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { counted, humanBytes, printJson, terminalName } from "../../program/text/output.ts";
+import { humanBytes, printJson, terminalName } from "../../program/text/output.ts";
 
 /** `gyre verify DIR`. */
 export async function verifyBackup(

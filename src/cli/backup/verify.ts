@@ -1,6 +1,7 @@
 import { isClusterBackup } from "../../backup/cluster/backup-files.ts";
 import { isRepository } from "../../backup/points/choose-point.ts";
 import { isS3 } from "../../backup/repository/s3-address.ts";
+import { counted } from "../../core/base/counted.ts";
 import {
   type DataWorld,
   type DirectoryReport,
@@ -15,7 +16,6 @@ import { checkPath, refuseClusterDirectory } from "../../program/platform/paths.
 import type { Platform } from "../../program/platform/platform.ts";
 import {
   bootsText,
-  counted,
   humanBytes,
   isoTime,
   printJson,

@@ -1,6 +1,7 @@
 /** Writes a workload's records before it runs. This is not measured, so it uses batches and retries. */
 import type { BatchResult, GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
+import { counted } from "../../core/base/counted.ts";
 import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import { CliError, EXIT } from "../../program/platform/errors.ts";
 import { createBackoff, isTransient } from "../../program/remote/backoff.ts";
@@ -30,13 +31,13 @@ export async function loadRecords(run: Run, client: GyreClient): Promise<void> {
       next = Math.min(records, next + items);
       const keys = Array.from({ length: next - first }, (_, i) => keyOf(first + i));
       if (await putAll(run, client, throttle, keys, isOver)) done += keys.length;
-      progress.update(done, `${done} of ${records} records`);
+      progress.update(done, `${done} of ${counted(records, "record")}`);
     }
   };
   await Promise.all(
     Array.from({ length: BATCHES_IN_FLIGHT }, () => send().catch((error) => errors.push(error))),
   );
-  await progress.end(`${done} of ${records} records`);
+  await progress.end(`${done} of ${counted(records, "record")}`);
   if (errors.length > 0) throw errors[0];
 }
 

@@ -1,7 +1,8 @@
 /** The result of a benchmark: the document of `--json`, and the same as text. */
 
+import { counted } from "../../core/base/counted.ts";
 import type { NamespaceView } from "../../program/remote/views.ts";
-import { counted, humanBytes, table, terminalName } from "../../program/text/output.ts";
+import { humanBytes, table, terminalName } from "../../program/text/output.ts";
 import { policyText } from "../operate/namespace-settings.ts";
 import type { Bin } from "./histogram.ts";
 import type { BenchTally, Failure, Measured, Pace } from "./measure.ts";

@@ -1,11 +1,12 @@
 /** `gyre cluster can-stop`: says whether the cluster can do without a node or machine. It changes nothing. */
 
 import type { GyreClient } from "../../client/client.ts";
+import { counted } from "../../core/base/counted.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { type ConnectionFlags, connect, urlsOf } from "../../program/remote/connection.ts";
 import type { ClusterView } from "../../program/remote/views.ts";
-import { counted, printJson, terminalName } from "../../program/text/output.ts";
+import { printJson, terminalName } from "../../program/text/output.ts";
 import { booleanFlag, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, JSON_ARG } from "../kit/flags.ts";

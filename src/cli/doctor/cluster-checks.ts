@@ -1,11 +1,12 @@
 /** The checks of the cluster as a whole. */
 
+import { counted } from "../../core/base/counted.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import { versionText } from "../../core/text/version-text.ts";
 import { NO_EXPIRY_MS } from "../../env/peer-tls-status.ts";
 import { versionOf } from "../../program/remote/views.ts";
 import { formatDuration } from "../../program/text/duration.ts";
-import { counted, isoTime } from "../../program/text/output.ts";
+import { isoTime } from "../../program/text/output.ts";
 import { nameOf } from "../kit/links.ts";
 import { groupByServer } from "../kit/machines.ts";
 import { outdatedNotes } from "../kit/outdated.ts";
@@ -66,7 +67,7 @@ function formation({ cluster: { layout }, members }: Examined): Finding | null {
     problem:
       layout.version === 0
         ? "This node has not joined a cluster, and serves nothing"
-        : `The cluster accepts no data yet: ${joined} of ${layout.expect} storage nodes have joined`,
+        : `The cluster accepts no data yet: ${joined} of ${counted(layout.expect, "storage node")} ${joined === 1 ? "has" : "have"} joined`,
     advice: "Read the newest error in each node's log. All but the first node need:",
     command: `gyre serve --cluster-secret-file FILE --join ${shellWord(members[0]?.peerUrl ?? "PEER_URL")} ...`,
   };

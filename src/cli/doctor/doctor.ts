@@ -1,12 +1,13 @@
 /** `gyre doctor`: reads the state of a running cluster, and prints what is wrong or risky. It changes nothing. */
 
 import { backupAgeMaxMs } from "../../core/base/backup-age.ts";
+import { counted } from "../../core/base/counted.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { observe } from "../../program/remote/admin-key.ts";
 import { commandLineFor } from "../../program/remote/command-line.ts";
 import { givenToken } from "../../program/remote/connection.ts";
 import { parseDuration } from "../../program/text/duration.ts";
-import { counted, printJson, terminalName } from "../../program/text/output.ts";
+import { printJson, terminalName } from "../../program/text/output.ts";
 import { valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG, OBSERVER_ARGS } from "../kit/flags.ts";

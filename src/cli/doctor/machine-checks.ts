@@ -2,10 +2,10 @@
 
 import { hostSource } from "../../config/host-names.ts";
 import { isLoopback } from "../../config/loopback.ts";
+import { counted } from "../../core/base/counted.ts";
 import { sharedHosts, sharedHostText } from "../../core/layout/shared-hosts.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import type { NodeView } from "../../program/remote/views.ts";
-import { counted } from "../../program/text/output.ts";
 import {
   countMachines,
   nodesByLabel,
@@ -58,7 +58,7 @@ export function majorityOfVoters(
   const all = ring?.voters?.map((index) => ring.nodes[index]) ?? [];
   const held = nodes.filter(({ id }) => all.includes(id)).length;
   if (2 * held <= all.length) return null;
-  return all.length === 1 ? "the only voter" : `${held} of the ${all.length} voters`;
+  return all.length === 1 ? "the only voter" : `${held} of the ${counted(all.length, "voter")}`;
 }
 
 function storageOf({ members }: Examined): NodeView[] {

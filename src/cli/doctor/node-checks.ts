@@ -1,9 +1,10 @@
 /** The checks of one member, from what it gossips about itself. */
 
+import { counted } from "../../core/base/counted.ts";
 import { replicationFactor } from "../../core/layout/layout.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import type { NodeView } from "../../program/remote/views.ts";
-import { counted, humanBytes, isoTime } from "../../program/text/output.ts";
+import { humanBytes, isoTime } from "../../program/text/output.ts";
 import { ADDRESS_TAKEN, cutPeers, cutText, dropsLarge, nameOf } from "../kit/links.ts";
 import { downMachines, groupByServer, supervisorOf } from "../kit/machines.ts";
 import { type Examined, type Finding, some } from "./finding.ts";

@@ -3,10 +3,10 @@
  * with it.
  */
 
+import { counted } from "../../core/base/counted.ts";
 import { type PlacementPolicy, replicationFactor } from "../../core/layout/layout.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import type { NodeView } from "../../program/remote/views.ts";
-import { counted } from "../../program/text/output.ts";
 import { countMachines, machineKey } from "../kit/machines.ts";
 import { type ClusterState, type Examined, type Finding, some } from "./finding.ts";
 
@@ -121,7 +121,7 @@ function fewMachines({ members }: Examined, policy: Policy, copies: number): Fin
   return {
     check: "copies",
     severity: "warning",
-    problem: `Keys in ${policy.namespaces} have ${copies} of their ${wanted} copies, because a machine holds only one`,
+    problem: `Keys in ${policy.namespaces} have ${copies} of their ${counted(wanted, "copy", "copies")}, because a machine holds only one`,
     advice: "Add machines, until there is one for each copy:",
     command: joinCommand(storage, "--zone ZONE"),
   };
@@ -181,7 +181,7 @@ function zonesRemedy(
   const zoneCount = countZones(inRegion(storage));
   if (zoneCount < copies) {
     return {
-      advice: `Region ${region} holds up to ${copies} copies of a key in ${counted(zoneCount, "zone")}. Add a node in another zone there:`,
+      advice: `Region ${region} holds up to ${counted(copies, "copy", "copies")} of a key in ${counted(zoneCount, "zone")}. Add a node in another zone there:`,
       command: joinCommand(storage, `--region ${region} --zone ZONE`),
     };
   }

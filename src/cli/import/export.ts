@@ -1,8 +1,9 @@
+import { counted } from "../../core/base/counted.ts";
 import { type Exported, exportKeys } from "../../import/export/export-keys.ts";
 import type { BulkFormat } from "../../import/formats/bulk-item.ts";
 import { EXIT, type ExitCode } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { counted, humanBytes, printJson } from "../../program/text/output.ts";
+import { humanBytes, printJson } from "../../program/text/output.ts";
 import { booleanFlag, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, CONSISTENCY_ARG, RETRY_ARG } from "../kit/flags.ts";

@@ -1,11 +1,12 @@
 /** What `gyre import` prints at its end. */
 
+import { counted } from "../../core/base/counted.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import { type ImportSummary, note } from "../../import/load/import-report.ts";
 import type { FaultCause } from "../../import/load/import-run.ts";
 import type { NoteTally, SourceNotes } from "../../import/sources/source-notes.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { counted, humanBytes, printJson, terminalName } from "../../program/text/output.ts";
+import { humanBytes, printJson, terminalName } from "../../program/text/output.ts";
 
 export async function summarize(
   platform: Platform,

@@ -1,13 +1,14 @@
 import type { GyreClient } from "../../client/client.ts";
 import type { ConsistencyName } from "../../client/contract/types.ts";
 import { deleteKeys, retryOn, withRetry } from "../../client/operations/deletion.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { boundedPagesOf } from "../../program/remote/bounded-pages.ts";
 import { findTargetAndLimit } from "../../program/remote/bulk-target.ts";
 import { connect, namespaceOf, timeOf } from "../../program/remote/connection.ts";
 import { guardAndPace, type PacedGuard } from "../../program/remote/target-guard.ts";
-import { counted, printJson } from "../../program/text/output.ts";
+import { printJson } from "../../program/text/output.ts";
 import { booleanFlag, type ParsedArgs, valueFlag, variadicOperand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { withSession } from "../kit/session.ts";

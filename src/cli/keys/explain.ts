@@ -1,17 +1,11 @@
 import { keyTarget } from "../../client/contract/wire.ts";
 import { TERM_STEPS } from "../../core/atomic/columns.ts";
+import { counted } from "../../core/base/counted.ts";
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { EXIT } from "../../program/platform/errors.ts";
 import { connect, getJson, namespaceOf } from "../../program/remote/connection.ts";
-import {
-  counted,
-  humanBytes,
-  isoTime,
-  printJson,
-  table,
-  terminalName,
-} from "../../program/text/output.ts";
+import { humanBytes, isoTime, printJson, table, terminalName } from "../../program/text/output.ts";
 import { operand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, JSON_ARG } from "../kit/flags.ts";
@@ -114,7 +108,7 @@ function atomicRow(owner: OwnerView): string[] {
 /** Summarizes what the replicas hold and whether they agree. */
 function verdict({ owners }: ExplainView): string {
   const responses = owners.flatMap(({ siblings }) => (siblings === null ? [] : [siblings]));
-  const responded = `${responses.length} of ${owners.length} replicas responded`;
+  const responded = `${responses.length} of ${counted(owners.length, "replica")} responded`;
   const [first] = responses;
   if (first === undefined) return responded;
   const states = new Set(responses.map((siblings) => siblings.map(({ dot }) => dot).join()));
@@ -134,5 +128,5 @@ function contents(siblings: readonly SiblingView[]): string {
   const values = siblings.filter(({ deleted }) => !deleted).length;
   if (siblings.length === 0) return "no such key";
   if (values === 0) return "deleted";
-  return values === 1 ? "one value" : `${values} concurrent values`;
+  return values === 1 ? "one value" : counted(values, "concurrent value");
 }

@@ -2,6 +2,7 @@ import type { GyreClient } from "../../client/client.ts";
 import type { GetResult, GyreValue } from "../../client/contract/types.ts";
 import { toBase64 } from "../../client/contract/wire.ts";
 import { readGetResponse } from "../../client/encoding/responses.ts";
+import { counted } from "../../core/base/counted.ts";
 import { STALE_SECONDS_MAX } from "../../core/base/limits.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
@@ -80,7 +81,7 @@ async function printValue(platform: Platform, key: string, result: GetResult): P
       throw new CliError(`There is no key ${JSON.stringify(key)}`);
     case "siblings":
       throw new CliError(
-        `The key ${JSON.stringify(key)} has ${result.values.length} concurrent values: show them all with --json, or ` +
+        `The key ${JSON.stringify(key)} has ${counted(result.values.length, "concurrent value")}: show them all with --json, or ` +
           "pick one with --conflict latest",
       );
   }

@@ -2,6 +2,7 @@ import type { WatchEvent } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { unlessAborted } from "../../client/transport/signals.ts";
 import { WATCH_KEYS_MAX } from "../../client/watch/several-keys.ts";
+import { counted } from "../../core/base/counted.ts";
 import { WATCH_BEAT_SECONDS_DEFAULT, WATCH_BEAT_SECONDS_MAX } from "../../core/base/limits.ts";
 import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
 import { checkPath } from "../../program/platform/paths.ts";
@@ -73,7 +74,7 @@ function checkFlags(args: Args): void {
   if (args.key.includes("")) throw usageError("The KEY is empty: omit it to watch all keys");
   if (args.key.length > WATCH_KEYS_MAX)
     throw usageError(
-      `Cannot watch ${args.key.length} keys: name up to ${WATCH_KEYS_MAX}, or use --prefix`,
+      `Cannot watch ${counted(args.key.length, "key")}: name up to ${WATCH_KEYS_MAX}, or use --prefix`,
     );
   if (args.key.length > 0) refuseFlags(args, ["prefix"], "cannot be combined with a KEY");
   if (args.resume !== undefined)

@@ -4,6 +4,7 @@ import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import type { WriteOptions, WriteResult } from "../../client/contract/types.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { explainClientError } from "../../program/remote/client-errors.ts";
@@ -77,5 +78,5 @@ export function isIndeterminate(error: unknown): boolean {
 }
 
 export function siblingsNote(siblings: number): string {
-  return `The key now has ${siblings} concurrent values; to replace them, put with the --context from get --json\n`;
+  return `The key now has ${counted(siblings, "concurrent value")}; to replace them, put with the --context from get --json\n`;
 }

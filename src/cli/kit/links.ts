@@ -1,7 +1,7 @@
 /** Words for cut links and taken addresses, which several commands show. */
 
+import { counted } from "../../core/base/counted.ts";
 import type { NodeView } from "../../program/remote/views.ts";
-import { counted } from "../../program/text/output.ts";
 
 /** Said of a member with `isAddressTaken`. */
 export const ADDRESS_TAKEN =

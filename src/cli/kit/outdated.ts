@@ -1,7 +1,8 @@
 /** Describes the nodes that run on an outdated database, for `status`, `doctor` and `cluster accept-gaps`. */
+
+import { counted } from "../../core/base/counted.ts";
 import { outdatedAdvice } from "../../core/text/outdated-advice.ts";
 import type { NodeView } from "../../program/remote/views.ts";
-import { counted } from "../../program/text/output.ts";
 import { nameOf } from "./links.ts";
 
 export interface OutdatedNote {

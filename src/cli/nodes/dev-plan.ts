@@ -1,6 +1,7 @@
 /** Computes which nodes `gyre dev` starts, from its flags and the settings of an earlier run. */
 import { z } from "zod";
 import { CORES_MAX } from "../../config/config-cores.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import type { RuntimeName } from "../../program/platform/platform.ts";
 import { parseCount } from "../../program/remote/connection.ts";
@@ -218,7 +219,7 @@ function refuseOtherShape(directory: string, asked: DevSettings, earlier: DevSet
   if (asked.nodes === earlier.nodes && asked.regions.join() === earlier.regions.join()) return;
   const gone = earlier.gone?.length ?? 0;
   throw usageError(
-    `The cluster in ${directory} has ${earlier.nodes - gone} nodes in ${earlier.regions.join(",")}, not ${asked.nodes - gone} in ` +
+    `The cluster in ${directory} has ${counted(earlier.nodes - gone, "node")} in ${earlier.regions.join(",")}, not ${asked.nodes - gone} in ` +
       `${asked.regions.join(",")}; leave out --nodes and --regions, or choose another directory with --data. ` +
       "To add a node to the running cluster, use gyre dev --add",
   );

@@ -1,9 +1,9 @@
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkPath, warnOfNodeDirectory } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import type { ClusterView } from "../../program/remote/views.ts";
-import { counted } from "../../program/text/output.ts";
 import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { addNode } from "./dev-add.ts";

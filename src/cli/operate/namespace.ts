@@ -11,6 +11,7 @@ import {
   type Permit,
   permitOf,
 } from "../../core/access/permit.ts";
+import { counted } from "../../core/base/counted.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
@@ -21,7 +22,7 @@ import { commandLineFor } from "../../program/remote/command-line.ts";
 import { connect, getJson, putJson } from "../../program/remote/connection.ts";
 import { guardTarget } from "../../program/remote/target-guard.ts";
 import type { ClusterUsageView, NamespaceView } from "../../program/remote/views.ts";
-import { counted, printJson, WIDTH_MAX } from "../../program/text/output.ts";
+import { printJson, WIDTH_MAX } from "../../program/text/output.ts";
 import { booleanFlag, operand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";

@@ -1,5 +1,6 @@
 /** The table of nodes in `gyre status`. The members of a supervisor share a row while nothing tells them apart. */
 
+import { counted } from "../../core/base/counted.ts";
 import { idPrefix, ownAddress } from "../../core/text/node-names.ts";
 import { type ClusterView, type NodeView, versionOf } from "../../program/remote/views.ts";
 import { bootsText, humanBytes, table } from "../../program/text/output.ts";
@@ -56,7 +57,10 @@ export function nodeTable(cluster: ClusterView, listsMembers: boolean): string {
     { title: "BOOTS", text: (row) => bootsText(Math.max(...row.map((node) => node.incarnation))) },
     { title: "KEYS", text: (row) => String(row.reduce((sum, node) => sum + node.keys, 0)) },
     { title: "BYTES", text: (row) => humanBytes(row.reduce((sum, node) => sum + node.bytes, 0)) },
-    { title: "ID", text: (row) => (row.length > 1 ? `${row.length} nodes` : idPrefix(row[0].id)) },
+    {
+      title: "ID",
+      text: (row) => (row.length > 1 ? counted(row.length, "node") : idPrefix(row[0].id)),
+    },
     { title: "VERSION", text: ([node]) => versionOf(cluster, node) },
   ];
   const shown = columns.filter(({ isShown = true }) => isShown);

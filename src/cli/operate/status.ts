@@ -1,5 +1,6 @@
 import type { GyreClient } from "../../client/client.ts";
 import { errorOf } from "../../client/transport/failures.ts";
+import { counted } from "../../core/base/counted.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";
 import { sharedHosts, sharedHostText } from "../../core/layout/shared-hosts.ts";
 import { ownAddress } from "../../core/text/node-names.ts";
@@ -10,13 +11,7 @@ import { explainClientError } from "../../program/remote/client-errors.ts";
 import { getJson, jsonOf, sendGet, urlsOf } from "../../program/remote/connection.ts";
 import type { ClusterView, NamespaceView, NodeView } from "../../program/remote/views.ts";
 import { formatDuration } from "../../program/text/duration.ts";
-import {
-  counted,
-  humanBytes,
-  isoTime,
-  printJson,
-  terminalName,
-} from "../../program/text/output.ts";
+import { humanBytes, isoTime, printJson, terminalName } from "../../program/text/output.ts";
 import { booleanFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG, OBSERVER_ARGS } from "../kit/flags.ts";
@@ -133,7 +128,7 @@ function render(
   const { version, state, formed } = cluster.layout;
   return [
     `Cluster ${cluster.clusterId ?? "(none yet)"} as ${url} sees it`,
-    `${up} of ${nodes.length} nodes up${onMachines} in ${counted(regions, "region")}; layout version ${version}, ` +
+    `${up} of ${counted(nodes.length, "node")} up${onMachines} in ${counted(regions, "region")}; layout version ${version}, ` +
       `${state}${changeNote(state, formed)}`,
     "",
     nodeTable(cluster, listsMembers),

@@ -1,7 +1,8 @@
 /** `gyre quarantine drop`. */
 
+import { counted } from "../../core/base/counted.ts";
 import { EXIT } from "../../program/platform/errors.ts";
-import { counted, printJson } from "../../program/text/output.ts";
+import { printJson } from "../../program/text/output.ts";
 import { booleanFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG } from "../kit/flags.ts";

@@ -1,9 +1,10 @@
 /** `gyre quarantine list`. The operator's guide is docs/operations/backup.md#quarantine. */
 
 import { base64Decode } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { EXIT } from "../../program/platform/errors.ts";
 import { parseCount } from "../../program/remote/connection.ts";
-import { counted, humanBytes, isoTime, table, textOrUndefined } from "../../program/text/output.ts";
+import { humanBytes, isoTime, table, textOrUndefined } from "../../program/text/output.ts";
 import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import type { MemberQuarantine, Row, RowSibling } from "./member-quarantine.ts";

@@ -1,7 +1,7 @@
 /** `gyre quarantine restore`. */
 
+import { counted } from "../../core/base/counted.ts";
 import { CliError, EXIT } from "../../program/platform/errors.ts";
-import { counted } from "../../program/text/output.ts";
 import { booleanFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { forEachConcurrently } from "../kit/reach-members.ts";

@@ -1,6 +1,7 @@
 /** Turns the arguments that the quarantine's commands share into the members to ask and the rows to act on. */
 
 import type { GyreClient } from "../../client/client.ts";
+import { counted } from "../../core/base/counted.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
@@ -133,6 +134,6 @@ function nodesOf({ nodes }: ClusterView, wanted: string | undefined): NodeView[]
   const found = nodes.filter(({ id }) => wanted !== "" && id.startsWith(wanted));
   if (found.length === 1) return found;
   throw usageError(
-    `Cannot use --node ${JSON.stringify(wanted)}: it matches ${found.length} nodes, want the id of one, as \`gyre status\` shows it`,
+    `Cannot use --node ${JSON.stringify(wanted)}: it matches ${counted(found.length, "node")}, want the id of one, as \`gyre status\` shows it`,
   );
 }

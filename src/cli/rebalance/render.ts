@@ -1,9 +1,10 @@
 /** Renders rebalance plans and progress for people. */
 
+import { counted } from "../../core/base/counted.ts";
 import { describeNode, idPrefix, ownAddress } from "../../core/text/node-names.ts";
 import type { CommandLine } from "../../program/remote/command-line.ts";
 import type { ChangeView } from "../../program/remote/views.ts";
-import { counted, humanBytes, table } from "../../program/text/output.ts";
+import { humanBytes, table } from "../../program/text/output.ts";
 import { placementText } from "../../program/text/placement.ts";
 import type { MemberView, PlanView } from "./requests.ts";
 

@@ -1,6 +1,7 @@
 /** Waits for a rebalance to end, and shows its progress. */
 
 import type { GyreClient } from "../../client/client.ts";
+import { counted } from "../../core/base/counted.ts";
 import { idPrefix } from "../../core/text/node-names.ts";
 import { sleep } from "../../env/worker.ts";
 import { CliError, EXIT } from "../../program/platform/errors.ts";
@@ -10,7 +11,7 @@ import { explainClientError } from "../../program/remote/client-errors.ts";
 import { type ConnectionFlags, connect, urlsOf } from "../../program/remote/connection.ts";
 import { guardCluster } from "../../program/remote/target-guard.ts";
 import type { ChangeView } from "../../program/remote/views.ts";
-import { counted, humanBytes } from "../../program/text/output.ts";
+import { humanBytes } from "../../program/text/output.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import { durationText, isBlocked, shareDone, sumOf, waitNote } from "./render.ts";
 import { type MemberView, readChange } from "./requests.ts";

@@ -46,7 +46,7 @@ export class RuntimeLimit {
     const watchesMax = Math.max(this.#max - KEPT_FOR_QUEUES, Math.floor(this.#max / 2));
     if (this.#watches >= watchesMax)
       throw new RangeError(
-        `Cannot open another watch: ${this.#watches} are open, and Bun allows a process only ${this.#max} requests. Watch a common prefix, or start Bun with a higher ${VARIABLE}`,
+        `Cannot open another watch: this process has ${this.#watches} open, and Bun limits its requests to ${this.#max}. Watch a common prefix, or start Bun with a higher ${VARIABLE}`,
       );
     this.#watches++;
     let isOpen = true;

@@ -269,7 +269,7 @@ class Mirror implements GyreMirror {
     if (entry === before) return;
     this.#incomingBytes += (entry?.bytes ?? 0) - (before?.bytes ?? 0);
     if (this.#incomingBytes > this.#maxBytes) {
-      const detail = `needs more than ${this.#maxBytes} bytes: narrow the prefix, or raise maxBytes`;
+      const detail = `exceeds its maxBytes of ${this.#maxBytes}: narrow the prefix, or raise maxBytes`;
       throw this.#error("full", detail);
     }
     if (entry) this.#incoming.set(key, entry);

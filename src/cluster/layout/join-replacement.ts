@@ -1,4 +1,6 @@
 /** `--replace`: does what `gyre cluster replace` does, but only for members that are down, and never accepts a loss. */
+
+import { counted } from "../../core/base/counted.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
 import { machineOf, usesMachines } from "../../core/layout/machines.ts";
 import { asSingleNode } from "../../core/layout/stripes.ts";
@@ -53,7 +55,7 @@ export function replacement(
   if (next.status !== "next") return "reason" in next ? next.reason : "nothing to change";
   const lost = lostShards(next.document).length;
   if (lost === 0) return next.document;
-  return `acknowledged writes of ${lost} shards may be gone. To accept that: ${command} --accept-loss`;
+  return `acknowledged writes of ${counted(lost, "shard")} may be gone. To accept that: ${command} --accept-loss`;
 }
 
 /** A single node replaces one member. A supervisor replaces a machine, whichever of its members `name` matches. */

@@ -4,6 +4,7 @@
  */
 import { decode, encode } from "@msgpack/msgpack";
 import { bytesToHex, equalBytes } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import {
   type NamespaceId,
   type NodeId,
@@ -277,7 +278,7 @@ function readDocument(fields: WireFields): LayoutDocument {
     throw badField("layout.assignments", "one for each policy");
   }
   if (assignments.some(({ length }) => length !== document.partitions)) {
-    throw badField("layout.assignment", `${document.partitions} lists of owners`);
+    throw badField("layout.assignment", `${counted(document.partitions, "list")} of owners`);
   }
   const { change, relabelling, regrouping } = tailStruct(node).decode(fields.slice(FIELDS));
   if (format === FORMAT_WITH_CHANGE && change === null)

@@ -2,6 +2,8 @@
  * The members of a supervisor (`--cores`) join together, and the members that their machine already has take their new
  * weights in the same change. So the machine's share of the data stays the same, and each shard moves once.
  */
+
+import { counted } from "../../core/base/counted.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
 import { membersByMachine, usesMachines } from "../../core/layout/machines.ts";
@@ -38,7 +40,7 @@ export function otherMembersWait(
   const missing = missingStripes(newcomer.cores, withSupervisorOf(newcomer, present));
   if (missing.length === 0) return null;
   return (
-    `The ${newcomer.cores} members of machine ${newcomer.machine} join together, and these are missing: ` +
+    `The ${counted(newcomer.cores, "member")} of machine ${newcomer.machine} join together, and these are missing: ` +
     `${missing.join(", ")}. If this lasts, see that machine's log, and open the peer ports of all its members`
   );
 }

@@ -1,6 +1,7 @@
 /** Gets the voters to decide operators' orders. A node that is not a voter forwards the order to one. */
 
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import type { MembersChange } from "../../core/layout/layout-rules.ts";
@@ -205,7 +206,7 @@ function lossOf(shards: readonly LostShard[]): string {
     .map((shard) => `${shard.policy}/${shard.partition}`);
   const more = shards.length > names.length ? ", ..." : "";
   return (
-    `Too many owners of ${shards.length} shards are lost: writes that only they acknowledged would be gone. ` +
+    `Too many owners of ${counted(shards.length, "shard")} are lost: writes that only they acknowledged would be gone. ` +
     `Bring one back, or accept the loss. The shards, by policy and partition: ${names.join(", ")}${more}`
   );
 }

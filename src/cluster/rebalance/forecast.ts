@@ -1,5 +1,6 @@
 /** Predicts an order's effect for the operator: which shards move where, and any warnings. */
 
+import { counted } from "../../core/base/counted.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { COPY_ROW_BYTES } from "../../core/base/limits.ts";
 import { partitionKeyRuleOf } from "../../core/base/partition-key.ts";
@@ -181,7 +182,7 @@ function lossWarning(current: LayoutDocument, next: LayoutDocument): readonly st
   const { lost, empty } = shardsWrittenOff(current, next);
   if (lost === 0) return [];
   return [
-    `${lost} shards have lost too many owners: writes that only they acknowledged are gone. ${empty} of them begin empty`,
+    `${counted(lost, "shard has", "shards have")} lost too many owners: writes that only they acknowledged are gone. ${empty} of them ${empty === 1 ? "begins" : "begin"} empty`,
   ];
 }
 

@@ -272,7 +272,7 @@ function encodeDigits(bytes: Uint8Array, alphabet: Uint8Array, padded: boolean):
 
 function decodeDigits(text: string, digits: number, values: Uint8Array): Uint8Array {
   if (digits % 4 === 1)
-    throw new TypeError(`Cannot decode base64: ${digits} digits is not a valid length`);
+    throw new TypeError(`Cannot decode base64: a length of ${digits} is not valid`);
   const bytes = new Uint8Array(Math.floor((digits * 3) / 4));
   let bits = 0;
   let held = 0;

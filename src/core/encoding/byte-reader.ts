@@ -1,4 +1,5 @@
 import { utf8Decode } from "../base/bytes.ts";
+import { counted } from "../base/counted.ts";
 import { FormatError } from "../base/errors.ts";
 import { type ActorId, internActorId } from "../base/ids.ts";
 
@@ -52,7 +53,7 @@ export class ByteReader {
   bytes(length: number): Uint8Array {
     const end = this.#at + length;
     if (end > this.#bytes.length) {
-      throw new FormatError(`Cannot read ${length} bytes at ${this.#at}: end of data`);
+      throw new FormatError(`Cannot read ${counted(length, "byte")} at ${this.#at}: end of data`);
     }
     const view = this.#bytes.subarray(this.#at, end);
     this.#at = end;
@@ -98,6 +99,6 @@ export class ByteReader {
   /** @throws FormatError unless everything has been read. */
   expectEnd(): void {
     if (this.remaining !== 0)
-      throw new FormatError(`Cannot end reading: ${this.remaining} bytes left over`);
+      throw new FormatError(`Cannot end reading: ${counted(this.remaining, "byte")} left over`);
   }
 }

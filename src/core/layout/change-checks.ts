@@ -3,6 +3,8 @@
  * not satisfy the policy, and owners or voters may share a machine. But every owner must be a storage member, and every
  * shard must have an owner.
  */
+
+import { counted } from "../base/counted.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { COPIES_MAX } from "../base/limits.ts";
 import { own } from "../base/own.ts";
@@ -53,7 +55,7 @@ function checkOwners(document: LayoutDocument): string | null {
   const storage = storageIds(document);
   for (const [name, assignment] of Object.entries(document.assignments)) {
     if (assignment.length !== document.partitions) {
-      return `The assignment of ${name} has ${assignment.length} partitions, not ${document.partitions}`;
+      return `The assignment of ${name} has ${counted(assignment.length, "partition")}, not ${document.partitions}`;
     }
     for (const [partition, owners] of assignment.entries()) {
       const fault = checkSet(storage, owners);
@@ -65,7 +67,8 @@ function checkOwners(document: LayoutDocument): string | null {
 
 function checkSet(storage: ReadonlySet<NodeId>, owners: readonly NodeId[]): string | null {
   if (owners.length === 0) return "it has no owner";
-  if (owners.length > COPIES_MAX) return `it has ${owners.length} owners: at most ${COPIES_MAX}`;
+  if (owners.length > COPIES_MAX)
+    return `it has ${counted(owners.length, "owner")}: at most ${COPIES_MAX}`;
   if (owners.some((owner, at) => owners.indexOf(owner) < at)) return "it has a duplicate owner";
   const stranger = owners.find((owner) => !storage.has(owner));
   return stranger === undefined ? null : `owner ${stranger} is not a storage member`;

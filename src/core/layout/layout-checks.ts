@@ -2,6 +2,8 @@
  * Invariants of every layout document. Voters check them before accepting a document, and all nodes before adopting
  * one, so an invalid document from a faulty or older program does not spread.
  */
+
+import { counted } from "../base/counted.ts";
 import { parseNamespaceName } from "../base/key-rules.ts";
 import {
   MEMBERS_MAX,
@@ -79,7 +81,7 @@ function storageCount(document: LayoutDocument): number {
 function checkMembers(document: LayoutDocument): string | null {
   const { members, removed, formed, expect } = document;
   if (members.length > MEMBERS_MAX)
-    return `There are ${members.length} members: at most ${MEMBERS_MAX}`;
+    return `There are ${counted(members.length, "member")}: at most ${MEMBERS_MAX}`;
   if (!isAscending(members, (member) => member.id)) return "Members must be sorted and unique";
   if (!isAscending(removed, (id) => id)) return "Removed ids must be sorted and unique";
   const gone = new Set(removed);
@@ -112,7 +114,7 @@ function checkVoters(document: LayoutDocument): string | null {
 function checkPolicies(document: LayoutDocument): string | null {
   const entries = Object.entries(document.policies);
   if (entries.length > POLICIES_MAX)
-    return `There are ${entries.length} policies: at most ${POLICIES_MAX}`;
+    return `There are ${counted(entries.length, "policy", "policies")}: at most ${POLICIES_MAX}`;
   if (!Object.hasOwn(document.policies, "default")) return "The default policy is missing";
   for (const [name, policy] of entries) {
     if (!POLICY_NAME.test(name) || name.length > POLICY_NAME_CHARACTERS_MAX) {
@@ -127,7 +129,7 @@ function checkPolicies(document: LayoutDocument): string | null {
 function checkNamespaces(document: LayoutDocument): string | null {
   const { namespaces, nextNamespaceId, policies } = document;
   if (namespaces.length > NAMESPACES_MAX) {
-    return `There are ${namespaces.length} namespaces: at most ${NAMESPACES_MAX}`;
+    return `There are ${counted(namespaces.length, "namespace")}: at most ${NAMESPACES_MAX}`;
   }
   const [first] = namespaces;
   if (first === undefined || first.id !== 1 || first.name !== "default") {
@@ -175,7 +177,7 @@ function checkAssignment(
   const policy = own(document.policies, name);
   if (policy === undefined) return `There is no policy ${name}`;
   if (assignment.length !== document.partitions) {
-    return `The assignment of ${name} has ${assignment.length} partitions, not ${document.partitions}`;
+    return `The assignment of ${name} has ${counted(assignment.length, "partition")}, not ${document.partitions}`;
   }
   const shape = shapeOf(document.members, policy);
   const board = new Board(shape, document.partitions);

@@ -3,6 +3,7 @@
  * that a mistake in this file is not repeated there.
  */
 
+import { counted } from "../base/counted.ts";
 import { type ClusterId, type NodeId, parseNamespaceId } from "../base/ids.ts";
 import { parseNamespaceName } from "../base/key-rules.ts";
 import { MEMBERS_MAX, NAMESPACES_MAX, POLICIES_MAX } from "../base/limits.ts";
@@ -117,7 +118,7 @@ export function* withMembersInSteps(
   if (members.size > MEMBERS_MAX) {
     return {
       status: "invalid",
-      reason: `The cluster would have ${members.size} members: at most ${MEMBERS_MAX}`,
+      reason: `The cluster would have ${counted(members.size, "member")}: at most ${MEMBERS_MAX}`,
     };
   }
   const sorted = withStripes(current.members, {

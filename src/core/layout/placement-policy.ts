@@ -1,4 +1,6 @@
 /** Validation, equality and naming of placement policies. */
+
+import { counted } from "../base/counted.ts";
 import { parseRegionId } from "../base/ids.ts";
 import { COPIES_MAX } from "../base/limits.ts";
 import { type PlacementPolicy, replicationFactor } from "./layout.ts";
@@ -32,7 +34,7 @@ export function checkPolicy(policy: PlacementPolicy): string | null {
   }
   const copies = replicationFactor(policy);
   if (copies > COPIES_MAX)
-    return `A placement policy asks for ${copies} copies: at most ${COPIES_MAX}`;
+    return `A placement policy asks for ${counted(copies, "copy", "copies")}: at most ${COPIES_MAX}`;
   return null;
 }
 

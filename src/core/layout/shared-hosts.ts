@@ -2,6 +2,7 @@
  * Finds hosts that the layout takes for several machines. Two of them can complete a write quorum, as owners or as a
  * fallback, so the loss of such a host can lose an acknowledged write wherever the owners are placed.
  */
+import { counted } from "../base/counted.ts";
 
 export interface OnHost {
   readonly id: string;
@@ -41,7 +42,7 @@ export function sharedHosts<Node extends OnHost>(nodes: readonly Node[]): Shared
 export function sharedHostText({ region, host, nodes, machines }: SharedHost<OnHost>): string {
   const names = new Set(nodes.map(({ id, machine }) => machine ?? id.slice(0, 8)));
   return (
-    `Host ${host} in region ${region} runs nodes that count as ${machines} machines (${[...names].sort().join(", ")}): ` +
+    `Host ${host} in region ${region} runs nodes that count as ${counted(machines, "machine")} (${[...names].sort().join(", ")}): ` +
     "its loss may stop requests, and lose acknowledged writes"
   );
 }

@@ -3,6 +3,7 @@
  * do that afterwards (next-step.ts).
  */
 
+import { counted } from "../base/counted.ts";
 import type { NodeId } from "../base/ids.ts";
 import { MEMBERS_MAX } from "../base/limits.ts";
 import { own } from "../base/own.ts";
@@ -133,7 +134,7 @@ function checkTargetLayout(
   acceptsFewerCopies: boolean,
 ): string | null {
   if (next.members.length > MEMBERS_MAX) {
-    return `The cluster would have ${next.members.length} members: at most ${MEMBERS_MAX}`;
+    return `The cluster would have ${counted(next.members.length, "member")}: at most ${MEMBERS_MAX}`;
   }
   const split = checkMachineZones(next);
   if (split !== null) return split;
@@ -161,7 +162,7 @@ function checkTargetLayout(
     }
     const isFewer = after < Math.min(before, replicationFactor(policy));
     if (isFewer && !acceptsFewerCopies && !onlyCancelsJoins(current, next, name, after)) {
-      return `Placement policy ${name} wants ${replicationFactor(policy)} copies, and only ${after} would be left${adviceOnCopies(staying)}`;
+      return `Placement policy ${name} wants ${counted(replicationFactor(policy), "copy", "copies")}, and only ${after} would be left${adviceOnCopies(staying)}`;
     }
   }
   return null;
@@ -202,7 +203,7 @@ function checkNewCopies(
   const wanted = replicationFactor(policy);
   const { copies } = shapeOf(staying, policy);
   if (copies === wanted) return null;
-  return `Placement policy ${name} would want ${wanted} copies (${canonicalPolicyText(policy)}), and the nodes there can hold only ${copies}${adviceOnCopies(staying)}`;
+  return `Placement policy ${name} would want ${counted(wanted, "copy", "copies")} (${canonicalPolicyText(policy)}), and the nodes there can hold only ${copies}${adviceOnCopies(staying)}`;
 }
 
 /** Ends a message about too few copies. Another node on a machine that has one would not help. */

@@ -5,6 +5,7 @@
  */
 import { assert } from "../base/assert.ts";
 import { bytesToHex, hexToBytes, isBytes, utf8Length, utf8Write } from "../base/bytes.ts";
+import { counted } from "../base/counted.ts";
 import { FormatError } from "../base/errors.ts";
 import type { Hasher } from "../base/hasher.ts";
 import { actorIdFromBytes, type NodeId } from "../base/ids.ts";
@@ -225,7 +226,9 @@ function decode(
   reader.expectEnd();
   if (body !== null && bodyAt !== body.length) {
     if (!siblings.some(({ valueBytes }) => valueBytes > LARGE_VALUE_BYTES)) {
-      throw new FormatError(`Cannot decode record, want a body of ${bodyAt} bytes: ${body.length}`);
+      throw new FormatError(
+        `Cannot decode record, want a body of ${counted(bodyAt, "byte")}: ${body.length}`,
+      );
     }
     return { context, siblings: readMixedBody(siblings, body, node) };
   }
@@ -354,7 +357,9 @@ function readMixedBody(
   let at = 0;
   const take = (length: number): Uint8Array => {
     if (at + length > body.length) {
-      throw new FormatError(`Cannot decode record, its body is too short: ${body.length} bytes`);
+      throw new FormatError(
+        `Cannot decode record, its body is too short: ${counted(body.length, "byte")}`,
+      );
     }
     at += length;
     return body.subarray(at - length, at);
@@ -368,7 +373,9 @@ function readMixedBody(
     return { ...sibling, value: { name: bytesToHex(take(LARGE_NAME_BYTES)), node } };
   });
   if (at !== body.length) {
-    throw new FormatError(`Cannot decode record, want a body of ${at} bytes: ${body.length}`);
+    throw new FormatError(
+      `Cannot decode record, want a body of ${counted(at, "byte")}: ${body.length}`,
+    );
   }
   return read;
 }

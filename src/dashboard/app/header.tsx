@@ -55,7 +55,11 @@ function healthOf({ value, error }: Resource<Cluster>): Health {
   });
   if (value.layout.state !== "stable") named.push(`layout ${value.layout.state}`);
   return {
-    text: [...dead, `${countUp(value.nodes)} nodes up`, ...named].join("; "),
+    text: [
+      ...dead,
+      `${countUp(value.nodes)} ${value.nodes.length === 1 ? "node" : "nodes"} up`,
+      ...named,
+    ].join("; "),
     trouble: ailing.map(([state, nodes]) => `${nodes.length} ${state}`).join(", "),
   };
 }

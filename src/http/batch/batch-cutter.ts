@@ -1,4 +1,6 @@
 /** Splits a batch into operations as it arrives. Parsing it whole would block the event loop and double its memory. */
+
+import { counted } from "../../core/base/counted.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 
 /** Untrusted: read it field by field, and never spread or merge it into another object. */
@@ -61,11 +63,11 @@ export function asItem(operation: unknown, index: number): BatchItem {
 }
 
 export function tooManyOperations({ operationsMax }: CutLimits): HttpProblem {
-  return badRequest(`Cannot take more than ${operationsMax} operations in one request`);
+  return badRequest(`Cannot take more than ${counted(operationsMax, "operation")} in one request`);
 }
 
 export function tooManyValues({ elementsMax }: CutLimits): HttpProblem {
-  return badRequest(`Cannot take over ${elementsMax} values in one request`);
+  return badRequest(`Cannot take over ${counted(elementsMax, "value")} in one request`);
 }
 
 /** A reusable buffer. Decoders must copy what they keep. */

@@ -1,3 +1,4 @@
+import { counted } from "../../core/base/counted.ts";
 import { BODY_BYTES_PER_SECOND_MIN, BODY_BYTES_UNTIMED } from "../../core/base/limits.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { freeBytes } from "../../env/free-bytes.ts";
@@ -27,16 +28,22 @@ export function announcedBytes({ headers }: HttpRequest, bytesMax: number): numb
 }
 
 function tooLarge(bytesMax: number): HttpProblem {
-  return new HttpProblem("payload_too_large", `The body is larger than ${bytesMax} bytes`, {
-    extra: { bytesMax },
-  });
+  return new HttpProblem(
+    "payload_too_large",
+    `The body is larger than ${counted(bytesMax, "byte")}`,
+    {
+      extra: { bytesMax },
+    },
+  );
 }
 
 /** Refuses a body that ends early, so that no truncated value is stored. @throws HttpProblem 400 or 413. */
 export function checkLength(bytes: number, announced: number | null, bytesMax: number): void {
   if (bytes > bytesMax) throw tooLarge(bytesMax);
   if (announced !== null && bytes !== announced) {
-    throw badRequest(`The body ended after ${bytes} of ${announced} bytes: nothing was stored`);
+    throw badRequest(
+      `The body ended after ${bytes} of ${counted(announced, "byte")}: nothing was stored`,
+    );
   }
 }
 
@@ -80,7 +87,7 @@ export class BodyStream {
     if (this.#deadline.isLate) {
       throw new HttpProblem(
         "request_timeout",
-        `The body arrived too slowly: ${this.bytes} bytes so far, want at least ${BODY_BYTES_PER_SECOND_MIN} per second`,
+        `The body arrived too slowly: ${counted(this.bytes, "byte")} so far, want at least ${BODY_BYTES_PER_SECOND_MIN} per second`,
       );
     }
     if (done) return this.#whole();

@@ -1,5 +1,6 @@
 /** Cloudflare's KV REST API: its paths and the form of its responses. */
 
+import { counted } from "../../core/base/counted.ts";
 import { CLOUDFLARE_LIST_LIMIT_MIN, LIST_LIMIT_MAX } from "../../core/base/limits.ts";
 import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
@@ -155,7 +156,7 @@ function bulk(kind: "put" | "delete"): Endpoint {
     const result = { successful_key_count: successes, unsuccessful_keys: failedKeys };
     if (cause === null) return success(call, result);
     const { code, message, extra, headers } = problemOf(cause);
-    const detail = `${successes} keys succeeded and ${failedKeys.length} did not; the request may be repeated. One key's error: ${message}`;
+    const detail = `${counted(successes, "key")} succeeded and ${failedKeys.length} did not; the request may be repeated. One key's error: ${message}`;
     const problem = new HttpProblem(code, detail, { extra, headers });
     return errorResponse(call.req, problem, statusOf(problem), result);
   };

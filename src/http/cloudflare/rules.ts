@@ -3,6 +3,7 @@
  * error texts, so those of limits begin as Cloudflare's do.
  */
 import { utf8Decode, utf8Length } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { checkKeyText, isKeyTooLong } from "../../core/base/key-rules.ts";
 import {
   CLOUDFLARE_CACHE_SECONDS_MIN,
@@ -80,7 +81,8 @@ export function expiryOf(date: unknown, ttl: unknown, nowMs: number): Expiry | n
   const unixSeconds = wholeOf(date);
   const seconds = unixSeconds - nowSeconds;
   if (seconds >= least && seconds <= leftSeconds) return { unixSeconds };
-  const why = seconds >= least ? tooLate : `Want a Unix time at least ${least} seconds from now.`;
+  const why =
+    seconds >= least ? tooLate : `Want a Unix time at least ${counted(least, "second")} from now.`;
   throw badRequest(`Invalid expiration of ${shown(date)}. ${why}`);
 }
 

@@ -1,5 +1,6 @@
 /** Response bodies that are streamed at the client's pace, a few pieces at a time. */
 import { base64Digits, concatBytes, isBytes, joinBytes } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { PIECE_BYTES, READER_SILENCE_MAX_MS } from "../../core/base/limits.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { ValueLostError, type ValueReader } from "../../replication/replica/requests.ts";
@@ -210,6 +211,6 @@ async function readAt(
   const piece = await source.read(at, length, end);
   if (piece.length === length) return piece;
   throw new ValueLostError(
-    `The value ends after ${at + piece.length} bytes, want ${length} from offset ${at}`,
+    `The value ends after ${counted(at + piece.length, "byte")}, want ${length} from offset ${at}`,
   );
 }

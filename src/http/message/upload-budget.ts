@@ -1,4 +1,5 @@
 import { type Caller, FairShares, QueueingTenant } from "../../core/access/fair-shares.ts";
+import { counted } from "../../core/base/counted.ts";
 import { UPLOADS_WAITING_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { overloaded } from "../../service/refusal.ts";
@@ -56,7 +57,7 @@ export class UploadBudget {
     } else if (this.#isQueueFull(tenant)) {
       this.#shares.forgetIfIdle(tenant);
       throw overloaded(
-        `${this.#waiters} large uploads already wait at this node. Nothing was done; retry after the time in Retry-After, or use another node`,
+        `${counted(this.#waiters, "large upload already waits", "large uploads already wait")} at this node. Nothing was done; retry after the time in Retry-After, or use another node`,
       );
     } else await this.#wait(tenant, bytes, timeoutMs, client.signal);
     let heldBytes = bytes;

@@ -1,3 +1,4 @@
+import { counted } from "../../core/base/counted.ts";
 import { ENTITY_TAG_CHARS_MAX, ENTITY_TAGS_MAX } from "../../core/base/limits.ts";
 import type { EntityTags } from "../../replication/replica/requests.ts";
 import { invalid } from "../../service/refusal.ts";
@@ -22,7 +23,9 @@ function parseTags(name: string, header: string | null, takesWeak: boolean): Ent
   const given = parseList(name, header).filter(({ tag }) => tag.length <= ENTITY_TAG_CHARS_MAX);
   const tags = given.filter(({ weak }) => takesWeak || !weak).map(({ tag }) => tag);
   if (tags.length > ENTITY_TAGS_MAX) {
-    throw invalid(`Cannot take ${tags.length} tags in ${name}: want at most ${ENTITY_TAGS_MAX}`);
+    throw invalid(
+      `Cannot take ${counted(tags.length, "tag")} in ${name}: want at most ${ENTITY_TAGS_MAX}`,
+    );
   }
   if (tags.length === given.length) return { tags };
   return { tags, weak: given.filter(({ weak }) => weak).map(({ tag }) => tag) };

@@ -1,5 +1,6 @@
 /** Resolves the two names of a replacement, each a node or a machine, to pairs of nodes. */
 
+import { counted } from "../../core/base/counted.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { machineNamed, type NamedNode, nodesNamed } from "../../core/text/node-names.ts";
 import { badRequest } from "../message/problem.ts";
@@ -40,7 +41,7 @@ export function findReplacements(
   const pairs = pairUp(old, successors);
   if (pairs !== null) return pairs;
   throw badRequest(
-    `Cannot replace ${JSON.stringify(names.node)} with ${JSON.stringify(names.by)}: they have ${old.length} and ${successors.length} nodes. ` +
+    `Cannot replace ${JSON.stringify(names.node)} with ${JSON.stringify(names.by)}: they have ${old.length} and ${counted(successors.length, "node")}. ` +
       "Once the new one has joined, let the old one leave, or remove it",
   );
 }

@@ -1,3 +1,4 @@
+import { counted } from "../../core/base/counted.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import type { RequestInfo } from "../message/http-request.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
@@ -21,7 +22,7 @@ export function targetOf(url: string, info: RequestInfo | undefined): Target {
   if (text.length > TARGET_CHARS_MAX) {
     throw new HttpProblem(
       "uri_too_long",
-      `Cannot read a request target of ${text.length} characters, want at most ${TARGET_CHARS_MAX}`,
+      `Cannot read a request target of ${counted(text.length, "character")}, want at most ${TARGET_CHARS_MAX}`,
     );
   }
   // Clients never send fragments, so a "#" is part of a key. Cutting it off would address another key.

@@ -1,4 +1,6 @@
 /** Single byte ranges (RFC 9110, section 14). A request for several gets the whole value, as the RFC allows. */
+
+import { counted } from "../../core/base/counted.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 import { HttpProblem } from "../message/problem.ts";
 
@@ -40,7 +42,7 @@ export function rangeOf(req: HttpRequest, etag: string, valueBytes: number): Byt
 function notSatisfiable(valueBytes: number): HttpProblem {
   return new HttpProblem(
     "range_not_satisfiable",
-    `The value has ${valueBytes} bytes, and the requested Range includes none of them`,
+    `The value has ${counted(valueBytes, "byte")}, and the requested Range includes none of them`,
     { headers: { "content-range": `bytes */${valueBytes}` }, extra: { valueBytes } },
   );
 }

@@ -1,5 +1,6 @@
 /** An export from start to end: opens or resumes the output, and writes every key to it. */
 
+import { counted } from "../../core/base/counted.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import { checkPath } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
@@ -11,7 +12,7 @@ import {
 import { findTargetAndLimit } from "../../program/remote/bulk-target.ts";
 import { connect, namespaceOf } from "../../program/remote/connection.ts";
 import { guardAndPace } from "../../program/remote/target-guard.ts";
-import { counted, terminalName } from "../../program/text/output.ts";
+import { terminalName } from "../../program/text/output.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import type { BulkFormat } from "../formats/bulk-item.ts";
 import { closing, formatItem, opening } from "../formats/bulk-write.ts";

@@ -1,11 +1,12 @@
 /** The destination of an export, and the state file that lets an unfinished one resume. */
 import { z } from "zod";
+import { counted } from "../../core/base/counted.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import { checkDestination } from "../../program/platform/paths.ts";
 import type { Platform, Sha256 } from "../../program/platform/platform.ts";
 import { type BulkTarget, differenceOf } from "../../program/remote/bulk-target.ts";
 import { beginsAsWritten, readState, SummedWriter } from "../../program/remote/resume.ts";
-import { counted, isoTime } from "../../program/text/output.ts";
+import { isoTime } from "../../program/text/output.ts";
 import type { BulkFormat } from "../formats/bulk-item.ts";
 import type { ExportPosition } from "./export-run.ts";
 

@@ -9,6 +9,7 @@ import type {
   ListedKey,
 } from "../../client/contract/types.ts";
 import { readGetResponse } from "../../client/encoding/responses.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError, EXIT } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { type Backoff, createBackoff, isTransient } from "../../program/remote/backoff.ts";
@@ -17,7 +18,6 @@ import { withRetries } from "../../program/remote/resume.ts";
 import type { PacedGuard } from "../../program/remote/target-guard.ts";
 import { OverloadThrottle } from "../../program/remote/throttle.ts";
 import { getInParts } from "../../program/remote/value-parts.ts";
-import { counted } from "../../program/text/output.ts";
 import type { ExportedValue } from "../formats/bulk-write.ts";
 
 /** Fewer under a rate limit. */

@@ -3,6 +3,7 @@
  * the store would reject, and an oversized value does not fail its whole batch.
  */
 import { base64Encode, utf8Encode } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { checkContentType, checkKeyText, checkMetadataText } from "../../core/base/key-rules.ts";
 import { METADATA_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import { parseJson } from "../../core/encoding/json-numbers.ts";
@@ -198,7 +199,7 @@ function encoded(value: Uint8Array): string {
 /** Returns an error message, or null if the store takes a value of this length. */
 export function checkValueLength(bytes: number): string | null {
   return bytes > VALUE_BYTES_MAX
-    ? `The value has ${bytes} bytes, want at most ${VALUE_BYTES_MAX}`
+    ? `The value has ${counted(bytes, "byte")}, want at most ${VALUE_BYTES_MAX}`
     : null;
 }
 

@@ -1,5 +1,6 @@
 /** An import from start to end: opens the input and the journal, stores the items, and reads a sample back. */
 
+import { counted } from "../../core/base/counted.ts";
 import { checkPath } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { createBackoff } from "../../program/remote/backoff.ts";
@@ -16,7 +17,6 @@ import {
 } from "../../program/remote/bulk-target.ts";
 import { connect, namespaceOf, parseCount } from "../../program/remote/connection.ts";
 import { guardAndPace, type PacedGuard } from "../../program/remote/target-guard.ts";
-import { counted } from "../../program/text/output.ts";
 import { type Progress, startProgress } from "../../program/text/progress.ts";
 import type { ItemFault } from "../formats/bulk-item.ts";
 import { checkImported, KeySample } from "./import-check.ts";
@@ -188,7 +188,7 @@ async function store(
     // With --resume, the journal would skip the keys that are gone.
     await settings.journal.remove();
     const reason =
-      `The cluster no longer holds ${missing.length} of ${counted(sampled, "key")} that were read back as a sample, ` +
+      `The cluster no longer holds ${missing.length} of ${counted(sampled, "key that was", "keys that were")} read back as a sample, ` +
       `such as ${JSON.stringify(missing[0])}. Unless a client has deleted them on purpose, run the import again`;
     faults({ raw: null, key: null, reason }, "unacknowledged");
   }

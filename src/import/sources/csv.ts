@@ -1,8 +1,9 @@
 /** Turns the rows of a CSV file into items. Its header names the fields. */
 import { byteString, bytesFromByteString, utf8Encode } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import { parseExpires } from "../../program/text/expiry.ts";
-import { counted, textOrUndefined } from "../../program/text/output.ts";
+import { textOrUndefined } from "../../program/text/output.ts";
 import { kindOf } from "../formats/bulk-fields.ts";
 import {
   checkItem,

@@ -1,11 +1,11 @@
 /** Reads the SQLite file of Deno KV, as `Deno.openKv(path)` writes it. */
 import { bytesToHex, utf8Encode } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { SqliteError, type SqlRow } from "../../env/sqlite.ts";
 import { sleep } from "../../env/worker.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import type { SqliteSnapshot } from "../../program/platform/source-access.ts";
-import { counted } from "../../program/text/output.ts";
 import { viewOf } from "./byte-cursor.ts";
 import { decodeDenoKey } from "./deno-key.ts";
 import type { ReadContext, SourceEntry, StoreSource } from "./source.ts";

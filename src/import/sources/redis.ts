@@ -1,9 +1,10 @@
 /** Reads the string keys of one database of a live Redis or Valkey, with SCAN. */
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import type { ClientCertificate, RedisCommand } from "../../program/platform/source-access.ts";
-import { counted, textOrUndefined } from "../../program/text/output.ts";
+import { textOrUndefined } from "../../program/text/output.ts";
 import { checkValueLength } from "../formats/bulk-item.ts";
 import { staleness } from "./redis-role.ts";
 import { parseRedisAddress, RedisSession, textOf } from "./redis-session.ts";

@@ -1,4 +1,6 @@
 /** The frames of the local channel (docs/internals/channel.md). */
+
+import { counted } from "../../core/base/counted.ts";
 import { CHANNEL_MESSAGE_BYTES_MAX } from "../../env/local-channel.ts";
 
 export const FRAME = {
@@ -129,7 +131,7 @@ function viewOf(bytes: Uint8Array): DataView {
 function frameBytesAt(view: DataView, at: number): number {
   const payloadBytes = view.getUint32(at);
   if (payloadBytes <= CHANNEL_MESSAGE_BYTES_MAX) return HEAD_BYTES + payloadBytes;
-  throw new RangeError(`Cannot read a frame of ${payloadBytes} bytes`);
+  throw new RangeError(`Cannot read a frame of ${counted(payloadBytes, "byte")}`);
 }
 
 function frameAt(view: DataView, at: number, end: number): Frame {

@@ -1,5 +1,6 @@
 /** One connection between two members, which carries the calls of both. It does no I/O of its own. */
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import {
   CHANNEL_CHECK_MS,
@@ -152,7 +153,7 @@ export class Link {
   ): Promise<Uint8Array> {
     const obstacle =
       bytes.length > CHANNEL_MESSAGE_BYTES_MAX
-        ? `cannot take ${bytes.length} bytes`
+        ? `cannot take ${counted(bytes.length, "byte")}`
         : this.obstacle(options.silenceMs);
     if (obstacle !== null) return Promise.reject(this.#error(obstacle, false));
     const id = this.#nextId;
@@ -302,7 +303,7 @@ export class Link {
 
   #respond(id: number, bytes: Uint8Array): void {
     if (bytes.length > CHANNEL_MESSAGE_BYTES_MAX) {
-      this.#fail(id, new RangeError(`Cannot send a response of ${bytes.length} bytes`));
+      this.#fail(id, new RangeError(`Cannot send a response of ${counted(bytes.length, "byte")}`));
       return;
     }
     this.#incoming.delete(id);

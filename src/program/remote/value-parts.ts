@@ -3,6 +3,7 @@ import type { GyreClient, HttpResponse } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import type { ReadOptions } from "../../client/contract/types.ts";
 import { decodeEtag, keyPath, withQuery } from "../../client/contract/wire.ts";
+import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../platform/errors.ts";
 
 export class ValueChangedError extends CliError {}
@@ -44,7 +45,7 @@ export async function* getInParts(
       const isGone = error instanceof GyreError && (error.status === 412 || error.status === 404);
       if (!isGone) throw error;
       throw new ValueChangedError(
-        `The key ${JSON.stringify(key)} was written while its value was read, after ${at} of ${total} bytes: get it again`,
+        `The key ${JSON.stringify(key)} was written while its value was read, after ${at} of ${counted(total, "byte")}: get it again`,
         { cause: error },
       );
     });

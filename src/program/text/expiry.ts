@@ -1,5 +1,6 @@
 /** Parses `--ttl` and `--expires`. */
 
+import { counted } from "../../core/base/counted.ts";
 import { usageError } from "../platform/errors.ts";
 import { durationMsOf } from "./duration.ts";
 import { isoTime } from "./output.ts";
@@ -56,7 +57,7 @@ function checkedSeconds(given: string): number {
   const seconds = Number(given);
   if (seconds < EARLIEST_SECONDS) {
     throw usageError(
-      `Cannot use --expires ${given}: as unix seconds that is ${isoTime(seconds * 1000)}. For ${given} seconds from now, use --ttl ${given}`,
+      `Cannot use --expires ${given}: as unix seconds that is ${isoTime(seconds * 1000)}. For ${counted(seconds, "second")} from now, use --ttl ${given}`,
     );
   }
   if (seconds > LAST_SECONDS) {

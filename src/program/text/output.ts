@@ -79,11 +79,6 @@ export function terminalLines(text: string): string {
   return text.replace(UNSAFE_IN_LINES, escaped);
 }
 
-/** `1 key`, `2 keys` */
-export function counted(count: number, one: string, many = `${one}s`): string {
-  return `${count} ${count === 1 ? one : many}`;
-}
-
 /** A restore skips this many incarnations: see src/storage/directory/restore.ts. */
 const BOOTS_OF_A_RESTORE = 2 ** 16;
 

@@ -1,6 +1,7 @@
 /** Reports progress on stderr: a bar on a terminal, periodic lines elsewhere. */
+
+import { counted } from "../../core/base/counted.ts";
 import type { Platform, ProgressBar } from "../platform/platform.ts";
-import { counted } from "./output.ts";
 
 const LINE_INTERVAL_MS = 5_000;
 /** An unchanged line is repeated rarely, only to show that the command is still waiting. */

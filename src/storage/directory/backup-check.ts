@@ -2,6 +2,8 @@
  * Compares a node's backup with its manifest. Every row was read back before the manifest was written, so files with
  * the listed hashes are sound. The database is not opened, because even a reader creates files beside it.
  */
+
+import { counted } from "../../core/base/counted.ts";
 import type { Files } from "../../env/files.ts";
 import type { Manifest } from "./manifest.ts";
 import { readValueList, VALUE_LIST_FILE } from "./value-list.ts";
@@ -43,6 +45,7 @@ export async function differenceOf(
 ): Promise<string | null> {
   const found = files.sizeBytes(file);
   if (found === undefined) return "it is missing";
-  if (bytes !== undefined && found !== bytes) return `${found} bytes instead of ${bytes}`;
+  if (bytes !== undefined && found !== bytes)
+    return `${counted(found, "byte")} instead of ${bytes}`;
   return (await files.sha256(file)) === sha256 ? null : "its SHA-256 differs";
 }

@@ -1,4 +1,5 @@
 import { isBytes } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { Sibling } from "../../core/records/version.ts";
@@ -227,7 +228,7 @@ async function readBack(
   const [fault] = faults;
   if (fault === undefined && figures !== null) return figures;
   throw new UnsoundBackupError(
-    `Cannot verify the backup ${copy}: ${faults.length} faults, the first in ${fault?.where}: ${fault?.what}. ` +
+    `Cannot verify the backup ${copy}: ${counted(faults.length, "fault")}, the first in ${fault?.where}: ${fault?.what}. ` +
       "It has no manifest, and cannot be restored. Run `gyre verify` to check the node's own files.",
   );
 }

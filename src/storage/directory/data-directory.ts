@@ -1,4 +1,5 @@
 import { utf8Encode } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import type { Disk, DiskSpace } from "../../env/disk.ts";
 import type { Files } from "../../env/files.ts";
@@ -356,6 +357,6 @@ function ownSecret(files: Files, random: Random, file: string): Uint8Array {
   }
   if (stored.length === SECRET_BYTES) return stored;
   throw new DataDirectoryError(
-    `Cannot use secret ${file}: it has ${stored.length} bytes instead of ${SECRET_BYTES}. Restore it from a backup.`,
+    `Cannot use secret ${file}: it has ${counted(stored.length, "byte")} instead of ${SECRET_BYTES}. Restore it from a backup.`,
   );
 }

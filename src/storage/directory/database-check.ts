@@ -7,6 +7,8 @@
  * counts if each of several attempts ends in it at the same step, while plain reads of the whole file and its log
  * succeed in between.
  */
+
+import { counted } from "../../core/base/counted.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { NODE_META } from "../contract/meta-names.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
@@ -75,7 +77,9 @@ export function visibleDamage({ path, files }: Pick<Parts, "path" | "files">): s
   // If there is a log, the missing pages may be in it.
   const isAlone = (files.sizeBytes(`${file}-wal`) ?? 0) === 0;
   const wanted = bytesByHeader(files.readPart(file, 0, HEADER_BYTES));
-  return isAlone && bytes < wanted ? `it has ${bytes} bytes, its header says ${wanted}` : null;
+  return isAlone && bytes < wanted
+    ? `it has ${counted(bytes, "byte")}, its header says ${wanted}`
+    : null;
 }
 
 function headerDamage({ path, files }: Parts): string | null {

@@ -1,3 +1,4 @@
+import { counted } from "../../core/base/counted.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { PIECE_BYTES } from "../../core/base/limits.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
@@ -28,6 +29,7 @@ export async function valueFault(
     isLast = piece.length < PIECE_BYTES;
   }
   const { hi, lo } = hash.end();
-  if (bytes !== valueBytes) return `${file} has ${bytes} bytes, but the value has ${valueBytes}`;
+  if (bytes !== valueBytes)
+    return `${file} has ${counted(bytes, "byte")}, but the value has ${valueBytes}`;
   return hi === valueHash.hi && lo === valueHash.lo ? null : `${file} holds another value`;
 }

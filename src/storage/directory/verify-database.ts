@@ -1,4 +1,5 @@
 import { compareBytes, utf8Decode } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
@@ -115,7 +116,10 @@ class Verification {
     const { asideRows } = this.#figures;
     if (indexed > asideRows) {
       this.#parts.onDoubt?.();
-      this.#damage("aside", `its index has ${indexed} rows, but there are ${asideRows}`);
+      this.#damage(
+        "aside",
+        `its index has ${counted(indexed, "row")}, but the table has ${asideRows}`,
+      );
     }
     this.#guard("counter", () => this.#usage());
     this.#guard("meta", () => {
@@ -378,7 +382,7 @@ function verifyMeta(
   const want = (name: string, bytes: number): void => {
     const found = bytesOf(name);
     if (found === undefined || found === bytes) return;
-    onDamage(`meta ${name}`, `it has ${found} bytes instead of ${bytes}`);
+    onDamage(`meta ${name}`, `it has ${counted(found, "byte")} instead of ${bytes}`);
   };
   want(ACTOR_META, 16);
   want(EPOCH_LEASE_META, 8);

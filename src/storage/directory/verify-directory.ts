@@ -1,4 +1,5 @@
 import { byteString, isBytes } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import { LockedError } from "../../env/files.ts";
@@ -168,7 +169,7 @@ function leftBehind(
 function verifySecret({ path, files }: VerifyParts, findings: Finding[]): void {
   const bytes = files.sizeBytes(`${path}/secret`);
   if (bytes === undefined || bytes === SECRET_BYTES) return;
-  const what = `it has ${bytes} bytes instead of ${SECRET_BYTES}: a node that is given no cluster secret cannot start`;
+  const what = `it has ${counted(bytes, "byte")} instead of ${SECRET_BYTES}: a node that is given no cluster secret cannot start`;
   findings.push({ kind: "damage", where: "secret", what });
 }
 
@@ -382,7 +383,7 @@ class NamedValues {
     const next = mayBeOfDamagedRows
       ? "they may belong to the damaged rows"
       : "interrupted writes left them, and the next start removes them";
-    const what = `${count} of its files (${bytes} bytes) are unreferenced: ${next}`;
+    const what = `${count} of its files (${counted(bytes, "byte")}) ${count === 1 ? "is" : "are"} unreferenced: ${next}`;
     return [{ kind: "note", where: VALUES_DIRECTORY, what }];
   }
 }

@@ -281,7 +281,11 @@ export function hasNumbers(database: SqliteDatabase, format: number): boolean {
 /** Each migration needs the tables of the earlier ones. @throws SqliteError "corrupt" */
 function assertTables(database: SqliteDatabase, names: readonly string[]): void {
   const missing = names.length - countTables(database, names);
-  if (missing > 0) throw new SqliteError("corrupt", `${missing} of the tables are missing`);
+  if (missing > 0)
+    throw new SqliteError(
+      "corrupt",
+      `${missing} of the tables ${missing === 1 ? "is" : "are"} missing`,
+    );
 }
 
 export function pragmaNumber(database: SqliteDatabase, name: string): number {

@@ -25,12 +25,12 @@ async function explained(...held: (readonly object[] | null)[]): Promise<readonl
 
 test.each([
   ["one value; 2 of 2 replicas responded and agree", [[VALUE], [VALUE]]],
-  ["2 concurrent values; 1 of 1 replicas responded and agree", [[VALUE, OTHER]]],
-  ["deleted; 1 of 1 replicas responded and agree", [[TOMBSTONE]]],
+  ["2 concurrent values; 1 of 1 replica responded and agree", [[VALUE, OTHER]]],
+  ["deleted; 1 of 1 replica responded and agree", [[TOMBSTONE]]],
   ["no such key; 2 of 2 replicas responded and agree", [[], []]],
   ["2 of 2 replicas responded and differ: the next read repairs them", [[VALUE], []]],
   ["one value; 1 of 2 replicas responded and agree", [[VALUE], null]],
-  ["0 of 1 replicas responded", [null]],
+  ["0 of 1 replica responded", [null]],
 ])("explain starts with a summary: %s", async (verdict, held) => {
   const [first] = await explained(...held);
   expect(first).toBe(`"k" of namespace default: ${verdict} (partition 7)`);

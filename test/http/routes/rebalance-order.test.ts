@@ -72,7 +72,7 @@ test("a supervisor that waits may have any number of members, and a machine that
     "a1>c0",
   ]);
   expect(() => pairs("db1", "db3", [...A, ...machine("db3", 3, "c", 1)])).toThrow(
-    "they have 2 and 1 nodes",
+    "they have 2 and 1 node",
   );
 });
 

@@ -1,4 +1,5 @@
 import { byteString, bytesToHex, utf8Encode } from "../../../core/base/bytes.ts";
+import { counted } from "../../../core/base/counted.ts";
 import type { Crypto } from "../../../env/crypto.ts";
 
 /** Each purpose has its own key, so that data sealed for one is never valid for another. */
@@ -48,7 +49,7 @@ export class Keyring {
     secrets.forEach((secret, index) => {
       if (secret.length < SECRET_BYTES_MIN) {
         throw new Error(
-          `Cannot use cluster secret ${index + 1}, want ${SECRET_BYTES_MIN} random bytes or more: ${secret.length} bytes`,
+          `Cannot use cluster secret ${index + 1}, want ${SECRET_BYTES_MIN} random bytes or more: ${counted(secret.length, "byte")}`,
         );
       }
       const text = byteString(secret);

@@ -1,4 +1,6 @@
 /** A pending message, and how its response or failure reaches the sender. */
+
+import { counted } from "../../../core/base/counted.ts";
 import {
   type MessageKind,
   PeerError,
@@ -35,7 +37,11 @@ export function expired(): PeerError {
 }
 
 export function tooLarge(bytes: number): PeerError {
-  return new PeerError("refused", "too_large", `Not sent, a message of about ${bytes} bytes`);
+  return new PeerError(
+    "refused",
+    "too_large",
+    `Not sent, a message of about ${counted(bytes, "byte")}`,
+  );
 }
 
 /** Any other error is a bug in a lower layer, so the message may have been executed. */

@@ -4,6 +4,7 @@
  * must be UTF-8, map keys must be text, and extension types are refused.
  */
 import { utf8Decode } from "../../../core/base/bytes.ts";
+import { counted } from "../../../core/base/counted.ts";
 import { FormatError } from "../../../core/base/errors.ts";
 import type { WireFields, WireValue } from "./peer-channel.ts";
 
@@ -58,7 +59,7 @@ export class MsgpackReader {
   /** @throws FormatError unless everything has been read. */
   expectEnd(): void {
     const rest = this.#bytes.length - this.#at;
-    if (rest !== 0) throw new FormatError(`Cannot decode: ${rest} bytes too many`);
+    if (rest !== 0) throw new FormatError(`Cannot decode: ${counted(rest, "byte")} too many`);
   }
 
   /** Reads one value. `depth` is the number of enclosing containers. */
@@ -211,7 +212,7 @@ export class MsgpackReader {
   #text(length: number): WireValue {
     const from = this.#at;
     if (length > this.#limits.textBytesMax) {
-      throw new FormatError(`Cannot decode: a text of ${length} bytes`);
+      throw new FormatError(`Cannot decode: a text of ${counted(length, "byte")}`);
     }
     this.#skip(length);
     if (length <= SHORT_TEXT) {
@@ -264,7 +265,7 @@ export class MsgpackReader {
   }
 
   #tooMany(): FormatError {
-    return new FormatError(`Cannot decode: over ${this.#limits.elementsMax} values`);
+    return new FormatError(`Cannot decode: over ${counted(this.#limits.elementsMax, "value")}`);
   }
 }
 

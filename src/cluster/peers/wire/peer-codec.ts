@@ -8,6 +8,7 @@
  */
 import { Encoder } from "@msgpack/msgpack";
 import { isBytes } from "../../../core/base/bytes.ts";
+import { counted } from "../../../core/base/counted.ts";
 import { FormatError } from "../../../core/base/errors.ts";
 import { PEER_BODY_BYTES_MAX } from "../../../core/base/limits.ts";
 import { bodyBytes } from "../../../core/base/slab.ts";
@@ -116,7 +117,9 @@ export function decodeResponse(body: Uint8Array, messages: number): WireFields {
   const reader = new MsgpackReader(body, READ_LIMITS);
   const left = openEnvelope(reader);
   if (left !== 2 * messages) {
-    throw new FormatError(`Cannot read response: want ${messages} results, got ${left / 2}`);
+    throw new FormatError(
+      `Cannot read response: want ${counted(messages, "result")}, got ${left / 2}`,
+    );
   }
   const flat: WireValue[] = [];
   for (let at = 0; at < left; at += 2) {

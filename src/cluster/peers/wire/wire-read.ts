@@ -3,6 +3,7 @@
  * field is checked for type and bounds before it is used, and the refusal names the field.
  */
 import { isBytes, isWellFormed } from "../../../core/base/bytes.ts";
+import { counted } from "../../../core/base/counted.ts";
 import { PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
 
 /** The refusal `bad_message`: the message was not executed, and retrying cannot help. */
@@ -25,7 +26,7 @@ export function readString(
 ): string {
   const value = fields[index];
   if (typeof value !== "string" || value.length > charactersMax || !isWellFormed(value)) {
-    throw badField(name, `a string of at most ${charactersMax} characters`);
+    throw badField(name, `a string of at most ${counted(charactersMax, "character")}`);
   }
   return value;
 }
@@ -77,7 +78,7 @@ export function readBytes(
 ): Uint8Array {
   const value = fields[index];
   if (!isBytes(value) || value.length > bytesMax) {
-    throw badField(name, `at most ${bytesMax} bytes`);
+    throw badField(name, `at most ${counted(bytesMax, "byte")}`);
   }
   return value;
 }
@@ -109,7 +110,7 @@ export function asFields(
   itemsMax = Number.MAX_SAFE_INTEGER,
 ): WireFields {
   if (!Array.isArray(value) || value.length > itemsMax) {
-    throw badField(name, `a list of at most ${itemsMax} items`);
+    throw badField(name, `a list of at most ${counted(itemsMax, "item")}`);
   }
   // Array.isArray narrows a readonly array to any[]; the element type is known from the decoder.
   return value as WireFields;

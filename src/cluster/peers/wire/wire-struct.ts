@@ -1,5 +1,6 @@
 /** Declares the fields of a peer message once, so that its encoder and decoder cannot disagree on their positions. */
 
+import { counted } from "../../../core/base/counted.ts";
 import { parseNodeId } from "../../../core/base/ids.ts";
 import type { WireFields, WireValue } from "./peer-channel.ts";
 import {
@@ -119,7 +120,7 @@ export function bytes(bytesMax: number): WireField<Uint8Array> {
 }
 
 export function exactBytes(length: number): WireField<Uint8Array> {
-  return checked(bytes(length), (read) => read.length === length, `${length} bytes`);
+  return checked(bytes(length), (read) => read.length === length, counted(length, "byte"));
 }
 
 export function oneOf<const T extends string>(allowed: readonly T[]): WireField<T> {
@@ -249,7 +250,8 @@ export function flat<T extends object>(
   return {
     read: (fields, index, name) => {
       const all = readArray(fields, index, name, width * itemsMax);
-      if (all.length % width !== 0) throw badField(name, `${width} fields for each item`);
+      if (all.length % width !== 0)
+        throw badField(name, `${counted(width, "field")} for each item`);
       return Array.from({ length: all.length / width }, (_, at) =>
         decode(all.slice(at * width, (at + 1) * width)),
       );

@@ -7,7 +7,7 @@ import { getJson } from "../kit/api.ts";
 import { colourOf, NodeName } from "../kit/node-name.tsx";
 import { Failure, Table } from "../kit/parts.tsx";
 import { useResource } from "../kit/resource.ts";
-import { number, shortId } from "../model/format.ts";
+import { counted, number, shortId } from "../model/format.ts";
 import type { Cluster } from "./members.ts";
 
 const CANVAS_PIXELS = 720;
@@ -53,7 +53,7 @@ export function Ring({ cluster }: { readonly cluster: Cluster }) {
         <div class="stack">
           <div class="row">
             <p class="soft grow">
-              {number(owners.length)} partitions,{" "}
+              {counted(owners.length, "partition")},{" "}
               {placementText(policy.placement as PlacementPolicy)}; the outer ring is the first
               owner
             </p>

@@ -1,9 +1,11 @@
 /** The open key: its value or siblings, and what can be done with it. */
+
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { navigate } from "../kit/browser.ts";
 import { currentDialog, openDialog } from "../kit/dialog.tsx";
 import { CopyButton, Failure, Name } from "../kit/parts.tsx";
 import { type Resource, useResource } from "../kit/resource.ts";
+import { counted } from "../model/format.ts";
 import { POLL_MS, SLOW_POLL_MS } from "../model/limits.ts";
 import { hashOf } from "../model/route.ts";
 import { Editor } from "./editor.tsx";
@@ -89,7 +91,8 @@ function Contents({ scope, stored }: Props) {
   return (
     <>
       <p class="warning">
-        {siblings.length} concurrent writes left siblings. Saving or deleting replaces all of them.
+        {counted(siblings.length, "concurrent write")} left siblings. Saving or deleting replaces
+        all of them.
       </p>
       {siblings.map((sibling) => (
         <div key={sibling.dot} class="sibling stack">

@@ -32,6 +32,6 @@ export function relative(unixSeconds: number, nowMs: number): string {
 export function acksText(acks: string): string {
   const [, primary, fallback, of] = /^primary=(\d+) fallback=(\d+) of=(\d+)$/.exec(acks) ?? [];
   if (of === undefined) return acks;
-  const owners = `${primary} of ${of} owners`;
+  const owners = `${primary} of ${counted(Number(of), "owner")}`;
   return fallback === "0" ? owners : `${owners} and ${counted(Number(fallback), "fallback")}`;
 }

@@ -1,5 +1,5 @@
 import type { Api } from "../../../http/openapi/api.ts";
-import { bytes, duration, number, shortId } from "./format.ts";
+import { bytes, counted, duration, shortId } from "./format.ts";
 
 const ROLES = { joins: "joins", leaves: "leaves", lost: "is lost" } as const;
 const WAITS: Readonly<Record<string, string>> = {
@@ -23,8 +23,8 @@ export function rebalanceTexts(view: Api<"Change">): [who: string, progress: str
   const size = view.bytesLeft === 0 ? "" : ` (about ${bytes(view.bytesLeft)})`;
   const rate = view.members.reduce((all, member) => all + member.bytesPerSecond, 0);
   const notes = [`${Math.floor(view.progress * 100)} %`];
-  if (view.unitsLeft > 0) notes.push(`${number(view.unitsLeft)} shards${size} to go`);
-  if (view.rowsToHandOff > 0) notes.push(`${number(view.rowsToHandOff)} rows to hand off`);
+  if (view.unitsLeft > 0) notes.push(`${counted(view.unitsLeft, "shard")}${size} to go`);
+  if (view.rowsToHandOff > 0) notes.push(`${counted(view.rowsToHandOff, "row")} to hand off`);
   if (rate > 0) notes.push(`${bytes(rate)}/s`);
   if (view.state === "paused") notes.push("stopped by an operator");
   else if (view.stalls.length > 0) notes.push(`blocked for ${duration(view.stalledMs / 1000)}`);
