@@ -11,7 +11,7 @@ import {
   type HandlerV1,
   type RawFields,
 } from "../undici/interface.ts";
-import { RawHeaders } from "../undici/raw-headers.ts";
+import { rawHeaders } from "../undici/raw-headers.ts";
 import { replay } from "../undici/replay.ts";
 import type { Abort, Receiver } from "./receiver.ts";
 import type { Outgoing } from "./request.ts";
@@ -109,9 +109,9 @@ class Dispatch implements HandlerV1 {
     if (INTERPRETED_STATUSES.includes(status)) {
       void this.#leaveToFetch();
     } else {
-      this.#receiver?.onHeaders(new RawHeaders(fields));
+      this.#receiver?.onHeaders(rawHeaders(fields));
       if (!BODILESS_STATUSES.includes(status)) return true;
-      this.#respond(status, new RawHeaders(fields), new Uint8Array(0));
+      this.#respond(status, rawHeaders(fields), new Uint8Array(0));
     }
     // Nobody waits for the body, so one that has not come with the headers must not hold the connection.
     if (status !== 204) void RESOLVED.then(() => this.#closeConnection());
@@ -126,7 +126,7 @@ class Dispatch implements HandlerV1 {
   onComplete(): void {
     this.#abortConnection = undefined;
     if (!this.#receiver || this.#replay) return;
-    const headers = new RawHeaders(this.#fields);
+    const headers = rawHeaders(this.#fields);
     if (headers.has("content-encoding")) void this.#leaveToFetch();
     else this.#respond(this.#status, headers, joined(this.#chunks));
   }

@@ -2,7 +2,12 @@
 import type { RawFields, RawText } from "./interface.ts";
 
 /** Serves the client's own lookups at a fraction of the cost of `Headers`. Applications never get one. */
-export class RawHeaders implements Headers {
+export function rawHeaders(fields: RawFields): Headers {
+  // The class has the standard's members. Bun's types add more to `Headers`, and an application may compile with them.
+  return new RawHeaders(fields) as unknown as Headers;
+}
+
+class RawHeaders {
   readonly #fields: RawFields;
 
   constructor(fields: RawFields) {
