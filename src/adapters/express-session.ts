@@ -1,7 +1,9 @@
 /** The entry point of gyre/express-session. */
 import { checkType, isObject, wrongType } from "../client/contract/checks.ts";
+import type { GyreClient } from "../client/contract/types.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
 import { isAboveQuota, isTooLarge } from "./keyspace/failures.ts";
+import { hostDateOf } from "./keyspace/host-time.ts";
 import { type KeyspaceOptions, type OwnOptions, textOf } from "./keyspace/keyspace.ts";
 import { Logouts, type SessionRequest } from "./keyspace/logouts.ts";
 import type { Stored } from "./keyspace/values.ts";
@@ -75,6 +77,7 @@ export function createSessionStore<Base extends BaseStore>(
     options: OPTIONS,
     contents: "sessions",
   });
+  const { client } = keys.connection;
   const ttlMsOf = lifetimeOf(options);
   const isTouched = !(options.disableTouch || options.disableTTL);
   const followsCookie = typeof options.ttl !== "function";
@@ -92,7 +95,10 @@ export function createSessionStore<Base extends BaseStore>(
   };
   const methods: SessionStore = {
     get: <Data>(id: string, callback: Callback<Data | null>) =>
-      run(async () => loaded(id, parseSession<Data>(await keys.get(id), followsCookie)), callback),
+      run(
+        async () => loaded(id, parseSession<Data>(await keys.get(id), client, followsCookie)),
+        callback,
+      ),
     set: (id, session, callback) =>
       run(async () => {
         const entry = { key: id, value: JSON.stringify(session), ttlMs: ttlMsOf(session) };
@@ -151,12 +157,16 @@ function report(store: BaseStore, error: unknown): void {
   logError(ENTRY_POINT, "a call without a callback failed", error);
 }
 
-function parseSession<Data>(stored: Stored | undefined, followsCookie: boolean): Data | null {
+function parseSession<Data>(
+  stored: Stored | undefined,
+  client: GyreClient,
+  followsCookie: boolean,
+): Data | null {
   if (stored === undefined) return null;
   const session = JSON.parse(textOf(stored.bytes));
   // A touch renews only the key. With the cookie's old expiry, `req.session.save()` would end a live session.
   if (followsCookie && session.cookie?.expires && stored.expires !== null)
-    session.cookie.expires = new Date(stored.expires * 1000).toISOString();
+    session.cookie.expires = hostDateOf(client, stored.expires).toISOString();
   return session;
 }
 

@@ -1,9 +1,10 @@
 /** The entry point of gyre/rate-limit-store: exact fixed windows for express-rate-limit and hono-rate-limiter. */
-import type { AddResult } from "../client/contract/types.ts";
+import type { AddResult, GyreClient } from "../client/contract/types.ts";
 import { worldOf } from "../client/coordination/algorithm.ts";
 import { wallMsOf } from "../client/transport/system-world.ts";
 import { AtomicKeyspace, checkWindow } from "./keyspace/atomic-keyspace.ts";
 import { allowUnmet, failAfterWrite } from "./keyspace/failures.ts";
+import { hostDateOf } from "./keyspace/host-time.ts";
 import { writeHotKey } from "./keyspace/hot-keys.ts";
 import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";
 import { ttlOption } from "./keyspace/ttl.ts";
@@ -76,7 +77,7 @@ export function createRateLimitStore(options: RateLimitStoreOptions): RateLimitS
     },
     get: async (key) => {
       const stored = await keys.values.read(await nameOf(key));
-      return stored && hitsOf(Number(textOf(stored.bytes)), stored.expires);
+      return stored && hitsOf(client, Number(textOf(stored.bytes)), stored.expires);
     },
     increment: async (key) => {
       if (windowMs === undefined) throw new TypeError("Cannot count before init({ windowMs })");
@@ -87,7 +88,7 @@ export function createRateLimitStore(options: RateLimitStoreOptions): RateLimitS
       const { value, expires } = await (windows.size < 2
         ? count(name)
         : countApart(connection, name, ownMs, count));
-      return hitsOf(value, expires);
+      return hitsOf(client, value, expires);
     },
     // It stops at zero, and so never creates a counter, which would have no expiry.
     decrement: async (key) => {
@@ -127,9 +128,9 @@ async function countHit(keys: AtomicKeyspace, name: string, windowMs: number): P
   return counted;
 }
 
-function hitsOf(totalHits: number, expires: number | null): Hits {
+function hitsOf(client: GyreClient, totalHits: number, expires: number | null): Hits {
   return {
     totalHits,
-    resetTime: new Date(expires === null ? NEVER_MS : Math.round(expires * 1000)),
+    resetTime: expires === null ? new Date(NEVER_MS) : hostDateOf(client, expires),
   };
 }
