@@ -21,6 +21,8 @@ import {
   STALE_CACHE_BYTES_MIN,
 } from "./core/base/limits.ts";
 import { memberShare } from "./core/base/member-share.ts";
+import { type PlacementPolicy, replicationFactor } from "./core/layout/layout.ts";
+import { canonicalPolicyText, checkPolicy, isSamePolicy } from "./core/layout/placement-policy.ts";
 import type { ReadCoreWaitMs } from "./env/core-wait.ts";
 import type { CountingLogger } from "./env/counting-logger.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
@@ -71,6 +73,15 @@ export const KEYS_PATH = KV_PREFIX;
 export const WATCH_PATH = WATCH_PREFIX;
 /** The prefixes of the requests whose body lists operations. */
 export const OPERATIONS_PATHS = [BATCH_PREFIX, TRANSACTION_PREFIX];
+
+/** For a test store, which translates the placement policies of a cluster for its one node. */
+export const PLACEMENT_RULES = {
+  canonicalPolicyText,
+  checkPolicy,
+  isSamePolicy,
+  replicationFactor,
+};
+export type { PlacementPolicy };
 
 /** Limits for the runtimes' listeners and transports, wide enough for every body that the node accepts. */
 export const BODY_LIMITS = { peerBytesMax: PEER_BODY_BYTES_MAX };

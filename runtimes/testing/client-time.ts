@@ -1,13 +1,15 @@
 /** The clock and timers that a test store gives its clients. */
 import type { ClientWorld } from "../../src/client/contract/http.ts";
 import { onAbort } from "../../src/client/transport/signals.ts";
-import type { KeepAlive } from "./keep-alive.ts";
+import { type KeepAlive, runAsTimer } from "./keep-alive.ts";
 import type { TestClock } from "./test-clock.ts";
 
 export class ClientTime {
   readonly #clock: TestClock;
   readonly #alive: KeepAlive;
-  readonly #sleepers = new Set<() => void>();
+  /** Each wakes one sleeper. */
+  readonly #sleepers = { sleep: new Set<() => void>(), reconnect: new Set<() => void>() };
+  #resets = 0;
   #isOver = false;
 
   constructor(clock: TestClock, alive: KeepAlive) {
@@ -22,7 +24,7 @@ export class ClientTime {
       const end = this.#alive.begin("timer");
       const fire = (): void => {
         end();
-        act();
+        runAsTimer(act);
       };
       // Whether a lock outlasts an advance then depends only on its lease, and not on where the steps fall.
       const timer = this.#clock.after(delayMs, fire, { skipsSteps: true });
@@ -31,24 +33,36 @@ export class ClientTime {
         timer.cancel();
       };
     },
-    sleep: (delayMs, signal) => this.#sleep(delayMs, signal),
+    sleep: (delayMs, signal) => this.#sleep("sleep", delayMs, signal),
+    sleepToReconnect: (delayMs, signal) => this.#sleep("reconnect", delayMs, signal),
+    resets: () => this.#resets,
   };
+
+  /** Makes all clients forget the node that was replaced. A watch no longer waits because of its faults. */
+  reset(): void {
+    this.#resets++;
+    for (const wake of this.#sleepers.reconnect) wake();
+  }
 
   /** Wakes the calls that wait for a retry, so that they learn that the store is closed. */
   end(): void {
     this.#isOver = true;
-    for (const wake of this.#sleepers) wake();
+    for (const wake of [...this.#sleepers.sleep, ...this.#sleepers.reconnect]) wake();
   }
 
-  #sleep(delayMs: number, signal: AbortSignal | undefined): Promise<void> {
+  #sleep(
+    activity: "sleep" | "reconnect",
+    delayMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
     if (this.#isOver) return new Promise((resolve) => this.#clock.endOfTurn(resolve));
     return new Promise((resolve) => {
       if (signal?.aborted) return;
-      const end = this.#alive.begin("sleep");
+      const end = this.#alive.begin(activity);
       const stop = (): void => {
         end();
         timer.cancel();
-        this.#sleepers.delete(wake);
+        this.#sleepers[activity].delete(wake);
       };
       const wake = (): void => {
         stop();
@@ -57,7 +71,7 @@ export class ClientTime {
       };
       const timer = this.#clock.after(delayMs, wake);
       const stopSignal = onAbort(signal, stop);
-      this.#sleepers.add(wake);
+      this.#sleepers[activity].add(wake);
     });
   }
 }

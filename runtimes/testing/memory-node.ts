@@ -14,13 +14,14 @@ import { partsOfRuntime } from "../startup/parts-of-runtime.ts";
 import { systemCrypto } from "../system/system-crypto.ts";
 import { createSystemHasher } from "../system/system-hasher.ts";
 import { createSystemRandom } from "../system/system-random.ts";
+import { Placements, REGION } from "./placements.ts";
 import type { TestLog } from "./types.ts";
 
 /** No resolver knows a name under `invalid` (RFC 6761), so a request with the wrong fetch reaches no server. */
 export const STORE_URL = "http://gyre.invalid";
 
 const CONFIG = {
-  region: "local",
+  region: REGION,
   zone: "a",
   weight: 1,
   role: "storage",
@@ -30,7 +31,6 @@ const CONFIG = {
   bootstrapExpect: 1,
   // Few, because each adds to the time of a start. More than one, so that transactions and lists span partitions.
   partitions: 16,
-  copies: 3,
   cacheBytes: 16 * 1024 * 1024,
   durability: "power",
   corsOrigins: [],
@@ -56,6 +56,8 @@ export interface MemoryNode {
 export interface MemoryNodeOptions {
   readonly clock: MachineClock;
   readonly log: TestLog | undefined;
+  /** Of the namespace `default`, as the test has given it. */
+  readonly defaultPolicy: unknown;
   readonly rateLimitedSeconds: () => number | null;
 }
 
@@ -90,13 +92,15 @@ export async function startMemoryNode(options: MemoryNodeOptions): Promise<Memor
   const random = createSystemRandom();
   const env = { clock, failStop, random, hasher, logger, crypto: systemCrypto };
   const { rateLimitedSeconds } = options;
+  const placements = new Placements(options.defaultPolicy);
+  const { copies } = placements;
   const node = createNode({
     env: { ...env, transport: NO_NETWORK },
     data: openScratchData(sqlite, env),
     runtime,
-    config: { ...CONFIG, secrets: [random.bytes(32)], rateLimitedSeconds },
+    config: { ...CONFIG, copies, secrets: [random.bytes(32)], rateLimitedSeconds },
   });
-  const fetch = handler.of(node.fetch);
+  const fetch = placements.inFrontOf(handler.of(node.fetch));
   const stop = async (): Promise<void> => {
     handler.abort("The test store was reset or closed");
     // After a failure, the node's own stop never resolves.

@@ -2,7 +2,7 @@
 import { onAbort, unlessAborted } from "../../src/client/transport/signals.ts";
 import { OPERATIONS_PATHS, WATCH_PATH } from "../../src/node.ts";
 import type { ClientFetch } from "../http-server/listener.ts";
-import type { KeepAlive } from "./keep-alive.ts";
+import { isStartedByTimer, type KeepAlive } from "./keep-alive.ts";
 
 const READ_METHODS = ["GET", "HEAD", "OPTIONS"];
 const READ_OPERATIONS: readonly unknown[] = ["get", "check"];
@@ -11,7 +11,8 @@ export class Network {
   readonly #node: ClientFetch;
   readonly #alive: KeepAlive;
   readonly #wallMs: () => number;
-  readonly #outages = new Set<object>();
+  /** Each ends one outage. */
+  readonly #outages = new Set<() => void>();
   /** Each breaks the stream of one open watch. */
   readonly #watches = new Set<(reason: unknown) => void>();
   #responsesToLose = 0;
@@ -24,10 +25,14 @@ export class Network {
 
   /** Outages may overlap. The result ends this one. */
   outage(): () => void {
-    const outage = {};
-    this.#outages.add(outage);
+    const endActivity = this.#alive.begin("fault");
+    const end = (): void => {
+      this.#outages.delete(end);
+      endActivity();
+    };
+    this.#outages.add(end);
     this.breakWatches();
-    return () => void this.#outages.delete(outage);
+    return end;
   }
 
   loseNextResponse(): void {
@@ -35,7 +40,7 @@ export class Network {
   }
 
   endFaults(): void {
-    this.#outages.clear();
+    for (const end of this.#outages) end();
     this.#responsesToLose = 0;
   }
 
@@ -45,11 +50,16 @@ export class Network {
 
   /** Rejects like Node's fetch. `rawTarget` is the path and query as they were on the wire, if there was one. */
   send(request: Request, rawTarget?: string): Promise<Response> {
-    return this.#alive.during(async () => {
+    const { pathname } = new URL(request.url);
+    const isWatch = pathname.startsWith(WATCH_PATH);
+    const isByTimer = isStartedByTimer();
+    // A lease is renewed for as long as that succeeds, and a watch reconnects for as long as that fails.
+    const isRoutine = (response: Response | undefined): boolean =>
+      response?.ok ? isByTimer : isWatch;
+    const respond = async (): Promise<Response> => {
       const { signal } = request;
       signal.throwIfAborted();
       if (this.#outages.size > 0) throw refusedConnection();
-      const { pathname } = new URL(request.url);
       const mayBeLost = this.#responsesToLose > 0 && (await isWrite(request, pathname));
       const info = { isHost: true, ...(rawTarget !== undefined && { rawTarget }) };
       const response = await unlessAborted(Promise.resolve(this.#node(request, info)), signal);
@@ -60,10 +70,11 @@ export class Network {
       }
       // A server's listener adds it. Clients date their writes by it, also those in another process.
       response.headers.set("date", new Date(this.#wallMs()).toUTCString());
-      if (!(pathname.startsWith(WATCH_PATH) && response.ok && response.body)) return response;
+      if (!(isWatch && response.ok && response.body)) return response;
       const { status, headers } = response;
       return new Response(this.#breakable(response.body, signal), { status, headers });
-    });
+    };
+    return this.#alive.during(respond, isRoutine);
   }
 
   #breakable(body: ReadableStream<Uint8Array>, signal: AbortSignal): ReadableStream<Uint8Array> {

@@ -35,7 +35,7 @@ export class Store {
   readonly #time: ClientTime;
   readonly #network: Network;
   /** In the order of their beginning. The newest counts. */
-  readonly #rateLimits = new Set<{ readonly seconds: number }>();
+  readonly #rateLimits = new Set<{ readonly seconds: number; readonly end: () => void }>();
   #ownWrites = 0;
   #node: MemoryNode | null = null;
   /** Resolves when the last change of the node has ended. Requests wait for it, so they never see half of a reset. */
@@ -92,15 +92,18 @@ export class Store {
   reset(): Promise<void> {
     return this.#run("reset", () => {
       this.#network.endFaults();
-      this.#rateLimits.clear();
+      for (const { end } of this.#rateLimits) end();
       return this.#change(async () => {
         await this.#stopNode();
         this.#node = await startMemoryNode({
           clock: this.#clock,
           log: this.#options.log,
+          defaultPolicy: this.#options.namespaces?.["default"]?.policy,
           rateLimitedSeconds: () => this.#rateLimitedSeconds(),
         });
         await createNamespaces(this.#directClient(this.#node.fetch), this.#options);
+        // Last, because the requests that the old node has broken off count against it until then.
+        this.#time.reset();
       });
     });
   }
@@ -130,9 +133,14 @@ export class Store {
     checkOptions("rateLimit", options, ["retryAfterSeconds"]);
     const { retryAfterSeconds: seconds = RETRY_AFTER_SECONDS } = options;
     checkRetryAfter(seconds);
-    const limit = { seconds };
+    const endActivity = this.#alive.begin("fault");
+    const end = (): void => {
+      this.#rateLimits.delete(limit);
+      endActivity();
+    };
+    const limit = { seconds, end };
     this.#rateLimits.add(limit);
-    return () => void this.#rateLimits.delete(limit);
+    return end;
   }
 
   /** It stands for writers elsewhere, so no fault applies to it. */

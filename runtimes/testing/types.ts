@@ -45,7 +45,10 @@ export interface TestStore extends Disposes {
   now(): number;
   /** Moves the time of the node and its clients forward, runs the timers that are due, and lets watches catch up. */
   advance(ms: number): Promise<void>;
-  /** Removes all data and ends all faults. The namespaces of the options, clients, the listener and the time stay. */
+  /**
+   * Removes all data, ends all faults, and makes clients forget them. The namespaces of the options, clients, the
+   * listener and the time stay.
+   */
   reset(): Promise<void>;
   /** Releases everything. A second call waits for the first. */
   close(): Promise<void>;

@@ -19,7 +19,7 @@ import { sendAtOnce } from "./transport/exchange.ts";
 import { createIssueClock } from "./transport/issue-clock.ts";
 import type { Link, Pacer, Requester } from "./transport/request.ts";
 import { isServerRuntime } from "./transport/runtime.ts";
-import { scopeOf } from "./transport/scope.ts";
+import { scopeOf, untilReset } from "./transport/scope.ts";
 import { systemWorld } from "./transport/system-world.ts";
 
 export type { PreconditionReason } from "./contract/error-facts.ts";
@@ -84,8 +84,8 @@ export function createClient(options: ClientOptions): GyreClient {
     ? (options.coalesce as Coalesce)(transport)
     : createRequester(transport, transport.dispatch);
   const namespace = options.namespace ?? "default";
-  const ids = new WriteIds(requester, clock);
-  if (atomic) ids.atomic.add(namespace);
+  const atomicNamespaces = untilReset(link.scope, () => new Set(atomic ? [namespace] : []));
+  const ids = new WriteIds(requester, clock, atomicNamespaces);
   return new Client(requester, {
     ...transport,
     namespace,

@@ -1,6 +1,6 @@
 /**
- * A host library makes and compares its times with `Date`. A node's times belong to the client's clock, which is another
- * one in a test store. So a host's expiry becomes a TTL by `Date`, and a node's expiry is converted here.
+ * A host library makes and compares its times with `Date`. A node's times belong to the client's clock, which
+ * is another one in a test store. So a host's expiry becomes a TTL by `Date`, and a node's expiry is converted here.
  */
 import type { GyreClient } from "../../client/contract/types.ts";
 import { worldOf } from "../../client/coordination/algorithm.ts";

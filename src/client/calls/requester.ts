@@ -4,7 +4,7 @@ import { checkCall } from "../contract/checks.ts";
 import { endpointOrder } from "../endpoints/endpoint-list.ts";
 import type { Attempt } from "../transport/attempt.ts";
 import type { Link, Outgoing, Pacer, Requester } from "../transport/request.ts";
-import { sharedWith } from "../transport/scope.ts";
+import { sharedWith, untilReset } from "../transport/scope.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import { Call, type CallContext, type Route } from "./call.ts";
 import { backoffMs } from "./next-attempt.ts";
@@ -29,14 +29,17 @@ export function createRequester(
   const order = endpointOrder(options, options.endpoints);
   // By the set of endpoints, so that the failures of one cluster do not spend the budget of another.
   const cluster = order(true).map(({ url }) => url);
-  const shared = budgets(scope, cluster.sort().join(" "), () => ({
-    allowance: createRetryBudget(),
-    hedges: { tokens: TOKENS_MAX },
-  }));
-  const context: CallContext = { ...options, ...shared, order, dispatch };
+  const contextNow = untilReset(scope, (): CallContext => {
+    const shared = budgets(scope, cluster.sort().join(" "), () => ({
+      allowance: createRetryBudget(),
+      hedges: { tokens: TOKENS_MAX },
+    }));
+    return { ...options, ...shared, order, dispatch };
+  });
   return {
     send: async (request) => {
       checkCall(request);
+      const context = contextNow();
       return await new Call(request, context, route?.(request) ?? context).run();
     },
     countdown: (timeoutMs) => {

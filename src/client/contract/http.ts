@@ -8,6 +8,8 @@ export interface ClientWorld {
   readonly nowMs: () => number;
   /** An abort of `signal` should clear the timer. The promise then need not settle. */
   readonly sleep: (delayMs: number, signal?: AbortSignal) => Promise<void>;
+  /** If given, it replaces `sleep` before the reconnect of a watch that has synced, and so retries without end. */
+  readonly sleepToReconnect?: ClientWorld["sleep"];
   /** Aborts with a TimeoutError after the delay, like AbortSignal.timeout. */
   readonly timeout: (delayMs: number) => AbortSignal;
   /** Calls `act` after the delay, and returns a function that cancels that. If given, it replaces `timeout`. */
@@ -16,6 +18,8 @@ export interface ClientWorld {
   readonly chance: () => number;
   /** Milliseconds since 1970. Default: `Date.now()`. If `after` is given too, locks use this world's time. */
   readonly wallMs?: () => number;
+  /** How often a test store was reset. When this changes, the client forgets what it has learned of the servers. */
+  readonly resets?: () => number;
 }
 
 export interface HttpRequest {

@@ -2,6 +2,7 @@
 
 import { cannotUse } from "../contract/checks.ts";
 import type { Link } from "../transport/request.ts";
+import { untilReset } from "../transport/scope.ts";
 import { type EndpointState, stateOf } from "./endpoint-state.ts";
 
 /**
@@ -12,12 +13,16 @@ export type EndpointOrder = (isSafeToRepeat: boolean) => readonly EndpointState[
 
 /** @throws TypeError if there is no address, or one is not an http(s) base URL. */
 export function endpointOrder(link: Link, addresses: readonly string[]): EndpointOrder {
-  const all = addresses.map((address) => stateOf(link, parseEndpoint(address)));
-  if (all.length === 0) throw new TypeError("Cannot create a client without endpoints, want a URL");
-  return (isSafeToRepeat) =>
-    all.every(({ status }) => status === "healthy")
+  const urls = addresses.map(parseEndpoint);
+  if (urls.length === 0)
+    throw new TypeError("Cannot create a client without endpoints, want a URL");
+  const states = untilReset(link.scope, () => urls.map((url) => stateOf(link, url)));
+  return (isSafeToRepeat) => {
+    const all = states();
+    return all.every(({ status }) => status === "healthy")
       ? all
       : [...all].sort((a, b) => a.rank(isSafeToRepeat) - b.rank(isSafeToRepeat));
+  };
 }
 
 /**

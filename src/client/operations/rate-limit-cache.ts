@@ -3,6 +3,7 @@
 import type { CallOptions } from "../contract/call-options.ts";
 import type { GyreError } from "../contract/errors.ts";
 import type { Requester } from "../transport/request.ts";
+import { type Scope, untilReset } from "../transport/scope.ts";
 import { fetchNamespace } from "./namespaces.ts";
 import { isForeign } from "./own-errors.ts";
 import { Pace, type Time } from "./pace.ts";
@@ -16,34 +17,35 @@ export class RateLimitCache {
   readonly #sender: Pick<Requester, "send">;
   readonly #namespace: string;
   readonly #time: Time;
-  #perSecond: number | null = null;
-  #readMs: number | undefined;
+  readonly #known: () => { perSecond: number | null; readMs?: number };
 
-  constructor(sender: Pick<Requester, "send">, namespace: string, time: Time) {
+  constructor(sender: Pick<Requester, "send">, namespace: string, time: Time & Scope) {
     this.#sender = sender;
     this.#namespace = namespace;
     this.#time = time;
+    this.#known = untilReset(time, () => ({ perSecond: null }));
   }
 
   /** A new pace for one job, which takes this share of the limit. */
   pace(share: number): Pace {
-    return new Pace(this.#time, share, () => this.#perSecond);
+    return new Pace(this.#time, share, () => this.#known().perSecond);
   }
 
   /** Call before sending this many operations. Any token for the namespace may ask. Rejects in an outage. */
   async refresh(operations: number, options: CallOptions = {}): Promise<void> {
     if (operations <= FEW_OPERATIONS) return;
+    const known = this.#known();
     const nowMs = this.#time.nowMs();
-    if (this.#readMs !== undefined) {
-      if (nowMs - this.#readMs < AGE_MS_MAX) return;
+    if (known.readMs !== undefined) {
+      if (nowMs - known.readMs < AGE_MS_MAX) return;
       // Concurrent calls use the old limit. They share no promise: a Worker must not wait for another request's I/O.
-      this.#readMs = nowMs;
+      known.readMs = nowMs;
     }
     const found = await fetchNamespace(this.#sender, this.#namespace, options).catch(
       ignoreRefusal(options),
     );
-    this.#perSecond = found?.requestsPerSecondPerNode ?? null;
-    this.#readMs = nowMs;
+    known.perSecond = found?.requestsPerSecondPerNode ?? null;
+    known.readMs = nowMs;
   }
 }
 

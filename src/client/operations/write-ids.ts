@@ -36,15 +36,20 @@ interface Lane {
 }
 
 export class WriteIds {
-  /** The namespaces whose last response showed a revision. Only a hint: a namespace can be deleted and made again. */
-  readonly atomic = new Set<string>();
   readonly clock: IssueClock;
   readonly #idle: Lane[] = [];
   readonly #pacer: Pacer;
+  readonly #atomic: () => Set<string>;
 
-  constructor(pacer: Pacer, clock: IssueClock) {
+  constructor(pacer: Pacer, clock: IssueClock, atomic: () => Set<string>) {
+    this.#atomic = atomic;
     this.#pacer = pacer;
     this.clock = clock;
+  }
+
+  /** The namespaces whose last response showed a revision. Only a hint: a namespace can be deleted and made again. */
+  get atomic(): Set<string> {
+    return this.#atomic();
   }
 
   /** A write that the caller has dated keeps its idempotency key and its time. */

@@ -8,7 +8,7 @@ import type { Attempt } from "../transport/attempt.ts";
 import { sendAtOnce } from "../transport/exchange.ts";
 import type { Link } from "../transport/request.ts";
 import { isFakeTimer } from "../transport/runtime.ts";
-import { sharedWith } from "../transport/scope.ts";
+import { type Scope, untilReset } from "../transport/scope.ts";
 import { Queue, type QueueHost } from "./queue.ts";
 import { RuntimeLimit } from "./runtime-limit.ts";
 
@@ -26,11 +26,14 @@ const IDLE_MS = 60_000;
 /** Captured, so that a test's fake timers do not stop the queue. */
 const { setImmediate } = globalThis as { setImmediate?: (act: () => void) => unknown };
 
-const pools = sharedWith<Pool>("pools");
+/** A pool outlives a reset, because it counts the requests that are still open. Its queues do not. */
+const pools = new WeakMap<Scope, Pool>();
 
 /** REQUIRES: isServerRuntime. `isRealTime`: the clients have not been given a clock. */
 export function poolOf({ scope, world }: Link, isRealTime: boolean): Pool {
-  return pools(scope, "", () => new Pool(world.nowMs, isRealTime));
+  const pool = pools.get(scope) ?? new Pool(world.nowMs, isRealTime, scope);
+  pools.set(scope, pool);
+  return pool;
 }
 
 export class Pool implements QueueHost {
@@ -38,12 +41,13 @@ export class Pool implements QueueHost {
   readonly #nowMs: () => number;
   readonly #isRealTime: boolean;
   /** By the option `connections`, which is undefined for the default, and by endpoint. */
-  readonly #queues = new Map<number | undefined, Map<string, Queue>>();
+  readonly #queues: () => Map<number | undefined, Map<string, Queue>>;
   /** The queues in which something waits. */
   readonly #waiting = new Set<Queue>();
   #prunedMs: number;
 
-  constructor(nowMs: () => number, isRealTime: boolean) {
+  constructor(nowMs: () => number, isRealTime: boolean, scope: Scope = {}) {
+    this.#queues = untilReset(scope, () => new Map());
     this.#nowMs = nowMs;
     this.#isRealTime = isRealTime;
     this.#prunedMs = nowMs();
@@ -58,11 +62,11 @@ export class Pool implements QueueHost {
 
   queueOf(endpoint: string, connections: number | undefined): Queue {
     this.#prune();
-    const known = this.#queues.get(connections)?.get(endpoint);
+    const known = this.#queues().get(connections)?.get(endpoint);
     if (known) return known;
     const queue = new Queue(this, this.#nowMs, connections);
-    const byEndpoint = this.#queues.get(connections) ?? new Map<string, Queue>();
-    this.#queues.set(connections, byEndpoint.set(endpoint, queue));
+    const byEndpoint = this.#queues().get(connections) ?? new Map<string, Queue>();
+    this.#queues().set(connections, byEndpoint.set(endpoint, queue));
     return queue;
   }
 
@@ -72,7 +76,7 @@ export class Pool implements QueueHost {
     if (!this.runtimeLimit.hasRoom(hasFew)) return false;
     if (connections !== undefined) return inFlight < connections;
     const wanted = needsConnections ? CONNECTIONS_RAISED : CONNECTIONS_DEFAULT;
-    const endpoints = this.#queues.get(undefined)?.size ?? 1;
+    const endpoints = this.#queues().get(undefined)?.size ?? 1;
     return hasFew || inFlight < Math.min(wanted, CONNECTIONS_SHARED / endpoints);
   }
 
@@ -104,10 +108,10 @@ export class Pool implements QueueHost {
     const nowMs = this.#nowMs();
     if (nowMs - this.#prunedMs < IDLE_MS) return;
     this.#prunedMs = nowMs;
-    for (const [connections, byEndpoint] of this.#queues) {
+    for (const [connections, byEndpoint] of this.#queues()) {
       for (const [endpoint, { inFlight, waiting, usedMs }] of byEndpoint)
         if (inFlight + waiting === 0 && nowMs - usedMs > IDLE_MS) byEndpoint.delete(endpoint);
-      if (byEndpoint.size === 0) this.#queues.delete(connections);
+      if (byEndpoint.size === 0) this.#queues().delete(connections);
     }
   }
 }

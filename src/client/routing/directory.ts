@@ -11,7 +11,7 @@ import { stateOf } from "../endpoints/endpoint-state.ts";
 import { exchange } from "../transport/exchange.ts";
 import { jsonOf } from "../transport/failures.ts";
 import type { Link } from "../transport/request.ts";
-import { sharedWith } from "../transport/scope.ts";
+import { sharedWith, untilReset } from "../transport/scope.ts";
 import { type Owner, OwnerTable } from "./owner-table.ts";
 
 /** A lookup that no call waits for keeps a process from exiting for at most this long. */
@@ -48,16 +48,18 @@ const shared = sharedWith<Knowledge>("directories");
 
 export class Directory {
   readonly #link: Link;
-  readonly #known: Knowledge;
+  readonly #known: () => Knowledge;
 
   constructor(link: Link) {
     this.#link = link;
-    this.#known = shared(link.scope, "", () => ({ tables: new Map(), addresses: new Map() }));
+    this.#known = untilReset(link.scope, () =>
+      shared(link.scope, "", () => ({ tables: new Map(), addresses: new Map() })),
+    );
   }
 
   /** The owners near a configured endpoint. An old table stays in use until a new one arrives. */
   table(endpoint: string, namespace: string): OwnerTable | undefined {
-    const lookup = this.#lookupIn(this.#known.tables, `${endpoint} ${namespace}`);
+    const lookup = this.#lookupIn(this.#known().tables, `${endpoint} ${namespace}`);
     if (!lookup) return undefined;
     this.#askIfDue(lookup, async () => {
       const response = await this.#get(
@@ -74,7 +76,7 @@ export class Directory {
 
   /** Call when a node has reported a layout. If the table is older, the next call fetches a new one. */
   noteLayout(endpoint: string, namespace: string, layout: number): void {
-    const lookup = this.#known.tables.get(`${endpoint} ${namespace}`);
+    const lookup = this.#known().tables.get(`${endpoint} ${namespace}`);
     if (lookup?.value && lookup.learnedMs !== undefined && layout > lookup.value.layout)
       lookup.dueMs = lookup.learnedMs + REFRESH_MIN_MS;
   }
@@ -86,7 +88,7 @@ export class Directory {
    */
   isConfirmed({ url, machineUrl }: Owner, table: OwnerTable, namespace: string): boolean {
     const link = this.#link;
-    const lookup = this.#lookupIn(this.#known.addresses, `${table.clusterId} ${url}`);
+    const lookup = this.#lookupIn(this.#known().addresses, `${table.clusterId} ${url}`);
     if (!lookup) return false;
     const avoidedUntilMs = Math.max(
       stateOf(link, url).avoidedUntilMs,

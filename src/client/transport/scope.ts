@@ -8,11 +8,15 @@ import type { ClientWorld } from "../contract/http.ts";
 /** Of each sort of shared state. Beyond this, the oldest entry is forgotten. */
 export const SHARED_ENTRIES_MAX = 1_000;
 
-/**
- * The state of a group of clients, by sort: see `sharedWith`. It is here rather than in the modules that use it, so
- * that `coalesce` and `routing` of another copy of the package find the same.
- */
-export type Scope = Record<string, Map<string, unknown>>;
+/** A group of clients. */
+export interface Scope {
+  readonly resets?: ClientWorld["resets"] | undefined;
+  /**
+   * Their state, by sort: see `sharedWith`. It is here rather than in the modules that use it, so that `coalesce` and
+   * `routing` of another copy of the package find the same.
+   */
+  state?: () => Record<string, Map<string, unknown>>;
+}
 
 const byFetch = new WeakMap<object, WeakMap<object, Scope>>();
 
@@ -25,16 +29,36 @@ export function scopeOf(given: Partial<ClientWorld>): Scope {
   const fetch = given.fetch ?? globalThis.fetch ?? byFetch;
   const clock = given.nowMs ?? byFetch;
   const byClock = byFetch.get(fetch) ?? new WeakMap<object, Scope>();
-  const scope = byClock.get(clock) ?? {};
+  const scope = byClock.get(clock) ?? { resets: given.resets };
   byFetch.set(fetch, byClock.set(clock, scope));
   return scope;
 }
 
-/** Declares a sort of shared state by a unique name. The result finds an entry, or keeps the one from `create`. */
+/**
+ * The result returns what `create` has made, and has it made anew after each reset of a test store. The client asks the
+ * store, because the store may use another copy of these modules, and so cannot reach their state.
+ */
+export function untilReset<T>({ resets }: Scope, create: () => T): () => T {
+  let value = create();
+  if (!resets) return () => value;
+  let seen = resets();
+  return () => {
+    if (seen !== resets()) value = create();
+    seen = resets();
+    return value;
+  };
+}
+
+/**
+ * Declares a sort of shared state by a unique name. The result finds an entry, or keeps the one from `create`. Whoever
+ * holds an entry for longer than a call does so with `untilReset`.
+ */
 export function sharedWith<T>(sort: string): (scope: Scope, key: string, create: () => T) => T {
   return (scope, key, create) => {
-    scope[sort] ??= new Map();
-    const entries = scope[sort] as Map<string, T>;
+    scope.state ??= untilReset(scope, () => ({}));
+    const state = scope.state();
+    state[sort] ??= new Map();
+    const entries = state[sort] as Map<string, T>;
     const known = entries.get(key);
     if (known) return known;
     const entry = create();

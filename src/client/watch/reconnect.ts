@@ -188,8 +188,18 @@ async function* followStreams(
       continue;
     }
     pauseMs += world.chance() * Math.min(RECONNECT_CAP_MS, RECONNECT_BASE_MS * 2 ** rounds);
-    await unlessAborted(world.sleep(pauseMs, signal), signal);
+    await pause(context, pauseMs, hasSynced, signal);
   }
+}
+
+function pause(
+  { world }: WatchContext,
+  delayMs: number,
+  hasSynced: boolean,
+  signal: AbortSignal,
+): Promise<void> {
+  const slept = hasSynced ? world.sleepToReconnect?.(delayMs, signal) : undefined;
+  return unlessAborted(slept ?? world.sleep(delayMs, signal), signal);
 }
 
 /**
