@@ -51,8 +51,8 @@ export function mayBatchUnasked({ batching, hasGivenFetch }: Link): boolean {
 export function groupOf(attempt: Attempt, operation: Operation, isCoalesced: boolean): string {
   const { plan } = attempt;
   const { link, request } = plan;
-  // A batch has one write id, which would override those that its operations have.
-  const ids = operation.isGet || needsBatchId(request) ? (fixedIdOf(plan) ?? "shared") : "own";
+  // A batch has one write id, which would override the id or the idempotency key that makes a write repeatable.
+  const ids = request.repeatable && !operation.isGet ? "own" : (fixedIdOf(plan) ?? "shared");
   // A batch ends with its slowest operation, so gets stay apart from writes, and short timeouts from long ones. The
   // option `coalesce` accepts that, but only among the calls of its own client if their `fetch` could tell them apart.
   const company = isCoalesced
