@@ -35,6 +35,8 @@ const FAILED_SHARE_MAX = 0.01;
 /** Nor if a busy machine has lowered the peak so far that any reaper would keep up. */
 const ROWS_PER_SECOND_MIN = 500;
 const LASTING_KEYS = Array.from({ length: 10 }, (_, i) => `online:lasting-${i}`);
+/** A mirror that takes longer once the load has ended is stuck. */
+const CATCH_UP_MAX_MS = 300_000;
 const MEASURES = ["rows", "file bytes", "memory bytes"] as const;
 
 type Sizes = Readonly<Record<(typeof MEASURES)[number], number>>;
@@ -211,6 +213,9 @@ try {
   check(failed < FAILED_SHARE_MAX * begun, `${failed} of ${begun} visits failed ${lastError}`);
   await Promise.all(LASTING_KEYS.map((key) => first.put(key, "x")));
   await pause(2_000 * TTL_SECONDS);
+  // On a starved machine the mirror may still be behind, and a read without maxStaleMs would not say so.
+  console.log(`the mirror is ${Math.round(mirror.ageMs)} ms old`);
+  await mirror.synced({ signal: AbortSignal.timeout(CATCH_UP_MAX_MS) });
   check(
     mirror.keys().sort().join() === LASTING_KEYS.join(),
     "the mirror has exactly the live keys",

@@ -17,6 +17,11 @@ import { createEventParser, type EventFields } from "./event-parser.ts";
 const CLOCK_JUMP_MS = 1_000;
 /** The last part of the wait for a silent server, which has a timer of its own. */
 const LAST_CHANCE_MS = 250;
+/**
+ * A sync is dated from the sending of the request. If that waited at a starved node, every sync of the connection looks
+ * older by that wait. Such a connection is replaced, but not at once, because the node may still be overloaded.
+ */
+const SLOW_OPEN = { delayMs: 1_000, lifeMs: 15_000 };
 const EVENT_STREAM = "text/event-stream";
 
 export interface Connection extends Link {
@@ -24,6 +29,7 @@ export interface Connection extends Link {
   readonly endpoint: string;
   readonly target: string;
   readonly omitDeleted?: boolean | undefined;
+  readonly needsAge?: boolean;
   readonly lastEventId: string | undefined;
   readonly numbers: KeptNumbers;
   /** How long the server may send nothing from now on. It is asked again after each event. */
@@ -45,6 +51,7 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
     ...(lastEventId && { "last-event-id": lastEventId }),
   };
   const response = await open(connection, headers);
+  const isMisdated = connection.needsAge && world.nowMs() - sentMonotonicMs > SLOW_OPEN.delayMs;
   const reader = response.stream?.getReader();
   const cancel = (): void => void reader?.cancel().catch(() => undefined);
   // The fetch of an embedded node does not end a body when its request is aborted.
@@ -64,8 +71,11 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
         const monotonicMs = sentMonotonicMs - Math.max(0, errorMs);
         const event = readEvent(fields, response, timeMs, monotonicMs, connection.numbers);
         if (event) yield event;
+        if (event?.type !== "sync") continue;
         // Only a new request can date a sync again.
-        if (errorMs && event?.type === "sync") return;
+        if (errorMs) return;
+        const isCurrent = event.monotonicMs >= sentMonotonicMs;
+        if (isMisdated && isCurrent && world.nowMs() - sentMonotonicMs >= SLOW_OPEN.lifeMs) return;
       }
     }
   } catch (cause) {

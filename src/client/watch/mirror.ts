@@ -120,7 +120,7 @@ class Mirror implements GyreMirror {
     this.#maxStaleMs = options.maxStaleMs;
     this.#maxBytes = options.maxBytes ?? MIRROR_BYTES_DEFAULT;
     const events = watch(
-      context,
+      { ...context, needsAge: true },
       {
         ...pick(withInherited(options), "namespace", "retries", "onRetry"),
         beat: beatOf(options),

@@ -36,6 +36,8 @@ export interface WatchContext extends Link {
   readonly watchLimit?: { beginWatch(): () => void } | undefined;
   readonly namespace: string;
   readonly numbers: KeptNumbers;
+  /** Set by a mirror, whose age depends on the times of the syncs. */
+  readonly needsAge?: boolean;
   /** For the error if the namespace is missing. */
   kindOf?(namespace: string): NamespaceKind;
 }

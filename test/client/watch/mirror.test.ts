@@ -291,3 +291,31 @@ test("a listener that throws is reported, and stops neither the mirror nor other
   await settle();
   expect(seen).toEqual(["f:a", "f:b"]);
 });
+
+// Regression: the request's wait at a starved node stayed in ageMs for as long as the connection lasted.
+test.each([
+  [9_000, true],
+  [900, false],
+])(
+  "a connection that took %d ms to open is replaced if that is long, but not at once",
+  async (waitMs, isReplaced) => {
+    const stream = new Stream(RESET, sync("1"));
+    const script = new Script([stream, new Stream()]);
+    const { response } = stream;
+    Object.defineProperty(stream, "response", {
+      get: () => {
+        script.nowMs = waitMs;
+        setSystemTime(START_MS + waitMs);
+        return response;
+      },
+    });
+    const mirror = await script.client.mirror("f:");
+    await settle();
+    expect([mirror.ageMs, stream.isCancelled]).toEqual([waitMs, false]);
+    script.nowMs = 15_000;
+    setSystemTime(START_MS + 15_000);
+    await stream.send(sync("2", 15_000 - waitMs));
+    expect(stream.isCancelled).toBe(isReplaced);
+    mirror.close();
+  },
+);
