@@ -85,6 +85,13 @@ test.each<[string, string, Outgoing, ClientError, Partial<CallState>]>([
     {},
   ],
   ["a put that leaves a failed endpoint unsent", "failOver", PUT, unsentError(A, "moved"), {}],
+  [
+    "the same with no other left, and no budget",
+    "failOver",
+    PUT,
+    unsentError(A, "moved"),
+    { othersLeft: 0, isBudgetSpent: true },
+  ],
   ["a get that has waited too long", "fail", GET, unsentError(A, "late"), {}],
   ["a put whose response is lost", "fail", PUT, LOST, UNCERTAIN],
   ["a put that gets a proxy's 502", "fail", PUT, ownError(502, A, {}), UNCERTAIN],

@@ -143,6 +143,18 @@ describe("writes that wait for an endpoint", () => {
     expect(net.seen.filter(({ init }) => init.method === "PUT")).toHaveLength(3);
   });
 
+  test("may still fail over to it, like a write that never waited there", async () => {
+    net.respond = (request) =>
+      request.url.origin === B || keysOf(request)[0] === "k0"
+        ? problem(503, "not_ready")
+        : succeed(request);
+    const client = net.client({ endpoints: [A, B], connections: 1, retries: 1 });
+    expect(await net.errorsOf(times(20, (key) => client.put(key, "v")))).toMatchObject([
+      { code: "not_ready" },
+      ...times(19, () => undefined),
+    ]);
+  });
+
   test("leave a frozen one, although the requests ahead have no other", async () => {
     net.delayOf = ({ url }) => (url.origin === A ? 60_000 : 150);
     const stuck = net.client({ connections: 1 }).put("stuck", "v");

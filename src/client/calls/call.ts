@@ -23,6 +23,7 @@ import {
 import { isSafeToRepeat, type Link, type Outgoing, policyOf } from "../transport/request.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import { mayBeHedged } from "../transport/timeouts.ts";
+import { unsentReasonOf } from "../transport/unsent.ts";
 import { Upload } from "../transport/upload.ts";
 import { earnToken, type HedgeBudget, type HedgedCall, race, sendMonitored } from "./hedge.ts";
 import { backoffMs, type CallState, isCounted, nextAttempt, type Retry } from "./next-attempt.ts";
@@ -61,6 +62,8 @@ export class Call implements HedgedCall {
   readonly #deadlineMs: number;
   /** The Retry-After of each server tried, in ms; least recently tried first. */
   readonly #tried = new Map<EndpointState, number>();
+  /** The call leaves each endpoint's queue only once, or a backlog would follow every flap of overloaded nodes. */
+  #left: readonly EndpointState[] = [];
   #attempts = 0;
   /** How long the last failed attempt took, without its wait in the client. */
   #tookMs = 0;
@@ -109,6 +112,7 @@ export class Call implements HedgedCall {
   startAttempt(endpoint: EndpointState, onSlow?: (attempt: Attempt) => void): Attempt {
     const { request } = this;
     const context = this.#context;
+    const observer = this.#observerAt(endpoint);
     this.#attempts++;
     this.#tried.set(endpoint, 0);
     const attempt = new Attempt({
@@ -120,7 +124,7 @@ export class Call implements HedgedCall {
       // Behind a load balancer the next node may be older. A browser reports its refusal like a lost response.
       takesTimeout: request.repeatable && endpoint.takesTimeout,
       isRepeat: this.#uncertain !== undefined,
-      observer: this.#observerAt(endpoint),
+      observer,
       onSlow,
     });
     if (attempt.isEnded) return attempt;
@@ -171,13 +175,24 @@ export class Call implements HedgedCall {
     );
   }
 
+  /** REQUIRES: the attempt is not yet among those tried. */
   #observerAt(endpoint: EndpointState): Observer {
     const { failures } = endpoint;
+    const isFirstTry = !this.#tried.has(endpoint);
     return {
-      judge: (outcome, attempt) => this.#judge(endpoint, outcome, attempt),
+      judge: (outcome, attempt) => {
+        const judged = this.#judge(endpoint, outcome, attempt);
+        if (isClientError(judged) && unsentReasonOf(judged) === "moved") {
+          // The call goes on as if it had never waited here.
+          if (isFirstTry) this.#tried.delete(endpoint);
+          this.#left = [...this.#left, endpoint];
+        }
+        return judged;
+      },
       shouldMove: () =>
         endpoint.failures > failures &&
         endpoint.status !== "healthy" &&
+        !this.#left.includes(endpoint) &&
         (this.hasHealthyLeft() || this.#mustProbe(endpoint)),
       onStall: () => this.hasHealthyLeft() && endpoint.probeIfDue(this.#context),
     };
@@ -248,7 +263,7 @@ export class Call implements HedgedCall {
       isStrict: context.isStrict,
       attempts: this.#attempts,
       othersLeft: this.#othersLeft(),
-      retryAfterMs: this.#leastBusy()[1],
+      retryAfterMs: this.#tried.size > 0 ? this.#leastBusy()[1] : 0,
       tookMs: this.#tookMs,
       takesTimeout: stateOf(context, error.endpoint).takesTimeout,
       isUncertain: this.#uncertain !== undefined,

@@ -54,7 +54,7 @@ export interface CallState {
 /** The next attempt starts after the pause, and by `startByMs` at the latest. */
 export interface Retry {
   /**
-   * `failOver` goes to an endpoint that was not tried. `retryHere` goes to the one that has just refused. `retry` goes
+   * `failOver` goes to the best endpoint at once. `retryHere` goes to the one that has just refused. `retry` goes
    * to the best one after the pause.
    */
   readonly action: "failOver" | "retryHere" | "retry";
@@ -79,7 +79,7 @@ export function nextAttempt(state: CallState, error: ClientError, nowMs: number)
   // The limit holds on each node, and after contention every node would send the request to the end of the same queue.
   const isPaced = isRateLimited(error);
   const staysHere = isPaced || (error as GyreError).contended === true;
-  const failsOver = !staysHere && state.othersLeft > 0;
+  const failsOver = unsentReasonOf(error) === "moved" || (!staysHere && state.othersLeft > 0);
   // Leaving a server that is down adds no load, and a rate limit sets its own pace.
   const costsToken = !(request.urgent || isPaced || (failsOver && !isLoad(error)));
   if (costsToken && state.isBudgetSpent) return FAIL;

@@ -94,7 +94,9 @@ export class Router {
       const all = this.#order(isRepeatable);
       if (all[0]?.url !== via) return all;
       const others = all.filter((each) => each.url !== url && each.url !== machineUrl);
-      return machine ? [owner, ...others, machine] : [owner, ...others];
+      const rest = machine ? [...others, machine] : others;
+      // It may have failed while the call was waiting for it.
+      return owner.status === "healthy" ? [owner, ...rest] : [...rest, owner];
     };
   }
 }
