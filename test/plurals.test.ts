@@ -48,12 +48,10 @@ function pluralsIn(text: string): string[] {
   return [...code.matchAll(PLURAL)].map(([found]) => found);
 }
 
-/** The messages of gyre/testing are for the author of a test, and come from no command, log, route or page. */
 function sourcesIn(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" })
     .map((path) => `${folder}/${path.split(sep).join("/")}`)
-    .filter((path) => /\.tsx?$/.test(path) && !GENERATED.test(path))
-    .filter((path) => !path.startsWith("runtimes/testing/"));
+    .filter((path) => /\.tsx?$/.test(path) && !GENERATED.test(path));
 }
 
 test("counted uses the singular only for 1", () => {

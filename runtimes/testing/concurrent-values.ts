@@ -15,7 +15,7 @@ export async function putConcurrentValues(
   checkString("a key", key);
   if (!Array.isArray(values)) throw wrongType("values", values, 'an array such as ["a", "b"]');
   if (values.length < 2)
-    throw new RangeError(`Cannot put ${values.length} values concurrently: want two or more`);
+    throw new RangeError(`Cannot put concurrently: want two or more values, got ${values.length}`);
   checkOptions("putConcurrently", options, ["namespace", "ttl", "metadata", "contentType"]);
   const { namespace = client.namespace } = options;
   const { kind } = await fetchNamespace(client, namespace, {});
