@@ -7,8 +7,8 @@
  */
 import type { GyreClient, HttpRequest, HttpResponse } from "../../client/client.ts";
 import { GyreError, isClientError } from "../../client/contract/errors.ts";
-import { headerTimeoutMs } from "../../client/transport/timeouts.ts";
 import { jsonOf } from "../../client/transport/failures.ts";
+import { headerTimeoutMs } from "../../client/transport/timeouts.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { terminalName } from "../../program/text/output.ts";
 import type { Session } from "../cluster/backup-session.ts";
