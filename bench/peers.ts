@@ -50,7 +50,7 @@ import {
 } from "./peers-stores.ts";
 import { type Variant, variantsOfEtcd, variantsOfGyre } from "./peers-variants.ts";
 import { type Runtime, Workspace } from "./servers.ts";
-import { loadOn, median as middleOf, row } from "./usual.ts";
+import { loadOn, median as middleOf, row, SETTLING_SECONDS } from "./usual.ts";
 
 const values = await readCommandLine({
   name: "npm run bench -- peers",
@@ -100,8 +100,6 @@ const values = await readCommandLine({
 
 const cores = Number(values.cores);
 
-/** Skipped at the start of each run, because the previous store may still be writing. */
-const SETTLING_SECONDS = 0.3;
 /** Go compiles ahead of time, so etcd and NATS need a warm-up only for their caches and for our client. */
 const COMPILED_WARMUP_SECONDS = 3;
 

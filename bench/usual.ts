@@ -3,6 +3,10 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { LoadOptions } from "./load.ts";
 import type { Server } from "./servers.ts";
 
+/** Skipped at the start of a short run, while its connections are new and the previous run may still be writing. */
+export const SETTLING_SECONDS = 0.3;
+export const USUAL_KEYS = 10_000;
+
 /** A closed loop with 64 connections, 10,000 keys and 100-byte values. */
 export function loadOn(
   servers: readonly Server[],
@@ -18,7 +22,7 @@ export function loadOn(
     seconds,
     warmupSeconds: 1,
     connections: 64,
-    keys: 10_000,
+    keys: USUAL_KEYS,
     bodyBytes: 100,
   };
 }

@@ -1,5 +1,5 @@
 /** Clients for a server that may refuse, stall or drop them. transports.ts has their connections. */
-import { setTimeout as pause } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
 import { IN_FLIGHT_MAX, type Transport, transportOf } from "./transports.ts";
 import type { Workload } from "./workload.ts";
 
@@ -34,6 +34,8 @@ interface InFlight {
 
 /** A generator that sent older requests would spend the clients' patience itself, and blame the server. */
 const SEND_LAG_MAX_MS = 250;
+/** A burst cannot leave in one instant. Between its slices, the finished handshakes get their requests. */
+const BURST = { lagMaxMs: 1_000, slice: 200 } as const;
 const SWEEP_MS = 20;
 
 const emptyRun = (): Run => ({ samples: [], problems: { indeterminate: 0, notReady: 0 } });
@@ -108,12 +110,19 @@ export class Clients {
             await pause(Math.max(1, dueMs - performance.now()));
             nowMs = performance.now();
           }
-          const isBehind = performance.now() - dueMs > SEND_LAG_MAX_MS;
-          if (isBehind || this.#busy.size >= IN_FLIGHT_MAX) {
-            this.#record(this.#next++, dueMs, "unsent");
-          } else this.#send(this.#next, dueMs);
+          this.#sendOrDrop(dueMs, SEND_LAG_MAX_MS);
         }
         fromMs += seconds * 1000;
+      }
+    });
+  }
+
+  /** All requests are due at the start. */
+  burst(count: number): Promise<Run> {
+    return this.#measure(async () => {
+      for (let i = 1; i <= count; i++) {
+        this.#sendOrDrop(this.#startMs, BURST.lagMaxMs);
+        if (i % BURST.slice === 0) await nextTurn();
       }
     });
   }
@@ -132,6 +141,12 @@ export class Clients {
     }
     clearInterval(sweep);
     return this.#run;
+  }
+
+  #sendOrDrop(dueMs: number, lagMaxMs: number): void {
+    const isBehind = performance.now() - dueMs > lagMaxMs;
+    if (isBehind || this.#busy.size >= IN_FLIGHT_MAX) this.#record(this.#next++, dueMs, "unsent");
+    else this.#send(this.#next, dueMs);
   }
 
   #send(slot: number, dueMs: number, onEnd?: () => void): void {

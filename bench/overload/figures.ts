@@ -1,5 +1,6 @@
 /** What the samples of a run add up to. */
 import type { Sample } from "./clients.ts";
+import type { Effort } from "./sent.ts";
 
 /** Service is normal in a second if this share of its requests succeed this fast. */
 const NORMAL = { share: 0.99, withinMs: 100 } as const;
@@ -11,6 +12,11 @@ export function count(samples: readonly Sample[], outcome: Sample["outcome"]): n
 
 export function failures(samples: readonly Sample[]): number {
   return samples.length - count(samples, "ok");
+}
+
+/** Of an open loop or a burst. */
+export function effortOf(samples: readonly Sample[]): Effort {
+  return { loop: "open", due: samples.length, unsent: count(samples, "unsent") };
 }
 
 /** By nearest rank. A failed request counts as infinitely slow, so that refusing quickly improves no quantile. */

@@ -1,11 +1,14 @@
 /** A quiet namespace beside a loud one. The quiet client has its own thread, so that the loud one cannot delay it. */
 import { once } from "node:events";
+import process from "node:process";
+import { setTimeout as pause } from "node:timers/promises";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { whole } from "../bulk/comparison.ts";
 import { Clients, type Run } from "./clients.ts";
 import { PATIENT_MS } from "./cluster.ts";
-import { count, failures, quantileMs } from "./figures.ts";
+import { count, effortOf, failures, quantileMs } from "./figures.ts";
 import { type Finding, latency } from "./report.ts";
+import type { Effort } from "./sent.ts";
 import type { Workload } from "./workload.ts";
 
 export interface Flood {
@@ -18,6 +21,7 @@ export interface Flood {
 export interface Flooded {
   readonly quiet: Run;
   readonly loud: Run;
+  readonly efforts: readonly Effort[];
 }
 
 const QUIET = { perSecond: 25, connections: 30, warmupRequests: 60 } as const;
@@ -35,15 +39,20 @@ export async function flood(
   const clients = new Clients({ ...workloads.loud, kind }, PATIENT_MS, !reconnects);
   if (!reconnects) await clients.connect(connections);
   worker.postMessage(seconds);
+  const before = process.cpuUsage();
+  // Read when the load ends, since the wait for its last responses would dilute the share.
+  const spent = pause(seconds * 1000).then(() => process.cpuUsage(before));
   const [[quiet], loud] = await Promise.all([
     once(worker, "message"),
     clients.closedLoop(connections, seconds, RAMP_MS),
   ]);
   clients.close();
-  return { quiet, loud };
+  const { user, system } = await spent;
+  const busyShare = (user + system) / (seconds * 1e6);
+  return { quiet, loud, efforts: [effortOf(quiet.samples), { loop: "closed", busyShare }] };
 }
 
-/** `usualP99Ms` is the quiet namespace's p99 beside the usual load, or null for that load itself. */
+/** `usualP99Ms` is the quiet namespace's p99 beside the usual load, or null for that load itself. NaN if it is unknown. */
 export function judgeFlood(
   { kind, connections, reconnects }: Flood,
   { quiet, loud }: Flooded,

@@ -3,14 +3,16 @@
  *
  *     npm run bench -- overload [--stores node,released] [--only puts-3x,list-500] [--seconds 6]
  *
- * The stores run one after the other. `released` is by default 0.2.0+watch, which has no admission control. A run needs
- * Linux, an idle machine and a limit of 20,000 open files. Latency counts from the time that a request was due, and a
- * failed request counts as infinitely slow.
+ * All stores stay up, and take turns at each scenario. `released` is by default 0.2.0+watch, which has no admission
+ * control. A run needs Linux, an idle machine and a limit of 20,000 open files. Latency counts from the time that a
+ * request was due, and a failed request counts as infinitely slow.
  *
- * - `puts-2x`, `puts-3x`, `gets-2x`, `gets-3x`: the peak is the best two seconds of 64 connections in a closed loop,
- *   after a warm-up. Then requests fall due at two or three times that rate, at all nodes. A client gives
- *   up one second after the due time. Useful requests are those that succeed in time. Afterwards the rate falls
- *   to half the peak. Service is normal from the first second in which 99 % of requests succeed within 100 ms.
+ * - `gets-2x`, `gets-3x`, `puts-2x`, `puts-3x`: the peak is that of 64 requests in flight (peak.ts). Then requests fall
+ *   due at two or three times that rate, at all nodes. A client gives up one second after the due time. Useful requests
+ *   are those that succeed in time. Afterwards the rate falls to half the peak. Service is normal from the first second
+ *   in which 99 % of requests succeed within 100 ms.
+ * - `spike`, `burst`: clients that wait ten seconds, and do not retry. The spike is 1.5 s of puts at twice the peak. The
+ *   burst is 12,000 puts at once, at one node, each on a new connection.
  * - `put-64`, `put-3000`, `put-6000`, `connect-3000`, `list-48`, `list-500`, `batches`: that many connections flood one
  *   namespace at one node, and ignore Retry-After. A list asks for 1,000 keys, and `batches` has 16 connections that
  *   send 1,000 puts at a time. `connect-3000` opens a connection for each put. Meanwhile another thread sends 25
@@ -22,36 +24,60 @@
  *   which of two equally distant nodes a get asks first.
  *
  * The goals are useful puts of 70 % of the peak at twice its rate and 50 % at three times, normal service within 2 s,
- * and a quiet namespace without failures whose p99 is at most three times that beside `put-64`.
+ * no failure in the spike or the burst, and a quiet namespace without failures whose p99 is at most three times that
+ * beside `put-64`.
  *
- * The generator shares the cores, and each client of Gyre that gives up costs it a new connection. As root it raises its
- * priority. It drops a request that it cannot send within 250 ms, or while 16,000 are in flight. If it sends less than
- * 95 % of the load, the result does not count. The store that runs first does worse, because the generator is still
- * cold.
+ * Each client of Gyre that gives up costs the generator a new connection. So the generator takes one core for itself,
+ * and the servers share the others (machine.ts). Without taskset or a second core, all share the same cores, and as root
+ * the generator raises its priority. `cpu` and `regions` always use all cores.
+ *
+ * The generator drops a request that it cannot send within 250 ms, or 1 s in the burst, or while 16,000 are in flight.
+ * A load that it did not really send (sent.ts) gets the words "not sent" in place of its figures.
+ *
+ * Gets come before puts, because a flood of puts slows the gets of etcd 3.4 until its next restart. Each get copies the
+ * buffer of recent writes at its full capacity, and that buffer never shrinks.
  *
  * Gyre gets a connection for each request in flight, which HTTP/1.1 needs. etcd is asked over gRPC, where the clients of
- * a namespace share one connection to each member, and one that gives up cancels its call. Only `connect-3000` opens
- * more. etcd's namespaces are key prefixes, and its batches are transactions.
+ * a namespace share one connection to each member, and one that gives up cancels its call. Only `connect-3000` and
+ * `burst` open more. etcd's namespaces are key prefixes, and its batches are transactions.
  */
 import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { GOALS_OPTION } from "../../test/support/goals.ts";
 import { whole } from "../bulk/comparison.ts";
+import { USUAL_KEYS } from "../usual.ts";
 import { acrossRegions, processorTime } from "./against-release.ts";
-import { judgeOverload, measurePeak, overload } from "./beyond-peak.ts";
+import { judgeOverload, overload } from "./beyond-peak.ts";
 import type { Run } from "./clients.ts";
-import { Cluster, findStore, gyreColumn, releaseOf, STORES, USUAL_CLIENTS } from "./cluster.ts";
-import { quantileMs } from "./figures.ts";
+import {
+  Cluster,
+  findStore,
+  gyreColumn,
+  releaseOf,
+  STORES,
+  type Store,
+  USUAL_CLIENTS,
+} from "./cluster.ts";
+import { effortOf, quantileMs } from "./figures.ts";
 import { flood, judgeFlood } from "./floods.ts";
-import { type Finding, runAndReport } from "./report.ts";
+import { Harms } from "./harms.ts";
+import { type Cores, divideCores, requireOpenFiles } from "./machine.ts";
+import { BURST_PUTS, burst, judgeBurst, judgeSpike, spike } from "./patient.ts";
+import { type Peak, withPeaks } from "./peak.ts";
+import { type Finding, ifSent, type Note, runAndReport } from "./report.ts";
+import { type Effort, shortfallOf } from "./sent.ts";
+import { IN_FLIGHT_MAX } from "./transports.ts";
 import type { Workload } from "./workload.ts";
 
+/** Gets come first. `connections` is the most that a scenario opens. */
 const OVERLOADS = [
-  { name: "puts-2x", kind: "put", times: 2 },
-  { name: "puts-3x", kind: "put", times: 3 },
-  { name: "gets-2x", kind: "get", times: 2 },
-  { name: "gets-3x", kind: "get", times: 3 },
+  { name: "gets-2x", kind: "get", times: 2, connections: IN_FLIGHT_MAX },
+  { name: "gets-3x", kind: "get", times: 3, connections: IN_FLIGHT_MAX },
+  { name: "puts-2x", kind: "put", times: 2, connections: IN_FLIGHT_MAX },
+  { name: "puts-3x", kind: "put", times: 3, connections: IN_FLIGHT_MAX },
 ] as const;
+const SPIKE = { name: "spike", kind: "put", connections: IN_FLIGHT_MAX } as const;
+const BURST = { name: "burst", kind: "put", connections: BURST_PUTS } as const;
 const USUAL_FLOOD = { name: "put-64", kind: "put", connections: USUAL_CLIENTS } as const;
 const FLOODS = [
   USUAL_FLOOD,
@@ -66,7 +92,8 @@ const CONTESTS = [
   { name: "cpu", run: processorTime },
   { name: "regions", run: acrossRegions },
 ] as const;
-const SCENARIOS = [...OVERLOADS, ...FLOODS, ...CONTESTS].map(({ name }) => name);
+const LOADS = [...OVERLOADS, SPIKE, BURST, ...FLOODS];
+const SCENARIOS = [...LOADS, ...CONTESTS].map(({ name }) => name);
 
 const values = await readCommandLine({
   name: "npm run bench -- overload",
@@ -91,6 +118,12 @@ const values = await readCommandLine({
       default: "one",
       description: "The nodes that the loud and the quiet namespace ask",
     },
+    generator: {
+      type: "choice",
+      of: ["apart", "shared"],
+      default: "apart",
+      description: "apart: on a core of its own, if possible; shared: on the servers' cores",
+    },
     commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
     etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
     port: { type: "count", default: 7500, description: "First of the 200 ports used" },
@@ -98,8 +131,8 @@ const values = await readCommandLine({
   },
 });
 
-const LOUD_KEYS = 5_000;
 const QUIET_KEYS = 100;
+const PORTS_PER_STORE = 10;
 
 const isWanted = ({ name }: { readonly name: string }): boolean =>
   values.only.some((wanted) => wanted === name);
@@ -109,23 +142,42 @@ interface Result {
   readonly name: string;
   readonly findings: readonly Finding[];
   readonly runs: readonly Run[];
+  /** Of every load that the findings rest on. */
+  readonly efforts: readonly Effort[];
 }
 
-async function* overloads(loud: Workload): AsyncGenerator<Result> {
-  for (const kind of ["put", "get"] as const) {
-    const wanted = OVERLOADS.filter((each) => each.kind === kind && isWanted(each));
-    // The peak of puts is also the warm-up of the floods.
-    if (wanted.length === 0 && !(kind === "put" && FLOODS.some(isWanted))) continue;
-    const workload = { ...loud, kind };
-    const peak = await measurePeak(workload);
-    const findings = [{ title: `peak: ${kind}s a second`, measured: whole(peak) }];
-    yield { name: `peak of ${kind}s`, findings, runs: [] };
-    for (const { name, times } of wanted) {
-      const shape = { kind, peak: values.peak ?? peak, times, seconds: values.seconds };
-      const run = await overload(workload, shape);
-      yield { name, findings: judgeOverload(run, shape), runs: [run] };
-    }
+interface Subject {
+  readonly cluster: Cluster;
+  readonly loud: Workload;
+  /** Null for etcd. */
+  readonly harms: Harms | null;
+}
+
+async function* overloads(
+  workload: Workload,
+  measured: Peak,
+  cores: Cores,
+): AsyncGenerator<Result> {
+  const { kind } = workload;
+  const findings = [{ title: `peak: ${kind}s a second`, measured: whole(measured.perSecond) }];
+  yield { name: `peak of ${kind}s`, findings, runs: [], efforts: [measured.effort] };
+  const peak = values.peak ?? measured.perSecond;
+  const ofPeak = values.peak === undefined ? [measured.effort] : [];
+  const send = async (load: () => Promise<Run>, judge: (run: Run) => Finding[], basis = ofPeak) => {
+    const restore = cores.favourGenerator();
+    const run = await load();
+    restore();
+    return { findings: judge(run), runs: [run], efforts: [...basis, effortOf(run.samples)] };
+  };
+  if (kind === "put" && isWanted(SPIKE))
+    yield { name: SPIKE.name, ...(await send(() => spike(workload, peak), judgeSpike)) };
+  for (const { name, times } of OVERLOADS.filter((each) => each.kind === kind && isWanted(each))) {
+    const shape = { kind, peak, times, seconds: values.seconds };
+    const judge = (run: Run): Finding[] => judgeOverload(run, shape);
+    yield { name, ...(await send(() => overload(workload, shape), judge)) };
   }
+  if (kind === "put" && isWanted(BURST))
+    yield { name: BURST.name, ...(await send(() => burst(workload), judgeBurst, [])) };
 }
 
 async function* floods(cluster: Cluster, everywhere: Workload): AsyncGenerator<Result> {
@@ -137,64 +189,65 @@ async function* floods(cluster: Cluster, everywhere: Workload): AsyncGenerator<R
   for (const each of FLOODS.filter((one) => one === USUAL_FLOOD || isWanted(one))) {
     const flooded = await flood(each, { loud, quiet }, values.seconds);
     const findings = judgeFlood(each, flooded, usualP99Ms);
-    usualP99Ms ??= quantileMs(flooded.quiet.samples, 0.99);
-    yield { name: each.name, findings, runs: [flooded.loud, flooded.quiet] };
+    const { efforts } = flooded;
+    const isSent = efforts.every((effort) => shortfallOf(effort) === null);
+    usualP99Ms ??= isSent ? quantileMs(flooded.quiet.samples, 0.99) : Number.NaN;
+    yield { name: each.name, findings, runs: [flooded.loud, flooded.quiet], efforts };
   }
 }
 
-const HARMS = {
-  indeterminate: "indeterminate puts",
-  notReady: "`not_ready`",
-  hints: "hints stored",
-  suspected: "members suspected",
-} as const;
-
-/** Runs the scenarios one after the other, and finally reports the harm that each did to Gyre. */
-async function* underLoad(cluster: Cluster): AsyncGenerator<Finding> {
-  const { isGyre } = cluster.column;
-  const loud = await cluster.fill("loud", LOUD_KEYS);
-  const harms: { name: string; counts: Record<keyof typeof HARMS, number> }[] = [];
-  let before = { hints: 0, suspected: 0 };
-  for (const scenarios of [overloads(loud), floods(cluster, loud)]) {
-    for await (const { name, findings, runs } of scenarios) {
-      yield* findings;
+/** Runs the first scenario on every store, then the second, and so on. All stores have the same scenarios. */
+async function takeTurns<One extends Subject>(
+  subjects: readonly One[],
+  scenariosOf: (subject: One) => AsyncGenerator<Result>,
+  note: Note,
+): Promise<void> {
+  const turns = subjects.map((subject) => ({ ...subject, scenarios: scenariosOf(subject) }));
+  for (;;) {
+    for (const { cluster, harms, scenarios } of turns) {
+      const next = await scenarios.next();
+      if (next.done === true) return;
+      const { name, findings, runs, efforts } = next.value;
+      for (const finding of ifSent(efforts, findings)) note(cluster.column, finding);
       await cluster.settle();
-      if (!isGyre) continue;
-      const after = await cluster.distress();
-      const counts = {
-        indeterminate: runs.reduce((sum, { problems }) => sum + problems.indeterminate, 0),
-        notReady: runs.reduce((sum, { problems }) => sum + problems.notReady, 0),
-        hints: after.hints - before.hints,
-        suspected: after.suspected - before.suspected,
-      };
-      harms.push({ name, counts });
-      before = after;
+      await harms?.add(name, runs);
     }
   }
-  if (!isGyre) return;
-  for (const harm of Object.keys(HARMS) as (keyof typeof HARMS)[]) {
-    const found = harms.filter(({ counts }) => counts[harm] > 0);
-    yield {
-      title: `${HARMS[harm]}, in any of these`,
-      measured:
-        found.map(({ name, counts }) => `${whole(counts[harm])} (${name})`).join(", ") || "0",
-      goal: { text: "0", isMet: found.length === 0 },
-    };
+}
+
+async function underLoad(stores: readonly Store[], note: Note): Promise<void> {
+  const cores = divideCores(values.generator === "apart");
+  console.log(cores.description);
+  const subjects: Subject[] = [];
+  for (const [i, store] of stores.entries()) {
+    const cluster = await Cluster.of(store, values.port + i * PORTS_PER_STORE);
+    for (const server of cluster.servers) server.wrapper = cores.wrapper;
+    await cluster.start();
+    const harms = cluster.column.isGyre ? new Harms(cluster) : null;
+    subjects.push({ cluster, harms, loud: await cluster.fill("loud", USUAL_KEYS) });
   }
+  // The peak of puts is also the warm-up of the burst and of all floods.
+  const kinds = new Set(LOADS.filter(isWanted).map(({ kind }) => (kind === "get" ? kind : "put")));
+  for (const kind of kinds) {
+    const measured = await withPeaks(subjects, kind);
+    await takeTurns(measured, ({ loud, peak }) => overloads({ ...loud, kind }, peak, cores), note);
+  }
+  await takeTurns(subjects, ({ cluster, loud }) => floods(cluster, loud), note);
+  for (const { cluster, harms } of subjects) {
+    for (const finding of harms?.findings() ?? []) note(cluster.column, finding);
+    await cluster.remove();
+  }
+  cores.release();
 }
 
 await runAndReport(values.goals, async (note) => {
+  requireOpenFiles(LOADS.filter(isWanted));
   const stores = values.stores.map((name) => findStore(name, values));
   const ours = stores.flatMap((store) =>
     store.kind === "gyre" && store.release === null ? [store.runtime] : [],
   );
   const release = ours.length > 0 && CONTESTS.some(isWanted) ? releaseOf(values.commit) : null;
-  for (const store of [...OVERLOADS, ...FLOODS].some(isWanted) ? stores : []) {
-    const cluster = await Cluster.of(store, values.port);
-    await cluster.start();
-    for await (const finding of underLoad(cluster)) note(cluster.column, finding);
-    await cluster.remove();
-  }
+  if (LOADS.some(isWanted)) await underLoad(stores, note);
   if (release === null) return;
   for (const { run } of CONTESTS.filter(isWanted)) {
     for (const runtime of ours) {

@@ -6,12 +6,13 @@ import { exitCodeOf } from "../../test/support/goals.ts";
 import { Processors } from "../../test/support/processors.ts";
 import { ms } from "../table.ts";
 import { row } from "../usual.ts";
+import { type Effort, shortfallOf } from "./sent.ts";
 
 export interface Finding {
   readonly title: string;
   readonly measured: string;
-  /** Absent for a figure that is only reported. */
-  readonly goal?: { readonly text: string; readonly isMet: boolean };
+  /** Absent for a figure that is only reported. `isMet` is null if the run cannot tell, which `--goals` does not accept. */
+  readonly goal?: { readonly text: string; readonly isMet: boolean | null };
 }
 
 export interface Column {
@@ -26,6 +27,17 @@ export const percent = (share: number): string => `${(100 * share).toFixed(0)} %
 export const latency = (timeMs: number): string =>
   Number.isFinite(timeMs) ? ms(timeMs) : "failed";
 
+/** Replaces the findings of a load with the reason, unless the generator sent all parts of that load. */
+export function ifSent(efforts: readonly Effort[], findings: readonly Finding[]): Finding[] {
+  const shortfall = efforts.map(shortfallOf).find((reason) => reason !== null);
+  if (shortfall === undefined) return [...findings];
+  return findings.map(({ title, goal }, i) => ({
+    title,
+    measured: i === 0 ? `not sent (${shortfall})` : "not sent",
+    ...(goal === undefined ? {} : { goal: { text: goal.text, isMet: null } }),
+  }));
+}
+
 class Report {
   missed = 0;
   readonly #columns = new Set<string>();
@@ -34,8 +46,9 @@ class Report {
   /** Returns the finding's cell. */
   add(column: Column, { title, measured, goal }: Finding): string {
     const isJudged = column.isGyre && goal !== undefined;
-    if (isJudged && !goal.isMet) this.missed++;
-    const cell = isJudged ? `${measured}: ${goal.isMet ? "met" : "**missed**"}` : measured;
+    if (isJudged && goal.isMet !== true) this.missed++;
+    const hasVerdict = isJudged && goal.isMet !== null;
+    const cell = hasVerdict ? `${measured}: ${goal.isMet ? "met" : "**missed**"}` : measured;
     const found = this.#rows.get(title) ?? { goal: goal?.text ?? "", cells: new Map() };
     found.cells.set(column.title, cell);
     this.#rows.set(title, found);
