@@ -6,8 +6,7 @@
  *
  * The nodes are spread over three regions without delay. Two namespaces hold the same 5,000 keys, ten for each of 500
  * users, and in one the user is the partition key. One node of each region coordinates, one request at a time. Each
- * node of a large cluster serves less of the warm-up, so its code is less optimized. Give twelve nodes a core:
- * with less, their gossip and probes alone can fill the cores, and the cluster never forms.
+ * node of a large cluster serves less of the warm-up, so its code is less optimized.
  *
  * - Processor time is that of all threads of all nodes, from /proc, and messages are counted in the metrics. The kinds
  *   of request take turns with an idle second, whose rates are subtracted. The median of the rounds counts.
@@ -40,7 +39,7 @@ const { runtime, port, commit, ...values } = await readCommandLine({
     sizes: {
       type: "choices",
       of: ["3", "6", "9", "12", "18", "24", "36", "48"],
-      default: "3,12,24",
+      default: "3,12,36",
       description: "Numbers of nodes. Three always run, as the baseline",
     },
     runtime: { type: "choice", of: ["node", "bun"], default: "node", description: "Of the nodes" },

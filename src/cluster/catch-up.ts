@@ -35,7 +35,9 @@ export function catchUp(parts: ClusterParts, all: boolean): Promise<void> {
   return new Promise((resolve) => {
     if (left === 0) resolve();
     for (const node of others) {
-      const isWorthAsking = (): boolean => !isDown(node) && env.clock.monotonicMs() < endMs;
+      // A node that is short of processor time stalls often, and retries beyond the majority would pile up.
+      const isWorthAsking = (): boolean =>
+        missing > 0 && !isDown(node) && env.clock.monotonicMs() < endMs;
       void fetchMissed(parts, node, isWorthAsking).then((isFetched) => {
         left--;
         if (isFetched) missing--;

@@ -29,7 +29,11 @@ import { Recovery } from "./layout/recovery.ts";
 import { Serial } from "./layout/serial.ts";
 import { VersionFinisher } from "./layout/version-finisher.ts";
 import { loadAddressBook } from "./members/address-book.ts";
-import { VOTER_REQUEST } from "./members/cluster-limits.ts";
+import {
+  FIRST_CONTACT_REFILL_MS,
+  PROBE_REFILL_MS,
+  VOTER_REQUEST,
+} from "./members/cluster-limits.ts";
 import { DiskMonitor } from "./members/disk-monitor.ts";
 import { FirstContact } from "./members/first-contact.ts";
 import { Gossip } from "./members/gossip.ts";
@@ -41,6 +45,7 @@ import { MemberList } from "./members/member-list.ts";
 import { MemberPlatforms } from "./members/member-platforms.ts";
 import type { MemberReport } from "./members/member-report.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
+import { ProbeBudget } from "./members/probe-budget.ts";
 import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
 import { ownEntry } from "./own-entry.ts";
@@ -118,9 +123,17 @@ export class ClusterParts {
     this.tokens = this.#makeTokens();
     this.suspicion = this.#makeSuspicion(detector);
     const isMember = (node: NodeId): boolean => layouts.known()?.active.member(node) !== undefined;
-    this.reachability = new Reachability({ env, channel, members, isMember, own: this.own });
+    const budget = this.#newProbeBudget();
+    this.reachability = new Reachability({
+      env,
+      channel,
+      members,
+      isMember,
+      own: this.own,
+      budget,
+    });
     this.links = this.#makeLinks();
-    this.platforms = new MemberPlatforms(channel, members);
+    this.platforms = new MemberPlatforms(channel, members, this.#newProbeBudget());
     // Paxos, and the parts that propose layouts.
     const acceptor = new Acceptor(options, layouts);
     this.acceptor = acceptor;
@@ -191,6 +204,7 @@ export class ClusterParts {
       self,
       nonce: this.identity.nonce,
       clock: env.clock,
+      budget: this.#newProbeBudget(FIRST_CONTACT_REFILL_MS),
       isRestored: () => this.#isRestored(),
       isSuperseded: () => this.identity.superseded,
       onTwin: (twin, reporter) => this.identity.foundTwin(twin, reporter),
@@ -361,7 +375,8 @@ export class ClusterParts {
     const { members, layouts, own } = this;
     const isRemoved = (node: NodeId): boolean =>
       layouts.known()?.document.removed.includes(node) === true;
-    return new Suspicion({ env, channel, detector, members, self, own, isRemoved });
+    const budget = this.#newProbeBudget();
+    return new Suspicion({ env, channel, detector, members, self, own, isRemoved, budget });
   }
 
   #makeLinks(): LinkMonitor {
@@ -370,7 +385,17 @@ export class ClusterParts {
     const peers = (): NodeId[] =>
       (layouts.known()?.document.members ?? []).map(({ id }) => id).filter((id) => id !== self);
     const stalls = (): number => suspicion.stalls;
-    return new LinkMonitor({ env, channel, members, peers, stalls, lostRequests });
+    const budgets = { budget: this.#newProbeBudget(), largeBudget: this.#newProbeBudget() };
+    return new LinkMonitor({ env, channel, members, peers, stalls, lostRequests, ...budgets });
+  }
+
+  #newProbeBudget(refillMs = PROBE_REFILL_MS): ProbeBudget {
+    return new ProbeBudget({
+      clock: this.options.env.clock,
+      peers: () => this.members.size,
+      promptExchanges: () => this.gossip.promptExchanges,
+      refillMs,
+    });
   }
 
   #makeJoining(newcomers: Newcomers): Joining {

@@ -161,7 +161,10 @@ function simulatorSteps(size: Size): Step[] {
       minutes: 0.7,
       needs: [],
       sharesMachine: true,
-      runs: [campaign("random", `sim-founders --seeds ${size(250, 2)}`)],
+      runs: [
+        campaign("random", `sim-founders --seeds ${size(250, 2)}`),
+        campaign("slow", `sim-founders --only slow-processor --seeds ${size(10, 1)}`),
+      ],
       figures: [passed("seeds")],
     },
     {

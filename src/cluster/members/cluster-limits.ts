@@ -31,6 +31,17 @@ export const ADDRESS_CHARACTERS_MAX = 255;
 export const PROBE_HELPERS = 3;
 /** A helper waits this long for the suspect. The requester waits twice as long for the helper. */
 export const PROBE_TIMEOUT_MS = 1_000;
+/** The size of a ProbeBudget in a small cluster. Without a token, a probe waits. */
+export const PROBE_TOKENS_MIN = 8;
+/**
+ * A slower probe uses up its token, and a slower gossip exchange earns none. Above any round trip on Earth, and below
+ * PROBE_TIMEOUT_MS, so that probes back off before they are lost.
+ */
+export const PROMPT_RESPONSE_MS = 750;
+/** While no gossip exchange is prompt, a ProbeBudget regains one token in this time. */
+export const PROBE_REFILL_MS = 8_000;
+/** The same for repeated first contacts. Gossip waits for those, so this bounds how late a node finds its peers. */
+export const FIRST_CONTACT_REFILL_MS = 1_000;
 /** How often a node that sends heartbeats but does not respond is probed, and how long a probe waits. */
 export const REACH_PROBE_MS = 2_000;
 /** Such a node counts as unreachable after this many failed probes in a row. A local stall can fail only one. */

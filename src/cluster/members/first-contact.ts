@@ -12,6 +12,7 @@ import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_TIMEOUT_MS } from "./cluster-limits.ts";
 import type { OtherProcess } from "./identity.ts";
 import { compareLiveliness, type Liveliness } from "./member-entry.ts";
+import type { ProbeBudget } from "./probe-budget.ts";
 
 /** The peer waits PROBE_TIMEOUT_MS for the other process. The rest is for the network. */
 export const CHECK_TIMEOUT_MS = 2 * PROBE_TIMEOUT_MS;
@@ -29,6 +30,8 @@ export interface FirstContactParts {
   /** Identifies the heartbeats of this process. */
   readonly nonce: number;
   readonly clock: Clock;
+  /** For checks that have failed before. Every message to such a peer would repeat them. */
+  readonly budget: ProbeBudget;
   readonly isRestored: () => boolean;
   readonly isSuperseded: () => boolean;
   /** A peer reaches another process with this node's id, or keeps receiving its heartbeats. */
@@ -46,6 +49,8 @@ export class FirstContact {
   #wasAdmitted = false;
   readonly #parts: FirstContactParts;
   readonly #asking = new Map<NodeId, number>();
+  /** The peers whose last check got no response. */
+  readonly #unanswered = new Set<NodeId>();
   /** The peers whose address for this node leads to this process, as after an ordinary restart. */
   readonly #probedBy = new Set<NodeId>();
 
@@ -58,13 +63,26 @@ export class FirstContact {
    * if the peer does not respond, or if another process has this id
    */
   async with(peer: NodeId, probe: Probe, url: string): Promise<void> {
+    const { budget } = this.#parts;
+    if (!this.#unanswered.has(peer)) return this.#attempt(peer, probe, url);
+    if (!budget.hasToken) {
+      throw new PeerError("unreachable", "peer_failing", "Not sent: the peers do not respond");
+    }
+    await budget.run(() => this.#attempt(peer, probe, url));
+  }
+
+  async #attempt(peer: NodeId, probe: Probe, url: string): Promise<void> {
     const { isSuperseded, onWrongCluster } = this.#parts;
     this.#asking.set(peer, (this.#asking.get(peer) ?? 0) + 1);
+    this.#unanswered.delete(peer);
     try {
       await this.#check(peer, probe);
     } catch (error) {
+      if (!(error instanceof PeerError) || error.outcome !== "refused") {
+        this.#unanswered.add(peer);
+        throw error;
+      }
       // A peer that is starting, or is in no cluster, refuses. It knows no other process.
-      if (!(error instanceof PeerError) || error.outcome !== "refused") throw error;
       if (error.code === "wrong_cluster") onWrongCluster(url, error.message);
       // Nor can it clear a suspicion, so it must be asked again.
       if (this.suspectsTwin) throw error;

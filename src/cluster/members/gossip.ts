@@ -23,6 +23,7 @@ import {
   GOSSIP_RECENT_ENTRIES,
   GOSSIP_TIMEOUT_MS,
   KNOWN_MEMBERS_MAX,
+  PROMPT_RESPONSE_MS,
   SETTINGS_DIGEST_BYTES,
 } from "./cluster-limits.ts";
 import { compressed, type Entries, GossipCompression } from "./gossip-compression.ts";
@@ -121,6 +122,8 @@ export interface GossipParts extends MemberParts {
 }
 
 export class Gossip {
+  /** How many exchanges of the rounds have got a response within PROMPT_RESPONSE_MS. See ProbeBudget. */
+  promptExchanges = 0;
   readonly #parts: GossipParts;
   readonly #compression: GossipCompression;
   readonly #calling = new Set<NodeId>();
@@ -206,6 +209,7 @@ export class Gossip {
     const { env, own, members, suspicion, reachability, links, clocks } = this.#parts;
     const to = target.entry.id;
     const round = this.#rounds;
+    const startedMs = env.clock.monotonicMs();
     this.#calling.add(to);
     try {
       const entries = full ? [own(false)] : [own(false), ...members.recent(GOSSIP_RECENT_ENTRIES)];
@@ -216,6 +220,7 @@ export class Gossip {
         this.#merge(response, to, true);
         links.note(target, true);
       });
+      if (env.clock.monotonicMs() - startedMs <= PROMPT_RESPONSE_MS) this.promptExchanges++;
       if (this.#lastGoodRound < round) {
         this.#lastGoodRound = round;
         suspicion.goodRound();

@@ -21,6 +21,7 @@ import {
 import { LargeProbes, type ProbeParts } from "./large-probes.ts";
 import type { Member, MemberParts } from "./member-list.ts";
 import type { LinksReport } from "./member-report.ts";
+import type { ProbeBudget } from "./probe-budget.ts";
 
 const ADVICE =
   "that member is up, but this node cannot reach it: check firewalls, routes, MTU and DNS between the two, and stop no " +
@@ -38,6 +39,8 @@ const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
 export interface LinkMonitorParts extends MemberParts, ProbeParts {
   /** Rises whenever a request to the member gets no response. */
   readonly lostRequests: (node: NodeId) => number;
+  readonly budget: ProbeBudget;
+  readonly largeBudget: ProbeBudget;
 }
 
 /** The way from this node to one process of a member. */
@@ -96,7 +99,9 @@ export class LinkMonitor {
       this.#onResponse(member, link);
       return;
     }
-    if (link.failures === 0 && Number.isFinite(link.probeAtMs)) link.probeAtMs = 0;
+    if (link.failures === 0 && Number.isFinite(link.probeAtMs)) {
+      link.probeAtMs = Math.min(link.probeAtMs, this.#parts.env.clock.monotonicMs());
+    }
     this.#onLoss(link);
   }
 
@@ -115,7 +120,7 @@ export class LinkMonitor {
 
   /** Starts the probes that are due, without waiting for them. Call once per gossip round. */
   tick(): void {
-    const { env, members, peers, lostRequests } = this.#parts;
+    const { env, members, peers, lostRequests, budget, largeBudget } = this.#parts;
     const nowMs = env.clock.monotonicMs();
     const current = new Set(peers());
     for (const node of this.#links.keys()) if (!current.has(node)) this.#links.delete(node);
@@ -132,13 +137,10 @@ export class LinkMonitor {
       if (link.state === "working" && link.large.dueMs <= nowMs) largeDue.push([member, link]);
     }
     due.sort(([, a], [, b]) => a.probeAtMs - b.probeAtMs);
-    for (const [member, link] of due.slice(0, LINK_PROBES_PER_ROUND_MAX)) {
-      void this.#probe(member, link);
-    }
+    budget.start(due.slice(0, LINK_PROBES_PER_ROUND_MAX), (target) => this.#probe(...target));
     largeDue.sort(([, a], [, b]) => a.large.dueMs - b.large.dueMs);
-    for (const [member, link] of largeDue.slice(0, LARGE_PROBES_PER_ROUND_MAX)) {
-      void this.#probeLarge(member, link);
-    }
+    const largeTargets = largeDue.slice(0, LARGE_PROBES_PER_ROUND_MAX);
+    largeBudget.start(largeTargets, (target) => this.#probeLarge(...target));
   }
 
   /** Undefined for a member that is down. Its return or restart begins a new link. */

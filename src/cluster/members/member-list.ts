@@ -23,7 +23,7 @@ export interface Member {
   roseMs: number;
   /** When an unrefuted suspicion makes it down; meaningful while `state` is suspect. */
   suspectUntilMs: number;
-  /** Since its last sign of life, neither it nor any helper has responded to a probe. The fault may be local. */
+  /** Since it became overdue, a probe has got no response from its target or any helper. The fault may be local. */
   isUnanswered?: boolean;
 }
 

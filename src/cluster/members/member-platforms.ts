@@ -8,6 +8,7 @@ import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 import { boolean, noFields, nullable, text, wireStruct } from "../peers/wire/wire-struct.ts";
 import { askMember } from "./ask-member.ts";
 import type { Member, MemberList } from "./member-list.ts";
+import type { ProbeBudget } from "./probe-budget.ts";
 
 /** The longest name of a Kubernetes node. */
 export const HOST_CHARACTERS_MAX = 253;
@@ -49,15 +50,17 @@ interface Known {
 export class MemberPlatforms {
   readonly #channel: PeerChannel;
   readonly #members: MemberList;
+  readonly #budget: ProbeBudget;
   /** Weak, so that a node is forgotten when the list evicts it. */
   readonly #known = new WeakMap<Member, Known>();
   /** When each member was last asked, by the number of the round. Infinite until it responds or fails. */
   readonly #askedIn = new WeakMap<Member, number>();
   #round = 0;
 
-  constructor(channel: PeerChannel, members: MemberList) {
+  constructor(channel: PeerChannel, members: MemberList, budget: ProbeBudget) {
     this.#channel = channel;
     this.#members = members;
+    this.#budget = budget;
   }
 
   /** Undefined until the node's current process has responded: a restarted node may have moved. */
@@ -79,7 +82,7 @@ export class MemberPlatforms {
       if (this.#lastAsked(member) < this.#round) due.push(member);
     }
     due.sort((a, b) => this.#lastAsked(a) - this.#lastAsked(b));
-    for (const member of due.slice(0, REQUESTS_PER_ROUND_MAX)) void this.#ask(member);
+    this.#budget.start(due.slice(0, REQUESTS_PER_ROUND_MAX), (member) => this.#ask(member));
   }
 
   #lastAsked(member: Member): number {

@@ -10,11 +10,13 @@ import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, REACH_PROBE_MS, UNREACHABLE_PROBES } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
 import { draw, type MemberParts, witnessesAmong } from "./member-list.ts";
+import type { ProbeBudget } from "./probe-budget.ts";
 
 export interface ReachabilityParts extends MemberParts {
   /** Whether the node is in the layout. */
   readonly isMember: (node: NodeId) => boolean;
   readonly own: () => MemberEntry;
+  readonly budget: ProbeBudget;
 }
 
 /** A node that has not responded since a request to it failed. */
@@ -82,7 +84,8 @@ export class Reachability {
     const heartbeat = this.#parts.members.get(node)?.entry;
     if (hasResponded || heartbeat === undefined) this.#unanswered.delete(node);
     else if (!this.#unanswered.has(node)) {
-      this.#unanswered.set(node, { heartbeat, probeAtMs: 0, failedProbes: 0, problem: null });
+      const probeAtMs = this.#parts.env.clock.monotonicMs();
+      this.#unanswered.set(node, { heartbeat, probeAtMs, failedProbes: 0, problem: null });
     }
   }
 
@@ -95,8 +98,9 @@ export class Reachability {
 
   /** Starts the probes that are due, without waiting for them. */
   tick(): void {
-    const { env, members } = this.#parts;
+    const { env, members, budget } = this.#parts;
     const nowMs = env.clock.monotonicMs();
+    const due: [MemberEntry, Unanswered][] = [];
     for (const [node, unanswered] of this.#unanswered) {
       const member = members.get(node);
       if (member === undefined || member.state === "down") {
@@ -104,8 +108,10 @@ export class Reachability {
         continue;
       }
       const isRunning = compareLiveliness(member.entry, unanswered.heartbeat) > 0;
-      if (isRunning && nowMs >= unanswered.probeAtMs) void this.#check(member.entry, unanswered);
+      if (isRunning && nowMs >= unanswered.probeAtMs) due.push([member.entry, unanswered]);
     }
+    due.sort(([, a], [, b]) => a.probeAtMs - b.probeAtMs);
+    budget.start(due, ([entry, unanswered]) => this.#check(entry, unanswered));
   }
 
   async #check(entry: MemberEntry, unanswered: Unanswered): Promise<void> {

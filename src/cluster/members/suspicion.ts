@@ -16,9 +16,11 @@ import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, PROBE_TIMEOUT_MS, SUSPICION_TICK_MS } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
 import { draw, type Member, type MemberParts, witnessesAmong } from "./member-list.ts";
+import type { ProbeBudget } from "./probe-budget.ts";
 
 export interface SuspicionParts extends MemberParts {
   readonly detector: FailureDetector;
+  readonly budget: ProbeBudget;
   readonly self: NodeId;
   readonly own: () => MemberEntry;
   /** Whether the node was removed from the cluster permanently. */
@@ -32,6 +34,8 @@ export class Suspicion {
   readonly #parts: SuspicionParts;
   readonly #health = new OwnHealth();
   readonly #probing = new Set<NodeId>();
+  /** When each member was last probed, so that they take turns while the budget is short. */
+  readonly #probedMs = new WeakMap<Member, number>();
   #dueMs = Number.POSITIVE_INFINITY;
   /** Counts stalls: a probe that overlapped one proves nothing. */
   #stalls = 0;
@@ -49,19 +53,22 @@ export class Suspicion {
 
   /** Probes overdue members and expires suspicions. Returns the delay until the next check. */
   tick(): number {
-    const { env, members, detector } = this.#parts;
+    const { env, members, detector, budget } = this.#parts;
     const nowMs = env.clock.monotonicMs();
     // First check whether this process itself was stalled.
     const ranMs = nowMs - (env.clock.skippedMs?.() ?? 0);
     const lateMs = stallMs(this.#dueMs, ranMs);
     if (lateMs > 0) this.#noteStall(lateMs, nowMs);
     this.#dueMs = ranMs + SUSPICION_TICK_MS;
+    const overdue: Member[] = [];
     for (const member of members.others()) {
       const id = member.entry.id;
       if (member.state === "suspect" && nowMs >= member.suspectUntilMs) this.#declareDown(member);
       if (member.state !== "up" || this.#probing.has(id)) continue;
-      if (detector.overdue(id, nowMs, this.#health.value)) void this.#probe(member);
+      if (detector.overdue(id, nowMs, this.#health.value)) overdue.push(member);
     }
+    overdue.sort((a, b) => (this.#probedMs.get(a) ?? 0) - (this.#probedMs.get(b) ?? 0));
+    budget.start(overdue, (member) => this.#probe(member));
     return SUSPICION_TICK_MS;
   }
 
@@ -117,6 +124,7 @@ export class Suspicion {
     const { env, members } = this.#parts;
     const { entry } = member;
     this.#probing.add(entry.id);
+    this.#probedMs.set(member, env.clock.monotonicMs());
     const stallsBefore = this.#stalls;
     try {
       const helpers = this.#helpers(member);
@@ -130,6 +138,7 @@ export class Suspicion {
       } else if (reports.length > 0 && !reports.includes("not-reached")) {
         this.#health.worsen();
         member.isUnanswered = true;
+        this.#markOverdueUnanswered(nowMs);
         if (this.#isolationLog.allow(entry.id))
           env.logger.warn("nobody-answers-me", { about: entry.id, health: this.#health.value });
       } else if (member.state === "up") {
@@ -137,6 +146,14 @@ export class Suspicion {
       }
     } finally {
       this.#probing.delete(entry.id);
+    }
+  }
+
+  /** The budget may not allow a probe of each for minutes, and they would end like the one that nobody responded to. */
+  #markOverdueUnanswered(nowMs: number): void {
+    const { members, detector } = this.#parts;
+    for (const member of members.others()) {
+      if (detector.overdue(member.entry.id, nowMs, 0)) member.isUnanswered = true;
     }
   }
 

@@ -10,6 +10,7 @@ import {
 import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import { MESSAGES, type MessageName } from "../../support/peer-messages.ts";
+import { healthyProbeBudget } from "../../support/probe-budget.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 import { ALICE, BOB, makeNode, TestWire, urlOf } from "../peers/peer-harness.ts";
 
@@ -76,6 +77,7 @@ async function found(
     self: ALICE,
     nonce: 1,
     clock,
+    budget: healthyProbeBudget(clock),
     isRestored: () => isRestored,
     isSuperseded: () => isSuperseded,
     onTwin: (twin) => {

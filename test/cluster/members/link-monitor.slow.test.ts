@@ -3,6 +3,7 @@ import { LINKS_NAMED_MAX } from "../../../src/cluster/members/cluster-limits.ts"
 import { LinkMonitor, type LinkMonitorParts } from "../../../src/cluster/members/link-monitor.ts";
 import type { Member } from "../../../src/cluster/members/member-list.ts";
 import { type ClusterWorld, formedWorld, type TestNode } from "../../support/cluster-world.ts";
+import { healthyProbeBudget } from "../../support/probe-budget.ts";
 
 async function steadyWorld(size: number): Promise<ClusterWorld> {
   const world = await formedWorld(size);
@@ -64,6 +65,8 @@ test("a link that carries no gossip is probed, and found to be cut", async () =>
     peers: () => [peer],
     stalls: () => 0,
     lostRequests: () => 0,
+    budget: healthyProbeBudget(clock),
+    largeBudget: healthyProbeBudget(clock),
   });
   const run = async (ms: number): Promise<void> => {
     for (let passedMs = 0; passedMs < ms; passedMs += 500) {

@@ -1,5 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { LARGE_PROBE_BYTES } from "../../../src/cluster/members/cluster-limits.ts";
+import {
+  LARGE_PROBE_BYTES,
+  UNANSWERED_DOWN_MS,
+} from "../../../src/cluster/members/cluster-limits.ts";
 import { parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { type ClusterWorld, formedWorld, type TestNode } from "../../support/cluster-world.ts";
 
@@ -227,6 +230,26 @@ describe("failure detection", () => {
       60_000,
       "heard again",
     );
+  });
+
+  test("an isolated node reports all its peers as down, although it may probe only half of them", async () => {
+    const world = await steadyWorld(24);
+    world.interfere = (from, to) => (from === 1 || to === 1 ? null : undefined);
+    await world.runFor(UNANSWERED_DOWN_MS + 1_000);
+    const members = nodeAt(world, 1).cluster.members();
+    expect(members.filter(({ state }) => state === "down")).toHaveLength(23);
+  });
+
+  // 2 s to be overdue, 1 s for the probe and 6 s of suspicion. A probe that waited for the budget would add to that.
+  test.each([1, 8])("%d of 24 nodes that go silent are down within 10.5 s", async (count) => {
+    const world = await steadyWorld(24);
+    const silent = world.nodes.slice(0, count);
+    const rest = world.nodes.slice(count);
+    world.interfere = (from, to) => (from < count || to < count ? null : undefined);
+    const isDown = ({ id }: TestNode): boolean =>
+      rest.every(({ cluster }) => cluster.liveness(id) === "down");
+    await world.runFor(10_500);
+    expect(silent.map(isDown)).toEqual(Array(count).fill(true));
   });
 
   // The survivor took it for a local fault, and reported three members up for ever.

@@ -3,6 +3,7 @@ import type { MemberEntry } from "../../../src/cluster/members/member-entry.ts";
 import type { Member, MemberList } from "../../../src/cluster/members/member-list.ts";
 import { MemberPlatforms } from "../../../src/cluster/members/member-platforms.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
+import { healthyProbeBudget } from "../../support/probe-budget.ts";
 
 /** A node responds with its host in `hosts`, and fails without one. */
 function setUp(count: number, hasPlatform = true) {
@@ -27,6 +28,7 @@ function setUp(count: number, hasPlatform = true) {
       sendTo: () => Promise.reject(new Error("not used")),
     },
     members as unknown as MemberList,
+    healthyProbeBudget({ monotonicMs: () => 0 }),
   );
   const rounds = async (rounds: number) => {
     for (let round = 0; round < rounds; round++) {

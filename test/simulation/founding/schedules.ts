@@ -1,13 +1,18 @@
-/** Orders of events in which only one rule of src/cluster/layout/founding.ts prevents harm. */
+/** Orders of events in which only one rule prevents harm. Most are rules of src/cluster/layout/founding.ts. */
+import { PROBE_TIMEOUT_MS } from "../../../src/cluster/members/cluster-limits.ts";
 import { type Match, Traffic } from "../directed/traffic.ts";
 import { peerUrlOf } from "../sim-network.ts";
 import type { FoundingOptions, FoundingWorld } from "./founding-world.ts";
 import { judgeOutcome } from "./outcome.ts";
+import { SharedProcessor } from "./shared-processor.ts";
 
 /** Three founders, and two nodes that are not in the list. */
 const [A, B, C, D, E] = [0, 1, 2, 3, 4] as const;
 /** How long to wait for something that must not happen. */
 const OPPORTUNITY_MS = 4_000;
+/** The processor time of a request or response. Each of 18 nodes causes about 18 routine ones a second. */
+const SLOW_MESSAGE_MS = 2;
+const SLOW_FOUNDING_MS = 120_000;
 
 export interface FoundingSchedule {
   readonly name: string;
@@ -50,7 +55,33 @@ async function crashAtEachCommit(world: FoundingWorld): Promise<void> {
   }
 }
 
+/**
+ * All nodes start at once on one processor, which the routine messages of the formed cluster keep busy for two thirds
+ * of the time. The start overloads it. The nodes must become ready, and the backlog must end.
+ */
+async function startOnSlowProcessor(world: FoundingWorld): Promise<void> {
+  const nodes = [...world.machines.keys()];
+  const processor = new SharedProcessor(world, SLOW_MESSAGE_MS);
+  world.start(...nodes);
+  await until(world, "requests time out", () => processor.backlogMs > PROBE_TIMEOUT_MS);
+  const hasRecovered = async (): Promise<boolean> => {
+    if (processor.backlogMs > 0) return false;
+    const reasons = await Promise.all(nodes.map((node) => world.whyNotReady(node)));
+    return reasons.every((reason) => reason === null);
+  };
+  if (await world.run(SLOW_FOUNDING_MS, hasRecovered)) return;
+  world.violate(
+    "liveness",
+    `the nodes are not ready, or have a backlog: ${processor.backlogMs} ms`,
+  );
+}
+
 export const FOUNDING_SCHEDULES = [
+  {
+    name: "slow-processor",
+    world: { others: 15, config: { bootstrapExpect: 18, gossipIntervalMs: 500 } },
+    play: startOnSlowProcessor,
+  },
   {
     // The two that have lost their disks are a majority, and agree that there is no cluster.
     name: "two-lost-third-down",

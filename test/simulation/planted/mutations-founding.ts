@@ -79,4 +79,11 @@ export const FOUNDING_MUTATIONS: readonly Mutation[] = [
     find: MAY_CREATE,
     replace: 'verdict.kind === "agreed"',
   },
+  {
+    name: "founders: probes do not back off on a slow processor",
+    founding: "slow-processor",
+    file: "src/cluster/members/probe-budget.ts",
+    find: "this.#spent++;",
+    replace: "this.#spent += 0;",
+  },
 ];
