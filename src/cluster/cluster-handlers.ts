@@ -22,7 +22,7 @@ import { SETTINGS } from "./settings/settings-message.ts";
 export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
   const { layouts, gossip, suspicion, joining, founding, recovery, freezer, acceptor } = parts;
   const handlers = [
-    serve(GOSSIP, (request, { from }) => gossip.respond(request, from)),
+    serve(GOSSIP, (request, { from, ageMs = 0 }) => gossip.respond(request, from, ageMs)),
     serve(PROBE, (target, { from }) => {
       const isForTwin = target === parts.options.self && parts.firstContact.interceptsProbe(from);
       if (isForTwin) throw refusal("not_ready", "Is checking whether its id is taken");

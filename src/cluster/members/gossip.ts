@@ -122,7 +122,7 @@ export interface GossipParts extends MemberParts {
 }
 
 export class Gossip {
-  /** How many exchanges of the rounds have got a response within PROMPT_RESPONSE_MS. See ProbeBudget. */
+  /** How many responses, and requests of peers, have arrived promptly. See ProbeBudget. */
   promptExchanges = 0;
   readonly #parts: GossipParts;
   readonly #compression: GossipCompression;
@@ -155,7 +155,9 @@ export class Gossip {
   }
 
   /** Handles `gossip`: merges the push and returns the pull. */
-  respond(request: GossipRequest, from: NodeId): GossipResponse {
+  respond(request: GossipRequest, from: NodeId, ageMs: number): GossipResponse {
+    // A node whose own requests are all dropped is not overloaded, and has to find its cut links.
+    if (ageMs <= PROMPT_RESPONSE_MS / 2) this.promptExchanges++;
     if (request.compressed?.hasMissed) this.#parts.links.noteMissed(from);
     const { entries, respond } = this.#compression.onRequest(from, request);
     const response = this.#respond({ ...request, entries }, from);

@@ -13,7 +13,7 @@ export interface ProbeBudgetParts {
   readonly clock: Pick<Clock, "monotonicMs">;
   /** The number of other nodes. */
   readonly peers: () => number;
-  /** How many gossip exchanges of this process have got a response within PROMPT_RESPONSE_MS. */
+  /** How many gossip exchanges have been prompt, whichever side began them. */
   readonly promptExchanges: () => number;
   /** One token returns in this time, even without any such exchange. */
   readonly refillMs: number;

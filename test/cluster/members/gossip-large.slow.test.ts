@@ -37,7 +37,7 @@ async function run(takesHeartbeats: boolean) {
     const members = new MemberList(self, new FailureDetector(), hooks);
     for (const id of IDS) members.merge(entryOf(id, 1), 0);
     const send = async (to: NodeId, _kind: unknown, fields: WireFields) => {
-      const response = gossips.get(to)?.respond(GOSSIP.request.decode(fields), self);
+      const response = gossips.get(to)?.respond(GOSSIP.request.decode(fields), self, 0);
       if (response === undefined) throw new Error(`no member ${to}`);
       sent.heartbeats += response.compressed?.heartbeats.length ?? 0;
       return GOSSIP.response.encode(response);

@@ -164,7 +164,7 @@ class PeerServer {
       const kind = request[3 * index] as number;
       const timeoutMs = request[3 * index + 1] as number;
       const fields = request[3 * index + 2] as WireFields;
-      const context = { from: origin.from, timeoutMs, diesMs, whenEncoded };
+      const context = { from: origin.from, timeoutMs, diesMs, ageMs: origin.ageMs, whenEncoded };
       this.#start(responses, index, kind, fields, context);
     }
     if (responses.missing === 0) this.#respond(origin, responses, respond);

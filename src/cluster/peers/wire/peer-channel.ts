@@ -128,6 +128,8 @@ export interface MessageContext {
   readonly waitedMs?: number;
   /** Local monotonic time after which the message must not be acted on: D after it began, see MESSAGE_LIFE_MS. */
   readonly diesMs: number;
+  /** An upper bound on how long ago the sender began the request. */
+  readonly ageMs?: number;
   /** Only for reads: leave out a row that is not durable, or throw `wouldWait()`, instead of waiting for the disk. */
   readonly mustNotWait?: true;
   /** The ids of the keys whose rows were not read ahead in time. The handler must not touch those rows. */
