@@ -1,6 +1,6 @@
 /** The bookkeeping of `npm run test:release`, with fake commands. */
 import { afterAll, describe, expect, test } from "bun:test";
-import { globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { NEMESES } from "../chaos/nemeses.ts";
@@ -8,10 +8,9 @@ import { exitCodeOf } from "../support/goals.ts";
 import { lackOf } from "./needs.ts";
 import { Progress } from "./progress.ts";
 import { clockMinutesOf, recordedMinutesOf, runSteps } from "./schedule.ts";
-import { SCOPES } from "./scopes.ts";
 import type { Run, Step } from "./step.ts";
 import { stepsOf } from "./steps.ts";
-import { rowOf } from "./table.ts";
+import { commitsSection, failuresSection, rowOf } from "./table.ts";
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const { BENCHMARKS, CAMPAIGNS } = await import(join(ROOT, "scripts/commands.mjs"));
@@ -21,7 +20,7 @@ afterAll(() => rmSync(directory, { recursive: true }));
 let files = 0;
 const newFile = (): string => join(directory, `${files++}.jsonl`);
 const progressIn = (file: string, version = "first", machine = "small"): Progress =>
-  new Progress(file, { version, machine }, () => ({ code: "c1", covered: "c1" }));
+  new Progress(file, { version, machine });
 
 function stepOf(names: readonly string[], more: Partial<Step> = {}): Step {
   return {
@@ -41,10 +40,12 @@ async function attempt(
   step: Step,
   ends: Record<string, [number, string]> = {},
   again = false,
+  commit = "c1",
 ) {
   const ran: string[] = [];
   await runSteps([step], again, {
     progress: progressIn(file),
+    commit,
     execute: (_, { name }) => {
       ran.push(name);
       const [status, output] = ends[name] ?? [0, "1 kills so far\n600 kills"];
@@ -62,6 +63,7 @@ describe("the release checks", () => {
     const first = await attempt(file, step, { a: [1, "5 kills"] });
     expect(first).toMatchObject({ ran: ["a", "b"], isPassed: false });
     expect(first.text).toContain("**failed**: a exited with 1");
+    progressIn(file).addCause(step, "A bug");
     expect(await attempt(file, step)).toEqual({
       ran: ["a"],
       isPassed: true,
@@ -78,28 +80,63 @@ describe("the release checks", () => {
     const file = newFile();
     const [a, b] = step.runs as [Run, Run];
     const passed = { fault: null, seconds: 1, figures: {} };
-    progressIn(file).add(a, passed);
+    progressIn(file).add(a, passed, "c1");
     const elsewhere = progressIn(file, "first", "large");
-    elsewhere.add(b, passed);
+    elsewhere.add(b, passed, "c1");
     expect(step.runs.map((run) => elsewhere.hasPassed(run))).toEqual([true, true]);
     expect(elsewhere.machines()).toEqual(["small", "large"]);
     const changed = progressIn(file, "second");
     expect(changed.hasPassed(a)).toBe(false);
-    changed.add(b, passed);
+    changed.add(b, passed, "c1");
     expect((await attempt(file, step)).ran).toEqual(["a", "b"]);
   });
 
-  test("keep the runs that a late fix does not concern, and name the code of each", async () => {
+  test("repeat only the failed run after a fix, and name the commit of each result", async () => {
     const file = newFile();
-    await attempt(file, step);
-    const fixed = new Progress(file, { version: "first", machine: "small" }, ({ name }) => ({
-      code: "c2",
-      covered: name === "a" ? "c2" : "c1",
-    }));
-    expect(step.runs.map((run) => fixed.hasPassed(run))).toEqual([false, true]);
-    expect(rowOf(step, fixed, []).text).toContain("| 1 of 2 | 600 kills |");
-    fixed.add(step.runs[0] as Run, { fault: null, seconds: 1, figures: { kills: 600 } });
-    expect(rowOf(step, fixed, []).text).toContain("| 1 on `c2`, 1 on `c1` (earlier) | passed |");
+    await attempt(file, step, { a: [1, ""] });
+    const { ran, text } = await attempt(file, step, {}, false, "c2");
+    expect(ran).toEqual(["a"]);
+    expect(text).toContain("| 1 on `c2`, 1 on `c1` |");
+  });
+
+  test("pass a step that has failed only once each failure has a cause", async () => {
+    const file = newFile();
+    const progress = progressIn(file);
+    await attempt(file, step, { a: [1, ""] });
+    progress.addCause(stepOf([], { name: "other" }), "Of another step");
+    expect((await attempt(file, step)).text).toContain("a failure has no recorded cause");
+    progress.addCause(step, "A lost *write*,\nfixed");
+    expect(rowOf(step, progress, []).isPassed).toBe(true);
+    await attempt(file, step, { b: [2, ""] }, true, "c2");
+    expect((await attempt(file, step)).isPassed).toBe(false);
+    expect(failuresSection([step], progress).split("\n").slice(2, -1)).toEqual([
+      "- `kills`, a, on `c1`: exited with 1. A lost \\*write\\*, fixed",
+      "- `kills`, b, on `c2`: exited with 2. **No cause is recorded.**",
+    ]);
+  });
+
+  test("need a cause for a missed goal too", async () => {
+    const file = newFile();
+    const { text } = await attempt(file, step, { a: [0, "399 kills"] });
+    expect(text).toContain("**failed**: b ended the step with fewer than 1,000 kills");
+    const again = await attempt(file, step, { b: [0, "700 kills"] });
+    expect(again).toMatchObject({ ran: ["b"], isPassed: false });
+  });
+
+  test("start again with a new candidate, but keep the failures of the old one", async () => {
+    const file = newFile();
+    const progress = progressIn(file);
+    progress.setCandidate("c1");
+    await attempt(file, step, { a: [1, ""] });
+    progress.setCandidate("c2");
+    expect(progress.candidate()).toBe("c2");
+    expect(await attempt(file, step)).toMatchObject({ ran: ["a", "b"], isPassed: false });
+  });
+
+  test("list the commits since the candidate, with their subjects as text", () => {
+    const commits = [{ hash: "0123456789", subject: "Escape <b> in `keys`" }];
+    expect(commitsSection(commits)).toContain("- `01234567` Escape \\<b\\> in \\`keys\\`\n");
+    expect(commitsSection([])).toContain("None.");
   });
 
   test.each(["399 kills", "skipped"])("fail if a run exits with 0 after %s", async (output) => {
@@ -118,6 +155,7 @@ describe("the release checks", () => {
     const seen: string[] = [];
     await runSteps([stepOf(["x", "y"]), stepOf(["a", "b", "c"], { sharesMachine: true })], false, {
       progress: progressIn(newFile()),
+      commit: "c1",
       execute: async (_, { name }, slot) => {
         running.set(slot, name);
         seen.push([...running.values()].sort().join(""));
@@ -173,17 +211,6 @@ describe("the steps of a release", () => {
   test("each have a command of their own, by which the record knows them", () => {
     const commands = commandsOf(false);
     expect(new Set(commands.map(String)).size).toBe(commands.length);
-  });
-
-  test("each have a scope, whose paths and sample exist", () => {
-    const steps = stepsOf(false, "");
-    expect(Object.keys(SCOPES)).toEqual(steps.map(({ name }) => name));
-    for (const { name, runs } of steps) {
-      const { covers = [], sample } = SCOPES[name] ?? {};
-      const globs = covers.map((start) => `${start}*`);
-      expect(globs.filter((glob) => globSync(glob, { cwd: ROOT }).length === 0)).toEqual([]);
-      if (sample !== undefined) expect(runs.map((run) => run.name)).toContain(sample);
-    }
   });
 
   test("run every nemesis for a minute on Node", () => {

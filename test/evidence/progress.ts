@@ -1,9 +1,8 @@
 /**
- * The outcomes of all runs for one version. The file has a line of JSON for each, and is committed, so the
- * checks can resume on another machine.
+ * The record of one version: its candidate commit, the outcome of each run, and the cause of each failure. The file has
+ * a line of JSON for each, and is committed, so the checks can resume on another machine.
  */
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
-import type { Digests } from "./digests.ts";
 import type { Run, Step } from "./step.ts";
 
 export interface Outcome {
@@ -19,65 +18,107 @@ export interface Origin {
   readonly machine: string;
 }
 
-interface Attempt extends Origin, Outcome, Digests {
+export interface Attempt extends Outcome {
+  readonly kind: "attempt";
   readonly command: string;
+  /** The candidate, or the newest commit since then that had changed the product. */
+  readonly commit: string;
+  readonly machine: string;
+}
+
+type Entry =
+  | Attempt
+  /** Voids all earlier results. */
+  | { readonly kind: "candidate"; readonly commit: string }
+  /** Explains the earlier failures of the step that have no cause yet. */
+  | { readonly kind: "cause"; readonly step: string; readonly cause: string };
+
+export interface Failure {
+  readonly run: Run;
+  readonly attempt: Attempt;
+  readonly cause: string | null;
 }
 
 export class Progress {
   readonly #file: string;
   readonly #origin: Origin;
-  readonly #digestsOf: (run: Run) => Digests;
 
-  constructor(file: string, origin: Origin, digestsOf: (run: Run) => Digests) {
+  constructor(file: string, origin: Origin) {
     this.#file = file;
     this.#origin = origin;
-    this.#digestsOf = digestsOf;
   }
 
-  /** Oldest first. A failure stays on record after a fix, and after a later attempt has passed. */
+  /** Undefined until the checks of this version have begun. */
+  candidate(): string | undefined {
+    return this.#entries().findLast((entry) => entry.kind === "candidate")?.commit;
+  }
+
+  /** Oldest first, and also those of earlier candidates. */
   attemptsOf(run: Run): readonly Attempt[] {
-    return this.#attempts().filter(({ command }) => command === keyOf(run));
+    return attemptsIn(this.#entries()).filter(({ command }) => command === keyOf(run));
   }
 
-  /** The last attempt, unless the code that the run covers has changed since. */
+  /** The last attempt since the candidate was chosen. No later commit voids it. */
   resultOf(run: Run): Attempt | undefined {
-    const last = this.attemptsOf(run).at(-1);
-    return last?.covered === this.#digestsOf(run).covered ? last : undefined;
+    return this.#current().findLast(({ command }) => command === keyOf(run));
   }
 
   hasPassed(run: Run): boolean {
     return this.resultOf(run)?.fault === null;
   }
 
-  /** The digest of the code on which it would run now. */
-  codeOf(run: Run): string {
-    return this.#digestsOf(run).code;
+  /** Oldest first. A failure stays on record after a later attempt has passed, and after a new candidate. */
+  failuresOf({ name, runs }: Step): readonly Failure[] {
+    const entries = this.#entries();
+    return entries.flatMap((attempt, index) => {
+      if (attempt.kind !== "attempt" || attempt.fault === null) return [];
+      const run = runs.find((one) => keyOf(one) === attempt.command);
+      const causes = entries.slice(index).filter((entry) => entry.kind === "cause");
+      const cause = causes.find(({ step }) => step === name)?.cause ?? null;
+      return run === undefined ? [] : [{ run, attempt, cause }];
+    });
   }
 
   machines(): readonly string[] {
-    return [...new Set(this.#attempts().map(({ machine }) => machine))];
+    return [...new Set(this.#current().map(({ machine }) => machine))];
   }
 
-  /** The first outcome of a new version replaces those of the previous one. */
-  add(run: Run, outcome: Outcome): void {
-    const attempt: Attempt = {
-      command: keyOf(run),
-      ...outcome,
-      ...this.#digestsOf(run),
-      ...this.#origin,
-    };
-    const write = this.#attempts().length === 0 ? writeFileSync : appendFileSync;
-    write(this.#file, `${JSON.stringify(attempt)}\n`);
+  setCandidate(commit: string): void {
+    this.#append({ kind: "candidate", commit });
   }
 
-  #attempts(): readonly Attempt[] {
+  add(run: Run, outcome: Outcome, commit: string): void {
+    const { machine } = this.#origin;
+    this.#append({ kind: "attempt", command: keyOf(run), ...outcome, commit, machine });
+  }
+
+  addCause(step: Step, cause: string): void {
+    this.#append({ kind: "cause", step: step.name, cause });
+  }
+
+  /** The first entry of a new version replaces those of the previous one. */
+  #append(entry: Entry): void {
+    const write = this.#entries().length === 0 ? writeFileSync : appendFileSync;
+    write(this.#file, `${JSON.stringify({ ...entry, version: this.#origin.version })}\n`);
+  }
+
+  #current(): readonly Attempt[] {
+    const entries = this.#entries();
+    return attemptsIn(entries.slice(entries.findLastIndex(({ kind }) => kind === "candidate") + 1));
+  }
+
+  #entries(): readonly Entry[] {
     if (!existsSync(this.#file)) return [];
     return readFileSync(this.#file, "utf8")
       .split("\n")
       .filter((line) => line !== "")
-      .map((line): Attempt => JSON.parse(line))
+      .map((line): Entry & Pick<Origin, "version"> => JSON.parse(line))
       .filter(({ version }) => version === this.#origin.version);
   }
+}
+
+function attemptsIn(entries: readonly Entry[]): Attempt[] {
+  return entries.filter((entry) => entry.kind === "attempt");
 }
 
 /** A run whose command has changed has not been run. */
@@ -101,4 +142,15 @@ export function outcomeOf(step: Step, { status, output, seconds }: Ended): Outco
     else figures[unit] = Number(number);
   }
   return { fault, seconds: Math.round(seconds), figures };
+}
+
+export function sumOf(outcomes: readonly Outcome[], unit: string): number {
+  return outcomes.reduce((sum, { figures }) => sum + (figures[unit] ?? 0), 0);
+}
+
+/** The goal that these outcomes of all the step's runs miss together, in words. Null if they miss none. */
+export function shortfallOf(step: Step, outcomes: readonly Outcome[]): string | null {
+  const missed = step.figures.find(({ unit, goal = 0 }) => sumOf(outcomes, unit) < goal);
+  if (missed === undefined) return null;
+  return `ended the step with fewer than ${missed.goal?.toLocaleString("en-US")} ${missed.unit}`;
 }

@@ -1,11 +1,13 @@
 /** Decides which runs are due, and which of them run side by side. */
-import { type Ended, outcomeOf, type Progress } from "./progress.ts";
+import { type Ended, type Outcome, outcomeOf, type Progress, shortfallOf } from "./progress.ts";
 import type { Run, Step } from "./step.ts";
 
 const SIDE_BY_SIDE = 2;
 
 export interface ScheduleDeps {
   readonly progress: Progress;
+  /** That of the product under test. */
+  readonly commit: string;
   /** Runs that overlap have different slots. */
   readonly execute: (step: Step, run: Run, slot: number) => Promise<Ended>;
 }
@@ -31,11 +33,18 @@ export function recordedMinutesOf(steps: readonly Step[], progress: Progress): n
   return onTheClock(steps, (_, run) => (progress.resultOf(run)?.seconds ?? 0) / 60);
 }
 
+/** The run that completes a step fails if the step misses a goal. So that failure too is recorded, and needs a cause. */
+function shortfallWith(outcome: Outcome, step: Step, run: Run, progress: Progress): string | null {
+  const others = step.runs.filter((other) => other !== run);
+  if (!others.every((other) => progress.hasPassed(other))) return null;
+  return shortfallOf(step, [outcome, ...others.flatMap((other) => progress.resultOf(other) ?? [])]);
+}
+
 /** Runs what has not passed yet, or everything if `again` is set. A failure does not stop the other runs. */
 export async function runSteps(
   steps: readonly Step[],
   again: boolean,
-  { progress, execute }: ScheduleDeps,
+  { progress, commit, execute }: ScheduleDeps,
 ): Promise<void> {
   const due = steps.flatMap((step) =>
     step.runs.filter((run) => again || !progress.hasPassed(run)).map((run) => ({ step, run })),
@@ -43,7 +52,9 @@ export async function runSteps(
   const drain = async (queue: typeof due, slot: number): Promise<void> => {
     for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
       const { step, run } = next;
-      progress.add(run, outcomeOf(step, await execute(step, run, slot)));
+      const outcome = outcomeOf(step, await execute(step, run, slot));
+      const fault = outcome.fault ?? shortfallWith(outcome, step, run, progress);
+      progress.add(run, { ...outcome, fault }, commit);
     }
   };
   // A run may have failed for lack of processor time, so it is repeated alone.

@@ -29,6 +29,6 @@ export interface Figure {
   readonly unit: string;
   /** Its first group is the number. The last match counts. */
   readonly pattern: RegExp;
-  /** The step fails if the sum is lower. */
+  /** The step's last run fails if the sum is lower. */
   readonly goal?: number;
 }

@@ -1,5 +1,6 @@
-/** The table of evidence. */
-import type { Outcome, Progress } from "./progress.ts";
+/** The table of evidence, and the lists below it. */
+import type { Commit } from "./history.ts";
+import { type Attempt, type Progress, sumOf } from "./progress.ts";
 import type { Step } from "./step.ts";
 
 export interface Row {
@@ -8,54 +9,72 @@ export interface Row {
 }
 
 export const TABLE_HEAD =
-  "| step | what ran | runs passed | figures | minutes | code | result |\n|---|---|---|---|---|---|---|";
+  "| step | what ran | runs passed | figures | minutes | commit | result |\n|---|---|---|---|---|---|---|";
 
 const whole = (number: number): string => number.toLocaleString("en-US");
-const failuresIn = (all: readonly Outcome[]): number => all.filter(({ fault }) => fault).length;
+export const shortHash = (hash: string): string => `\`${hash.slice(0, 8)}\``;
 
-/** The code on which the step's results were obtained, with the number of runs if a fix came between them. */
-function codesOf(step: Step, progress: Progress): string {
-  const names = step.runs.flatMap((run) => {
-    const code = progress.resultOf(run)?.code;
-    if (code === undefined) return [];
-    return code === progress.codeOf(run) ? `\`${code}\`` : `\`${code}\` (earlier)`;
-  });
-  const groups = [...Map.groupBy(names, (name) => name)];
+/** Keeps a commit's subject or a cause on one line, and from being read as Markdown. */
+function asText(text: string): string {
+  return text.replace(/\s+/g, " ").replace(/[\\`*_[\]<>&]/g, "\\$&");
+}
+
+/** The commits on which the results were obtained, with the number of runs if a fix came between them. */
+function commitsOf(results: readonly Attempt[]): string {
+  const groups = [...Map.groupBy(results, ({ commit }) => shortHash(commit))];
   return groups
     .map(([name, runs]) => (groups.length === 1 ? name : `${runs.length} on ${name}`))
     .join(", ");
 }
 
+export function lacksCause(step: Step, progress: Progress): boolean {
+  return progress.failuresOf(step).some(({ cause }) => cause === null);
+}
+
 /** `missing`: what the machine lacks for this step. */
 export function rowOf(step: Step, progress: Progress, missing: readonly string[]): Row {
-  const attempts = step.runs.map((run) => progress.attemptsOf(run));
-  const latest = step.runs.flatMap((run) => progress.resultOf(run) ?? []);
-  const sums = step.figures.map(({ unit, goal = 0 }) => {
-    const sum = latest.reduce((total, { figures }) => total + (figures[unit] ?? 0), 0);
-    return { unit, goal, sum };
-  });
-  const passed = step.runs.filter((run) => progress.hasPassed(run)).length;
+  const results = step.runs.flatMap((run) => progress.resultOf(run) ?? []);
+  const passed = results.filter(({ fault }) => fault === null).length;
   const isComplete = passed === step.runs.length;
   const faults = step.runs.flatMap((run) => {
     const fault = progress.resultOf(run)?.fault;
     return fault ? [`${run.name} ${fault}`] : [];
   });
+  const earlier = progress.failuresOf(step).length - faults.length;
   if (!isComplete && missing.length > 0) faults.push(`needs ${missing.join(", ")}`);
-  for (const { unit, goal, sum } of isComplete ? sums : []) {
-    if (sum < goal) faults.push(`fewer than ${whole(goal)} ${unit}`);
-  }
-  const earlier = failuresIn(attempts.flat()) - failuresIn(latest);
-  let verdict = latest.length === 0 ? "not run" : "not finished";
+  if (isComplete && lacksCause(step, progress)) faults.push("a failure has no recorded cause");
+  let verdict = results.length === 0 ? "not run" : "not finished";
   if (isComplete) verdict = "passed";
   if (faults.length > 0) verdict = `**failed**: ${faults.join("; ")}`;
+  const sums = step.figures.map(({ unit }) => `${whole(sumOf(results, unit))} ${unit}`);
   const cells = [
     `\`${step.name}\``,
     step.what,
     `${passed} of ${step.runs.length}`,
-    latest.length === 0 ? "" : sums.map(({ unit, sum }) => `${whole(sum)} ${unit}`).join(", "),
-    (latest.reduce((total, { seconds }) => total + seconds, 0) / 60).toFixed(1),
-    codesOf(step, progress),
+    results.length === 0 ? "" : sums.join(", "),
+    (results.reduce((total, { seconds }) => total + seconds, 0) / 60).toFixed(1),
+    commitsOf(results),
     earlier === 0 ? verdict : `${verdict}; earlier attempts that failed: ${earlier}`,
   ];
   return { isPassed: isComplete && faults.length === 0, text: `| ${cells.join(" | ")} |` };
+}
+
+function section(title: string, items: readonly string[]): string {
+  const body = items.length === 0 ? "None." : items.map((item) => `- ${item}`).join("\n");
+  return `## ${title}\n\n${body}\n`;
+}
+
+export function commitsSection(commits: readonly Commit[]): string {
+  const items = commits.map(({ hash, subject }) => `${shortHash(hash)} ${asText(subject)}`);
+  return section("Changes to the product since the candidate", items);
+}
+
+export function failuresSection(steps: readonly Step[], progress: Progress): string {
+  const items = steps.flatMap((step) =>
+    progress.failuresOf(step).map(({ run, attempt, cause }) => {
+      const why = cause === null ? "**No cause is recorded.**" : asText(cause);
+      return `\`${step.name}\`, ${run.name}, on ${shortHash(attempt.commit)}: ${attempt.fault}. ${why}`;
+    }),
+  );
+  return section("Attempts that failed", items);
 }
