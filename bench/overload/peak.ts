@@ -10,8 +10,8 @@ import type { Workload } from "./workload.ts";
 const ROUNDS = 7;
 /** The peak of cold code is too low, and its multiples may be no overload. etcd is compiled ahead of time. */
 const WARMUP_SECONDS = { gyre: { get: 16, put: 40 }, etcd: { get: 3, put: 3 } } as const;
-/** In turns, Node's gets need about ten more rounds until V8 has stopped compiling. These rounds are not counted. */
-const WARMUP_ROUNDS = { get: 14, put: 0 } as const;
+/** In turns, Node needs about ten more rounds until V8 has stopped compiling. These rounds are not counted. */
+const WARMUP_ROUNDS = 14;
 
 export interface Peak {
   readonly perSecond: number;
@@ -25,7 +25,7 @@ export async function withPeaks<Store extends { readonly loud: Workload }>(
 ): Promise<(Store & { readonly peak: Peak })[]> {
   for (const { loud } of stores) await closedLoop(loud, kind, WARMUP_SECONDS[loud.store][kind]);
   const all = stores.map((store) => ({ store, rounds: [] as LoadResult[] }));
-  for (let round = 0; round < WARMUP_ROUNDS[kind] + ROUNDS; round++) {
+  for (let round = 0; round < WARMUP_ROUNDS + ROUNDS; round++) {
     for (const { store, rounds } of round % 2 === 0 ? all : all.toReversed())
       rounds.push(await closedLoop(store.loud, kind, 1));
   }
