@@ -40,10 +40,13 @@ export async function bindServer(
  * is harmless otherwise.
  */
 function keepAccepting(server: Server): void {
-  const again = setInterval(() => {
-    const { _handle: handle } = server as Server & { readonly _handle?: Handle | null };
-    if (server.listening) handle?.listen?.(LISTEN_BACKLOG);
-  }, ACCEPT_AGAIN_MS);
+  const again = setInterval(() => listenAgain(server, LISTEN_BACKLOG), ACCEPT_AGAIN_MS);
   again.unref();
   server.once("close", () => clearInterval(again));
+}
+
+/** On Node, changes the backlog and keeps the connections that already wait. Deno and Bun keep their first one. */
+export function listenAgain(server: Server, backlog: number): void {
+  const { _handle: handle } = server as Server & { readonly _handle?: Handle | null };
+  if (server.listening) handle?.listen?.(backlog);
 }

@@ -16,6 +16,8 @@ import { continueWhenRead, endLate, finishBody } from "./arriving-body.ts";
 import { bindServer } from "./bind-server.ts";
 import { NodeDrain } from "./drain-node.ts";
 import { FastPath } from "./fast-path/fast-path.ts";
+import type { PlainTerms } from "./fast-path/plain-connection.ts";
+import { ListenQueue } from "./listen-queue.ts";
 import {
   CLOSE_GRACE_MS,
   type ClientFetch,
@@ -162,19 +164,22 @@ async function listen(
   server.on("checkContinue", inOrder);
   handleRefusals(server);
   server.keepAliveTimeout = KEEP_ALIVE_MS;
-  const fastPath = fastPathOf(server, options, () => drain.isDraining);
+  const fastPath = fastPathOf(server, options, {
+    isDraining: () => drain.isDraining,
+    isFlooded: () => queue.isFlooded,
+  });
   if (IS_BUN) timeHeads(server, limits.connectionsCheckingInterval);
   const front = secure(server);
+  const acceptor = front?.acceptor ?? server;
+  const queue: ListenQueue = new ListenQueue(acceptor);
+  server.on("connection", (socket) => queue.watch(socket));
+  if (front !== null) front.onAbandoned = () => queue.noteAbandoned();
   const drain: NodeDrain = new NodeDrain(
     server,
     (socket) => fastPath?.isBusy(socket) === true,
     front,
   );
-  const url = await bindWithLimit(
-    front?.acceptor ?? server,
-    options,
-    front === null ? 0 : LOCAL_CONNECTIONS,
-  );
+  const url = await bindWithLimit(acceptor, options, front === null ? 0 : LOCAL_CONNECTIONS);
   return {
     url,
     close: (graceMs = CLOSE_GRACE_MS) => drain.close(graceMs, options.whenPortIsClosed),
@@ -214,10 +219,10 @@ function bindWithLimit(
 function fastPathOf(
   server: Server,
   { fetch, fastPath }: ClientListenOptions,
-  isDraining: () => boolean,
+  states: Pick<PlainTerms, "isDraining" | "isFlooded">,
 ): FastPath | null {
   if (fastPath === undefined || "Deno" in globalThis || IS_BUN) return null;
-  return new FastPath(server, { fetch, prefixes: fastPath, isDraining });
+  return new FastPath(server, { fetch, prefixes: fastPath, ...states });
 }
 
 /**

@@ -14,6 +14,8 @@ export class TlsFront {
   readonly acceptor = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
     this.#begin(socket),
   );
+  /** Called for a connection that has closed in the middle of its handshake. */
+  onAbandoned: () => void = () => undefined;
   readonly #server: Server;
   /** The connections that the server does not have yet, by `nameOf`. */
   readonly #pending = new Map<
@@ -53,7 +55,9 @@ export class TlsFront {
     this.#pending.set(name, { socket, timer });
     socket.once("close", () => {
       clearTimeout(timer);
-      if (this.#pending.get(name)?.socket === socket) this.#pending.delete(name);
+      if (this.#pending.get(name)?.socket !== socket) return;
+      this.#pending.delete(name);
+      if (socket.bytesRead > 0) this.onAbandoned();
     });
     // A port check would otherwise stay half-open until the timeout.
     const onEnd = (): void => void socket.end();
@@ -64,6 +68,8 @@ export class TlsFront {
         return;
       }
       socket.off("end", onEnd).pause().unshift(first);
+      // The TLS socket inherits this. A handshake whose client has left would otherwise stay open until the timeout.
+      socket.allowHalfOpen = false;
       this.#tlsServer().emit("connection", socket);
     });
   }
@@ -79,6 +85,7 @@ export class TlsFront {
       const name = nameOf(socket);
       clearTimeout(this.#pending.get(name)?.timer);
       this.#pending.delete(name);
+      socket.allowHalfOpen = true;
       if ("Deno" in globalThis) pauseTcpToo(socket);
       this.#server.emit("connection", socket);
     });

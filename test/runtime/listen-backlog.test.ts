@@ -2,8 +2,21 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { execFileSync, spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { join } from "node:path";
+import process from "node:process";
+import { setTimeout as pause } from "node:timers/promises";
 import { createNode } from "../../runtimes/embedded.ts";
+import { bindServer } from "../../runtimes/http-server/bind-server.ts";
+import {
+  listenHttps,
+  listenClient as listenOnNode,
+} from "../../runtimes/http-server/listen-node.ts";
+import {
+  ABANDONED_MIN,
+  ListenQueue,
+  SHORT_BACKLOG,
+} from "../../runtimes/http-server/listen-queue.ts";
 import { partsOfRuntime } from "../../runtimes/startup/parts-of-runtime.ts";
 import { freePorts } from "../harness/ports.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
@@ -65,6 +78,103 @@ describe.skipIf(!HAS_SS)("the listen backlog is as long as the runtime allows", 
       expect(backlogsAt(port)).toEqual([expectedBacklog(), expectedBacklog()]);
     } finally {
       for (const member of members) await member.close(0);
+    }
+  });
+});
+
+const IS_NODE = !("Bun" in globalThis || "Deno" in globalThis);
+const LOOPBACK = { host: "127.0.0.1", port: 0 };
+const DEPARTED = 4 * ABANDONED_MIN;
+const portOf = (url: string): number => Number(new URL(url).port);
+
+/** Clients connect, send this and leave, all while this process is blocked and accepts nothing. */
+function sendAndLeave(url: string, bytes: string): void {
+  const client = `for (let i = 0; i < ${DEPARTED}; i++) {
+    const socket = require("node:net").connect(${portOf(url)}, "127.0.0.1");
+    socket.end(${JSON.stringify(bytes)}, () => socket.destroy());
+  }`;
+  execFileSync(process.execPath, ["-e", client]);
+}
+
+/** The same with a TLS handshake. */
+function greetAndLeave(url: string): void {
+  const client = `for (let i = 0; i < ${DEPARTED}; i++) {
+    const socket = require("node:tls").connect(${portOf(url)}, "127.0.0.1");
+    socket.on("connect", () => setImmediate(() => socket.destroy()));
+  }`;
+  execFileSync(process.execPath, ["-e", client]);
+}
+
+/** Only Node can change the backlog of a listening socket. The kernel must allow more than the short one. */
+const CAN_SHORTEN = HAS_SS && IS_NODE && expectedBacklog() > SHORT_BACKLOG;
+
+describe.skipIf(!CAN_SHORTEN)("while clients leave without a response", () => {
+  async function listenPlainly() {
+    const paths: string[] = [];
+    const fetch = (request: Request): Response | Promise<Response> => {
+      const { pathname } = new URL(request.url);
+      paths.push(pathname);
+      return pathname === "/live" ? new Response("served") : new Promise(() => undefined);
+    };
+    return { paths, ...(await listenOnNode({ ...LOOPBACK, fetch, fastPath: ["/"] })) };
+  }
+
+  // Regression: a flood kept the long queue full of such connections, and the node served nobody.
+  test("the backlog is short, their requests are not run, and a waiting client is served", async () => {
+    const { url, paths, close } = await listenPlainly();
+    try {
+      sendAndLeave(url, "GET /gone HTTP/1.1\r\nHost: x\r\n\r\n");
+      expect(await (await fetch(`${url}/live`)).text()).toBe("served");
+      expect(backlogsAt(portOf(url))).toEqual([SHORT_BACKLOG]);
+      expect(paths.length).toBeGreaterThan(ABANDONED_MIN);
+      expect(paths.length).toBeLessThan(DEPARTED);
+    } finally {
+      await close(0);
+    }
+  });
+
+  test("port checks do not count", async () => {
+    const { url, close } = await listenPlainly();
+    try {
+      sendAndLeave(url, "");
+      await (await fetch(`${url}/live`)).text();
+      expect(backlogsAt(portOf(url))).toEqual([expectedBacklog()]);
+    } finally {
+      await close(0);
+    }
+  });
+
+  test("handshakes of HTTPS count", async () => {
+    makeAuthority(directory.path, "flood-ca");
+    makeCertificate(directory.path, "flood", "flood-ca", {}, "IP:127.0.0.1");
+    const [cert, key] = ["pem", "key"].map((kind) => readFileSync(at(`flood.${kind}`), "utf8"));
+    const certificate = { pems: { cert: cert ?? "", key: key ?? "" } };
+    const { url, close } = await listenHttps({
+      ...LOOPBACK,
+      certificate,
+      fetch: () => new Response(),
+    });
+    try {
+      greetAndLeave(url);
+      // Plain HTTP gets a refusal, once all earlier connections have been accepted.
+      await (await fetch(url.replace("https:", "http:"))).text();
+      expect(backlogsAt(portOf(url))).toEqual([SHORT_BACKLOG]);
+    } finally {
+      await close(0);
+    }
+  });
+
+  test("the backlog is long again afterwards", async () => {
+    const server = createServer();
+    const port = portOf(await bindServer(server, LOOPBACK, () => undefined));
+    const queue = new ListenQueue(server, 1);
+    try {
+      while (!queue.isFlooded) queue.noteAbandoned();
+      expect(backlogsAt(port)).toEqual([SHORT_BACKLOG]);
+      while (queue.isFlooded) await pause(1);
+      expect(backlogsAt(port)).toEqual([expectedBacklog()]);
+    } finally {
+      server.close();
     }
   });
 });

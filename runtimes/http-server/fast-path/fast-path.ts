@@ -18,7 +18,10 @@ export class FastPath {
   readonly #made = new Map<Socket, Response>();
 
   /** Intercepts new connections. REQUIRES: the server's timeouts are set, and it has only its own listener for them. */
-  constructor(server: Server, given: Pick<PlainTerms, "fetch" | "prefixes" | "isDraining">) {
+  constructor(
+    server: Server,
+    given: Pick<PlainTerms, "fetch" | "prefixes" | "isDraining" | "isFlooded">,
+  ) {
     const serving = server.listeners("connection");
     server.removeAllListeners("connection");
     const terms: PlainTerms = {

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import type { LiveBody } from "../../../src/env/live-body.ts";
-import { clearTimeout, nextTick, setTimeout } from "../../system/real-timers.ts";
+import { clearTimeout, nextTick, setImmediate, setTimeout } from "../../system/real-timers.ts";
 import type { ClientFetch } from "../listener.ts";
 import { FAILED, LATE, problemResponse } from "../refusals.ts";
 import { endGently, refuseOnWire } from "../refuse-node.ts";
@@ -21,6 +21,8 @@ export interface PlainTerms {
   readonly idleMs: number;
   /** True once the server is stopping. node:http then sends the responses, and closes their connections. */
   readonly isDraining?: () => boolean;
+  /** True while the clients of new connections have mostly left. See ListenQueue. */
+  readonly isFlooded?: () => boolean;
   /** Stores a response for node:http to send. */
   keep(socket: Socket, made: Response): void;
   /** Passes the socket to node:http. */
@@ -149,11 +151,28 @@ export class PlainConnection {
     return true;
   }
 
-  #handle({ method, target, headers, headBytes }: PlainRequest, received: Buffer): void {
+  #handle(request: PlainRequest, received: Buffer): void {
+    const isFirst = this.#requestBytes === 0;
     clearTimeout(this.#bodyTimer);
     this.#bodyTimer = undefined;
     this.#state = "responding";
     this.#requestBytes = received.length;
+    if (isFirst && this.#terms.isFlooded?.() === true) this.#runUnlessGone(request, received);
+    else this.#run(request, received);
+  }
+
+  /**
+   * The close of a client that left while its connection waited in the kernel is only read in the next turn. Running
+   * the requests of a whole queue of such connections would keep the node from reaching any that is still wanted.
+   */
+  #runUnlessGone(request: PlainRequest, received: Buffer): void {
+    const run = (): void => {
+      if (this.#socket.writable) this.#run(request, received);
+    };
+    setImmediate(() => setImmediate(run));
+  }
+
+  #run({ method, target, headers, headBytes }: PlainRequest, received: Buffer): void {
     const send = this.#send;
     const request = { method, url: `http://${this.#host}${target}` } as Request;
     let response: Response | Promise<Response>;
