@@ -1,8 +1,8 @@
 /** Spawns another instance of this program, as `gyre dev` does for each node. */
 
 import { spawn } from "node:child_process";
-import { closeSync, existsSync, openSync } from "node:fs";
-import { delimiter, join, relative } from "node:path";
+import { closeSync, existsSync, openSync, realpathSync } from "node:fs";
+import { basename, delimiter, dirname, join, relative, sep } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import type { StoredProgram } from "../../src/program/platform/machine.ts";
@@ -83,8 +83,8 @@ export async function spawnGyre(program: Program, options: SpawnOptions): Promis
 export function shellCommand(program: Program): string {
   const { entries, runtime } = program;
   const here = process.cwd();
-  const onPath = (process.env["PATH"] ?? "").split(delimiter).map((folder) => join(folder, "gyre"));
-  if (onPath.find((path) => existsSync(path)) === process.execPath) return "gyre";
+  const short = commandOnPath(program, here);
+  if (short !== null) return short;
   if (entries?.root === join(here, "node_modules/gyre/")) return "npx gyre";
   // In a checkout, npx finds the program and runs it on the Node that `npm start` installed.
   const byNpm = runtime === "node" && (process.env["npm_execpath"] ?? "") !== "";
@@ -100,6 +100,22 @@ export function shellCommand(program: Program): string {
           (word) => !word.startsWith("--disable-warning") && !NODE_FLAGS.includes(word),
         );
   return shellLine(words.map(shortPath));
+}
+
+/** Null unless the first `gyre` on the PATH is this program, and the user's own shell can find it too. */
+function commandOnPath({ entries, runtime }: Program, here: string): string | null {
+  const folders = (process.env["PATH"] ?? "").split(delimiter);
+  const folder = folders.find((path) => existsSync(join(path, "gyre")));
+  if (folder === undefined) return null;
+  const target = realpathSync(join(folder, "gyre"));
+  if (target === process.execPath) return "gyre";
+  // The package's launcher starts Node.
+  if (entries === null || runtime !== "node" || target !== join(entries.root, "bin", "gyre.mjs"))
+    return null;
+  if (basename(folder) !== ".bin") return "gyre";
+  // npm has added this folder for one command. It does so again anywhere in the project, but not if this is its cache.
+  const project = dirname(dirname(folder));
+  return join(here, sep).startsWith(join(project, sep)) ? "npx gyre" : null;
 }
 
 function shortPath(word: string): string {

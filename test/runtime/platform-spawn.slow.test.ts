@@ -1,7 +1,15 @@
-/** How `gyre dev` spawns Gyre on a Node that, like 22.13 to 22.17, needs a flag to strip types. */
+/** How Gyre spawns and names itself, also on a Node that, like 22.13 to 22.17, needs a flag to strip types. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 
@@ -50,3 +58,35 @@ test.each([
     }
   },
 );
+
+/** Prints what a person would type for the installed package whose entry point is the argument. */
+const NAMING_SCRIPT = `
+  const { describeProgram, shellCommand } = await import(${JSON.stringify(join(ROOT, "runtimes/cli/platform-spawn.ts"))});
+  console.log(shellCommand(describeProgram("node", "file://" + process.argv[1])));
+`;
+const BY_PATH = /\/dist\/runtimes\/node\.js\n$/;
+
+test.each([
+  ["a global install", "bin", "gyre.mjs", /^gyre\n$/],
+  ["npx in a project's subdirectory", "project/node_modules/.bin", "gyre.mjs", /^npx gyre\n$/],
+  ["npx with its cache", "cache/node_modules/.bin", "gyre.mjs", BY_PATH],
+  ["another program called gyre", "bin", "other.mjs", BY_PATH],
+])("with %s on the PATH, a suggested command runs this program", (_, folder, target, command) => {
+  const directory = realpathSync(mkdtempSync(join(tmpdir(), "gyre-spawn-")));
+  const at = (...names: string[]): string => join(directory, ...names);
+  try {
+    for (const name of [folder, "gyre/bin", "project/src"])
+      mkdirSync(at(name), { recursive: true });
+    for (const name of ["package.json", `bin/${target}`]) writeFileSync(at("gyre", name), "");
+    symlinkSync(at("gyre/bin", target), at(folder, "gyre"));
+    const args = ["--input-type=module", "--eval", NAMING_SCRIPT, at("gyre/dist/runtimes/node.js")];
+    const { stdout } = spawnSync(NODE, args, {
+      cwd: at("project/src"),
+      env: { ...process.env, PATH: at(folder) },
+      encoding: "utf8",
+    });
+    expect(stdout).toMatch(command);
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+});
