@@ -5,7 +5,7 @@ import { CliError, type ExitCode } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { waitForRing } from "../rebalance/wait.ts";
 import { joinNow } from "./dev-join.ts";
-import { startProcess, stopAll, tryFetch } from "./dev-nodes.ts";
+import { startProcess, stopAll, tryFetch, untilReady } from "./dev-nodes.ts";
 import { checkPorts, findRunning } from "./dev-obstacles.ts";
 import type { DevNode, DevPlan } from "./dev-plan.ts";
 import { readSettings, writeSettings } from "./dev-settings.ts";
@@ -26,12 +26,13 @@ export async function addNode(platform: Platform, plan: DevPlan): Promise<ExitCo
   await platform.stderr.write(`Starting node ${node.number} in ${node.region}\n`);
   const stop = listenForStop(platform);
   const started = await startProcess(platform, plan, node);
+  // A ready node is in the layout, so the next `gyre dev` must start it, even if this run is stopped at once.
+  const rememberAndAnnounce = async (): Promise<void> => {
+    if (await untilReady(platform, started, () => stop.asked)) await remember(platform, plan);
+    await announce(platform, plan, started, stop);
+  };
   try {
-    await Promise.all([
-      announce(platform, plan, started, stop),
-      joinNow(platform, plan, running, [started], stop),
-    ]);
-    if (!stop.asked) await remember(platform, plan);
+    await Promise.all([rememberAndAnnounce(), joinNow(platform, plan, running, [started], stop)]);
   } catch (error) {
     await stopAll(platform, [started]);
     throw error;

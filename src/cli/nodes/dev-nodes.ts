@@ -62,15 +62,15 @@ export async function untilSees(
 }
 
 /**
- * Resolves when the node is a member of a formed cluster and accepts requests. @throws CliError with the end of its log
- * if the process exits first or the wait times out.
+ * Resolves with true when the node is a member of a formed cluster and accepts requests, or false if aborted first.
+ * @throws CliError with the end of its log if the process exits first or the wait times out.
  */
 export async function untilReady(
   platform: Platform,
   started: DevProcess,
   aborted: () => boolean,
-): Promise<void> {
-  await poll(platform, started, aborted, () => isReady(platform, started.node));
+): Promise<boolean> {
+  return await poll(platform, started, aborted, () => isReady(platform, started.node));
 }
 
 /** Needs no access token, so it is also the fallback check after a 401. */

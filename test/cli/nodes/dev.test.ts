@@ -250,6 +250,24 @@ describe("gyre dev --add", () => {
     expect(settings()).toMatchObject({ nodes: 4, created: true });
   });
 
+  // Regression: the next run left the new member down, which blocked the rebalance.
+  test.each([
+    ["after", 4, 4],
+    ["before", 2, 3],
+  ])(
+    "stopped %s the node has joined, at request %d, the next run starts %d",
+    async (_, at, nodes) => {
+      platform.servers.set("http://127.0.0.1:7101", ({ target }) => {
+        const response = respond(1, target);
+        if (orders.length === at) interrupt();
+        return Promise.resolve(response);
+      });
+      expect(await platform.run("dev", "--add")).toBe(0);
+      expect(members).toHaveLength(nodes);
+      expect(settings()).toMatchObject({ nodes });
+    },
+  );
+
   test("a node that leaves ends this, and is not started again", async () => {
     const { promise: exited, resolve } = Promise.withResolvers<{ code: number; signal: null }>();
     Object.assign(platform, {
