@@ -130,7 +130,7 @@ function open({ cluster, members, change, hasToken, commandLine }: Examined): Fi
     check: "access",
     severity: isLocalOnly ? "warning" : "serious",
     problem: `The cluster has no access token, so ${isLocalOnly ? "every local program" : "anyone who reaches it"} can read and delete everything`,
-    advice: `${hasNoTokens ? "Upgrade every node, because 0.1.0 has no tokens. Then create" : "Create"} the first token. From then on, every client needs one:`,
+    advice: `${hasNoTokens ? "Upgrade every node, because 0.1.0 has no tokens. Then create" : "Create"} the first token (without a secret file, give the node's --data DIR). From then on, every client needs one:`,
     command: commandLine("token create operator --allow admin --cluster-secret-file FILE"),
   };
 }
