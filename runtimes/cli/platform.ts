@@ -5,7 +5,7 @@ import process from "node:process";
 import { confirm, isCancel } from "@clack/prompts";
 import { VERSION } from "../../src/config/node-config.ts";
 import type { Output, Platform, ProgressBar } from "../../src/program/platform/platform.ts";
-import { keepOwnerOf } from "../system/directory-owner.ts";
+import { isRootsOwn, keepOwnerOf } from "../system/directory-owner.ts";
 import { exitWithoutWrites } from "../system/exit.ts";
 import { withPriority } from "../system/journal.ts";
 import { systemClock } from "../system/system-clock.ts";
@@ -71,6 +71,7 @@ export function createPlatform(
     usableMemoryBytes: () => usableMemoryBytes(),
     openDataWorld,
     keepOwnerOf,
+    isRootsOwn,
     openMachine: async () => (await import("./machine.ts")).createMachine(program),
     spawnGyre: (options) => spawnGyre(program, options),
     isPortFree,

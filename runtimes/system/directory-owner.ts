@@ -111,6 +111,10 @@ export function keepOwnerOfEntries(root: string, directory: string): void {
   for (const name of readdirSync(directory)) keepOwnerOf(root, join(directory, name));
 }
 
+export function isRootsOwn(directory: string): boolean {
+  return effectiveUserId() === ROOT && statIfPossible(directory)?.uid === ROOT;
+}
+
 /** A copy that root makes gets the owner of its original. This makes it root's, like any other new file. */
 export function ownCopy(path: string): void {
   if (effectiveUserId() !== ROOT) return;

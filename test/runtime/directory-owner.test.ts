@@ -16,7 +16,11 @@ import { join } from "node:path";
 import process from "node:process";
 import { createDataWorld } from "../../runtimes/cli/data-world.ts";
 import { cliFiles } from "../../runtimes/cli/platform-files.ts";
-import { keepOwnerOf, keepOwnerOfEntries } from "../../runtimes/system/directory-owner.ts";
+import {
+  isRootsOwn,
+  keepOwnerOf,
+  keepOwnerOfEntries,
+} from "../../runtimes/system/directory-owner.ts";
 import type { Platform } from "../../src/program/platform/platform.ts";
 import { createFakePlatform } from "../support/cli-platform.ts";
 import { openTestDirectory } from "../support/data-directories.ts";
@@ -67,6 +71,16 @@ describe.skipIf(process.geteuid?.() !== 0)("in another user's data directory, ro
     plantLink(at("nowhere"), "source", "notes");
     expect(await gyre("backup", "--data", at("source"), "--to", at("second"))).toBe(0);
     expect([ownersIn(at("backup")), ownersIn(at("second"))]).toEqual([["0:0"], ["0:0"]]);
+  });
+
+  test.each([
+    ["new", true],
+    ["data", false],
+  ])("restores into %s, and says whether the files are root's: %j", async (name, isTold) => {
+    const openDataWorld = (directory?: string) => createDataWorld(driver, directory);
+    const platform = Object.assign(createFakePlatform(), { openDataWorld, isRootsOwn });
+    expect(await platform.run("restore", at("backup"), "--data", at(name))).toBe(0);
+    expect(platform.outText().includes(`chown -R USER: ${at(name)}\n`)).toBe(isTold);
   });
 
   // A copy by root keeps the owner of its original.

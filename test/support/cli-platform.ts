@@ -123,6 +123,7 @@ export function createFakePlatform(): FakePlatform {
     usableCores: () => 1,
     usableMemoryBytes: () => 64 * 1024 ** 3,
     keepOwnerOf: () => undefined,
+    isRootsOwn: () => false,
     openDataWorld: () => Promise.reject(new Error("no data directories here")),
     openMachine: () => Promise.reject(new Error("no machine here")),
     spawnGyre: () => Promise.reject(new Error("no processes here")),

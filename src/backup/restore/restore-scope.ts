@@ -103,7 +103,7 @@ export async function refuseUnlessEmpty(
 
 function wayOut(isWhole: boolean, prefix: string): string {
   if (isWhole)
-    return "Restore into an empty cluster, one namespace at a time with --namespace, or the access tokens alone with --only-tokens";
+    return "Restore into an empty cluster, one namespace at a time with --namespace (and --into for another name), or the access tokens alone with --only-tokens";
   if (prefix !== "")
     return "Restore into another namespace with --into, or `gyre verify` the backup and delete these keys first";
   return "Restore under another name with --into. To restore in its place, `gyre verify` the backup before you delete these keys";

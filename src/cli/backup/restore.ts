@@ -5,6 +5,7 @@ import { isS3 } from "../../backup/repository/s3-address.ts";
 import { restoreCluster, restoreOnlyTokens } from "../../backup/restore/restore-cluster.ts";
 import { openPoint } from "../../backup/restore/restore-point.ts";
 import { counted } from "../../core/base/counted.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { type Restored, type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
 import { readMachineBackup, restoreMachine } from "../../offline/machine-tools.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
@@ -18,6 +19,7 @@ import { CHOICE_ARGS, refuseChoice, SESSION_ARGS } from "./backup-flags.ts";
 import { holdingsNote, isOfMachine } from "./holdings-note.ts";
 import { summarize, summarizeTokens } from "./restore-summary.ts";
 import { nodeTransactionsNote } from "./transactions-note.ts";
+import { refuseBackupsDirectory, refuseDataDirectory, refuseDenied } from "./wrong-path.ts";
 
 /** How the system and SQLite report a full disk, a quota, or a limit on the size of files. */
 const NO_SPACE = /\b(?:ENOSPC|EDQUOT|EFBIG)\b|disk is full/;
@@ -111,6 +113,7 @@ export function restoreCommand(platform: Platform): Command {
         await summarize(platform, backup, args, restored);
         return restored.checked.notRestored.size === 0 ? EXIT.done : EXIT.failed;
       }
+      await refuseWrongPath(platform, args);
       refuseFlags(
         args,
         Object.keys(CLUSTER_ARGS),
@@ -127,6 +130,17 @@ interface NodeFlags {
   readonly "whole-cluster": boolean | undefined;
   readonly "new-cluster": string | undefined;
   readonly json: boolean | undefined;
+}
+
+/** Comes before the checks of the flags, whose advice assumes that the path is a node's backup. */
+async function refuseWrongPath(platform: Platform, { backup, data }: NodeFlags): Promise<void> {
+  const exitCode = data === undefined ? EXIT.usage : EXIT.failed;
+  await refuseDenied(platform, backup, exitCode);
+  await refuseDataDirectory(platform, backup, exitCode);
+  await refuseBackupsDirectory(platform, backup, exitCode);
+  // With --data, the restore itself reports this.
+  if (data === undefined && (await platform.files.sizeBytes(backup)) === undefined)
+    throw usageError(`Cannot restore ${backup}: there is no such directory`);
 }
 
 async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCode> {
@@ -168,9 +182,15 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
       ofTransactions +
       nextStep(wholeCluster, newCluster) +
       (ofMachine === null ? "" : `It needs --cores ${ofMachine.machine.cores}, as before.\n`) +
+      (platform.isRootsOwn(data) ? rootNote(data) : "") +
       accessNote(manifest.access),
   );
   return EXIT.done;
+}
+
+function rootNote(data: string): string {
+  const chown = `chown -R USER: ${shellWord(data.startsWith("-") ? `./${data}` : data)}`;
+  return `Its files belong to root. Unless the node runs as root or as the service of \`gyre setup\`, give them to its user first: ${chown}\n`;
 }
 
 function repairNote({ repaired }: Restored): string {
@@ -200,7 +220,7 @@ function nextStep(wholeCluster: boolean, newCluster: string | undefined): string
     );
   }
   return (
-    `Start it ${wholeCluster ? `with --join, ${others}` : "as before, but never while the original node still runs"}. It takes a new ` +
-    "actor id, and keeps these rows in a side table until its co-owners report what has happened to them since.\n"
+    `Start it ${wholeCluster ? `with --join, ${others}` : "as before with this directory, but never while the original node still runs"}. ` +
+    "If a row has other owners, the node checks it with them before serving it.\n"
   );
 }

@@ -27,6 +27,7 @@ import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, RETRY_ARG } from "../kit/flags.ts";
 import { CHOICE_ARGS, refuseChoice } from "./backup-flags.ts";
 import { verifyBackup, verifyPoints } from "./verify-cluster.ts";
+import { refuseBackupsDirectory, refuseDenied } from "./wrong-path.ts";
 
 export function verifyCommand(platform: Platform): Command {
   return makeCommand({
@@ -57,7 +58,9 @@ export function verifyCommand(platform: Platform): Command {
         refuseRepair(args);
         return await verifyBackup(platform, args.directory, args.json === true);
       }
+      await refuseDenied(platform, args.directory);
       await refuseClusterDirectory(platform, args.directory);
+      await refuseBackupsDirectory(platform, args.directory);
       const world = await platform.openDataWorld(args.directory);
       if (isNodeBackup(world.files, args.directory)) {
         refuseRepair(args);

@@ -155,6 +155,8 @@ export interface Platform extends Fetches {
   openDataWorld(directory?: string): Promise<DataWorld>;
   /** If root has created `path` in another user's `directory`, gives it to that user. */
   keepOwnerOf(directory: string, path: string): void;
+  /** Whether this process is root, and `directory` belongs to root. */
+  isRootsOwn(directory: string): boolean;
   /** For `gyre setup`. */
   openMachine(): Promise<Machine>;
   /** The child stops by itself when this process exits. @throws Error if the runtime is not installed. */

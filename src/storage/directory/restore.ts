@@ -149,6 +149,8 @@ async function checkBackup({ files, backup }: RestoreParts): Promise<Manifest> {
   const file = `${backup}/${MANIFEST_FILE}`;
   const bytes = attempt(`read ${file}`, "", () => files.read(file));
   if (bytes === undefined) {
+    if (!files.exists(backup))
+      throw new DataDirectoryError(`Cannot restore ${backup}: there is no such directory`);
     throw new DataDirectoryError(
       `Cannot restore ${backup}: it has no ${MANIFEST_FILE}. It is not a backup, or an unfinished one.`,
     );

@@ -11,6 +11,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { createDataWorld } from "../../../runtimes/cli/data-world.ts";
+import { cliFiles, named } from "../../../runtimes/cli/platform-files.ts";
 import { runCli } from "../../../src/cli/main.ts";
 import { SCRUBBED_AT_META } from "../../../src/storage/contract/meta-names.ts";
 import { IDENTITY_FILES } from "../../../src/storage/directory/identity-file.ts";
@@ -154,6 +155,67 @@ describe("gyre verify", () => {
     expect(await platform.run("verify", data)).toBe(1);
     expect(platform.errText()).toContain("a node is running on it. Stop the node first.");
     directory.close();
+  });
+});
+
+describe("a path that is not quite a node's backup", () => {
+  const at = (...names: string[]): string => join(temporary.path, ...names);
+  const newest = (): string => join(data, "backups", "backup-2");
+  beforeEach(async () => {
+    Object.assign(platform, { files: cliFiles });
+    mkdirSync(join(data, "backups", "backup-3"), { recursive: true });
+    for (const name of ["backup-1", "backup-2"]) {
+      expect(await platform.run("backup", "--data", data, "--to", at(name))).toBe(0);
+      renameSync(at(name), join(data, "backups", name));
+    }
+  });
+
+  test.each([
+    ["verify", false, 1],
+    ["restore", true, 1],
+    ["restore", false, 2],
+  ])(
+    "%s (with --data: %j) of the directory of backups names the newest finished one",
+    async (command, hasData, code) => {
+      const flags = hasData ? ["--data", at("new")] : [];
+      expect(await platform.run(command, `${data}/backups/`, ...flags)).toBe(code);
+      expect(platform.errText()).toContain(
+        `2 backups. Name one, such as the newest: ${newest()}\n`,
+      );
+    },
+  );
+
+  test("a data directory is verified, but a restore names the newest backup in it", async () => {
+    expect(await platform.run("verify", data)).toBe(0);
+    expect(await platform.run("restore", data, "--data", at("new"))).toBe(1);
+    expect(platform.errText()).toContain(`not a backup. The newest backup in it is ${newest()}\n`);
+  });
+
+  test("a missing backup is not taken for an unfinished one", async () => {
+    expect(await platform.run("restore", at("none"), "--data", at("new"))).toBe(1);
+    expect(platform.errText()).toContain("there is no such directory");
+    expect(existsSync(at("new"))).toBe(false);
+  });
+
+  test.each([
+    ["verify", 1],
+    ["restore", 2],
+  ])("%s says that this user may not enter a backup", async (command, code) => {
+    // No mode keeps root out.
+    const denial = new Error("EACCES: permission denied, stat");
+    const sizeBytes = (path: string) =>
+      path === newest()
+        ? cliFiles.sizeBytes(path)
+        : named("access", path, () => Promise.reject(denial));
+    Object.assign(platform, { files: { ...cliFiles, sizeBytes } });
+    expect(await platform.run(command, newest())).toBe(code);
+    expect(platform.errText()).toContain(`Cannot read ${newest()}: permission denied. Run`);
+  });
+
+  test("the backup itself needs only --data", async () => {
+    expect(await platform.run("restore", newest())).toBe(2);
+    expect(platform.errText()).toContain("Missing --data");
+    expect(await platform.run("restore", newest(), "--data", at("new"))).toBe(0);
   });
 });
 
