@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -63,6 +63,9 @@ beforeAll(async () => {
     return view.antiEntropy.trees === "built" ? true : undefined;
   });
   installGyre(directory);
+  // As on a server, root restores into a directory of the node's user.
+  mkdirSync(join(directory, "restored"));
+  if (process.geteuid?.() === 0) chownSync(join(directory, "restored"), 4321, 4321);
   writeFileSync(join(directory, "photo.png"), Uint8Array.of(0x89, 0x50, 0x4e, 0x47));
   writeFileSync(join(directory, "packages.ndjson"), '{"key":"user/1","value":"ann"}\n');
 });
