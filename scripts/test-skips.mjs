@@ -28,6 +28,7 @@ const REASONS = [
   [/hasSystemd/, "need systemd-analyze"],
   [/TOOLS/, "need curl, jq and openssl"],
   [/PRLIMIT/, "need prlimit"],
+  [/HAS_SS/, "need ss"],
   [/proxy\.program/, "need nginx with its stream module, or Caddy"],
   [/seesRequests/, BY_DESIGN.proxy],
   [/OLD_NODE/, BY_DESIGN.oldNode],

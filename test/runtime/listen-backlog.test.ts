@@ -82,7 +82,8 @@ describe.skipIf(!HAS_SS)("the listen backlog is as long as the runtime allows", 
   });
 });
 
-const IS_NODE = !("Bun" in globalThis || "Deno" in globalThis);
+/** Only Node can change the backlog of a listening socket. */
+const IS_BUN_OR_DENO = "Bun" in globalThis || "Deno" in globalThis;
 const LOOPBACK = { host: "127.0.0.1", port: 0 };
 const DEPARTED = 4 * ABANDONED_MIN;
 const portOf = (url: string): number => Number(new URL(url).port);
@@ -105,10 +106,9 @@ function greetAndLeave(url: string): void {
   execFileSync(process.execPath, ["-e", client]);
 }
 
-/** Only Node can change the backlog of a listening socket. The kernel must allow more than the short one. */
-const CAN_SHORTEN = HAS_SS && IS_NODE && expectedBacklog() > SHORT_BACKLOG;
+const SEES_LONG = HAS_SS && expectedBacklog() > SHORT_BACKLOG;
 
-describe.skipIf(!CAN_SHORTEN)("while clients leave without a response", () => {
+describe.skipIf(IS_BUN_OR_DENO || !SEES_LONG)("while clients leave without a response", () => {
   async function listenPlainly() {
     const paths: string[] = [];
     const fetch = (request: Request): Response | Promise<Response> => {
