@@ -19,7 +19,12 @@ import { CHOICE_ARGS, refuseChoice, SESSION_ARGS } from "./backup-flags.ts";
 import { holdingsNote, isOfMachine } from "./holdings-note.ts";
 import { summarize, summarizeTokens } from "./restore-summary.ts";
 import { nodeTransactionsNote } from "./transactions-note.ts";
-import { refuseBackupsDirectory, refuseDataDirectory, refuseDenied } from "./wrong-path.ts";
+import {
+  refuseBackupsDirectory,
+  refuseDataDirectory,
+  refuseDenied,
+  refuseFile,
+} from "./wrong-path.ts";
 
 /** How the system and SQLite report a full disk, a quota, or a limit on the size of files. */
 const NO_SPACE = /\b(?:ENOSPC|EDQUOT|EFBIG)\b|disk is full/;
@@ -136,6 +141,7 @@ interface NodeFlags {
 async function refuseWrongPath(platform: Platform, { backup, data }: NodeFlags): Promise<void> {
   const exitCode = data === undefined ? EXIT.usage : EXIT.failed;
   await refuseDenied(platform, backup, exitCode);
+  await refuseFile(platform, backup, exitCode);
   await refuseDataDirectory(platform, backup, exitCode);
   await refuseBackupsDirectory(platform, backup, exitCode);
   // With --data, the restore itself reports this.

@@ -25,6 +25,21 @@ export async function refuseDenied(
   });
 }
 
+/** @throws CliError if `path` is a file, such as an archive of a backup. */
+export async function refuseFile(
+  platform: Platform,
+  path: string,
+  exitCode: ExitCode,
+): Promise<void> {
+  await platform.files.list(path).catch((cause: Error) => {
+    if (!/not a directory/i.test(cause.message)) return;
+    throw new CliError(
+      `Cannot restore ${path}: it is a file, and a backup is a directory. Name the whole directory, and unpack an archive first`,
+      { exitCode, cause },
+    );
+  });
+}
+
 /** @throws CliError if `path` is the directory in which a node keeps its backups. */
 export async function refuseBackupsDirectory(
   platform: Platform,

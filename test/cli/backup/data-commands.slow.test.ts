@@ -191,6 +191,11 @@ describe("a path that is not quite a node's backup", () => {
     expect(platform.errText()).toContain(`not a backup. The newest backup in it is ${newest()}\n`);
   });
 
+  test("a file of a backup is not taken for the backup", async () => {
+    expect(await platform.run("restore", join(newest(), "gyre.db"), "--data", at("new"))).toBe(1);
+    expect(platform.errText()).toContain("it is a file, and a backup is a directory");
+  });
+
   test("a missing backup is not taken for an unfinished one", async () => {
     expect(await platform.run("restore", at("none"), "--data", at("new"))).toBe(1);
     expect(platform.errText()).toContain("there is no such directory");
