@@ -80,14 +80,14 @@ describe("the release checks", () => {
     const file = newFile();
     const [a, b] = step.runs as [Run, Run];
     const passed = { fault: null, seconds: 1, figures: {} };
-    progressIn(file).add(a, passed, "c1");
+    progressIn(file).add(step, a, passed, "c1");
     const elsewhere = progressIn(file, "first", "large");
-    elsewhere.add(b, passed, "c1");
+    elsewhere.add(step, b, passed, "c1");
     expect(step.runs.map((run) => elsewhere.hasPassed(run))).toEqual([true, true]);
     expect(elsewhere.machines()).toEqual(["small", "large"]);
     const changed = progressIn(file, "second");
     expect(changed.hasPassed(a)).toBe(false);
-    changed.add(b, passed, "c1");
+    changed.add(step, b, passed, "c1");
     expect((await attempt(file, step)).ran).toEqual(["a", "b"]);
   });
 
@@ -121,6 +121,31 @@ describe("the release checks", () => {
     expect(text).toContain("**failed**: b ended the step with fewer than 1,000 kills");
     const again = await attempt(file, step, { b: [0, "700 kills"] });
     expect(again).toMatchObject({ ran: ["b"], isPassed: false });
+  });
+
+  test("keep a failure on record after its command has changed", async () => {
+    const file = newFile();
+    await attempt(file, step, { a: [1, ""] });
+    const runs = step.runs.map((run) => ({ ...run, command: [run.name, "--fewer"] }));
+    const changed = { ...step, runs };
+    expect(await attempt(file, changed)).toMatchObject({ ran: ["a", "b"], isPassed: false });
+    expect(failuresSection([changed], progressIn(file))).toContain("`kills`, a, on `c1`");
+  });
+
+  test("fail a step that misses its goal once a run is removed", async () => {
+    const file = newFile();
+    expect((await attempt(file, step)).isPassed).toBe(true);
+    const { isPassed, text } = await attempt(file, stepOf(["a"]));
+    expect(isPassed).toBe(false);
+    expect(text).toContain("fewer than 1,000 kills");
+  });
+
+  test("keep their results if the same candidate is named again", async () => {
+    const file = newFile();
+    progressIn(file).setCandidate("c1");
+    await attempt(file, step);
+    progressIn(file).setCandidate("c1");
+    expect((await attempt(file, step)).ran).toEqual([]);
   });
 
   test("start again with a new candidate, but keep the failures of the old one", async () => {

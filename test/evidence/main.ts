@@ -113,7 +113,8 @@ async function runChosen(): Promise<void> {
   console.log(`The candidate is ${candidate}.\n`);
   const executeUnchanged = async (step: Step, run: Run, slot: number): Promise<Ended> => {
     const ended = await runAndTell(step, run, slot);
-    if (testedCommit(candidate) !== commit)
+    // A failure goes on record in any case, so that it needs a cause.
+    if (outcomeOf(step, ended).fault === null && testedCommit(candidate) !== commit)
       stop("The product changed during the checks. The same command resumes");
     return ended;
   };

@@ -20,6 +20,8 @@ export interface Origin {
 
 export interface Attempt extends Outcome {
   readonly kind: "attempt";
+  readonly step: string;
+  readonly run: string;
   readonly command: string;
   /** The candidate, or the newest commit since then that had changed the product. */
   readonly commit: string;
@@ -34,7 +36,6 @@ type Entry =
   | { readonly kind: "cause"; readonly step: string; readonly cause: string };
 
 export interface Failure {
-  readonly run: Run;
   readonly attempt: Attempt;
   readonly cause: string | null;
 }
@@ -67,15 +68,14 @@ export class Progress {
     return this.resultOf(run)?.fault === null;
   }
 
-  /** Oldest first. A failure stays on record after a later attempt has passed, and after a new candidate. */
-  failuresOf({ name, runs }: Step): readonly Failure[] {
+  /** Oldest first. A failure stays on record after a later pass, a new candidate, or a change to its command. */
+  failuresOf({ name }: Step): readonly Failure[] {
     const entries = this.#entries();
     return entries.flatMap((attempt, index) => {
-      if (attempt.kind !== "attempt" || attempt.fault === null) return [];
-      const run = runs.find((one) => keyOf(one) === attempt.command);
+      if (attempt.kind !== "attempt" || attempt.step !== name || attempt.fault === null) return [];
       const causes = entries.slice(index).filter((entry) => entry.kind === "cause");
       const cause = causes.find(({ step }) => step === name)?.cause ?? null;
-      return run === undefined ? [] : [{ run, attempt, cause }];
+      return [{ attempt, cause }];
     });
   }
 
@@ -83,13 +83,15 @@ export class Progress {
     return [...new Set(this.#current().map(({ machine }) => machine))];
   }
 
+  /** Naming the same commit again voids nothing, so that a stopped command can be repeated as it was. */
   setCandidate(commit: string): void {
-    this.#append({ kind: "candidate", commit });
+    if (commit !== this.candidate()) this.#append({ kind: "candidate", commit });
   }
 
-  add(run: Run, outcome: Outcome, commit: string): void {
+  add(step: Step, run: Run, outcome: Outcome, commit: string): void {
     const { machine } = this.#origin;
-    this.#append({ kind: "attempt", command: keyOf(run), ...outcome, commit, machine });
+    const names = { step: step.name, run: run.name, command: keyOf(run) };
+    this.#append({ kind: "attempt", ...names, ...outcome, commit, machine });
   }
 
   addCause(step: Step, cause: string): void {

@@ -54,7 +54,7 @@ export async function runSteps(
       const { step, run } = next;
       const outcome = outcomeOf(step, await execute(step, run, slot));
       const fault = outcome.fault ?? shortfallWith(outcome, step, run, progress);
-      progress.add(run, { ...outcome, fault }, commit);
+      progress.add(step, run, { ...outcome, fault }, commit);
     }
   };
   // A run may have failed for lack of processor time, so it is repeated alone.

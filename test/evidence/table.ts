@@ -1,6 +1,6 @@
 /** The table of evidence, and the lists below it. */
 import type { Commit } from "./history.ts";
-import { type Attempt, type Progress, sumOf } from "./progress.ts";
+import { type Attempt, type Progress, shortfallOf, sumOf } from "./progress.ts";
 import type { Step } from "./step.ts";
 
 export interface Row {
@@ -41,6 +41,9 @@ export function rowOf(step: Step, progress: Progress, missing: readonly string[]
     return fault ? [`${run.name} ${fault}`] : [];
   });
   const earlier = progress.failuresOf(step).length - faults.length;
+  // The step's runs or goals may have changed since its last run ended.
+  const shortfall = isComplete ? shortfallOf(step, results) : null;
+  if (shortfall !== null) faults.push(`its runs ${shortfall}`);
   if (!isComplete && missing.length > 0) faults.push(`needs ${missing.join(", ")}`);
   if (isComplete && lacksCause(step, progress)) faults.push("a failure has no recorded cause");
   let verdict = results.length === 0 ? "not run" : "not finished";
@@ -71,9 +74,9 @@ export function commitsSection(commits: readonly Commit[]): string {
 
 export function failuresSection(steps: readonly Step[], progress: Progress): string {
   const items = steps.flatMap((step) =>
-    progress.failuresOf(step).map(({ run, attempt, cause }) => {
+    progress.failuresOf(step).map(({ attempt, cause }) => {
       const why = cause === null ? "**No cause is recorded.**" : asText(cause);
-      return `\`${step.name}\`, ${run.name}, on ${shortHash(attempt.commit)}: ${attempt.fault}. ${why}`;
+      return `\`${step.name}\`, ${attempt.run}, on ${shortHash(attempt.commit)}: ${attempt.fault}. ${why}`;
     }),
   );
   return section("Attempts that failed", items);
