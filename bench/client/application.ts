@@ -9,6 +9,9 @@
  * speed affects all. Values have 100 bytes, and each get checks its value. Bare sockets warm the nodes up, and a first
  * round of each row is discarded. A figure is the median of the other rounds. A call's time includes its wait inside the
  * client, and its retries. Exits with 1 if a call of this version's client fails.
+ *
+ * etcd is restarted before each row of gets, because its gets stay slow after a flood of puts
+ * (docs/development/benchmarks.md, "Compared with etcd").
  */
 import process from "node:process";
 import { fileURLToPath } from "node:url";
@@ -76,6 +79,8 @@ const KEYS = Math.max(10_000, flags.burst);
 const ETCD_PORT_OFFSET = 20;
 /** Of gets, and of puts, until a client's code is optimized. */
 const CLIENT_WARMUP_CALLS = Math.max(25_000, KEYS);
+/** Turns in which a client may still fail after its servers' restart. */
+const RECONNECT_TURNS_MAX = 40;
 
 type Row = Turn & { readonly name: string };
 
@@ -96,6 +101,7 @@ const ROWS: readonly Row[] = [
 interface Contender {
   readonly title: string;
   readonly application: Application<Turn, Figures>;
+  readonly beforeGets?: () => Promise<void>;
 }
 
 /** Checks the flags before anything starts. Exits with a message if something is missing. */
@@ -143,12 +149,24 @@ function contender(runtime: Runtime, title: string, store: Store, root: string |
   return { title, application: startOn(runtime, "application-child.ts", job) };
 }
 
+/** Resolves once the client has connected again. */
+async function restart({ servers }: Store, { application }: Contender): Promise<void> {
+  await Promise.all(servers.map((server) => server.kill()));
+  await Promise.all(servers.map((server) => server.start()));
+  for (let turn = 0; turn < RECONNECT_TURNS_MAX; turn++) {
+    const gets = { op: "get", callers: 16, isBurst: false, durationMs: 500 } as const;
+    if ((await application.ask(gets)).failed === 0) return;
+  }
+  throw new Error("The client still fails after its servers' restart");
+}
+
 /** By the title of the client. */
 async function measureRow(
   contenders: readonly Contender[],
   turn: Turn,
 ): Promise<Map<string, Figures>> {
   const turns = new Map(contenders.map(({ title }) => [title, [] as Figures[]]));
+  if (turn.op === "get") for (const { beforeGets } of contenders) await beforeGets?.();
   for (let round = 0; round <= flags.rounds; round++) {
     // So that no client always follows the same one, whose work the servers may still be finishing.
     const inOrder = round % 2 === 0 ? contenders : contenders.toReversed();
@@ -223,7 +241,8 @@ for (const runtime of flags.runtimes) {
     const store = await etcd(workspace, etcdProgram, flags.port + ETCD_PORT_OFFSET);
     await Promise.all(store.servers.map((server) => server.start()));
     stores.push(store);
-    contenders.push(contender(runtime, `${store.title} through etcd3`, store, null));
+    const client = contender(runtime, `${store.title} through etcd3`, store, null);
+    contenders.push({ ...client, beforeGets: () => restart(store, client) });
   }
   for (const { application } of contenders) await warmUp(application);
   failures += await report(runtime, contenders);
