@@ -126,7 +126,7 @@ describe("the release checks", () => {
   test("keep a failure on record after its command has changed", async () => {
     const file = newFile();
     await attempt(file, step, { a: [1, ""] });
-    const runs = step.runs.map((run) => ({ ...run, command: [run.name, "--fewer"] }));
+    const runs = step.runs.map((run): Run => ({ ...run, command: [run.name, "--fewer"] }));
     const changed = { ...step, runs };
     expect(await attempt(file, changed)).toMatchObject({ ran: ["a", "b"], isPassed: false });
     expect(failuresSection([changed], progressIn(file))).toContain("`kills`, a, on `c1`");
