@@ -5,8 +5,9 @@ import { processLimit, threadPoolSize } from "./startup/thread-pool-size.ts";
 
 /** The first version with node:sqlite, the fallback where better-sqlite3 cannot be loaded. */
 const NODE_MIN = [22, 13] as const;
-/** The V8 of Node 24. Later ones lack the flag of `collectBuffersYoung`, and would print an error for it. */
-const YOUNG_BUFFERS_V8_MAX = 13;
+/** V8 prints an error for a flag that it lacks, so `collectBuffersYoung` sets each only where it is known to exist. */
+const V8_OF_NODE_24 = 13;
+const V8_OF_NODE_26 = 14;
 
 function isSupported(version: string): boolean {
   const [major = 0, minor = 0] = version.split(".").map(Number);
@@ -26,13 +27,18 @@ function sizeThreadPool(): void {
 }
 
 /**
- * Lets minor collections free the buffers of large values (docs/decisions/0025-where-the-time-goes.md). V8
- * starts one when young buffers reach four times this size. With Node 24's default of 32, the full collection that
- * follows each 64 MiB of buffers always comes first. The main thread's heap exists already, and keeps its size.
+ * Lets minor collections free the buffers of large values, before the full collection that follows each 64 MiB of
+ * buffers (docs/decisions/0025-where-the-time-goes.md).
  */
 function collectBuffersYoung(): void {
-  if (Number.parseInt(process.versions.v8, 10) <= YOUNG_BUFFERS_V8_MAX) {
+  const v8 = Number.parseInt(process.versions.v8, 10);
+  if (v8 <= V8_OF_NODE_24) {
+    // V8 starts a minor collection when young buffers reach four times this size, by default 32. The main thread's
+    // heap exists already, and keeps its size.
     setFlagsFromString("--scavenger-max-new-space-capacity-mb=4");
+  } else if (v8 <= V8_OF_NODE_26) {
+    // Here the minor collection comes in time, but a helper thread would free the buffers too late.
+    setFlagsFromString("--no-concurrent-array-buffer-sweeping");
   }
 }
 
