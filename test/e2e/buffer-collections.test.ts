@@ -6,6 +6,7 @@ import { NODE_FLAGS } from "../../runtimes/cli/node-flags.ts";
 import { bundledCommand, commandOf } from "../harness/dev-cluster.ts";
 import { until } from "../harness/requests.ts";
 import { ServeCluster, type ServeClusterOptions } from "../harness/serve-cluster.ts";
+import { TYPESCRIPT_FLAGS } from "../harness/supported-nodes.ts";
 
 setDefaultTimeout(180_000);
 
@@ -22,7 +23,7 @@ function withFlags([node, ...rest]: readonly [string, ...string[]], ...flags: st
 async function fullCollections(
   options: Pick<ServeClusterOptions, "cores" | "program">,
 ): Promise<number[]> {
-  const environment = { NODE_OPTIONS: `--import=${PRELOAD}` };
+  const environment = { NODE_OPTIONS: [...TYPESCRIPT_FLAGS, `--import=${PRELOAD}`].join(" ") };
   const cluster = new ServeCluster({ nodes: 1, regions: ["eu"], environment, ...options });
   try {
     await cluster.start();
@@ -46,12 +47,12 @@ test.each<[string, Pick<ServeClusterOptions, "cores" | "program">]>([
   expect(Math.max(...(await fullCollections(options)))).toBeLessThanOrEqual(FULL_COLLECTIONS_MAX);
 });
 
-// The V8 that really runs has the flag, so the collections show whether it was set.
+// This needs the pinned Node, whatever E2E_NODE says: only there do the collections show whether the flag was set.
 test("a later V8, which would print an error, does not get the flag", async () => {
   const pretend = 'Object.defineProperty(process.versions, "v8", { value: "14.1.146.11" })';
   const preload = `--import=data:text/javascript,${encodeURIComponent(pretend)}`;
   const [count] = await fullCollections({
-    program: () => withFlags(bundledCommand("node"), preload),
+    program: () => [process.execPath, preload, ...bundledCommand("node").slice(1)],
   });
   expect(count).toBeGreaterThan(FULL_COLLECTIONS_MAX);
 });

@@ -35,6 +35,8 @@ const PAGES = [
   ),
 ]
   .filter((name) => name.endsWith(".md"))
+  // The pages share a cluster, and each runtime lists a directory in another order.
+  .toSorted()
   // They need third-party packages, so `npm run campaign -- conformance` runs them.
   .filter((name) => !["docs/guides/cloudflare.md", "docs/guides/express-app.md"].includes(name))
   // Its example runs in workerd, in worker-example.edge.test.ts.

@@ -3,7 +3,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { Agent, request } from "node:http";
 import { connect, type Socket } from "node:net";
-import { gyreCommand, type Runtime } from "../harness/dev-cluster.ts";
+import { commandOf, gyreCommand } from "../harness/dev-cluster.ts";
 import { until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 
@@ -14,8 +14,8 @@ const LARGE = Buffer.alloc(1 << 20, "v");
 const KEY = "/v1/kv/default/large";
 const NAMED = /^503 .*run out of file descriptors.*Raise the limit on open files/s;
 
-function limited(runtime: Runtime): string[] {
-  return ["sh", "-c", `ulimit -n ${FILES_MAX} && exec "$@"`, "sh", ...gyreCommand(runtime)];
+function limited(command: readonly string[], filesMax = FILES_MAX): string[] {
+  return ["sh", "-c", `ulimit -n ${filesMax} && exec "$@"`, "sh", ...command];
 }
 
 /** Returns the status, followed by the body of an error. The agent keeps one connection, opened in good times. */
@@ -41,7 +41,7 @@ function flood(url: string): Socket[] {
 for (const runtime of ["node", "bun", "deno"] as const) {
   test(`a node on ${runtime} names a lack of file descriptors, and recovers`, async () => {
     const flags = ["--warm-up-ms", "0", "--request-timeout-ms", "2000"];
-    const program = () => limited(runtime);
+    const program = () => limited(gyreCommand(runtime));
     const cluster = new ServeCluster({ nodes: 1, regions: ["eu"], program, flags });
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     const sockets: Socket[] = [];
@@ -92,7 +92,9 @@ test("a node with too few file descriptors to start says so", () => {
     try { for (;;) files.push(openSync("/dev/null")); } catch {}
     for (const file of files.slice(0, 4)) closeSync(file);
     await createNode({ data: "/dev/null/unused" }).catch((error) => console.log(error.message));`;
-  const [shell = "", ...args] = limited("node").slice(0, -1);
+  const node = commandOf("node", "runtimes/embedded.ts").slice(0, -1);
+  // The oldest Node opens hundreds of source files at once. The script uses up what the limit leaves.
+  const [shell = "", ...args] = limited(node, 2_048);
   const { stdout } = spawnSync(shell, [...args, "--input-type=module", "-e", script], {
     cwd: new URL("../..", import.meta.url),
     encoding: "utf8",

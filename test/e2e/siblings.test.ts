@@ -1,7 +1,7 @@
 /** Concurrent writes: how siblings are stored, returned and resolved. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
+import { commandOf, gyreCommand } from "../harness/dev-cluster.ts";
 import {
   askWhenReady,
   type ClusterView,
@@ -199,7 +199,8 @@ describe("two puts at two coordinators with the same stale context", () => {
 describe("a strict put that provably missed its quorum", () => {
   // Anti-entropy would race the read: once all owners hold the failed put, nothing proves that it failed.
   const child = `${import.meta.dirname}/support/no-anti-entropy-child.ts`;
-  const program = () => gyreCommand(E2E_RUNTIME).toSpliced(-1, 0, child);
+  const program = () =>
+    [...commandOf(E2E_RUNTIME, child), ...gyreCommand(E2E_RUNTIME).slice(-1)] as const;
   const unrepaired = new ServeCluster({ ...OPTIONS, program });
   beforeAll(() => unrepaired.start());
   afterAll(() => unrepaired.close());

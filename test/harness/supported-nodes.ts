@@ -8,6 +8,9 @@ type Age = (typeof AGES)[number];
 /** The Node on which the end-to-end tests start nodes and commands, if it is not the pinned one. */
 export const E2E_NODE: Age | undefined = ageOf(process.env["E2E_NODE"]);
 
+/** What that Node needs to load a TypeScript file other than its entry. */
+export const TYPESCRIPT_FLAGS: readonly string[] = E2E_NODE === "oldest" ? STRIP_TYPES : [];
+
 function ageOf(text: string | undefined): Age | undefined {
   const age = AGES.find((each) => each === text);
   if (age === undefined && text)

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { gyreCommand, type Runtime } from "../../harness/dev-cluster.ts";
+import { commandOf, type Runtime } from "../../harness/dev-cluster.ts";
 import { freePorts } from "../../harness/ports.ts";
 import { CHROMIUM, openPage } from "../../support/chromium.ts";
 import type { Job, Outcome, Traits } from "./protocol.ts";
@@ -66,9 +66,8 @@ async function workerd(bundlePath: string, ...date: string[]): Promise<Runner> {
 }
 
 async function child(runtime: Runtime, ...args: string[]): Promise<Runner> {
-  const [program, ...flags] = gyreCommand(runtime);
-  const script = join(import.meta.dirname, "runner-child.ts");
-  const runner = spawn(program, [...flags.slice(0, -1), script, ...args], {
+  const [program, ...script] = commandOf(runtime, join(import.meta.dirname, "runner-child.ts"));
+  const runner = spawn(program, [...script, ...args], {
     env: { ...process.env, DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1" },
   });
   let errors = "";
