@@ -80,6 +80,7 @@ export class Faults {
       one.disk.full = false;
       one.disk.isTight = false;
       one.disk.checkpoint.fault = null;
+      one.disk.log.failsNext = false;
       one.slowSyncMs = 0;
       one.valueFiles.full = false;
       one.process?.disarm();
