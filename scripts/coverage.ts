@@ -12,6 +12,12 @@ const ELSEWHERE = new Set([
   "src/cli/nodes/dev.ts",
   "src/cli/nodes/dev-nodes.ts",
   "src/http/message/header-reader.ts",
+  // Bun has no dispatcher beneath its fetch. test/e2e/node-dispatcher.test.ts runs these on each Node.
+  "src/client/transport/node-dispatcher.ts",
+  "src/client/undici/dispatch-options.ts",
+  "src/client/undici/interface.ts",
+  "src/client/undici/raw-headers.ts",
+  "src/client/undici/replay.ts",
 ]);
 
 interface Covered {
