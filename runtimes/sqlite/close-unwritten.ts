@@ -27,7 +27,7 @@ export function fileIdOf(path: string): FileId | undefined {
 }
 
 /** An ordinary close then has nothing to copy, and only removes the empty file. False if the disk does not say. */
-export function isLogEmpty(path: string): boolean {
+function isLogEmpty(path: string): boolean {
   try {
     return statSync(`${path}-wal`).size === 0;
   } catch {

@@ -13,8 +13,6 @@ export interface LibraryDatabase {
   exec(sql: string): unknown;
   prepare(sql: string): LibraryStatement;
   close(): void;
-  /** Takes the file away from SQLite, so that `close` cannot write to it. False if this SQLite cannot do that. */
-  readonly detach?: () => boolean;
   /** Converts the library's row to a SqlRow in place. */
   readonly tidyRow?: (row: Record<string, SqlValue>) => void;
 }

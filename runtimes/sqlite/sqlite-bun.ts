@@ -6,7 +6,10 @@ import type { LibraryDatabase } from "./library.ts";
 import { isUriOfFile } from "./shared-file.ts";
 import { createDriver, type DriverOptions } from "./sqlite-connection.ts";
 
-/** Closes the descriptor of a connection's database file. SQLite has had it since 3.48; that of macOS may be older. */
+/**
+ * Closes the descriptor of a connection's database file. SQLite has had it since 3.48; that of macOS may be older.
+ * Only for a process that is ending: closing the connection closes that number again, which another file may have by then.
+ */
 const SQLITE_FCNTL_NULL_IO = 43;
 const SQLITE_FCNTL_PERSIST_WAL = 10;
 const SQLITE_OK = 0;
@@ -42,7 +45,6 @@ function wrap(database: Database, canWrite: boolean): LibraryDatabase {
   };
   if (canWrite) detachBeforeExit.add(detach);
   return {
-    detach,
     // Only this library refuses an empty list of statements.
     exec: (sql) => sql.trim() === "" || database.run(sql),
     prepare: (sql) => {

@@ -16,7 +16,7 @@ import { hasSpaceBeside, lacksInodesFor } from "../system/free-space.ts";
 import { nameOpenFiles } from "../system/open-files.ts";
 import type { ThreadLibrary } from "./checkpoint-protocol.ts";
 import { CheckpointThread, obstructed } from "./checkpoint-thread.ts";
-import { closeUnwritten, type FileId, fileIdOf, isLogEmpty } from "./close-unwritten.ts";
+import { closeUnwritten, type FileId, fileIdOf } from "./close-unwritten.ts";
 import { DatabaseReader } from "./database-reader.ts";
 import type { LibraryDatabase, LibraryStatement } from "./library.ts";
 import { findSharingObstacle, type OpenUri, sharedUri } from "./shared-file.ts";
@@ -217,16 +217,11 @@ class SqliteConnection implements SqliteDatabase {
     this.#cancelCopies();
     stuckConnections.delete(this);
     if (this.#thread?.end() === false) stuckConnections.add(this);
-    else if (this.#file === undefined || this.#detach()) this.#close();
+    else if (this.#file === undefined) this.#close();
     else if (!closeUnwritten(this.#path, this.#file, () => this.#close()))
       stuckConnections.add(this);
     if (stuckConnections.has(this)) exitWithoutWritesIf(closeStuck);
     return !openConnections.has(this);
-  }
-
-  #detach(): boolean {
-    const { detach } = this.#database;
-    return detach !== undefined && !isLogEmpty(this.#path) && detach();
   }
 
   #close(): void {

@@ -1,7 +1,16 @@
 /** A checkpoint after a failed fsync copies lost frames over good pages. 0.5.0 made one on Bun as process 1. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { closeUnwritten, type FileId, fileIdOf } from "../../runtimes/sqlite/close-unwritten.ts";
@@ -14,6 +23,7 @@ import { createTestHasher } from "../support/hasher.ts";
 import {
   RUNTIME,
   sqliteDrivers,
+  systemDriver,
   type TemporaryDirectory,
   temporaryDirectory,
 } from "../support/sqlite-drivers.ts";
@@ -170,3 +180,30 @@ test("a connection stays open if another disk has the same inode number at its p
   const { dev, ino } = fileIdOf(file) as FileId;
   expect(closeUnwritten(file, { dev: dev + 1n, ino }, () => expect.unreachable())).toBe(false);
 });
+
+// Regression: after SQLITE_FCNTL_NULL_IO, SQLite closed the number of the database's descriptor a second time.
+test.skipIf(RUNTIME !== "bun")(
+  "an abandoned connection closes no other thread's file",
+  async () => {
+    const database = openWithCommit(await systemDriver());
+    const other = join(temporary.path, "other");
+    writeFileSync(other, "still open");
+    const { prototype } = (process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite"))
+      .Database;
+    const { close } = prototype;
+    let descriptors: number[] = [];
+    prototype.close = function (throwOnError) {
+      // Several, because each gets the lowest number that is free.
+      descriptors = Array.from({ length: 16 }, () => openSync(other, "r"));
+      close.call(this, throwOnError);
+    };
+    try {
+      expect(database.abandon()).toBe(true);
+    } finally {
+      prototype.close = close;
+    }
+    const contents = descriptors.map((descriptor) => readFileSync(descriptor, "utf8"));
+    for (const descriptor of descriptors) closeSync(descriptor);
+    expect(contents).toEqual(Array(16).fill("still open"));
+  },
+);
