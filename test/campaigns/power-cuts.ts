@@ -311,9 +311,7 @@ class PowerCuts {
     if (!failure.hasFailed() || !node.output.includes("fail-stop"))
       throw new Error(`The node did not end with a fail-stop at ${step}:\n${node.output}`);
     this.#checkpoints.failedFsyncs++;
-    // The shim cannot see Bun write the log's lost frames again at its start, and would drop them.
-    const isModelled = this.#options.runtime !== "bun" || step !== "the first commit";
-    if (!isModelled || Math.floor(turn / CHECKPOINT_STEPS.length) % 2 === 0) return;
+    if (Math.floor(turn / CHECKPOINT_STEPS.length) % 2 === 0) return;
     await this.#cluster.restart(0);
     const before = this.#load.acknowledged.length;
     await until(

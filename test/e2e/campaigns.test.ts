@@ -10,7 +10,7 @@ setDefaultTimeout(240_000);
 const HAS_COMPILER = spawnSync("cc", ["--version"]).status === 0;
 
 describe("power cuts in the middle of 64 writers", () => {
-  // The shim that drops unsynced writes needs a C compiler and works only with Node.
+  // The shim that drops unsynced writes needs a C compiler. These tests choose their runtimes themselves.
   test.skipIf(!HAS_COMPILER || E2E_RUNTIME !== "node")(
     "lose nothing that was acknowledged with durability=power",
     async () => {
@@ -37,15 +37,23 @@ describe("power cuts in the middle of 64 writers", () => {
     },
   );
 
-  test.skipIf(!HAS_COMPILER || E2E_RUNTIME !== "node")(
-    "lose nothing after an fsync that hung and failed, nor after a restart on its page cache",
-    async () => {
-      const options = { cuts: 2, nodes: 1, durability: "power", seed: 4, failures: true } as const;
-      const figures = await powerCuts(options);
-      expect(figures.missing).toEqual([]);
-      expect(figures.lostWrites).toBeGreaterThan(0);
-    },
-  );
+  for (const runtime of ["node", "bun"] as const) {
+    test.skipIf(!HAS_COMPILER || E2E_RUNTIME !== "node")(
+      `lose nothing on ${runtime} after an fsync that hung and failed, nor after a restart on its page cache`,
+      async () => {
+        const options = {
+          cuts: 2,
+          nodes: 1,
+          durability: "power",
+          seed: 4,
+          failures: true,
+        } as const;
+        const figures = await powerCuts({ ...options, runtime });
+        expect(figures.missing).toEqual([]);
+        expect(figures.lostWrites).toBeGreaterThan(0);
+      },
+    );
+  }
 
   test.skipIf(!HAS_COMPILER || E2E_RUNTIME !== "node")(
     "lose acknowledged writes with durability=process, as documented",

@@ -92,7 +92,7 @@ function storageSteps(size: Size): Step[] {
   const backupCuts = ["node", "bun"].map(
     (runtime) => `--cuts 15 --runtime ${runtime} --checkpoint-pages 30 --backups`,
   );
-  const allCuts = [...cuts, ...checkpointCuts, ...backupCuts];
+  const allCuts = [...cuts, ...checkpointCuts, ...backupCuts, "--cuts 10 --runtime bun --failures"];
   return [
     {
       name: "kills",

@@ -28,6 +28,7 @@ const SECTOR_BYTES = 512;
 const TRUNCATE = 1n;
 const SYNCED = 2n;
 const FAILED = 3n;
+const PRELOAD = fileURLToPath(new URL("power-preload.ts", import.meta.url));
 
 interface Unsynced {
   /** `failed`: its fsync has failed, so it never reaches the disk. */
@@ -57,6 +58,7 @@ export function buildShim(directory: string, name = "power-shim"): string {
 export function shimEnvironment(library: string, fsyncMs = 0): Record<string, string> {
   return {
     LD_PRELOAD: library,
+    BUN_OPTIONS: `"--preload=${PRELOAD}"`,
     GYRE_POWER_DATA: "{data}",
     GYRE_POWER_LOG: "{data}.unsynced",
     GYRE_POWER_SYNC_US: String(1000 * fsyncMs),

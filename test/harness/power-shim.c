@@ -16,8 +16,8 @@
  * $GYRE_POWER_DATA larger, in sum, than the number of bytes in it.
  *
  * Directory operations (create, rename, unlink) count as durable at once. Only the functions that Node, libuv and
- * SQLite call are interposed. Bun opens and writes its own files without them, so the shim finds the log's erased
- * header by reading it.
+ * SQLite call are interposed. Bun opens and writes its own files without them, so power-preload.ts passes on its
+ * main thread's writes to the log. The shim finds any other erasure of the log's header by reading it.
  */
 #define _GNU_SOURCE
 #include <dirent.h>
@@ -308,6 +308,15 @@ ssize_t pwrite64(int fd, const void *bytes, size_t length, off_t offset) {
 
 ssize_t pwrite(int fd, const void *bytes, size_t length, off_t offset) {
   return pwrite64(fd, bytes, length, offset);
+}
+
+/* For power-preload.ts. Bun also closes its descriptors unseen, so this one is tracked only during the write. */
+int write_log(int fd, const void *bytes, size_t length, off_t offset) {
+  if (fd < 0 || fd >= FDS_MAX) abort();
+  tracked[fd] = is_wal[fd] = 1;
+  int written = pwrite64(fd, bytes, length, offset);
+  tracked[fd] = is_wal[fd] = 0;
+  return written;
 }
 
 ssize_t write(int fd, const void *bytes, size_t length) {
