@@ -36,6 +36,12 @@ function stateOf(value: unknown): string {
   return JSON.stringify(Object.getOwnPropertyDescriptors(Object(value)));
 }
 
+/** Deno's own streams and bodies test the class of each error that passes through them. `stack` is that of a trap. */
+function isLookOfDeno(stack = ""): boolean {
+  const [_message, _trap, builtIn, caller] = stack.split("\n");
+  return /isPrototypeOf \(<anonymous>\)/.test(builtIn ?? "") && /\bext:deno_/.test(caller ?? "");
+}
+
 /** Nobody can act on an error without looking at it, so this one also stands for those that the list lacks. */
 function observed(): Foreign {
   const traces: string[] = [];
@@ -43,7 +49,7 @@ function observed(): Foreign {
   const handler = traps.map((trap) => [
     trap,
     (...args: unknown[]): unknown => {
-      traces.push(`${trap} ${String(args[1] ?? "")}`);
+      if (!isLookOfDeno(new Error().stack)) traces.push(`${trap} ${String(args[1] ?? "")}`);
       return Reflect.apply(Reflect[trap], undefined, args);
     },
   ]);
