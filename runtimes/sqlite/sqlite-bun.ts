@@ -8,7 +8,8 @@ import { createDriver, type DriverOptions } from "./sqlite-connection.ts";
 
 /**
  * Closes the descriptor of a connection's database file. SQLite has had it since 3.48; that of macOS may be older.
- * Only for a process that is ending: closing the connection closes that number again, which another file may have by then.
+ * Use it only in a process that is ending. Closing the connection closes the same number again, and another file may
+ * have it by then.
  */
 const SQLITE_FCNTL_NULL_IO = 43;
 const SQLITE_FCNTL_PERSIST_WAL = 10;

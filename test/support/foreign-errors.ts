@@ -36,7 +36,7 @@ function stateOf(value: unknown): string {
   return JSON.stringify(Object.getOwnPropertyDescriptors(Object(value)));
 }
 
-/** Deno's own streams and bodies test the class of each error that passes through them. `stack` is that of a trap. */
+/** Deno's own streams and bodies test the class of each error that they pass on. `stack` is that of a trap. */
 function isLookOfDeno(stack = ""): boolean {
   const [_message, _trap, builtIn, caller] = stack.split("\n");
   return /isPrototypeOf \(<anonymous>\)/.test(builtIn ?? "") && /\bext:deno_/.test(caller ?? "");
