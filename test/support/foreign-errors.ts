@@ -37,7 +37,7 @@ function stateOf(value: unknown): string {
 }
 
 /** Deno's own streams and bodies test the class of each error that they pass on. `stack` is that of a trap. */
-function isLookOfDeno(stack = ""): boolean {
+function isCalledByDeno(stack = ""): boolean {
   const [_message, _trap, builtIn, caller] = stack.split("\n");
   return /isPrototypeOf \(<anonymous>\)/.test(builtIn ?? "") && /\bext:deno_/.test(caller ?? "");
 }
@@ -49,7 +49,7 @@ function observed(): Foreign {
   const handler = traps.map((trap) => [
     trap,
     (...args: unknown[]): unknown => {
-      if (!isLookOfDeno(new Error().stack)) traces.push(`${trap} ${String(args[1] ?? "")}`);
+      if (!isCalledByDeno(new Error().stack)) traces.push(`${trap} ${String(args[1] ?? "")}`);
       return Reflect.apply(Reflect[trap], undefined, args);
     },
   ]);
