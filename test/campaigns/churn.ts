@@ -3,6 +3,10 @@
  * short-lived keys, deletes, locks, and the windows of limiters and counters. The rate is half of the measured peak. A
  * mirror follows a part of the keys, and one node restarts early. In the second half, nothing may grow any more.
  *
+ * Run it on an otherwise idle machine. The peak is measured before anything is reaped, and reaping then takes 30 % of
+ * each node's time, so little is spare. Each minute's line shows how much processor time the nodes got, and whether the
+ * machine has become slower since the peak.
+ *
  *     npm run campaign -- churn [--runtime node|bun|deno] [--minutes 25]
  */
 import { statSync } from "node:fs";
@@ -10,6 +14,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { createClient, type GyreClient } from "../../src/client/client.ts";
+import { GyreError } from "../../src/client/contract/errors.ts";
 import { tryLock } from "../../src/client/coordination/lock.ts";
 import { createRateLimiter, type RateLimiter } from "../../src/client/coordination/rate-limit.ts";
 import { MESSAGE_LIFE_MS } from "../../src/core/base/limits.ts";
@@ -17,6 +22,7 @@ import { bundledCommand, RUNTIMES } from "../harness/dev-cluster.ts";
 import { ask } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { MachineSpeed } from "../support/machine-speed.ts";
 
 const REGIONS = ["eu", "us", "ap"];
 /** The keys of one visit. It also has a lock, a limiter's window, a counter and a mirrored key. */
@@ -26,6 +32,7 @@ const TTL_SECONDS = 5;
 /** The peak is the best rate of these stages. They end once the cluster fails visits. */
 const PEAK = { clients: [8, 16, 24, 32, 48, 64, 96, 128], stageMs: 10_000 };
 const SAMPLE_MS = 5_000;
+const PROBE_EVERY_MS = 2_000;
 /** From the peak of the third quarter to that of the last. Without reaping, rows would grow by a third. */
 const GROWTH_MAX = 0.1;
 /** A dead row waits for about five minutes, and then for the next walk. */
@@ -39,7 +46,7 @@ const LASTING_KEYS = Array.from({ length: 10 }, (_, i) => `online:lasting-${i}`)
 const CATCH_UP_MAX_MS = 300_000;
 const MEASURES = ["rows", "file bytes", "memory bytes"] as const;
 
-type Sizes = Readonly<Record<(typeof MEASURES)[number], number>>;
+type Sizes = Readonly<Record<(typeof MEASURES)[number] | "processor seconds", number>>;
 
 const { runtime, minutes } = await readCommandLine({
   name: "npm run campaign -- churn",
@@ -62,6 +69,10 @@ const cluster = new ServeCluster({
   flags: ["--grace-ms", String(MESSAGE_LIFE_MS)],
 });
 const visits = { begun: 0, done: 0, failed: 0, lastError: "" };
+/** The failed visits since the last report, by error code. */
+const failuresByCode = new Map<string, number>();
+const speed = new MachineSpeed();
+let probeAtPeakMs = Number.NaN;
 const limiters = new Map<GyreClient, RateLimiter>();
 const verdicts: boolean[] = [];
 
@@ -82,7 +93,8 @@ async function writeKeys(client: GyreClient, id: string): Promise<void> {
   ]);
   const deletes = await client.batch(deleted.map((key) => ({ op: "delete", key })));
   const refused = [...puts, ...deletes].find(({ status }) => status >= 300);
-  if (refused !== undefined) throw new Error(JSON.stringify(refused));
+  if (refused !== undefined)
+    throw new Error(JSON.stringify(refused), { cause: refused.error?.["code"] });
 }
 
 async function visit(clients: readonly GyreClient[]): Promise<void> {
@@ -100,7 +112,14 @@ async function visit(clients: readonly GyreClient[]): Promise<void> {
   ]);
   const failure = outcomes.find((outcome) => outcome.status === "rejected");
   visits[failure === undefined ? "done" : "failed"]++;
-  if (failure !== undefined) visits.lastError = String(failure.reason);
+  if (failure !== undefined) noteFailure(failure.reason);
+}
+
+function noteFailure(error: Error): void {
+  visits.lastError = String(error);
+  const refusal = error instanceof GyreError ? error.code : error.cause;
+  const code = typeof refusal === "string" ? refusal : error.name;
+  failuresByCode.set(code, (failuresByCode.get(code) ?? 0) + 1);
 }
 
 /** Visits a second. */
@@ -121,6 +140,7 @@ async function measurePeak(clients: readonly GyreClient[]): Promise<number> {
   }
   isOver = true;
   await Promise.all(loops);
+  probeAtPeakMs = speed.takeMedianMs();
   return peak;
 }
 
@@ -131,6 +151,7 @@ async function load(
   forMs: number,
 ): Promise<void> {
   Object.assign(visits, { begun: 0, done: 0, failed: 0, lastError: "" });
+  failuresByCode.clear();
   const beganMs = performance.now();
   for (let passedMs = 0; passedMs < forMs; passedMs = performance.now() - beganMs) {
     while (visits.begun < (perSecond * passedMs) / 1_000) void visit(clients);
@@ -140,7 +161,9 @@ async function load(
 }
 
 async function sizesOf(index: number): Promise<Sizes> {
-  const { body } = await ask(`${cluster.node(index).url}/metrics`);
+  const { status, body } = await ask(`${cluster.node(index).url}/metrics`);
+  // Its sizes are then NaN, which fails the checks of this quarter.
+  if (status !== 200) console.log(`${REGIONS[index]} has refused /metrics: ${String(body)}`);
   const metric = (name: string): number =>
     Number(new RegExp(`^${name} (\\S+)`, "m").exec(String(body))?.[1]);
   const bytesOf = (name: string): number =>
@@ -149,7 +172,22 @@ async function sizesOf(index: number): Promise<Sizes> {
     rows: metric("gyre_rows"),
     "file bytes": bytesOf("gyre.db") + bytesOf("gyre.db-wal"),
     "memory bytes": metric("process_resident_memory_bytes"),
+    "processor seconds": metric("process_cpu_seconds_total"),
   };
+}
+
+function report(sizes: readonly Sizes[]): void {
+  const shown = [...MEASURES, "processor seconds" as const].map(
+    (name) => `${name} ${sizes.map((one) => Math.round(one[name])).join(" ")}`,
+  );
+  speed.sample();
+  const relativeSpeed = (probeAtPeakMs / speed.takeMedianMs()).toFixed(2);
+  const codes = [...failuresByCode].map(([code, count]) => `, ${count} new with ${code}`).join("");
+  failuresByCode.clear();
+  console.log(
+    `${Math.round(process.uptime())} s: ${shown.join("; ")}; ` +
+      `machine speed ${relativeSpeed}; ${visits.failed} visits failed${codes}`,
+  );
 }
 
 /** The sizes of all nodes, every few seconds. */
@@ -157,12 +195,7 @@ async function sample(untilMs: number): Promise<Sizes[][]> {
   const samples: Sizes[][] = [];
   do {
     const sizes = await Promise.all(REGIONS.map((_, index) => sizesOf(index)));
-    if (samples.push(sizes) % (60_000 / SAMPLE_MS) === 1) {
-      const shown = MEASURES.map((name) => `${name} ${sizes.map((one) => one[name]).join(" ")}`);
-      console.log(
-        `${Math.round(process.uptime())} s: ${shown.join("; ")}; ${visits.failed} visits failed`,
-      );
-    }
+    if (samples.push(sizes) % (60_000 / SAMPLE_MS) === 1) report(sizes);
     await pause(SAMPLE_MS);
   } while (performance.now() < untilMs);
   return samples;
@@ -190,6 +223,7 @@ async function observe(perSecond: number, forMs: number): Promise<void> {
   }
 }
 
+const probing = setInterval(() => speed.sample(), PROBE_EVERY_MS);
 try {
   await cluster.start();
   const urls = cluster.nodes.map(({ url }) => url);
@@ -226,6 +260,7 @@ try {
   );
   check(errors.length === 0, `no node logged an error ${errors[0] ?? ""}`);
 } finally {
+  clearInterval(probing);
   await cluster.close();
 }
 const failures = verdicts.filter((isMet) => !isMet).length;
