@@ -28,6 +28,9 @@ import type { KeyTarget } from "./targets.ts";
 /** The revision in the context of an atomic key that has no value, for whatever reason. */
 const SEEN_ABSENT = 0;
 
+/** The context of a read that found no record. A write with it replaces nothing. */
+const SEEN_NOTHING = { entries: [], newestStamp: 0 } as const;
+
 export interface Read {
   readonly kind: "read";
   readonly target: KeyTarget;
@@ -191,7 +194,8 @@ export function contextAfter(sealer: Sealer, outcome: Read | Written | Changed):
   if (entry.kind === "atomic") return sealRevision(sealer, key, revisionSeen(outcome));
   if (outcome.kind === "read") {
     const { record } = outcome.found;
-    return record === null ? null : sealer.ofRecord(key, record);
+    // A write without a context is blind, and would replace what was written since this read.
+    return record === null ? sealer.ofContext(key, SEEN_NOTHING) : sealer.ofRecord(key, record);
   }
   if (outcome.kind === "changed" || outcome.done.context === null) return null;
   return sealer.ofContext(key, outcome.done.context, [outcome.done.dot]);

@@ -403,7 +403,7 @@ describe("against the real HTTP application", () => {
   });
 
   test("a missing key is a result, a missing namespace an error", async () => {
-    expect(await client.get("k")).toEqual({ status: "missing", context: null });
+    expect(await client.get("k")).toEqual({ status: "missing", context: expect.any(String) });
     expect(await rejection(client.get("k", { namespace: "nope" }))).toMatchObject({
       code: "namespace_not_found",
       status: 404,

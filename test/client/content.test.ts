@@ -60,9 +60,8 @@ describe("a put", () => {
     expect(world.store.puts).toEqual([]);
   });
 
-  test("with the null context of a missing key is a blind write", async () => {
-    const { context } = await client.get("k");
-    await client.put("k", "v", { context, contentType: null });
+  test("with a null context is a blind write", async () => {
+    await client.put("k", "v", { context: null, contentType: null });
     expect(world.store.puts).toMatchObject([{ context: null }]);
   });
 });

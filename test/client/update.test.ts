@@ -45,6 +45,22 @@ async function makeSiblings(): Promise<void> {
   await client.putJson("cart", ["eggs"], { context, metadata: "new" });
 }
 
+// A 404 had no context, so each of these writes was blind and replaced the others.
+test("concurrent first updates of a key keep each other's items", async () => {
+  const add = (item: string) =>
+    client.updateJson<string[]>("cart", (cart = []) => [...cart, item], { resolve: union });
+  meanwhile = () => add("eggs");
+  await add("milk");
+  expect(await client.getJson("cart", { resolve: union })).toEqual(["eggs", "milk"]);
+});
+
+test("the context of a missing key in a batch keeps a value that was written since", async () => {
+  const [missing] = await client.batch([{ op: "get", key: "cart" }]);
+  await client.putJson("cart", ["eggs"]);
+  await client.putJson("cart", ["milk"], { context: missing?.context });
+  expect(await client.getJson("cart", { resolve: union })).toEqual(["eggs", "milk"]);
+});
+
 test("several values come with the newest first", async () => {
   await makeSiblings();
   const got = await client.get("cart", { conflict: "siblings" });

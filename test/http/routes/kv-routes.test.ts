@@ -96,9 +96,9 @@ describe("HEAD", () => {
 });
 
 describe("absence", () => {
-  test("is 404 not_found, without a context when nothing was ever there", async () => {
+  test("is 404 not_found, with a context even when nothing was ever there", async () => {
     const got = await world.call("GET", K);
-    expect(got.headers.has("gyre-context")).toBe(false);
+    expect(got.headers.has("gyre-context")).toBe(true);
     expect((await problemOf(got))["code"]).toBe("not_found");
   });
 
