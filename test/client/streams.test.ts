@@ -68,6 +68,37 @@ describe("a put of a stream", () => {
     await cancelled.promise;
   });
 
+  // The chunk took the upload past what it keeps, and the retry stored only the rest of the value.
+  test("is repeated whole if a large chunk arrives during the pause before a retry", async () => {
+    const chunks = ["a".repeat(10), "b".repeat(300_000), "c".repeat(10)];
+    const pause = Promise.withResolvers<void>();
+    async function* source(): AsyncGenerator<string> {
+      yield* chunks.slice(0, 1);
+      await pause.promise;
+      yield* chunks.slice(1);
+    }
+    let openRead: Promise<unknown> | undefined;
+    let received: string | undefined;
+    const fetch = async (_url: string, { body }: RequestInit): Promise<Response> => {
+      if (openRead !== undefined) {
+        received = await textOf(body);
+        return await stored();
+      }
+      const reader = (body as ReadableStream).getReader();
+      await reader.read();
+      openRead = reader.read();
+      await new Promise((resolve) => setImmediate(resolve));
+      throw connectionRefused(EU);
+    };
+    const sleep = async (): Promise<void> => {
+      pause.resolve();
+      await openRead;
+    };
+    await createClient({ endpoints: EU, world: { fetch, sleep } }).put("k", source());
+    expect(received?.length).toBe(300_020);
+    expect(received).toBe(chunks.join(""));
+  });
+
   test.each([
     [2, true],
     [200_000, false],

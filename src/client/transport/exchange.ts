@@ -70,7 +70,10 @@ async function sendByFetch(
       signal: controller.signal,
       ...cacheOptions(request.fresh, headers),
       ...(upload
-        ? { body: await unlessAborted(upload.open(abort), controller.signal), duplex: "half" }
+        ? {
+            body: await unlessAborted(upload.open(attempt, abort), controller.signal),
+            duplex: "half",
+          }
         : bodyOptions(request)),
     });
     if (upload?.failure) throw upload.failure.error;

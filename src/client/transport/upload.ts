@@ -14,6 +14,14 @@ export function isStream(value: unknown): value is ByteStream {
   return isObject(value) && ("getReader" in value || Symbol.asyncIterator in value);
 }
 
+/** What an upload needs of the attempt that sends it. */
+interface Sender {
+  readonly isEnded: boolean;
+}
+
+/** A browser reads the source once, into a blob that serves all attempts. */
+const NEVER_ENDS: Sender = { isEnded: false };
+
 export class Upload {
   /** Set when the source has failed. That error is the caller's own, and not one of the connection. */
   failure: { readonly error: unknown } | undefined;
@@ -22,7 +30,6 @@ export class Upload {
   /** The chunks so far, null for the end. Undefined once they are too many to keep. */
   #chunks: Promise<Bytes | null>[] | undefined = [];
   #bytes = 0;
-  #attempts = 0;
   #blob: Promise<Blob> | undefined;
 
   constructor(source: ByteStream) {
@@ -37,14 +44,16 @@ export class Upload {
     }
   }
 
+  /** Does not change between the end of one attempt and the start of the next. */
   get canReplay(): boolean {
     return !!(this.#chunks ?? this.#blob);
   }
 
-  /** The body of the next attempt. Calls `abort` if the source fails. REQUIRES: canReplay. */
-  async open(abort: (reason: unknown) => void): Promise<BodyInit> {
-    if (!IS_BROWSER) return this.#stream(abort);
-    this.#blob ??= new Response(this.#stream(abort)).blob();
+  /** The body of the next attempt. Calls `abort` if the source fails. REQUIRES: canReplay, and the last attempt has ended. */
+  async open(attempt: Sender, abort: (reason: unknown) => void): Promise<BodyInit> {
+    if (!this.canReplay) throw new Error("Cannot send the stream again: its beginning is gone");
+    if (!IS_BROWSER) return this.#stream(attempt, abort);
+    this.#blob ??= new Response(this.#stream(NEVER_ENDS, abort)).blob();
     return await this.#blob;
   }
 
@@ -55,13 +64,12 @@ export class Upload {
       .catch(() => undefined);
   }
 
-  #stream(abort: (reason: unknown) => void): ReadableStream<Bytes> {
-    const attempt = ++this.#attempts;
+  #stream(attempt: Sender, abort: (reason: unknown) => void): ReadableStream<Bytes> {
     const replayed = [...(this.#chunks ?? [])];
     const pull = async (controller: ReadableStreamDefaultController<Bytes>): Promise<void> => {
       // A runtime may go on reading the body of a failed attempt, and must not take chunks from the next.
-      if (attempt !== this.#attempts) throw new Error("The attempt has ended");
-      const chunk = await (replayed.shift() ?? this.#read()).catch((error) => {
+      if (attempt.isEnded) throw new Error("The attempt has ended");
+      const chunk = await (replayed.shift() ?? this.#read(attempt)).catch((error) => {
         // workerd ends a body that fails as if it were complete, so the server would store a part of the value.
         abort(error);
         throw error;
@@ -72,19 +80,20 @@ export class Upload {
     return new ReadableStream({ pull }, { highWaterMark: 0 });
   }
 
-  #read(): Promise<Bytes | null> {
-    const chunk = this.#take();
+  #read(attempt: Sender): Promise<Bytes | null> {
+    const chunk = this.#take(attempt);
     this.#chunks?.push(chunk);
     return chunk;
   }
 
-  async #take(): Promise<Bytes | null> {
+  async #take(attempt: Sender): Promise<Bytes | null> {
     try {
       const { done, value } = await this.#next();
       if (done) return null;
       const bytes = toBytes(value as Uint8Array);
       this.#bytes += bytes.length;
-      if (this.#bytes > REPLAY_BYTES_MAX) this.#chunks = undefined;
+      // A read can outlast its attempt. By then the call may have decided to retry, and needs every chunk.
+      if (this.#bytes > REPLAY_BYTES_MAX && !attempt.isEnded) this.#chunks = undefined;
       // A source may reuse its buffer before the chunk is sent.
       return bytes.slice();
     } catch (error) {
