@@ -24,7 +24,9 @@ export const cliFiles: CliFiles = {
   list: (path) =>
     named("list", path, async () => {
       const entries = (await unlessMissing(readdir(path, { withFileTypes: true }))) ?? [];
-      return entries.map((entry) => ({ name: entry.name, isFolder: entry.isDirectory() }));
+      return entries
+        .map((entry) => ({ name: entry.name, isFolder: entry.isDirectory() }))
+        .sort((a, b) => (a.name < b.name ? -1 : 1));
     }),
   openRead: (path) => named("read", path, () => openRead(path)),
   openBlob: (path) => named("read", path, () => openAsBlob(path)),

@@ -44,10 +44,14 @@ async function kindOf(path: string): Promise<PathFacts["kind"]> {
 }
 
 async function listFolder(path: string): Promise<FolderEntry[]> {
-  return (await readdir(path, { withFileTypes: true })).map((entry) => {
-    if (entry.isDirectory()) return { name: entry.name, kind: "folder" };
-    return { name: entry.name, kind: entry.isFile() ? "file" : "other" };
-  });
+  const entries = await readdir(path, { withFileTypes: true });
+  // Sorted, so that an import reads its files in the same order on every file system.
+  return entries
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map((entry) => {
+      if (entry.isDirectory()) return { name: entry.name, kind: "folder" };
+      return { name: entry.name, kind: entry.isFile() ? "file" : "other" };
+    });
 }
 
 /**

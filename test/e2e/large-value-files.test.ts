@@ -48,7 +48,7 @@ async function isWhole(key: string): Promise<boolean> {
   return status === 200 && body.equals(LONG);
 }
 
-const filesThere = (): readonly string[] => readdirSync(join(data, "values"));
+const filesThere = (): readonly string[] => readdirSync(join(data, "values")).sort();
 
 describe("a node", () => {
   const released = takeReleased();

@@ -161,7 +161,7 @@ test("the guide for Deno KV stores every type, and leaves the file and its folde
     await all.set(["ttl"], "t", { expireIn: 1e8 }).enqueue(1, { delay: 1e8 }).commit()`,
   );
   await close();
-  const state = () => [readdirSync(cwd), readFileSync(path, "hex")];
+  const state = () => [readdirSync(cwd).sort(), readFileSync(path, "hex")];
   const before = state();
   const output = await shell(stepsOf("deno-kv.md"));
   expect(state()).toEqual(before);

@@ -43,7 +43,7 @@ function gyre(...argv: string[]): Promise<number> {
 function ownersIn(directory: string): string[] {
   const names = readdirSync(directory, { recursive: true, encoding: "utf8" });
   const found = names.map((name) => lstatSync(join(directory, name)));
-  return [...new Set(found.map(({ uid, gid }) => `${uid}:${gid}`))];
+  return [...new Set(found.map(({ uid, gid }) => `${uid}:${gid}`))].sort();
 }
 
 function plantLink(target: string, ...names: string[]): void {

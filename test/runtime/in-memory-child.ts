@@ -53,10 +53,10 @@ async function forgottenStore(): Promise<string> {
 process.chdir(String(process.argv[2]));
 const memory = [...(await Promise.all([visit(), visit()])), await visit()];
 const upload = await abortedUpload();
-const before = readdirSync(".");
+const before = readdirSync(".").sort();
 mkdirSync(":memory:");
 const onDisk = { peerListen: "127.0.0.1:0" };
 const directory = [await visit(onDisk), await visit(onDisk)];
 const store = await forgottenStore();
-const files = [before, readdirSync(".")];
+const files = [before, readdirSync(".").sort()];
 console.log(JSON.stringify({ memory, upload, store, files, directory, warnings }));

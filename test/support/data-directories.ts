@@ -45,7 +45,7 @@ export function openTestDirectory(
 
 /** The SHA-256 of every file below `path`. Reading them drops this process's locks on them. */
 export function contentsOf(path: string): Record<string, string> {
-  const names = readdirSync(path, { recursive: true, encoding: "utf8" });
+  const names = readdirSync(path, { recursive: true, encoding: "utf8" }).sort();
   const sumOf = (file: string): string =>
     statSync(file).isFile() ? createHash("sha256").update(readFileSync(file)).digest("hex") : "";
   return Object.fromEntries(names.map((name) => [name, sumOf(join(path, name))]));
@@ -62,7 +62,9 @@ export function builtOnce(build: () => void): (path: string) => void {
     rmSync(path, { recursive: true, force: true });
     if (files === undefined) {
       build();
-      files = readdirSync(path).map((name) => [name, readFileSync(join(path, name))]);
+      files = readdirSync(path)
+        .sort()
+        .map((name) => [name, readFileSync(join(path, name))]);
       return;
     }
     mkdirSync(path);

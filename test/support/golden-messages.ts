@@ -35,7 +35,9 @@ export function headingOf({ id, name, onDiskFull }: MessageKind): string {
 }
 
 export function goldenNames(): string[] {
-  return readdirSync(FOLDER).map((file) => file.replace(/\.txt$/, ""));
+  return readdirSync(FOLDER)
+    .sort()
+    .map((file) => file.replace(/\.txt$/, ""));
 }
 
 /** Null if there is no such file. @throws Error if it is malformed. */

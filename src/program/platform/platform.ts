@@ -48,7 +48,7 @@ export interface CliFiles {
     bytes: Uint8Array,
     options?: { readonly secret?: boolean },
   ): Promise<void>;
-  /** Empty when there is no such directory. */
+  /** Sorted by name. Empty when there is no such directory. */
   list(path: string): Promise<readonly { readonly name: string; readonly isFolder: boolean }[]>;
   openRead(
     path: string,

@@ -116,13 +116,13 @@ describe("gyre verify", () => {
     expect(await platform.run("backup", "--data", data, "--to", backup)).toBe(0);
     rmSync(join(backup, "manifest.json"));
     const expectIncomplete = async (path: string): Promise<void> => {
-      const before = readdirSync(path);
+      const before = readdirSync(path).sort();
       expect(await platform.run("verify", path)).toBe(1);
       expect(platform.outText()).toContain(
         `${path}, a node backup: 1 fault found\n  DAMAGE  manifest.json: it is missing, so the backup is incomplete`,
       );
       expect(await platform.run("verify", path, "--repair")).toBe(2);
-      expect(readdirSync(path)).toEqual(before);
+      expect(readdirSync(path).sort()).toEqual(before);
     };
     await expectIncomplete(backup);
     mkdirSync(join(machine, "members"), { recursive: true });

@@ -89,7 +89,8 @@ test("freeing gives the space of the database and of large values back to the fi
   const directory = temporaryDirectory();
   const data = openTestDirectory(await systemDriver(), directory.path, "process");
   nodes = new DistantCluster(["eu"], 1, QUIET, (options) => ({ ...options, data }));
-  const files = (): string[] => readdirSync(directory.path, { recursive: true, encoding: "utf8" });
+  const files = (): string[] =>
+    readdirSync(directory.path, { recursive: true, encoding: "utf8" }).sort();
   const mibIn = (pattern: RegExp): number =>
     files()
       .filter((name) => pattern.test(name))

@@ -87,12 +87,18 @@ for (const driver of drivers) {
     for (const how of ["stopped", "killed"] as const) {
       test(`finds a directory sound that was ${how}, counts it, and changes no byte of it`, async () => {
         make(how);
-        const before = readdirSync(path).map((name) => [name, readFileSync(file(name))]);
+        const before = readdirSync(path)
+          .sort()
+          .map((name) => [name, readFileSync(file(name))]);
         const report = await verify();
         expect(report.findings.filter(({ kind }) => kind === "damage")).toEqual([]);
         expect(report.database).toMatchObject({ rows: ROWS, values: ROWS, damagedRows: 0 });
         expect(report.identity?.boots).toBe(1);
-        expect(readdirSync(path).map((name) => [name, readFileSync(file(name))])).toEqual(before);
+        expect(
+          readdirSync(path)
+            .sort()
+            .map((name) => [name, readFileSync(file(name))]),
+        ).toEqual(before);
       });
     }
 
