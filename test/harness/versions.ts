@@ -19,6 +19,8 @@ export const COMMITS = {
   "0.6.0": "68c6314401ef642d0be25aa4e5b75b28e629dc6b",
   /** Adds folded atomic writes, a bounded client and `gyre/testing`, with the storage formats of 0.6.0. */
   "0.7.0": "5b8d58f450b7e2c1a79e5210b9965c758b0f5e51",
+  /** Adds the package `gyre-client`, with the storage formats of 0.6.0. */
+  "0.8.0": "0eb24bef6356d49e68b24b271d9e8750967624f0",
 } as const;
 
 /** The shortest abbreviation that git accepts. */

@@ -14,6 +14,7 @@ import {
   RELEASE_0_5,
   RELEASE_0_6,
   RELEASE_0_7,
+  RELEASE_0_8,
   RELEASE_KINDS,
   RELEASES,
   type ReleasedProgram,
@@ -40,6 +41,7 @@ const FORMATS = {
   [RELEASE_0_5]: 6,
   [RELEASE_0_6]: 7,
   [RELEASE_0_7]: 7,
+  [RELEASE_0_8]: 7,
 } as const;
 
 async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS): Promise<string> {
