@@ -9,7 +9,7 @@ import {
 import type { WatchLimits } from "../replication/watch/hub-parts.ts";
 
 /** As in package.json; a test holds them together. A constant, because single binaries carry no package.json. */
-export const VERSION = "0.8.0";
+export const VERSION = "0.9.0";
 
 /** `longestMs`: the largest client body at the lowest allowed rate. Bodies up to `untimedBytes` have no timer. */
 export const BODY_TIMES = {

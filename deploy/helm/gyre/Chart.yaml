@@ -2,5 +2,5 @@ apiVersion: v2
 name: gyre
 description: A self-hosted, multi-region key-value store for edge applications.
 type: application
-version: 0.8.0
-appVersion: 0.8.0
+version: 0.9.0
+appVersion: 0.9.0
