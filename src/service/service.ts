@@ -41,7 +41,7 @@ import {
 } from "./kinds.ts";
 import { listOperation, listPage, type Page } from "./list.ts";
 import { listValues, type ValuePage, type ValueRenderer } from "./list-values.ts";
-import { type MachineDeps, MachineService } from "./machine-service.ts";
+import { type MachineDeps, MachineService } from "./machine/machine-service.ts";
 import { OperationMetrics } from "./metrics.ts";
 import { NamespaceLimiter } from "./namespace-limiter.ts";
 import {
@@ -81,7 +81,11 @@ import {
   staleSecondsOf,
   termsOf,
 } from "./targets.ts";
-import { runTransaction, type TransactionInput, type TransactionOutcome } from "./transaction.ts";
+import {
+  runTransaction,
+  type TransactionInput,
+  type TransactionOutcome,
+} from "./transactions/transaction.ts";
 import { timeoutForBytesMs, ValueIntake } from "./value-intake.ts";
 import { prepareWatch, type Watch, watchOperation } from "./watch.ts";
 import { contextOf, PutDraft, tombstone } from "./writes.ts";

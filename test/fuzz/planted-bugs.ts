@@ -107,7 +107,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     target: "transaction-json",
     name: "a key may occur twice",
-    file: "src/service/transaction-operations.ts",
+    file: "src/service/transactions/transaction-operations.ts",
     find: "if (first < index) {",
     replace: "if (false) {",
     symptom: /took keys that it must refuse/,
@@ -115,7 +115,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     target: "transaction-msgpack",
     name: "an operation without a key causes a 500",
-    file: "src/service/transaction-operations.ts",
+    file: "src/service/transactions/transaction-operations.ts",
     find: "if (key === null) throw",
     replace: "if (false) throw",
     symptom: /logged an error/,

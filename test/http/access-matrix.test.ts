@@ -396,6 +396,6 @@ describe("access to routes", () => {
       .filter((name) => /^(?:http|service)\/.*\.ts$/.test(name))
       .filter((name) => readFileSync(new URL(name, root), "utf8").includes("makeKey"));
     // The first only decodes a key that another member has made in the second, and has sent over the local channel.
-    expect(making.sort()).toEqual(["service/machine-operations.ts", "service/targets.ts"]);
+    expect(making.sort()).toEqual(["service/machine/machine-operations.ts", "service/targets.ts"]);
   });
 });

@@ -10,8 +10,8 @@ import {
   PASSED_BODIES_ARRIVING_BYTES_MAX,
 } from "../../core/base/limits.ts";
 import type { ChannelError } from "../../env/local-channel.ts";
-import { CHANNEL_CALL } from "../../service/machine-messages.ts";
-import type { MachineService } from "../../service/machine-service.ts";
+import { CHANNEL_CALL } from "../../service/machine/machine-messages.ts";
+import type { MachineService } from "../../service/machine/machine-service.ts";
 import { Refusal } from "../../service/refusal.ts";
 import { isCloudflare, refuseCloudflare } from "../cloudflare/cloudflare-routes.ts";
 import type { KeyDeps } from "../message/deps.ts";

@@ -1,5 +1,5 @@
 /** The heads of a passed request and of its response (docs/internals/channel.md). */
-import { messageCodec } from "../../service/machine-messages.ts";
+import { messageCodec } from "../../service/machine/machine-messages.ts";
 import type { WireHeaders } from "../message/header-reader.ts";
 import type { HeaderRecord } from "../message/http-request.ts";
 

@@ -1,6 +1,6 @@
 /** The response to a passed request, in the member that has the client's connection. */
 import type { ChannelCallOptions } from "../../env/local-channel.ts";
-import { readSilenceMs, WRITE_SILENCE_MS } from "../../service/machine-messages.ts";
+import { readSilenceMs, WRITE_SILENCE_MS } from "../../service/machine/machine-messages.ts";
 import { type HttpRequest, isGone, isRead, type Respond } from "../message/http-request.ts";
 import { PASSED_RESPONSE, type ResponseHead, STREAM_END } from "./passed-messages.ts";
 

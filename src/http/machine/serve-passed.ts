@@ -2,8 +2,8 @@
 import { isBytes, utf8Encode } from "../../core/base/bytes.ts";
 import { BODY_BYTES_UNTIMED } from "../../core/base/limits.ts";
 import type { ChannelCall } from "../../env/local-channel.ts";
-import { CHANNEL_CALL, DECLINED, isOverdue } from "../../service/machine-messages.ts";
-import type { MachineService } from "../../service/machine-service.ts";
+import { CHANNEL_CALL, DECLINED, isOverdue } from "../../service/machine/machine-messages.ts";
+import type { MachineService } from "../../service/machine/machine-service.ts";
 import type { KeyDeps } from "../message/deps.ts";
 import { WireHeaderReader } from "../message/header-reader.ts";
 import type { Bodies, HeaderRecord, HttpRequest, Respond } from "../message/http-request.ts";

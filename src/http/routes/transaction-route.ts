@@ -4,7 +4,10 @@ import type { Caller } from "../../core/access/fair-shares.ts";
 import type { Permit } from "../../core/access/permit.ts";
 import { TRANSACTION_BODY_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/base/limits.ts";
 import type { RetryFields, TransactionItemInput } from "../../service/inputs.ts";
-import type { TransactionConditionFailed, TransactionSource } from "../../service/transaction.ts";
+import type {
+  TransactionConditionFailed,
+  TransactionSource,
+} from "../../service/transactions/transaction.ts";
 import { type BatchForm, batchFormOf } from "../batch/batch-codec.ts";
 import { HttpTransactionOperation } from "../batch/batch-item.ts";
 import { feedBody } from "../body/feed-body.ts";

@@ -3,7 +3,7 @@ import type { Logger } from "../../../src/env/logger.ts";
 import { ChannelEnd } from "../../../src/machine/channel/channel-end.ts";
 import { FRAME, FrameReader } from "../../../src/machine/channel/frames.ts";
 import type { GyreNode } from "../../../src/node.ts";
-import { CHANNEL_CALL } from "../../../src/service/machine-messages.ts";
+import { CHANNEL_CALL } from "../../../src/service/machine/machine-messages.ts";
 import type { PassedWrites } from "../checkers/passed-writes.ts";
 import type { ChannelOptions } from "../options.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";

@@ -34,7 +34,7 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
     checker: "honest-responses",
     seed: 95,
     profile: "channel",
-    file: "src/service/machine-operations.ts",
+    file: "src/service/machine/machine-operations.ts",
     find: "then.unknown !== undefined && (error as ChannelError).sent",
     replace: "false",
   },

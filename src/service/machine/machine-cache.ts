@@ -2,16 +2,16 @@
  * The stale cache of a machine with several members. Only a key's home member caches it, and a write at any other
  * member evicts it there before the writer's client gets its response.
  */
-import type { Key } from "../core/base/key.ts";
-import type { Metric } from "../core/base/metrics.ts";
-import type { ActiveLayout } from "../core/layout/active-layout.ts";
-import { CHANNEL_HUNG_MS } from "../env/local-channel.ts";
-import { within } from "../env/worker.ts";
-import type { GetOutcome, GetRequest } from "../replication/replica/requests.ts";
-import type { ServiceDeps } from "./deps.ts";
+import type { Key } from "../../core/base/key.ts";
+import type { Metric } from "../../core/base/metrics.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { CHANNEL_HUNG_MS } from "../../env/local-channel.ts";
+import { within } from "../../env/worker.ts";
+import type { GetOutcome, GetRequest } from "../../replication/replica/requests.ts";
+import type { ServiceDeps } from "../deps.ts";
+import type { AgedOutcome, StaleCache } from "../stale-cache.ts";
 import { CHANNEL_CALL, messageCodec } from "./machine-messages.ts";
 import type { HomeRouter } from "./machine-router.ts";
-import type { AgedOutcome, StaleCache } from "./stale-cache.ts";
 
 type Deps = Pick<ServiceDeps, "env" | "store" | "membership">;
 

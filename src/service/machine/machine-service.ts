@@ -1,18 +1,18 @@
 /** What the service adds on a machine with several members. A single node runs none of it. */
-import type { Clock } from "../env/clock.ts";
-import type { LocalChannel } from "../env/local-channel.ts";
-import type { Admission } from "./admission/admission.ts";
-import type { ServiceDeps } from "./deps.ts";
-import { Entry, type Running } from "./entry.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { LocalChannel } from "../../env/local-channel.ts";
+import type { Admission } from "../admission/admission.ts";
+import type { ServiceDeps } from "../deps.ts";
+import { Entry, type Running } from "../entry.ts";
+import type { NamespaceLimiter } from "../namespace-limiter.ts";
+import type { Operation } from "../operation.ts";
+import type { ServiceParts } from "../parts.ts";
+import { NOT_ADMITTED, type Refusal } from "../refusal.ts";
+import type { StaleCache } from "../stale-cache.ts";
 import { MachineCache } from "./machine-cache.ts";
 import { MachineLayout } from "./machine-layout.ts";
 import { MachineOperations } from "./machine-operations.ts";
 import { HomeRouter } from "./machine-router.ts";
-import type { NamespaceLimiter } from "./namespace-limiter.ts";
-import type { Operation } from "./operation.ts";
-import type { ServiceParts } from "./parts.ts";
-import { NOT_ADMITTED, type Refusal } from "./refusal.ts";
-import type { StaleCache } from "./stale-cache.ts";
 
 /** Readiness costs too much to be computed for each request. */
 const READINESS_LIFE_MS = 100;

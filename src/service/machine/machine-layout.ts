@@ -2,9 +2,9 @@
  * A layout reaches other nodes a moment after it is decided. But a client that has deleted a namespace may send its
  * next request to another member of the same machine, which must not acknowledge a put to that namespace.
  */
-import { CHANNEL_HUNG_MS, type LocalChannel } from "../env/local-channel.ts";
-import { within } from "../env/worker.ts";
-import type { ServiceDeps } from "./deps.ts";
+import { CHANNEL_HUNG_MS, type LocalChannel } from "../../env/local-channel.ts";
+import { within } from "../../env/worker.ts";
+import type { ServiceDeps } from "../deps.ts";
 import { CHANNEL_CALL, messageCodec } from "./machine-messages.ts";
 
 type Deps = Pick<ServiceDeps, "env" | "membership" | "refreshLayout">;

@@ -1,9 +1,9 @@
 /** Decides which member of a machine handles a key, and counts what is passed between the members. */
-import type { NamespaceId } from "../core/base/ids.ts";
-import { type Key, partitionOf } from "../core/base/key.ts";
-import { type CountTable, countMetrics, type Metric, zeros } from "../core/base/metrics.ts";
-import type { LocalChannel } from "../env/local-channel.ts";
-import type { ServiceDeps } from "./deps.ts";
+import type { NamespaceId } from "../../core/base/ids.ts";
+import { type Key, partitionOf } from "../../core/base/key.ts";
+import { type CountTable, countMetrics, type Metric, zeros } from "../../core/base/metrics.ts";
+import type { LocalChannel } from "../../env/local-channel.ts";
+import type { ServiceDeps } from "../deps.ts";
 
 const COUNTS = {
   passed: ["sibling_requests_passed", "Requests for a key that another member has served."],

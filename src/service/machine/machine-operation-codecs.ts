@@ -1,8 +1,8 @@
 /** The messages by which a member passes an operation of a batch to its home member, and gets the outcome. */
-import type { NamespaceId } from "../core/base/ids.ts";
-import { PIECE_BYTES } from "../core/base/limits.ts";
-import { bytesOfValue, largeValueOf } from "../core/records/large-value.ts";
-import type { Context, Sibling } from "../core/records/version.ts";
+import type { NamespaceId } from "../../core/base/ids.ts";
+import { PIECE_BYTES } from "../../core/base/limits.ts";
+import { bytesOfValue, largeValueOf } from "../../core/records/large-value.ts";
+import type { Context, Sibling } from "../../core/records/version.ts";
 import type {
   ChangeOutcome,
   ChangeRequest,
@@ -12,10 +12,10 @@ import type {
   PutContent,
   PutOutcome,
   PutRequest,
-} from "../replication/replica/requests.ts";
+} from "../../replication/replica/requests.ts";
+import type { WriteId } from "../resent-adds.ts";
+import type { AgedOutcome } from "../stale-cache.ts";
 import { DECLINED, messageCodec } from "./machine-messages.ts";
-import type { WriteId } from "./resent-adds.ts";
-import type { AgedOutcome } from "./stale-cache.ts";
 
 /** Its value is in the message's body. */
 type WithoutValue<T> = Omit<T, "value"> & { readonly value: null };

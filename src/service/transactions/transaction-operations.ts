@@ -1,14 +1,14 @@
 /** Checks the operations of a transaction, and turns them into those of the store. Checks throw a Refusal. */
 
-import type { RetryId } from "../core/atomic/operations.ts";
-import { AssertionError, assert } from "../core/base/assert.ts";
-import { concatBytes, isBytes } from "../core/base/bytes.ts";
-import { counted } from "../core/base/counted.ts";
-import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../core/base/limits.ts";
-import type { Env } from "../env/env.ts";
-import type { TransactionOperation } from "../replication/replica/transaction-requests.ts";
-import { changeOf } from "./changes.ts";
-import type { ChangeFields, RetryFields, TransactionItemInput } from "./inputs.ts";
+import type { RetryId } from "../../core/atomic/operations.ts";
+import { AssertionError, assert } from "../../core/base/assert.ts";
+import { concatBytes, isBytes } from "../../core/base/bytes.ts";
+import { counted } from "../../core/base/counted.ts";
+import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/base/limits.ts";
+import type { Env } from "../../env/env.ts";
+import type { TransactionOperation } from "../../replication/replica/transaction-requests.ts";
+import { changeOf } from "../changes.ts";
+import type { ChangeFields, RetryFields, TransactionItemInput } from "../inputs.ts";
 import {
   type Conditions,
   conditionsAsked,
@@ -16,14 +16,14 @@ import {
   retriedBytesMaxOf,
   retryOf,
   ttlMsOf,
-} from "./kinds.ts";
-import type { KeyOperation } from "./operation.ts";
-import type { ServiceParts } from "./parts.ts";
-import { allowKey, authorize } from "./permissions.ts";
-import { atOperation, invalid, Refusal } from "./refusal.ts";
-import type { KeyTarget } from "./targets.ts";
-import { digest128, valueTooLarge } from "./value-intake.ts";
-import { contextOf, PutDraft } from "./writes.ts";
+} from "../kinds.ts";
+import type { KeyOperation } from "../operation.ts";
+import type { ServiceParts } from "../parts.ts";
+import { allowKey, authorize } from "../permissions.ts";
+import { atOperation, invalid, Refusal } from "../refusal.ts";
+import type { KeyTarget } from "../targets.ts";
+import { digest128, valueTooLarge } from "../value-intake.ts";
+import { contextOf, PutDraft } from "../writes.ts";
 
 export interface PreparedOperation {
   readonly target: KeyTarget;

@@ -1,8 +1,8 @@
 /** The calls by which the members of a machine pass work to each other (docs/internals/channel.md). */
-import { utf8Decode, utf8Encode, utf8Write } from "../core/base/bytes.ts";
-import { bodyBytes } from "../core/base/slab.ts";
-import type { JsonParts } from "../core/encoding/json-data.ts";
-import { CHANNEL_HUNG_MS } from "../env/local-channel.ts";
+import { utf8Decode, utf8Encode, utf8Write } from "../../core/base/bytes.ts";
+import { bodyBytes } from "../../core/base/slab.ts";
+import type { JsonParts } from "../../core/encoding/json-data.ts";
+import { CHANNEL_HUNG_MS } from "../../env/local-channel.ts";
 
 export const CHANNEL_CALL = { request: 1, operation: 2, evict: 3, clear: 4, layout: 5 } as const;
 

@@ -1,30 +1,30 @@
 /** Runs a transaction or a read of several keys, with each key under the rules of the single operation. */
 
-import type { Caller } from "../core/access/fair-shares.ts";
-import type { Permit } from "../core/access/permit.ts";
-import { ADMISSION_FINISH_PERCENT } from "../core/base/limits.ts";
-import type { Session } from "../core/records/session.ts";
-import type { GetFound } from "../replication/replica/requests.ts";
+import type { Caller } from "../../core/access/fair-shares.ts";
+import type { Permit } from "../../core/access/permit.ts";
+import { ADMISSION_FINISH_PERCENT } from "../../core/base/limits.ts";
+import type { Session } from "../../core/records/session.ts";
+import type { GetFound } from "../../replication/replica/requests.ts";
 import type {
   OperationRefused,
   TransactOutcome,
   TransactRequest,
-} from "../replication/replica/transaction-requests.ts";
-import type { Running } from "./entry.ts";
+} from "../../replication/replica/transaction-requests.ts";
+import type { Running } from "../entry.ts";
 import type {
   Arrival,
   NamespaceInput,
   Options,
   RetryFields,
   TransactionItemInput,
-} from "./inputs.ts";
-import { checkRetryFields, refuseIfLate } from "./kinds.ts";
-import type { Sender } from "./operation.ts";
-import { auditWrite, type ConditionFailed, failedWrite, type Read } from "./outcomes.ts";
-import type { ServiceParts } from "./parts.ts";
-import { checkQuota } from "./quota.ts";
-import { receiptOr } from "./receipts.ts";
-import { atOperation, NOT_ADMITTED, notReady, Refusal, refusalOfFailure } from "./refusal.ts";
+} from "../inputs.ts";
+import { checkRetryFields, refuseIfLate } from "../kinds.ts";
+import type { Sender } from "../operation.ts";
+import { auditWrite, type ConditionFailed, failedWrite, type Read } from "../outcomes.ts";
+import type { ServiceParts } from "../parts.ts";
+import { checkQuota } from "../quota.ts";
+import { receiptOr } from "../receipts.ts";
+import { atOperation, NOT_ADMITTED, notReady, Refusal, refusalOfFailure } from "../refusal.ts";
 import {
   findNamespace,
   type KeyTarget,
@@ -33,7 +33,7 @@ import {
   refreshInTime,
   sessionOf,
   termsOf,
-} from "./targets.ts";
+} from "../targets.ts";
 import {
   keyOperationsOf,
   type PreparedOperation,

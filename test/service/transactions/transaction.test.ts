@@ -1,7 +1,7 @@
 /** Transactions through the HTTP route, on whole nodes in virtual time: a machine of two members, and its peers. */
 import { afterAll, describe, expect, test } from "bun:test";
-import { gapsOf } from "../support/openapi-check.ts";
-import { StripedCluster } from "../support/striped-cluster.ts";
+import { gapsOf } from "../../support/openapi-check.ts";
+import { StripedCluster } from "../../support/striped-cluster.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
 

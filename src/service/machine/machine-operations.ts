@@ -2,11 +2,11 @@
  * Splits a batch by stripe. The member that received the batch applies all of the service's rules, and so keeps its
  * order, its session and its limits. Only the coordination of each operation moves to the key's home member.
  */
-import { isBytes } from "../core/base/bytes.ts";
-import { makeKey } from "../core/base/key.ts";
-import { keptBytes } from "../core/base/slab.ts";
-import type { ChannelCall, ChannelError } from "../env/local-channel.ts";
-import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
+import { isBytes } from "../../core/base/bytes.ts";
+import { makeKey } from "../../core/base/key.ts";
+import { keptBytes } from "../../core/base/slab.ts";
+import type { ChannelCall, ChannelError } from "../../env/local-channel.ts";
+import type { ReplicatedStore } from "../../replication/replica/replicated-store.ts";
 import type {
   ChangeOutcome,
   ChangeRequest,
@@ -14,7 +14,12 @@ import type {
   GetRequest,
   PutOutcome,
   PutRequest,
-} from "../replication/replica/requests.ts";
+} from "../../replication/replica/requests.ts";
+import type { ServiceParts } from "../parts.ts";
+import { checkQuota } from "../quota.ts";
+import { Refusal } from "../refusal.ts";
+import { UNKNOWN_OUTCOME, type WriteId } from "../resent-adds.ts";
+import type { AgedOutcome } from "../stale-cache.ts";
 import {
   CHANNEL_CALL,
   DECLINED,
@@ -36,11 +41,6 @@ import {
   sentRequest,
 } from "./machine-operation-codecs.ts";
 import type { HomeRouter } from "./machine-router.ts";
-import type { ServiceParts } from "./parts.ts";
-import { checkQuota } from "./quota.ts";
-import { Refusal } from "./refusal.ts";
-import { UNKNOWN_OUTCOME, type WriteId } from "./resent-adds.ts";
-import type { AgedOutcome } from "./stale-cache.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const OUT_OF_TIME = { status: "overloaded" } as const;
