@@ -21,7 +21,7 @@
  * etcd is asked over gRPC, on one connection to each member (etcd/connection.ts).
  */
 import process from "node:process";
-import { bundleOf } from "../scripts/cached-bundle.ts";
+import { bundleOf } from "../scripts/build/cached-bundle.ts";
 import { CliError } from "../src/program/platform/errors.ts";
 import { COMMITS, commitOf } from "../test/harness/versions.ts";
 import { readCommandLine } from "../test/support/command-line.ts";

@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import { delimiter, join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
-import { bundleOf } from "../scripts/cached-bundle.ts";
+import { bundleOf } from "../scripts/build/cached-bundle.ts";
 import { CliError } from "../src/program/platform/errors.ts";
 import { takeReleased } from "../test/harness/released-program.ts";
 import { NATS_BUCKET, openWire } from "../test/support/wires.ts";

@@ -17,7 +17,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { NODE_FLAGS } from "../runtimes/cli/node-flags.ts";
-import { bundleOf } from "../scripts/cached-bundle.ts";
+import { bundleOf } from "../scripts/build/cached-bundle.ts";
 import type { LoadOptions, LoadResult } from "./load.ts";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));

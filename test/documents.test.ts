@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
-import { generatePages } from "../scripts/reference/pages.ts";
+import { generatePages } from "../scripts/build/reference/pages.ts";
 import { createClient } from "../src/client/client.ts";
 import { resolveServeConfig } from "../src/config/config.ts";
 import { findUnknownVariables } from "../src/config/config-names.ts";

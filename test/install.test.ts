@@ -1,4 +1,4 @@
-/** scripts/ensure.mjs, in a clone without sources and with a stand-in for npm. */
+/** scripts/packages/ensure.mjs, in a clone without sources and with a stand-in for npm. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import {
@@ -38,9 +38,9 @@ let runtimes: string;
 
 beforeEach(() => {
   clone = realpathSync(mkdtempSync(join(tmpdir(), "gyre-install-")));
-  runtimes = join(clone, "scripts/runtimes");
+  runtimes = join(clone, "scripts/packages/runtimes");
   mkdirSync(runtimes, { recursive: true });
-  cpSync(join(ROOT, "scripts/ensure.mjs"), join(clone, "scripts/ensure.mjs"));
+  cpSync(join(ROOT, "scripts/packages/ensure.mjs"), join(clone, "scripts/packages/ensure.mjs"));
   for (const folder of [clone, runtimes]) writeFileSync(join(folder, "package-lock.json"), LOCK);
   writeFileSync(join(clone, "npm.js"), NPM);
 });
@@ -51,7 +51,7 @@ afterEach(() => rmSync(clone, { recursive: true }));
 function install(execPath: string, failsIn = ""): { status: number | null; stderr: string } {
   const script = `
     process.execPath = process.argv[1];
-    await (await import("./scripts/ensure.mjs")).ensureInstalled();`;
+    await (await import("./scripts/packages/ensure.mjs")).ensureInstalled();`;
   return spawnSync(NODE, ["--input-type=module", "--eval", script, execPath], {
     cwd: clone,
     env: { npm_execpath: join(clone, "npm.js"), npm_node_execpath: NODE, FAILS_IN: failsIn },

@@ -73,7 +73,7 @@ async function run(command: string, path: string): Promise<Result> {
   console.error(command);
   const setting = describeSetting();
   const files = [openSync(`${path}.md`, "w"), openSync(`${path}.log`, "w")];
-  const args = ["scripts/run-command.mjs", command.split(" ")[2] ?? "", ...wordsOf(command)];
+  const args = ["scripts/check/run-command.mjs", command.split(" ")[2] ?? "", ...wordsOf(command)];
   const startMs = performance.now();
   // In a process group of its own, so that it gets Ctrl-C only once, from here.
   const child = spawn(process.execPath, args, {

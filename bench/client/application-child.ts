@@ -45,7 +45,7 @@ interface Etcd3 {
 }
 
 function etcdClient(hosts: readonly string[]): Client {
-  const manifest = new URL("../../scripts/etcd-client/package.json", import.meta.url);
+  const manifest = new URL("../../scripts/packages/etcd-client/package.json", import.meta.url);
   const library = createRequire(manifest)("etcd3");
   // Otherwise gRPC would send even these requests to a proxy that the environment names.
   const etcd: Etcd3 = new library.Etcd3({ hosts, grpcOptions: { "grpc.enable_http_proxy": 0 } });

@@ -9,7 +9,7 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, renameSync, rmSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { bundleOf } from "../../scripts/cached-bundle.ts";
+import { bundleOf } from "../../scripts/build/cached-bundle.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { type Contents, fillDirectly } from "../direct-fill.ts";
 import { type Finding, latency, runAndReport } from "../overload/report.ts";

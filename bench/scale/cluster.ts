@@ -1,6 +1,6 @@
 /** A running cluster of any size in three regions, with the keys that the scale benchmark reads. */
 import { join } from "node:path";
-import { bundleOf } from "../../scripts/cached-bundle.ts";
+import { bundleOf } from "../../scripts/build/cached-bundle.ts";
 import { until } from "../../test/harness/requests.ts";
 import { BATCH_ITEMS, VALUE } from "../bulk/batches.ts";
 import { REGIONS, type Runtime, type Server, Workspace } from "../servers.ts";

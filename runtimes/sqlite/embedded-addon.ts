@@ -4,7 +4,7 @@ import { join } from "node:path";
 import process from "node:process";
 import type { ThreadLibrary } from "./checkpoint-protocol.ts";
 
-/** The names under which scripts/build-node.ts embeds better-sqlite3's binary, and its JavaScript for a thread. */
+/** The names under which scripts/build/node.ts embeds better-sqlite3's binary, and its JavaScript for a thread. */
 const ASSET = "better_sqlite3.node";
 const SCRIPT_ASSET = "better_sqlite3.cjs";
 

@@ -70,7 +70,7 @@ export class CrashPrograms {
   #build(): string {
     if (this.#runtime === "deno") throw new Error("There is no executable for Deno");
     const file = join(this.#directory, `gyre-campaign-${this.#runtime}`);
-    const script = join(import.meta.dirname, `../../scripts/build-${this.#runtime}.ts`);
+    const script = join(import.meta.dirname, `../../scripts/build/${this.#runtime}.ts`);
     execFileSync(process.execPath, [script, file], { stdio: "inherit" });
     return file;
   }

@@ -1,7 +1,7 @@
 /**
  * Runs every `*.check.ts` below this folder against three nodes, and again with one of them killed. The programs drive
  * third-party clients and hosts, and always run on Node. With `--cores`, they use each machine's one address.
- * scripts/conformance.mjs starts this file.
+ * scripts/check/conformance.mjs starts this file.
  */
 import { execFile } from "node:child_process";
 import { globSync } from "node:fs";

@@ -17,7 +17,7 @@ describe("the dashboard's page", () => {
   test("is built from the current source", () => {
     const { status, stderr } = spawnSync(
       join(ROOT, "node_modules/.bin/node"),
-      ["scripts/build-dashboard.ts", "--check"],
+      ["scripts/build/dashboard.ts", "--check"],
       { cwd: ROOT, encoding: "utf8" },
     );
     expect([stderr, status]).toEqual(["", 0]);

@@ -14,7 +14,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { writeEmbeddedScript, writeEntryPoints } from "../../scripts/bundle.mjs";
+import { writeEmbeddedScript, writeEntryPoints } from "../../scripts/build/bundle.mjs";
 import { RUNTIMES } from "../harness/dev-cluster.ts";
 import { freePorts } from "../harness/ports.ts";
 
@@ -98,7 +98,8 @@ describe("a bug in a bundle", () => {
 });
 
 describe("the bundle of a checkout", () => {
-  const bundle = (...args: string[]) => run("node", join(ROOT, "scripts/print-bundle.ts"), ...args);
+  const bundle = (...args: string[]) =>
+    run("node", join(ROOT, "scripts/build/print-bundle.ts"), ...args);
 
   function checkoutWith(source: string): string {
     const root = join(folder, "small");

@@ -53,7 +53,7 @@ function writeInBothFormats(path: string, source: string): void {
 }
 
 beforeAll(async () => {
-  await run(ROOT, "node scripts/pack-client.mjs", folder);
+  await run(ROOT, "node scripts/build/pack-client.mjs", folder);
   mkdirSync(alone);
   writeFileSync(join(alone, "package.json"), '{ "private": true }');
   await run(alone, "npm install --offline --no-audit --no-fund", join(folder, CLIENT_TARBALL));

@@ -28,7 +28,7 @@ let directory = "";
 let nodes: ServeNode[] = [];
 
 function build(runtime: "node" | "bun"): void {
-  const done = spawnSync(process.execPath, [join(ROOT, `scripts/build-${runtime}.ts`)], {
+  const done = spawnSync(process.execPath, [join(ROOT, `scripts/build/${runtime}.ts`)], {
     encoding: "utf8",
   });
   if (done.status !== 0) throw new Error(`Cannot build for ${runtime}: ${done.stderr}`);

@@ -20,14 +20,14 @@ import { fileURLToPath } from "node:url";
 setDefaultTimeout(300_000);
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-const SCRIPTS = ["build-package.mjs", "package-stamp.mjs", "bundled-components.mjs"];
+const SCRIPTS = ["package.mjs", "package-stamp.mjs", "bundled-components.mjs"];
 const FILES = {
   "package.json": JSON.stringify({
     name: "gyre",
     version: "1.0.0",
     bin: { gyre: "bin/gyre.mjs" },
     files: ["bin", "dist"],
-    scripts: { prepare: "node scripts/build-package.mjs" },
+    scripts: { prepare: "node scripts/build/package.mjs" },
     devDependencies: { typescript: "file:compiler" },
   }),
   "package-lock.json": '{ "lockfileVersion": 3, "packages": {} }',
@@ -40,13 +40,13 @@ console.log(existsSync(new URL("../dist/runtimes", import.meta.url)) ? "built" :
   "compiler/LICENSE": "",
   "compiler/bin/tsc": `const { mkdirSync } = require("node:fs");
 mkdirSync("dist/commonjs", { recursive: true });`,
-  "scripts/bundle.mjs": `import { appendFileSync, mkdirSync } from "node:fs";
+  "scripts/build/bundle.mjs": `import { appendFileSync, mkdirSync } from "node:fs";
 export function writeEntryPoints() {
   if (process.env.FAIL) throw new Error("cannot bundle");
   mkdirSync("dist/runtimes");
   appendFileSync(process.env.BUILDS, "x");
 }`,
-  "scripts/bundle-testing.mjs": "export function writeCommonJsTesting() {}",
+  "scripts/build/bundle-testing.mjs": "export function writeCommonJsTesting() {}",
 };
 
 let folder: string;
@@ -78,7 +78,7 @@ function builds(): number {
 }
 
 function prepare(env: NodeJS.ProcessEnv = {}): void {
-  run(clone, ["node", "scripts/build-package.mjs"], env);
+  run(clone, ["node", "scripts/build/package.mjs"], env);
 }
 
 /** As `npm ci --ignore-scripts` leaves it. */
@@ -100,7 +100,8 @@ beforeEach(() => {
   app = join(folder, "app");
   write(join(app, "package.json"), "{}");
   for (const [path, text] of Object.entries(FILES)) write(join(clone, path), text);
-  for (const name of SCRIPTS) cpSync(join(ROOT, "scripts", name), join(clone, "scripts", name));
+  for (const name of SCRIPTS)
+    cpSync(join(ROOT, "scripts/build", name), join(clone, "scripts/build", name));
 });
 
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
@@ -133,7 +134,7 @@ test("a build is repeated after any change to its inputs or outputs, and after a
   const changed = [
     "src/main.ts",
     "runtimes/new/file.ts",
-    "scripts/tsconfig.package.json",
+    "scripts/build/tsconfig.package.json",
     "node_modules/.package-lock.json",
     "dist/commonjs/package.json",
   ];

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
-import { bundleOf } from "../../scripts/cached-bundle.ts";
+import { bundleOf } from "../../scripts/build/cached-bundle.ts";
 import { freeDevPort, isAlive } from "../harness/dev-cluster.ts";
 
 setDefaultTimeout(180_000);

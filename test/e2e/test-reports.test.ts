@@ -7,7 +7,7 @@ import { join, resolve } from "node:path";
 import process from "node:process";
 
 const ROOT = resolve(import.meta.dirname, "../..");
-const { countJunit, countVitest } = await import(join(ROOT, "scripts/test-reports.mjs"));
+const { countJunit, countVitest } = await import(join(ROOT, "scripts/check/test-reports.mjs"));
 const directory = mkdtempSync(join(tmpdir(), "gyre-reports-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 

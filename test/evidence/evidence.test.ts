@@ -13,7 +13,7 @@ import { stepsOf } from "./steps.ts";
 import { commitsSection, failuresSection, rowOf } from "./table.ts";
 
 const ROOT = resolve(import.meta.dirname, "../..");
-const { BENCHMARKS, CAMPAIGNS } = await import(join(ROOT, "scripts/commands.mjs"));
+const { BENCHMARKS, CAMPAIGNS } = await import(join(ROOT, "scripts/check/commands.mjs"));
 const text = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const directory = mkdtempSync(join(tmpdir(), "gyre-evidence-"));
 afterAll(() => rmSync(directory, { recursive: true }));

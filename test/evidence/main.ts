@@ -1,6 +1,6 @@
 /**
  * `npm run test:release`: runs the release checks, and prints the table of evidence
- * (docs/development/testing.md, "Before a release"). scripts/test-release.mjs starts this file in the repository's root.
+ * (docs/development/testing.md, "Before a release"). scripts/check/test-release.mjs starts this file in the repository's root.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";

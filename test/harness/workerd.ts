@@ -1,4 +1,4 @@
-/** Runs a Worker in the workerd of scripts/edge-runtimes/. It can reach only loopback. */
+/** Runs a Worker in the workerd of scripts/packages/edge-runtimes/. It can reach only loopback. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -29,11 +29,11 @@ export interface Worker {
 }
 
 function workerdPath(): string {
-  const manifest = new URL("../../scripts/edge-runtimes/package.json", import.meta.url);
+  const manifest = new URL("../../scripts/packages/edge-runtimes/package.json", import.meta.url);
   try {
     return createRequire(manifest)("workerd").default;
   } catch (cause) {
-    throw new Error("Cannot load workerd: run node scripts/test.mjs e2e-edge", { cause });
+    throw new Error("Cannot load workerd: run node scripts/check/test.mjs e2e-edge", { cause });
   }
 }
 

@@ -52,7 +52,7 @@ export function namesInSources(root: string, entries: Readonly<Record<string, st
 function writeConfig(directory: string, root: string): string {
   const path = join(directory, "tsconfig.json");
   const config = {
-    extends: join(TODAY, "scripts/tsconfig.package.json"),
+    extends: join(TODAY, "scripts/build/tsconfig.package.json"),
     compilerOptions: { noEmit: true, rootDir: root, types: [] },
     include: [join(root, "src/**/*.ts"), join(root, "runtimes/**/*.ts")],
     exclude: [join(TODAY, "src/dashboard/app")],

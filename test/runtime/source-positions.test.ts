@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { createTranslator, withSourcePositions } from "../../runtimes/system/source-positions.ts";
-import { positionsOf } from "../../scripts/bundle-positions.mjs";
+import { positionsOf } from "../../scripts/build/bundle-positions.mjs";
 
 const BUNDLE = "/opt/my (1)/node.js";
 /**

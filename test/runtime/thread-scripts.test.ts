@@ -7,7 +7,7 @@ const ROOT = resolve(import.meta.dirname, "../..");
 test("the scripts of the worker threads are built from the current source", () => {
   const { status, stderr } = spawnSync(
     join(ROOT, "node_modules/.bin/node"),
-    ["scripts/build-threads.ts", "--check"],
+    ["scripts/build/threads.ts", "--check"],
     { cwd: ROOT, encoding: "utf8" },
   );
   expect([stderr, status]).toEqual(["", 0]);

@@ -194,7 +194,7 @@ async function smoke(parts: readonly ("seeds" | "schedules")[], jobs: number): P
     if (!canary.caught) failed++;
     ran += names.length + 1;
   }
-  // scripts/test.mjs parses the last line.
+  // scripts/check/test.mjs parses the last line.
   print(`${ran - failed} passed, ${failed} failed`);
   process.exitCode = failed === 0 ? 0 : 1;
 }

@@ -21,7 +21,7 @@ import { buildReleased, packImages, versionIn } from "./images.ts";
 import { NEEDS } from "./needs.ts";
 import { Operator, PODS } from "./operator.ts";
 
-const RELEASE = resolve(import.meta.dirname, "../../../scripts/release.mjs");
+const RELEASE = resolve(import.meta.dirname, "../../../scripts/build/release.mjs");
 const LIFE_SECONDS = 7_200;
 /**
  * Three nodes and a kubelet on one emulated processor miss the nodes' deadlines. So the guest is told that its cycle

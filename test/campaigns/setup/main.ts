@@ -76,7 +76,7 @@ function runBlocks(blocks: readonly PageBlock[]): void {
 function release(): void {
   const file = join(machines.homeOf(FIRST), "gyre-0-node-linux-x64");
   if (program !== undefined) copyFileSync(program, file);
-  else execFileSync(process.execPath, [join(ROOT, "scripts/build-node.ts"), file]);
+  else execFileSync(process.execPath, [join(ROOT, "scripts/build/node.ts"), file]);
   // A download is not executable.
   must(FIRST, "chmod 0644 gyre-*; sha256sum gyre-* > SHA256SUMS");
 }

@@ -54,7 +54,7 @@ if (missing.length > 0) {
 /** Builds today's release and the executable of 0.4.0. Returns the path of today's executable. */
 function buildPayload(payload: string): string {
   const [release, before] = [join(payload, "release"), join(payload, "old")];
-  execFileSync(process.execPath, [join(ROOT, "scripts/release.mjs"), "--out", release]);
+  execFileSync(process.execPath, [join(ROOT, "scripts/build/release.mjs"), "--out", release]);
   const old = takeReleased("0.4.0", "scripts", "deploy");
   assert.ok(old !== null);
   try {

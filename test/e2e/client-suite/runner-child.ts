@@ -20,11 +20,11 @@ const [bundlePath = "", host, port = "", compatibilityDate] = process.argv.slice
 const bundle = readFileSync(bundlePath, "utf8");
 
 function edgePackage<T>(name: string): T {
-  const manifest = new URL("../../../scripts/edge-runtimes/package.json", import.meta.url);
+  const manifest = new URL("../../../scripts/packages/edge-runtimes/package.json", import.meta.url);
   try {
     return createRequire(manifest)(name);
   } catch (cause) {
-    throw new Error(`Cannot load ${name}: run node scripts/test.mjs e2e-edge`, { cause });
+    throw new Error(`Cannot load ${name}: run node scripts/check/test.mjs e2e-edge`, { cause });
   }
 }
 

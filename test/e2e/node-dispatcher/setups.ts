@@ -18,7 +18,7 @@ export interface Given {
   readonly seeds: number;
 }
 
-const load = createRequire(new URL("../../../scripts/http-libraries/", import.meta.url));
+const load = createRequire(new URL("../../../scripts/packages/http-libraries/", import.meta.url));
 /** Loaded late, so that a setup can come first. */
 const loadClient = () => import("../../../src/client/client.ts");
 const loadCompare = () => import("./compare.ts");
