@@ -49,7 +49,10 @@ export class Upload {
     return !!(this.#chunks ?? this.#blob);
   }
 
-  /** The body of the next attempt. Calls `abort` if the source fails. REQUIRES: canReplay, and the last attempt has ended. */
+  /**
+   * The body of the next attempt. Calls `abort` if the source fails.
+   * REQUIRES: canReplay, and the last attempt has ended.
+   */
   async open(attempt: Sender, abort: (reason: unknown) => void): Promise<BodyInit> {
     if (!this.canReplay) throw new Error("Cannot send the stream again: its beginning is gone");
     if (!IS_BROWSER) return this.#stream(attempt, abort);
