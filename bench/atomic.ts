@@ -23,8 +23,8 @@
 import process from "node:process";
 import { bundleOf } from "../scripts/build/cached-bundle.ts";
 import { CliError } from "../src/program/platform/errors.ts";
-import { COMMITS, commitOf } from "../test/harness/versions.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
+import { COMMITS, commitOf } from "../test/support/harness/versions.ts";
 import type { LoadOptions } from "./load.ts";
 import { etcd, findProgram, gyre, releasedRoot } from "./peers-stores.ts";
 import { cell, NOT_MEASURED, rates } from "./rates.ts";

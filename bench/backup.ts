@@ -13,11 +13,10 @@ import { promisify } from "node:util";
 import { createSystemHasher } from "../runtimes/system/system-hasher.ts";
 import { NO_WARM_UP } from "../test/campaigns/campaign.ts";
 import { askLightly } from "../test/campaigns/light-request.ts";
-import { gyreCommand } from "../test/harness/dev-cluster.ts";
-import { ServeCluster } from "../test/harness/serve-cluster.ts";
-
 import { readCommandLine } from "../test/support/command-line.ts";
 import { openTestDirectory } from "../test/support/data-directories.ts";
+import { gyreCommand } from "../test/support/harness/dev-cluster.ts";
+import { ServeCluster } from "../test/support/harness/serve-cluster.ts";
 import { systemDriver } from "../test/support/sqlite-drivers.ts";
 import { storeOver } from "../test/support/store-bench.ts";
 

@@ -12,9 +12,10 @@
  * Beside one slow node, a put needs the fsyncs of both other nodes. Their p99 is only the fourth slowest of 360 puts,
  * so a single stall of the machine's real disk decides it. The table therefore has their slowest fsync too.
  */
-import { RELEASE_KINDS } from "../test/harness/released-program.ts";
+
 import { readCommandLine } from "../test/support/command-line.ts";
 import { GOALS_OPTION } from "../test/support/goals.ts";
+import { RELEASE_KINDS } from "../test/support/harness/released-program.ts";
 import { Clients, type Sample } from "./overload/clients.ts";
 import { Cluster, findStore, STORES, type Store, USUAL_CLIENTS } from "./overload/cluster.ts";
 import { failures, quantileMs } from "./overload/figures.ts";

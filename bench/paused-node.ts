@@ -6,13 +6,13 @@
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
-import { ATOMIC, Scene } from "../test/chaos/atomic/scene.ts";
-import { gyreCommand } from "../test/harness/dev-cluster.ts";
-import { takeReleased } from "../test/harness/released-program.ts";
-import { ask } from "../test/harness/requests.ts";
-import { ServeCluster } from "../test/harness/serve-cluster.ts";
+import { ATOMIC, Scene } from "../test/campaigns/chaos/atomic/scene.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";
+import { gyreCommand } from "../test/support/harness/dev-cluster.ts";
+import { takeReleased } from "../test/support/harness/released-program.ts";
+import { ask } from "../test/support/harness/requests.ts";
+import { ServeCluster } from "../test/support/harness/serve-cluster.ts";
 import { ms } from "./table.ts";
 import { row } from "./usual.ts";
 

@@ -7,7 +7,7 @@ import process from "node:process";
 import { promisify } from "node:util";
 import { bundleOf } from "../scripts/build/cached-bundle.ts";
 import { CliError } from "../src/program/platform/errors.ts";
-import { takeReleased } from "../test/harness/released-program.ts";
+import { takeReleased } from "../test/support/harness/released-program.ts";
 import { NATS_BUCKET, openWire } from "../test/support/wires.ts";
 import type { Protocol } from "./connections.ts";
 import type { LoadOptions } from "./load.ts";

@@ -30,9 +30,9 @@
  */
 import process from "node:process";
 import { CliError } from "../src/program/platform/errors.ts";
-import { RELEASE_0_1 } from "../test/harness/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";
+import { RELEASE_0_1 } from "../test/support/harness/released-program.ts";
 import { Processors } from "../test/support/processors.ts";
 import { Load, type LoadOptions, type LoadResult } from "./load.ts";
 import { type Costed, printCosts, printFormula, withCost } from "./peers-costs.ts";

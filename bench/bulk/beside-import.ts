@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ask, until } from "../../test/harness/requests.ts";
+import { ask, until } from "../../test/support/harness/requests.ts";
 import { Load } from "../load.ts";
 import { runCommand, type Server } from "../servers.ts";
 import { loadOn } from "../usual.ts";

@@ -1,7 +1,7 @@
 /** Rows a second that a fourth node copies in an idle cluster, and keys a second at which batches wrote those rows. */
 import { setTimeout as pause } from "node:timers/promises";
-import { ask, jsonOf, until } from "../../test/harness/requests.ts";
-import { changeOf, orderRing } from "../../test/harness/ring-orders.ts";
+import { ask, jsonOf, until } from "../../test/support/harness/requests.ts";
+import { changeOf, orderRing } from "../../test/support/harness/ring-orders.ts";
 import { fill } from "./batch-rate.ts";
 import { type Bench, type Comparison, whole } from "./comparison.ts";
 

@@ -1,7 +1,7 @@
 /** Drives each phase, and detects its end. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { peakMib } from "../../test/harness/measured-command.ts";
+import { peakMib } from "../../test/support/harness/measured-command.ts";
 import type { SlowDisk } from "../cold/slow-disk.ts";
 import { runCommand } from "../servers.ts";
 import { type Cluster, until } from "./cluster.ts";

@@ -10,10 +10,10 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
-import { RUNTIMES, type Runtime } from "../../test/harness/dev-cluster.ts";
-import { RELEASE_0_6, takeReleased } from "../../test/harness/released-program.ts";
 import { clientBundle, gzippedBytes } from "../../test/support/client-bundle.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
+import { RUNTIMES, type Runtime } from "../../test/support/harness/dev-cluster.ts";
+import { RELEASE_0_6, takeReleased } from "../../test/support/harness/released-program.ts";
 import type { Figures, Job } from "./caller.ts";
 import { runOn } from "./on-runtime.ts";
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
-import { commandOf, type Runtime } from "../../test/harness/dev-cluster.ts";
+import { commandOf, type Runtime } from "../../test/support/harness/dev-cluster.ts";
 import { endWithThis } from "../servers.ts";
 
 const ENV = { ...process.env, DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1" };

@@ -41,9 +41,10 @@
  * a namespace share one connection to each member, and one that gives up cancels its call. Only `connect-3000` and
  * `burst` open more. etcd's namespaces are key prefixes, and its batches are transactions.
  */
-import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
+
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { GOALS_OPTION } from "../../test/support/goals.ts";
+import { RELEASE_KINDS } from "../../test/support/harness/released-program.ts";
 import { whole } from "../bulk/comparison.ts";
 import { USUAL_KEYS } from "../usual.ts";
 import { acrossRegions, processorTime } from "./against-release.ts";

@@ -1,7 +1,7 @@
 /** A running cluster of any size in three regions, with the keys that the scale benchmark reads. */
 import { join } from "node:path";
 import { bundleOf } from "../../scripts/build/cached-bundle.ts";
-import { until } from "../../test/harness/requests.ts";
+import { until } from "../../test/support/harness/requests.ts";
 import { BATCH_ITEMS, VALUE } from "../bulk/batches.ts";
 import { REGIONS, type Runtime, type Server, Workspace } from "../servers.ts";
 import { createNamespace } from "../usual.ts";

@@ -7,7 +7,7 @@ import { connect, type Socket } from "node:net";
 import { createClient } from "../../src/client/client.ts";
 import { LAYOUT } from "../../src/client/contract/wire.ts";
 import { routing } from "../../src/client/routing/routing.ts";
-import { until } from "../../test/harness/requests.ts";
+import { until } from "../../test/support/harness/requests.ts";
 import { openWire } from "../../test/support/wires.ts";
 import { VALUE } from "../bulk/batches.ts";
 import type { Machines } from "./machines.ts";

@@ -1,6 +1,6 @@
 /** The stores that the measurement of cores compares, each with a way of asking it. All have the same keys. */
 import { setTimeout as pause } from "node:timers/promises";
-import { until } from "../../test/harness/requests.ts";
+import { until } from "../../test/support/harness/requests.ts";
 import { Load } from "../load.ts";
 import { etcd } from "../peers-stores.ts";
 import { type Interval, spentBetween } from "../request-cost.ts";

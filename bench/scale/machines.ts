@@ -1,6 +1,6 @@
 /** Three real machines, each in a region of its own. */
 import { join } from "node:path";
-import { until } from "../../test/harness/requests.ts";
+import { until } from "../../test/support/harness/requests.ts";
 import { REGIONS, type Runtime, type Server, Workspace } from "../servers.ts";
 
 const POLL_MS = 500;

@@ -18,9 +18,9 @@
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { CliError } from "../../src/program/platform/errors.ts";
-import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { exitCodeOf, GOALS_OPTION } from "../../test/support/goals.ts";
+import { RELEASE_KINDS } from "../../test/support/harness/released-program.ts";
 import { Processors } from "../../test/support/processors.ts";
 import { findProgram, releasedRoot } from "../peers-stores.ts";
 import { PEER_PORT, Workspace } from "../servers.ts";

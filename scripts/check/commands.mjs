@@ -75,16 +75,19 @@ export const CAMPAIGNS = {
     "planted bugs, each of which the simulator must catch",
     "test/simulation/planted/mutants.ts",
   ),
-  chaos: node("six real nodes under faults (needs root)", "test/chaos/main.ts"),
+  chaos: node("six real nodes under faults (needs root)", "test/campaigns/chaos/main.ts"),
   "chaos-atomic": node(
     "atomic keys, locks and counters under faults (needs root)",
-    "test/chaos/atomic/main.ts",
+    "test/campaigns/chaos/atomic/main.ts",
   ),
   "chaos-transactions": node(
     "transactions under faults (needs root)",
-    "test/chaos/transactions/main.ts",
+    "test/campaigns/chaos/transactions/main.ts",
   ),
-  "chaos-watch": node("watches and mirrors under faults (needs root)", "test/chaos/watch/main.ts"),
+  "chaos-watch": node(
+    "watches and mirrors under faults (needs root)",
+    "test/campaigns/chaos/watch/main.ts",
+  ),
   kill: node("kill -9 under many writers", "test/campaigns/kill-loop.ts"),
   power: node("power cuts under load", "test/campaigns/power-cuts-main.ts"),
   corrupt: node("damaged files on one of three replicas", "test/campaigns/corruptions.ts"),
@@ -125,6 +128,6 @@ export const CAMPAIGNS = {
     "the same calls alone, waiting and in batches, while things fail",
     "test/campaigns/client-differential/main.ts",
   ),
-  fuzz: node("malformed input for each parser", "test/fuzz/main.ts"),
+  fuzz: node("malformed input for each parser", "test/campaigns/fuzz/main.ts"),
   conformance: node("unmodified third-party clients and hosts", "scripts/check/conformance.mjs"),
 };

@@ -1,6 +1,6 @@
 /**
  * Fails if the unit tests on Bun cover less than half of the lines of any file in src/. Reads the lcov report from the
- * `bun` step of scripts/check/test.mjs. test/tidy.test.ts finds the files that no test imports.
+ * `bun` step of scripts/check/test.mjs. test/unit/project/tidy.test.ts finds the files that no test imports.
  */
 import { readFileSync } from "node:fs";
 

@@ -118,7 +118,7 @@ function reportOfKnip(copy: string): Report {
 
 /** `bun test` prints the diff of a failure before the name of the test. */
 function reportOfTidy(copy: string): Report {
-  const { stderr } = run(copy, "bun", ["test", "./test/tidy.test.ts"]);
+  const { stderr } = run(copy, "bun", ["test", "./test/unit/project/tidy.test.ts"]);
   const report: string[] = [];
   let files: string[] = [];
   for (const line of stderr.split("\n")) {

@@ -6,9 +6,9 @@ import { fileURLToPath } from "node:url";
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 /** These test logic on a simulated clock, disk and network, so a second runtime would mostly repeat them. */
-const LOGIC_FOLDERS = ["bursts", "cluster", "core", "properties", "replication", "service"];
+const LOGIC_FOLDERS = ["client/bursts", "cluster", "core", "properties", "replication", "service"];
 /** These test the adapters to a runtime's sockets, files, threads and SQLite. */
-const ADAPTER_FOLDERS = ["contract", "runtime"];
+const ADAPTER_FOLDERS = ["contract", "runtimes"];
 
 /**
  * @param {string} folder relative to the repository
@@ -27,9 +27,10 @@ export const TEST_FILES = testFilesIn("test").sort();
 
 /**
  * @param {string} path
- * @param {string[]} folders of `test/`
+ * @param {string[]} folders of `test/unit/`
  */
-export const isIn = (path, folders) => folders.some((name) => path.startsWith(`test/${name}/`));
+export const isIn = (path, folders) =>
+  folders.some((name) => path.startsWith(`test/unit/${name}/`));
 
 /**
  * A tag is a word between dots in a file's name, as in `lock.slow.test.ts`.
@@ -45,7 +46,7 @@ export const isIn = (path, folders) => folders.some((name) => path.startsWith(`t
 export const hasTag = (path, tag) => path.includes(`.${tag}.`);
 
 /** @param {string} path */
-export const isEndToEnd = (path) => isIn(path, ["e2e"]);
+export const isEndToEnd = (path) => path.startsWith("test/e2e/");
 
 /** @param {string} path */
 export const isUnit = (path) => !isEndToEnd(path);

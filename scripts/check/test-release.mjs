@@ -1,9 +1,9 @@
-// `npm run test:release`: installs the packages, and runs test/evidence/main.ts on the pinned Node.
+// `npm run test:release`: installs the packages, and runs test/campaigns/evidence/main.ts on the pinned Node.
 import { spawn } from "node:child_process";
 import { ensureInstalled } from "../packages/ensure.mjs";
 
 const { root, node, env } = await ensureInstalled();
-const child = spawn(node, ["test/evidence/main.ts", ...process.argv.slice(2)], {
+const child = spawn(node, ["test/campaigns/evidence/main.ts", ...process.argv.slice(2)], {
   cwd: root,
   env,
   stdio: "inherit",

@@ -1,5 +1,5 @@
 // The steps of scripts/check/test.mjs, and which of them each command runs.
-// A test file's name and folder alone decide its steps (test-files.mjs). test/gate.test.ts fails for a file without one.
+// A test file's name and folder alone decide its steps (test-files.mjs). test/unit/project/gate.test.ts fails for a file without one.
 import { ensureEdgeRuntimes } from "../packages/ensure.mjs";
 import { hasTag, isAdapter, isEndToEnd, isIn, isLogic, isUnit, TEST_FILES } from "./test-files.mjs";
 import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports.mjs";
@@ -58,17 +58,21 @@ export const STEPS = {
   "node-contract": unit("node-contract", NODE, isContract),
   "node-platform": unit("node-platform", NODE, (path) => !isLogic(path) && !isContract(path)),
   "node-https": {
-    ...unit("node-https", NODE, (path) => isIn(path, ["runtime"])),
+    ...unit("node-https", NODE, (path) => isIn(path, ["runtimes"])),
     env: { TEST_HTTPS: "1" },
   },
   deno: unit("deno", DENO, () => true),
   "deno-adapters": { ...unit("deno-adapters", DENO, isAdapter), ...ON_DISK },
   "deno-platform": unit("deno-platform", DENO, (path) => !isLogic(path) && !isAdapter(path)),
   layers: { command: ["node", "scripts/check/layers.ts"], count: countLastLine },
-  size: { command: ["node", "test/work/client-size.ts"], count: oneCheck, shown: /KiB/ },
-  work: { command: ["node", "test/work/main.ts"], count: countLastLine, shown: / calls: / },
+  size: { command: ["node", "test/campaigns/work/client-size.ts"], count: oneCheck, shown: /KiB/ },
+  work: {
+    command: ["node", "test/campaigns/work/main.ts"],
+    count: countLastLine,
+    shown: / calls: /,
+  },
   "work-routing": {
-    command: ["node", "test/work/routing.ts"],
+    command: ["node", "test/campaigns/work/routing.ts"],
     count: countLastLine,
     ...LOW_PRIORITY,
   },

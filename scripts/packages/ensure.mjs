@@ -67,7 +67,7 @@ export function ensureHttpLibraries() {
 
 /** Installs the clients and hosts of `npm run campaign -- conformance`. They work without their install scripts. */
 export function ensureConformance() {
-  return install(join(ROOT, "test", "conformance"));
+  return install(join(ROOT, "test", "campaigns", "conformance"));
 }
 
 /**

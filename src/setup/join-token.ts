@@ -6,7 +6,7 @@
  *     cluster = base64url of the region and the founders' peer URLs, separated by spaces
  *     check   = the first 8 hex digits of the SHA-256 of secrets "_" cluster
  *
- * test/golden/join-token.txt is an example.
+ * test/fixtures/golden/join-token.txt is an example.
  */
 import { encodingFault } from "../config/text-encoding.ts";
 import {

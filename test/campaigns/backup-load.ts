@@ -6,7 +6,7 @@ import { systemClock } from "../../runtimes/system/system-clock.ts";
 import { createSystemFiles } from "../../runtimes/system/system-files.ts";
 import { verdictOf, verifyData } from "../../src/offline/data-tools.ts";
 import { restoreBackup } from "../../src/storage/directory/restore.ts";
-import { ask, jsonOf } from "../harness/requests.ts";
+import { ask, jsonOf } from "../support/harness/requests.ts";
 import { createTestHasher } from "../support/hasher.ts";
 import { systemDriver } from "../support/sqlite-drivers.ts";
 

@@ -18,10 +18,10 @@ import { GyreError } from "../../src/client/contract/errors.ts";
 import { tryLock } from "../../src/client/coordination/lock.ts";
 import { createRateLimiter, type RateLimiter } from "../../src/client/coordination/rate-limit.ts";
 import { MESSAGE_LIFE_MS } from "../../src/core/base/limits.ts";
-import { bundledCommand, RUNTIMES } from "../harness/dev-cluster.ts";
-import { ask } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { bundledCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
+import { ask } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { MachineSpeed } from "../support/machine-speed.ts";
 
 const REGIONS = ["eu", "us", "ap"];

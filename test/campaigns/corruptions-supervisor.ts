@@ -1,5 +1,5 @@
 /** Restarts the nodes of a cluster as a service manager does, and counts the starts. */
-import type { ServeCluster } from "../harness/serve-cluster.ts";
+import type { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 const READY_MS = 120_000;
 /** A damaged node must serve, and be repaired, after this many starts. */

@@ -4,9 +4,9 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import process from "node:process";
-import { gyreCommand, type Runtime } from "../harness/dev-cluster.ts";
-import { type ReleasedProgram, takeReleased } from "../harness/released-program.ts";
-import type { ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand, type Runtime } from "../support/harness/dev-cluster.ts";
+import { type ReleasedProgram, takeReleased } from "../support/harness/released-program.ts";
+import type { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 /** The release opens what the first crash left, and then what one in this many did. It is prime to the other cycles. */
 const CRASHES_PER_RELEASED = 7;

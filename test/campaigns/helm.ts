@@ -12,12 +12,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { CHART, type Pod, planPods, readParts } from "../deploy/kubernetes-pods.ts";
-import { installGyre } from "../harness/installed-gyre.ts";
-import { LocalPods } from "../harness/local-pods.ts";
-import { ask, until } from "../harness/requests.ts";
-import type { ServeNode } from "../harness/serve-node.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { installGyre } from "../support/harness/installed-gyre.ts";
+import { LocalPods } from "../support/harness/local-pods.ts";
+import { ask, until } from "../support/harness/requests.ts";
+import type { ServeNode } from "../support/harness/serve-node.ts";
+import { CHART, type Pod, planPods, readParts } from "../unit/deploy/kubernetes-pods.ts";
 import { helmUpgrade, KubernetesApi, kubectl } from "./kubernetes-api.ts";
 import { BUCKET, startS3Server } from "./s3-servers.ts";
 

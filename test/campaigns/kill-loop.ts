@@ -10,10 +10,10 @@
 import { closeSync, openSync, readSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { RUNTIMES, type Runtime } from "../harness/dev-cluster.ts";
-import { ask, until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { RUNTIMES, type Runtime } from "../support/harness/dev-cluster.ts";
+import { ask, until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { NO_WARM_UP, Totals } from "./campaign.ts";
 import {
   CrashPrograms,

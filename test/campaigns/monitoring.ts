@@ -11,12 +11,12 @@ import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { responds, startServer } from "./third-party.ts";
 
 const FILES = resolve(import.meta.dirname, "../../deploy/monitoring");
@@ -126,12 +126,12 @@ async function checkNames(): Promise<void> {
   );
   // It has a series only while a link is cut, which loopback cannot do. The tests of gyre doctor check the name.
   names.delete("gyre_link_cut");
-  // These need machine labels, which would replace the alerts of members. test/cli/doctor/machines.test.ts checks them.
+  // These need machine labels, which would replace the alerts of members. test/unit/cli/doctor/machines.test.ts checks them.
   for (const name of ["gyre_machine_info", "gyre_machine_down", "gyre_member_down_info"])
     names.delete(name);
-  // Nodes on loopback report no host. test/cli/doctor/hosts.test.ts checks the name.
+  // Nodes on loopback report no host. test/unit/cli/doctor/hosts.test.ts checks the name.
   names.delete("gyre_shared_host_machines");
-  // These need --cores. test/machine/monitor/machine-monitor.test.ts checks them.
+  // These need --cores. test/unit/machine/monitor/machine-monitor.test.ts checks them.
   for (const name of names) if (name.startsWith("gyre_stripe_")) names.delete(name);
   for (const name of names)
     assert.notDeepEqual(await query(`count_over_time(${name}[1h])`), [], name);

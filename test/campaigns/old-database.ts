@@ -1,7 +1,7 @@
 /** Creates a database in the style of the first releases, which a running node compacts into a new file. */
 import { statSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
-import { until } from "../harness/requests.ts";
+import { until } from "../support/harness/requests.ts";
 
 const FREE_BYTES = 64 * 1024 * 1024;
 const WAIT_MS = 120_000;

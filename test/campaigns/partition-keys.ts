@@ -13,12 +13,19 @@ import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
 import { parseNamespaceId } from "../../src/core/base/ids.ts";
 import { makeKey, positionOf } from "../../src/core/base/key.ts";
 import type { Api } from "../../src/http/openapi/api.ts";
-import { gyreCommand, RUNTIMES, type Runtime } from "../harness/dev-cluster.ts";
-import { hintsAt } from "../harness/hints-kept.ts";
-import { type Asked, askWhenReady, jsonOf, listAll, parallel, until } from "../harness/requests.ts";
-import { changeOf, idOf, orderRing, untilSettled } from "../harness/ring-orders.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { gyreCommand, RUNTIMES, type Runtime } from "../support/harness/dev-cluster.ts";
+import { hintsAt } from "../support/harness/hints-kept.ts";
+import {
+  type Asked,
+  askWhenReady,
+  jsonOf,
+  listAll,
+  parallel,
+  until,
+} from "../support/harness/requests.ts";
+import { changeOf, idOf, orderRing, untilSettled } from "../support/harness/ring-orders.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 const NAMESPACE = "carts";
 const PARTITION_KEY = "user:42:";

@@ -1,7 +1,7 @@
 /** `npm run campaign -- power`: the command line of power-cuts.ts, and its verdict. */
 import process from "node:process";
-import { CHECKPOINT_STEPS } from "../harness/power-files.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { CHECKPOINT_STEPS } from "../support/harness/power-files.ts";
 import { PROGRAM_FLAGS } from "./crash-programs.ts";
 import { type PowerCutFigures, powerCuts } from "./power-cuts.ts";
 

@@ -30,9 +30,9 @@ import {
   seenCheckpoints,
   shimEnvironment,
   usedBytes,
-} from "../harness/power-files.ts";
-import { until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+} from "../support/harness/power-files.ts";
+import { until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { type BackupFigures, BackupLoad } from "./backup-load.ts";
 import { NO_WARM_UP, Totals } from "./campaign.ts";
 import { CrashPrograms, checkUndamaged, type ProgramOptions } from "./crash-programs.ts";

@@ -3,11 +3,11 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
-import { DevCluster, freeDevPort, gyreCommand } from "../harness/dev-cluster.ts";
-import { differences } from "../harness/imported-values.ts";
-import { fillRedis, REDIS_PASSWORD, startRedis } from "../harness/redis-server.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { DevCluster, freeDevPort, gyreCommand } from "../support/harness/dev-cluster.ts";
+import { differences } from "../support/harness/imported-values.ts";
+import { fillRedis, REDIS_PASSWORD, startRedis } from "../support/harness/redis-server.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";
 
 const { keys, nodes } = await readCommandLine({

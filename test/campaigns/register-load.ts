@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
-import { ask, askWhenReady, jsonOf, parallel, until } from "../harness/requests.ts";
+import { ask, askWhenReady, jsonOf, parallel, until } from "../support/harness/requests.ts";
 import { askLightly, type LightReply } from "./light-request.ts";
 
 /** Key prefix of large values. */

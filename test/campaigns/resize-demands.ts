@@ -1,6 +1,6 @@
 /** The requirements for a cluster that grows and shrinks under load. */
-import type { ResizeLoad } from "../harness/resize-load.ts";
-import type { Phase } from "../harness/resize-phase.ts";
+import type { ResizeLoad } from "../support/harness/resize-load.ts";
+import type { Phase } from "../support/harness/resize-phase.ts";
 
 const REFUSED_MAX = 0.001;
 const SHARE_OFF_MAX = 0.1;

@@ -9,15 +9,21 @@
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { NODE_FLAGS } from "../../runtimes/cli/node-flags.ts";
-import { checkRows } from "../chaos/checkers/convergence.ts";
-import { gyreCommand, RUNTIMES, type Runtime } from "../harness/dev-cluster.ts";
-import { ask, jsonOf, until } from "../harness/requests.ts";
-import { ResizeLoad } from "../harness/resize-load.ts";
-import type { Phase } from "../harness/resize-phase.ts";
-import { changeOf, idOf, orderRing, ownersAt, untilSettled } from "../harness/ring-orders.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { exitCodeOf, GOALS_OPTION } from "../support/goals.ts";
+import { gyreCommand, RUNTIMES, type Runtime } from "../support/harness/dev-cluster.ts";
+import { ask, jsonOf, until } from "../support/harness/requests.ts";
+import { ResizeLoad } from "../support/harness/resize-load.ts";
+import type { Phase } from "../support/harness/resize-phase.ts";
+import {
+  changeOf,
+  idOf,
+  orderRing,
+  ownersAt,
+  untilSettled,
+} from "../support/harness/ring-orders.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import { checkRows } from "./chaos/checkers/convergence.ts";
 import {
   type Demand,
   demandsOf,

@@ -11,11 +11,11 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { RUNTIMES } from "../harness/dev-cluster.ts";
-import { type CommandOptions, measureCommand } from "../harness/measured-command.ts";
-import { askWhenReady, jsonOf, parallel } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { RUNTIMES } from "../support/harness/dev-cluster.ts";
+import { type CommandOptions, measureCommand } from "../support/harness/measured-command.ts";
+import { askWhenReady, jsonOf, parallel } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { contentsOf, differences, fillSpecial } from "./cluster-backup.ts";
 import { BUCKET, S3_SERVERS, startS3Server } from "./s3-servers.ts";
 

@@ -7,8 +7,8 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { AwsClient } from "aws4fetch";
-import { freeDevPort } from "../harness/dev-cluster.ts";
-import { until } from "../harness/requests.ts";
+import { freeDevPort } from "../support/harness/dev-cluster.ts";
+import { until } from "../support/harness/requests.ts";
 
 export const BUCKET = "backups";
 export const S3_SERVERS = ["seaweedfs", "minio"] as const;

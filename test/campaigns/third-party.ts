@@ -5,7 +5,7 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { until } from "../harness/requests.ts";
+import { until } from "../support/harness/requests.ts";
 
 const LIFE_SECONDS = 1_800;
 

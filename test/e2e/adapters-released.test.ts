@@ -5,10 +5,10 @@ import { createSecondaryStorage } from "../../src/adapters/better-auth.ts";
 import { createKeyvStore } from "../../src/adapters/keyv.ts";
 import { createRateLimitStore } from "../../src/adapters/rate-limit-store.ts";
 import { createDriver } from "../../src/adapters/unstorage.ts";
-import { sessionsOf } from "../adapters/hosts.ts";
-import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { reasonOf } from "../support/client-world.ts";
+import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import { sessionsOf } from "../unit/adapters/hosts.ts";
 
 const released = takeReleased(RELEASE_KINDS);
 const LARGE = "x".repeat(2 ** 20);

@@ -5,12 +5,12 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { lackOf } from "../evidence/needs.ts";
-import { bundledCommand } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { askWhenReady } from "../harness/requests.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+import { lackOf } from "../campaigns/evidence/needs.ts";
+import { bundledCommand } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { askWhenReady } from "../support/harness/requests.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(120_000);
 

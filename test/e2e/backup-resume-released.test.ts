@@ -6,10 +6,10 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { promisify } from "node:util";
 import { BACKUP_PAGE_BYTES } from "../../src/core/base/limits.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_0_4, takeReleased } from "../harness/released-program.ts";
-import { ask, askWhenReady } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { RELEASE_0_4, takeReleased } from "../support/harness/released-program.ts";
+import { ask, askWhenReady } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(180_000);
 

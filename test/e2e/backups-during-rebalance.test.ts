@@ -4,12 +4,12 @@ import { execFile } from "node:child_process";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { checkRows } from "../chaos/checkers/convergence.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { untilOwnersAgree } from "../harness/owners-agree.ts";
-import { freePorts } from "../harness/ports.ts";
-import { ask, jsonOf, until } from "../harness/requests.ts";
-import { ResizeLoad } from "../harness/resize-load.ts";
+import { checkRows } from "../campaigns/chaos/checkers/convergence.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { untilOwnersAgree } from "../support/harness/owners-agree.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { ask, jsonOf, until } from "../support/harness/requests.ts";
+import { ResizeLoad } from "../support/harness/resize-load.ts";
 import {
   changeOf,
   idOf,
@@ -17,9 +17,9 @@ import {
   ownersAt,
   setCopyRate,
   untilSettled,
-} from "../harness/ring-orders.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+} from "../support/harness/ring-orders.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(600_000);
 

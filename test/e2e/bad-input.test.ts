@@ -1,6 +1,6 @@
 /** Bad requests to a single node. machine-contract.test.ts sends the same to a machine. */
 import { afterAll, beforeAll, setDefaultTimeout } from "bun:test";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { IS_HTTPS } from "../support/https.ts";
 import { badInputContract } from "./support/bad-input.contract.ts";
 

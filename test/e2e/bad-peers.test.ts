@@ -14,11 +14,11 @@ import { parseSecrets } from "../../src/config/config.ts";
 import { parseNodeId } from "../../src/core/base/ids.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import { WakefulClock } from "../../src/env/wakeful-clock.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { ask, type ClusterView, jsonOf, until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { ask, type ClusterView, jsonOf, until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 import { rawHead, sendRaw } from "./support/raw-http.ts";
 
 setDefaultTimeout(120_000);

@@ -8,13 +8,13 @@ import { createServer as createSecureServer } from "node:https";
 import { type AddressInfo, connect, type Server } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
-import { gyreCommand, RUNTIMES } from "../harness/dev-cluster.ts";
-import { measureCommand } from "../harness/measured-command.ts";
-import { askWhenReady } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { createFakePlatform } from "../support/cli-platform.ts";
 import { FakeS3 } from "../support/fake-s3.ts";
+import { gyreCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
+import { measureCommand } from "../support/harness/measured-command.ts";
+import { askWhenReady } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(120_000);
 

@@ -15,8 +15,8 @@ import {
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { writeEmbeddedScript, writeEntryPoints } from "../../scripts/build/bundle.mjs";
-import { RUNTIMES } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
+import { RUNTIMES } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
 
 setDefaultTimeout(180_000);
 

@@ -3,7 +3,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { corruptions } from "../campaigns/corruptions.ts";
 import { powerCuts } from "../campaigns/power-cuts.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { createClient } from "../../src/client/client.ts";
-import { commandOf, RUNTIMES, type Runtime } from "../harness/dev-cluster.ts";
-import { nodesOfClientSuite } from "../harness/released-program.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { commandOf, RUNTIMES, type Runtime } from "../support/harness/dev-cluster.ts";
+import { nodesOfClientSuite } from "../support/harness/released-program.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import type { Burst, BurstReport } from "./support/burst-child.ts";
 
 setDefaultTimeout(120_000);

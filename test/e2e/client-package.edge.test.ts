@@ -16,7 +16,7 @@ import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { buildSync, transformSync } from "esbuild";
 import { createTestStore, type TestStore } from "../../runtimes/testing.ts";
-import { startWorker } from "../harness/workerd.ts";
+import { startWorker } from "../support/harness/workerd.ts";
 import { testCertificate } from "../support/https.ts";
 import { APPLICATION, TYPED, WITH_TEST_STORE, WORKER, WORKS } from "./client-package/programs.ts";
 import { CLIENT_TARBALL } from "./support/released-files.ts";

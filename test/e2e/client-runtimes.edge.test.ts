@@ -2,10 +2,10 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { build } from "esbuild";
-import { freePorts } from "../harness/ports.ts";
-import { nodesOfClientSuite } from "../harness/released-program.ts";
-import { ask, until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { nodesOfClientSuite } from "../support/harness/released-program.ts";
+import { ask, until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { SHARING_CASE } from "./client-suite/coalesce-cases.ts";
 import { ControlServer } from "./client-suite/control.ts";
 import { BLACK_HOLE_CASE, CELLS } from "./client-suite/failover-cases.ts";

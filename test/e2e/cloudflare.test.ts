@@ -1,11 +1,11 @@
-/** What Cloudflare's protocols need of real nodes. test/conformance runs the real clients. */
+/** What Cloudflare's protocols need of real nodes. test/campaigns/conformance runs the real clients. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_0_2, takeReleased } from "../harness/released-program.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { RELEASE_0_2, takeReleased } from "../support/harness/released-program.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(300_000);
 

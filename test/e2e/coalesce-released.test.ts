@@ -3,9 +3,9 @@ import { expect, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
 import { WrittenNumber } from "../../src/core/encoding/json-numbers.ts";
-import { RELEASE_0_1, RELEASE_0_2, takeReleased } from "../harness/released-program.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { firstDifference } from "../support/client-calls.ts";
+import { RELEASE_0_1, RELEASE_0_2, takeReleased } from "../support/harness/released-program.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 for (const commit of [RELEASE_0_1, RELEASE_0_2]) {
   const released = takeReleased(commit);

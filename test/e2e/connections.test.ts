@@ -5,9 +5,9 @@ import { Agent, request } from "node:http";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { gyreCommand, RUNTIMES } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+import { gyreCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 import { rawHead, sendRaw } from "./support/raw-http.ts";
 
 setDefaultTimeout(120_000);

@@ -1,10 +1,14 @@
 /** During a rolling deployment, today's locks and limiters share their keys with the released ones, on either's nodes. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { getLockHolder } from "../../src/client/coordination/lock.ts";
-import { type Library, releasedLibrary, TODAYS_LIBRARY } from "../chaos/atomic/library.ts";
-import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
-import { until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import {
+  type Library,
+  releasedLibrary,
+  TODAYS_LIBRARY,
+} from "../campaigns/chaos/atomic/library.ts";
+import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { warningsOf } from "../support/warnings.ts";
 
 const released = takeReleased(RELEASE_KINDS);

@@ -1,14 +1,14 @@
-/** What only real processes show of `gyre serve --cores`. test/machine/supervisor/ has the supervisor's decisions. */
+/** What only real processes show of `gyre serve --cores`. test/unit/machine/supervisor/ has the supervisor's decisions. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { gyreCommand, isAlive } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { until } from "../harness/requests.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+import { gyreCommand, isAlive } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(120_000);
 

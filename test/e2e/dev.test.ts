@@ -7,8 +7,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { freeDevPort, gyreCommand, isAlive } from "../harness/dev-cluster.ts";
-import { gyreStatus } from "../harness/requests.ts";
+import { freeDevPort, gyreCommand, isAlive } from "../support/harness/dev-cluster.ts";
+import { gyreStatus } from "../support/harness/requests.ts";
 
 setDefaultTimeout(180_000);
 

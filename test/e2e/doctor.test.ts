@@ -5,11 +5,15 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { VERSION } from "../../src/config/node-config.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
-import { ask, until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster, type ServeClusterOptions } from "../harness/serve-cluster.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { ask, until } from "../support/harness/requests.ts";
+import {
+  E2E_RUNTIME,
+  ServeCluster,
+  type ServeClusterOptions,
+} from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

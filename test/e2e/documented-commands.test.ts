@@ -6,12 +6,12 @@ import { chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { DevCluster, freeDevPort, isAlive } from "../harness/dev-cluster.ts";
-import { installGyre } from "../harness/installed-gyre.ts";
-import { freePorts } from "../harness/ports.ts";
-import { ask, type ClusterView, jsonOf, until } from "../harness/requests.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 import { createFakePlatform } from "../support/cli-platform.ts";
+import { DevCluster, freeDevPort, isAlive } from "../support/harness/dev-cluster.ts";
+import { installGyre } from "../support/harness/installed-gyre.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { ask, type ClusterView, jsonOf, until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { type Example, examplesOf, patternOf } from "./support/examples.ts";
 
 setDefaultTimeout(180_000);

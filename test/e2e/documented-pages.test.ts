@@ -15,10 +15,10 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { DevCluster, freeDevPort } from "../harness/dev-cluster.ts";
-import { installGyre } from "../harness/installed-gyre.ts";
-import { ON_MACHINES } from "../harness/production-page.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+import { DevCluster, freeDevPort } from "../support/harness/dev-cluster.ts";
+import { installGyre } from "../support/harness/installed-gyre.ts";
+import { ON_MACHINES } from "../support/harness/production-page.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { examplesOf } from "./support/examples.ts";
 import { faultsOf, installStubs } from "./support/stubs.ts";
 

@@ -9,10 +9,10 @@ import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { buildSync } from "esbuild";
 import { createClient, type GyreClient, type GyreMirror } from "../../src/client/client.ts";
-import { freePorts } from "../harness/ports.ts";
-import { until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
 import { CHROMIUM, openPage } from "../support/chromium.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(120_000);
 

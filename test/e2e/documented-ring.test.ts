@@ -6,9 +6,9 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { freeDevPort } from "../harness/dev-cluster.ts";
-import { installGyre } from "../harness/installed-gyre.ts";
-import { ask, until } from "../harness/requests.ts";
+import { freeDevPort } from "../support/harness/dev-cluster.ts";
+import { installGyre } from "../support/harness/installed-gyre.ts";
+import { ask, until } from "../support/harness/requests.ts";
 import { type Example, examplesOf, patternOf } from "./support/examples.ts";
 
 setDefaultTimeout(180_000);

@@ -5,10 +5,10 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { gyreCommand, type Runtime } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { ask, type ClusterView, jsonOf, until } from "../harness/requests.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+import { gyreCommand, type Runtime } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { ask, type ClusterView, jsonOf, until } from "../support/harness/requests.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(120_000);
 

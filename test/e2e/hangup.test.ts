@@ -10,10 +10,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { freeDevPort, gyreCommand, isAlive, RUNTIMES } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { until } from "../harness/requests.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+import { freeDevPort, gyreCommand, isAlive, RUNTIMES } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { until } from "../support/harness/requests.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(120_000);
 

@@ -1,9 +1,16 @@
 /** Sloppy quorum and hinted handoff on real processes: writes survive dead regions and later reach their owners. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { hintsAt, ownHints, viewOf } from "../harness/hints-kept.ts";
-import { ask, jsonOf, type Problem, parallel, type Reply, until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
-import type { ServeNode } from "../harness/serve-node.ts";
+import { hintsAt, ownHints, viewOf } from "../support/harness/hints-kept.ts";
+import {
+  ask,
+  jsonOf,
+  type Problem,
+  parallel,
+  type Reply,
+  until,
+} from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import type { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(240_000);
 

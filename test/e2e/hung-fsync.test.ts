@@ -5,10 +5,10 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { buildShim, hangFsync, shimEnvironment } from "../harness/power-files.ts";
-import { ask, askWhenReady, jsonOf, type Reply, until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { buildShim, hangFsync, shimEnvironment } from "../support/harness/power-files.ts";
+import { ask, askWhenReady, jsonOf, type Reply, until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(120_000);
 

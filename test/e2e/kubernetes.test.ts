@@ -4,12 +4,12 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Pod, planPods } from "../deploy/kubernetes-pods.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { LocalPods } from "../harness/local-pods.ts";
-import { ask } from "../harness/requests.ts";
-import { admitNewcomer } from "../harness/ring-orders.ts";
-import type { ServeNode } from "../harness/serve-node.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { LocalPods } from "../support/harness/local-pods.ts";
+import { ask } from "../support/harness/requests.ts";
+import { admitNewcomer } from "../support/harness/ring-orders.ts";
+import type { ServeNode } from "../support/harness/serve-node.ts";
+import { type Pod, planPods } from "../unit/deploy/kubernetes-pods.ts";
 
 setDefaultTimeout(300_000);
 

@@ -4,9 +4,9 @@ import { createHash, randomBytes } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { get, type IncomingMessage, request } from "node:http";
 import { join } from "node:path";
-import { ask, parallel, until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
-import type { ServeNode } from "../harness/serve-node.ts";
+import { ask, parallel, until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import type { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(240_000);
 

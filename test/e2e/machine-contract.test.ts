@@ -11,14 +11,14 @@ import {
 import { join } from "node:path";
 import process from "node:process";
 import { build } from "esbuild";
-import { freePorts } from "../harness/ports.ts";
-import { ask } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { ask } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import {
   CONTRACT_NAMESPACES,
   checkWith,
   responsesContract,
-} from "../http/openapi/responses.contract.ts";
+} from "../unit/http/openapi/responses.contract.ts";
 import { ControlServer } from "./client-suite/control.ts";
 import { EVERYDAY_CASES } from "./client-suite/everyday-cases.ts";
 import { FEATURE_CASES } from "./client-suite/feature-cases.ts";

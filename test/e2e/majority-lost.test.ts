@@ -4,9 +4,9 @@ import { execFile } from "node:child_process";
 import { renameSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { ask, jsonOf, parallel, until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { ask, jsonOf, parallel, until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -3,8 +3,8 @@ import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { createClient } from "../../src/client/client.ts";
-import { commandOf } from "../harness/dev-cluster.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { commandOf } from "../support/harness/dev-cluster.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import type { WatchesReport } from "./support/many-watches-child.ts";
 
 const CHILD = `${import.meta.dirname}/support/many-watches-child.ts`;

@@ -5,9 +5,9 @@ import { randomBytes } from "node:crypto";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const READY_MS = 60_000;

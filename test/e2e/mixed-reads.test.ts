@@ -1,8 +1,8 @@
 /** Lists at every level and cached gets, at a node of today whose peers run a release. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_0_1, RELEASE_0_2, takeReleased } from "../harness/released-program.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { RELEASE_0_1, RELEASE_0_2, takeReleased } from "../support/harness/released-program.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(300_000);
 

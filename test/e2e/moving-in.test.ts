@@ -14,13 +14,18 @@ import { once } from "node:events";
 import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { text } from "node:stream/consumers";
-import { DevCluster, freeDevPort } from "../harness/dev-cluster.ts";
-import { differences, type Stored } from "../harness/imported-values.ts";
-import { installGyre } from "../harness/installed-gyre.ts";
-import { freePorts } from "../harness/ports.ts";
-import { fillRedis, HAS_REDIS, REDIS_PASSWORD, startRedis } from "../harness/redis-server.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
+import { DevCluster, freeDevPort } from "../support/harness/dev-cluster.ts";
+import { differences, type Stored } from "../support/harness/imported-values.ts";
+import { installGyre } from "../support/harness/installed-gyre.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import {
+  fillRedis,
+  HAS_REDIS,
+  REDIS_PASSWORD,
+  startRedis,
+} from "../support/harness/redis-server.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { systemDriver, temporaryDirectory } from "../support/sqlite-drivers.ts";
 import { API_TOKEN, startWorkersKv } from "../support/workers-kv-server.ts";
 import { DENO_CASES, writeDenoKv } from "./support/deno-database.ts";

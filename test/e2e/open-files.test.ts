@@ -3,9 +3,9 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { Agent, request } from "node:http";
 import { connect, type Socket } from "node:net";
-import { commandOf, gyreCommand } from "../harness/dev-cluster.ts";
-import { until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { commandOf, gyreCommand } from "../support/harness/dev-cluster.ts";
+import { until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(120_000);
 

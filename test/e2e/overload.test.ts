@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { createRequire } from "node:module";
 import { connect, type Socket } from "node:net";
 import type { createClient } from "../../src/client/client.ts";
-import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { rawHead } from "./support/raw-http.ts";
 
 const BURST = 3_000;

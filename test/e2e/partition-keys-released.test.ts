@@ -4,11 +4,11 @@ import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_0_3, RELEASES, takeReleased } from "../harness/released-program.ts";
-import { ask, jsonOf, until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
-import { runGyre } from "../released/operator.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { RELEASE_0_3, RELEASES, takeReleased } from "../support/harness/released-program.ts";
+import { ask, jsonOf, until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
+import { runGyre } from "../support/released/operator.ts";
 
 setDefaultTimeout(120_000);
 

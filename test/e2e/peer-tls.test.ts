@@ -5,13 +5,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createNode, type EmbeddedNode } from "../../runtimes/embedded.ts";
 import { createClient } from "../../src/client/client.ts";
 import { NO_EXPIRY_MS } from "../../src/env/peer-tls-status.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { takeReleased } from "../harness/released-program.ts";
-import { until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
-import type { ServeNode } from "../harness/serve-node.ts";
 import { makeAsDocumented, makeAuthority, makeCertificate } from "../support/certificates.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { takeReleased } from "../support/harness/released-program.ts";
+import { until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import type { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(300_000);
 

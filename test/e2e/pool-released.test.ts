@@ -1,14 +1,14 @@
 /** Today's client makes batches of waiting calls, and for calls of its own, against the servers of earlier releases. */
 import { expect, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
+import { FORCED_BACKLOG } from "../support/client-batching.ts";
 import {
   RELEASE_0_1,
   RELEASE_0_3,
   RELEASE_0_6,
   takeReleased,
-} from "../harness/released-program.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
-import { FORCED_BACKLOG } from "../support/client-batching.ts";
+} from "../support/harness/released-program.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { KIND_CALLS, PLAIN_CALLS, TRANSACTION_CALLS } from "./client-suite/everyday-cases.ts";
 
 const KEYS = ["a", "b", "c", "d"];

@@ -5,8 +5,8 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { buildShim } from "../harness/power-files.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { buildShim } from "../support/harness/power-files.ts";
 
 setDefaultTimeout(60_000);
 

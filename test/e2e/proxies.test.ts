@@ -15,12 +15,12 @@ import type { ActorId } from "../../src/core/base/ids.ts";
 import type { Key } from "../../src/core/base/key.ts";
 import type { Env } from "../../src/env/env.ts";
 import { Sealer } from "../../src/service/sealer.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { until } from "../harness/requests.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
-import { ServeNode } from "../harness/serve-node.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(180_000);
 

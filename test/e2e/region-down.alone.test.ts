@@ -9,9 +9,9 @@ import {
   parallel,
   type Reply,
   until,
-} from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
-import type { ServeNode } from "../harness/serve-node.ts";
+} from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import type { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(240_000);
 

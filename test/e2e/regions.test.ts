@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
-import { isAlive } from "../harness/dev-cluster.ts";
+import { isAlive } from "../support/harness/dev-cluster.ts";
 
 const SCRIPT = resolve(import.meta.dirname, "../../deploy/regions.ts");
 const TIMEOUT_MS = 90_000;

@@ -2,10 +2,15 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createRequire } from "node:module";
 import type { createClient, WatchEvent, WatchSync } from "../../src/client/client.ts";
-import { RELEASE_0_6, RELEASE_KINDS, RELEASES, takeReleased } from "../harness/released-program.ts";
-import { until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
-import { COMMITS } from "../harness/versions.ts";
+import {
+  RELEASE_0_6,
+  RELEASE_KINDS,
+  RELEASES,
+  takeReleased,
+} from "../support/harness/released-program.ts";
+import { until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import { COMMITS } from "../support/harness/versions.ts";
 
 const WITH_WATCH = RELEASES.slice(RELEASES.indexOf(RELEASE_KINDS));
 const WITH_TRANSACTIONS = RELEASES.slice(RELEASES.indexOf(RELEASE_0_6));

@@ -10,9 +10,9 @@ import {
   RELEASE_KINDS,
   RELEASES,
   takeReleased,
-} from "../harness/released-program.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
-import { COMMITS } from "../harness/versions.ts";
+} from "../support/harness/released-program.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import { COMMITS } from "../support/harness/versions.ts";
 
 setDefaultTimeout(120_000);
 

@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { ask } from "../harness/requests.ts";
-import { admitNewcomer, idOf, orderRing, untilSettled } from "../harness/ring-orders.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { ask } from "../support/harness/requests.ts";
+import { admitNewcomer, idOf, orderRing, untilSettled } from "../support/harness/ring-orders.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(300_000);
 

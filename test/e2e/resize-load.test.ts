@@ -3,9 +3,9 @@
  * until the key hit its limit.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { ask, until } from "../harness/requests.ts";
-import { ResizeLoad } from "../harness/resize-load.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { ask, until } from "../support/harness/requests.ts";
+import { ResizeLoad } from "../support/harness/resize-load.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

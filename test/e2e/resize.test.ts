@@ -1,7 +1,7 @@
 /** A short form of `npm run campaign -- resize`. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { resize } from "../campaigns/resize.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { DevCluster, type DevNode, freeDevPort, isAlive } from "../harness/dev-cluster.ts";
+import { DevCluster, type DevNode, freeDevPort, isAlive } from "../support/harness/dev-cluster.ts";
 import {
   ask,
   type ClusterView,
@@ -12,8 +12,8 @@ import {
   parallel,
   type Reply,
   until,
-} from "../harness/requests.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+} from "../support/harness/requests.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -4,10 +4,10 @@ import { execFile } from "node:child_process";
 import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { ask, jsonOf, until } from "../harness/requests.ts";
-import { idOf } from "../harness/ring-orders.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { ask, jsonOf, until } from "../support/harness/requests.ts";
+import { idOf } from "../support/harness/ring-orders.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

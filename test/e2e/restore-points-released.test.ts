@@ -5,17 +5,17 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { gyreCommand } from "../harness/dev-cluster.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import {
   RELEASE_0_3,
   RELEASE_0_6,
   RELEASE_KINDS,
   RELEASES,
   takeReleased,
-} from "../harness/released-program.ts";
-import { askWhenReady, jsonOf, until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
-import { COMMITS } from "../harness/versions.ts";
+} from "../support/harness/released-program.ts";
+import { askWhenReady, jsonOf, until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
+import { COMMITS } from "../support/harness/versions.ts";
 
 setDefaultTimeout(180_000);
 

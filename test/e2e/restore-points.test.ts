@@ -3,11 +3,11 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { measureCommand } from "../harness/measured-command.ts";
-import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
-import { askWhenReady, jsonOf, until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { measureCommand } from "../support/harness/measured-command.ts";
+import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { askWhenReady, jsonOf, until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(180_000);
 

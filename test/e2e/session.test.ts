@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createClient, type GyreSession } from "../../src/client/client.ts";
 import { GyreError } from "../../src/client/contract/errors.ts";
-import { until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 const TIMEOUT_MS = 180_000;
 const ONE = { consistency: "one" } as const;

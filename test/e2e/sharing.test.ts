@@ -6,11 +6,11 @@ import { join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import type { Api } from "../../src/http/openapi/api.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
-import { ask, askWhenReady, jsonOf, listAll, until } from "../harness/requests.ts";
-import { admitNewcomer, untilSettled } from "../harness/ring-orders.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { ask, askWhenReady, jsonOf, listAll, until } from "../support/harness/requests.ts";
+import { admitNewcomer, untilSettled } from "../support/harness/ring-orders.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(120_000);
 

@@ -1,15 +1,15 @@
 /** Concurrent writes: how siblings are stored, returned and resolved. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
-import { commandOf, gyreCommand } from "../harness/dev-cluster.ts";
+import { commandOf, gyreCommand } from "../support/harness/dev-cluster.ts";
 import {
   askWhenReady,
   type ClusterView,
   jsonOf,
   type Problem,
   type Reply,
-} from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+} from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 // The rewrites take minutes on a saturated machine. Each request has its own timeout.
 setDefaultTimeout(900_000);

@@ -1,11 +1,15 @@
 /** Sliding limiters of 0.5.0 and of today share a key, before, during and after an upgrade of the nodes. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type { GyreError } from "../../src/client/client.ts";
-import { type Library, releasedLibrary, TODAYS_LIBRARY } from "../chaos/atomic/library.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_0_5, takeReleased } from "../harness/released-program.ts";
-import { until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import {
+  type Library,
+  releasedLibrary,
+  TODAYS_LIBRARY,
+} from "../campaigns/chaos/atomic/library.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { RELEASE_0_5, takeReleased } from "../support/harness/released-program.ts";
+import { until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 const released = takeReleased(RELEASE_0_5);
 afterAll(() => released?.remove());

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { bundleOf } from "../../scripts/build/cached-bundle.ts";
-import { freeDevPort, isAlive } from "../harness/dev-cluster.ts";
+import { freeDevPort, isAlive } from "../support/harness/dev-cluster.ts";
 
 setDefaultTimeout(180_000);
 

@@ -6,12 +6,12 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { installGyre } from "../harness/installed-gyre.ts";
-import { freePorts } from "../harness/ports.ts";
-import { ask, askWhenReady, type Reply, until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { installGyre } from "../support/harness/installed-gyre.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { ask, askWhenReady, type Reply, until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(240_000);
 

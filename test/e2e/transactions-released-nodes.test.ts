@@ -6,9 +6,9 @@ import type { AddressInfo } from "node:net";
 import { resolve } from "node:path";
 import { buildSync } from "esbuild";
 import { createClient } from "../../src/client/client.ts";
-import { takeReleased } from "../harness/released-program.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 import { CHROMIUM, openPage } from "../support/chromium.ts";
+import { takeReleased } from "../support/harness/released-program.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 /** Also runs in the browser, from its text. */
 function failuresAt(create: typeof createClient, endpoints: string): Promise<unknown[]> {

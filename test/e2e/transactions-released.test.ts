@@ -2,12 +2,12 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_0_5, takeReleased } from "../harness/released-program.ts";
-import { ask, jsonOf, until } from "../harness/requests.ts";
-import { admitNewcomer, untilSettled } from "../harness/ring-orders.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
-import { runGyre } from "../released/operator.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { RELEASE_0_5, takeReleased } from "../support/harness/released-program.ts";
+import { ask, jsonOf, until } from "../support/harness/requests.ts";
+import { admitNewcomer, untilSettled } from "../support/harness/ring-orders.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
+import { runGyre } from "../support/released/operator.ts";
 
 setDefaultTimeout(120_000);
 

@@ -4,12 +4,12 @@ import { randomBytes } from "node:crypto";
 import { chmodSync, chownSync, cpSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { lackOf } from "../evidence/needs.ts";
-import { gyreCommand } from "../harness/dev-cluster.ts";
-import { freePorts } from "../harness/ports.ts";
-import { ask } from "../harness/requests.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
-import { ServeNode } from "../harness/serve-node.ts";
+import { lackOf } from "../campaigns/evidence/needs.ts";
+import { gyreCommand } from "../support/harness/dev-cluster.ts";
+import { freePorts } from "../support/harness/ports.ts";
+import { ask } from "../support/harness/requests.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
 
 setDefaultTimeout(120_000);
 

@@ -1,9 +1,9 @@
 /** A short upgrade from each release, under load. `npm run campaign -- upgrade` runs more steps. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { upgrade } from "../campaigns/upgrade/main.ts";
-import { RELEASE_0_6, RELEASES, takeReleased } from "../harness/released-program.ts";
-import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
-import { COMMITS } from "../harness/versions.ts";
+import { RELEASE_0_6, RELEASES, takeReleased } from "../support/harness/released-program.ts";
+import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
+import { COMMITS } from "../support/harness/versions.ts";
 
 setDefaultTimeout(600_000);
 
@@ -36,7 +36,7 @@ for (const [version, commit] of Object.entries(COMMITS)) {
     expect(figures.transfers > 0).toBe(isRecent);
   };
 
-  // Only the oldest cluster grows afterwards, to save time. test/released rebalances the data of the newer releases.
+  // Only the oldest cluster grows afterwards, to save time. test/fixtures/released rebalances the data of the newer releases.
   withHistory(
     `a cluster of ${version} is upgraded node by node under load and loses no write`,
     () => expectUpgrade({ grows: version === "0.1.0" }),

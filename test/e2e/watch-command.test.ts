@@ -5,10 +5,10 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
-import { gyreCommand, RUNTIMES } from "../harness/dev-cluster.ts";
-import { RELEASE_0_2, takeReleased } from "../harness/released-program.ts";
-import { ask, until } from "../harness/requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { gyreCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
+import { RELEASE_0_2, takeReleased } from "../support/harness/released-program.ts";
+import { ask, until } from "../support/harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(180_000);
 

@@ -1,9 +1,9 @@
 /** The short form of `npm run campaign -- chaos-watch`: the same workloads and checks on three nodes, without root. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { sleep } from "../chaos/atomic/scene.ts";
-import { runTrial } from "../chaos/watch/trial.ts";
-import { until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
+import { sleep } from "../campaigns/chaos/atomic/scene.ts";
+import { runTrial } from "../campaigns/chaos/watch/trial.ts";
+import { until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -12,10 +12,10 @@ import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { createEventParser, type EventFields } from "../../src/client/watch/event-parser.ts";
 import { ALLOW_ANONYMOUS } from "../campaigns/upgrade/tokens.ts";
-import { gyreCommand, RUNTIMES } from "../harness/dev-cluster.ts";
-import { ask, jsonOf, until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
-import { createAdminToken } from "../released/operator.ts";
+import { gyreCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
+import { ask, jsonOf, until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import { createAdminToken } from "../support/released/operator.ts";
 
 setDefaultTimeout(180_000);
 

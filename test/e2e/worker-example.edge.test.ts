@@ -9,10 +9,10 @@ import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { buildSync } from "esbuild";
 import { createTestStore } from "../../runtimes/testing.ts";
-import { installGyre } from "../harness/installed-gyre.ts";
-import { ask, askWhenReady, until } from "../harness/requests.ts";
-import { ServeCluster } from "../harness/serve-cluster.ts";
-import { CF_HEADER, startWorker, type Worker } from "../harness/workerd.ts";
+import { installGyre } from "../support/harness/installed-gyre.ts";
+import { ask, askWhenReady, until } from "../support/harness/requests.ts";
+import { ServeCluster } from "../support/harness/serve-cluster.ts";
+import { CF_HEADER, startWorker, type Worker } from "../support/harness/workerd.ts";
 import { testCertificate } from "../support/https.ts";
 
 setDefaultTimeout(180_000);

@@ -1,6 +1,6 @@
 /**
  * A fast, insecure Crypto port. Digests have the real sizes, are deterministic and depend on the key. Nothing in a
- * simulation forges messages, and SHA-256 would take a fifth of a seed's time. test/runtime/ and the golden
+ * simulation forges messages, and SHA-256 would take a fifth of a seed's time. test/unit/runtimes/ and the golden
  * conversations test the real one.
  */
 import { equalBytes, utf8Encode } from "../../src/core/base/bytes.ts";

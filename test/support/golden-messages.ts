@@ -1,5 +1,5 @@
 /**
- * The golden files of the peer messages, `test/golden/messages/NAME.txt`. The fields are MessagePack, in hex:
+ * The golden files of the peer messages, `test/fixtures/golden/messages/NAME.txt`. The fields are MessagePack, in hex:
  *
  *     kind NUMBER NAME ON-DISK-FULL
  *
@@ -12,7 +12,7 @@ import { fileURLToPath } from "node:url";
 import type { MessageKind } from "../../src/cluster/peers/wire/peer-channel.ts";
 import type { DataMessage } from "../../src/replication/messages/declaration.ts";
 
-const FOLDER = fileURLToPath(new URL("../golden/messages/", import.meta.url));
+const FOLDER = fileURLToPath(new URL("../fixtures/golden/messages/", import.meta.url));
 const SOURCES = fileURLToPath(new URL("../../src/", import.meta.url));
 /** The origin of an exchange that was not recorded from a release. */
 export const LATER = "later";

@@ -26,7 +26,7 @@ export function deadCode(): Plant[] {
   ];
 }
 
-/** Violations of the rules in test/tidy.test.ts. */
+/** Violations of the rules in test/unit/project/tidy.test.ts. */
 export function tidiness(): Plant[] {
   return [...untidyCode(), ...untidyText()];
 }

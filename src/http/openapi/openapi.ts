@@ -1,6 +1,6 @@
 /**
  * The OpenAPI 3.1 document. Bodies come from zod schemas. Paths and parameters are listed by hand, because the hot path
- * parses requests without schemas; test/http/openapi/openapi.test.ts compares them with the routes.
+ * parses requests without schemas; test/unit/http/openapi/openapi.test.ts compares them with the routes.
  */
 import { PROBLEM_CODES } from "../message/problem.ts";
 import {

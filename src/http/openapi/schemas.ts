@@ -1,6 +1,6 @@
 /**
  * The schemas of /openapi.json. Those defined here only describe: no request or response passes through them.
- * test/http/openapi/schemas.test.ts checks them against the server's types and responses.
+ * test/unit/http/openapi/schemas.test.ts checks them against the server's types and responses.
  */
 import { z } from "zod";
 import { STALL_CAUSES } from "../../cluster/rebalance/stall-causes.ts";

@@ -1,7 +1,7 @@
 /**
  * Tombstone garbage collection. The reaper removes a record of tombstones and expired values once it has proved that
  * nothing can resurrect the values they replaced. The same proof lets it compact contexts. The rules are in
- * docs/internals/data-model.md ("Reaping"); test/replication/reaping/reaping.test.ts shows why each is needed.
+ * docs/internals/data-model.md ("Reaping"); test/unit/replication/reaping/reaping.test.ts shows why each is needed.
  *
  * due-rows.ts finds the rows. The reaper runs rounds, each of which asks every storage member about a batch of them.
  * Only a shard's first owner does so, to avoid duplicate work. Rounds overlap, and share nothing of their proofs.

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Operation } from "../../chaos/history.ts";
+import type { Operation } from "../chaos/history.ts";
 import { checkFailures, ROUTED } from "./failures.ts";
 
 const OUTAGE = { machine: 1, fromMs: 100, untilMs: 200 };

@@ -9,8 +9,8 @@
  * It must then fail with no response, or with a 503 that the API documents. The impaired machine may also
  * respond with the 408 by which a stopping node closes an idle connection (docs/operations/running.md).
  */
-import type { Violation } from "../../chaos/checkers/violation.ts";
-import type { Operation } from "../../chaos/history.ts";
+import type { Violation } from "../chaos/checkers/violation.ts";
+import type { Operation } from "../chaos/history.ts";
 
 /** The `node` of an operation of the routing client. */
 export const ROUTED = -1;

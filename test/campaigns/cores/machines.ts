@@ -1,12 +1,17 @@
 /** Three machines under load, and what an operator does to them. A step throws an Error if the cluster does not follow. */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { gyreCommand, type Runtime } from "../../harness/dev-cluster.ts";
-import type { ReleasedProgram } from "../../harness/released-program.ts";
-import { ask, jsonOf, until } from "../../harness/requests.ts";
-import { changeOf, orderRing, setCopyRate, untilSettled } from "../../harness/ring-orders.ts";
-import { ServeCluster } from "../../harness/serve-cluster.ts";
-import type { ServeNode } from "../../harness/serve-node.ts";
+import { gyreCommand, type Runtime } from "../../support/harness/dev-cluster.ts";
+import type { ReleasedProgram } from "../../support/harness/released-program.ts";
+import { ask, jsonOf, until } from "../../support/harness/requests.ts";
+import {
+  changeOf,
+  orderRing,
+  setCopyRate,
+  untilSettled,
+} from "../../support/harness/ring-orders.ts";
+import { ServeCluster } from "../../support/harness/serve-cluster.ts";
+import type { ServeNode } from "../../support/harness/serve-node.ts";
 import { CoresLoad } from "./load.ts";
 import { isRunning, membersOf } from "./processes.ts";
 

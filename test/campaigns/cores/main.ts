@@ -12,16 +12,20 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { checkRows } from "../../chaos/checkers/convergence.ts";
-import { checkVerify } from "../../chaos/checkers/verify.ts";
-import type { Violation } from "../../chaos/checkers/violation.ts";
-import { RUNTIMES, type Runtime } from "../../harness/dev-cluster.ts";
-import { hintsAt } from "../../harness/hints-kept.ts";
-import { untilOwnersAgree } from "../../harness/owners-agree.ts";
-import { RELEASE_0_5, type ReleasedProgram, takeReleased } from "../../harness/released-program.ts";
-import { until } from "../../harness/requests.ts";
-import { idOf, ownersAt } from "../../harness/ring-orders.ts";
 import { readCommandLine } from "../../support/command-line.ts";
+import { RUNTIMES, type Runtime } from "../../support/harness/dev-cluster.ts";
+import { hintsAt } from "../../support/harness/hints-kept.ts";
+import { untilOwnersAgree } from "../../support/harness/owners-agree.ts";
+import {
+  RELEASE_0_5,
+  type ReleasedProgram,
+  takeReleased,
+} from "../../support/harness/released-program.ts";
+import { until } from "../../support/harness/requests.ts";
+import { idOf, ownersAt } from "../../support/harness/ring-orders.ts";
+import { checkRows } from "../chaos/checkers/convergence.ts";
+import { checkVerify } from "../chaos/checkers/verify.ts";
+import type { Violation } from "../chaos/checkers/violation.ts";
 import { CORES, MACHINES, Machines } from "./machines.ts";
 import { STRIKES } from "./strikes.ts";
 

@@ -9,10 +9,10 @@ import {
   GyreConnectionError,
   GyreError,
 } from "../../../src/client/client.ts";
-import { sleep } from "../../chaos/atomic/scene.ts";
-import { type History, NONE, type Operation } from "../../chaos/history.ts";
-import type { KeyState } from "../../chaos/key-client.ts";
-import { readValue, textOf } from "../../chaos/values.ts";
+import { sleep } from "../chaos/atomic/scene.ts";
+import { type History, NONE, type Operation } from "../chaos/history.ts";
+import type { KeyState } from "../chaos/key-client.ts";
+import { readValue, textOf } from "../chaos/values.ts";
 import { ROUTED } from "./failures.ts";
 
 const SINGLE_WORKERS = 4;

@@ -2,8 +2,8 @@
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { sleep } from "../../chaos/atomic/scene.ts";
-import { until } from "../../harness/requests.ts";
+import { until } from "../../support/harness/requests.ts";
+import { sleep } from "../chaos/atomic/scene.ts";
 import { CORES, type Machines } from "./machines.ts";
 import { isRunning, membersOf } from "./processes.ts";
 

@@ -1,6 +1,6 @@
 /** The life of a release, in the order of docs/operations/kubernetes.md. */
 import assert from "node:assert/strict";
-import { until } from "../../harness/requests.ts";
+import { until } from "../../support/harness/requests.ts";
 import { HOST_NAME } from "./host.ts";
 import type { Version } from "./images.ts";
 import { type Operator, PODS } from "./operator.ts";

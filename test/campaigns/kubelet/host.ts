@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { shellLine } from "../../../src/program/remote/command-line.ts";
-import { until } from "../../harness/requests.ts";
+import { until } from "../../support/harness/requests.ts";
 import { type KubernetesApi, kubectl, SERVICE_RANGE } from "../kubernetes-api.ts";
 import { ADDRESSES } from "../setup/machines.ts";
 import type { Guest } from "../systemd/guest.ts";

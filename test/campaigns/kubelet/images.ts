@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import process from "node:process";
-import { takeReleased } from "../../harness/released-program.ts";
+import { takeReleased } from "../../support/harness/released-program.ts";
 import { TREE } from "../systemd/guest.ts";
 
 export const IMAGE = "gyre.example/gyre";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
-import { until } from "../../harness/requests.ts";
+import { until } from "../../support/harness/requests.ts";
 import { helmUpgrade, type KubernetesApi, kubectl } from "../kubernetes-api.ts";
 import { IMAGE, type Version } from "./images.ts";
 

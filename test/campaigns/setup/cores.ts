@@ -73,7 +73,7 @@ export function adoptTemplate(shell: Shell): void {
       printf '%s\\n' PRIVATE_ADDRESS=${address} GYRE_REGION=eu GYRE_BOOTSTRAP_EXPECT=6 GYRE_PEER_TLS=auto GYRE_FOUNDERS=${founders} > /etc/gyre/gyre.env
       getent passwd gyre || useradd --system --user-group gyre
       install -m 0644 ${ROOT}/deploy/gyre.service ${UNITS}/gyre@.service
-      install -D -m 0644 ${ROOT}/test/released/one-a-core.conf ${UNITS}/gyre@.service.d/one-a-core.conf
+      install -D -m 0644 ${ROOT}/test/fixtures/released/one-a-core.conf ${UNITS}/gyre@.service.d/one-a-core.conf
       install -m 0644 ${ROOT}/deploy/gyre-user.conf ${UNITS}/gyre@.service.d/10-user.conf
       systemctl daemon-reload; systemctl start gyre@01; systemctl start gyre@02`,
     );

@@ -11,7 +11,11 @@ import { copyFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
-import { commandsUntilPut, type PageBlock, pageBlocks } from "../../harness/production-page.ts";
+import {
+  commandsUntilPut,
+  type PageBlock,
+  pageBlocks,
+} from "../../support/harness/production-page.ts";
 import { adoptTemplate, changeCores, type Shell } from "./cores.ts";
 import { ADDRESSES, Machines } from "./machines.ts";
 import { replaceOnly } from "./replacement.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { pageBlocks, systemdBlock } from "../../harness/production-page.ts";
+import { pageBlocks, systemdBlock } from "../../support/harness/production-page.ts";
 import { ADDRESSES, type Machines } from "../setup/machines.ts";
 import { awaitsDisk, type Guest } from "./guest.ts";
 

@@ -1,6 +1,6 @@
 /** Upgrades installations of 0.4.0, which have a dynamic user. Each is a cluster of one, so no peer can hide a loss. */
 import assert from "node:assert/strict";
-import { systemdBlock } from "../../harness/production-page.ts";
+import { systemdBlock } from "../../support/harness/production-page.ts";
 import { awaitsDisk, type Guest } from "./guest.ts";
 
 const NEW = "/opt/payload/release/gyre-*-node-linux-*";

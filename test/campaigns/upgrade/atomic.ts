@@ -1,13 +1,13 @@
 /** Atomic keys, locks, limits and counters during an upgrade. The workloads and checks are those of `npm run campaign -- chaos-atomic`. */
 
-import { Availability } from "../../chaos/atomic/availability.ts";
-import { type Library, TODAYS_LIBRARY } from "../../chaos/atomic/library.ts";
-import { Locks } from "../../chaos/atomic/locks.ts";
-import { Counters, ManagedNumbers } from "../../chaos/atomic/numbers.ts";
-import { OwnKeyNumbers } from "../../chaos/atomic/own-keys.ts";
-import { Registers } from "../../chaos/atomic/registers.ts";
-import { Scene, type Workload } from "../../chaos/atomic/scene.ts";
-import type { Violation } from "../../chaos/checkers/violation.ts";
+import { Availability } from "../chaos/atomic/availability.ts";
+import { type Library, TODAYS_LIBRARY } from "../chaos/atomic/library.ts";
+import { Locks } from "../chaos/atomic/locks.ts";
+import { Counters, ManagedNumbers } from "../chaos/atomic/numbers.ts";
+import { OwnKeyNumbers } from "../chaos/atomic/own-keys.ts";
+import { Registers } from "../chaos/atomic/registers.ts";
+import { Scene, type Workload } from "../chaos/atomic/scene.ts";
+import type { Violation } from "../chaos/checkers/violation.ts";
 
 /** The plain load runs beside this one, and each step of the upgrade waits for it. */
 const SLOWDOWN = 8;

@@ -1,5 +1,5 @@
 /** What a program supports. The help texts tell it, so that the upgrade can also start from a commit that is no release. */
-import { runGyre } from "../../released/operator.ts";
+import { runGyre } from "../../support/released/operator.ts";
 
 export interface Features {
   readonly hasTokens: boolean;

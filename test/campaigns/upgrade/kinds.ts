@@ -1,7 +1,7 @@
 /** Atomic and counters namespaces during and after an upgrade. Each check returns its faults. */
 import { spawnSync } from "node:child_process";
-import { ask, jsonOf, until } from "../../harness/requests.ts";
-import type { ServeCluster } from "../../harness/serve-cluster.ts";
+import { ask, jsonOf, until } from "../../support/harness/requests.ts";
+import type { ServeCluster } from "../../support/harness/serve-cluster.ts";
 
 const KINDS = {
   locks: { kind: "atomic" },

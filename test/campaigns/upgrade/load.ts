@@ -1,6 +1,6 @@
 /** Clients that put, get, delete, batch and list while nodes restart, and record each failure that no restart explains. */
 import { createHash } from "node:crypto";
-import { type Asked, ask, jsonOf, parallel, until } from "../../harness/requests.ts";
+import { type Asked, ask, jsonOf, parallel, until } from "../../support/harness/requests.ts";
 
 const CLIENTS = 16;
 const VALUE_BYTES_MAX = 2_000;

@@ -10,13 +10,16 @@
  *     npm run campaign -- upgrade [--runtime node|bun|deno] [--from VERSION]
  */
 import process from "node:process";
-import { releasedLibrary } from "../../chaos/atomic/library.ts";
-import { checkRows } from "../../chaos/checkers/convergence.ts";
-import { gyreCommand, RUNTIMES, type Runtime } from "../../harness/dev-cluster.ts";
-import { hintsAt } from "../../harness/hints-kept.ts";
-import { untilOwnersAgree } from "../../harness/owners-agree.ts";
-import { RELEASES, type ReleasedProgram, takeReleased } from "../../harness/released-program.ts";
-import { until } from "../../harness/requests.ts";
+import { readCommandLine } from "../../support/command-line.ts";
+import { gyreCommand, RUNTIMES, type Runtime } from "../../support/harness/dev-cluster.ts";
+import { hintsAt } from "../../support/harness/hints-kept.ts";
+import { untilOwnersAgree } from "../../support/harness/owners-agree.ts";
+import {
+  RELEASES,
+  type ReleasedProgram,
+  takeReleased,
+} from "../../support/harness/released-program.ts";
+import { until } from "../../support/harness/requests.ts";
 import {
   changeOf,
   idOf,
@@ -24,10 +27,11 @@ import {
   ownersAt,
   setCopyRate,
   untilSettled,
-} from "../../harness/ring-orders.ts";
-import { ServeCluster } from "../../harness/serve-cluster.ts";
-import { COMMITS } from "../../harness/versions.ts";
-import { readCommandLine } from "../../support/command-line.ts";
+} from "../../support/harness/ring-orders.ts";
+import { ServeCluster } from "../../support/harness/serve-cluster.ts";
+import { COMMITS } from "../../support/harness/versions.ts";
+import { releasedLibrary } from "../chaos/atomic/library.ts";
+import { checkRows } from "../chaos/checkers/convergence.ts";
 import { UpgradeAtomic } from "./atomic.ts";
 import { type Features, featuresOf } from "./features.ts";
 import { checkKinds, checkKindsRefused, checkOldProgramRefuses } from "./kinds.ts";

@@ -1,7 +1,13 @@
 /** Namespaces that a release creates with a partition key and with limits. They must behave alike at old and new nodes. */
 import { isDeepStrictEqual } from "node:util";
-import { askWhenReady, jsonOf, type Problem, type Reply, until } from "../../harness/requests.ts";
-import type { ServeCluster } from "../../harness/serve-cluster.ts";
+import {
+  askWhenReady,
+  jsonOf,
+  type Problem,
+  type Reply,
+  until,
+} from "../../support/harness/requests.ts";
+import type { ServeCluster } from "../../support/harness/serve-cluster.ts";
 
 const USERS = 4;
 const SETTINGS = {

@@ -1,8 +1,8 @@
 /** Creates and revokes access tokens during an upgrade, and checks that old and new nodes honour them alike. */
 
-import { type Asked, ask, jsonOf, until } from "../../harness/requests.ts";
-import type { ServeCluster } from "../../harness/serve-cluster.ts";
-import { createAdminToken } from "../../released/operator.ts";
+import { type Asked, ask, jsonOf, until } from "../../support/harness/requests.ts";
+import type { ServeCluster } from "../../support/harness/serve-cluster.ts";
+import { createAdminToken } from "../../support/released/operator.ts";
 
 /** The helpers that watch a cluster send no token. Nodes with this flag still check every token that is sent. */
 export const ALLOW_ANONYMOUS = "--insecure-allow-anonymous";

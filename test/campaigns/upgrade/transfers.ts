@@ -3,8 +3,8 @@
  * whose response was lost, so every transfer must commit, and exactly once.
  */
 import { isDeepStrictEqual } from "node:util";
-import { type Library, TODAYS_LIBRARY } from "../../chaos/atomic/library.ts";
-import { ask, until } from "../../harness/requests.ts";
+import { ask, until } from "../../support/harness/requests.ts";
+import { type Library, TODAYS_LIBRARY } from "../chaos/atomic/library.ts";
 
 const NAMESPACE = "bank";
 /** Few enough that transfers meet each other's intents. */

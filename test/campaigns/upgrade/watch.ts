@@ -1,7 +1,7 @@
 /** Readers that start before any node can watch, and stay through an upgrade. The checks are those of `npm run campaign -- chaos-watch`. */
-import { Scene } from "../../chaos/atomic/scene.ts";
-import { Watched } from "../../chaos/watch/watched.ts";
-import { NAMESPACES } from "../../chaos/watch/writers.ts";
+import { Scene } from "../chaos/atomic/scene.ts";
+import { Watched } from "../chaos/watch/watched.ts";
+import { NAMESPACES } from "../chaos/watch/writers.ts";
 
 export class UpgradeWatch {
   readonly #scene: Scene;

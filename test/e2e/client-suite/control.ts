@@ -3,8 +3,8 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import { freePorts } from "../../harness/ports.ts";
-import { ask, until } from "../../harness/requests.ts";
+import { freePorts } from "../../support/harness/ports.ts";
+import { ask, until } from "../../support/harness/requests.ts";
 import {
   type Control,
   type Cut,

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { Agent, createServer, type IncomingMessage, request, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { ask, jsonOf } from "../../harness/requests.ts";
+import { ask, jsonOf } from "../../support/harness/requests.ts";
 import {
   type Cut,
   type Exchange,

@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { commandOf, type Runtime } from "../../harness/dev-cluster.ts";
-import { freePorts } from "../../harness/ports.ts";
 import { CHROMIUM, openPage } from "../../support/chromium.ts";
+import { commandOf, type Runtime } from "../../support/harness/dev-cluster.ts";
+import { freePorts } from "../../support/harness/ports.ts";
 import type { Job, Outcome, Traits } from "./protocol.ts";
 
 /** Before 2024-11-11, from when Workers accept the `cache` option of fetch. */

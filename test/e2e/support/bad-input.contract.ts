@@ -1,7 +1,12 @@
 /** Bad requests to a real node's client listener: each gets a clear error, and the node keeps serving. */
 import { beforeAll, describe, expect, test } from "bun:test";
-import { type Asked, ask as askAnonymously, jsonOf, type Problem } from "../../harness/requests.ts";
-import { E2E_RUNTIME, type ServeCluster } from "../../harness/serve-cluster.ts";
+import {
+  type Asked,
+  ask as askAnonymously,
+  jsonOf,
+  type Problem,
+} from "../../support/harness/requests.ts";
+import { E2E_RUNTIME, type ServeCluster } from "../../support/harness/serve-cluster.ts";
 import { rawHead as anonymousHead, type RawResponse, sendRaw } from "./raw-http.ts";
 
 const KV = "/v1/kv/default";

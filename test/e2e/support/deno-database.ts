@@ -1,8 +1,8 @@
 /** Has Deno's own KV write a database. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { gyreCommand } from "../../harness/dev-cluster.ts";
-import type { Stored } from "../../harness/imported-values.ts";
+import { gyreCommand } from "../../support/harness/dev-cluster.ts";
+import type { Stored } from "../../support/harness/imported-values.ts";
 
 /** The arguments of `kv.set`, then the key and value that Gyre must store. */
 export const DENO_CASES: readonly (readonly [string, string, Stored["value"]])[] = [

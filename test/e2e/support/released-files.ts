@@ -8,8 +8,8 @@ import { join, resolve } from "node:path";
 import process from "node:process";
 import { buildSync } from "esbuild";
 import { VERSION } from "../../../src/config/node-config.ts";
-import { ask } from "../../harness/requests.ts";
-import { ServeCluster } from "../../harness/serve-cluster.ts";
+import { ask } from "../../support/harness/requests.ts";
+import { ServeCluster } from "../../support/harness/serve-cluster.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
 const NAME = `gyre-${VERSION}`;

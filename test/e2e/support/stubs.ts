@@ -7,7 +7,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parse } from "yaml";
 import { VERSION } from "../../../src/config/node-config.ts";
-import { gyreCommand } from "../../harness/dev-cluster.ts";
+import { gyreCommand } from "../../support/harness/dev-cluster.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
 const PINNED = join(ROOT, "node_modules/.bin");
@@ -33,7 +33,7 @@ const NOT_RUN: Readonly<Record<string, { readonly why: string; readonly check: C
   sha256sum: { why: "needs a release: package.test.ts checks its sums", check: () => [] },
   tar: { why: "needs a release: package.test.ts opens its archives", check: () => [] },
   systemctl: {
-    why: "needs systemd as the first process. test/deploy has systemd-analyze read the unit, where there is one",
+    why: "needs systemd as the first process. test/unit/deploy has systemd-analyze read the unit, where there is one",
     check: (words) => {
       if (words[0] === "daemon-reload") return [];
       // These units come with the distribution.

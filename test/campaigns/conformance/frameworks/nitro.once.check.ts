@@ -1,0 +1,58 @@
+/** The guide's Nitro application, built once and served twice. */
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { join } from "node:path";
+import { createClient } from "../../../../src/client/client.ts";
+import { namespaceOf, until } from "../adapters/setup.ts";
+import { check, cluster, finish } from "../harness.ts";
+import {
+  CONFORMANCE,
+  createApplication,
+  filesIn,
+  run,
+  sectionOf,
+  start,
+  textAt,
+} from "./application.ts";
+
+const options = (await namespaceOf("plain"))(0);
+const client = createClient(options);
+const guide = sectionOf("adapters.md", "Nitro")
+  .replace(/endpoints: ".+?"/, `...${JSON.stringify(options)}`)
+  .replace('prefix: "users:"', `$&, namespace: "${options.namespace}"`);
+const folder = createApplication({
+  ...filesIn(guide),
+  "routes/user.ts": `import { useStorage } from "nitro/runtime";
+    export default () => useStorage("users").setItem("7", { name: "Ann" }).then(() => "stored");`,
+});
+// Nitro imports a driver from its own folder, so it must lie beside `gyre`, as after an installation.
+const nitro = join(folder, "node_modules/nitro");
+cpSync(join(CONFORMANCE, "node_modules/nitro"), nitro, { recursive: true });
+const urls: string[] = [];
+
+await check("the guide's application builds and starts", async () => {
+  await run(folder, [join(nitro, "dist/cli/index.mjs"), "build"]);
+  const env = { GYRE_URL: cluster().url };
+  while (urls.length < 2) urls.push(await start(folder, [".output/server/index.mjs"], env));
+});
+
+await check(
+  "a cached handler reads a mount, and another server gets its cached result",
+  async () => {
+    await client.put("data:banner", "first");
+    assert.equal(await textAt(`${urls[0]}/banner`), "first");
+    await until(async () => (await client.listPage({ prefix: "cache:" })).keys.length > 0);
+    await client.put("data:banner", "second");
+    assert.equal(await textAt(`${urls[1]}/banner`), "first");
+  },
+);
+
+await check(
+  "a plugin mounts the driver with the address and token of the environment",
+  async () => {
+    assert.equal(await textAt(`${urls[0]}/user`), "stored");
+    assert.deepEqual(await client.getJson("users:7"), { name: "Ann" });
+  },
+);
+
+finish();

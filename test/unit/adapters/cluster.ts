@@ -1,0 +1,28 @@
+import { afterAll, beforeAll, spyOn, test } from "bun:test";
+import { createHash } from "node:crypto";
+import { ClientCluster } from "../../support/client-cluster.ts";
+import { withoutClientWarnings } from "../../support/warnings.ts";
+
+/** Starts three nodes for the calling file. Returns a `test` whose body runs while their virtual time passes. */
+export function withCluster() {
+  let cluster: ClientCluster;
+  let digest: { mockRestore(): void };
+  beforeAll(async () => {
+    // The real one runs on another thread, and virtual time would not wait for it.
+    digest = spyOn(crypto.subtle, "digest").mockImplementation(
+      async (name: unknown, data: unknown) =>
+        Uint8Array.from(
+          createHash(String(name).replace("-", ""))
+            .update(data as Uint8Array)
+            .digest(),
+        ).buffer,
+    );
+    cluster = await ClientCluster.start();
+  });
+  afterAll(async () => {
+    digest.mockRestore();
+    await cluster.stop();
+  });
+  return (name: string, body: (cluster: ClientCluster) => Promise<void>) =>
+    test(name, () => withoutClientWarnings(() => cluster.run(() => body(cluster))));
+}

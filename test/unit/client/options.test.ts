@@ -1,0 +1,165 @@
+/** Options that a call does not know, and the two bounds of a list. */
+import { beforeEach, describe, expect, test } from "bun:test";
+import { createClient, type ListOptions } from "../../../src/client/client.ts";
+import { type ClientScene, createClientScene, reasonOf } from "../../support/client-world.ts";
+import { firstWarningsOf } from "../../support/warnings.ts";
+
+let scene: ClientScene;
+
+beforeEach(async () => {
+  scene = await createClientScene();
+});
+
+async function names(options: ListOptions): Promise<string[]> {
+  const all: string[] = [];
+  for await (const { name } of scene.client.list(options)) all.push(name);
+  return all;
+}
+
+describe("an unknown option", () => {
+  test("is named once by each call, and not by the calls that it makes", async () => {
+    const { client } = scene;
+    const options: object = { colour: "red" };
+    const raw = {
+      method: "GET",
+      target: "/v1/kv/default/k",
+      repeatable: true,
+      accept: [200, 404],
+    } as const;
+    const calls = {
+      createClient: () => createClient({ endpoints: "http://node", ...options }),
+      ensureNamespace: () => client.ensureNamespace("default", options),
+      put: () => client.put("k", "1", options),
+      putJson: () => client.putJson("k", 1, options),
+      get: () => client.session().get("k", options),
+      getText: () => client.getText("k", options),
+      getJson: () => client.getJson("k", options),
+      getStream: () => client.getStream("none", options),
+      update: () => client.update("k", () => "2", options),
+      list: () => names({ ...options, values: true }),
+      listPage: () => client.listPage(options),
+      count: () => client.count(options),
+      batch: () => client.batch([{ op: "get", key: "k" }], options),
+      updateJson: () => client.updateJson("k", () => null, { ...options, ttl: 5, metadata: 1 }),
+      delete: () => client.delete("k", options),
+      send: () => client.send({ ...raw, ...options }),
+      // The namespace is plain.
+      add: () => reasonOf(client.add("k", 1, options)),
+      touch: () => reasonOf(client.touch("k", { ...options, ttl: 5 })),
+      take: () => reasonOf(client.take("k", options)),
+    };
+    for (const [method, call] of Object.entries(calls)) {
+      const lines = await firstWarningsOf(async () => [await call(), await call()]);
+      expect(lines).toEqual([
+        expect.stringContaining(`gyre: ${method} ignores the option colour.`),
+      ]);
+    }
+  });
+
+  test.each([
+    ["put", "ttlSeconds", "ttl (in seconds)"],
+    ["put", "expiresIn", "ttl (in seconds)"],
+    ["put", "TTL", "ttl (in seconds)"],
+    ["put", "expiresAt", "expires (in seconds)"],
+    ["put", "content_type", "contentType"],
+    ["put", "metdata", "metadata"],
+    ["put", "etag", "ifMatch"],
+    ["get", "timeout", "timeoutMs"],
+    ["get", "consistnecy", "consistency"],
+    ["get", "cacheTtl", "stale (in seconds)"],
+    ["list", "take", "maxKeys"],
+    ["list", "batchSize", "pageSize"],
+    ["listPage", "maxKeys", "pageSize"],
+  ] as const)("of %s, %s, brings the suggestion %s", async (method, name, meant) => {
+    const options: object = { [name]: 1 };
+    const { client } = scene;
+    const calls = {
+      put: () => client.put("k", "v", options),
+      get: () => client.get("k", options),
+      list: () => names(options),
+      listPage: () => client.listPage(options),
+    };
+    expect(await firstWarningsOf(calls[method])).toEqual([
+      `gyre: ${method} ignores the option ${name}. Did you mean ${meant}?`,
+    ]);
+  });
+
+  test("may be inherited or a getter, which is not called", async () => {
+    class Options {
+      readonly unset = undefined;
+      get broken(): never {
+        throw new Error("called");
+      }
+      method(): void {
+        // Not an option.
+      }
+    }
+    const options = Object.create(Object.assign(new Options(), { inherited: 1 }));
+    const lines = await firstWarningsOf(() => scene.client.get("k", options));
+    expect(lines.map((line) => /option (\w+)/.exec(line)?.[1])).toEqual(["inherited", "broken"]);
+  });
+
+  test("is refused by the node in an operation of a batch, or in a new namespace", async () => {
+    const options: object = { colour: "red" };
+    for (const op of ["get", "delete"] as const) {
+      const outcome = await scene.client
+        .batch([{ op, key: "k", ...options }])
+        .then(JSON.stringify, String);
+      expect(outcome).toContain("colour");
+    }
+    expect(String(await reasonOf(scene.client.ensureNamespace("new", options)))).toContain(
+      "colour",
+    );
+  });
+
+  test("is not the index of forEach, the urgency of a lock, or a setting that only the node knows", async () => {
+    const settings: object = {
+      bytesMax: 1,
+      requestsPerSecondPerNode: 1,
+      protected: true,
+      auditWrites: true,
+    };
+    const lines = await firstWarningsOf(async () => {
+      await scene.client.delete("k", 1 as never);
+      await scene.client.get("k", { urgent: true } as object);
+      await scene.client.ensureNamespace("default", settings);
+    });
+    expect(lines).toEqual([]);
+  });
+});
+
+describe("a list", () => {
+  const KEYS = ["a", "b", "c", "d", "e"];
+  const pageSizes = () => scene.sent.splice(0).map(({ target }) => /limit=(\d+)/.exec(target)?.[1]);
+
+  beforeEach(async () => {
+    await scene.client.batch(KEYS.map((key) => ({ op: "put", key, text: "" })));
+    scene.sent.length = 0;
+  });
+
+  test("ends after maxKeys, and asks for no further page", async () => {
+    expect(await names({ maxKeys: 3, reverse: true, values: true })).toEqual(["e", "d", "c"]);
+    expect(pageSizes()).toEqual(["3"]);
+    expect(await names({ maxKeys: 3, pageSize: 2 })).toEqual(["a", "b", "c"]);
+    expect(pageSizes()).toEqual(["2", "2"]);
+    expect([await names({ maxKeys: 0 }), pageSizes()]).toEqual([[], []]);
+    expect(await names({ maxKeys: Number.POSITIVE_INFINITY, pageSize: 5000 })).toEqual(KEYS);
+    expect((await scene.client.listPage({ pageSize: 2 })).keys).toHaveLength(2);
+  });
+
+  test("refuses a bound that is no count", async () => {
+    for (const options of [{ maxKeys: -1 }, { maxKeys: 1.5 }, { maxKeys: "3" }, { pageSize: 0 }])
+      expect(await reasonOf(names(options as ListOptions))).toBeInstanceOf(TypeError);
+  });
+
+  test("goes on past limit, and warns only then", async () => {
+    const within = async () => [
+      await names({ limit: 5 }),
+      await names({ limit: 2, maxKeys: 4 }),
+      await names({ pageSize: 2 }),
+    ];
+    expect(await firstWarningsOf(within)).toEqual([]);
+    const past = async () => expect(await names({ limit: 4 })).toEqual(KEYS);
+    expect(await firstWarningsOf(past)).toEqual([expect.stringContaining("maxKeys")]);
+  });
+});

@@ -1,0 +1,186 @@
+/** Namespaces with a kind or a partition key need nodes that can read their layout. */
+import { describe, expect, test } from "bun:test";
+import { decode } from "@msgpack/msgpack";
+import { decodeLayout, encodeLayout } from "../../../../src/cluster/layout/layout-codec.ts";
+import type { PartitionKeyRule } from "../../../../src/core/base/partition-key.ts";
+import { legalSuccessor } from "../../../../src/core/layout/layout-successor.ts";
+import type { NamespaceKind } from "../../../../src/core/layout/namespace-kind.ts";
+import { UNCHANGED } from "../../../../src/core/layout/staying.ts";
+import { HAS_KINDS_META, HAS_PARTITION_KEYS_META } from "../../../../src/env/meta-store.ts";
+import { type ClusterWorld, formedWorld, type TestNode } from "../../../support/cluster-world.ts";
+import { layoutOf } from "../../../support/ring-world.ts";
+
+const ATOMIC = { kind: "atomic" } as const;
+const COUNTERS = { kind: "counters", windowSeconds: 60 } as const;
+const RULE = { delimiter: ":", depth: 2 };
+
+/** Four nodes, of which `other` is no voter. */
+async function start() {
+  const world = await formedWorld(4);
+  const { voters } = layoutOf(world.nodes[0] as TestNode);
+  const voter = world.nodes.find(({ id }) => voters.includes(id)) as TestNode;
+  const other = world.nodes.find(({ id }) => !voters.includes(id)) as TestNode;
+  const create = (at: TestNode, name: string, kind: NamespaceKind, rule?: PartitionKeyRule) =>
+    world.settle(at.cluster.createNamespace(name, { name: "default" }, kind, rule));
+  return { world, voter, other, create };
+}
+
+function run(world: ClusterWorld, node: TestNode, version: "older" | "today's"): void {
+  if (version === "older") world.released.add(node.index);
+  else world.released.delete(node.index);
+  world.restart(node);
+}
+
+describe("the kind of a namespace", () => {
+  test("reaches every node through a voter, survives a lost database, and is fixed", async () => {
+    const { world, voter, other, create } = await start();
+    expect(await create(other, "hits", COUNTERS)).toEqual({ status: "created" });
+    expect(await create(other, "hits", COUNTERS)).toEqual({ status: "exists" });
+    for (const kind of [{}, ATOMIC, { ...COUNTERS, windowSeconds: 61 }]) {
+      expect(await create(other, "hits", kind)).toMatchObject({ status: "other-kind" });
+    }
+    expect(await create(voter, "ever", { kind: "counters" })).toMatchObject({ status: "invalid" });
+    world.restart(other, true);
+    await world.runFor(10_000);
+    for (const node of world.nodes) {
+      expect(layoutOf(node).namespaces[1]).toMatchObject({ name: "hits", ...COUNTERS });
+      expect(node.meta.get(HAS_KINDS_META)).toBeDefined();
+    }
+    const document = layoutOf(voter);
+    const parent = "a".repeat(64);
+    const namespaces = document.namespaces.map(({ id, name, policy }) => ({ id, name, policy }));
+    const next = { ...document, namespaces, parent, version: document.version + 1 };
+    expect(legalSuccessor(document, next, parent)).toBe("The kind of namespace hits is fixed");
+  });
+
+  test("changes the layout's format only while such a namespace exists", async () => {
+    const { world, voter, create } = await start();
+    const format = () => (decode(encodeLayout(layoutOf(voter))) as number[])[0];
+    await create(voter, "plain", {});
+    expect([format(), voter.meta.get(HAS_KINDS_META)]).toEqual([1, undefined]);
+    await create(voter, "locks", ATOMIC);
+    expect(format()).toBe(3);
+    for (const change of [null, { ...UNCHANGED, moved: 1 }]) {
+      const document = { ...layoutOf(voter), change };
+      expect(decodeLayout(encodeLayout(document))).toEqual(document);
+    }
+    await world.settle(voter.cluster.deleteNamespace("locks"));
+    expect(format()).toBe(1);
+  });
+});
+
+describe("the partition key of a namespace", () => {
+  test("reaches every node through a voter, with any kind, and is fixed", async () => {
+    const { world, voter, other, create } = await start();
+    expect(await create(other, "hits", COUNTERS, RULE)).toEqual({ status: "created" });
+    expect(await create(other, "hits", COUNTERS, RULE)).toEqual({ status: "exists" });
+    for (const rule of [undefined, { ...RULE, depth: 1 }, { ...RULE, delimiter: "/" }]) {
+      expect(await create(other, "hits", COUNTERS, rule)).toMatchObject({ status: "other-rule" });
+    }
+    for (const rule of [
+      { ...RULE, depth: 8 },
+      { ...RULE, delimiter: "a" },
+    ]) {
+      expect(await create(voter, "bad", {}, rule)).toMatchObject({ status: "invalid" });
+    }
+    world.restart(other, true);
+    await world.runFor(10_000);
+    for (const node of world.nodes) {
+      expect(layoutOf(node).namespaces[1]).toMatchObject({ id: 2 ** 30 + 122, ...COUNTERS });
+      expect(node.meta.get(HAS_PARTITION_KEYS_META)).toBeDefined();
+    }
+  });
+
+  test("changes the layout's format for good", async () => {
+    const { world, voter, create } = await start();
+    await create(voter, "locks", ATOMIC);
+    expect(voter.meta.get(HAS_PARTITION_KEYS_META)).toBeUndefined();
+    await create(voter, "users", {}, RULE);
+    await world.settle(voter.cluster.deleteNamespace("users"));
+    for (const change of [null, { ...UNCHANGED, moved: 1 }]) {
+      const document = { ...layoutOf(voter), change };
+      expect((decode(encodeLayout(document)) as number[])[0]).toBe(4);
+      expect(decodeLayout(encodeLayout(document))).toEqual(document);
+    }
+  });
+});
+
+describe("an older node", () => {
+  test("blocks the first partition key, and cannot join even after that is deleted", async () => {
+    const { world, voter, other, create } = await start();
+    run(world, other, "older");
+    await world.runFor(5_000);
+    expect(await create(voter, "users", {}, RULE)).toEqual({
+      status: "members-too-old",
+      reason: expect.stringMatching(new RegExp(`must support partition keys.*${other.id}`)),
+    });
+    run(world, other, "today's");
+    await world.runFor(5_000);
+    expect(await create(voter, "users", {}, RULE)).toEqual({ status: "created" });
+    await world.settle(voter.cluster.deleteNamespace("users"));
+    world.released.add(world.nodes.length);
+    const { index } = world.add();
+    await world.runFor(60_000);
+    expect(layoutOf(voter).members.length).toBe(4);
+    const line = world.logged("join-refused").find(({ node }) => node === index);
+    expect(line?.fields["reason"]).toContain("partition keys");
+  });
+
+  test("blocks the first kind as a member, also while it is down, until it is upgraded", async () => {
+    const { world, voter, other, create } = await start();
+    run(world, other, "older");
+    await world.runFor(5_000);
+    const refused = {
+      status: "members-too-old",
+      reason: expect.stringContaining(other.id),
+    } as const;
+    expect(await create(voter, "locks", ATOMIC)).toEqual(refused);
+    expect(await create(voter, "plain", {})).toEqual({ status: "created" });
+    world.kill(other);
+    await world.runFor(30_000);
+    expect(await create(voter, "hits", COUNTERS)).toEqual(refused);
+    run(world, other, "today's");
+    await world.runFor(5_000);
+    world.kill(other);
+    await world.runFor(30_000);
+    expect(await create(voter, "hits", COUNTERS)).toEqual({ status: "created" });
+  });
+
+  test("is found although no gossip has reported its downgrade yet", async () => {
+    const { world, voter, other, create } = await start();
+    world.interfere = (from, _to, _kind, isResponse) =>
+      from === other.index && !isResponse ? null : undefined;
+    run(world, other, "older");
+    expect(await create(voter, "locks", ATOMIC)).toMatchObject({ status: "members-too-old" });
+  });
+
+  test("that the others refuse is not ready, and is shown as refused until it is upgraded", async () => {
+    const { world, voter, other, create } = await start();
+    const shown = () => voter.cluster.members().filter(({ state }) => state !== "up");
+    await create(voter, "locks", ATOMIC);
+    run(world, other, "older");
+    await world.runFor(60_000);
+    const reason = expect.stringContaining("atomic or counters namespaces");
+    expect(shown()).toMatchObject([{ id: other.id, state: "down", refused: reason }]);
+    expect(other.cluster.trouble()).toEqual(reason);
+    run(world, other, "today's");
+    await world.runFor(10_000);
+    expect([shown(), other.cluster.trouble()]).toEqual([[], null]);
+  });
+
+  test("cannot join or rejoin a cluster with kinds, and logs why", async () => {
+    const { world, voter, other, create } = await start();
+    await create(voter, "locks", ATOMIC);
+    world.released.add(world.nodes.length);
+    const newcomer = world.add();
+    run(world, other, "older");
+    await world.runFor(60_000);
+    expect(layoutOf(voter).members.length).toBe(4);
+    for (const { index } of [newcomer, other]) {
+      const line = world.logged("join-refused").find(({ node }) => node === index);
+      expect(line?.fields["reason"]).toContain("atomic or counters namespaces");
+    }
+    run(world, newcomer, "today's");
+    await world.until(() => layoutOf(voter).members.length === 5, 120_000, "it joins");
+  });
+});

@@ -1,0 +1,96 @@
+import { describe, expect, test } from "bun:test";
+import type { Grant } from "../../../src/core/access/permit.ts";
+import { addToken, bearer } from "../../support/access-tokens.ts";
+import { lacksBrowser, Site } from "./browser.ts";
+
+const ADMIN = { allow: ["admin"], namespace: null, prefix: "" } as const;
+
+describe.skipIf(lacksBrowser)("the dashboard of a closed cluster", () => {
+  const site = new Site();
+  const { user } = site;
+  const tokenFor = (...grants: Grant[]) => addToken(site.world.access, grants);
+  const enter = (token: string) => user.submit("#login", { token });
+  const openClosed = (target = "/") => {
+    for (const key of ["cart:7", "greeting"]) site.store(key);
+    site.world.access.state = "closed";
+    return site.open(target);
+  };
+  const listed = () => user.seeRows(["cart:", "greeting"]);
+
+  test("asks for an access token, says why one is refused, and keeps a good one for its tab", async () => {
+    await openClosed();
+    await enter(addToken(site.world.access, [], { isRevoked: true }));
+    await user.see("#login", "was revoked");
+    await enter(tokenFor({ allow: ["read", "list"], namespace: "default", prefix: "" }));
+    await listed();
+    await site.open();
+    await listed();
+    await user.button("Forget the token");
+    await user.see("#login");
+    expect([await user.run("sessionStorage.length"), await user.texts(".name")]).toEqual([0, []]);
+  });
+
+  // Regression: the login form reappeared with the old token's error after the new one had worked.
+  test("ignores a refusal that arrives after the token has changed", async () => {
+    await openClosed();
+    await site.late(
+      "/v1/namespaces",
+      () => enter("gyre_wrong"),
+      () => enter(tokenFor(ADMIN)).then(listed),
+    );
+    expect(await user.texts("#login")).toEqual([]);
+  });
+
+  test("under an application's path, stays below it and keeps the token in memory", async () => {
+    const { handler } = site;
+    site.handler = (request, info) =>
+      handler(request, { ...info, rawTarget: request.url.replace(/^http:\/\/[^/]+(?:\/kv)?/, "") });
+    await openClosed("/kv/");
+    await enter(tokenFor(ADMIN));
+    await listed();
+    await site.requested("/kv/v1/watch/");
+    expect(await user.run("sessionStorage.length + localStorage.length")).toBe(0);
+    expect(await user.run("location.href")).not.toContain("gyre_");
+    expect([site.count("gyre_"), site.count("/v1/")]).toEqual([0, site.count("/kv/v1/")]);
+    await site.open("/kv/");
+    await user.see("#login");
+  });
+
+  test("opens on what a limited token allows", async () => {
+    await openClosed();
+    await enter(tokenFor({ allow: ["metrics"], namespace: null, prefix: "" }));
+    await user.see("#ring");
+    await user.button("Forget the token");
+    await enter(
+      tokenFor(
+        { allow: ["read"], namespace: "*", prefix: "g" },
+        { allow: ["read", "list"], namespace: "default", prefix: "cart:" },
+      ),
+    );
+    await user.seeRows(["cart:7"]);
+    await user.submit("#find", { "#prefix": "greeting" });
+    await user.see("pre", "greeting");
+    expect(site.count("/v1/keys/")).toBe(site.count("/v1/keys/default?prefix=cart"));
+    expect(await user.texts(".error, .main, .danger, [type=checkbox]")).toEqual([]);
+  });
+
+  test("creates a token with the chosen grants, and revokes it", async () => {
+    await openClosed("/#/tokens");
+    await enter(tokenFor(ADMIN));
+    await user.button("New token");
+    await user.click("[name=read0]");
+    await user.submit("dialog", { name: "<b>web", prefix0: "cart:", days: "30" });
+    await user.see("#secret");
+    const headers = bearer((await user.texts("#secret")).join());
+    const statusOf = async (key: string) =>
+      (await site.world.call("GET", `/v1/kv/default/${key}`, { headers })).status;
+    expect([await statusOf("cart:7"), await statusOf("greeting")]).toEqual([200, 403]);
+    await user.button("Close");
+    await user.see("#tokens", "read in default, prefix cart:");
+    await user.see("#tokens", "in 30 days");
+    await user.click("[aria-label='Revoke <b>web']");
+    await user.submit("dialog");
+    await user.see("#tokens", "revoked");
+    expect(await statusOf("cart:7")).toBe(401);
+  });
+});

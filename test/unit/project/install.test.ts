@@ -1,0 +1,77 @@
+/** scripts/packages/ensure.mjs, in a clone without sources and with a stand-in for npm. */
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+
+const ROOT = resolve(import.meta.dirname, "../../..");
+const NODE = join(ROOT, "node_modules/.bin/node");
+const LOCK = JSON.stringify({ packages: { "node_modules/a": { version: "2.0.0" } } });
+
+/** Like npm, `ci` first deletes all packages. Every program that `rebuild` provides is Node. */
+const NPM = `
+  const fs = require("node:fs");
+  const [command, ...args] = process.argv.slice(2);
+  if (process.cwd() === process.env.FAILS_IN) process.exit(7);
+  // The other install is slower than the one that fails.
+  if (process.env.FAILS_IN) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+  if (command === "ci") {
+    fs.rmSync("node_modules", { recursive: true, force: true });
+    fs.mkdirSync("node_modules/.bin", { recursive: true });
+    fs.copyFileSync("package-lock.json", "node_modules/.package-lock.json");
+  } else {
+    for (const name of args.slice(1)) fs.symlinkSync(process.execPath, "node_modules/.bin/" + name);
+  }`;
+
+let clone: string;
+let runtimes: string;
+
+beforeEach(() => {
+  clone = realpathSync(mkdtempSync(join(tmpdir(), "gyre-install-")));
+  runtimes = join(clone, "scripts/packages/runtimes");
+  mkdirSync(runtimes, { recursive: true });
+  cpSync(join(ROOT, "scripts/packages/ensure.mjs"), join(clone, "scripts/packages/ensure.mjs"));
+  for (const folder of [clone, runtimes]) writeFileSync(join(folder, "package-lock.json"), LOCK);
+  writeFileSync(join(clone, "npm.js"), NPM);
+});
+
+afterEach(() => rmSync(clone, { recursive: true }));
+
+/** As an npm script that was started by the Node at `execPath`. */
+function install(execPath: string, failsIn = ""): { status: number | null; stderr: string } {
+  const script = `
+    process.execPath = process.argv[1];
+    await (await import("./scripts/packages/ensure.mjs")).ensureInstalled();`;
+  return spawnSync(NODE, ["--input-type=module", "--eval", script, execPath], {
+    cwd: clone,
+    env: { npm_execpath: join(clone, "npm.js"), npm_node_execpath: NODE, FAILS_IN: failsIn },
+    encoding: "utf8",
+  });
+}
+
+test("the pinned Node can replace itself when its lockfile has changed", () => {
+  const pinned = join(runtimes, "node_modules/old-node");
+  mkdirSync(join(runtimes, "node_modules"));
+  symlinkSync(NODE, pinned);
+  expect(install(pinned)).toMatchObject({ status: 0 });
+  expect(existsSync(pinned)).toBe(false);
+  for (const name of ["node", "bun", "deno", "esbuild"])
+    expect(existsSync(join(clone, "node_modules/.bin", name))).toBe(true);
+});
+
+test("an install that fails is reported after the other one has finished", () => {
+  const { status, stderr } = install(NODE, clone);
+  expect(status).toBe(1);
+  expect(stderr).toContain("Cannot install: npm ci ended with 7");
+  expect(existsSync(join(runtimes, "node_modules/.bin/deno"))).toBe(true);
+});

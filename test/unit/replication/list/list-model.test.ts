@@ -1,0 +1,126 @@
+import { expect, test } from "bun:test";
+import * as fc from "fast-check";
+import { namespaceIdFor } from "../../../../src/core/base/partition-key.ts";
+import { COUNTERS } from "../../../support/counter-requests.ts";
+import { ListCluster, threeRegions } from "../../../support/list-cluster.ts";
+import { RebalancingRing } from "../../../support/rebalancing-ring.ts";
+
+const worlds = fc.record({
+  regions: fc.constantFrom(threeRegions(3), threeRegions(9), ["eu", "eu", "eu", "eu", "eu", "us"]),
+  hasPartitionKeys: fc.boolean(),
+  phase: fc.constantFrom("stable", "stable", "copying", "switched"),
+  keys: fc.uniqueArray(
+    fc.record({
+      name: fc.tuple(fc.nat(3), fc.nat(20)).map(([group, item]) => `${group}:${item}`),
+      state: fc.constantFrom("live", "live", "deleted", "only orphaned"),
+      // What one of the three owners holds instead of the newest version.
+      lagging: fc.constantFrom("the same", "nothing", "the opposite"),
+      laggard: fc.nat(2),
+      orphans: fc.uniqueArray(fc.nat(8), { maxLength: 3 }),
+    }),
+    { selector: ({ name }) => name, maxLength: 40, size: "max" },
+  ),
+  prefix: fc.constantFrom("", "", "1", "1:", "2:1"),
+  reverse: fc.boolean(),
+  limit: fc.constantFrom(1, 2, 5, 17, 1000),
+  // One other node stops after it has responded to that many scans.
+  victim: fc.nat(7),
+  victimScans: fc.nat(4),
+  fate: fc.constantFrom("deliver", "refuse", "silence"),
+});
+type World = typeof worlds extends fc.Arbitrary<infer Value> ? Value : never;
+
+function clusterOf({ regions, hasPartitionKeys, phase, keys }: World): ListCluster {
+  const namespaceId = namespaceIdFor(1, hasPartitionKeys ? { delimiter: ":", depth: 1 } : null);
+  const cluster = new ListCluster(regions, 3, { namespaceId });
+  if (phase !== "stable") {
+    const ring = new RebalancingRing(cluster);
+    ring.begin([1, 2, 3].map((back) => regions.length - back));
+    if (phase === "switched") ring.switch();
+    ring.adopt();
+  }
+  for (const { name, state, lagging, laggard, orphans } of keys) {
+    const owners = cluster.ownersOf(name);
+    const isLive = state === "live";
+    const others = cluster.nodes.filter((node, i) => orphans.includes(i) && !owners.includes(node));
+    cluster.place(name, !isLive, others, 3);
+    if (state === "only orphaned") continue;
+    const current = owners.filter((_, i) => i !== laggard || lagging === "the same");
+    if (lagging === "the opposite") cluster.place(name, !isLive, owners, 1);
+    cluster.place(name, isLive, current, 2);
+  }
+  return cluster;
+}
+
+test("with quotas forced to 1, lists equal a plain model", async () => {
+  let continuations = 0;
+  await fc.assert(
+    fc.property(worlds, async (world) => {
+      const { keys, prefix, reverse, limit, fate } = world;
+      const cluster = clusterOf(world);
+      cluster.forceQuota(1);
+      const victim = cluster.node(1 + (world.victim % (cluster.nodes.length - 1)));
+      let scans = 0;
+      cluster.drop = (_from, to) =>
+        to === victim.id && scans++ >= world.victimScans ? fate : "deliver";
+      const listed = await cluster.list({ prefix, reverse, limit });
+      const live = keys.filter(({ name, state }) => state === "live" && name.startsWith(prefix));
+      const names = live.map(({ name }) => name).sort();
+      if (reverse) names.reverse();
+      // Every page is full, except for the last, which may be empty.
+      const pages = Array.from({ length: Math.floor(names.length / limit) + 1 }, (_, page) =>
+        names.slice(page * limit, (page + 1) * limit),
+      );
+      expect(listed.failure).toBeNull();
+      expect(listed.pages).toEqual(pages);
+      continuations += listed.continuations;
+    }),
+    { numRuns: 150 },
+  );
+  expect(continuations).toBeGreaterThan(150);
+});
+
+test.each([
+  ["atomic", { kind: { kind: "atomic" } }],
+  ["counters", COUNTERS],
+] as const)(
+  "with quotas forced to 1, %s keys are listed unless deleted",
+  async (_kind, options) => {
+    const cluster = new ListCluster(threeRegions(6), 3, options);
+    const names = [..."abcdefghijkl"];
+    const change = { op: "add", by: 1, min: null, max: null, expiresAtMs: 0 } as const;
+    for (const name of names) {
+      const { content: _, ...terms } = cluster.putRequest(name, "");
+      await cluster.settle(cluster.node(0).coordinator.change({ ...terms, change }));
+    }
+    for (const name of names.splice(2, 5)) {
+      await cluster.put(0, name, "", { deleted: true, contentType: "" });
+    }
+    cluster.forceQuota(1);
+    const listed = await cluster.list();
+    expect(listed.pages).toEqual([names]);
+    expect(listed.continuations).toBeGreaterThan(0);
+    expect((await cluster.list({ reverse: true })).pages).toEqual([names.toReversed()]);
+  },
+);
+
+test("a list whose shards move between two continuations starts over with the new owners", async () => {
+  const cluster = new ListCluster(threeRegions(6));
+  const ring = new RebalancingRing(cluster);
+  ring.give([0, 1, 2]);
+  const names = [..."abcdefgh"];
+  for (const name of names) cluster.place(name, true, cluster.nodes);
+  cluster.forceQuota(1);
+  let scans = 0;
+  cluster.drop = () => {
+    if (++scans !== 2) return "deliver";
+    ring.begin([3, 4, 5]);
+    ring.switch();
+    ring.end();
+    ring.adopt(...cluster.nodes.slice(1));
+    for (const at of [1, 2]) cluster.node(at).store.rows.clear();
+    return "deliver";
+  };
+  expect((await cluster.list()).pages).toEqual([names]);
+  expect(cluster.node(0).sent.map(({ to }) => to)).toContain(cluster.node(3).id);
+});
