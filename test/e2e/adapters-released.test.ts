@@ -1,4 +1,4 @@
-/** Today's adapters beside those of 0.2.0+watch, on a node of that release. */
+/** Today's adapters beside those of the previous release, on a node of that release. */
 import { expect, test } from "bun:test";
 import { createRequire } from "node:module";
 import { createSecondaryStorage } from "../../src/adapters/better-auth.ts";
@@ -6,11 +6,11 @@ import { createKeyvStore } from "../../src/adapters/keyv.ts";
 import { createRateLimitStore } from "../../src/adapters/rate-limit-store.ts";
 import { createDriver } from "../../src/adapters/unstorage.ts";
 import { reasonOf } from "../support/client-world.ts";
-import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { takeReleased } from "../support/harness/released-program.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { sessionsOf } from "../unit/adapters/hosts.ts";
 
-const released = takeReleased(RELEASE_KINDS);
+const released = takeReleased();
 const LARGE = "x".repeat(2 ** 20);
 type Options = { readonly endpoints: string; readonly namespace: string };
 
@@ -31,8 +31,7 @@ async function shareSessions(options: Options): Promise<void> {
   await now.set("new", large);
   await now.touch("new", large);
   expect(await now.get("new")).toEqual(large);
-  for (const read of [() => old.get("new"), old.all])
-    expect(await reasonOf(read())).toBeInstanceOf(SyntaxError);
+  expect(await old.get("new")).toEqual(large);
   expect([await old.length(), await now.length()]).toEqual([2, 2]);
   await old.set("new", small);
   expect(await now.get("new")).toEqual(small);
@@ -44,13 +43,12 @@ async function shareSessions(options: Options): Promise<void> {
 async function shareValues(options: Options): Promise<void> {
   const auth = createSecondaryStorage(options);
   await auth.set("k", LARGE, 600);
-  // better-auth takes an empty text for a miss, and Keyv cannot parse it.
-  expect(await load("better-auth").createSecondaryStorage(options).get("k")).toBe("");
+  expect(await load("better-auth").createSecondaryStorage(options).get("k")).toBe(LARGE);
   expect(await auth.getAndDelete("k")).toBe(LARGE);
   const [keyv, oldKeyv] = [createKeyvStore(options), load("keyv").createKeyvStore(options)];
   await keyv.set("k", LARGE);
   expect([await keyv.has("k"), await keyv.get("k")]).toEqual([true, LARGE]);
-  expect(await Array.fromAsync(oldKeyv.iterator())).toEqual([["k", ""]]);
+  expect(await Array.fromAsync(oldKeyv.iterator())).toEqual([["k", LARGE]]);
   await oldKeyv.clear();
   expect([await keyv.has("k"), await keyv.get("k")]).toEqual([false, undefined]);
   const driver = createDriver(options);

@@ -4,7 +4,6 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
-import { RELEASE_0_2, takeReleased } from "../support/harness/released-program.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(300_000);
@@ -12,14 +11,10 @@ setDefaultTimeout(300_000);
 const API = "/client/v4/accounts/any/storage/kv/namespaces";
 const SETUP = { regions: ["eu"], flags: ["--partitions", "64", "--request-timeout-ms", "30000"] };
 const today = gyreCommand(E2E_RUNTIME);
-const released = takeReleased(RELEASE_0_2);
 const single = new ServeCluster({ ...SETUP, nodes: 1 });
 
 beforeAll(() => single.start(), 300_000);
-afterAll(async () => {
-  await single.close();
-  released?.remove();
-});
+afterAll(() => single.close());
 
 const gyre = (...args: string[]) => promisify(execFile)(today[0], [...today.slice(1), ...args]);
 const send = (method: string, url: string, json: unknown) =>
@@ -31,43 +26,29 @@ async function namespacesAt(url: string) {
 }
 
 // It comes first, because a restore needs an empty cluster.
-test.skipIf(released === null)(
-  "titles work beside a released node, and survive a restore",
-  async () => {
-    let first = released?.command(E2E_RUNTIME) ?? today;
-    const mixed = new ServeCluster({
-      ...SETUP,
-      nodes: 2,
-      program: (index) => (index === 0 ? first : today),
-    });
-    try {
-      await mixed.start();
-      const { url } = mixed.node(1);
-      const racing = await Promise.all(
-        [1, 2, 3].map(() => send("POST", url + API, { title: "A" })),
-      );
-      expect(racing.map(({ status }) => status).sort()).toEqual([200, 400, 400]);
-      const id = (await namespacesAt(url))[0]?.id;
-      await send("PUT", `${url}${API}/${id}`, { title: "Café / 2" });
-      await send("PUT", `${url}${API}/${id}/values/k`, 7);
-      expect(await (await fetch(`${mixed.node(0).url}/v1/kv/${id}/k`)).text()).toBe("7");
+test("one of three racing titles wins, and a title survives a restore", async () => {
+  const pair = new ServeCluster({ ...SETUP, nodes: 2 });
+  try {
+    await pair.start();
+    const { url } = pair.node(1);
+    const racing = await Promise.all([1, 2, 3].map(() => send("POST", url + API, { title: "A" })));
+    expect(racing.map(({ status }) => status).sort()).toEqual([200, 400, 400]);
+    const id = (await namespacesAt(url))[0]?.id;
+    await send("PUT", `${url}${API}/${id}`, { title: "Café / 2" });
+    await send("PUT", `${url}${API}/${id}/values/k`, 7);
+    expect(await (await fetch(`${pair.node(0).url}/v1/kv/${id}/k`)).text()).toBe("7");
 
-      first = today;
-      await mixed.node(0).stop();
-      const upgraded = await mixed.restart(0);
-      await mixed.untilAllUp();
-      const backup = join(mixed.directory, "backup");
-      await gyre("backup", "--cluster", backup, "--url", upgraded.url);
-      await gyre("restore", backup, "--url", single.node(0).url);
-      expect(await namespacesAt(single.node(0).url)).toMatchObject([
-        { id, title: "Café / 2" },
-        { id: "default" },
-      ]);
-    } finally {
-      await mixed.close();
-    }
-  },
-);
+    const backup = join(pair.directory, "backup");
+    await gyre("backup", "--cluster", backup, "--url", pair.node(0).url);
+    await gyre("restore", backup, "--url", single.node(0).url);
+    expect(await namespacesAt(single.node(0).url)).toMatchObject([
+      { id, title: "Café / 2" },
+      { id: "default" },
+    ]);
+  } finally {
+    await pair.close();
+  }
+});
 
 test("atomic keys can be written, and counters only read and deleted", async () => {
   const { url } = single.node(0);

@@ -6,12 +6,12 @@ import {
   releasedLibrary,
   TODAYS_LIBRARY,
 } from "../campaigns/chaos/atomic/library.ts";
-import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { takeReleased } from "../support/harness/released-program.ts";
 import { until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { warningsOf } from "../support/warnings.ts";
 
-const released = takeReleased(RELEASE_KINDS);
+const released = takeReleased();
 afterAll(() => released?.remove());
 
 for (const age of ["released", "today's"]) {

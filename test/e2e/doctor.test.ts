@@ -7,17 +7,18 @@ import { join } from "node:path";
 import { VERSION } from "../../src/config/node-config.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
-import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { takeReleased } from "../support/harness/released-program.ts";
 import { ask, until } from "../support/harness/requests.ts";
 import {
   E2E_RUNTIME,
   ServeCluster,
   type ServeClusterOptions,
 } from "../support/harness/serve-cluster.ts";
+import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
 
 setDefaultTimeout(240_000);
 
-const released = takeReleased(RELEASE_KINDS);
+const released = takeReleased();
 afterAll(() => released?.remove());
 
 async function withCluster(
@@ -54,30 +55,29 @@ test.skipIf(released === null)("a mixed cluster shows its versions and hosts", a
     (index === 2 ? released?.command(E2E_RUNTIME) : undefined) ?? gyreCommand(E2E_RUNTIME);
   await withCluster({ program, environment: { GYRE_HOST_NAME: "worker-1" } }, async (cluster) => {
     const [now = "", , old = ""] = cluster.nodes.map(({ url }) => url);
-    await untilMetric(now, /^gyre_member_versions\{version="0.2.0 or older"\} 1$/m);
+    await untilMetric(
+      now,
+      new RegExp(`^gyre_member_versions\\{version="${PREVIOUS_RELEASE}"\\} 1$`, "m"),
+    );
     const versionsAt = (url: string) =>
       [...gyre(url, "status").stdout.matchAll(/ [0-9a-f]{8} {2}(.+)$/gm)].map(([, text]) => text);
     // Sorted by region: ap, eu, us.
-    expect(versionsAt(now)).toEqual(["0.2.0 or older", VERSION, VERSION]);
-    expect(versionsAt(old)).toEqual(["0.2.0 or older", "unknown", "unknown"]);
-    await until("the hosts of the two newer nodes", async () => {
+    for (const url of [now, old])
+      expect(versionsAt(url)).toEqual([PREVIOUS_RELEASE, VERSION, VERSION]);
+    await until("the hosts of all nodes", async () => {
       const text = (await ask(`${now}/v1/cluster`)).body.toString();
-      return text.match(/"host":"worker-1"/g)?.length === 2 || undefined;
+      return text.match(/"host":"worker-1"/g)?.length === 3 || undefined;
     });
-    const { status, stdout } = doctor(now);
-    expect(stdout).toMatch(/^Not checked: hosts of \w{8} \S+, which reported none$/m);
-    expect(stdout).toMatch(
-      /^WARNING \(versions\) .*: 0.2.0 or older on \w{8}; \S+ on \w{8}, \w{8}$/m,
-    );
-    expect(stdout).toContain(
-      `(${cluster.peerUrlOf(2)}), which sent no report\nExamined 3 members: 0 serious, 1 warning`,
-    );
-    expect(status).toBe(0);
-    expect(doctor(old).stdout).toMatch(
-      /^Not checked: .* this node runs 0.2.0 or older\nExamined 3/,
-    );
+    for (const url of [now, old]) {
+      expect(doctor(url).stdout).toMatch(
+        new RegExp(
+          `^WARNING \\(versions\\) .*: ${PREVIOUS_RELEASE} on \\w{8}; \\S+ on \\w{8}, \\w{8}$`,
+          "m",
+        ),
+      );
+    }
     const stop = gyre(old, "cluster", "can-stop", now, "--wait", "--give-up-after", "2m");
-    expect(stop.stdout).toMatch(/ can be stopped now\nNot checked: the links of \w{8} \S+: .*\n$/);
+    expect(stop.stdout).toMatch(/ can be stopped now\n$/);
     expect(stop.status).toBe(0);
     expect(gyre(old, "doctor").stdout).toContain(
       "WARNING (access) The cluster has no access token",

@@ -1,4 +1,4 @@
-/** Large values on real disks: migration from the released program, and kill -9 during uploads. */
+/** Large values on real disks: migration from 0.1.0, and kill -9 during uploads. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -51,11 +51,11 @@ async function isWhole(key: string): Promise<boolean> {
 const filesThere = (): readonly string[] => readdirSync(join(data, "values")).sort();
 
 describe("a node", () => {
-  const released = takeReleased();
+  const released = takeReleased("0.1.0");
   afterAll(() => released?.remove());
 
   test.skipIf(released === null)(
-    "migrates large values of the released program, which then refuses the directory",
+    "migrates the inline large values of 0.1.0, which then refuses the directory",
     async () => {
       const old = released?.command(E2E_RUNTIME) ?? [];
       const before = start(old);

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createRequire } from "node:module";
 import { connect, type Socket } from "node:net";
 import type { createClient } from "../../src/client/client.ts";
-import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
+import { takeReleased } from "../support/harness/released-program.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { rawHead } from "./support/raw-http.ts";
 
@@ -13,7 +13,7 @@ const LEAVERS = 400;
 /** So that the result does not depend on the speed of the machine. */
 const TIMEOUT_MS = 40_000;
 
-const released = takeReleased(RELEASE_KINDS);
+const released = takeReleased();
 afterAll(() => released?.remove());
 
 /** A connection that the node has accepted. The path decides whether it stays on Node's fast path. */

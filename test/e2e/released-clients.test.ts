@@ -1,19 +1,12 @@
-/** The client of each release, against today's node. Those of 0.1.0 and 0.2.0 know no atomic keys, and must not lose an update on one. */
+/** The client of the previous release, against today's node. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createRequire } from "node:module";
 import type { createClient, WatchEvent, WatchSync } from "../../src/client/client.ts";
-import {
-  RELEASE_0_6,
-  RELEASE_KINDS,
-  RELEASES,
-  takeReleased,
-} from "../support/harness/released-program.ts";
+import { takeReleased } from "../support/harness/released-program.ts";
 import { until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-import { COMMITS } from "../support/harness/versions.ts";
+import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
 
-const WITH_WATCH = RELEASES.slice(RELEASES.indexOf(RELEASE_KINDS));
-const WITH_TRANSACTIONS = RELEASES.slice(RELEASES.indexOf(RELEASE_0_6));
 const NAMESPACES = {
   ledger: { kind: "atomic", transactions: true },
   exact: { kind: "atomic" },
@@ -36,51 +29,52 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-for (const [version, commit] of Object.entries(COMMITS)) {
-  const released = takeReleased(commit);
-  const withHistory = test.skipIf(released === null);
-  afterAll(() => released?.remove());
+const released = takeReleased();
+const withHistory = test.skipIf(released === null);
+afterAll(() => released?.remove());
 
-  // Not import(), which the test runner would transform.
-  const load = (path: string) =>
-    createRequire(import.meta.url)(`${released?.root}src/client/${path}.ts`);
-  const clientOf = (namespace: string) => {
-    const old: { createClient: typeof createClient } = load("client");
-    return old.createClient({ endpoints: cluster.node(0).url, namespace });
-  };
+// Not import(), which the test runner would transform.
+const load = (path: string) =>
+  createRequire(import.meta.url)(`${released?.root}src/client/${path}.ts`);
+const clientOf = (namespace: string) => {
+  const old: { createClient: typeof createClient } = load("client");
+  return old.createClient({ endpoints: cluster.node(0).url, namespace });
+};
 
-  withHistory(
-    `the client of ${version} puts, gets, batches, lists and deletes in a session`,
-    async () => {
-      const client = clientOf("default").session();
-      const prefix = `${commit}/`;
-      const [first, second] = [`${prefix}a`, `${prefix}b`];
-      await client.put(first, "1", { metadata: { n: 1 } });
-      expect(await client.get(first)).toMatchObject({
-        status: "found",
-        value: { bytes: new TextEncoder().encode("1"), metadata: { n: 1 } },
-      });
-      await expect(client.put(first, "2", { ifNoneMatch: "*" })).rejects.toMatchObject({
-        code: "precondition_failed",
-      });
-      const batch = await client.batch([
-        { op: "put", key: second, value: btoa("2") },
-        { op: "get", key: first },
-      ]);
-      expect(batch).toMatchObject([{ status: 204 }, { status: 200, value: btoa("1") }]);
-      const names: string[] = [];
-      for await (const { name } of client.list({ prefix, limit: 1 })) names.push(name);
-      expect(names).toEqual([first, second]);
-      await client.delete(first);
-      expect(await client.get(first)).toMatchObject({ status: "missing" });
-    },
-  );
+withHistory(
+  `the client of ${PREVIOUS_RELEASE} puts, gets, batches, lists and deletes in a session`,
+  async () => {
+    const client = clientOf("default").session();
+    const prefix = "old/";
+    const [first, second] = [`${prefix}a`, `${prefix}b`];
+    await client.put(first, "1", { metadata: { n: 1 } });
+    expect(await client.get(first)).toMatchObject({
+      status: "found",
+      value: { bytes: new TextEncoder().encode("1"), metadata: { n: 1 } },
+    });
+    await expect(client.put(first, "2", { ifNoneMatch: "*" })).rejects.toMatchObject({
+      code: "precondition_failed",
+    });
+    const batch = await client.batch([
+      { op: "put", key: second, value: btoa("2") },
+      { op: "get", key: first },
+    ]);
+    expect(batch).toMatchObject([{ status: 204 }, { status: 200, value: btoa("1") }]);
+    const names: string[] = [];
+    for await (const { name } of client.list({ prefix, limit: 1 })) names.push(name);
+    expect(names).toEqual([first, second]);
+    await client.delete(first);
+    expect(await client.get(first)).toMatchObject({ status: "missing" });
+  },
+);
 
-  withHistory(`concurrent updates by the client of ${version} are stored or get 412`, async () => {
+withHistory(
+  `concurrent updates by the client of ${PREVIOUS_RELEASE} are stored or get 412`,
+  async () => {
     const client = clientOf("exact");
     const increment = (): Promise<unknown> =>
       client
-        .update(commit, ([value]) => String(Number(new TextDecoder().decode(value?.bytes)) + 1))
+        .update("count", ([value]) => String(Number(new TextDecoder().decode(value?.bytes)) + 1))
         .then(
           () => "stored",
           (error: { code?: string }) => error.code ?? error,
@@ -94,105 +88,101 @@ for (const [version, commit] of Object.entries(COMMITS)) {
       );
       expect(outcomes).toContain("stored");
       stored += outcomes.filter((one) => one === "stored").length;
-      const response = await fetch(`${cluster.node(0).url}/v1/kv/exact/${commit}`);
+      const response = await fetch(`${cluster.node(0).url}/v1/kv/exact/count`);
       expect(await response.text()).toBe(String(stored));
     }
-  });
+  },
+);
 
-  if (!WITH_WATCH.includes(commit)) continue;
+withHistory(`the client of ${PREVIOUS_RELEASE} adds to, touches and takes keys`, async () => {
+  const [exact, counted] = [clientOf("exact"), clientOf("counted")];
+  const key = "old/stock";
+  for (const client of [exact, counted])
+    expect(await client.add(key, 7)).toMatchObject({ value: 7 });
+  expect(await exact.touch(key, { ttl: 60 })).toMatchObject({ revision: expect.any(Number) });
+  expect((await exact.take(key))?.text()).toBe("7");
+  expect(await exact.take(key)).toBeUndefined();
+});
 
-  withHistory(`the client of ${version} adds to, touches and takes keys`, async () => {
-    const [exact, counted] = [clientOf("exact"), clientOf("counted")];
-    const key = `${commit}/stock`;
-    for (const client of [exact, counted])
-      expect(await client.add(key, 7)).toMatchObject({ value: 7 });
-    expect(await exact.touch(key, { ttl: 60 })).toMatchObject({ revision: expect.any(Number) });
-    expect((await exact.take(key))?.text()).toBe("7");
-    expect(await exact.take(key)).toBeUndefined();
-  });
+withHistory(`the client of ${PREVIOUS_RELEASE} resumes a watch, and keeps a mirror`, async () => {
+  const client = clientOf("default");
+  const prefix = "watched/";
+  const [first, second] = [`${prefix}a`, `${prefix}b`];
+  await client.put(first, "1");
+  const mirror = await client.mirror(prefix, { beat: 1 });
+  try {
+    expect(mirror.getText(first)).toBe("1");
+    const state = await eventsUntilSync(client.watch({ prefix, state: true, beat: 1 }));
+    expect(state).toMatchObject([{ type: "reset" }, { type: "put", key: first }, {}]);
 
-  withHistory(`the client of ${version} resumes a watch, and keeps a mirror`, async () => {
-    const client = clientOf("default");
-    const prefix = `watched/${commit}/`;
-    const [first, second] = [`${prefix}a`, `${prefix}b`];
-    await client.put(first, "1");
-    const mirror = await client.mirror(prefix, { beat: 1 });
+    await client.delete(first);
+    await client.put(second, "2");
+    await mirror.synced();
+    expect(mirror.keys()).toEqual([second]);
+    const lastEventId = (state.at(-1) as WatchSync).id;
+    const changes = await eventsUntilSync(client.watch({ prefix, lastEventId, beat: 1 }));
+    expect(changes).toMatchObject([
+      { type: "delete", key: first },
+      { type: "put", key: second },
+      { type: "sync" },
+    ]);
+  } finally {
+    mirror.close();
+  }
+});
+
+withHistory(
+  `the client of ${PREVIOUS_RELEASE} commits transactions, and reads keys together`,
+  async () => {
+    const client = clientOf("ledger");
+    const [from, to] = ["old/from", "old/to"];
+    const transfer = () => client.transaction().add(from, -3, { min: 0 }).add(to, 3).commit();
+    await client.put(from, "5");
+    expect(await transfer()).toMatchObject({ ok: true, revision: expect.any(Number) });
+    expect(await transfer()).toMatchObject({ ok: false, key: from });
+    const swapped = await client.transact([from, to], ([first, second], transaction) => {
+      transaction.put(from, second.value?.text() ?? "").put(to, first.value?.text() ?? "");
+    });
+    expect(swapped).toMatchObject({ ok: true });
+    const balances = await client.getTogether([from, to]);
+    expect(balances.map(({ value }) => value?.text())).toEqual(["3", "2"]);
+  },
+);
+
+withHistory(
+  `the routing client of ${PREVIOUS_RELEASE} sends requests to each member of a machine`,
+  async () => {
+    const machine = new ServeCluster({
+      nodes: 1,
+      cores: 2,
+      regions: ["eu"],
+      flags: ["--durability", "process", "--partitions", "16"],
+    });
     try {
-      expect(mirror.getText(first)).toBe("1");
-      const state = await eventsUntilSync(client.watch({ prefix, state: true, beat: 1 }));
-      expect(state).toMatchObject([{ type: "reset" }, { type: "put", key: first }, {}]);
-
-      await client.delete(first);
-      await client.put(second, "2");
-      await mirror.synced();
-      expect(mirror.keys()).toEqual([second]);
-      const lastEventId = (state.at(-1) as WatchSync).id;
-      const changes = await eventsUntilSync(client.watch({ prefix, lastEventId, beat: 1 }));
-      expect(changes).toMatchObject([
-        { type: "delete", key: first },
-        { type: "put", key: second },
-        { type: "sync" },
-      ]);
+      await machine.start();
+      const unused = new Set([machine.ownUrlOf(0, 0), machine.ownUrlOf(0, 1)]);
+      const send = (url: string, init: RequestInit): Promise<Response> => {
+        const { origin, pathname } = new URL(url);
+        if (pathname.startsWith("/v1/kv/")) unused.delete(origin);
+        return fetch(url, init);
+      };
+      const client = load("client").createClient({
+        endpoints: machine.node(0).url,
+        routing: load("routing/routing").routing,
+        world: { fetch: send },
+      });
+      let count = 0;
+      await until("requests to both members", async () => {
+        const key = `key-${count++}`;
+        await client.put(key, key);
+        expect(await client.getText(key)).toBe(key);
+        return unused.size === 0 || undefined;
+      });
     } finally {
-      mirror.close();
+      await machine.close();
     }
-  });
-
-  if (!WITH_TRANSACTIONS.includes(commit)) continue;
-
-  withHistory(
-    `the client of ${version} commits transactions, and reads keys together`,
-    async () => {
-      const client = clientOf("ledger");
-      const [from, to] = [`${commit}/from`, `${commit}/to`];
-      const transfer = () => client.transaction().add(from, -3, { min: 0 }).add(to, 3).commit();
-      await client.put(from, "5");
-      expect(await transfer()).toMatchObject({ ok: true, revision: expect.any(Number) });
-      expect(await transfer()).toMatchObject({ ok: false, key: from });
-      const swapped = await client.transact([from, to], ([first, second], transaction) => {
-        transaction.put(from, second.value?.text() ?? "").put(to, first.value?.text() ?? "");
-      });
-      expect(swapped).toMatchObject({ ok: true });
-      const balances = await client.getTogether([from, to]);
-      expect(balances.map(({ value }) => value?.text())).toEqual(["3", "2"]);
-    },
-  );
-
-  withHistory(
-    `the routing client of ${version} sends requests to each member of a machine`,
-    async () => {
-      const machine = new ServeCluster({
-        nodes: 1,
-        cores: 2,
-        regions: ["eu"],
-        flags: ["--durability", "process", "--partitions", "16"],
-      });
-      try {
-        await machine.start();
-        const unused = new Set([machine.ownUrlOf(0, 0), machine.ownUrlOf(0, 1)]);
-        const send = (url: string, init: RequestInit): Promise<Response> => {
-          const { origin, pathname } = new URL(url);
-          if (pathname.startsWith("/v1/kv/")) unused.delete(origin);
-          return fetch(url, init);
-        };
-        const client = load("client").createClient({
-          endpoints: machine.node(0).url,
-          routing: load("routing/routing").routing,
-          world: { fetch: send },
-        });
-        let count = 0;
-        await until("requests to both members", async () => {
-          const key = `key-${count++}`;
-          await client.put(key, key);
-          expect(await client.getText(key)).toBe(key);
-          return unused.size === 0 || undefined;
-        });
-      } finally {
-        await machine.close();
-      }
-    },
-  );
-}
+  },
+);
 
 /** The last event is the first `sync`. */
 async function eventsUntilSync(watch: AsyncIterable<WatchEvent>): Promise<WatchEvent[]> {

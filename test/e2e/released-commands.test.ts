@@ -1,18 +1,11 @@
-/** The command line of each release against today's cluster, as on an operator's machine that is upgraded last. */
+/** The command line of the previous release against today's cluster, as on an operator's machine that is upgraded last. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import {
-  RELEASE_0_2,
-  RELEASE_0_3,
-  RELEASE_0_6,
-  RELEASE_KINDS,
-  RELEASES,
-  takeReleased,
-} from "../support/harness/released-program.ts";
+import { takeReleased } from "../support/harness/released-program.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-import { COMMITS } from "../support/harness/versions.ts";
+import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
 
 setDefaultTimeout(120_000);
 
@@ -49,11 +42,9 @@ afterAll(async () => {
 interface Example {
   readonly line: string;
   readonly prints: string | RegExp;
-  /** The first release that has the command. Default: all have it. */
-  readonly since?: (typeof RELEASES)[number];
 }
 
-/** In this order. `name` keeps the keys, files and namespaces of the releases apart. */
+/** In this order. `name` is given to the keys, files and namespaces. */
 function examplesOf(name: string): readonly Example[] {
   const key = `${name}/greeting`;
   return [
@@ -65,48 +56,45 @@ function examplesOf(name: string): readonly Example[] {
     { line: `get ${key}`, prints: /^hello$/ },
     { line: `list --prefix ${name}`, prints: key },
     { line: "status", prints: "3 of 3 nodes up in 3 regions" },
-    { line: "cluster ring", prints: cluster.node(2).url, since: RELEASE_0_2 },
-    { line: `namespace create ${name} --kind atomic`, prints: "created", since: RELEASE_KINDS },
-    { line: `add apples 5 -n ${name}`, prints: /^5$/m, since: RELEASE_KINDS },
+    { line: "cluster ring", prints: cluster.node(2).url },
+    { line: `namespace create ${name} --kind atomic`, prints: "created" },
+    { line: `add apples 5 -n ${name}`, prints: /^5$/m },
     {
       line: `watch --prefix ${name} --state --values --until-synced`,
       prints: `reset\nput\t${key}\thello\nsync\n`,
-      since: RELEASE_KINDS,
     },
-    { line: `backup --cluster ${name}.backup`, prints: /: \d+ keys,/, since: RELEASE_KINDS },
-    { line: "doctor", prints: "Examined 3 members: 0 serious", since: RELEASE_0_3 },
-    { line: "top", prints: /^[\d. ]+default$/m, since: RELEASE_0_3 },
+    { line: `backup --cluster ${name}.backup`, prints: /: \d+ keys,/ },
+    { line: "doctor", prints: "Examined 3 members: 0 serious" },
+    { line: "top", prints: /^[\d. ]+default$/m },
     {
       line: `namespace create ${name}-ledger --kind atomic --transactions true`,
       prints: "created",
-      since: RELEASE_0_6,
     },
     {
       line: `transaction -n ${name}-ledger [{"op":"add","key":"a","by":-1},{"op":"add","key":"b","by":1}]`,
       prints: "committed as revision",
-      since: RELEASE_0_6,
     },
-    { line: `get a -n ${name}-ledger`, prints: /^-1$/, since: RELEASE_0_6 },
-    { line: `backup --cluster ${name}-ledger.backup`, prints: /: \d+ keys,/, since: RELEASE_0_6 },
+    { line: `get a -n ${name}-ledger`, prints: /^-1$/ },
+    { line: `backup --cluster ${name}-ledger.backup`, prints: /: \d+ keys,/ },
   ];
 }
 
-for (const [version, commit] of Object.entries(COMMITS)) {
-  const released = takeReleased(commit);
-  afterAll(() => released?.remove());
+const released = takeReleased();
+afterAll(() => released?.remove());
 
-  test.skipIf(released === null)(`the commands of ${version} work with today's nodes`, async () => {
+test.skipIf(released === null)(
+  `the commands of ${PREVIOUS_RELEASE} work with today's nodes`,
+  async () => {
     // Bun starts the sources fastest.
     const [command = "", ...entry] = released?.command("bun") ?? [];
     const options = {
       cwd: cluster.directory,
       env: { ...process.env, GYRE_URL: cluster.node(0).url },
     };
-    for (const { line, prints, since = commit } of examplesOf(`of-${commit.slice(0, 8)}`)) {
-      if (RELEASES.indexOf(since) > RELEASES.indexOf(commit)) continue;
+    for (const { line, prints } of examplesOf("old")) {
       const argv = [...entry, ...line.split(" ")];
       const { stdout, stderr } = await promisify(execFile)(command, argv, options);
       expect(stdout + stderr, line).toMatch(prints);
     }
-  });
-}
+  },
+);

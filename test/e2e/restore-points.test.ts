@@ -1,31 +1,24 @@
-/** Restore points in a directory, taken of real nodes during an upgrade. `npm run campaign -- s3` uses a real bucket. */
+/** Restore points in a directory, taken of real nodes. `npm run campaign -- s3` uses a real bucket. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { measureCommand } from "../support/harness/measured-command.ts";
-import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
 import { askWhenReady, jsonOf, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(180_000);
 
-const released = takeReleased(RELEASE_KINDS);
-let isOld = released !== null;
 const cluster = new ServeCluster({
   nodes: 2,
   regions: ["a"],
   flags: ["--partitions", "16"],
-  program: (at) => (at === 1 && isOld && released ? released.command("bun") : gyreCommand("bun")),
+  runtime: "bun",
 });
 const { directory } = cluster;
 const url = (at: number): string => cluster.node(at).url;
 
-afterAll(async () => {
-  await cluster.close();
-  released?.remove();
-});
+afterAll(() => cluster.close());
 
 async function gyre(argv: readonly string[], environment = {}) {
   return JSON.parse(
@@ -38,7 +31,7 @@ async function restart(at: number): Promise<void> {
   await cluster.restart(at);
 }
 
-test("points are full beside a released node, and then increments that a backup token can take", async () => {
+test("the first point is full, and later ones are increments that a backup token can take", async () => {
   const identity = await generateIdentity();
   writeFileSync(join(directory, "key.txt"), identity);
   const backup = [
@@ -56,15 +49,6 @@ test("points are full beside a released node, and then increments that a backup 
     });
   await cluster.start();
   for (const key of ["kept", "deleted"]) await write("PUT", key);
-  if (isOld) {
-    expect(await gyre([...backup, url(1)])).toMatchObject({ keys: 2 });
-    expect((await gyre([...backup, url(0)])).whyFull).toBe(
-      "a member runs a version without increments",
-    );
-    isOld = false;
-    await restart(1);
-    await cluster.untilAllUp();
-  }
   expect(await gyre([...backup, url(0)])).toMatchObject({ parent: null });
   await write("DELETE", "deleted");
   await write("PUT", "new");

@@ -1,4 +1,4 @@
-/** Usage, limits and the audit log on real nodes, and beside a released one. */
+/** Usage, limits and the audit log on real nodes. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
@@ -7,7 +7,6 @@ import process from "node:process";
 import { promisify } from "node:util";
 import type { Api } from "../../src/http/openapi/api.ts";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
-import { RELEASE_KINDS, takeReleased } from "../support/harness/released-program.ts";
 import { ask, askWhenReady, jsonOf, listAll, until } from "../support/harness/requests.ts";
 import { admitNewcomer, untilSettled } from "../support/harness/ring-orders.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
@@ -145,50 +144,3 @@ function auditsOf(output: string): Readonly<Record<string, unknown>>[] {
   const lines = output.split(/[\n\r\u0085\u2028\u2029]/).slice(0, -1);
   return lines.filter((line) => line.includes('"audit"')).map((line) => JSON.parse(line));
 }
-
-describe("beside a released node", () => {
-  const released = takeReleased(RELEASE_KINDS);
-  let isOld = true;
-  const cluster = new ServeCluster({
-    nodes: 2,
-    regions: ["a"],
-    flags: ["--partitions", "16"],
-    program: (at) =>
-      at === 1 && isOld && released !== null ? released.command("bun") : gyreCommand("bun"),
-  });
-  afterAll(async () => {
-    await cluster.close();
-    released?.remove();
-  });
-
-  test.skipIf(released === null)(
-    "limits wait for its upgrade, and a downgrade keeps the other settings",
-    async () => {
-      await cluster.start();
-      const shop = (at: number): string => `${cluster.node(at).url}/v1/namespaces/shop`;
-      const restart = async (asOld: boolean): Promise<void> => {
-        isOld = asOld;
-        await cluster.node(1).stop();
-        await cluster.restart(1);
-        await cluster.untilAllUp();
-      };
-      expect(
-        (await send(shop(0), "PUT", { strict: true, protected: false, bytesMax: null })).status,
-      ).toBe(201);
-      expect(jsonOf(await send(shop(0), "PUT", { bytesMax: 9 }))).toMatchObject({
-        code: "members_too_old",
-      });
-      expect(jsonOf(await ask(`${shop(0)}/usage`))).toMatchObject({
-        missing: [{ reason: "too-old" }],
-      });
-      await restart(false);
-      expect((await send(shop(0), "PUT", { bytesMax: 9 })).status).toBe(200);
-      await restart(true);
-      expect(jsonOf(await send(shop(1), "PUT", { defaultTtlSeconds: 5 }))).toMatchObject({
-        strict: true,
-      });
-      expect(jsonOf(await ask(shop(0)))).toMatchObject({ bytesMax: 9, defaultTtlSeconds: 5 });
-      expect(cluster.node(1).output).not.toContain("unreadable");
-    },
-  );
-});

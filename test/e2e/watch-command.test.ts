@@ -6,20 +6,15 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { gyreCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
-import { RELEASE_0_2, takeReleased } from "../support/harness/released-program.ts";
 import { ask, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 
 setDefaultTimeout(180_000);
 
 const cluster = new ServeCluster({ nodes: 3, regions: ["eu"] });
-const released = takeReleased(RELEASE_0_2);
 
 beforeAll(() => cluster.start());
-afterAll(async () => {
-  await cluster.close();
-  released?.remove();
-});
+afterAll(() => cluster.close());
 
 function gyre(line: string, token = "") {
   const [program, ...args] = gyreCommand(E2E_RUNTIME);
@@ -84,18 +79,6 @@ test.each(RUNTIMES)("on %s, Ctrl-C ends it while its pipe is full", async (runti
   }
   child.kill("SIGINT");
   expect(await exited).toEqual([0, null]);
-});
-
-test.skipIf(released === null)("at a node of version 0.2.0 it asks for an upgrade", async () => {
-  const program = () => released?.command(E2E_RUNTIME) ?? [];
-  const old = new ServeCluster({ nodes: 1, regions: ["eu"], program });
-  onTestFinished(() => old.close());
-  await old.start();
-  const { url } = old.node(0);
-  const alone = gyre(`watch --url ${url}`);
-  const first = gyre(`watch none --state --until-synced --url ${url},${cluster.node(0).url}`);
-  expect(await alone.ended).toMatchObject({ code: 1, stderr: expect.stringContaining("Upgrade") });
-  expect(await first.ended).toMatchObject({ code: 0, stdout: "reset\nsync\n" });
 });
 
 test("it outlives its node, and ends quietly when its pipe closes", async () => {

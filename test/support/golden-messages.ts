@@ -14,7 +14,7 @@ import type { DataMessage } from "../../src/replication/messages/declaration.ts"
 
 const FOLDER = fileURLToPath(new URL("../fixtures/golden/messages/", import.meta.url));
 const SOURCES = fileURLToPath(new URL("../../src/", import.meta.url));
-/** The origin of an exchange that was not recorded from a release. */
+/** The origin of an exchange that was not recorded from the previous release. */
 export const LATER = "later";
 
 export type AnyMessage = DataMessage<unknown, unknown>;

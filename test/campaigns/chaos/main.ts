@@ -3,7 +3,7 @@
  * and one nemesis. Needs root on Linux.
  *
  *     npm run campaign -- chaos [--nemesis NAME,...|all] [--runs 1] [--seconds 60] [--runtime node|bun] [--seed N]
- *                      [--released none,VERSION,...] [--keep DIR] [--results FILE] [--docs FILE]
+ *                      [--released none,VERSION] [--keep DIR] [--results FILE] [--docs FILE]
  *     npm run campaign -- chaos --nemesis stall [--seconds 600]     no healthy node is ever believed down (stall.ts)
  *
  * `--results` adds each run to a file, one line of JSON for each; the table is then of all runs in it, so that a long
@@ -17,7 +17,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { readCommandLine } from "../../support/command-line.ts";
-import { COMMITS, commitOf } from "../../support/harness/versions.ts";
+import { PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
 import { type KeptRun, keepRun, keptRuns } from "./kept-runs.ts";
 import { NEMESES, type Nemesis } from "./nemeses.ts";
 import { type Release, releaseOf } from "./release.ts";
@@ -37,10 +37,10 @@ const values = await readCommandLine({
       description: "Which faults, one run for each",
     },
     released: {
-      type: "text",
-      hint: "VERSION,...",
+      type: "choices",
+      of: ["none", PREVIOUS_RELEASE],
       default: "none",
-      description: `The release that one node in each region still runs, one run for each: ${Object.keys(COMMITS).join(", ")}, or its commit`,
+      description: "The release that one node in each region still runs, one run for each",
     },
     runs: { type: "count", default: 1, description: "Runs of each" },
     seconds: {
@@ -79,17 +79,8 @@ function chosen(): readonly { readonly nemesis: Nemesis; readonly release: Relea
     ({ name }) => values.nemesis.includes("all") || values.nemesis.includes(name),
   );
   return values.released
-    .split(",")
-    .map(commitOf)
     .map(releaseOf)
-    .flatMap((release) =>
-      nemeses.flatMap((nemesis) => {
-        if (nemesis.rebalances !== true || release?.rebalances !== false)
-          return [{ nemesis, release }];
-        say(`${nemesis.name}: left out with ${release.commit}, which cannot rebalance`);
-        return [];
-      }),
-    );
+    .flatMap((release) => nemeses.map((nemesis) => ({ nemesis, release })));
 }
 
 function commit(): string {
@@ -129,7 +120,7 @@ async function campaign(): Promise<boolean> {
   );
 }
 
-if (values.nemesis.includes("stall") && values.released !== "none") {
+if (values.nemesis.includes("stall") && values.released.includes(PREVIOUS_RELEASE)) {
   console.error(
     "npm run campaign -- chaos: --nemesis stall runs only today's program, so leave out --released",
   );

@@ -17,8 +17,6 @@ export interface Nemesis {
   readonly what: string;
   /** It loses or damages a disk, so writes that only one replica acknowledged may be lost. */
   readonly losesDisk?: boolean;
-  /** Version 0.1.0 cannot take part in that. */
-  readonly rebalances?: boolean;
   /** The end of a run cuts a fault short, so a run with this nemesis lasts at least this long. */
   readonly secondsMin?: number;
   /** Injects one fault. The cluster may stay broken afterwards, but must be healed before the next strike. */
@@ -296,7 +294,6 @@ export const NEMESES: readonly Nemesis[] = [
   {
     name: "resize",
     what: "a node leaves the ring, and comes back empty as a new one",
-    rebalances: true,
     strike: resized,
   },
   {

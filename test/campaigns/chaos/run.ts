@@ -104,12 +104,7 @@ class Run {
     const { keys } = this.#workload;
     const urls = this.#cluster.nodes.map(({ url }) => url);
     const { tookMs, apart } = await untilAgreed(urls, keys, healedMs, CONVERGED_WITHIN_MS);
-    // An older release does not report orphaned rows, and its files cannot be compared with today's.
-    const upgradeStartMs = performance.now();
-    if (this.#options.release?.rebalances === false)
-      await this.#cluster.upgrade(this.#cluster.nodes);
-    const sinceMs = healedMs + performance.now() - upgradeStartMs;
-    for (const node of await untilHandedOver(this.#cluster, sinceMs, CONVERGED_WITHIN_MS)) {
+    for (const node of await untilHandedOver(this.#cluster, healedMs, CONVERGED_WITHIN_MS)) {
       this.#report("convergence", node, "keeps writes for others after a minute");
     }
     for (const key of apart)

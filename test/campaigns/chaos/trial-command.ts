@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import type { Runtime } from "../../support/harness/dev-cluster.ts";
-import { commitOf } from "../../support/harness/versions.ts";
 import { sleep } from "./atomic/scene.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import type { Violation } from "./checkers/violation.ts";
@@ -86,7 +85,7 @@ export async function runTrialCommand(
   trial: (stage: Stage, cluster: ChaosCluster) => Promise<TrialResult>,
 ): Promise<void> {
   const { name, usual, goal, unit, nemesis, runtime, seed, keep, preload } = command;
-  const release = releaseOf(commitOf(command.released ?? "none"));
+  const release = releaseOf(command.released ?? "none");
   const say = (line: string): void => void process.stdout.write(`${line}\n`);
   const names = nemesis.flatMap((each) => (each === "usual" ? usual : [each]));
   const nemeses = names.flatMap((wanted) => NEMESES.filter((each) => each.name === wanted));

@@ -5,7 +5,7 @@
 
 import { MUTATIONS } from "../../simulation/planted/mutations.ts";
 import { PROFILES } from "../../simulation/profile.ts";
-import { COMMITS } from "../../support/harness/versions.ts";
+import { PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
 import { NEMESES } from "../chaos/nemeses.ts";
 import { NEEDS as KUBELET_NEEDS } from "../kubelet/needs.ts";
 import { DISK_FOLDER } from "./needs.ts";
@@ -14,10 +14,6 @@ import type { Figure, Run, Step } from "./step.ts";
 /** Picks a size: the one for a release, or the one of `--small`. */
 type Size = <T>(full: T, small: T) => T;
 
-const RELEASES = Object.keys(COMMITS);
-const OLDEST_AND_NEWEST = RELEASES.filter(
-  (_, index) => index === 0 || index === RELEASES.length - 1,
-);
 /** Tests skip without these, and here no test may be skipped for lack of a program. */
 const UNIT_NEEDS = ["redis-server", "helm", "systemd-analyze", "fish", "zsh", "prlimit"];
 const E2E_NEEDS = ["history", "cc", "chromium", "curl", "jq", "openssl", "nginx", "caddy"];
@@ -67,7 +63,7 @@ function seeded(line: string, variants: readonly string[]): Run[] {
 }
 
 function storageSteps(size: Size): Step[] {
-  const checkpoints = `--checkpoint-pages 30 --released ${RELEASES.at(-1)}`;
+  const checkpoints = `--checkpoint-pages 30 --released ${PREVIOUS_RELEASE}`;
   // A round kills one and a half times on average.
   const kills = [
     "--runtime node --nodes 3 --rounds 25",
@@ -250,15 +246,18 @@ function chaosSteps(size: Size, folder: string): Step[] {
     },
     {
       name: "chaos-upgrade",
-      what: "mixed faults while three of six nodes run the oldest or the newest release",
+      what: "mixed faults while three of six nodes run the previous release",
       minutes: 3.4,
       needs: [...CHAOS_NEEDS, "history"],
       sharesMachine: true,
-      runs: OLDEST_AND_NEWEST.slice(size(0, -1)).map((version) =>
+      runs: [
         bundled(
-          campaign(version, `chaos --nemesis mixed --released ${version} --seconds ${seconds}`),
+          campaign(
+            PREVIOUS_RELEASE,
+            `chaos --nemesis mixed --released ${PREVIOUS_RELEASE} --seconds ${seconds}`,
+          ),
         ),
-      ),
+      ],
       figures: CHAOS_FIGURES,
     },
     {
@@ -276,7 +275,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
         {
           ...campaign(
             "atomic-mixed",
-            `chaos-atomic --released ${RELEASES.at(-1)} --adds ${size(10_000, 100)} ${few}`,
+            `chaos-atomic --released ${PREVIOUS_RELEASE} --adds ${size(10_000, 100)} ${few}`,
           ),
           isAlone: true,
         },
@@ -388,9 +387,9 @@ function operationSteps(size: Size): Step[] {
     step("s3", "restore points in SeaweedFS", 2.6, keys, ["weed", "age", "age-keygen"]),
     step(
       "upgrade",
-      "a rolling upgrade from the newest release, under load",
+      "a rolling upgrade from the previous release, under load",
       2.8,
-      `--from ${RELEASES.at(-1)}`,
+      `--from ${PREVIOUS_RELEASE}`,
       ["history"],
     ),
     step(

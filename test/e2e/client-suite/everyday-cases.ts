@@ -1,6 +1,6 @@
-/** Calls that the client composes of other requests, so that they also work against released nodes. */
+/** Calls that the client composes of other requests. */
 import { createClient, type GyreValue, type ReadOptions } from "../../../src/client/client.ts";
-import { type Cases, type Context, check, errorOf, same } from "./context.ts";
+import { type Context, check, errorOf, same } from "./context.ts";
 
 type Direct = Pick<Context, "gyre" | "key" | "nodeUrl">;
 
@@ -13,8 +13,8 @@ async function sameAsGets(gyre: Direct["gyre"], keys: string[], options: ReadOpt
   return many;
 }
 
-/** For every release. */
-export const PLAIN_CALLS = {
+/** They need the namespaces `atomic`, `counters` and `transactions`. */
+export const EVERYDAY_CASES = {
   "getMany returns what get does": async ({ gyre, key }: Direct) => {
     const [json, fragile, forked, deleted] = [`${key}j`, `${key}é/../x`, `${key}f`, `${key}d`];
     await gyre.batch([
@@ -45,10 +45,7 @@ export const PLAIN_CALLS = {
     const error = await errorOf(gyre.getJson(key));
     check(error instanceof SyntaxError && error.message.includes(`"${key}"`), "it is named", error);
   },
-};
 
-/** From version 0.3.0. They need the namespaces `atomic` and `counters`. */
-export const KIND_CALLS = {
   "getMany reads atomic keys and counters": async ({ gyre, key }: Direct) => {
     for (const namespace of ["atomic", "counters"]) {
       await gyre.add(key, 7, { namespace });
@@ -69,10 +66,7 @@ export const KIND_CALLS = {
     same(Object(await errorOf(stale)).code, "precondition_failed");
     same(Object(await errorOf(gyre.getAndTouch(key, { ttl: 60 }))).code, "method_not_allowed");
   },
-};
 
-/** From version 0.6.0. It needs the namespace `transactions`. */
-export const TRANSACTION_CALLS = {
   "a transaction keeps the expiries that it has read": async ({ gyre, key }: Direct) => {
     const namespace = "transactions";
     const keys = [`${key}expiring`, `${key}forever`] as const;
@@ -95,5 +89,3 @@ export const TRANSACTION_CALLS = {
     );
   },
 };
-
-export const EVERYDAY_CASES: Cases = { ...PLAIN_CALLS, ...KIND_CALLS, ...TRANSACTION_CALLS };

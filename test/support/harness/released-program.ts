@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gyreCommand, type Runtime } from "./dev-cluster.ts";
-import { COMMITS, commitOf } from "./versions.ts";
+import { COMMITS, commitOf, PREVIOUS_RELEASE } from "./versions.ts";
 
 export const RELEASE_0_1 = COMMITS["0.1.0"];
 export const RELEASE_0_2 = COMMITS["0.2.0"];
@@ -28,12 +28,12 @@ export interface ReleasedProgram {
 }
 
 /**
- * Takes a version or a commit. Returns null if git or the commit is missing, as in a source archive or a shallow clone.
+ * Takes a version or a commit, by default the previous release. Returns null if git or the commit is missing, as in a source archive or a shallow clone.
  * `more`: further paths to extract.
  * @throws Error instead if REQUIRE_HISTORY or CI is set, where a skipped test would go unnoticed.
  */
 export function takeReleased(
-  release: string = RELEASE_0_1,
+  release: string = PREVIOUS_RELEASE,
   ...more: string[]
 ): ReleasedProgram | null {
   const commit = commitOf(release);

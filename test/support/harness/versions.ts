@@ -23,6 +23,9 @@ export const COMMITS = {
   "0.8.0": "0eb24bef6356d49e68b24b271d9e8750967624f0",
 } as const;
 
+/** The only release that today's nodes, commands and clients run beside. Stored data of every release must open. */
+export const PREVIOUS_RELEASE: keyof typeof COMMITS = "0.8.0";
+
 /** The shortest abbreviation that git accepts. */
 const SHORT_HASH_LENGTH_MIN = 4;
 

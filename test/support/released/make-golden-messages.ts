@@ -1,7 +1,7 @@
 /**
  * Writes the golden files of the peer messages.
  *
- *     node test/support/released/make-golden-messages.ts VERSION       records all kinds from a release, from 0.2.0+watch on
+ *     node test/support/released/make-golden-messages.ts previous      records all kinds from the previous release
  *     node test/support/released/make-golden-messages.ts later NAME    adds the forms of one kind that today's simulator shows
  *                                                              and its file lacks
  *     node test/support/released/make-golden-messages.ts later NAME REQUEST RESPONSE
@@ -13,21 +13,20 @@ import { encode } from "@msgpack/msgpack";
 import { decodeWire } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { bytesToHex, hexToBytes } from "../../../src/core/base/bytes.ts";
 import { declaredKinds, headingOf, LATER, readGolden, writeGolden } from "../golden-messages.ts";
-import { RELEASE_KINDS, RELEASES, takeReleased } from "../harness/released-program.ts";
-import { commitOf } from "../harness/versions.ts";
+import { takeReleased } from "../harness/released-program.ts";
+import { COMMITS, PREVIOUS_RELEASE } from "../harness/versions.ts";
 import { featuresOf, recordMessages } from "./record-messages.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 
-/** Keeps the exchanges of other origins. */
-async function recordRelease(origin: string): Promise<void> {
+/** Replaces the exchanges of earlier releases, and keeps those of `later`. */
+async function recordPrevious(): Promise<void> {
+  const origin = COMMITS[PREVIOUS_RELEASE];
   const released = takeReleased(origin, "test");
   if (released === null) throw new Error(`Cannot record ${origin}: this clone lacks the commit`);
   try {
     for (const [kind, recorded] of await recordMessages(released.root)) {
-      const others = (readGolden(kind.name)?.exchanges ?? []).filter(
-        (one) => one.origin !== origin,
-      );
+      const others = (readGolden(kind.name)?.exchanges ?? []).filter((one) => one.origin === LATER);
       const exchanges = [...others, ...recorded.map((one) => ({ ...one, origin }))];
       writeGolden(kind.name, { heading: headingOf(kind), exchanges });
     }
@@ -67,9 +66,7 @@ function hexOf(json: string): string {
 }
 
 const [origin, name, request, response] = process.argv.slice(2);
-const recordable: readonly string[] = RELEASES.slice(RELEASES.indexOf(RELEASE_KINDS));
-const commit = commitOf(origin ?? "");
-if (recordable.includes(commit)) await recordRelease(commit);
+if (origin === "previous") await recordPrevious();
 else if (origin === LATER && name !== undefined && request === undefined) await recordLater(name);
 else if (
   origin === LATER &&
@@ -79,6 +76,6 @@ else if (
 ) {
   await addExample(name, request, response);
 } else {
-  console.error(`Usage: make-golden-messages.ts VERSION | ${LATER} NAME [REQUEST RESPONSE]`);
+  console.error(`Usage: make-golden-messages.ts previous | ${LATER} NAME [REQUEST RESPONSE]`);
   process.exitCode = 2;
 }

@@ -20,8 +20,8 @@ import {
   type ReleasedProgram,
   takeReleased,
 } from "../harness/released-program.ts";
-import { commitOf } from "../harness/versions.ts";
-import { NAMED_RELEASES, publicNames, writeReleasedNames } from "./public-names.ts";
+import { COMMITS, commitOf, PREVIOUS_RELEASE } from "../harness/versions.ts";
+import { NAMES_FILE, publicNames, writeReleasedNames } from "./public-names.ts";
 import { writeReleasedData } from "./released-data.ts";
 import {
   makeCluster,
@@ -55,7 +55,7 @@ async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS):
 }
 
 /** The paths and identifiers here are those of the released sources. */
-async function makeNames({ root }: ReleasedProgram, commit: string): Promise<string> {
+async function makeNames({ root }: ReleasedProgram): Promise<string> {
   const catalog = await import(`${root}src/cli/catalog.ts`);
   const options = await import(`${root}src/config/config-options.ts`);
   const names = await publicNames({
@@ -64,13 +64,13 @@ async function makeNames({ root }: ReleasedProgram, commit: string): Promise<str
     configKeys: options["SERVE_OPTION_KEYS"],
     environmentName: options["environmentName"],
   });
-  writeReleasedNames(commit, names);
+  writeReleasedNames(names);
   return `${names.length} names`;
 }
 
 const FIXTURES = [
   ...RELEASES.map((commit) => ({ file: `${commit}.json.br`, commit, make: makeData })),
-  ...NAMED_RELEASES.map((commit) => ({ file: `${commit}.names.txt`, commit, make: makeNames })),
+  { file: NAMES_FILE, commit: COMMITS[PREVIOUS_RELEASE], make: makeNames },
 ];
 
 async function main(names: readonly string[]): Promise<number> {

@@ -8,12 +8,9 @@ import type { loadAll } from "../../../src/cli/catalog.ts";
 import type { Command } from "../../../src/cli/kit/command.ts";
 import type { Platform } from "../../../src/program/platform/platform.ts";
 import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASES } from "../harness/released-program.ts";
+import { COMMITS, PREVIOUS_RELEASE } from "../harness/versions.ts";
 import { namesOfCluster } from "./cluster-names.ts";
 import { namesInSources } from "./source-names.ts";
-
-/** The releases whose names are listed in test/fixtures/released: all but the first. */
-export const NAMED_RELEASES = RELEASES.slice(1);
 
 export interface Program {
   /** The directory of its sources, with a trailing slash. */
@@ -63,14 +60,14 @@ function entriesOfPackage(root: string): Record<string, string> {
   );
 }
 
-function fileOf(commit: string): string {
-  return join(import.meta.dirname, "../../fixtures/released", `${commit}.names.txt`);
+export const NAMES_FILE = `${COMMITS[PREVIOUS_RELEASE]}.names.txt`;
+const NAMES_PATH = join(import.meta.dirname, "../../fixtures/released", NAMES_FILE);
+
+/** The names of the previous release. */
+export function readReleasedNames(): string[] {
+  return readFileSync(NAMES_PATH, "utf8").trimEnd().split("\n");
 }
 
-export function readReleasedNames(commit: string): string[] {
-  return readFileSync(fileOf(commit), "utf8").trimEnd().split("\n");
-}
-
-export function writeReleasedNames(commit: string, names: readonly string[]): void {
-  writeFileSync(fileOf(commit), `${names.join("\n")}\n`);
+export function writeReleasedNames(names: readonly string[]): void {
+  writeFileSync(NAMES_PATH, `${names.join("\n")}\n`);
 }

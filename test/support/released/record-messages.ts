@@ -1,5 +1,4 @@
 /** Runs the simulator of a source tree, and records what its nodes say to each other. The result is deterministic. */
-import { existsSync } from "node:fs";
 import { encode } from "@msgpack/msgpack";
 import type {
   MessageKind,
@@ -47,7 +46,7 @@ type Send = (
   ...rest: unknown[]
 ) => Promise<WireFields>;
 
-/** By kind, a few exchanges that differ in form. The paths and identifiers here must exist in each recorded tree. */
+/** By kind, a few exchanges that differ in form. The paths and identifiers here must exist in the previous release and today. */
 export async function recordMessages(root: string): Promise<Map<MessageKind, Recorded[]>> {
   const load = (path: string) => import(`${root}${path}.ts`);
   const { PeerClient } = await load("src/cluster/peers/peer-client");
@@ -59,9 +58,7 @@ export async function recordMessages(root: string): Promise<Map<MessageKind, Rec
   client.send = recording(client.send, recorded);
   client.sendTo = recording(client.sendTo, recorded);
 
-  const { PROFILES } = await load("test/simulation/profile");
-  // An older tree lacks the later profiles.
-  for (const [profile, seeds] of SEEDS.filter(([name]) => PROFILES.includes(name))) {
+  for (const [profile, seeds] of SEEDS) {
     for (let seed = 1; seed <= seeds; seed++) await runSeed(seed, hasher, { profile });
   }
   const schedules: Schedule[] = directed.SCHEDULES.filter(({ name }: Schedule) =>
@@ -89,21 +86,6 @@ export async function recordMessages(root: string): Promise<Map<MessageKind, Rec
   Object.defineProperty(RestoreGaps.prototype, "isChecking", { get: () => true });
   await directed.runSchedule(IDLE, 1, hasher);
   Object.defineProperty(RestoreGaps.prototype, "isChecking", isChecking);
-
-  // Only an owner that does not know `manyHeldRows` is asked with `heldRows`.
-  // Up to 0.4.0, peers/ had no subfolders.
-  const wire = existsSync(`${root}src/cluster/peers/wire`) ? "peers/wire" : "peers";
-  const { PeerError } = await load(`src/cluster/${wire}/peer-channel`);
-  const { send } = client;
-  client.send = function (this: unknown, to, kind, ...rest) {
-    if (kind.name !== "manyHeldRows") return send.call(this, to, kind, ...rest);
-    return Promise.reject(new PeerError("refused", "unknown_kind", "An older node"));
-  };
-  await directed.runSchedule(
-    schedules.find(({ name }) => name === "only-copy"),
-    1,
-    hasher,
-  );
 
   return new Map([...recorded].map(([kind, forms]) => [kind, mostVaried([...forms.values()])]));
 }

@@ -9,7 +9,7 @@ import { findUnknownVariables } from "../../../src/config/config-names.ts";
 import { SERVE_OPTION_KEYS } from "../../../src/config/config-options.ts";
 import { PROBLEM_CODES } from "../../../src/http/message/problem.ts";
 import { createFakePlatform } from "../../support/cli-platform.ts";
-import { COMMITS } from "../../support/harness/versions.ts";
+import { COMMITS, PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
 const PAGES = filesIn("docs", ".md").filter((path) => !path.startsWith("docs/decisions/"));
@@ -79,7 +79,7 @@ describe("the pages", () => {
         .match(/left_overs?|stand_in|[a-z]+/g)
         ?.some((word) => older.test(word));
     const names = new Set(
-      text(`test/fixtures/released/${COMMITS["0.2.0"]}.names.txt`).match(/[\w-]+/g),
+      text(`test/fixtures/released/${COMMITS[PREVIOUS_RELEASE]}.names.txt`).match(/[\w-]+/g),
     );
     const glossary = text("docs/reference/glossary.md");
     const kept = [...names].filter(hasOlderWord);

@@ -9,29 +9,15 @@ import { identityOf, type WriteMessage } from "../../../src/replication/messages
 import {
   type AnyMessage,
   declaredKinds,
-  type GoldenExchange,
   goldenNames,
   headingOf,
   readGolden,
 } from "../../support/golden-messages.ts";
-import { RELEASE_KINDS } from "../../support/harness/released-program.ts";
 
 const kinds = await declaredKinds();
 const hasher = await createSystemHasher();
 /** A decoded large value names the node that holds it. Only one that names none can be encoded again. */
 const NO_PEER = null as never;
-
-/** The fields that this code appends to a list in a request of 0.2.0+watch, and the position of that list. */
-const APPENDED: Readonly<Record<string, readonly [at: number, fields: WireFields]>> = {
-  // The write's `ttlMs`.
-  pass: [7, [0]],
-};
-
-/** The fields that this code appends to a response of 0.2.0+watch. */
-const APPENDED_TO_RESPONSE: Readonly<Record<string, WireFields>> = {
-  // `isCleared`.
-  join: [false],
-};
 
 test("each kind of peer message has a golden file, and each golden file a kind", () => {
   expect(kinds.map(({ name }) => name).sort()).toEqual(goldenNames().sort());
@@ -49,12 +35,12 @@ test.each(kinds)("$name keeps its number and its rule for a full disk", (kind) =
 test.each(kinds)("$name decodes its golden bytes, and encodes them again", (kind) => {
   for (const exchange of readGolden(kind.name)?.exchanges ?? []) {
     const request = kind.request.decode(fieldsOf(exchange.request), hasher, NO_PEER);
-    expect(hexOf(fieldsAsSent(kind, request))).toBe(expectedRequest(kind, exchange));
+    expect(hexOf(fieldsAsSent(kind, request))).toBe(exchange.request);
 
     const fields = fieldsOf(exchange.response);
     const asked = withSendersState(request, fields);
     const response = kind.response.decode(fields, asked, hasher, NO_PEER);
-    expect(hexOf(kind.response.encode(response, asked))).toBe(expectedResponse(kind, exchange));
+    expect(hexOf(kind.response.encode(response, asked))).toBe(exchange.response);
   }
 });
 
@@ -63,21 +49,6 @@ function fieldsAsSent(kind: AnyMessage, request: unknown): WireFields {
   const fields = kind.request.encode(request);
   const isBackground = kind.name === "write" && (request as WriteMessage).isBackground === true;
   return isBackground ? [...fields, true] : fields;
-}
-
-function expectedRequest({ name }: AnyMessage, { origin, request }: GoldenExchange): string {
-  const [at, appended] = APPENDED[name] ?? [];
-  if (origin !== RELEASE_KINDS || at === undefined || appended === undefined) return request;
-  const fields = fieldsOf(request);
-  const list = fields[at];
-  return Array.isArray(list) ? hexOf(fields.with(at, [...list, ...appended])) : request;
-}
-
-function expectedResponse({ name }: AnyMessage, { origin, response }: GoldenExchange): string {
-  const appended = APPENDED_TO_RESPONSE[name];
-  return origin !== RELEASE_KINDS || appended === undefined
-    ? response
-    : hexOf([...fieldsOf(response), ...appended]);
 }
 
 /**

@@ -6,17 +6,14 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { fileURLToPath } from "node:url";
 import { loadAll } from "../../../src/cli/catalog.ts";
 import { environmentName, SERVE_OPTION_KEYS } from "../../../src/config/config-options.ts";
-import {
-  NAMED_RELEASES,
-  publicNames,
-  readReleasedNames,
-} from "../../support/released/public-names.ts";
+import { PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
+import { publicNames, readReleasedNames } from "../../support/released/public-names.ts";
 
 setDefaultTimeout(180_000);
 
 // The names are the same on every runtime, and the compiler's API needs Node.
 test.skipIf("Bun" in globalThis || "Deno" in globalThis)(
-  `today's program offers every public name of ${NAMED_RELEASES.join(", ")}`,
+  `today's program offers every public name of ${PREVIOUS_RELEASE}`,
   async () => {
     const root = fileURLToPath(new URL("../../../", import.meta.url));
     const today = new Set(
@@ -27,8 +24,6 @@ test.skipIf("Bun" in globalThis || "Deno" in globalThis)(
         environmentName,
       }),
     );
-    expect(NAMED_RELEASES.flatMap(readReleasedNames).filter((name) => !today.has(name))).toEqual(
-      [],
-    );
+    expect(readReleasedNames().filter((name) => !today.has(name))).toEqual([]);
   },
 );

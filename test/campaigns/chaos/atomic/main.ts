@@ -4,7 +4,7 @@
  */
 
 import { readCommandLine } from "../../../support/command-line.ts";
-import { COMMITS } from "../../../support/harness/versions.ts";
+import { PREVIOUS_RELEASE } from "../../../support/harness/versions.ts";
 import { runTrialCommand, TIME_FAULTS, TRIAL_OPTIONS } from "../trial-command.ts";
 import { runTrial } from "./trial.ts";
 
@@ -12,10 +12,6 @@ const USUAL = [
   ...["kill", "pause", "halves", "resize", "kill-two", "bridge", "isolate", "one-way"],
   ...TIME_FAULTS,
 ];
-
-const VERSIONS = Object.keys(COMMITS);
-/** Earlier releases lack some of what the workloads use. */
-const OLDEST = "0.6.0";
 
 const values = await readCommandLine({
   name: "npm run campaign -- chaos-atomic",
@@ -25,7 +21,7 @@ const values = await readCommandLine({
     ...TRIAL_OPTIONS,
     released: {
       type: "choice",
-      of: ["none", ...VERSIONS.slice(VERSIONS.indexOf(OLDEST))],
+      of: ["none", PREVIOUS_RELEASE],
       default: "none",
       description: "One node of each region runs this release",
     },

@@ -1,15 +1,13 @@
-/** Today's client makes batches of waiting calls, and for calls of its own, against the servers of earlier releases. */
-import { expect, test } from "bun:test";
+/** Today's client against a node of the previous release. E2E_RELEASED runs the client's whole suite there. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
+import { coalesce } from "../../src/client/coalesce/coalesce.ts";
 import { FORCED_BACKLOG } from "../support/client-batching.ts";
-import {
-  RELEASE_0_1,
-  RELEASE_0_3,
-  RELEASE_0_6,
-  takeReleased,
-} from "../support/harness/released-program.ts";
+import { firstDifference } from "../support/client-calls.ts";
+import { takeReleased } from "../support/harness/released-program.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-import { KIND_CALLS, PLAIN_CALLS, TRANSACTION_CALLS } from "./client-suite/everyday-cases.ts";
+import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
+import { EVERYDAY_CASES } from "./client-suite/everyday-cases.ts";
 
 const KEYS = ["a", "b", "c", "d"];
 
@@ -32,7 +30,6 @@ async function findsReceipts(endpoints: string): Promise<void> {
     throw new TypeError("fetch failed", { cause: new Error("reset") });
   };
   const options = { endpoints, namespace: "atomic", atomic: true };
-  await createClient(options).createNamespace("atomic", { kind: "atomic" });
   const client = createClient({ ...options, ...FORCED_BACKLOG, world: { fetch: lossy } });
   // A second execution would fail the condition.
   const once = { ifNoneMatch: "*", ttl: 60, metadata: { é: 1 } };
@@ -42,36 +39,43 @@ async function findsReceipts(endpoints: string): Promise<void> {
     expect(await client.get(key)).toMatchObject({ revision: written[i]?.revision });
 }
 
-/** REQUIRES: the namespace `atomic` exists, if the release has that kind. */
-async function servesEverydayCalls(nodeUrl: string, commit: string): Promise<void> {
-  const gyre = createClient({ endpoints: nodeUrl });
-  const calls = Object.values(PLAIN_CALLS);
-  if (commit !== RELEASE_0_1) {
-    await gyre.createNamespace("counters", { kind: "counters", windowSeconds: 86_400 });
-    calls.push(...Object.values(KIND_CALLS));
-  }
-  if (commit === RELEASE_0_6) {
-    await gyre.createNamespace("transactions", { kind: "atomic", transactions: true });
-    calls.push(...Object.values(TRANSACTION_CALLS));
-  }
-  for (const [i, call] of calls.entries()) await call({ gyre, nodeUrl, key: `${i}:` });
-}
+const released = takeReleased();
+afterAll(() => released?.remove());
 
-for (const commit of [RELEASE_0_1, RELEASE_0_3, RELEASE_0_6]) {
-  const released = takeReleased(commit);
-  // A checkout without the git history does not have the released commit.
-  test.skipIf(released === null)(`waiting calls get their own results from ${commit}`, async () => {
-    const program = () => released?.command("node") ?? [];
-    const cluster = new ServeCluster({ nodes: 1, regions: ["eu"], program });
-    try {
-      await cluster.start();
-      await storesPlainBurst(cluster.node(0).url);
-      // Version 0.1.0 has no atomic namespaces.
-      if (commit !== RELEASE_0_1) await findsReceipts(cluster.node(0).url);
-      await servesEverydayCalls(cluster.node(0).url, commit);
-    } finally {
-      await cluster.close();
-      released?.remove();
-    }
+describe.skipIf(released === null)(`at a node of ${PREVIOUS_RELEASE}`, () => {
+  let cluster: ServeCluster;
+  const url = (): string => cluster.node(0).url;
+
+  beforeAll(async () => {
+    cluster = new ServeCluster({
+      nodes: 1,
+      regions: ["eu"],
+      flags: ["--durability", "process"],
+      program: () => released?.command("node") ?? [],
+    });
+    await cluster.start();
+    const gyre = createClient({ endpoints: url() });
+    await gyre.createNamespace("atomic", { kind: "atomic" });
+    await gyre.createNamespace("counters", { kind: "counters", windowSeconds: 86_400 });
+    await gyre.createNamespace("transactions", { kind: "atomic", transactions: true });
   });
-}
+  afterAll(() => cluster.close());
+
+  test("waiting calls get their own results", () => storesPlainBurst(url()));
+
+  test("a batch that lost its response is not executed again", () => findsReceipts(url()));
+
+  test("coalescing changes no result", async () => {
+    const clients = {
+      plain: createClient({ endpoints: url() }),
+      coalescing: createClient({ endpoints: url(), coalesce }),
+    };
+    for (const seed of [1, 2, 3])
+      expect(await firstDifference(clients, `${seed}/`, seed)).toBeNull();
+  });
+
+  for (const [index, [name, call]] of Object.entries(EVERYDAY_CASES).entries())
+    test(name, () =>
+      call({ gyre: createClient({ endpoints: url() }), nodeUrl: url(), key: `${index}:` }),
+    );
+});
