@@ -1,9 +1,13 @@
 /** Gyre on Deno: `deno run --allow-all runtimes/deno.ts`. */
 import process from "node:process";
-import { describeProgram } from "./cli/platform-spawn.ts";
-import { runProgram } from "./cli/run-program.ts";
-import { denoParts } from "./startup/parts-deno.ts";
+import { requireGeneratedCode } from "./startup/generated-code.ts";
 
+requireGeneratedCode();
+const [{ describeProgram }, { runProgram }, { denoParts }] = await Promise.all([
+  import("./cli/platform-spawn.ts"),
+  import("./cli/run-program.ts"),
+  import("./startup/parts-deno.ts"),
+]);
 void runProgram(describeProgram("deno", import.meta.url), process.argv.slice(2), () =>
   Promise.resolve(denoParts),
 );

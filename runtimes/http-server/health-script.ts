@@ -1,4 +1,4 @@
-/** The thread that listen-health.ts starts. After a change, run `npm run build:threads`. */
+/** The thread that listen-health.ts starts. */
 import { Buffer } from "node:buffer";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { parentPort, workerData } from "node:worker_threads";

@@ -1,4 +1,4 @@
-/** The thread that checkpoint-thread.ts starts. After a change, run `npm run build:threads`. */
+/** The thread that checkpoint-thread.ts starts. */
 import { statSync } from "node:fs";
 import process from "node:process";
 import { parentPort, workerData } from "node:worker_threads";

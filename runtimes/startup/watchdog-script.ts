@@ -1,6 +1,6 @@
 /**
  * A member stops when its supervisor's pipe closes, but not if its event loop hangs. This thread then kills it. It also
- * reports long work, which the supervisor would take for a hang. After a change, run `npm run build:threads`.
+ * reports long work, which the supervisor would take for a hang.
  */
 import { readFileSync } from "node:fs";
 import process from "node:process";

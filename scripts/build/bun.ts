@@ -2,10 +2,12 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { generate } from "./generate.mjs";
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const OUTPUT = resolve(process.argv[2] ?? join(ROOT, "dist", "gyre-bun"));
 
+generate();
 mkdirSync(dirname(OUTPUT), { recursive: true });
 const built = spawnSync(
   join(ROOT, "node_modules", ".bin", "bun"),

@@ -14,6 +14,7 @@ import {
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { writeEntryPoints } from "./bundle.mjs";
+import { generate } from "./generate.mjs";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 /** scripts/check/test.mjs empties this folder before each run. */
@@ -34,6 +35,9 @@ const directories = new Map<string, string>();
  * @throws Error if the sources cannot be bundled.
  */
 export function bundleOf(runtime: "node" | "bun" | "deno", root = ROOT): string {
+  // A checkout without this script has its generated code committed.
+  const isGenerated = existsSync(join(root, "scripts/build/generate.mjs"));
+  if (isGenerated && !directories.has(root)) generate(root);
   let directory = directories.get(root) ?? directoryFor(root);
   while (!existsSync(directory)) {
     build(root, directory);

@@ -8,12 +8,14 @@ import { createRequire } from "node:module";
 import { basename, dirname, join, resolve } from "node:path";
 import { NODE_FLAGS } from "../../runtimes/cli/node-flags.ts";
 import { writeEmbeddedScript, writeSqliteScript } from "./bundle.mjs";
+import { generate } from "./generate.mjs";
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const OUTPUT = resolve(process.argv[2] ?? join(ROOT, "dist", "gyre-node"));
 /** Two builds may run at once. */
 const WORK = join(ROOT, ".cache", "build-node", basename(OUTPUT));
 
+generate();
 mkdirSync(WORK, { recursive: true });
 mkdirSync(dirname(OUTPUT), { recursive: true });
 writeEmbeddedScript(ROOT, join(WORK, "gyre.cjs"));

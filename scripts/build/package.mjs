@@ -6,18 +6,20 @@ import { existsSync, realpathSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { bundledPackages, licenceText } from "./bundled-components.mjs";
+import { generate } from "./generate.mjs";
 import { buildIfChanged } from "./package-stamp.mjs";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const COMPILER = join(ROOT, "node_modules", "typescript", "bin", "tsc");
 
-if (isNpxInThisClone(process.env)) {
+if (existsSync(COMPILER)) {
+  generate();
   // bin/gyre.mjs runs the sources of a clone, and never its dist/.
-} else if (existsSync(COMPILER)) {
-  await buildIfChanged(ROOT, build);
+  if (!isNpxInThisClone(process.env)) await buildIfChanged(ROOT, build);
 } else {
-  // A checkout installed with `npm ci --omit=dev` runs from source.
-  process.stderr.write("gyre: no compiler is installed, so dist/ is not built\n");
+  process.stderr.write(
+    "gyre: nothing is built, because the development dependencies are not installed: run `npm ci`\n",
+  );
 }
 
 /**

@@ -1,6 +1,7 @@
 // `npm run bench -- NAME [FLAGS]` and `npm run campaign -- NAME [FLAGS]`: installs missing packages, and runs a program
 // of commands.mjs on the pinned Node. Without a name it lists the names.
 import { delimiter } from "node:path";
+import { generate } from "../build/generate.mjs";
 import { ensureInstalled } from "../packages/ensure.mjs";
 import { BENCHMARKS, CAMPAIGNS } from "./commands.mjs";
 
@@ -23,6 +24,7 @@ if (name === undefined || name === "--help" || name === "-h") {
   // Not the environment of ensureInstalled: its compile cache would make nodes start faster than they do for users.
   const env = { ...process.env, PATH: `${bin}${delimiter}${process.env["PATH"] ?? ""}` };
   process.chdir(root);
+  generate();
   process.execve?.(node, [node, ...chosen.command.slice(1), ...flags], env);
 }
 

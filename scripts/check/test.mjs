@@ -12,6 +12,7 @@ import { spawn } from "node:child_process";
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { stripVTControlCharacters } from "node:util";
+import { generate } from "../build/generate.mjs";
 import { COMPILED, ensureInstalled } from "../packages/ensure.mjs";
 import { createMemoryFolder } from "./memory-folder.mjs";
 import { omittedFiles } from "./test-reports.mjs";
@@ -56,6 +57,7 @@ async function main(names) {
   }
   const { root, env } = await ensureInstalled();
   process.chdir(root);
+  generate();
   for (const cache of [COMPILED, BUNDLES]) rmSync(cache, { recursive: true, force: true });
   mkdirSync(REPORTS, { recursive: true });
   writeFileSync(LOG, "");

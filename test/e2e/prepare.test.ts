@@ -46,6 +46,10 @@ export function writeEntryPoints() {
   mkdirSync("dist/runtimes");
   appendFileSync(process.env.BUILDS, "x");
 }`,
+  "scripts/build/generate.mjs": `import { writeFileSync } from "node:fs";
+export function generate() {
+  writeFileSync("src/main.generated.ts", "");
+}`,
   "scripts/build/bundle-testing.mjs": "export function writeCommonJsTesting() {}",
 };
 
@@ -106,9 +110,10 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-test("the first npx gyre in a clone builds nothing", () => {
+test("the first npx gyre in a clone only generates code", () => {
   installCompiler();
   expect(run(clone, ["npx", "gyre"])).toBe("not built\n");
+  expect(existsSync(join(clone, "src/main.generated.ts"))).toBe(true);
 });
 
 test("npx of a git URL builds the package, and only once", () => {

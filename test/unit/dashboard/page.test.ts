@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { dashboardPage } from "../../../src/dashboard/page.ts";
@@ -14,15 +13,6 @@ function sourcesWith(pattern: RegExp): string[] {
 }
 
 describe("the dashboard's page", () => {
-  test("is built from the current source", () => {
-    const { status, stderr } = spawnSync(
-      join(ROOT, "node_modules/.bin/node"),
-      ["scripts/build/dashboard.ts", "--check"],
-      { cwd: ROOT, encoding: "utf8" },
-    );
-    expect([stderr, status]).toEqual(["", 0]);
-  });
-
   test("has a script that parses and ends no element early", () => {
     const { html, script } = dashboardPage();
     expect(() => new Function(script)).not.toThrow();

@@ -6,7 +6,7 @@ import { counted } from "../../../src/core/base/counted.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
 const ALERTS = "deploy/monitoring/alerts.yaml";
-const GENERATED = /\/bundle\.ts$|\.generated\.ts$/;
+const GENERATED = /\/(?:bundle|setup\/units)\.ts$|\.generated\.ts$/;
 
 const NOUNS =
   `attempts backups batches bytes calls changes characters clients connections copies cores days digits

@@ -47,7 +47,6 @@ describe("the first machine", () => {
       GYRE_PEER_LISTEN: "10.0.0.1:7071",
       GYRE_HEALTH_LISTEN: "10.0.0.1:7072",
     });
-    // If these differ, run `npm run build:units`.
     expect(host.text(UNIT)).toBe(fileText("deploy/gyre.service"));
     expect(host.text(`${UNIT}.d/10-user.conf`)).toBe(fileText("deploy/gyre-user.conf"));
     expect(host.text(`${UNIT}.d/https.conf`)).toBe(fileText("deploy/gyre-https.conf"));
