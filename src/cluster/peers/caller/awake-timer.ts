@@ -1,5 +1,5 @@
 import type { Clock } from "../../../env/clock.ts";
-import { DeadlineTimer } from "./deadline-timer.ts";
+import { DeadlineTimer } from "../../../env/deadline-timer.ts";
 
 /** A timer that is later than this shows that the process was paused or is overloaded. */
 const LATE_MS = 50;

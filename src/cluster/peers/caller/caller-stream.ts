@@ -1,7 +1,7 @@
 import type { Clock } from "../../../env/clock.ts";
+import { DeadlineTimer } from "../../../env/deadline-timer.ts";
 import type { PeerResponse, StreamReader, StreamSocket } from "../../../env/transport.ts";
 import { type Frame, type Framer, REQUEST_STATUS, TOO_LARGE_STATUS } from "../wire/frames.ts";
-import { DeadlineTimer } from "./deadline-timer.ts";
 
 /**
  * `timeout`: no response by the deadline. `closed`: the stream ended first. `too-large`: the response did not fit in a

@@ -12,7 +12,7 @@ import {
 } from "../../../core/base/limits.ts";
 import { type Listed, NO_POSITION, Roster } from "../../../core/collections/roster.ts";
 import type { Timer } from "../../../env/clock.ts";
-import { DeadlineTimer } from "../caller/deadline-timer.ts";
+import { DeadlineTimer } from "../../../env/deadline-timer.ts";
 import {
   asPeerError,
   expired,

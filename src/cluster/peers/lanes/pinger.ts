@@ -4,7 +4,7 @@
  */
 import { type Listed, NO_POSITION, Roster } from "../../../core/collections/roster.ts";
 import type { Clock } from "../../../env/clock.ts";
-import { DeadlineTimer } from "../caller/deadline-timer.ts";
+import { DeadlineTimer } from "../../../env/deadline-timer.ts";
 import { LatencyRing } from "./latency-ring.ts";
 
 /** The silence that causes a ping, beyond the peer's distance. The cap bounds how late a frozen peer is noticed. */

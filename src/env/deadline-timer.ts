@@ -1,4 +1,4 @@
-import type { Clock, Timer } from "../../../env/clock.ts";
+import type { Clock, Timer } from "./clock.ts";
 
 /**
  * One timer for many deadlines, which only ever moves earlier. When it fires, the owner checks all deadlines and
