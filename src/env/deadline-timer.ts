@@ -1,26 +1,40 @@
 import type { Clock, Timer } from "./clock.ts";
 
+/** Bounds on the interval between two checks of the deadlines. */
+export interface CheckInterval {
+  /** For the deadlines that a check leaves or sets. One that is set later may bring the next check forward. */
+  readonly minMs: number;
+  readonly maxMs: number;
+}
+
+const UNBOUNDED: CheckInterval = { minMs: 0, maxMs: Number.POSITIVE_INFINITY };
+
 /**
  * One timer for many deadlines, which only ever moves earlier. When it fires, the owner checks all deadlines and
- * returns the next. Messages that finish in time, nearly all of them, thus cost no timer.
+ * returns the next. Work that finishes in time, nearly all of it, thus costs a comparison and no timer.
  */
 export class DeadlineTimer {
   readonly #clock: Clock;
-  readonly #onDue: (nowMs: number) => number;
+  readonly #check: (nowMs: number) => number;
+  readonly #interval: CheckInterval;
   #timer: Timer | null = null;
   #dueMs = Number.POSITIVE_INFINITY;
+  /** Set during a check. */
+  #notBeforeMs = Number.NEGATIVE_INFINITY;
 
-  /** `onDue` handles what has expired, and returns the next deadline (monotonic) or Infinity. */
-  constructor(clock: Clock, onDue: (nowMs: number) => number) {
+  /** `check` handles what has expired, and returns the next deadline or Infinity. All times are monotonic. */
+  constructor(clock: Clock, check: (nowMs: number) => number, interval: CheckInterval = UNBOUNDED) {
     this.#clock = clock;
-    this.#onDue = onDue;
+    this.#check = check;
+    this.#interval = interval;
   }
 
-  arm(deadlineMs: number, nowMs: number): void {
+  arm(deadlineMs: number): void {
     if (deadlineMs >= this.#dueMs) return;
     this.#timer?.cancel();
-    this.#dueMs = deadlineMs;
-    this.#timer = this.#clock.after(deadlineMs - nowMs, () => this.#fire());
+    const nowMs = this.#clock.monotonicMs();
+    this.#dueMs = Math.min(Math.max(deadlineMs, this.#notBeforeMs), nowMs + this.#interval.maxMs);
+    this.#timer = this.#clock.after(Math.max(0, this.#dueMs - nowMs), () => this.#fire());
   }
 
   close(): void {
@@ -30,7 +44,8 @@ export class DeadlineTimer {
   #fire(): void {
     const nowMs = this.#clock.monotonicMs();
     this.#dueMs = Number.POSITIVE_INFINITY;
-    const nextMs = this.#onDue(nowMs);
-    if (nextMs < Number.POSITIVE_INFINITY) this.arm(nextMs, nowMs);
+    this.#notBeforeMs = nowMs + this.#interval.minMs;
+    this.arm(this.#check(nowMs));
+    this.#notBeforeMs = Number.NEGATIVE_INFINITY;
   }
 }

@@ -1,5 +1,6 @@
 import { type Listed, NO_POSITION, Roster } from "../../core/collections/roster.ts";
-import type { Clock, Timer } from "../../env/clock.ts";
+import type { Clock } from "../../env/clock.ts";
+import { type CheckInterval, DeadlineTimer } from "../../env/deadline-timer.ts";
 
 /** Something with a deadline. */
 export interface Waiting extends Listed {
@@ -12,34 +13,31 @@ export interface Waiting extends Listed {
 /** The result of `Deadlines.until` when the deadline came first. */
 export const LATE = Symbol("late");
 
-/** The shortest interval between checks. It bounds their number, and how late a deadline is noticed. */
-const CHECK_MIN_MS = 20;
-/** The longest. Timers stop while the machine sleeps, but the clock of deadlines does not (env/wakeful-clock.ts). */
-const CHECK_MAX_MS = 1_000;
+const CHECK_INTERVAL: CheckInterval = {
+  // Bounds the number of checks, and how late a deadline is noticed.
+  minMs: 20,
+  // Timers stop while the machine sleeps, but the clock of deadlines does not (env/wakeful-clock.ts).
+  maxMs: 1_000,
+};
 
-/**
- * One timer for all deadlines, instead of two for each request. It is set for the earliest and only ever moved earlier,
- * so a request that completes in time costs a list entry and a comparison.
- */
+/** The requests that wait for a deadline. They share one timer, so one that completes in time costs a list entry. */
 export class Deadlines {
-  readonly #clock: Clock;
   readonly #waiting = new Roster<Waiting>();
-  #timer: Timer | null = null;
-  #dueMs = Number.POSITIVE_INFINITY;
+  readonly #timer: DeadlineTimer;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.#timer = new DeadlineTimer(clock, (nowMs) => this.#check(nowMs), CHECK_INTERVAL);
   }
 
   /** Call it again when the due time moves earlier. */
   add(waiting: Waiting): void {
     this.#waiting.add(waiting);
-    this.#arm(waiting.dueMs);
+    this.#timer.arm(waiting.dueMs);
   }
 
   /** As `add`, but only for an entry that is in the list. */
   hasten(waiting: Waiting): void {
-    if (this.#waiting.has(waiting)) this.#arm(waiting.dueMs);
+    if (this.#waiting.has(waiting)) this.#timer.arm(waiting.dueMs);
   }
 
   delete(waiting: Waiting): void {
@@ -63,24 +61,11 @@ export class Deadlines {
     });
   }
 
-  #arm(dueMs: number): void {
-    if (dueMs >= this.#dueMs) return;
-    this.#timer?.cancel();
-    const nowMs = this.#clock.monotonicMs();
-    const delayMs = Math.min(Math.max(0, dueMs - nowMs), CHECK_MAX_MS);
-    this.#dueMs = nowMs + delayMs;
-    this.#timer = this.#clock.after(delayMs, () => this.#check());
-  }
-
-  #check(): void {
-    const nowMs = this.#clock.monotonicMs();
-    // Entries added during the check are covered by the loop below.
-    this.#dueMs = Number.NEGATIVE_INFINITY;
+  #check(nowMs: number): number {
     const due = this.#waiting.items.filter(({ dueMs }) => dueMs <= nowMs);
     for (const waiting of due) if (this.#waiting.has(waiting)) waiting.tick(nowMs);
     let nextMs = Number.POSITIVE_INFINITY;
     for (const { dueMs } of this.#waiting.items) nextMs = Math.min(nextMs, dueMs);
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    if (this.#waiting.size > 0) this.#arm(Math.max(nextMs, nowMs + CHECK_MIN_MS));
+    return nextMs;
   }
 }

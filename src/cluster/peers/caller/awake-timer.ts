@@ -30,7 +30,7 @@ export class AwakeTimer {
     if (dueMs >= this.#dueMs) return;
     this.#armedMs = nowMs;
     this.#dueMs = dueMs;
-    this.#timer.arm(dueMs, nowMs);
+    this.#timer.arm(dueMs);
   }
 
   /** The time from `sinceMs` until now, without the latest pause. */

@@ -59,7 +59,7 @@ export class CallerStream implements StreamReader {
     const { socket, framer } = this.#ends;
     const frame = framer.seal(REQUEST_STATUS, beganMs, body);
     this.#unanswered.set(framer.sealed, request);
-    this.#deadlines.arm(request.deadlineMs, request.sentMs);
+    this.#deadlines.arm(request.deadlineMs);
     socket.write(frame);
   }
 

@@ -204,7 +204,7 @@ export class PeerLane {
       this.#queuedBytes += bytes;
       this.#queuedOperations += operationsIn(kind, fields);
       const isCheckedFirst = mayBypass && timeoutMs > BLOCKED_CHECK_MS;
-      this.#deadlines.arm(isCheckedFirst ? nowMs + BLOCKED_CHECK_MS : deadlineMs, nowMs);
+      this.#deadlines.arm(isCheckedFirst ? nowMs + BLOCKED_CHECK_MS : deadlineMs);
       if (mayBypass && this.#wasBlocked && this.#isBlocked(bypass, nowMs))
         bypass.copy(message, nowMs);
       if (!this.#flushing) this.#schedule(nowMs, gather);

@@ -40,7 +40,7 @@ export class Pinger {
   begin(sentMs: number): Awaited {
     const awaited = { sentMs, position: NO_POSITION };
     this.#awaited.add(awaited);
-    this.#timer.arm(sentMs + this.#silenceMs(), sentMs);
+    this.#timer.arm(sentMs + this.#silenceMs());
     return awaited;
   }
 

@@ -58,6 +58,19 @@ describe("deadlines", () => {
     expect(stuck.ticksMs.join()).toBe("10,30,50");
   });
 
+  test("an entry that adds itself again when it is called is not called in a loop either", async () => {
+    const clock = new VirtualClock();
+    const deadlines = new Deadlines(clock);
+    const ticksMs: number[] = [];
+    const tick = (nowMs: number): void => {
+      if (ticksMs.push(nowMs) < 10) deadlines.add(eager);
+    };
+    const eager = { position: NO_POSITION, dueMs: 10, tick };
+    deadlines.add(eager);
+    await clock.run(60);
+    expect(ticksMs.join()).toBe("10,30,50");
+  });
+
   test("what fell due while the machine slept is noticed within a second of waking", async () => {
     const clock = new VirtualClock();
     const machine = clock.clockFor();
