@@ -1,22 +1,18 @@
 /** The entry point of replication. This node coordinates each client request, or forwards it to an owner. */
 
 import type { Key } from "../core/base/key.ts";
-import { COORDINATED_MAX } from "../core/base/limits.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { Sibling } from "../core/records/version.ts";
 import type { ByteStream } from "../env/byte-stream.ts";
-import type { RowUse } from "../env/disk.ts";
-import { within } from "../env/worker.ts";
 import { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
 import { SingleRequests } from "./bulk/single-requests.ts";
 import { SliceScheduler } from "./bulk/slice-scheduler.ts";
 import { addToCounter, counterReader, deleteCounter } from "./counters/counter-requests.ts";
 import { explainKey } from "./get/explain.ts";
-import { isMissedQuorum, withGaps, withOutdated } from "./get/gap-failure.ts";
+import { withGaps, withOutdated } from "./get/gap-failure.ts";
 import { readHere } from "./get/read-here.ts";
 import { listKeys } from "./list/list.ts";
-import { READ_AHEAD_SHARE } from "./messages/travel-time.ts";
 import { ConditionalForwards } from "./put/conditional-forwards.ts";
 import { delegatePut } from "./put/delegate.ts";
 import { withEvictedWrites } from "./put/evicted-condition.ts";
@@ -29,7 +25,6 @@ import type {
   ChangeOutcome,
   ChangeRequest,
   Explanation,
-  Failure,
   GetOutcome,
   GetRequest,
   ListOutcome,
@@ -46,16 +41,19 @@ import type {
   TransactRequest,
 } from "./replica/transaction-requests.ts";
 import { bulkPath, cachedPath, type RequestPath, singlePath } from "./request-path.ts";
+import { type Operation, RequestRunner } from "./request-runner.ts";
 import { otherHomeMember } from "./routing/home-member.ts";
-import { stillOwns } from "./routing/still-owns.ts";
 import { Transactions } from "./transactions/transactions.ts";
 import { OwnersReader } from "./values/owners-reader.ts";
 import { beginUpload } from "./values/pushing-writer.ts";
 
-type Timed = Pick<GetRequest, "namespace" | "timeoutMs">;
+const keyOf = ({ key }: { readonly key: Key }): readonly Key[] => [key];
+const READ = { metric: "gets", use: "read", explain: withGaps } as const;
+const WRITE = { metric: "puts", use: "write", explain: withGaps } as const;
 
 export class Coordinator implements ReplicatedStore {
   readonly #r: Replication;
+  readonly #runner: RequestRunner;
   readonly #single: RequestPath;
   readonly #cached: RequestPath;
   readonly #bulk: RequestPath;
@@ -64,10 +62,66 @@ export class Coordinator implements ReplicatedStore {
   readonly singles: SingleRequests;
   readonly atomic: AtomicKeys;
   readonly transactions: Transactions;
-  #running = 0;
+
+  readonly #quorumGet: Operation<GetRequest, GetOutcome> = {
+    ...READ,
+    keysOf: keyOf,
+    atOnce: (request) => readHere(this.#r, request),
+    attempt: (request) => this.#pathOf(request).gets.get(request),
+  };
+  readonly #counterGet: Operation<GetRequest, GetOutcome> = {
+    ...READ,
+    keysOf: keyOf,
+    attempt: (request) => counterReader(this.#pathOf(request)).get(request),
+  };
+  readonly #atomicGet: Operation<GetRequest, GetOutcome> = {
+    ...READ,
+    keysOf: keyOf,
+    attempt: (request) => this.atomic.get(request),
+  };
+  readonly #getTogether: Operation<GetTogetherRequest, GetTogetherOutcome> = {
+    ...READ,
+    keysOf: ({ keys }) => keys,
+    attempt: (request) => this.transactions.getTogether(request),
+  };
+  readonly #list: Operation<ListRequest, ListOutcome> = {
+    ...READ,
+    metric: "lists",
+    // Each owner fetches the range when it scans.
+    keysOf: () => [],
+    attempt: (request) => {
+      const reader = this.#readerOf(request.namespace);
+      return listKeys(this.#r, request, (get) => reader.get(get));
+    },
+  };
+  readonly #quorumPut: Operation<PutRequest, PutOutcome> = {
+    ...WRITE,
+    keysOf: keyOf,
+    attempt: this.#routePut.bind(this),
+    // A shard can move while the put's condition is checked.
+    followsShard: true,
+    // Gaps keep a node from serving reads only.
+    explain: withOutdated,
+  };
+  readonly #atomicPut: Operation<PutRequest, PutOutcome> = {
+    ...WRITE,
+    keysOf: keyOf,
+    attempt: (request) => this.atomic.put(request),
+  };
+  readonly #atomicChange: Operation<ChangeRequest, ChangeOutcome> = {
+    ...WRITE,
+    keysOf: keyOf,
+    attempt: (request) => this.atomic.change(request),
+  };
+  readonly #transact: Operation<TransactRequest, TransactOutcome> = {
+    ...WRITE,
+    keysOf: ({ operations }) => operations.map(({ key }) => key),
+    attempt: (request) => this.transactions.transact(request),
+  };
 
   constructor(r: Replication) {
     this.#r = r;
+    this.#runner = new RequestRunner(r);
     this.#conditionals = new ConditionalForwards(r.env.clock, r.self);
     this.singles = new SingleRequests(r);
     this.#single = singlePath(r);
@@ -103,171 +157,38 @@ export class Coordinator implements ReplicatedStore {
     return isCached === true ? this.#cached : this.#single;
   }
 
-  get(request: GetRequest, isFetched = false): GetOutcome | Promise<GetOutcome> {
-    if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
-    if (!isFetched && this.#r.store.readAhead.isActive)
-      return this.#afterReadAhead(request, "read", (rest) => this.get(rest, true));
-    this.#r.counters.gets++;
-    if (request.namespace.kind === "atomic")
-      return this.#onAtomic(request, (one) => this.atomic.get(one));
-    if (request.namespace.kind === "counters") return this.#quorumGet(request);
-    return readHere(this.#r, request) ?? this.#quorumGet(request);
+  get(request: GetRequest): GetOutcome | Promise<GetOutcome> {
+    const { kind } = request.namespace;
+    if (kind === "atomic") return this.#runner.run(this.#atomicGet, request);
+    return this.#runner.run(kind === "counters" ? this.#counterGet : this.#quorumGet, request);
   }
 
-  async #quorumGet(request: GetRequest): Promise<GetOutcome> {
-    this.#running++;
-    try {
-      const startMs = this.#r.env.clock.monotonicMs();
-      const path = this.#pathOf(request);
-      const gets = request.namespace.kind === "counters" ? counterReader(path) : path.gets;
-      const outcome = await gets.get(request);
-      if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
-      if (outcome.status !== "namespace-not-found") return outcome;
-      return await this.#afterRefresh(request, startMs, (rest) => gets.get(rest));
-    } finally {
-      this.#running--;
-    }
-  }
-
-  async put(request: PutRequest, isFetched = false): Promise<PutOutcome> {
-    if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
-    if (!isFetched && this.#r.store.readAhead.isActive)
-      return this.#afterReadAhead(request, "write", (rest) => this.put(rest, true));
-    this.#r.counters.puts++;
-    if (request.namespace.kind === "atomic")
-      return this.#onAtomic(request, (one) => this.atomic.put(one));
-    this.#running++;
-    try {
-      const startMs = this.#r.env.clock.monotonicMs();
-      const outcome = await this.#put(request);
-      if (outcome.status === "quorum-not-reached") return withOutdated(this.#r, outcome, request);
-      // Nothing was stored: the shard moved away from the coordinator while it checked the put's condition.
-      if (outcome.status === "not-formed" && this.#takesWrites()) {
-        const timeoutMs = request.timeoutMs - (this.#r.env.clock.monotonicMs() - startMs);
-        return timeoutMs > 0 ? await this.#put({ ...request, timeoutMs }) : outcome;
-      }
-      if (outcome.status !== "namespace-not-found") return outcome;
-      // Nothing was stored. The namespace may have been created on another node a moment ago.
-      return await this.#afterRefresh(request, startMs, (rest) => this.#put(rest));
-    } finally {
-      this.#running--;
-    }
+  /** Not async, which would cost each put a second promise. */
+  put(request: PutRequest): Promise<PutOutcome> {
+    const operation = request.namespace.kind === "atomic" ? this.#atomicPut : this.#quorumPut;
+    return Promise.resolve(this.#runner.run(operation, request));
   }
 
   async change(request: ChangeRequest): Promise<ChangeOutcome> {
-    if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
     if (request.namespace.kind === "counters") return addToCounter(request, (put) => this.put(put));
     if (request.namespace.kind !== "atomic") return { status: "namespace-not-found" };
-    this.#r.counters.puts++;
-    const change = (rest: ChangeRequest) => this.#onAtomic(rest, (one) => this.atomic.change(one));
-    if (!this.#r.store.readAhead.isActive) return await change(request);
-    return await this.#afterReadAhead(request, "write", change);
+    return await this.#runner.run(this.#atomicChange, request);
   }
 
   async transact(request: TransactRequest): Promise<TransactOutcome> {
-    if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
-    this.#r.counters.puts++;
-    const keys = request.operations.map(({ key }) => key);
-    return await this.#onKeys(request, keys, "write", (rest) => this.transactions.transact(rest));
+    return await this.#runner.run(this.#transact, request);
   }
 
   async getTogether(request: GetTogetherRequest): Promise<GetTogetherOutcome> {
-    if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
-    this.#r.counters.gets++;
-    const { keys } = request;
-    return await this.#onKeys(request, keys, "read", (rest) => this.transactions.getTogether(rest));
+    return await this.#runner.run(this.#getTogether, request);
   }
 
-  /** Runs a request for several atomic keys, once this node's rows of them are in memory. */
-  #onKeys<Request extends Timed, Done extends { readonly status: string }>(
-    request: Request,
-    keys: readonly Key[],
-    use: RowUse,
-    run: (request: Request) => Promise<Done | Failure>,
-  ): Done | Failure | Promise<Done | Failure> {
-    const start = (rest: Request) => this.#onAtomic(rest, run);
-    const cold = this.#r.store.readAhead.isActive ? keys.filter((key) => this.#isCold(key)) : [];
-    return cold.length === 0 ? start(request) : this.#afterFetching(cold, request, use, start);
+  async list(request: ListRequest): Promise<ListOutcome> {
+    return await this.#runner.run(this.#list, request);
   }
 
-  #isCold(key: Key): boolean {
-    const { readAhead } = this.#r.store;
-    return readAhead.isFetching(key) || (readAhead.isCold(key) && stillOwns(this.#r, key));
-  }
-
-  /** Starts the request once this node's row is in memory, with the time that is left. */
-  #afterReadAhead<Request extends GetRequest, Done>(
-    request: Request,
-    use: RowUse,
-    start: (request: Request) => Done | Promise<Done>,
-  ): Done | Failure | Promise<Done | Failure> {
-    const { key } = request;
-    if (this.#isCold(key)) return this.#afterFetching([key], request, use, start);
-    return start(this.#r.store.readAhead.isCold(key) ? request : { ...request, isCached: true });
-  }
-
-  #afterFetching<Request extends Timed, Done>(
-    keys: readonly Key[],
-    request: Request,
-    use: RowUse,
-    start: (request: Request) => Done | Promise<Done>,
-  ): Done | Failure | Promise<Done | Failure> {
-    const { env } = this.#r;
-    const { readAhead } = this.#r.store;
-    const deadlineMs = env.clock.monotonicMs() + request.timeoutMs;
-    this.#running++;
-    const wait = { queue: "clients", maxMs: request.timeoutMs * READ_AHEAD_SHARE } as const;
-    return readAhead.before<Done | Failure>(keys, use, wait, (late) => {
-      this.#running--;
-      if (late !== null) return { status: "overloaded" };
-      const timeoutMs = deadlineMs - env.clock.monotonicMs();
-      // After the deadline the client may write again, and this request would hide that write.
-      return timeoutMs > 0 ? start({ ...request, timeoutMs }) : { status: "overloaded" };
-    });
-  }
-
-  async #onAtomic<Request extends Timed, Done extends { readonly status: string }>(
-    request: Request,
-    run: (request: Request) => Promise<Done | Failure>,
-  ): Promise<Done | Failure> {
-    this.#running++;
-    try {
-      const startMs = this.#r.env.clock.monotonicMs();
-      const outcome = await run(request);
-      if (isMissedQuorum(outcome)) return withGaps(this.#r, outcome, request);
-      if (outcome.status !== "namespace-not-found") return outcome;
-      return await this.#afterRefresh(request, startMs, run);
-    } finally {
-      this.#running--;
-    }
-  }
-
-  /**
-   * Fetches the newest layout, and retries under it in the time that is left. If the namespace was deleted and
-   * recreated, the request's context and session belong to the old one, so only the client can start over.
-   */
-  async #afterRefresh<Request extends Timed, Done>(
-    request: Request,
-    startMs: number,
-    retry: (request: Request) => Done | Promise<Done>,
-  ): Promise<Done | Failure> {
-    const { env, membership, refreshLayout } = this.#r;
-    const leftMs = (): number => startMs + request.timeoutMs - env.clock.monotonicMs();
-    await within(env.clock, leftMs(), refreshLayout());
-    const named = membership.layout()?.namespaceByName(request.namespace.name);
-    if (named !== undefined && named.id !== request.namespace.id)
-      return { status: "namespace-renewed" };
-    const timeoutMs = leftMs();
-    // Nothing was stored, and it is unknown whether the namespace exists.
-    return timeoutMs > 0 ? await retry({ ...request, timeoutMs }) : { status: "overloaded" };
-  }
-
-  #takesWrites(): boolean {
-    const { membership } = this.#r;
-    return membership.layout()?.document.formed === true && !membership.refusesWrites();
-  }
-
-  #put(request: PutRequest): Promise<PutOutcome> | PutOutcome {
+  /** Coordinates the put here, or hands it to the node that should. */
+  #routePut(request: PutRequest): Promise<PutOutcome> | PutOutcome {
     if (request.namespace.kind === "counters" && request.addBy === undefined) {
       return deleteCounter(this.#pathOf(request), request);
     }
@@ -283,7 +204,8 @@ export class Coordinator implements ReplicatedStore {
     }
     if (request.session?.evicted !== undefined && isConditional(request)) {
       const prepared = withEvictedWrites(r, reader, plan, request, request.session);
-      return prepared.then((put) => ("status" in put ? put : this.#put(put)));
+      // The owners may have changed during the read.
+      return prepared.then((put) => ("status" in put ? put : this.#routePut(put)));
     }
     if (isOwner) return delegatePut({ r, putPath }, request, plan, this.#conditionals);
     this.#r.counters.forwards++;
@@ -301,23 +223,6 @@ export class Coordinator implements ReplicatedStore {
     const outcome = await this.put(request);
     // A forward cannot carry this outcome. The sender finds it again when it refreshes its layout.
     return outcome.status === "namespace-renewed" ? { status: "namespace-not-found" } : outcome;
-  }
-
-  async list(request: ListRequest): Promise<ListOutcome> {
-    if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
-    this.#running++;
-    this.#r.counters.lists++;
-    try {
-      const reader = this.#readerOf(request.namespace);
-      const list = (asked: ListRequest) => listKeys(this.#r, asked, (get) => reader.get(get));
-      const startMs = this.#r.env.clock.monotonicMs();
-      const outcome = await list(request);
-      if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
-      if (outcome.status !== "namespace-not-found") return outcome;
-      return await this.#afterRefresh(request, startMs, list);
-    } finally {
-      this.#running--;
-    }
   }
 
   #readerOf({ kind }: NamespaceEntry): { get(request: GetRequest): Promise<GetOutcome> } {
