@@ -23,18 +23,3 @@ export interface MetaStore {
 export type DurabilityBarrier = (timeoutMs: number) => Promise<boolean> | null;
 
 export type MetaValues = ReadonlyMap<string, Uint8Array>;
-
-/**
- * Set with the first layout that has an atomic or counters namespace, and never removed. Storing it raises the format
- * of the database, so that an older program refuses the file instead of taking such rows for damage.
- */
-export const HAS_KINDS_META = "has-kinds";
-
-/** Likewise for the first namespace with a partition key, whose rows an older program would take for misplaced. */
-export const HAS_PARTITION_KEYS_META = "has-partition-keys";
-
-/** Likewise for the first layout that labels a machine, which an older program cannot read. */
-export const HAS_MACHINES_META = "has-machines";
-
-/** Likewise for the first namespace with transactions, whose intents an older program cannot read. */
-export const HAS_TRANSACTIONS_META = "has-transactions";

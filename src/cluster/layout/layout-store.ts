@@ -16,7 +16,6 @@ import type { MetaStore } from "../../env/meta-store.ts";
 import { PeerError } from "../peers/wire/peer-channel.ts";
 import { BadMessageError } from "../peers/wire/wire-read.ts";
 import { decodeLayout, encodeLayout, layoutHash } from "./layout-codec.ts";
-import { featuresOf } from "./layout-features.ts";
 
 /** The newest document this node knows. */
 export const DOCUMENT = "layout/document";
@@ -182,9 +181,7 @@ export class LayoutStore {
   /** @throws DiskFullError */
   #store(next: AdoptedLayout): void {
     try {
-      const marks = featuresOf(next.document).map(({ meta }) => [meta, encode(1)] as const);
-      if (marks.length === 0) this.#meta.set(DOCUMENT, next.encoded);
-      else this.#meta.setAll(new Map<string, Uint8Array>([[DOCUMENT, next.encoded], ...marks]));
+      this.#meta.set(DOCUMENT, next.encoded);
     } catch (error) {
       if (error instanceof DiskFullError) this.#keepUp(next);
       throw error;

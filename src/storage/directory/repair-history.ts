@@ -27,7 +27,7 @@ type Parts = Pick<DataDirectoryOptions, "path" | "files" | "clock" | "logger">;
 
 /**
  * A repair has failed if the process that made it ends itself within REPAIR_PROBATION_MS, or if any process does so for
- * the same symptom within REPAIR_MEMORY_MS. Stops and kills do not count. Older releases ignore the file.
+ * the same symptom within REPAIR_MEMORY_MS. Stops and kills do not count.
  */
 export class RepairHistory {
   readonly #parts: Parts;

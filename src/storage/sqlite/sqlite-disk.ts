@@ -20,7 +20,6 @@ import { LargeBodies } from "../tables/large-bodies.ts";
 import { LogPages } from "../tables/log-pages.ts";
 import { RestoredTables } from "../tables/restored-tables.ts";
 import { bytesOf, countedBytesOf, numberOf, packHead, unpackHead } from "../tables/row-bytes.ts";
-import { formatNeededBy, raiseFormat } from "../tables/schema.ts";
 import { SqliteMeta, storedSumOfMeta } from "../tables/sqlite-meta.ts";
 import { namespaceAfter, scanKeys, scanMasked, scanPositions } from "../tables/sqlite-scan.ts";
 import { SqliteSideTables } from "../tables/sqlite-side-tables.ts";
@@ -277,8 +276,6 @@ export class SqliteDisk implements Disk {
   getMeta: Disk["getMeta"] = (name) => this.#meta.get(name);
 
   setMeta(name: string, value: Uint8Array): void {
-    const format = formatNeededBy(name);
-    if (format !== null) this.#write(() => raiseFormat(this.#database, format));
     this.#write(() => this.#meta.set(name, value));
     this.#log.wrote(1, value.byteLength);
   }

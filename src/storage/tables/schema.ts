@@ -1,11 +1,5 @@
 /** The database schema and its migrations. See docs/internals/storage-format.md. */
 import { memberShare } from "../../core/base/member-share.ts";
-import {
-  HAS_KINDS_META,
-  HAS_MACHINES_META,
-  HAS_PARTITION_KEYS_META,
-  HAS_TRANSACTIONS_META,
-} from "../../env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { formatByTables } from "./format-by-tables.ts";
 
@@ -37,10 +31,11 @@ const LOG_BYTES_KEPT = 64 * 1024 * 1024;
  * - `aside`: the rows of all side tables. `shelf` names the side table.
  * - `counter`: one row, written with each commit. It keeps usage and sequence exact without a recount, and reveals
  *   lost commits. `meta` is the checksum of the table `meta` (sqlite-meta.ts), and `sum` its own (counter-row.ts); both
- *   are null until the first commit. `dead` is added without a migration, so that programs of format 3 can still use
- *   the file. Its checksum shows when they have.
+ *   are null until the first commit. `dead` belongs to no format: `migrate` adds it to any file that lacks it.
  * - `large_body`: bodies that do not fit in their row's page, or that reference value files (large-bodies.ts). The
- *   latter have `bytes`. A program that predates them would consider their rows damaged.
+ *   latter have `bytes`.
+ * - Formats 5 to 7 allow new contents: atomic and counters namespaces, partition keys, and machine labels and
+ *   transactions. Their columns stay empty. They exist so that the tables identify the format (format-by-tables.ts).
  */
 const MIGRATIONS: readonly string[] = [
   `CREATE TABLE record (
@@ -83,30 +78,19 @@ const MIGRATIONS: readonly string[] = [
    ) STRICT;`,
   "ALTER TABLE counter ADD COLUMN sum BLOB;",
   "ALTER TABLE large_body ADD COLUMN bytes INTEGER;",
+  "ALTER TABLE counter ADD COLUMN kinds INTEGER;",
+  "ALTER TABLE counter ADD COLUMN partition_keys INTEGER;",
+  "ALTER TABLE counter ADD COLUMN machines INTEGER;",
 ];
 
-/**
- * The formats after the migrations. A database gets one when it stores one of its meta rows, and with it the columns of
- * those before. A column stays empty: without it, older programs would take the new number for a flipped bit.
- */
-const RAISED_FORMATS: readonly { readonly metas: readonly string[]; readonly column: string }[] = [
-  { metas: [HAS_KINDS_META], column: "kinds" },
-  { metas: [HAS_PARTITION_KEYS_META], column: "partition_keys" },
-  { metas: [HAS_MACHINES_META, HAS_TRANSACTIONS_META], column: "machines" },
-];
-
-/** The format of a database that has only had plain namespaces without a partition key. */
-const PLAIN_VERSION = MIGRATIONS.length;
 /** The newest format. */
-export const SCHEMA_VERSION = PLAIN_VERSION + RAISED_FORMATS.length;
+export const SCHEMA_VERSION = MIGRATIONS.length;
 /** The first released format. Read-only tools accept it without migrating. */
 const RELEASED_VERSION = 3;
-/** The tables that each migration creates. */
+/** The tables that the first migrations create. The others only add columns. */
 const TABLES: readonly (readonly string[])[] = [
   ["record", "aside", "meta", "counter"],
   ["large_body"],
-  [],
-  [],
 ];
 
 /** A newer Gyre wrote the database. It is intact, and this version must not touch it. */
@@ -211,7 +195,7 @@ export function migrate(database: SqliteDatabase, expectData: boolean): boolean 
   }
   if (version === 0 && expectData) throw new SqliteError("corrupt", "the database is empty");
   if (version > 0) assertTables(database, TABLES.slice(0, version).flat());
-  for (let step = version; step < PLAIN_VERSION; step++) {
+  for (let step = version; step < SCHEMA_VERSION; step++) {
     database.exec(`BEGIN IMMEDIATE;
       ${MIGRATIONS[step]};
       PRAGMA application_id=${APPLICATION_ID};
@@ -223,22 +207,6 @@ export function migrate(database: SqliteDatabase, expectData: boolean): boolean 
     database.exec("ALTER TABLE counter ADD COLUMN dead BLOB");
   }
   return isRepaired;
-}
-
-/** The format that a database with this meta row must have at least. Null if any will do. */
-export function formatNeededBy(metaName: string): number | null {
-  const index = RAISED_FORMATS.findIndex(({ metas }) => metas.includes(metaName));
-  return index < 0 ? null : PLAIN_VERSION + index + 1;
-}
-
-/** Makes older programs refuse the database. It never lowers the format. REQUIRES an open transaction. */
-export function raiseFormat(database: SqliteDatabase, format: number): void {
-  const present = pragmaNumber(database, "user_version");
-  if (present >= format) return;
-  for (const { column } of RAISED_FORMATS.slice(present - PLAIN_VERSION, format - PLAIN_VERSION)) {
-    database.exec(`ALTER TABLE main.counter ADD COLUMN ${column} INTEGER`);
-  }
-  database.exec(`PRAGMA main.user_version=${format}`);
 }
 
 /** One bit makes a letter a capital. SQL still finds the column, but its values would be missing from result rows. */

@@ -6,7 +6,6 @@ import type { PartitionKeyRule } from "../../../../src/core/base/partition-key.t
 import { legalSuccessor } from "../../../../src/core/layout/layout-successor.ts";
 import type { NamespaceKind } from "../../../../src/core/layout/namespace-kind.ts";
 import { UNCHANGED } from "../../../../src/core/layout/staying.ts";
-import { HAS_KINDS_META, HAS_PARTITION_KEYS_META } from "../../../../src/env/meta-store.ts";
 import { type ClusterWorld, formedWorld, type TestNode } from "../../../support/cluster-world.ts";
 import { layoutOf } from "../../../support/ring-world.ts";
 
@@ -44,7 +43,6 @@ describe("the kind of a namespace", () => {
     await world.runFor(10_000);
     for (const node of world.nodes) {
       expect(layoutOf(node).namespaces[1]).toMatchObject({ name: "hits", ...COUNTERS });
-      expect(node.meta.get(HAS_KINDS_META)).toBeDefined();
     }
     const document = layoutOf(voter);
     const parent = "a".repeat(64);
@@ -57,7 +55,7 @@ describe("the kind of a namespace", () => {
     const { world, voter, create } = await start();
     const format = () => (decode(encodeLayout(layoutOf(voter))) as number[])[0];
     await create(voter, "plain", {});
-    expect([format(), voter.meta.get(HAS_KINDS_META)]).toEqual([1, undefined]);
+    expect(format()).toBe(1);
     await create(voter, "locks", ATOMIC);
     expect(format()).toBe(3);
     for (const change of [null, { ...UNCHANGED, moved: 1 }]) {
@@ -87,14 +85,12 @@ describe("the partition key of a namespace", () => {
     await world.runFor(10_000);
     for (const node of world.nodes) {
       expect(layoutOf(node).namespaces[1]).toMatchObject({ id: 2 ** 30 + 122, ...COUNTERS });
-      expect(node.meta.get(HAS_PARTITION_KEYS_META)).toBeDefined();
     }
   });
 
   test("changes the layout's format for good", async () => {
     const { world, voter, create } = await start();
     await create(voter, "locks", ATOMIC);
-    expect(voter.meta.get(HAS_PARTITION_KEYS_META)).toBeUndefined();
     await create(voter, "users", {}, RULE);
     await world.settle(voter.cluster.deleteNamespace("users"));
     for (const change of [null, { ...UNCHANGED, moved: 1 }]) {

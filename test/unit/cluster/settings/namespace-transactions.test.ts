@@ -8,7 +8,6 @@ import type { NamespaceKind } from "../../../../src/core/layout/namespace-kind.t
 import { withTransactions } from "../../../../src/core/layout/namespace-transactions.ts";
 import { UNCHANGED } from "../../../../src/core/layout/staying.ts";
 import { DiskFullError } from "../../../../src/env/disk.ts";
-import { HAS_TRANSACTIONS_META } from "../../../../src/env/meta-store.ts";
 import { formedWorld, type TestNode } from "../../../support/cluster-world.ts";
 import { layoutOf } from "../../../support/ring-world.ts";
 
@@ -34,10 +33,10 @@ async function start() {
   return { world, voter, other, create, enable };
 }
 
-test("transactions reach every node through a voter, later or at creation, and raise the formats", async () => {
+test("transactions reach every node through a voter, later or at creation, and raise the layout's format", async () => {
   const { world, voter, other, create, enable } = await start();
   const format = () => (decode(encodeLayout(layoutOf(voter))) as number[])[0];
-  expect([format(), voter.meta.get(HAS_TRANSACTIONS_META)]).toEqual([3, undefined]);
+  expect(format()).toBe(3);
   expect(await enable(other)).toEqual({ status: "enabled" });
   const { version } = layoutOf(other);
   expect(await enable(other)).toEqual({ status: "enabled" });
@@ -46,7 +45,6 @@ test("transactions reach every node through a voter, later or at creation, and r
   await world.runFor(1_000);
   for (const node of world.nodes) {
     for (const name of ["app", "new"]) expect(entryAt(node, name)).toMatchObject(WITH_TRANSACTIONS);
-    expect(node.meta.get(HAS_TRANSACTIONS_META)).toBeDefined();
   }
   expect(format()).toBe(5);
   expect(decodeLayout(encodeLayout(layoutOf(voter)))).toEqual(layoutOf(voter));
@@ -103,13 +101,13 @@ test("a member of 0.5.0 blocks transactions, also while it is down, and cannot r
 
 /** Makes the node's disk too full for a layout. Returns the function that frees it. */
 function fill({ meta }: TestNode): () => void {
-  const setAll = meta.setAll.bind(meta);
-  meta.setAll = (values) => {
-    if (values.has("layout/document")) throw new DiskFullError("full");
-    setAll(values);
+  const set = meta.set.bind(meta);
+  meta.set = (name, value) => {
+    if (name === "layout/document") throw new DiskFullError("full");
+    set(name, value);
   };
   return () => {
-    meta.setAll = setAll;
+    meta.set = set;
   };
 }
 
@@ -121,7 +119,6 @@ test("a node with a full disk does not act on transactions before it has stored 
   expect(other.cluster.layout()?.version).toBe(layoutOf(voter).version - 1);
   free();
   await world.until(() => entryAt(other).transactions === true, 20_000, "it has them");
-  expect(other.meta.get(HAS_TRANSACTIONS_META)).toBeDefined();
 });
 
 test("a node that missed the transactions cannot force a layout over a member that has them", async () => {

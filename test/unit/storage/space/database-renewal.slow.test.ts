@@ -9,7 +9,6 @@ import { bytesToHex, equalBytes, utf8Encode } from "../../../../src/core/base/by
 import { encodeHead } from "../../../../src/core/records/record-codec.ts";
 import type { BackgroundSync } from "../../../../src/env/disk.ts";
 import type { Files, SyncedFile } from "../../../../src/env/files.ts";
-import { HAS_PARTITION_KEYS_META } from "../../../../src/env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../../../src/env/sqlite.ts";
 import { beginCopy, DatabaseCopy } from "../../../../src/storage/space/database-copy.ts";
 import { openSqliteDisk } from "../../../../src/storage/sqlite/open-sqlite-disk.ts";
@@ -209,23 +208,6 @@ test("a repair during a renewal would sort in files, and later transactions use 
   expect(connection.prepare("PRAGMA temp_store_directory").all()).toEqual([]);
 });
 
-test("a copy starts again if the format is raised meanwhile, and has the new one", async () => {
-  disk.maintain();
-  for (let step = 0; disk.tidy(16); step++) {
-    if (step === 2) commit(() => disk.setMeta(HAS_PARTITION_KEYS_META, new Uint8Array([1])));
-    await DONE;
-    if (step > 200) throw new Error("no end");
-  }
-  const began = "database-renewal-began";
-  expect(events()).toEqual([began, began, "database-renewed"]);
-  disk.close();
-  const database = driver.open(path);
-  expect(database.prepare("PRAGMA user_version").get()).toEqual({ user_version: 6 });
-  database.close();
-  open();
-  expectWhole();
-});
-
 test("whenever the process ends, everything is there, and the next start restarts", async () => {
   await fc.assert(
     fc.property(fc.array(fc.nat(12), { minLength: 1, maxLength: 4 }), (runs) => {
@@ -326,7 +308,9 @@ test("the late fsync of a discarded copy does not vouch for the next one", async
     return sync.promise;
   };
   while (pending.length < 1) disk.tidy(100);
-  commit(() => disk.setMeta(HAS_PARTITION_KEYS_META, new Uint8Array([1])));
+  const backup = disk.backupTo(join(directory.path, "backup"));
+  disk.tidy(100);
+  await backup;
   while (pending.length < 2) disk.tidy(100);
   pending[0]?.resolve();
   await DONE;

@@ -1,12 +1,6 @@
 /** The header's application id and version identify the file and its format. The tables do so too. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import {
-  HAS_KINDS_META,
-  HAS_MACHINES_META,
-  HAS_PARTITION_KEYS_META,
-  HAS_TRANSACTIONS_META,
-} from "../../../../src/env/meta-store.ts";
 import { openTestDirectory } from "../../../support/data-directories.ts";
 import { createTestHasher } from "../../../support/hasher.ts";
 import {
@@ -16,7 +10,7 @@ import {
 } from "../../../support/sqlite-drivers.ts";
 import { type StoreBench, storeOver } from "../../../support/store-bench.ts";
 
-const FORMAT = 4;
+const FORMAT = 7;
 const APPLICATION = 0x4759_5245;
 const driver = await systemDriver();
 const hasher = await createTestHasher();
@@ -53,46 +47,36 @@ function storedFormat(): unknown {
   return row?.["user_version"];
 }
 
-test("a database gets the next format with its first kind, and keeps it", () => {
-  const mark = ({ store, write }: StoreBench): void => {
-    store.meta.set(HAS_KINDS_META, new Uint8Array([1]));
-    write("k", "v");
-  };
-  run(({ write }) => write("plain", "v"));
-  expect(storedFormat()).toBe(FORMAT);
-  expect([run(mark), run(mark), storedFormat()]).toEqual([[], [], FORMAT + 1]);
-  execute(`PRAGMA user_version=${FORMAT}`);
-  expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
-  expect(storedFormat()).toBe(FORMAT + 1);
-});
+/** Turns today's database into one of format 4, 5 or 6. */
+function lowerTo(format: number): void {
+  const columns = ["kinds", "partition_keys", "machines"].slice(format - 4);
+  for (const column of columns) execute(`ALTER TABLE counter DROP COLUMN ${column}`);
+  execute(`PRAGMA user_version=${format}`);
+}
 
-test.each([
-  [HAS_PARTITION_KEYS_META, HAS_KINDS_META],
-  [HAS_KINDS_META, HAS_PARTITION_KEYS_META],
-])("with %s and then %s it has format 6, also after a bit flips", (first, second) => {
+test("a new database has the newest format", () => {
   run(({ write }) => write("k", "v"));
-  for (const name of [first, second]) run(({ store }) => store.meta.set(name, new Uint8Array([1])));
-  expect(storedFormat()).toBe(6);
-  for (const flipped of [2, 4, 7, 14]) {
-    execute(`PRAGMA user_version=${flipped}`);
-    expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
-    expect(storedFormat()).toBe(6);
-  }
+  expect(storedFormat()).toBe(FORMAT);
 });
 
-test.each([HAS_MACHINES_META, HAS_TRANSACTIONS_META])(
-  "with %s it has format 7, also after a bit flips",
-  (name) => {
+describe.each([4, 5, 6])("a database of format %d", (format) => {
+  beforeEach(() => {
     run(({ write }) => write("k", "v"));
-    run(({ store }) => store.meta.set(name, new Uint8Array([1])));
-    expect(storedFormat()).toBe(7);
-    for (const flipped of [3, 5, 6, 15]) {
-      execute(`PRAGMA user_version=${flipped}`);
-      expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
-      expect(storedFormat()).toBe(7);
-    }
-  },
-);
+    lowerTo(format);
+  });
+
+  test("is migrated when it opens, and needs no check", () => {
+    expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual([]);
+    expect(storedFormat()).toBe(FORMAT);
+  });
+
+  test.each([0, 1, 2, 3])("is migrated although bit %d of that number has flipped", (bit) => {
+    execute(`PRAGMA user_version=${format ^ (1 << bit)}`);
+    expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
+    expect(storedFormat()).toBe(FORMAT);
+    expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual([]);
+  });
+});
 
 describe("a database with a flipped bit", () => {
   // Also those that make an older format of it, whose steps would run again, and none at all.
