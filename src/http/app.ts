@@ -10,19 +10,12 @@ import { isTokenId } from "../core/access/access-token.ts";
 import { bytesToHex } from "../core/base/bytes.ts";
 import type { Logger } from "../env/logger.ts";
 import type { Worker } from "../env/worker.ts";
-import type { Attempt } from "../service/audit.ts";
 import type { OperationLabel } from "../service/metrics.ts";
-import type { Service } from "../service/service.ts";
-import { Auth } from "./auth/auth.ts";
+import { type Access, Auth } from "./auth/auth.ts";
 import { maskedLogger } from "./auth/masked-logger.ts";
 import { createOriginGuard, parseCorsOrigin } from "./auth/origin-guard.ts";
 import { createBodies, releaseBody } from "./body/body.ts";
-import {
-  cloudflareRoutes,
-  isCloudflare,
-  refuseCloudflare,
-  serveCloudflare,
-} from "./cloudflare/cloudflare-routes.ts";
+import { isCloudflare, refuseCloudflare, serveCloudflare } from "./cloudflare/cloudflare-routes.ts";
 import { RequestPasser } from "./machine/pass-requests.ts";
 import { type RequestState, servePassedRequests } from "./machine/serve-passed.ts";
 import type { HttpDeps } from "./message/deps.ts";
@@ -44,26 +37,20 @@ import {
 } from "./message/paths.ts";
 import { PauseBacklog } from "./message/pause-backlog.ts";
 import { HttpProblem } from "./message/problem.ts";
-import { targetOf } from "./request/target.ts";
+import { parseQuery, targetOf } from "./request/target.ts";
 import { parseTimeout } from "./request/timeout.ts";
 import { Representations } from "./response/representation.ts";
+import { ROUTES } from "./route-table.ts";
 import { administer, attemptOf } from "./routes/administer.ts";
-import { backupRoute } from "./routes/backup-routes.ts";
-import { batchRoute } from "./routes/batch-routes.ts";
-import { acceptGapsRoute, clusterBackupRoutes } from "./routes/cluster-backup-routes.ts";
-import { clusterRoutes, explainRoute } from "./routes/cluster-routes.ts";
 import { KvRoutes } from "./routes/kv-routes.ts";
-import { listRoute } from "./routes/list-routes.ts";
-import { namespaceRoutes } from "./routes/namespace-routes.ts";
-import { opsRoutes } from "./routes/ops-routes.ts";
-import { LAYOUT_HEADER, ownersRoute, withNewerLayout } from "./routes/owners-route.ts";
-import { quarantineRoutes } from "./routes/quarantine-route.ts";
-import { rebalanceRoutes } from "./routes/rebalance-routes.ts";
-import type { HttpParts, KeyParts, KeyRoute, OpenRoute, Route } from "./routes/route.ts";
-import { tokenRoutes } from "./routes/token-routes.ts";
-import { transactionRoute } from "./routes/transaction-route.ts";
-import { namespaceUsageRoute, usageRoutes } from "./routes/usage-routes.ts";
-import { watchRoute } from "./routes/watch-route.ts";
+import { LAYOUT_HEADER, withNewerLayout } from "./routes/owners-route.ts";
+import type {
+  AdminRoute,
+  HttpParts,
+  KeyHandler,
+  OpenHandler,
+  RoutedRoute,
+} from "./routes/route.ts";
 
 export interface HttpApp {
   /**
@@ -71,8 +58,6 @@ export interface HttpApp {
    * the rest of the get.
    */
   fetch(request: Request, info?: RequestInfo): Response | Promise<Response>;
-  /** All routes. /openapi.json must list the same. */
-  readonly routes: readonly Route[];
   /** Must run for the app to notice a pause of the process. */
   readonly worker: Worker;
 }
@@ -84,18 +69,13 @@ interface Bindings {
 export function createApp(given: HttpDeps): HttpApp {
   const deps = { ...given, env: { ...given.env, logger: maskedLogger(given.env.logger) } };
   const auth = new Auth(deps);
-  const parts: HttpParts = { deps, auth, representations: new Representations(deps.env.hasher) };
+  const representations = new Representations(deps.env.hasher);
+  const parts: HttpParts = { deps, auth, representations, routes: ROUTES };
   const kv = new KvRoutes(parts);
   const backlog = new PauseBacklog(deps.env);
   const state: RequestState = { bodies: createBodies(deps.env.clock, deps.config), backlog };
   const openRequest = createRequestOpener(deps, state);
-  const routes = [
-    ...kv.routes(),
-    ...otherKeyRoutes(parts),
-    namespaceUsageRoute(parts),
-    ...nodeRoutes(parts).map((route) => entered(route, deps.service)),
-  ];
-  const hono = createRouter(routes, auth, parts.deps.config.peerUrl);
+  const hono = createRouter(parts);
 
   const fetch = (request: Request, info?: RequestInfo): Response | Promise<Response> => {
     const req = openRequest(request, info);
@@ -115,7 +95,7 @@ export function createApp(given: HttpDeps): HttpApp {
       releaseBody(req);
     }
   };
-  const app = { fetch, routes: [...routes, ...cloudflareRoutes(parts)], worker: backlog };
+  const app = { fetch, worker: backlog };
   const { machine } = deps.service;
   if (machine === undefined) return app;
 
@@ -128,55 +108,46 @@ export function createApp(given: HttpDeps): HttpApp {
   return { ...app, fetch: fetchOrPass };
 }
 
-function otherKeyRoutes(parts: KeyParts): readonly KeyRoute[] {
-  return [
-    listRoute(parts),
-    watchRoute(parts),
-    batchRoute(parts),
-    transactionRoute(parts),
-    explainRoute(parts),
-  ];
+function handlerOf(route: RoutedRoute, parts: HttpParts): OpenHandler {
+  switch (route.kind) {
+    case "open":
+      return route.createHandler(parts);
+    case "keys":
+      return guarded(parts.auth, route.access, route.createHandler(parts));
+    case "admin":
+      return administered(route, parts);
+  }
 }
 
-/** Administration, and the routes that need no token. */
-function nodeRoutes(parts: HttpParts): readonly Route[] {
-  return [
-    ...namespaceRoutes(parts),
-    ownersRoute(parts),
-    ...clusterRoutes(parts),
-    ...usageRoutes(parts),
-    ...rebalanceRoutes(parts),
-    ...opsRoutes(parts),
-    backupRoute(parts),
-    ...clusterBackupRoutes(parts),
-    ...quarantineRoutes(parts),
-    acceptGapsRoute(parts),
-    ...tokenRoutes(parts),
-  ];
+/** Authenticates and authorizes a request before its handler runs. */
+function guarded(auth: Auth, access: Access, handler: KeyHandler): OpenHandler {
+  return (req) => {
+    const permit = auth.enter(req, access);
+    if (!(permit instanceof Promise)) return handler(req, permit);
+    return permit.then((late) => handler(req, late));
+  };
 }
-
-/** A route whose handler reaches the service's entry by itself, or has no need to. */
-type ServedRoute = OpenRoute | (KeyRoute & { readonly attempt?: (req: HttpRequest) => Attempt });
 
 /** Makes each request of an administrative route one operation of the service. */
-function entered(route: Route, service: Service): ServedRoute {
-  if (route.access === "none") return route;
+function administered(route: AdminRoute, parts: HttpParts): OpenHandler {
   const named = { route: `${route.method} ${route.path}`, audit: route.audit };
+  const handler = route.createHandler(parts);
   const segment = (req: HttpRequest, placeholder: string): string | null => {
     const at = route.path.indexOf(placeholder);
     return at === -1 ? null : (req.path.slice(at).split("/")[0] ?? "");
   };
-  const handler: KeyRoute["handler"] = (req, permit) => {
+  const enter = guarded(parts.auth, route.access, (req, permit) => {
     const namespace = segment(req, "{ns}");
-    return administer(service, req, permit, { ...named, namespace }, (steps) =>
-      route.handler(req, permit, steps),
-    );
-  };
-  const attempt = (req: HttpRequest): Attempt => {
+    return administer(parts.deps.service, req, permit, { ...named, namespace }, (steps) => {
+      parseQuery(req.query, route.options ?? []);
+      return handler(req, permit, steps);
+    });
+  });
+  return (req) => {
     const id = segment(req, "{id}") ?? "";
-    return attemptOf(named, isTokenId(id) ? id : segment(req, "{ns}"));
+    req.attempt = attemptOf(named, isTokenId(id) ? id : segment(req, "{ns}"));
+    return enter(req);
   };
-  return { ...route, handler, attempt };
 }
 
 /** Requests that match no route count too, under the operation that they were meant for. */
@@ -187,22 +158,7 @@ function routedOperation(path: string): OperationLabel {
   return path.startsWith(BATCH_PREFIX) ? "batch" : "other";
 }
 
-/** Authenticates and authorizes a request before its handler runs. */
-function guarded(
-  route: ServedRoute,
-  auth: Auth,
-): (req: HttpRequest) => Response | Promise<Response> {
-  if (route.access === "none") return route.handler;
-  const { access, handler, attempt } = route;
-  return (req) => {
-    if (attempt !== undefined) req.attempt = attempt(req);
-    const permit = auth.enter(req, access);
-    if (!(permit instanceof Promise)) return handler(req, permit);
-    return permit.then((late) => handler(req, late));
-  };
-}
-
-function createRouter(routes: readonly ServedRoute[], auth: Auth, peerUrl = ""): Hono<Bindings> {
+function createRouter(parts: HttpParts): Hono<Bindings> {
   // Hono's default router would compile its regular expressions on the first request after every start.
   const hono = new Hono<Bindings>({
     router: new TrieRouter(),
@@ -211,9 +167,10 @@ function createRouter(routes: readonly ServedRoute[], auth: Auth, peerUrl = ""):
     getPath: (_request, options) => options?.env?.req.path ?? "",
   });
   const methods = new Map<string, string[]>();
-  for (const route of routes) {
+  for (const route of parts.routes) {
+    if (route.kind === "direct") continue;
     const path = honoPath(route.path);
-    const handler = guarded(route, auth);
+    const handler = handlerOf(route, parts);
     hono.on(route.method, path, (c) => handler(c.env.req));
     methods.set(path, [...(methods.get(path) ?? []), route.method]);
   }
@@ -224,7 +181,7 @@ function createRouter(routes: readonly ServedRoute[], auth: Auth, peerUrl = ""):
     });
   }
   hono.notFound((c) => {
-    const port = /:(\d{1,5})$/.exec(peerUrl)?.[1];
+    const port = /:(\d{1,5})$/.exec(parts.deps.config.peerUrl ?? "")?.[1];
     // The caller may be a node that was given the wrong port. It matches this text and shows it to its operator
     // (src/cluster/peers/caller/peer-caller.ts).
     const isPeer = c.env.req.path.startsWith("/peer/") && port !== undefined;

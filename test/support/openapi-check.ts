@@ -2,6 +2,7 @@
 import { decode } from "@msgpack/msgpack";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import { openApiDocument } from "../../src/http/openapi/openapi.ts";
+import { ROUTES } from "../../src/http/route-table.ts";
 
 interface Tree {
   readonly [name: string]: Tree | undefined;
@@ -11,7 +12,7 @@ interface Tree {
 const UNLISTED_HEADERS = /^(content-type|content-length|access-control-.*)$/;
 
 /** The document allows further fields, so that later versions can add some. This version must not send any. */
-const document: Tree = JSON.parse(JSON.stringify(openApiDocument("1")), (_, part) =>
+const document: Tree = JSON.parse(JSON.stringify(openApiDocument("1", ROUTES)), (_, part) =>
   part?.type === "object" && part.properties ? { additionalProperties: false, ...part } : part,
 );
 const ajv = new Ajv2020({ strict: false, allErrors: true });

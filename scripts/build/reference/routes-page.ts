@@ -1,5 +1,6 @@
-/** docs/reference/routes.md, from the OpenAPI document, which a test compares with the routes that a node serves. */
+/** docs/reference/routes.md, from the OpenAPI document. */
 import { openApiDocument } from "../../../src/http/openapi/openapi.ts";
+import { ROUTES as NODE_ROUTES } from "../../../src/http/route-table.ts";
 import { code, codeList, link, page, prose, type Row, table } from "./markdown.ts";
 import { fieldRows, nameOf, type Schema, schemaHeading, typeOf } from "./schemas.ts";
 
@@ -52,7 +53,7 @@ interface Components {
 }
 
 // The page does not show the version, so that a release does not make it stale.
-const DOCUMENT = openApiDocument("");
+const DOCUMENT = openApiDocument("", NODE_ROUTES);
 const COMPONENTS = DOCUMENT["components"] as Components;
 const ROUTES: readonly Route[] = Object.entries(
   DOCUMENT["paths"] as ByName<ByName<Operation>>,
@@ -80,7 +81,7 @@ export function routesPage(): string {
     "Errors",
     "Schemas",
   ];
-  return page("Routes and headers", "`src/http/openapi/`", [
+  return page("Routes and headers", "`src/http/`", [
     "Every HTTP route, with its parameters, headers and bodies. A running node serves the same as `/openapi.json`.\n" +
       "[The HTTP API](api.md) explains what the requests do, and [Cloudflare's protocols](cloudflare.md#the-binding) adds\n" +
       "the requests of workerd's KV binding.",

@@ -40,7 +40,9 @@ interface EndpointOf<Label, Given> {
 export type Endpoint =
   EndpointOf<Exclude<OperationLabel, "other">, Call> | EndpointOf<"other", AdminCall>;
 
-export type Methods = Partial<Readonly<Record<"GET" | "PUT" | "POST" | "DELETE", Endpoint>>>;
+export type Methods<Each = Endpoint> = Partial<
+  Readonly<Record<"GET" | "PUT" | "POST" | "DELETE", Each>>
+>;
 
 /** What a request's path and headers address. Both names are as sent, and not yet checked. */
 export interface Resource {

@@ -24,17 +24,17 @@ export function isCloudflare({ path, headers }: HttpRequest): boolean {
   return headers.get(BINDING_HEADER) !== null || path.startsWith(CLOUDFLARE_PREFIX);
 }
 
-/** The routes of the REST API. The app calls `serveCloudflare` directly, which gets the permit itself. */
-export function cloudflareRoutes(parts: HttpParts): readonly Route[] {
-  return Object.entries(REST_PATHS).flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, { access = "any-token" }]) => ({
+/** The routes of the REST API, which `serveCloudflare` serves. The binding protocol has no paths of its own. */
+export const CLOUDFLARE_ROUTES: readonly Route[] = Object.entries(REST_PATHS).flatMap(
+  ([path, methods]) =>
+    Object.entries(methods).map(([method, { access = "any-token", describe }]) => ({
+      kind: "direct",
       method: method as keyof Methods,
       path: CLOUDFLARE_NAMESPACES + path,
       access,
-      handler: (req: HttpRequest) => serveCloudflare(parts, req),
+      describe,
     })),
-  );
-}
+);
 
 /** Never rejects. */
 export async function serveCloudflare(

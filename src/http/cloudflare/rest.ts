@@ -6,6 +6,24 @@ import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { CLOUDFLARE_NAMESPACES } from "../message/paths.ts";
 import { HttpProblem, problemOf } from "../message/problem.ts";
+import {
+  anyResult,
+  BYTES,
+  bulkGetBody,
+  bulkKeys,
+  bulkPairs,
+  bulkValues,
+  bulkWritten,
+  emptyResult,
+  keyList,
+  namespaceList,
+  nullResult,
+  oneNamespace,
+  titleBody,
+  valueBody,
+} from "../openapi/cloudflare-schemas.ts";
+import { type Json, ref, response } from "../openapi/operation.ts";
+import type { Route } from "../routes/route.ts";
 import { bulkGetResponse } from "./bulk-get.ts";
 import { bulkWrite } from "./bulk-write.ts";
 import type { AdminCall, Call, Endpoint, Methods, Resource } from "./call.ts";
@@ -37,52 +55,159 @@ const BULK_GET_FRAME = {
   showsExpiration: true,
 };
 
+type RestEndpoint = Endpoint & Pick<Route, "describe">;
+
+const KEY = ["ns", "cloudflareKey"];
+
 /** By the path after CLOUDFLARE_NAMESPACES. */
-export const REST_PATHS: Readonly<Record<string, Methods>> = {
+export const REST_PATHS: Readonly<Record<string, Methods<RestEndpoint>>> = {
   "": {
     GET: {
       operation: "other",
       options: ["page", "per_page", "order", "direction"],
       run: namespacesPage,
+      describe: described(
+        "ListNamespaces",
+        "List namespaces with their titles",
+        ["page", "perPage", "order", "direction"],
+        namespaceList,
+      ),
     },
     POST: {
       operation: "other",
       access: "admin",
       audit: "namespace.create",
       run: enveloped(addNamespace),
+      describe: described("CreateNamespace", "Create a namespace", [], oneNamespace, titleBody),
     },
   },
   "/{ns}": {
-    GET: { operation: "other", run: enveloped(getNamespace) },
+    GET: {
+      operation: "other",
+      run: enveloped(getNamespace),
+      describe: described("GetNamespace", "Get a namespace's title", ["ns"], oneNamespace),
+    },
     PUT: {
       operation: "other",
       access: "admin",
       audit: "namespace.update",
       run: enveloped(renameNamespace),
+      describe: described(
+        "RenameNamespace",
+        "Change a namespace's title",
+        ["ns"],
+        oneNamespace,
+        titleBody,
+      ),
     },
     DELETE: {
       operation: "other",
       access: "admin",
       audit: "namespace.delete",
       run: enveloped(removeNamespace),
+      describe: described("DeleteNamespace", "Delete a namespace", ["ns"], nullResult),
     },
   },
   "/{ns}/values/{key}": {
-    GET: { operation: "get", run: getValue },
-    PUT: { operation: "put", options: EXPIRY_OPTIONS, run: enveloped(putValue) },
-    DELETE: { operation: "delete", run: enveloped(deleteKey) },
+    GET: {
+      operation: "get",
+      run: getValue,
+      describe: described("Get", "Get a value", KEY, () => BYTES),
+    },
+    PUT: {
+      operation: "put",
+      options: EXPIRY_OPTIONS,
+      run: enveloped(putValue),
+      describe: described(
+        "Put",
+        "Put a value",
+        [...KEY, "expiration", "expirationTtl"],
+        emptyResult,
+        valueBody,
+      ),
+    },
+    DELETE: {
+      operation: "delete",
+      run: enveloped(deleteKey),
+      describe: described("Delete", "Delete a key", KEY, emptyResult),
+    },
   },
-  "/{ns}/metadata/{key}": { GET: { operation: "get", run: enveloped(getMetadata) } },
+  "/{ns}/metadata/{key}": {
+    GET: {
+      operation: "get",
+      run: enveloped(getMetadata),
+      describe: described("GetMetadata", "Get a key's metadata", KEY, anyResult),
+    },
+  },
   "/{ns}/keys": {
-    GET: { operation: "list", options: ["prefix", "limit", "cursor"], run: keysPage },
+    GET: {
+      operation: "list",
+      options: ["prefix", "limit", "cursor"],
+      run: keysPage,
+      describe: described(
+        "List",
+        "List keys",
+        ["ns", "prefix", "cloudflareLimit", "cursor"],
+        keyList,
+      ),
+    },
   },
-  // Cloudflare has deprecated this DELETE, but wrangler sends it.
-  "/{ns}/bulk": { PUT: bulk("put"), DELETE: bulk("delete") },
-  "/{ns}/bulk/delete": { POST: bulk("delete") },
+  "/{ns}/bulk": {
+    PUT: {
+      ...bulk("put"),
+      describe: described("BulkPut", "Put many values", ["ns"], bulkWritten, bulkPairs),
+    },
+    // Cloudflare has deprecated this, but wrangler sends it.
+    DELETE: {
+      ...bulk("delete"),
+      describe: described(
+        "BulkDeleteLegacy",
+        "Delete many keys (older form)",
+        ["ns"],
+        bulkWritten,
+        bulkKeys,
+      ),
+    },
+  },
+  "/{ns}/bulk/delete": {
+    POST: {
+      ...bulk("delete"),
+      describe: described("BulkDelete", "Delete many keys", ["ns"], bulkWritten, bulkKeys),
+    },
+  },
   "/{ns}/bulk/get": {
-    POST: { operation: "batch", run: (call) => bulkGetResponse(call, BULK_GET_FRAME) },
+    POST: {
+      operation: "batch",
+      run: (call) => bulkGetResponse(call, BULK_GET_FRAME),
+      describe: described("BulkGet", "Get many values", ["ns"], bulkValues, bulkGetBody),
+    },
   },
 };
+
+function described(
+  id: string,
+  summary: string,
+  parameters: readonly string[],
+  result: () => Json,
+  body?: () => Json,
+): Route["describe"] {
+  return () => {
+    const content = result();
+    const headers = content === BYTES ? ["Expiration", "Content-Security-Policy"] : [];
+    return {
+      id: `cloudflare${id}`,
+      tag: "Cloudflare KV",
+      summary,
+      parameters: ["account", ...parameters],
+      body: body?.(),
+      responses: {
+        200: response("Success.", content, headers),
+        default: ref("responses", "cloudflareError"),
+      },
+      problems: null,
+    };
+  };
+}
 
 const PATH = new RegExp(
   `^${CLOUDFLARE_NAMESPACES.replace("{account}", "[^/]+")}(?:/([^/]+)(/.*)?)?$`,

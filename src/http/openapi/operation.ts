@@ -1,4 +1,4 @@
-/** Helpers that build one operation of /openapi.json. */
+/** How a route describes itself, and how that becomes its part of /openapi.json. */
 export type Json = Readonly<Record<string, unknown>>;
 
 export function ref(kind: "parameters" | "headers" | "schemas" | "responses", name: string): Json {
@@ -17,6 +17,11 @@ export const json = (schema: string): Json => ({
   "application/json": { schema: ref("schemas", schema) },
 });
 
+export function jsonOrMsgpack(schema: string): Json {
+  const body = json(schema);
+  return { ...body, "application/msgpack": body["application/json"] };
+}
+
 export function response(
   description: string,
   content: Json | null,
@@ -30,29 +35,74 @@ export function response(
   };
 }
 
-interface Operation {
+export interface Operation {
   readonly id: string;
   readonly tag: string;
   readonly summary: string;
   readonly description?: string;
+  /** Keys of PARAMETERS. With `keyOption`, the route is also listed without its final `/{key}`. */
   readonly parameters?: readonly string[];
-  readonly body?: Json;
+  readonly body?: Json | undefined;
   readonly isBodyOptional?: boolean;
-  readonly responses: Readonly<Record<number, Json>>;
-  /** Statuses that come with a problem document, besides those that any request may get. */
-  readonly problems: readonly number[];
-  /** True if the operation never needs an access token. */
-  readonly isOpen?: boolean;
+  readonly responses: Readonly<Record<string, Json>>;
+  /**
+   * Statuses that come with a problem document, besides those that any request may get. Null if errors have another
+   * form, which `responses` describes.
+   */
+  readonly problems: readonly number[] | null;
+  /** Every GET also serves HEAD, which is listed only if it is described here. */
+  readonly head?: Operation;
 }
 
-export function operation(op: Operation): Json {
-  const statuses = [403, 414, 500, ...(op.isOpen === true ? [] : [401, 503]), ...op.problems];
+/** What the document needs to know of a route. */
+export interface DescribedRoute {
+  readonly method: string;
+  readonly path: string;
+  readonly access: string;
+  readonly describe: () => Operation;
+}
+
+/** The document's `paths`. */
+export function pathsOf(routes: readonly DescribedRoute[]): Json {
+  const paths: Record<string, Json> = {};
+  for (const { method, path, access, describe } of routes) {
+    const list = (at: string, verb: string, op: Operation): void => {
+      paths[at] = { ...paths[at], [verb]: operationJson(op, access === "none") };
+    };
+    const described = describe();
+    const byVerb = {
+      [method.toLowerCase()]: described,
+      ...(described.head && { head: described.head }),
+    };
+    for (const [verb, op] of Object.entries(byVerb)) {
+      list(path, verb, op);
+      // This form needs a path of its own, because OpenAPI has no optional path parameters.
+      if (op.parameters?.includes("keyOption"))
+        list(path.replace("/{key}", ""), verb, withKeyInQuery(op));
+    }
+  }
+  return paths;
+}
+
+function withKeyInQuery(op: Operation): Operation {
+  const others = (op.parameters ?? []).filter((name) => name !== "key" && name !== "keyOption");
+  return {
+    ...op,
+    id: `${op.id}ByQuery`,
+    summary: `${op.summary} (key in the query)`,
+    parameters: [...others, "keyInQuery"],
+  };
+}
+
+function operationJson(op: Operation, isOpen: boolean): Json {
+  const statuses =
+    op.problems === null ? [] : [403, 414, 500, ...(isOpen ? [] : [401, 503]), ...op.problems];
   const problems = statuses.map((status) => [status, ref("responses", `problem${status}`)]);
   return {
     operationId: op.id,
     tags: [op.tag],
     summary: op.summary,
-    ...(op.isOpen === true ? { security: [] } : {}),
+    ...(isOpen ? { security: [] } : {}),
     ...(op.description === undefined ? {} : { description: op.description }),
     parameters: (op.parameters ?? []).map((name) => ref("parameters", name)),
     ...(op.body === undefined
@@ -60,34 +110,4 @@ export function operation(op: Operation): Json {
       : { requestBody: { required: op.isBodyOptional !== true, content: op.body } }),
     responses: { ...op.responses, ...Object.fromEntries(problems) },
   };
-}
-
-/** Operations by method and path, such as `GET /v1/tokens`. */
-export type Operations = Readonly<Record<string, Omit<Operation, "tag">>>;
-
-export function paths(tag: string, operations: Operations): Json {
-  const byPath: Record<string, Json> = {};
-  for (const [route, op] of Object.entries(operations)) {
-    const [method = "", path = ""] = route.split(" ");
-    byPath[path] = { ...byPath[path], [method.toLowerCase()]: operation({ ...op, tag }) };
-  }
-  return byPath;
-}
-
-/**
- * The operations of `{base}/{key}`, and the same at `base` with the key in the query, which can name every key. Both
- * need a path of their own, because OpenAPI has no optional path parameters.
- */
-export function inBothKeyForms(base: string, operations: Readonly<Record<string, Json>>): Json {
-  const replaced = ["key", "keyOption"].map((name) => ref("parameters", name)["$ref"]);
-  const byQuery = Object.entries(operations).map(([verb, op]) => {
-    const kept = (op["parameters"] as Json[]).filter((each) => !replaced.includes(each["$ref"]));
-    const changes = {
-      operationId: `${op["operationId"]}ByQuery`,
-      summary: `${op["summary"]} (key in the query)`,
-      parameters: [...kept, ref("parameters", "keyInQuery")],
-    };
-    return [verb, { ...op, ...changes }];
-  });
-  return { [`${base}/{key}`]: operations, [base]: Object.fromEntries(byQuery) };
 }

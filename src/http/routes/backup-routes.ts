@@ -5,13 +5,29 @@ import type { MadeBackup } from "../message/deps.ts";
 import { jsonResponse } from "../message/http-request.ts";
 import { HttpProblem } from "../message/problem.ts";
 import type { Api } from "../openapi/api.ts";
-import { parseQuery } from "../request/target.ts";
-import { type AdminRoute, type HttpParts, machineFor, type Route } from "./route.ts";
+import { json, response } from "../openapi/operation.ts";
+import { type AdminHandler, type HttpParts, machineFor, type Route } from "./route.ts";
 
 const RETRY_AFTER_S = "10";
 
+export const BACKUP_ROUTE: Route = {
+  kind: "admin",
+  method: "POST",
+  path: "/v1/backups",
+  access: "admin",
+  audit: "node.backup",
+  createHandler: backupHandler,
+  describe: () => ({
+    id: "makeBackup",
+    tag: "Operations",
+    summary: "Back up this node on its own disk",
+    responses: { 201: response("Its path and manifest.", json("Backup")) },
+    problems: [400, 403, 404, 503],
+  }),
+};
+
 /** The node chooses the path: a client must not control which files are written. */
-export function backupRoute({ deps }: HttpParts): Route {
+function backupHandler({ deps }: HttpParts): AdminHandler {
   const { backup, env } = deps;
   let isRunning = false;
   const backupNode = async (): Promise<MadeBackup | "busy"> => {
@@ -24,8 +40,7 @@ export function backupRoute({ deps }: HttpParts): Route {
       isRunning = false;
     }
   };
-  const handler: AdminRoute["handler"] = async (req, _permit, { note }) => {
-    parseQuery(req.query, []);
+  return async (req, _permit, { note }) => {
     const machine = machineFor(deps, req);
     const made = await (machine?.backup().catch((error: unknown) => failed(env, error)) ??
       backupNode());
@@ -38,7 +53,6 @@ export function backupRoute({ deps }: HttpParts): Route {
     env.logger.info("backup-made", { path });
     return jsonResponse(req, 201, { path, ...manifest } satisfies Api<"Backup">);
   };
-  return { method: "POST", path: "/v1/backups", access: "admin", audit: "node.backup", handler };
 }
 
 /** Passes the disk's error on, since the caller is an administrator. */

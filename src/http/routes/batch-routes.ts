@@ -23,6 +23,7 @@ import {
 } from "../message/http-request.ts";
 import { BATCH_PREFIX } from "../message/paths.ts";
 import { type HttpProblem, problemOf } from "../message/problem.ts";
+import { jsonOrMsgpack, response } from "../openapi/operation.ts";
 import { acceptedBytesMax } from "../request/accept.ts";
 import { conditionProblem } from "../request/conditions.ts";
 import { pathTail } from "../request/key-path.ts";
@@ -31,16 +32,51 @@ import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { WRITE_ID_HEADER } from "../request/write-id.ts";
 import { servedContentType } from "../response/representation.ts";
-import type { KeyParts, KeyRoute } from "./route.ts";
+import type { KeyParts, Route } from "./route.ts";
 
 export const BATCH_OPTIONS = ["consistency", "r", "w", "sloppy", "conflict"] as const;
 
 type ItemJson = Record<string, unknown> & { readonly status: number };
 
-export function batchRoute(parts: KeyParts): KeyRoute {
-  const handler: KeyRoute["handler"] = (req, permit) => batch(parts, req, permit);
-  return { method: "POST", path: "/v1/batch/{ns}", access: "any-token", handler };
-}
+export const BATCH_ROUTE: Route = {
+  kind: "keys",
+  method: "POST",
+  path: "/v1/batch/{ns}",
+  access: "any-token",
+  createHandler: (parts) => (req, permit) => batch(parts, req, permit),
+  describe: () => ({
+    id: "batch",
+    tag: "Keys",
+    summary: "Up to 1000 operations on keys",
+    description:
+      "The operations are independent. In a plain namespace each key may occur once; in the others, operations " +
+      "on one key run in order. Each result has the status of the equivalent single " +
+      "request. Omit optional fields; null is not allowed. The response has the request's type. " +
+      "In MessagePack, values are bytes instead of base64. `Accept: application/json; max-bytes=N` lowers the " +
+      "response's limit from 64 MiB to N bytes: gets that do not fit have the status 413, and writes are unaffected.",
+    parameters: [
+      "ns",
+      "consistency",
+      "r",
+      "w",
+      "sloppy",
+      "conflict",
+      "session",
+      "timeout",
+      "layout",
+      "writeId",
+    ],
+    body: jsonOrMsgpack("BatchRequest"),
+    responses: {
+      200: response("A result for each operation, in order.", jsonOrMsgpack("BatchAnswer"), [
+        "Gyre-Rate-Limit",
+        "Gyre-Session",
+        "Gyre-Layout",
+      ]),
+    },
+    problems: [400, 403, 404, 408, 413, 415, 429, 500, 503],
+  }),
+};
 
 async function batch(parts: KeyParts, req: HttpRequest, permit: Permit): Promise<Response> {
   const { service } = parts.deps;

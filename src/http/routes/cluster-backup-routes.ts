@@ -36,33 +36,174 @@ import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
 import type { Segment } from "../message/segments.ts";
 import { backupChangesBody, backupSuccessBody, storedTokensBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
+import { json, response } from "../openapi/operation.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
 import { namespaceJson } from "./namespace-routes.ts";
-import { type HttpParts, type Route, routesWith } from "./route.ts";
+import { adminRoute, type Route } from "./route.ts";
 
-const PATH = "/v1/cluster/backup";
 /** A position takes about 110 bytes. */
 const CHANGES_BODY_BYTES_MAX = 256 * MEMBERS_MAX;
 const RESTORE_ID = /^[0-9a-f]{32}$/;
+const ENTRIES = { "application/octet-stream": { schema: { type: "string", format: "binary" } } };
 
-export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
-  const route = routesWith(deps);
-  const records = `${PATH}/records`;
-  const tokens = `${PATH}/tokens`;
-  return [
-    route("GET", PATH, "backup", readCatalog),
-    routesWith(deps, ["cursor"])("GET", records, "backup", readRecords, "cluster.backup"),
-    route("GET", `${PATH}/positions`, "backup", readPositions),
-    route("POST", `${PATH}/changes`, "backup", readChanges, "cluster.backup"),
-    route("POST", `${PATH}/success`, "backup", noteSuccess, "cluster.backup-success"),
-    routesWith(deps, ["restore"])("POST", records, "admin", loadRecords, "cluster.restore"),
-    route("POST", `${PATH}/check`, "admin", checkRecords, null),
-    route("GET", tokens, "backup-always", readTokens, "token.backup"),
-    route("POST", tokens, "admin-always", loadTokens, "token.restore"),
-  ];
-}
+export const CLUSTER_BACKUP_ROUTES: readonly Route[] = [
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster/backup",
+    access: "backup",
+    handle: readCatalog,
+    describe: () => ({
+      id: "readBackupCatalog",
+      tag: "Operations",
+      summary: "The namespaces of a cluster backup, as a majority knows them",
+      responses: {
+        200: response("With their settings.", json("BackupCatalog"), ["Gyre-Cluster"]),
+      },
+      problems: [400, 403, 503],
+    }),
+  }),
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster/backup/records",
+    access: "backup",
+    audit: "cluster.backup",
+    options: ["cursor"],
+    handle: readRecords,
+    describe: () => ({
+      id: "readBackupRecords",
+      tag: "Operations",
+      summary: "One page of a cluster backup",
+      description:
+        "Used by gyre backup --cluster. A line of JSON with entries, cursor, progress, gaps and incomplete, and then the entries.",
+      parameters: ["backupCursor"],
+      responses: { 200: response("Complete unless it names gaps.", ENTRIES, ["Gyre-Cluster"]) },
+      problems: [400, 403, 503],
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/cluster/backup/records",
+    access: "admin",
+    audit: "cluster.restore",
+    options: ["restore"],
+    handle: loadRecords,
+    describe: () => ({
+      id: "loadBackupRecords",
+      tag: "Operations",
+      summary: "Load entries of a cluster backup",
+      description: "Used by gyre restore. Loading an entry again changes nothing.",
+      parameters: ["restore"],
+      body: ENTRIES,
+      responses: { 200: response("A majority of the owners has each.", json("LoadedEntries")) },
+      problems: [400, 403, 404, 408, 413, 415, 503, 507],
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/cluster/backup/check",
+    access: "admin",
+    audit: null,
+    handle: checkRecords,
+    describe: () => ({
+      id: "checkBackupRecords",
+      tag: "Operations",
+      summary: "Compare entries of a cluster backup with their owners' rows",
+      description:
+        "Used by gyre restore. Changes nothing. The body has the lines of up to 2048 entries, without their values, in at most 4 MiB.",
+      body: ENTRIES,
+      responses: {
+        200: response("A majority of the owners holds each of the others.", json("CheckedEntries")),
+      },
+      problems: [400, 403, 408, 413, 415, 503],
+    }),
+  }),
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster/backup/positions",
+    access: "backup",
+    handle: readPositions,
+    describe: () => ({
+      id: "readBackupPositions",
+      tag: "Operations",
+      summary: "How far each member's database has come",
+      responses: {
+        200: response("For a later increment.", json("BackupPositions"), ["Gyre-Cluster"]),
+      },
+      problems: [400, 403, 503],
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/cluster/backup/changes",
+    access: "backup",
+    audit: "cluster.backup",
+    handle: readChanges,
+    describe: () => ({
+      id: "readBackupChanges",
+      tag: "Operations",
+      summary: "One page of the keys that have changed since earlier positions",
+      description:
+        "Changes nothing. The page is like one of records. An entry with only a tombstone is a deleted key.",
+      body: json("BackupChangesRequest"),
+      responses: { 200: response("Complete unless it names gaps.", ENTRIES, ["Gyre-Cluster"]) },
+      problems: [400, 403, 408, 413, 415, 503],
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/cluster/backup/success",
+    access: "backup",
+    audit: "cluster.backup-success",
+    handle: noteSuccess,
+    describe: () => ({
+      id: "reportBackupSuccess",
+      tag: "Operations",
+      summary: "Report that a complete backup has ended now",
+      body: json("BackupSuccessRequest"),
+      isBodyOptional: true,
+      responses: {
+        200: response("Stored, and spread by gossip.", json("BackupSuccess"), ["Gyre-Cluster"]),
+      },
+      problems: [400, 403, 408, 413, 415, 503, 507],
+    }),
+  }),
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster/backup/tokens",
+    access: "backup-always",
+    audit: "token.backup",
+    handle: readTokens,
+    describe: () => ({
+      id: "readBackupTokens",
+      tag: "Operations",
+      summary: "The hashes, grants and revocations of all access tokens",
+      description: "Needs a token with the right `backup`, even on an open node.",
+      responses: {
+        200: response("In order of creation.", json("BackupTokens"), ["Gyre-Cluster"]),
+      },
+      problems: [400, 403, 503],
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/cluster/backup/tokens",
+    access: "admin-always",
+    audit: "token.restore",
+    handle: loadTokens,
+    describe: () => ({
+      id: "loadBackupTokens",
+      tag: "Operations",
+      summary: "Load access tokens of a cluster backup",
+      description:
+        "Needs an admin token, even on an open node. Afterwards every request needs a token.",
+      body: json("StoredTokens"),
+      responses: { 200: response("Stored by a majority of the voters.", json("LoadedTokens")) },
+      problems: [400, 403, 408, 409, 413, 415, 503, 507],
+    }),
+  }),
+];
 
 async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> {
   const unreached = await deps.clusterBackup.syncAll();
@@ -242,7 +383,9 @@ async function loadTokens(
   );
   switch (await access.load(rows)) {
     case "malformed":
-      throw badRequest(`Cannot read a token's body: want it as GET ${PATH}/tokens returns it`);
+      throw badRequest(
+        "Cannot read a token's body: want it as GET /v1/cluster/backup/tokens returns it",
+      );
     case "full":
       throw new HttpProblem("too_many_tokens", `A cluster holds at most ${TOKENS_MAX} tokens`);
     case "uncertain":
@@ -252,11 +395,23 @@ async function loadTokens(
   }
 }
 
-/** `POST /v1/cluster/accept-gaps`: continues without the data that a restore or an outdated database lacks. */
-export function acceptGapsRoute({ deps }: HttpParts): Route {
-  const route = routesWith(deps);
-  return route("POST", "/v1/cluster/accept-gaps", "admin", acceptGaps, "cluster.accept-gaps");
-}
+export const ACCEPT_GAPS_ROUTE: Route = adminRoute({
+  method: "POST",
+  path: "/v1/cluster/accept-gaps",
+  access: "admin",
+  audit: "cluster.accept-gaps",
+  handle: acceptGaps,
+  describe: () => ({
+    id: "acceptGaps",
+    tag: "Cluster",
+    summary: "Continue without the data that a whole-cluster restore or an outdated database lacks",
+    description:
+      "Their missing keys then return 404 instead of 503. `restore` and each node's `outdated` in GET /v1/cluster show the gaps. " +
+      "503 while a storage member is down or still compares the backups. It can be repeated.",
+    responses: { 200: response("No member has gaps any more.", json("AcceptedGaps")) },
+    problems: [400, 403, 503],
+  }),
+});
 
 async function acceptGaps(
   deps: HttpDeps,

@@ -9,8 +9,51 @@ import type { HttpDeps } from "../message/deps.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { EXPLAIN_PREFIX } from "../message/paths.ts";
 import type { Api } from "../openapi/api.ts";
+import { json, type Operation, response } from "../openapi/operation.ts";
 import { parseKeyPath } from "../request/key-path.ts";
-import { type HttpParts, type KeyParts, type KeyRoute, type Route, routesWith } from "./route.ts";
+import { adminRoute, type KeyHandler, type KeyParts, type Route } from "./route.ts";
+
+export const CLUSTER_ROUTES: readonly Route[] = [
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster",
+    access: "metrics",
+    handle: readCluster,
+    describe: () => clusterView("getCluster", "Members and layout", "Cluster"),
+  }),
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster/ring",
+    access: "metrics",
+    handle: readRing,
+    describe: () => clusterView("getRing", "The owners of each partition", "Ring"),
+  }),
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster/traffic",
+    access: "metrics",
+    handle: readTraffic,
+    describe: () => clusterView("getTraffic", "Requests and round trips of each member", "Traffic"),
+  }),
+  {
+    kind: "keys",
+    method: "GET",
+    path: "/v1/cluster/explain/{ns}/{key}",
+    access: "read",
+    createHandler: explainHandler,
+    describe: () => ({
+      ...clusterView("explainKey", "Where a key lives and why", "Explanation"),
+      parameters: ["ns", "key", "keyOption"],
+      problems: [400, 403, 404, 414, 429, 500, 503],
+    }),
+  },
+];
+
+/** Describes a route that shows a part of the cluster's state. */
+export function clusterView(id: string, summary: string, schema: string): Operation {
+  const responses = { 200: response("As this node sees it now.", json(schema)) };
+  return { id, tag: "Cluster", summary, responses, problems: [400, 403, 500, 503] };
+}
 
 /** True while the cluster forms, during a rebalance, and until leaving nodes have left. */
 function isChanging({ formed, change }: LayoutDocument): boolean {
@@ -40,15 +83,6 @@ function reportJson({
     ...(process.stalledIntents && { stalledIntents: process.stalledIntents }),
     ...(https && { https }),
   };
-}
-
-export function clusterRoutes({ deps }: HttpParts): readonly Route[] {
-  const route = routesWith(deps);
-  return [
-    route("GET", "/v1/cluster", "metrics", readCluster),
-    route("GET", "/v1/cluster/ring", "metrics", readRing),
-    route("GET", "/v1/cluster/traffic", "metrics", readTraffic),
-  ];
 }
 
 /** Works without a layout too, because tools poll it while a node joins. */
@@ -159,11 +193,10 @@ async function readTraffic(deps: HttpDeps, req: HttpRequest): Promise<Response> 
   } satisfies Api<"Traffic">);
 }
 
-export function explainRoute({ deps }: KeyParts): KeyRoute {
-  const handler: KeyRoute["handler"] = async (req, permit) => {
+function explainHandler({ deps }: KeyParts): KeyHandler {
+  return async (req, permit) => {
     const input = parseKeyPath(req, EXPLAIN_PREFIX, ["key"]);
     const explanation = await deps.service.explain(permit, input);
     return jsonResponse(req, 200, explanation satisfies Api<"Explanation">);
   };
-  return { method: "GET", path: "/v1/cluster/explain/{ns}/{key}", access: "read", handler };
 }

@@ -9,10 +9,11 @@ import type { KeyDeps } from "../message/deps.ts";
 import { type HttpRequest, problemResponse, thrownResponse } from "../message/http-request.ts";
 import { KV_PREFIX } from "../message/paths.ts";
 import { HttpProblem, PLAIN_KEY_METHODS } from "../message/problem.ts";
+import { type Json, json, type Operation, response } from "../openapi/operation.ts";
 import { HttpChangeInput, HttpKeyInput, HttpWriteInput } from "../request/key-input.ts";
 import { parseKeyPath } from "../request/key-path.ts";
 import { GetResponses } from "./get-responses.ts";
-import type { KeyParts, KeyRoute } from "./route.ts";
+import type { KeyParts, Route } from "./route.ts";
 import { writeResponse } from "./write-responses.ts";
 
 export const GET_OPTIONS = ["key", "consistency", "r", "sloppy", "conflict", "stale"] as const;
@@ -29,6 +30,179 @@ export const POST_OPTIONS = [
   "take",
 ] as const;
 
+const READ_TERMS = [
+  "keyOption",
+  "consistency",
+  "r",
+  "sloppy",
+  "conflict",
+  "stale",
+  "session",
+  "timeout",
+  "layout",
+];
+const WRITE_TERMS = [
+  "keyOption",
+  "consistency",
+  "w",
+  "sloppy",
+  "conflict",
+  "session",
+  "layout",
+  "timeout",
+];
+const READ_CONDITIONS = ["wantedTag", "wantedSince", "knownTag", "knownSince"];
+const RANGE = ["range", "ifRange"];
+const WRITE_CONDITIONS = [
+  "ifMatch",
+  "ifNoneMatch",
+  "idempotencyKey",
+  "sequence",
+  "issued",
+  "writeId",
+];
+const KEY_PATH = ["ns", "key"];
+const VALUE_HEADERS = [
+  "ETag",
+  "Gyre-Context",
+  "Gyre-Session",
+  "Gyre-Layout",
+  "Gyre-Siblings",
+  "Gyre-Deleted-Siblings",
+  "Gyre-Acks",
+  "Gyre-Metadata",
+  "Gyre-Expires",
+  "Gyre-Default-TTL",
+  "Gyre-Revision",
+  "Last-Modified",
+  "Age",
+  "Content-Security-Policy",
+];
+const WRITE_HEADERS = [
+  "ETag",
+  "Gyre-Context",
+  "Gyre-Session",
+  "Gyre-Layout",
+  "Gyre-Siblings",
+  "Gyre-Acks",
+  "Gyre-Durability",
+  "Gyre-Revision",
+];
+
+const BYTES: Json = { "*/*": { schema: { type: "string", format: "binary" } } };
+
+export const KV_ROUTES: readonly Route[] = [
+  {
+    kind: "direct",
+    method: "GET",
+    path: "/v1/kv/{ns}/{key}",
+    access: "read",
+    describe: () => ({
+      ...getOperation("getKey", "Get a value", BYTES),
+      head: getOperation("headKey", "The headers of a get", null),
+    }),
+  },
+  {
+    kind: "direct",
+    method: "PUT",
+    path: "/v1/kv/{ns}/{key}",
+    access: "write",
+    describe: () => ({
+      id: "putKey",
+      tag: "Keys",
+      summary: "Put a value",
+      description:
+        "With Gyre-Context, the write replaces the versions that the context covers. Without it, the write " +
+        "replaces what its coordinator holds. The response has a Gyre-Context only if the record then has a " +
+        "single sibling. If-Match is a lock between coordinators only in an atomic namespace.",
+      parameters: [
+        ...KEY_PATH,
+        ...WRITE_TERMS,
+        "ttl",
+        "expires",
+        "context",
+        "metadata",
+        ...WRITE_CONDITIONS,
+      ],
+      body: BYTES,
+      responses: { 204: response("Stored.", null, WRITE_HEADERS) },
+      problems: [400, 403, 404, 408, 409, 412, 413, 414, 415, 422, 429, 500, 503, 507],
+    }),
+  },
+  {
+    kind: "direct",
+    method: "POST",
+    path: "/v1/kv/{ns}/{key}",
+    access: "write",
+    describe: changeOperation,
+  },
+  {
+    kind: "direct",
+    method: "DELETE",
+    path: "/v1/kv/{ns}/{key}",
+    access: "write",
+    describe: () => ({
+      id: "deleteKey",
+      tag: "Keys",
+      summary: "Delete a value",
+      description: "Writes a tombstone. Idempotent: the status is 204 even if the key was missing.",
+      parameters: [...KEY_PATH, ...WRITE_TERMS, "context", ...WRITE_CONDITIONS],
+      responses: { 204: response("Deleted.", null, WRITE_HEADERS.slice(1)) },
+      problems: [400, 403, 404, 409, 412, 414, 422, 429, 500, 503, 507],
+    }),
+  },
+];
+
+/** `body`: null for HEAD, which ignores Range. */
+function getOperation(id: string, summary: string, body: Json | null): Operation {
+  const headers = [...VALUE_HEADERS, "Accept-Ranges"];
+  const part = response("The requested range.", body, [...headers, "Content-Range"]);
+  return {
+    id,
+    tag: "Keys",
+    summary,
+    parameters: [...KEY_PATH, ...READ_TERMS, ...READ_CONDITIONS, ...(body === null ? [] : RANGE)],
+    responses: {
+      200: response("The value, with its stored content type.", body, headers),
+      ...(body === null ? {} : { 206: part }),
+      300: response(
+        "Two or more live siblings: one part for each, or JSON for `Accept: application/json`.",
+        body === null
+          ? null
+          : { "multipart/mixed": { schema: { type: "string" } }, ...json("Siblings") },
+        [...VALUE_HEADERS.slice(0, 7), "Gyre-Default-TTL", "Age", "Content-Security-Policy"],
+      ),
+      304: response("It still has one of the ETags in If-None-Match.", null, headers),
+    },
+    problems: [400, 403, 404, 412, 414, ...(body === null ? [] : [416]), 429, 500, 503],
+  };
+}
+
+function changeOperation(): Operation {
+  const headers = [...WRITE_HEADERS, "Gyre-Expires"];
+  const change = ["add", "min", "max", "windowMs", "atMs", "touch", "take", "ttl", "expires"];
+  return {
+    id: "changeKey",
+    tag: "Keys",
+    summary: "Add to a number, renew an expiry, or get and delete",
+    description:
+      "Needs exactly one of add, touch and take, and no body. An atomic namespace has all three, a counters " +
+      "namespace has add, and a plain namespace responds with 405. The ttl of an add applies only if it creates " +
+      "the key. Add and take need the rights read and write.",
+    parameters: [...KEY_PATH, ...change, ...WRITE_TERMS, "context", ...WRITE_CONDITIONS],
+    responses: {
+      200: response("The sum of an add as decimal text, or the value that was taken.", BYTES, [
+        ...headers,
+        "Gyre-Metadata",
+        "Content-Security-Policy",
+      ]),
+      204: response("Touched.", null, headers),
+    },
+    problems: [400, 403, 404, 405, 409, 412, 414, 422, 429, 500, 503, 507],
+  };
+}
+
+/** Serves KV_ROUTES. */
 export class KvRoutes {
   readonly #deps: KeyDeps;
   readonly #auth: Auth;
@@ -40,18 +214,6 @@ export class KvRoutes {
     this.#auth = parts.auth;
     this.#service = parts.deps.service;
     this.#responses = new GetResponses(parts);
-  }
-
-  routes(): readonly KeyRoute[] {
-    const path = "/v1/kv/{ns}/{key}";
-    // The app calls `handle` directly, which gets the permit itself.
-    const handler = (req: HttpRequest): Response | Promise<Response> => this.handle(req);
-    return [
-      { method: "GET", path, access: "read", handler },
-      { method: "PUT", path, access: "write", handler },
-      { method: "DELETE", path, access: "write", handler },
-      { method: "POST", path, access: "write", handler },
-    ];
   }
 
   /** Never throws or rejects. Returns a promise only if it must wait. */

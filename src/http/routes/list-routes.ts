@@ -17,12 +17,13 @@ import {
 } from "../message/http-request.ts";
 import { KEYS_PREFIX } from "../message/paths.ts";
 import { closeSegments } from "../message/segments.ts";
+import { jsonOrMsgpack, response } from "../openapi/operation.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseBoolean, parseConflict, parseLevel } from "../request/options.ts";
 import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery, type Query } from "../request/target.ts";
 import { type FieldWriter, JSON_FIELDS } from "../response/representation.ts";
-import type { KeyParts, KeyRoute } from "./route.ts";
+import type { KeyHandler, KeyParts, Route } from "./route.ts";
 
 export const LIST_OPTIONS = [
   "prefix",
@@ -36,8 +37,45 @@ export const LIST_OPTIONS = [
   "values",
 ] as const;
 
-export function listRoute(parts: KeyParts): KeyRoute {
-  const handler: KeyRoute["handler"] = async (req, permit) => {
+export const LIST_ROUTE: Route = {
+  kind: "keys",
+  method: "GET",
+  path: "/v1/keys/{ns}",
+  access: "list",
+  createHandler: listHandler,
+  describe: () => ({
+    id: "listKeys",
+    tag: "Keys",
+    summary: "List keys in byte order",
+    description:
+      "Reads the owners of each partition that the consistency level needs, so a page is never partial.",
+    parameters: [
+      "ns",
+      "prefix",
+      "start",
+      "end",
+      "reverse",
+      "limit",
+      "cursor",
+      "listConsistency",
+      "conflict",
+      "listValues",
+      "session",
+      "timeout",
+    ],
+    responses: {
+      200: response(
+        "A page. A short or empty one need not be the last. MessagePack needs values=true.",
+        jsonOrMsgpack("KeyPage"),
+        ["Gyre-Session"],
+      ),
+    },
+    problems: [400, 403, 404, 414, 422, 429, 500, 503],
+  }),
+};
+
+function listHandler(parts: KeyParts): KeyHandler {
+  return async (req, permit) => {
     const query = parseQuery(req.query, LIST_OPTIONS);
     const input = listInput(req, query);
     if (parseBoolean(query, "values") === true) return await listValues(parts, req, permit, input);
@@ -46,7 +84,6 @@ export function listRoute(parts: KeyParts): KeyRoute {
     const keys = page.keys.map((key) => listedJson(key, JSON_FIELDS));
     return jsonResponse(req, 200, pageJson(keys, page.cursor));
   };
-  return { method: "GET", path: "/v1/keys/{ns}", access: "list", handler };
 }
 
 async function listValues(

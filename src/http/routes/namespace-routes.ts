@@ -33,6 +33,7 @@ import { NAMESPACES_PREFIX } from "../message/paths.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import { namespaceBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
+import { json, response } from "../openapi/operation.ts";
 import { pathTail } from "../request/key-path.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
@@ -44,21 +45,79 @@ import {
   type PolicyChoice,
   storeSettings,
 } from "./namespace-changes.ts";
-import { type HttpParts, type Route, routesWith } from "./route.ts";
+import { adminRoute, type Route } from "./route.ts";
 import { grantJson } from "./token-routes.ts";
 
 /** Keeps the Gyre-Tokens header small. */
 const TOKENS_NAMED_MAX = 100;
 
-export function namespaceRoutes({ deps }: HttpParts): readonly Route[] {
-  const route = routesWith(deps);
-  return [
-    route("GET", "/v1/namespaces", "any-token", list),
-    route("GET", "/v1/namespaces/{ns}", "any-token", get),
-    route("PUT", "/v1/namespaces/{ns}", "admin", put, "namespace.update"),
-    route("DELETE", "/v1/namespaces/{ns}", "admin", remove, "namespace.delete"),
-  ];
-}
+export const NAMESPACE_ROUTES: readonly Route[] = [
+  adminRoute({
+    method: "GET",
+    path: "/v1/namespaces",
+    access: "any-token",
+    handle: list,
+    describe: () => ({
+      id: "listNamespaces",
+      tag: "Namespaces",
+      summary: "All namespaces",
+      responses: { 200: response("Sorted by id.", json("Namespaces")) },
+      problems: [400, 403, 500, 503],
+    }),
+  }),
+  adminRoute({
+    method: "GET",
+    path: "/v1/namespaces/{ns}",
+    access: "any-token",
+    handle: get,
+    describe: () => ({
+      id: "getNamespace",
+      tag: "Namespaces",
+      summary: "One namespace",
+      parameters: ["ns"],
+      responses: {
+        200: response("Its policy and settings.", json("Namespace"), ["Gyre-Cluster"]),
+      },
+      problems: [400, 403, 404, 500, 503],
+    }),
+  }),
+  adminRoute({
+    method: "PUT",
+    path: "/v1/namespaces/{ns}",
+    access: "admin",
+    audit: "namespace.update",
+    handle: put,
+    describe: () => ({
+      id: "putNamespace",
+      tag: "Namespaces",
+      summary: "Create a namespace, or change its settings",
+      description:
+        "Settings missing from the body are unchanged. The placement policy, the kind and the window are fixed at creation. With `If-None-Match: *`, an existing namespace is left as it is.",
+      parameters: ["ns"],
+      body: json("NamespaceSettings"),
+      responses: {
+        200: response("Changed.", json("Namespace")),
+        201: response("Created.", json("Namespace")),
+      },
+      problems: [400, 403, 408, 409, 412, 413, 415, 500, 503, 507],
+    }),
+  }),
+  adminRoute({
+    method: "DELETE",
+    path: "/v1/namespaces/{ns}",
+    access: "admin",
+    audit: "namespace.delete",
+    handle: remove,
+    describe: () => ({
+      id: "deleteNamespace",
+      tag: "Namespaces",
+      summary: "Delete a namespace and all its keys",
+      parameters: ["ns"],
+      responses: { 204: response("Deleted.", null, ["Gyre-Tokens"]) },
+      problems: [400, 403, 404, 409, 500, 503, 507],
+    }),
+  }),
+];
 
 function documentOf(deps: HttpDeps): LayoutDocument {
   const layout = deps.membership.layout();

@@ -7,12 +7,14 @@ import { type HttpRequest, plainHeaders, respond } from "../message/http-request
 import { HttpProblem } from "../message/problem.ts";
 import { docsPage } from "../openapi/docs-page.ts";
 import { openApiDocument } from "../openapi/openapi.ts";
+import { type Json, type Operation, response } from "../openapi/operation.ts";
 import { parseQuery } from "../request/target.ts";
 import { METRICS_CONTENT_TYPE, renderMetrics } from "../response/metrics-text.ts";
-import { type HttpParts, machineFor, type OpenRoute, type Route } from "./route.ts";
+import { adminRoute, type HttpParts, machineFor, type OpenHandler, type Route } from "./route.ts";
 
 const TEXT = "text/plain; charset=utf-8";
 const NO_SUPERVISOR = "The supervisor of this machine does not respond";
+const PAGE_HEADERS = ["Content-Security-Policy", "Cross-Origin-Opener-Policy", "Referrer-Policy"];
 
 /** A page whose script and style are inline. */
 export interface Page {
@@ -21,21 +23,104 @@ export interface Page {
   readonly style: string;
 }
 
-export function opsRoutes({ deps }: HttpParts): readonly Route[] {
-  // Built lazily: most nodes are never asked, and the simulator starts thousands of nodes.
-  const document = once(() => openApiDocument(deps.nodeInfo().version));
-  const openApi = once(() => `${JSON.stringify(document(), null, 2)}\n`);
-  const get = (path: string, access: "none" | "metrics", handler: OpenRoute["handler"]) =>
-    ({ method: "GET", path, access, handler }) as const;
-  const docs = pageHandler(deps, () => docsPage(document()));
-  return [
-    get("/livez", "none", (req) => readAlive(deps, req)),
-    get("/readyz", "none", (req) => readReady(deps, req)),
-    get("/metrics", "metrics", (req) => readMetrics(deps, req)),
-    get("/openapi.json", "none", text("application/json", openApi)),
-    get("/docs", "none", docs),
-    get("/", "none", pageHandler(deps, dashboardPage)),
-  ];
+export const OPS_ROUTES: readonly Route[] = [
+  {
+    kind: "open",
+    method: "GET",
+    path: "/livez",
+    access: "none",
+    createHandler:
+      ({ deps }) =>
+      (req) =>
+        readAlive(deps, req),
+    describe: () => ({
+      ...plainOperation("livez", "The process is alive", "text/plain"),
+      problems: [400, 403, 503],
+    }),
+  },
+  {
+    kind: "open",
+    method: "GET",
+    path: "/readyz",
+    access: "none",
+    createHandler:
+      ({ deps }) =>
+      (req) =>
+        readReady(deps, req),
+    describe: () => ({
+      ...plainOperation("readyz", "The node is ready to serve requests", "text/plain", [
+        "Gyre-Majority",
+      ]),
+      problems: [400, 403, 503],
+    }),
+  },
+  adminRoute({
+    method: "GET",
+    path: "/metrics",
+    access: "metrics",
+    handle: readMetrics,
+    describe: () => ({
+      ...plainOperation("metrics", "Prometheus metrics", "text/plain"),
+      problems: [400, 403, 503],
+    }),
+  }),
+  {
+    kind: "open",
+    method: "GET",
+    path: "/openapi.json",
+    access: "none",
+    createHandler: openApiHandler,
+    describe: () => ({
+      ...plainOperation("openapi", "This document", "application/json"),
+      problems: [400, 403],
+    }),
+  },
+  {
+    kind: "open",
+    method: "GET",
+    path: "/docs",
+    access: "none",
+    createHandler: (parts) => pageHandler(parts.deps, () => docsPage(documentOf(parts))),
+    describe: () => ({
+      ...plainOperation("docs", "This document as a web page", "text/html", PAGE_HEADERS),
+      problems: [403],
+    }),
+  },
+  {
+    kind: "open",
+    method: "GET",
+    path: "/",
+    access: "none",
+    createHandler: ({ deps }) => pageHandler(deps, dashboardPage),
+    describe: () => ({
+      ...plainOperation("dashboard", "The dashboard", "text/html", PAGE_HEADERS),
+      problems: [403],
+    }),
+  },
+];
+
+/** Describes a route whose response has no schema of its own. */
+function plainOperation(
+  id: string,
+  summary: string,
+  contentType: string,
+  headers: readonly string[] = [],
+): Omit<Operation, "problems"> {
+  const schema = { type: contentType === "application/json" ? "object" : "string" };
+  const responses = { 200: response(summary, { [contentType]: { schema } }, headers) };
+  return { id, tag: "Operations", summary, responses };
+}
+
+function documentOf({ deps, routes }: HttpParts): Json {
+  return openApiDocument(deps.nodeInfo().version, routes);
+}
+
+function openApiHandler(parts: HttpParts): OpenHandler {
+  const text = once(() => `${JSON.stringify(documentOf(parts), null, 2)}\n`);
+  return (req) => {
+    parseQuery(req.query, []);
+    return respond(req, 200, plainHeaders(req, "application/json"), text());
+  };
 }
 
 /** Of this node alone. */
@@ -63,7 +148,6 @@ async function readReady(deps: HttpDeps, req: HttpRequest): Promise<Response> {
 }
 
 async function readMetrics(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  parseQuery(req.query, []);
   const machine = machineFor(deps, req);
   const metrics = machine === undefined ? ownMetrics(deps) : await machine.metrics();
   // This member's own counters would look like a reset of the machine's.
@@ -76,7 +160,7 @@ function notReady(reason: string): HttpProblem {
 }
 
 /** The CSP allows the page's own script and style by hash, so a stored value can never run as a script here. */
-function pageHandler(deps: HttpDeps, make: () => Page): OpenRoute["handler"] {
+function pageHandler(deps: HttpDeps, make: () => Page): OpenHandler {
   const page = once(make);
   const policy = once(() => policyOf(deps, page()));
   return (req) => {
@@ -105,17 +189,11 @@ function policyOf(deps: HttpDeps, page: Page): string {
   ].join("; ");
 }
 
+/** Pages are built lazily: most nodes are never asked, and the simulator starts thousands of nodes. */
 function once<T>(make: () => T): () => T {
   let made: { readonly value: T } | null = null;
   return () => {
     made ??= { value: make() };
     return made.value;
-  };
-}
-
-function text(contentType: string, render: () => string): OpenRoute["handler"] {
-  return (req) => {
-    parseQuery(req.query, []);
-    return respond(req, 200, plainHeaders(req, contentType), render());
   };
 }

@@ -13,9 +13,10 @@ import type { KeyDeps } from "../message/deps.ts";
 import { type HeaderRecord, jsonResponse } from "../message/http-request.ts";
 import { NAMESPACES_PREFIX } from "../message/paths.ts";
 import type { Api } from "../openapi/api.ts";
+import { json, response } from "../openapi/operation.ts";
 import { pathTail } from "../request/key-path.ts";
 import { maySeeSettings } from "./namespace-routes.ts";
-import { type HttpParts, type Route, routesWith } from "./route.ts";
+import type { AdminHandler, HttpParts, Route } from "./route.ts";
 
 export const LAYOUT_HEADER = "gyre-layout";
 const OWNERS = "/owners";
@@ -28,11 +29,29 @@ interface OwnerTable {
   readonly owners: string;
 }
 
-export function ownersRoute({ deps }: HttpParts): Route {
+export const OWNERS_ROUTE: Route = {
+  kind: "admin",
+  method: "GET",
+  path: "/v1/namespaces/{ns}/owners",
+  access: "any-token",
+  createHandler: ownersHandler,
+  describe: () => ({
+    id: "getNamespaceOwners",
+    tag: "Namespaces",
+    summary: "The nearby owners of each partition of a namespace",
+    description:
+      "For clients that route. Any token for the namespace may ask. Only owners in the region of the responding node are named.",
+    parameters: ["ns"],
+    responses: { 200: response("As this node sees it now.", json("Owners")) },
+    problems: [400, 403, 404, 500, 503],
+  }),
+};
+
+function ownersHandler({ deps }: HttpParts): AdminHandler {
+  const { membership } = deps;
   /** By policy. A table takes a pass over all partitions, and every client asks for it after a change. */
   const tables = new WeakMap<ActiveLayout, Map<string, OwnerTable>>();
-  const path = `/v1/namespaces/{ns}${OWNERS}`;
-  return routesWith(deps)("GET", path, "any-token", async ({ membership }, req, steps, permit) => {
+  return async (req, permit, steps) => {
     const name = pathTail({ ...req, path: req.path.slice(0, -OWNERS.length) }, NAMESPACES_PREFIX);
     if (!maySeeSettings(permit, name)) demandNamespace(permit, name, KEY_RIGHTS);
     const { entry } = await steps.findNamespace(name);
@@ -58,7 +77,7 @@ export function ownersRoute({ deps }: HttpParts): Route {
       ...table,
       members,
     } satisfies Api<"Owners">);
-  });
+  };
 }
 
 /** For each partition, the owner on this node's machine, and then the others of its region in ring order. */

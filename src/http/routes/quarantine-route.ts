@@ -21,27 +21,72 @@ import {
 import { badRequest } from "../message/problem.ts";
 import { quarantineDropBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
+import { json, response } from "../openapi/operation.ts";
 import { parseQuery, type Query } from "../request/target.ts";
 import { base64Field, jsonSegments } from "../response/value-source.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
-import { type HttpParts, machineFor, type Route, routesWith } from "./route.ts";
+import { adminRoute, machineFor, type Route } from "./route.ts";
 
-const PATH = "/v1/quarantine";
 const ROWS_OPTIONS = ["cursor", "limit", "values", "namespaceId", "prefix", "key"];
 /** An id has the key in base64, and two numbers. */
 const DROP_BODY_BYTES_MAX = QUARANTINE_ROWS_MAX * 2 * KEY_BYTES_MAX;
 const NAMESPACE_ID_MAX = 0xffff_ffff;
 
-export function quarantineRoutes({ deps }: HttpParts): readonly Route[] {
-  return [
-    routesWith(deps, ["cursor"])("GET", PATH, "admin", readValues, "quarantine.read"),
-    routesWith(deps, ROWS_OPTIONS)("GET", `${PATH}/rows`, "admin", readRows, "quarantine.read"),
-    routesWith(deps)("POST", `${PATH}/drop`, "admin", dropRows, "quarantine.drop"),
-  ];
-}
+export const QUARANTINE_ROUTES: readonly Route[] = [
+  adminRoute({
+    method: "GET",
+    path: "/v1/quarantine",
+    access: "admin",
+    audit: "quarantine.read",
+    options: ["cursor"],
+    handle: readValues,
+    describe: () => ({
+      id: "readQuarantine",
+      tag: "Operations",
+      summary: "This node's rows from a restored backup that may have been deleted since",
+      parameters: ["cursor"],
+      responses: { 200: response("A page of rows, with values in base64.", json("Quarantine")) },
+      problems: [400, 403],
+    }),
+  }),
+  adminRoute({
+    method: "GET",
+    path: "/v1/quarantine/rows",
+    access: "admin",
+    audit: "quarantine.read",
+    options: ROWS_OPTIONS,
+    handle: readRows,
+    describe: () => ({
+      id: "listQuarantine",
+      tag: "Operations",
+      summary: "The same in larger pages, with filters and damaged rows",
+      parameters: [
+        ...["quarantineCursor", "quarantineLimit", "quarantineValues"],
+        ...["quarantineNamespace", "prefix", "quarantineKey"],
+      ],
+      responses: { 200: response("A page of rows, in ring order.", json("QuarantineRows")) },
+      problems: [400, 403],
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/quarantine/drop",
+    access: "admin",
+    audit: "quarantine.drop",
+    handle: dropRows,
+    describe: () => ({
+      id: "dropQuarantined",
+      tag: "Operations",
+      summary: "Remove rows from this node's quarantine for good",
+      body: json("QuarantineDropRequest"),
+      responses: { 200: response("The number of dropped rows.", json("QuarantineDrop")) },
+      problems: [400, 403, 413, 503, 507],
+    }),
+  }),
+];
 
-/** The older route, which has no filters and omits damaged rows. */
+/** Unlike `/rows`, it has no filters and omits damaged rows. */
 async function readValues(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise<Response> {
   const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
   const page = pageOf(deps, req, steps, { cursor, limit: QUARANTINE_PAGE_ROWS, withValues: true });
@@ -70,7 +115,7 @@ async function dropRows(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps):
     throw badRequest(`This is node ${self}, not ${node}: send the request to that node's address`);
   }
   const dropped = await deps.quarantine.drop(ids);
-  if (dropped === undefined) throw badRequest(`Invalid id: want those of GET ${PATH}/rows`);
+  if (dropped === undefined) throw badRequest("Invalid id: want those of GET /v1/quarantine/rows");
   note.changes = { dropped };
   return jsonResponse(req, 200, { dropped } satisfies Api<"QuarantineDrop">);
 }

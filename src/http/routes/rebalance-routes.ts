@@ -11,22 +11,115 @@ import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";
 import { applyBody, copyRateBody, forceBody, orderBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
+import { json, response } from "../openapi/operation.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
 import { findNodes, parseOrder, parsePlanId, planIdText } from "./rebalance-order.ts";
-import { type HttpParts, type Route, routesWith } from "./route.ts";
+import { adminRoute, type Route } from "./route.ts";
 
-export function rebalanceRoutes({ deps }: HttpParts): readonly Route[] {
-  const route = routesWith(deps);
-  return [
-    route("GET", "/v1/cluster/change", "metrics", view),
-    route("POST", "/v1/cluster/plan", "admin", makePlan, null),
-    route("POST", "/v1/cluster/apply", "admin", apply, "cluster.apply"),
-    route("POST", "/v1/cluster/abort", "admin", abort, "cluster.abort"),
-    route("POST", "/v1/cluster/force", "admin", force, "cluster.force"),
-    route("PUT", "/v1/cluster/copy-rate", "admin", setRate, "cluster.copy-rate"),
-  ];
-}
+const ORDERED = response("Accepted. GET /v1/cluster/change shows progress.", json("Ordered"));
+const ORDER_PROBLEMS = [400, 403, 408, 409, 413, 415, 500, 503, 507];
+
+export const REBALANCE_ROUTES: readonly Route[] = [
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster/change",
+    access: "metrics",
+    handle: view,
+    describe: () => ({
+      id: "getChange",
+      tag: "Cluster",
+      summary: "Progress of the rebalance, and the nodes it waits for",
+      responses: { 200: response("Also when no rebalance is running.", json("Change")) },
+      problems: [400, 403, 500, 503],
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/cluster/plan",
+    access: "admin",
+    audit: null,
+    handle: makePlan,
+    describe: () => ({
+      id: "planChange",
+      tag: "Cluster",
+      summary: "Plan a rebalance",
+      description:
+        "Changes nothing. Name nodes by id prefix or address. An order that names nothing adds the waiting nodes.",
+      body: json("Order"),
+      responses: { 200: response("What would move. Pass its id to apply.", json("Plan")) },
+      problems: ORDER_PROBLEMS,
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/cluster/apply",
+    access: "admin",
+    audit: "cluster.apply",
+    handle: apply,
+    describe: () => ({
+      id: "applyPlan",
+      tag: "Cluster",
+      summary: "Apply a plan",
+      description: "409 plan_outdated if the cluster has changed since: make a new plan.",
+      body: json("PlanId"),
+      responses: { 200: ORDERED },
+      problems: ORDER_PROBLEMS,
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/cluster/abort",
+    access: "admin",
+    audit: "cluster.abort",
+    handle: abort,
+    describe: () => ({
+      id: "abortChange",
+      tag: "Cluster",
+      summary: "Stop the running rebalance",
+      description:
+        "Leaving nodes stay. Moved data and joined nodes are not rolled back. The next order resumes the rebalance.",
+      responses: { 200: ORDERED },
+      problems: [400, 403, 409, 500, 503],
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/cluster/force",
+    access: "admin",
+    audit: "cluster.force",
+    handle: force,
+    describe: () => ({
+      id: "forceLayout",
+      tag: "Cluster",
+      summary: "Continue after losing a majority of the voters for good",
+      description:
+        "For disaster recovery; send it to one node only. That node continues with the layout and rows it knows. " +
+        "Data that only lost nodes held is lost. 409 ring_refused while a majority of the voters responds.",
+      body: json("Lost"),
+      responses: { 200: ORDERED },
+      problems: ORDER_PROBLEMS,
+    }),
+  }),
+  adminRoute({
+    method: "PUT",
+    path: "/v1/cluster/copy-rate",
+    access: "admin",
+    audit: "cluster.copy-rate",
+    handle: setRate,
+    describe: () => ({
+      id: "setCopyRate",
+      tag: "Cluster",
+      summary: "Set how fast nodes copy during a rebalance",
+      description: "The rate applies to each node, until that node restarts.",
+      body: json("CopyRate"),
+      responses: {
+        200: response("All nodes have the rate, except those in `missed`.", json("CopyRateSet")),
+      },
+      problems: ORDER_PROBLEMS,
+    }),
+  }),
+];
 
 /** @throws HttpProblem 503 until the cluster has formed. */
 function rebalancerOf({ membership, rebalancer }: HttpDeps): RebalanceControl {

@@ -2,34 +2,57 @@ import type { Permit } from "../../core/access/permit.ts";
 import type { Access, Auth } from "../auth/auth.ts";
 import type { HttpDeps, KeyDeps, Machine } from "../message/deps.ts";
 import type { HttpRequest } from "../message/http-request.ts";
-import { parseQuery } from "../request/target.ts";
+import type { Operation } from "../openapi/operation.ts";
 import type { Representations } from "../response/representation.ts";
 import type { AdminSteps } from "./administer.ts";
 
 type HandlerResult = Response | Promise<Response>;
 
-interface RouteOf<Demanded, Handler> {
+export type OpenHandler = (req: HttpRequest) => HandlerResult;
+export type KeyHandler = (req: HttpRequest, permit: Permit) => HandlerResult;
+export type AdminHandler = (req: HttpRequest, permit: Permit, steps: AdminSteps) => HandlerResult;
+
+interface Declaration<Demanded> {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
   /** As in OpenAPI: `{name}` is one segment, but a final `{key}` takes the rest of the path. */
   readonly path: string;
   /** Checked before the handler runs. There is no default. */
   readonly access: Demanded;
-  /** See Administration. */
-  readonly audit?: string | null | undefined;
-  /** May throw HttpProblem or Refusal. */
-  readonly handler: Handler;
+  /** For /openapi.json and the manual. It is a function, so that a node's start builds no description. */
+  readonly describe: () => Operation;
+}
+
+interface Handled<Handler> {
+  /** Called once for each node. The handler may throw HttpProblem or Refusal. */
+  readonly createHandler: (parts: HttpParts) => Handler;
 }
 
 /** Needs no token, and must reveal nothing about stored data. It is not an operation of the service. */
-export type OpenRoute = RouteOf<"none", (req: HttpRequest) => HandlerResult>;
+interface OpenRoute extends Declaration<"none">, Handled<OpenHandler> {
+  readonly kind: "open";
+}
+
 /** The handler calls one operation of the service. */
-export type KeyRoute = RouteOf<Access, (req: HttpRequest, permit: Permit) => HandlerResult>;
+interface KeyRoute extends Declaration<Access>, Handled<KeyHandler> {
+  readonly kind: "keys";
+}
+
 /** The handler runs as one administrative operation. It must check the permit for any namespace that it shows. */
-export type AdminRoute = RouteOf<
-  Access,
-  (req: HttpRequest, permit: Permit, steps: AdminSteps) => HandlerResult
->;
-export type Route = OpenRoute | AdminRoute;
+export interface AdminRoute extends Declaration<Access>, Handled<AdminHandler> {
+  readonly kind: "admin";
+  /** See Administration. */
+  readonly audit?: string | null;
+  /** The query options that it takes. All others are refused. */
+  readonly options?: readonly string[];
+}
+
+/** Bypasses the router. The app recognises its path, and calls code that gets the permit itself. */
+interface DirectRoute extends Declaration<Access> {
+  readonly kind: "direct";
+}
+
+export type RoutedRoute = OpenRoute | KeyRoute | AdminRoute;
+export type Route = RoutedRoute | DirectRoute;
 
 /** Shared by all routes; built once in app.ts. */
 export interface KeyParts {
@@ -41,23 +64,25 @@ export interface KeyParts {
 /** For administration. */
 export interface HttpParts extends KeyParts {
   readonly deps: HttpDeps;
+  readonly routes: readonly Route[];
 }
 
-/** Declares administrative routes, whose handlers get `deps` first. They refuse all query options but `options`. */
-export function routesWith(deps: HttpDeps, options: readonly string[] = []) {
-  return (
-    method: Route["method"],
-    path: string,
-    access: Access,
-    handle: (deps: HttpDeps, req: HttpRequest, steps: AdminSteps, permit: Permit) => HandlerResult,
-    audit?: string | null,
-  ): AdminRoute => {
-    const handler: AdminRoute["handler"] = (req, permit, steps) => {
-      parseQuery(req.query, options);
-      return handle(deps, req, steps, permit);
-    };
-    return { method, path, access, audit, handler };
-  };
+interface StatelessAdminRoute extends Omit<AdminRoute, "kind" | "createHandler"> {
+  readonly handle: (
+    deps: HttpDeps,
+    req: HttpRequest,
+    steps: AdminSteps,
+    permit: Permit,
+  ) => HandlerResult;
+}
+
+/** Declares an administrative route that keeps no state between requests. */
+export function adminRoute({ handle, ...declared }: StatelessAdminRoute): AdminRoute {
+  const createHandler =
+    ({ deps }: HttpParts): AdminHandler =>
+    (req, permit, steps) =>
+      handle(deps, req, steps, permit);
+  return { ...declared, kind: "admin", createHandler };
 }
 
 /** The machine that the request is for. Undefined if it is for this node alone, as on a member's own port. */

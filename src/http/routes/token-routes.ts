@@ -19,19 +19,61 @@ import { TOKENS_PREFIX } from "../message/paths.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import { tokenBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
+import { json, response } from "../openapi/operation.ts";
 import { pathTail } from "../request/key-path.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
-import { type HttpParts, type Route, routesWith } from "./route.ts";
+import { adminRoute, type Route } from "./route.ts";
 
-export function tokenRoutes({ deps }: HttpParts): readonly Route[] {
-  const route = routesWith(deps);
-  return [
-    route("GET", "/v1/tokens", "admin-always", list),
-    route("POST", "/v1/tokens", "admin-always", create, "token.create"),
-    route("DELETE", "/v1/tokens/{id}", "admin-always", revoke, "token.revoke"),
-  ];
-}
+export const TOKEN_ROUTES: readonly Route[] = [
+  adminRoute({
+    method: "GET",
+    path: "/v1/tokens",
+    access: "admin-always",
+    handle: list,
+    describe: () => ({
+      id: "listTokens",
+      tag: "Access tokens",
+      summary: "All tokens, without their secrets",
+      responses: { 200: response("In order of creation.", json("Tokens")) },
+      problems: [400, 403, 503],
+    }),
+  }),
+  adminRoute({
+    method: "POST",
+    path: "/v1/tokens",
+    access: "admin-always",
+    audit: "token.create",
+    handle: create,
+    describe: () => ({
+      id: "createToken",
+      tag: "Access tokens",
+      summary: "Create a token",
+      description:
+        "Only this response shows the token. Once a cluster has a token, every request needs one.",
+      body: json("TokenRequest"),
+      responses: {
+        201: response("The token, and the nodes that lack it.", json("CreatedToken")),
+      },
+      problems: [400, 403, 408, 409, 413, 415, 503, 507],
+    }),
+  }),
+  adminRoute({
+    method: "DELETE",
+    path: "/v1/tokens/{id}",
+    access: "admin-always",
+    audit: "token.revoke",
+    handle: revoke,
+    describe: () => ({
+      id: "revokeToken",
+      tag: "Access tokens",
+      summary: "Revoke a token permanently",
+      parameters: ["tokenId"],
+      responses: { 200: response("Stored by a majority of the voters.", json("RevokedToken")) },
+      problems: [400, 403, 404, 503, 507],
+    }),
+  }),
+];
 
 function list(deps: HttpDeps, req: HttpRequest): Response {
   return jsonResponse(req, 200, {

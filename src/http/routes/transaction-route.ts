@@ -21,6 +21,7 @@ import {
 } from "../message/http-request.ts";
 import { TRANSACTION_PREFIX } from "../message/paths.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
+import { jsonOrMsgpack, response } from "../openapi/operation.ts";
 import { conditionProblem } from "../request/conditions.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseInteger, QueryOptions } from "../request/options.ts";
@@ -28,15 +29,52 @@ import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { parseWriteId, WRITE_ID_HEADER } from "../request/write-id.ts";
 import { BATCH_OPTIONS, readJson } from "./batch-routes.ts";
-import type { KeyParts, KeyRoute } from "./route.ts";
+import type { KeyParts, Route } from "./route.ts";
 
 /** They name no key, and a condition must never be ignored. */
 const CONDITION_HEADERS = ["If-Match", "If-None-Match", "If-Unmodified-Since", "Gyre-Context"];
 
-export function transactionRoute(parts: KeyParts): KeyRoute {
-  const handler: KeyRoute["handler"] = (req, permit) => transaction(parts, req, permit);
-  return { method: "POST", path: "/v1/transaction/{ns}", access: "any-token", handler };
-}
+export const TRANSACTION_ROUTE: Route = {
+  kind: "keys",
+  method: "POST",
+  path: "/v1/transaction/{ns}",
+  access: "any-token",
+  createHandler: (parts) => (req, permit) => transaction(parts, req, permit),
+  describe: () => ({
+    id: "transaction",
+    tag: "Keys",
+    summary: "Write or read up to 32 keys as one",
+    description:
+      "Needs an atomic namespace with `transactions`. Either puts, deletes, adds and checks, which all take effect " +
+      "or none does, or only gets, which see one instant. Each key may occur once. A refusal is that of the single " +
+      "operation, with its `index`. The retry headers cover the whole request. The response has the request's " +
+      "type. In MessagePack, values are bytes instead of base64.",
+    parameters: [
+      "ns",
+      "consistency",
+      "r",
+      "w",
+      "sloppy",
+      "conflict",
+      "session",
+      "timeout",
+      "layout",
+      "idempotencyKey",
+      "sequence",
+      "issued",
+      "writeId",
+    ],
+    body: jsonOrMsgpack("TransactionRequest"),
+    responses: {
+      200: response(
+        "The revision of a commit, or the results of gets.",
+        jsonOrMsgpack("TransactionResponse"),
+        ["Gyre-Session", "Gyre-Layout", "Gyre-Durability"],
+      ),
+    },
+    problems: [400, 403, 404, 408, 409, 412, 413, 415, 422, 429, 500, 503, 507],
+  }),
+};
 
 async function transaction(parts: KeyParts, req: HttpRequest, permit: Permit): Promise<Response> {
   const { service, config } = parts.deps;

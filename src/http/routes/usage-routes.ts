@@ -14,26 +14,54 @@ import {
 } from "../message/http-request.ts";
 import { NAMESPACES_PREFIX } from "../message/paths.ts";
 import type { Api } from "../openapi/api.ts";
+import { json, response } from "../openapi/operation.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { administer } from "./administer.ts";
-import { type HttpParts, type KeyRoute, type Route, routesWith } from "./route.ts";
+import { clusterView } from "./cluster-routes.ts";
+import { adminRoute, type HttpParts, type KeyHandler, type Route } from "./route.ts";
 
 const USAGE = "/usage";
 
-export function usageRoutes({ deps }: HttpParts): readonly Route[] {
-  const route = routesWith(deps);
-  return [
-    route("GET", `/v1/cluster${USAGE}`, "metrics", readAll),
+export const NAMESPACE_USAGE_ROUTE: Route = {
+  kind: "keys",
+  method: "GET",
+  path: "/v1/namespaces/{ns}/usage",
+  access: "any-token",
+  createHandler: namespaceUsageHandler,
+  describe: () => ({
+    id: "getNamespaceUsage",
+    tag: "Namespaces",
+    summary: "Size and request rates of a namespace",
+    description:
+      "Over the whole cluster. Needs the right `metrics`, or `read` and `list` for all its keys. With those it counts as a list.",
+    parameters: ["ns"],
+    responses: { 200: response("As the members report it now.", json("NamespaceUsage")) },
+    problems: [400, 403, 404, 429, 500, 503],
+  }),
+};
+
+export const USAGE_ROUTES: readonly Route[] = [
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster/usage",
+    access: "metrics",
+    handle: readAll,
+    describe: () => clusterView("getUsage", "Size and request rates of each namespace", "Usage"),
+  }),
+  adminRoute({
+    method: "GET",
+    path: "/v1/cluster/top",
     // Keys can be secrets.
-    route("GET", "/v1/cluster/top", "admin", readTop),
-  ];
-}
+    access: "admin",
+    handle: readTop,
+    describe: () => clusterView("getTop", "The busiest keys, namespaces and tokens", "Top"),
+  }),
+];
 
 /** With the right `metrics` it is administration, which no limit holds up. A namespace's own token pays for a list. */
-export function namespaceUsageRoute({ deps }: HttpParts): KeyRoute {
-  const path = `/v1/namespaces/{ns}${USAGE}`;
-  const handler: KeyRoute["handler"] = async (req, permit) => {
+function namespaceUsageHandler({ deps }: HttpParts): KeyHandler {
+  return async (req, permit) => {
     const namespace = pathTail(
       { ...req, path: req.path.slice(0, -USAGE.length) },
       NAMESPACES_PREFIX,
@@ -48,7 +76,7 @@ export function namespaceUsageRoute({ deps }: HttpParts): KeyRoute {
       return jsonResponse(req, 200, body satisfies Api<"NamespaceUsage">);
     };
     if (seesCluster) {
-      const named = { route: `GET ${path}`, namespace, audit: null };
+      const named = { route: `GET ${NAMESPACE_USAGE_ROUTE.path}`, namespace, audit: null };
       return await administer(deps.service, req, permit, named, async (steps) =>
         read((await steps.findNamespace(namespace)).entry),
       );
@@ -60,7 +88,6 @@ export function namespaceUsageRoute({ deps }: HttpParts): KeyRoute {
     );
     return outcome instanceof Refusal ? problemResponse(req, outcome) : outcome;
   };
-  return { method: "GET", path, access: "any-token", handler };
 }
 
 async function readAll(deps: HttpDeps, req: HttpRequest): Promise<Response> {

@@ -18,11 +18,12 @@ import {
   problemResponse,
 } from "../message/http-request.ts";
 import { WATCH_PREFIX } from "../message/paths.ts";
+import { type Json, ref, response } from "../openapi/operation.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseBoolean, parseInteger } from "../request/options.ts";
 import { parseQuery } from "../request/target.ts";
 import { bytesOfEvents, COMMENT, endEvent } from "../response/watch-events.ts";
-import type { KeyParts, KeyRoute } from "./route.ts";
+import type { KeyHandler, KeyParts, Route } from "./route.ts";
 
 export const WATCH_OPTIONS = ["prefix", "key", "state", "values", "beat", "expiries"] as const;
 
@@ -31,8 +32,42 @@ const STUCK_MS = 1_000;
 /** The pause before a stream checks its token again, at a node that could not decide. */
 const AUTH_RETRY_MS = 100;
 
-export function watchRoute({ deps, auth }: KeyParts): KeyRoute {
-  const handler: KeyRoute["handler"] = async (req, permit) => {
+/** OpenAPI 3.1 cannot describe the items of a stream, so an extension names the schema of each event's data. */
+const STREAM: Json = {
+  schema: { type: "string" },
+  "x-events": {
+    put: ref("schemas", "WatchPut"),
+    delete: ref("schemas", "WatchDelete"),
+    sync: ref("schemas", "WatchSync"),
+    reset: { type: "object", properties: {} },
+    end: ref("schemas", "Problem"),
+  },
+};
+
+export const WATCH_ROUTE: Route = {
+  kind: "keys",
+  method: "GET",
+  path: "/v1/watch/{ns}",
+  access: "any-token",
+  createHandler: watchHandler,
+  describe: () => ({
+    id: "watch",
+    tag: "Keys",
+    summary: "Watch a key or a prefix",
+    description:
+      "Server-sent events, each with JSON as its data. `put` and `delete` carry the latest state of a changed key, " +
+      "at least once. `sync` says that the reader has every write from before its `atMs`, and has the id to resume " +
+      "from at any node. `reset` voids that id. `end` carries a problem document, and closes the stream.",
+    parameters: ["ns", "prefix", "watchKey", "state", "values", "beat", "expiries", "lastEventId"],
+    responses: {
+      200: response("The stream.", { "text/event-stream": STREAM }, ["X-Accel-Buffering"]),
+    },
+    problems: [400, 403, 404, 414, 429, 500, 503],
+  }),
+};
+
+function watchHandler({ deps, auth }: KeyParts): KeyHandler {
+  return async (req, permit) => {
     const watch = await deps.service.watch(permit, watchInput(req));
     if (watch.kind === "refused") return problemResponse(req, watch);
     const headers = plainHeaders(req, "text/event-stream");
@@ -41,7 +76,6 @@ export function watchRoute({ deps, auth }: KeyParts): KeyRoute {
     if (req.method === "HEAD") return req.respond(200, headers, null);
     return liveResponse(req, headers, new WatchStream(req, auth, watch));
   };
-  return { method: "GET", path: "/v1/watch/{ns}", access: "any-token", handler };
 }
 
 function watchInput(req: HttpRequest): WatchInput {

@@ -1,17 +1,23 @@
-/** Every route with every kind of token: who is admitted, and which status the others get. A route without a row fails. */
+/**
+ * Every route with every kind of token: who is admitted, and which status the others get. What is expected never comes
+ * from a route's own `access`: only an admin token may use a route, unless this file says otherwise.
+ */
 import { describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import type { Grant, KeyRight } from "../../../src/core/access/permit.ts";
+import { CLOUDFLARE_NAMESPACES as CF } from "../../../src/http/message/paths.ts";
+import { ROUTES } from "../../../src/http/route-table.ts";
+import type { Route } from "../../../src/http/routes/route.ts";
 import { addToken, bearer } from "../../support/access-tokens.ts";
 import type { FakeAccess } from "../../support/fake-access.ts";
-import {
-  createHttpWorld,
-  type HttpWorld,
-  NODE_A,
-  problemOf,
-  START_MS,
-} from "../../support/http-world.ts";
+import { createHttpWorld, type HttpWorld, problemOf, START_MS } from "../../support/http-world.ts";
 import { gapsOf } from "../../support/openapi-check.ts";
+import {
+  ADMIN_REQUESTS,
+  nameOf,
+  type RouteRequest,
+  targetOf,
+} from "../../support/route-requests.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
 const PREFIX = "user:1/";
@@ -66,39 +72,84 @@ interface Row {
 }
 
 const ANY_IN_DEFAULT: readonly Caller[] = ["otherPrefix", "readOnly", "listOnly", "writeOnly"];
-const OPEN = { open: "all", status: 200 } as const;
+/** A token sees only the namespaces that it may enter. */
+const ANY_TOKEN: readonly Caller[] = [...ANY_IN_DEFAULT, "otherNamespace", "metrics", "backup"];
 const BATCH = JSON.stringify({ ops: [{ op: "get", key: KEY }] });
-const NEW_TOKEN = JSON.stringify({ grants: [{ allow: ["read"], namespace: "default" }] });
+const IN_PREFIX = `prefix=${PREFIX}`;
 
-const PLAN = '{"plan":"join@1"}';
-
-const TITLE = '{"title":"A title"}';
-const CLOUDFLARE: readonly [method: string, path: string, open: Row["open"], body?: string][] = [
-  ["GET", "", [...ANY_IN_DEFAULT, "otherNamespace", "metrics", "backup"]],
-  ["POST", "", [], TITLE],
-  ["GET", "/{ns}", [...ANY_IN_DEFAULT, "metrics"]],
-  ["PUT", "/{ns}", [], TITLE],
-  ["DELETE", "/{ns}", []],
-  ["GET", "/{ns}/values/{key}", ["readOnly"]],
-  ["PUT", "/{ns}/values/{key}", ["writeOnly"], "x"],
-  ["DELETE", "/{ns}/values/{key}", ["writeOnly"]],
-  ["GET", "/{ns}/metadata/{key}", ["readOnly"]],
-  ["GET", "/{ns}/keys", ["listOnly"]],
-  ["PUT", "/{ns}/bulk", ["writeOnly"], `[{"key":"${KEY}","value":""}]`],
-  ["DELETE", "/{ns}/bulk", ["writeOnly"], `["${KEY}"]`],
-  ["POST", "/{ns}/bulk/delete", ["writeOnly"], `["${KEY}"]`],
-  ["POST", "/{ns}/bulk/get", ["readOnly"], `{"keys":["${KEY}"]}`],
-];
-
-function cloudflareRow([method, below, open, body]: (typeof CLOUDFLARE)[number]): [string, Row] {
-  const path = `/client/v4/accounts/{account}/storage/kv/namespaces${below}`;
-  const target = path
-    .replace("{account}", "a")
-    .replace("{ns}", open.length === 0 ? "other" : "default")
-    .replace("{key}", KEY)
-    .replace(/keys$/, `keys?prefix=${PREFIX}`);
-  return [`${method} ${path}`, { target, status: 200, open, ...(body && { body }) }];
+/** What differs from the default: for admin tokens only, in the namespace `default`, with the documented status. */
+interface Exception extends RouteRequest, Partial<Pick<Row, "open" | "status">> {
+  readonly namespace?: string;
 }
+
+const EXCEPTIONS: Readonly<Record<string, Exception>> = {
+  "GET /v1/kv/{ns}/{key}": { open: ["readOnly"] },
+  "PUT /v1/kv/{ns}/{key}": { open: ["writeOnly"], body: "x" },
+  "DELETE /v1/kv/{ns}/{key}": { open: ["writeOnly"] },
+  // The namespace is plain. The rights of each operation are tested in routes/kinds.test.ts.
+  "POST /v1/kv/{ns}/{key}": { open: ["writeOnly"], query: "touch=true&ttl=1", status: 405 },
+  "GET /v1/keys/{ns}": { open: ["listOnly"], query: IN_PREFIX },
+  "GET /v1/watch/{ns}": { open: ["listOnly"], query: IN_PREFIX },
+  // The item's status for a token of another prefix is tested below.
+  "POST /v1/batch/{ns}": { open: ["otherPrefix", "readOnly", "writeOnly"], body: BATCH },
+  // The namespace is plain. The rights of each operation are tested in routes/transaction-route.test.ts.
+  "POST /v1/transaction/{ns}": {
+    open: ["otherPrefix", "readOnly", "writeOnly"],
+    body: BATCH,
+    status: 400,
+  },
+  "GET /v1/namespaces": { open: ANY_TOKEN },
+  "GET /v1/namespaces/{ns}": { open: [...ANY_IN_DEFAULT, "metrics"] },
+  "GET /v1/namespaces/{ns}/owners": { open: [...ANY_IN_DEFAULT, "metrics"] },
+  "DELETE /v1/namespaces/{ns}": { namespace: "other" },
+  "GET /v1/cluster/explain/{ns}/{key}": { open: ["readOnly"] },
+  "GET /v1/namespaces/{ns}/usage": { open: ["metrics"] },
+  "GET /v1/cluster": { open: ["metrics"] },
+  "GET /v1/cluster/traffic": { open: ["metrics"] },
+  "GET /v1/cluster/usage": { open: ["metrics"] },
+  "GET /v1/cluster/ring": { open: ["metrics"] },
+  "GET /v1/cluster/change": { open: ["metrics"] },
+  "GET /metrics": { open: ["metrics"] },
+  "GET /v1/cluster/backup": { open: ["backup"] },
+  "GET /v1/cluster/backup/records": { open: ["backup"] },
+  "GET /v1/cluster/backup/positions": { open: ["backup"] },
+  "POST /v1/cluster/backup/changes": { open: ["backup"] },
+  "POST /v1/cluster/backup/success": { open: ["backup"] },
+  "GET /v1/cluster/backup/tokens": { open: ["backup"] },
+  "DELETE /v1/tokens/{id}": { status: 404 },
+  "GET /livez": { open: "all" },
+  "GET /readyz": { open: "all" },
+  "GET /openapi.json": { open: "all" },
+  "GET /docs": { open: "all" },
+  "GET /": { open: "all" },
+  [`GET ${CF}`]: { open: ANY_TOKEN },
+  [`GET ${CF}/{ns}`]: { open: [...ANY_IN_DEFAULT, "metrics"] },
+  [`PUT ${CF}/{ns}`]: { namespace: "other" },
+  [`DELETE ${CF}/{ns}`]: { namespace: "other" },
+  [`GET ${CF}/{ns}/values/{key}`]: { open: ["readOnly"] },
+  [`PUT ${CF}/{ns}/values/{key}`]: { open: ["writeOnly"], body: "x" },
+  [`DELETE ${CF}/{ns}/values/{key}`]: { open: ["writeOnly"] },
+  [`GET ${CF}/{ns}/metadata/{key}`]: { open: ["readOnly"] },
+  [`GET ${CF}/{ns}/keys`]: { open: ["listOnly"], query: IN_PREFIX },
+  [`PUT ${CF}/{ns}/bulk`]: { open: ["writeOnly"], body: `[{"key":"${KEY}","value":""}]` },
+  [`DELETE ${CF}/{ns}/bulk`]: { open: ["writeOnly"], body: `["${KEY}"]` },
+  [`POST ${CF}/{ns}/bulk/delete`]: { open: ["writeOnly"], body: `["${KEY}"]` },
+  [`POST ${CF}/{ns}/bulk/get`]: { open: ["readOnly"], body: `{"keys":["${KEY}"]}` },
+};
+
+function rowOf(route: Route): Row {
+  const name = nameOf(route);
+  const {
+    namespace = "default",
+    query,
+    ...rest
+  }: Exception = { ...ADMIN_REQUESTS[name], ...EXCEPTIONS[name] };
+  const target = targetOf(name, { ns: namespace, key: KEY, id: "a".repeat(16) }, query);
+  const [documented] = Object.keys(route.describe().responses);
+  return { target, status: Number(documented), open: [], ...rest };
+}
+
+const ROWS = Object.fromEntries(ROUTES.map((route) => [nameOf(route), rowOf(route)]));
 
 const BOUND = { status: 200, headers: { "gyre-binding": "default" } };
 /** workerd's binding has no routes, because every path is a key. */
@@ -113,164 +164,6 @@ const BINDING_ROWS: Readonly<Record<string, Row>> = {
     body: `{"keys":["${KEY}"]}`,
     open: ["readOnly"],
   },
-};
-
-const ROWS: Readonly<Record<string, Row>> = {
-  ...Object.fromEntries(CLOUDFLARE.map(cloudflareRow)),
-  "GET /v1/kv/{ns}/{key}": { target: `/v1/kv/default/${KEY}`, status: 200, open: ["readOnly"] },
-  "PUT /v1/kv/{ns}/{key}": {
-    target: `/v1/kv/default/${KEY}`,
-    body: "x",
-    status: 204,
-    open: ["writeOnly"],
-  },
-  "DELETE /v1/kv/{ns}/{key}": {
-    target: `/v1/kv/default/${KEY}`,
-    status: 204,
-    open: ["writeOnly"],
-  },
-  // The namespace is plain. The rights of each operation are tested in routes/kinds.test.ts.
-  "POST /v1/kv/{ns}/{key}": {
-    target: `/v1/kv/default/${KEY}?touch=true&ttl=1`,
-    status: 405,
-    open: ["writeOnly"],
-  },
-  "GET /v1/keys/{ns}": {
-    target: `/v1/keys/default?prefix=${PREFIX}`,
-    status: 200,
-    open: ["listOnly"],
-  },
-  "GET /v1/watch/{ns}": {
-    target: `/v1/watch/default?prefix=${PREFIX}`,
-    status: 200,
-    open: ["listOnly"],
-  },
-  // The item's status for a token of another prefix is tested below.
-  "POST /v1/batch/{ns}": {
-    target: "/v1/batch/default",
-    body: BATCH,
-    status: 200,
-    open: ["otherPrefix", "readOnly", "writeOnly"],
-  },
-  // The namespace is plain. The rights of each operation are tested in routes/transaction-route.test.ts.
-  "POST /v1/transaction/{ns}": {
-    target: "/v1/transaction/default",
-    body: BATCH,
-    status: 400,
-    open: ["otherPrefix", "readOnly", "writeOnly"],
-  },
-  "GET /v1/namespaces": {
-    target: "/v1/namespaces",
-    status: 200,
-    // A token sees only the namespaces that it may enter.
-    open: [...ANY_IN_DEFAULT, "otherNamespace", "metrics", "backup"],
-  },
-  "GET /v1/namespaces/{ns}": {
-    target: "/v1/namespaces/default",
-    status: 200,
-    open: [...ANY_IN_DEFAULT, "metrics"],
-  },
-  "GET /v1/namespaces/{ns}/owners": {
-    target: "/v1/namespaces/default/owners",
-    status: 200,
-    open: [...ANY_IN_DEFAULT, "metrics"],
-  },
-  "PUT /v1/namespaces/{ns}": {
-    target: "/v1/namespaces/default",
-    body: "{}",
-    status: 200,
-    open: [],
-  },
-  "DELETE /v1/namespaces/{ns}": { target: "/v1/namespaces/other", status: 204, open: [] },
-  "GET /v1/cluster": { target: "/v1/cluster", status: 200, open: ["metrics"] },
-  "GET /v1/cluster/traffic": { target: "/v1/cluster/traffic", status: 200, open: ["metrics"] },
-  "GET /v1/namespaces/{ns}/usage": {
-    target: "/v1/namespaces/default/usage",
-    status: 200,
-    open: ["metrics"],
-  },
-  "GET /v1/cluster/usage": { target: "/v1/cluster/usage", status: 200, open: ["metrics"] },
-  "GET /v1/cluster/top": { target: "/v1/cluster/top", status: 200, open: [] },
-  "GET /v1/cluster/ring": { target: "/v1/cluster/ring", status: 200, open: ["metrics"] },
-  "GET /v1/cluster/explain/{ns}/{key}": {
-    target: `/v1/cluster/explain/default/${KEY}`,
-    status: 200,
-    open: ["readOnly"],
-  },
-  "GET /v1/cluster/change": { target: "/v1/cluster/change", status: 200, open: ["metrics"] },
-  "POST /v1/cluster/plan": { target: "/v1/cluster/plan", body: "{}", status: 200, open: [] },
-  "POST /v1/cluster/apply": { target: "/v1/cluster/apply", body: PLAN, status: 200, open: [] },
-  "POST /v1/cluster/force": {
-    target: "/v1/cluster/force",
-    body: '{"lost":[]}',
-    status: 200,
-    open: [],
-  },
-  "POST /v1/cluster/abort": { target: "/v1/cluster/abort", status: 200, open: [] },
-  "PUT /v1/cluster/copy-rate": {
-    target: "/v1/cluster/copy-rate",
-    body: '{"bytesPerSecond":1048576}',
-    status: 200,
-    open: [],
-  },
-  "POST /v1/backups": { target: "/v1/backups", status: 201, open: [] },
-  "POST /v1/cluster/accept-gaps": { target: "/v1/cluster/accept-gaps", status: 200, open: [] },
-  "GET /v1/cluster/backup": { target: "/v1/cluster/backup", status: 200, open: ["backup"] },
-  "GET /v1/cluster/backup/records": {
-    target: "/v1/cluster/backup/records",
-    status: 200,
-    open: ["backup"],
-  },
-  "POST /v1/cluster/backup/records": {
-    target: `/v1/cluster/backup/records?restore=${"0".repeat(32)}`,
-    status: 200,
-    open: [],
-  },
-  "POST /v1/cluster/backup/check": { target: "/v1/cluster/backup/check", status: 200, open: [] },
-  "GET /v1/cluster/backup/positions": {
-    target: "/v1/cluster/backup/positions",
-    status: 200,
-    open: ["backup"],
-  },
-  "POST /v1/cluster/backup/changes": {
-    target: "/v1/cluster/backup/changes",
-    body: '{"since":{},"cursor":null}',
-    status: 200,
-    open: ["backup"],
-  },
-  "POST /v1/cluster/backup/success": {
-    target: "/v1/cluster/backup/success",
-    status: 200,
-    open: ["backup"],
-  },
-  "GET /v1/cluster/backup/tokens": {
-    target: "/v1/cluster/backup/tokens",
-    status: 200,
-    open: ["backup"],
-  },
-  "POST /v1/cluster/backup/tokens": {
-    target: "/v1/cluster/backup/tokens",
-    body: '{"tokens":[]}',
-    status: 200,
-    open: [],
-  },
-  "GET /v1/quarantine": { target: "/v1/quarantine", status: 200, open: [] },
-  "GET /v1/quarantine/rows": { target: "/v1/quarantine/rows", status: 200, open: [] },
-  "POST /v1/quarantine/drop": {
-    target: "/v1/quarantine/drop",
-    body: JSON.stringify({ node: NODE_A, ids: [] }),
-    status: 200,
-    open: [],
-  },
-  "GET /v1/tokens": { target: "/v1/tokens", status: 200, open: [] },
-  "POST /v1/tokens": { target: "/v1/tokens", body: NEW_TOKEN, status: 201, open: [] },
-  "DELETE /v1/tokens/{id}": { target: `/v1/tokens/${"a".repeat(16)}`, status: 404, open: [] },
-  "GET /metrics": { target: "/metrics", status: 200, open: ["metrics"] },
-  "GET /livez": { target: "/livez", ...OPEN },
-  "GET /readyz": { target: "/readyz", ...OPEN },
-  "GET /openapi.json": { target: "/openapi.json", ...OPEN },
-  "GET /docs": { target: "/docs", ...OPEN },
-  "GET /": { target: "/", ...OPEN },
 };
 
 function wanted({ open, status }: Row, caller: Caller): number {
@@ -315,10 +208,9 @@ async function statusOf(
 }
 
 describe("access to routes", () => {
-  test("has a row for every route, and none for others", async () => {
-    const { app } = await createHttpWorld();
-    const routes = app.routes.map(({ method, path }) => `${method} ${path}`);
-    expect(Object.keys(ROWS).sort()).toEqual(routes.sort());
+  test("has no exception or request for a route that does not exist", () => {
+    const named = Object.keys({ ...EXCEPTIONS, ...ADMIN_REQUESTS });
+    expect(named.filter((name) => !(name in ROWS))).toEqual([]);
   });
 
   for (const [name, row] of Object.entries({ ...ROWS, ...BINDING_ROWS })) {

@@ -1,16 +1,18 @@
 /**
  * Each operation of each route passes the service's entry once, and each administrative change logs one audit event. A
- * route without a row fails.
+ * route without a row of its own must be one administrative operation, or none if it needs no token.
  */
 
 import { describe, expect, test } from "bun:test";
 import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
 import { TITLES_NAMESPACE } from "../../../src/http/cloudflare/titles.ts";
 import { CLOUDFLARE_NAMESPACES as CF } from "../../../src/http/message/paths.ts";
+import { ROUTES } from "../../../src/http/route-table.ts";
 import type { GetRequest } from "../../../src/replication/replica/requests.ts";
 import { addToken, bearer } from "../../support/access-tokens.ts";
-import { createHttpWorld, type HttpWorld, NODE_A, ORIGIN } from "../../support/http-world.ts";
+import { createHttpWorld, type HttpWorld, ORIGIN } from "../../support/http-world.ts";
 import { passagesDuring } from "../../support/passages.ts";
+import { ADMIN_REQUESTS, nameOf, targetOf } from "../../support/route-requests.ts";
 import { stubTransactions } from "../../support/stub-transactions.ts";
 
 interface Row {
@@ -32,10 +34,10 @@ const row = (route: string, passages: readonly string[], request: Sent = {}): Ro
 });
 
 /** `parts` are the operations on the titles of namespaces that follow. */
-function admin(route: string, request: Sent = {}, parts: readonly string[] = []): Row {
+function admin(route: string, parts: readonly string[] = []): Row {
   const own = route.includes("{ns}") ? `${route} shop` : route;
   const titles = parts.map((part) => `admin > ${part.replace(" ", ` ${TITLES_NAMESPACE} `)}`);
-  return row(route, [own, ...titles], request);
+  return row(route, [own, ...titles], ADMIN_REQUESTS[route]);
 }
 
 const batchOf = (kind: string, keys: readonly string[]) => [
@@ -108,60 +110,16 @@ const NATIVE: readonly Row[] = [
   }),
 ];
 
-const ADMINISTRATION: readonly Row[] = [
-  admin("GET /v1/namespaces"),
-  admin("GET /v1/namespaces/{ns}"),
-  admin("GET /v1/namespaces/{ns}/owners"),
-  admin("PUT /v1/namespaces/{ns}"),
-  admin("DELETE /v1/namespaces/{ns}"),
-  admin("GET /v1/cluster"),
-  admin("GET /v1/cluster/traffic"),
-  admin("GET /v1/namespaces/{ns}/usage"),
-  admin("GET /v1/cluster/usage"),
-  admin("GET /v1/cluster/top"),
-  admin("GET /v1/cluster/ring"),
-  admin("GET /v1/cluster/change"),
-  admin("POST /v1/cluster/plan"),
-  admin("POST /v1/cluster/apply", { body: '{"plan":"join@1"}' }),
-  admin("POST /v1/cluster/force", { body: '{"lost":[]}' }),
-  admin("POST /v1/cluster/abort"),
-  admin("PUT /v1/cluster/copy-rate", { body: '{"bytesPerSecond":1048576}' }),
-  admin("POST /v1/backups"),
-  admin("POST /v1/cluster/accept-gaps"),
-  admin("GET /v1/cluster/backup"),
-  admin("GET /v1/cluster/backup/records"),
-  admin("POST /v1/cluster/backup/records", { query: `restore=${"0".repeat(32)}` }),
-  admin("POST /v1/cluster/backup/check"),
-  admin("GET /v1/cluster/backup/positions"),
-  admin("POST /v1/cluster/backup/changes", { body: '{"since":{},"cursor":null}' }),
-  admin("POST /v1/cluster/backup/success"),
-  admin("GET /v1/cluster/backup/tokens"),
-  admin("POST /v1/cluster/backup/tokens", { body: '{"tokens":[]}' }),
-  admin("GET /v1/quarantine"),
-  admin("GET /v1/quarantine/rows"),
-  admin("POST /v1/quarantine/drop", { body: JSON.stringify({ node: NODE_A, ids: [] }) }),
-  admin("GET /v1/tokens"),
-  admin("POST /v1/tokens", { body: '{"grants":[{"allow":["metrics"]}]}' }),
-  admin("DELETE /v1/tokens/{id}"),
-  admin("GET /metrics"),
-];
-
-/** They have no caller, and touch no data. */
-const OPEN = ["/livez", "/readyz", "/openapi.json", "/docs", "/"].map((path) =>
-  row(`GET ${path}`, []),
-);
-
-const TITLE = { body: '{"title":"A title"}' };
 /** The id that the title gets. */
 const TITLE_ID = "e6921974003993e2af18906a52ce6a2e";
 const TITLES = ["default", "shop", "exact", "hits"].map((id) => `get ${id}`);
 
 const CLOUDFLARE: readonly Row[] = [
-  admin(`GET ${CF}`, {}, TITLES),
-  admin(`POST ${CF}`, TITLE, [...TITLES, `get ${TITLE_ID}`, `put ${TITLE_ID}`]),
-  admin(`GET ${CF}/{ns}`, {}, ["get shop"]),
-  admin(`PUT ${CF}/{ns}`, TITLE, ["get default", "get exact", "get hits", "get shop", "put shop"]),
-  admin(`DELETE ${CF}/{ns}`, {}, ["delete shop"]),
+  admin(`GET ${CF}`, TITLES),
+  admin(`POST ${CF}`, [...TITLES, `get ${TITLE_ID}`, `put ${TITLE_ID}`]),
+  admin(`GET ${CF}/{ns}`, ["get shop"]),
+  admin(`PUT ${CF}/{ns}`, ["get default", "get exact", "get hits", "get shop", "put shop"]),
+  admin(`DELETE ${CF}/{ns}`, ["delete shop"]),
   row(`GET ${CF}/{ns}/values/{key}`, ["get shop k"]),
   row(`PUT ${CF}/{ns}/values/{key}`, ["put shop k"], { body: "x" }),
   row(`PUT ${CF}/{ns}/values/{key}`, ["put shop k"], FORM),
@@ -176,7 +134,11 @@ const CLOUDFLARE: readonly Row[] = [
   row(`POST ${CF}/{ns}/bulk/get`, batchOf("get", ["a", "k"]), { body: '{"keys":["a","k"]}' }),
 ];
 
-const ROUTES = [...NATIVE, ...ADMINISTRATION, ...OPEN, ...CLOUDFLARE];
+const LISTED = [...NATIVE, ...CLOUDFLARE];
+/** A route that needs no token has no caller, and touches no data. access-matrix.test.ts says which those are. */
+const OTHERS = ROUTES.filter((one) => !LISTED.some(({ route }) => route === nameOf(one))).map(
+  (one) => (one.access === "none" ? row(nameOf(one), []) : admin(nameOf(one))),
+);
 
 /** workerd's binding has no routes, because every path is a key. */
 const BINDING = [
@@ -214,20 +176,8 @@ async function filledWorld(): Promise<HttpWorld> {
   return world;
 }
 
-function targetOf({ route, query, namespace = "shop" }: Row, tokenId: string): string {
-  const names: Record<string, string> = { ns: namespace, key: "k", account: "a", id: tokenId };
-  const path = (route.split(" ")[1] ?? "").replaceAll(/\{(\w+)\}/g, (_, name) => names[name] ?? "");
-  return query === undefined ? path : `${path}?${query}`;
-}
-
 describe("the service's entry", () => {
-  test("has a row for every route, and none for others", async () => {
-    const { app } = await createHttpWorld();
-    const routes = app.routes.map(({ method, path }) => `${method} ${path}`);
-    expect([...new Set(ROUTES.map(({ route }) => route))].sort()).toEqual(routes.sort());
-  });
-
-  for (const [index, one] of [...ROUTES, ...BINDING].entries()) {
+  for (const [index, one] of [...LISTED, ...OTHERS, ...BINDING].entries()) {
     test(`sees each operation of ${one.route} begin and end once (row ${index})`, async () => {
       const [method = ""] = one.route.split(" ");
       for (const each of method === "GET" ? ["GET", "HEAD"] : [method]) {
@@ -235,10 +185,11 @@ describe("the service's entry", () => {
         const token = addToken(world.access, [{ allow: ["admin"], namespace: null, prefix: "" }]);
         const tokenId = token.split("_")[1] ?? "";
         const headers = { ...bearer(token), "content-type": "application/json", ...one.headers };
-        const { body } = one;
+        const { body, query, namespace = "shop" } = one;
+        const target = targetOf(one.route, { ns: namespace, key: "k", id: tokenId }, query);
         world.audits.length = 0;
         const passages = await passagesDuring(async () => {
-          const response = await world.call(each, targetOf(one, tokenId), {
+          const response = await world.call(each, target, {
             headers,
             ...(body && { body }),
           });

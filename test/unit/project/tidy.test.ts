@@ -129,7 +129,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     batch: ["message", "response", "request"],
     openapi: ["message"],
     routes: ["message", "auth", "body", "response", "request", "batch", "openapi"],
-    cloudflare: ["message", "auth", "body", "response", "request", "batch", "routes"],
+    cloudflare: ["message", "auth", "body", "response", "request", "batch", "openapi", "routes"],
     machine: ["message", "request", "routes", "cloudflare"],
   },
   "src/dashboard": {

@@ -1,5 +1,6 @@
 /** Requests that came to the HTTPS listener. */
 import { expect, test } from "bun:test";
+import { ROUTES } from "../../../../src/http/route-table.ts";
 import { addToken, bearer } from "../../../support/access-tokens.ts";
 import { createHttpWorld, type HttpWorld } from "../../../support/http-world.ts";
 
@@ -14,7 +15,7 @@ test.each([false, true])(
   async (is) => {
     const world = await createHttpWorld();
     world.access.isOpenAnyway = is;
-    const guarded = world.app.routes.filter(({ access }) => access !== "none");
+    const guarded = ROUTES.filter(({ access }) => access !== "none");
     expect(guarded.filter(({ path }) => path.startsWith("/client/v4/")).length).toBeGreaterThan(5);
     const requests = [
       ...guarded.map(

@@ -5,6 +5,7 @@ import { PROBLEM_CODES } from "../../../../src/http/message/problem.ts";
 import { openApiDocument } from "../../../../src/http/openapi/openapi.ts";
 import type { Json } from "../../../../src/http/openapi/operation.ts";
 import { PARAMETERS } from "../../../../src/http/openapi/parameters.ts";
+import { ROUTES } from "../../../../src/http/route-table.ts";
 import { BATCH_OPTIONS } from "../../../../src/http/routes/batch-routes.ts";
 import {
   DELETE_OPTIONS,
@@ -14,9 +15,8 @@ import {
 } from "../../../../src/http/routes/kv-routes.ts";
 import { LIST_OPTIONS } from "../../../../src/http/routes/list-routes.ts";
 import { WATCH_OPTIONS } from "../../../../src/http/routes/watch-route.ts";
-import { createHttpWorld } from "../../../support/http-world.ts";
 
-const document = JSON.parse(JSON.stringify(openApiDocument("1.2.3"))) as Json;
+const document = JSON.parse(JSON.stringify(openApiDocument("1.2.3", ROUTES))) as Json;
 const paths = document["paths"] as Record<string, Record<string, Json>>;
 
 /** Every reference in the document. */
@@ -37,9 +37,8 @@ function parametersIn(path: string, verb: string, place: string): string[] {
 }
 
 describe("/openapi.json", () => {
-  test("names every route that is answered, and no other", async () => {
-    const { app } = await createHttpWorld();
-    const answered = app.routes.map((route) => `${route.method} ${route.path}`);
+  test("names every route that is answered, and no other", () => {
+    const answered = ROUTES.map((route) => `${route.method} ${route.path}`);
     const written = Object.entries(paths).flatMap(([path, item]) =>
       Object.keys(item).map((verb) => `${verb.toUpperCase()} ${path}`),
     );
@@ -68,6 +67,13 @@ describe("/openapi.json", () => {
       for (const form of [path, path.replace("/{key}", "")]) {
         expect(parametersIn(form, verb, "query").sort()).toEqual([...options].sort());
       }
+    }
+  });
+
+  test("names the query options of the administrative routes", () => {
+    for (const route of ROUTES.filter((one) => one.kind === "admin")) {
+      const named = parametersIn(route.path, route.method.toLowerCase(), "query");
+      expect(named.sort()).toEqual([...(route.options ?? [])].sort());
     }
   });
 

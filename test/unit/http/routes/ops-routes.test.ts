@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { httpDate } from "../../../../src/http/message/http-date.ts";
 import { PROBLEM_CODES } from "../../../../src/http/message/problem.ts";
 import { renderMetrics } from "../../../../src/http/response/metrics-text.ts";
+import { ROUTES } from "../../../../src/http/route-table.ts";
 import { createHttpWorld, type HttpWorld, problemOf } from "../../../support/http-world.ts";
 
 let world: HttpWorld;
@@ -104,7 +105,7 @@ describe("pages", () => {
 
   test("/docs shows every route, and is the target of every problem's type", async () => {
     const html = await (await world.call("GET", "/docs")).text();
-    for (const route of world.app.routes) {
+    for (const route of ROUTES) {
       expect(html).toContain(`<span class="path">${route.path}</span>`);
     }
     for (const code of Object.keys(PROBLEM_CODES)) expect(html).toContain(`id="${code}"`);

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { NO_ORDER } from "../../../../src/cluster/rebalance/control.ts";
 import { parseNodeId } from "../../../../src/core/base/ids.ts";
-import { rebalanceRoutes } from "../../../../src/http/routes/rebalance-routes.ts";
+import { REBALANCE_ROUTES } from "../../../../src/http/routes/rebalance-routes.ts";
 import { SETTLED } from "../../../support/fake-ring.ts";
 import {
   createHttpWorld,
@@ -25,7 +25,7 @@ async function post(path: string, body?: unknown): Promise<Response> {
 
 test("every route waits until there is a ring", async () => {
   world.layout = undefined;
-  for (const { method, path } of rebalanceRoutes({ deps: world } as never)) {
+  for (const { method, path } of REBALANCE_ROUTES) {
     const response = await world.call(method, path, method === "GET" ? {} : { body: "{}" });
     expect((await problemOf(response))["code"]).toBe("not_formed");
   }
