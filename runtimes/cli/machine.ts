@@ -48,11 +48,6 @@ export function createMachine(program: Program): Machine {
       (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address),
     realPath: (path) => realpath(path).catch(() => undefined),
     inspect: (path) => named("access", path, () => inspect(path)),
-    rename: (from, to) =>
-      named("rename", from, async () => {
-        await rename(from, to);
-        for (const path of [to, from]) await syncDirectoryIfPossible(dirname(path));
-      }),
     run,
     isInstalled: (file) => named("read", file.path, () => isInstalled(file)),
     install: (file) => named("write", file.path, () => install(file)),
@@ -67,9 +62,7 @@ export function createMachine(program: Program): Machine {
 
 async function inspect(path: string): Promise<FileEntry | undefined> {
   try {
-    const found = await lstat(path, { bigint: true });
-    const entry = { userId: Number(found.uid), device: found.dev, inode: found.ino };
-    return found.isSymbolicLink() ? { ...entry, link: await readlink(path) } : entry;
+    return (await lstat(path)).isSymbolicLink() ? { link: await readlink(path) } : {};
   } catch (error) {
     const { code = "" } = error as NodeJS.ErrnoException;
     if (["ENOENT", "ENOTDIR", "EACCES"].includes(code)) return undefined;

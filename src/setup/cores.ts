@@ -5,13 +5,9 @@ import { machineListeners } from "../config/config-members.ts";
 import { isWildcard, urlOf } from "../config/config-values.ts";
 import { isLoopback } from "../config/loopback.ts";
 import { counted } from "../core/base/counted.ts";
-import { idPrefix } from "../core/text/node-names.ts";
 import { decodeMachine, MACHINE_FILE } from "../offline/machine-directory.ts";
 import { CliError } from "../program/platform/errors.ts";
 import type { CliFiles, Platform } from "../program/platform/platform.ts";
-import { observe } from "../program/remote/admin-key.ts";
-import { getJson } from "../program/remote/connection.ts";
-import type { ClusterView } from "../program/remote/views.ts";
 import { type Setting, valuesOf } from "./drop-ins.ts";
 
 /** Numbers of members, where 0 stands for a single node without a supervisor. */
@@ -84,30 +80,6 @@ export async function planCores(
 export function localUrl({ listen, peerListen }: ServeConfig): string {
   const { host, port } = listen ?? peerListen;
   return urlOf({ host: isWildcard(host) ? "127.0.0.1" : host, port });
-}
-
-/**
- * A supervisor refuses to start in a cluster with older members. Asking the running node first keeps it running.
- * @throws CliError unless every member supports `--cores`.
- */
-export async function checkClusterSupportsCores(
-  platform: Platform,
-  config: ServeConfig,
-  secretFile: string,
-  howToUpgrade: string,
-): Promise<void> {
-  const url = localUrl(config);
-  // The secret is not used across the network, so this node finds out when it starts.
-  if (!isLoopback(new URL(url).hostname.replace(/^\[|\]$/g, ""))) return;
-  const { nodes } = await observe(platform, { url, "cluster-secret-file": secretFile }, (client) =>
-    getJson<ClusterView>(client, "/v1/cluster"),
-  );
-  const older = nodes.filter((node) => node.inLayout !== false && node.knowsStripes !== true);
-  if (older.length === 0) return;
-  throw new CliError(
-    `Cannot use --cores before every member runs 0.6.0 or later, which is not known of ${older.map(({ id }) => idPrefix(id)).join(", ")}. ` +
-      `Upgrade all machines first, this one included: ${howToUpgrade}. Nothing was changed`,
-  );
 }
 
 /** Null unless a single node leaves cores idle. */

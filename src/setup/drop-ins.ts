@@ -23,17 +23,14 @@ export interface Setting {
   readonly path: string;
 }
 
-/** In the order in which they apply, without the drop-ins that `gyre setup` installs. `instance` is for a template. */
+/** In the order in which they apply, without the drop-ins that `gyre setup` installs. */
 export async function readDropIns(
   files: CliFiles,
   unit: UnitName,
   hostName: string,
-  instance?: string,
 ): Promise<readonly Setting[]> {
-  const names = instance === undefined ? [unit] : [`${unit}@`, `${unit}@${instance}`];
-  const fullName = names.at(-1) ?? unit;
   const paths = new Map<string, string>();
-  for (const folder of ["service.d", ...names.map((name) => `${name}.service.d`)]) {
+  for (const folder of ["service.d", `${unit}.service.d`]) {
     for (const directory of SEARCH_PATH.map((root) => `${root}/${folder}`)) {
       for (const { name } of await files.list(directory)) paths.set(name, `${directory}/${name}`);
     }
@@ -43,10 +40,10 @@ export async function readDropIns(
     S: "/var/lib",
     E: "/etc",
     t: "/run",
-    d: `/run/credentials/${fullName}.service`,
-    n: `${fullName}.service`,
-    N: fullName,
-    i: instance ?? "",
+    d: `/run/credentials/${unit}.service`,
+    n: `${unit}.service`,
+    N: unit,
+    i: "",
     p: unit,
     H: hostName,
     l: hostName.replace(/\..*/, ""),
@@ -71,7 +68,7 @@ export function valuesOf(settings: readonly Setting[], key: string): readonly st
   return values.slice(values.lastIndexOf("") + 1);
 }
 
-export function wordsOf(settings: readonly Setting[], key: string): readonly string[] {
+function wordsOf(settings: readonly Setting[], key: string): readonly string[] {
   return valuesOf(settings, key)
     .flatMap((value) => value.match(/(?:"[^"]*"|'[^']*'|\S)+/g) ?? [])
     .map((word) => word.replaceAll(/"([^"]*)"|'([^']*)'/g, "$1$2"));

@@ -18,7 +18,7 @@ import { listenersOf, stopped, unitState } from "./service.ts";
 
 /** After this time the command ends with the node's reason, and the node keeps trying. */
 const START_TIMEOUT_MS = 60_000;
-/** Members of 0.4.0 promise nothing, and admit a node within two minutes. */
+/** Members admit a node within two minutes, also if none has confirmed that nothing blocks it. */
 const ADMISSION_TIMEOUT_MS = 150_000;
 const REQUEST_TIMEOUT_MS = 2_000;
 const POLL_MS = 250;

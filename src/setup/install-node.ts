@@ -4,9 +4,9 @@ import { CliError } from "../program/platform/errors.ts";
 import type { Machine } from "../program/platform/machine.ts";
 import type { Platform } from "../program/platform/platform.ts";
 import { shellLine } from "../program/remote/command-line.ts";
-import { type Adoption, adoptionChanges, NO_ADOPTION, readAdoption } from "./adoption.ts";
 import { certificateChanges, changesFor, programChanges } from "./changes.ts";
-import { checkClusterSupportsCores, coresSummary, idleCoresHint } from "./cores.ts";
+import { coresSummary, idleCoresHint } from "./cores.ts";
+import { checkNoOtherNodes } from "./existing-data.ts";
 import { userChanges } from "./fixed-user.ts";
 import { followStart, nextSteps } from "./follow-start.ts";
 import { formatJoinToken } from "./join-token.ts";
@@ -45,29 +45,23 @@ export async function setUp(
   const say = (text: string) => (isDryRun ? platform.stdout : platform.stderr).write(`${text}\n`);
   const noSystemd = await systemdFault(files, machine);
   const hasSystemd = noSystemd === null;
-  const adoption = hasSystemd ? await readAdoption(files, machine, flags) : null;
-  const plan = await makePlan(platform, machine, flags, hasSystemd, adoption?.variables ?? {});
+  await checkNoOtherNodes(machine);
+  const plan = await makePlan(platform, machine, flags, hasSystemd);
   const { replace } = flags;
   if (replace !== undefined) await checkCanReplace(platform, plan, replace, noSystemd);
-  const isRenewal = hasSystemd && adoption === null && (await onlyRenews(platform, machine, flags));
+  const isRenewal = hasSystemd && (await onlyRenews(platform, machine, flags));
   const mayStart = hasSystemd && !isRenewal;
-  const { first, last, directories } =
-    adoption === null
-      ? NO_ADOPTION
-      : await adoptionChanges(files, machine, adoption, plan.cores.after);
   const ofUsers = mayStart
-    ? await userChanges(files, machine, plan, directories)
+    ? await userChanges(files, machine, plan)
     : { changes: [], warnings: [] };
   const changes = isRenewal
     ? await certificateChanges(machine, plan, hasSystemd)
     : [
         ...(await leftRequestChanges(files, machine)),
-        ...first,
         ...(await changesFor(files, machine, plan, hasSystemd)),
         ...ofUsers.changes,
-        ...last,
       ];
-  if (mayStart) await checkCanStart(platform, machine, plan, adoption);
+  if (mayStart) await checkCanStart(platform, machine, plan);
   const needsRestart =
     mayStart &&
     (changes.some((change) => change.needsRestart) ||
@@ -92,9 +86,8 @@ export async function setUp(
     await say(await replaceMachine(platform, machine, plan, replace));
     await files.remove(RESTART_DUE);
   } else if (!isDryRun) {
-    const cores = adoption === null ? plan.cores : { ...plan.cores, before: 0 };
     const action = needsRestart ? "restart" : "start";
-    await say(await runNode(platform, machine, { ...plan, cores }, isRenewal ? null : action));
+    await say(await runNode(platform, machine, plan, isRenewal ? null : action));
   }
   // Last, where the list of changes does not hide it.
   const hint = isRenewal ? null : idleCoresHint(plan.cores);
@@ -121,32 +114,15 @@ async function runNode(
 async function checkCanStart(
   platform: Platform,
   machine: Machine,
-  { config, cores: { before, after, running }, secretFile }: Plan,
-  adoption: Adoption | null,
+  { config, cores: { before, after, running } }: Plan,
 ): Promise<void> {
-  const portsOf = (members: number): number[] =>
-    listenersOf(config, members).map(({ address }) => address.port);
-  if (adoption !== null) {
-    if (adoption.isResumed) return;
-    const upgrade = `install the executable as ${EXECUTABLE}, and restart each gyre@ unit`;
-    await checkClusterSupportsCores(platform, config, secretFile, upgrade);
-    // The template's nodes have all these ports, except the last member's own client ports.
-    const count = adoption.instances.length;
-    const held = listenersOf(config, count)
-      .filter(({ flag, member }) => member !== count - 1 || flag === "peer-listen")
-      .map(({ address }) => address.port);
-    await checkPortsFree(platform, config, after, held);
-    return;
-  }
-  const state = await unitState(machine);
-  if (["inactive", "failed"].includes(state)) {
+  if (["inactive", "failed"].includes(await unitState(machine))) {
     await checkPortsFree(platform, config, after, []);
     return;
   }
   if (before === null) return;
-  if (state === "active" && running === 0 && after > 0)
-    await checkClusterSupportsCores(platform, config, secretFile, "run gyre setup without --cores");
-  await checkPortsFree(platform, config, after, portsOf(running));
+  const held = listenersOf(config, running).map(({ address }) => address.port);
+  await checkPortsFree(platform, config, after, held);
 }
 
 /** A renewal comes from a hook at any time, even during a restore, so it must not start or stop the node. */

@@ -4,7 +4,7 @@ import { CliError } from "../program/platform/errors.ts";
 import type { Machine } from "../program/platform/machine.ts";
 import type { CliFiles } from "../program/platform/platform.ts";
 import { shellLine } from "../program/remote/command-line.ts";
-import { assertedMountPoint, type OwnBind, parseOwnBind } from "./disk-units.ts";
+import { assertedMountPoint, boundDisk } from "./disk-units.ts";
 import { readVariables } from "./options-file.ts";
 import { BIND_UNIT, DISK_DROP_IN, UNIT_DIRECTORY } from "./paths.ts";
 
@@ -15,7 +15,8 @@ export interface Mounts {
   readonly mounted: readonly string[];
   /** The mount points that the machine's configuration expects, each with the file that names it. */
   readonly expected: ReadonlyMap<string, string>;
-  readonly ownBind: OwnBind | null;
+  /** The disk that `BIND_UNIT` shows, unless that unit is missing or the operator's. */
+  readonly bound: string | undefined;
 }
 
 export async function readMounts(files: CliFiles): Promise<Mounts> {
@@ -30,7 +31,7 @@ export async function readMounts(files: CliFiles): Promise<Mounts> {
     if (where) expected.set(where, path);
   }
   const mounted = mountPointsIn(await textOf("/proc/self/mounts"));
-  return { mounted, expected, ownBind: parseOwnBind(await textOf(BIND_UNIT)) };
+  return { mounted, expected, bound: boundDisk(await textOf(BIND_UNIT)) };
 }
 
 /** `table` has the format of fstab(5). */
@@ -57,21 +58,17 @@ export async function resolvePath(machine: Machine, path: string): Promise<strin
   return resolved;
 }
 
-/**
- * `mounted` includes what this run will mount.
- * @throws CliError if a disk belongs at or above one of the paths, and is not mounted.
- */
+/** @throws CliError if a disk belongs at or above one of the paths, and is not mounted. */
 export async function checkMounted(
   machine: Machine,
-  { mounted, expected, ownBind }: Mounts,
+  { mounted, expected, bound }: Mounts,
   paths: readonly string[],
 ): Promise<void> {
   for (const [point, file] of expected) {
     const real = await resolvePath(machine, point);
     if (point === "/" || !paths.some((path) => isWithin(path, real))) continue;
-    if (file === BIND_UNIT && ownBind !== null) {
-      // Setup writes this unit while its mount point is still a link, which must not be followed.
-      if (!mounted.includes(ownBind.disk)) throw missingDisk(file, ownBind.disk, null);
+    if (file === BIND_UNIT && bound !== undefined) {
+      if (!mounted.includes(bound)) throw missingDisk(file, bound, null);
       if (!mounted.includes(point)) throw missingDisk(file, point, ["systemctl", "start", point]);
     } else if (!mounted.includes(real))
       throw missingDisk(file, point, file === FSTAB ? ["mount", point] : null);

@@ -9,15 +9,11 @@ export const HTTPS_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/https.conf`;
 export const HTTPS_DIRECTORY = "/etc/gyre/https";
 export const CERT_FILE = `${HTTPS_DIRECTORY}/fullchain.pem`;
 export const KEY_FILE = `${HTTPS_DIRECTORY}/privkey.pem`;
-export const BACKUP_OPTIONS_FILE = "/etc/gyre/backup.env";
 /** Holds the data of a unit without the drop-in gyre-user.conf. `DATA_DIRECTORY` is then a link to it. */
 export const PRIVATE_DIRECTORY = "/var/lib/private/gyre";
+/** Shows a disk that is mounted at or above `PRIVATE_DIRECTORY` at `DATA_DIRECTORY` too. */
 export const BIND_UNIT = `${UNIT_DIRECTORY}/var-lib-gyre.mount`;
 export const WAIT_UNIT = `${UNIT_DIRECTORY}/gyre-disk@.service`;
-/** The template with which 0.5.0 and older ran one node for each core. */
-export const TEMPLATE_UNIT = `${UNIT_DIRECTORY}/gyre@.service`;
-/** Exists while the nodes of that template are being adopted. */
-export const ADOPTION_FILE = "/etc/gyre/adoption.json";
 
 export type UnitName = "gyre" | "gyre-backup";
 
@@ -25,17 +21,13 @@ export type UnitName = "gyre" | "gyre-backup";
 export const userDropIn = (unit: UnitName): string =>
   `${UNIT_DIRECTORY}/${unit}.service.d/10-user.conf`;
 export const DISK_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-disk.conf`;
-export const HOLD_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-setup-unfinished.conf`;
 export const CORES_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-cores.conf`;
-export const ADOPTION_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-adoption-unfinished.conf`;
 /** Gone after a reboot. It sorts last, because no setting of the operator's may lift its time limit. */
 export const REPLACE_DROP_IN = "/run/systemd/system/gyre.service.d/zz-replace.conf";
 export const OWN_DROP_INS: readonly string[] = [
   userDropIn("gyre"),
   userDropIn("gyre-backup"),
   DISK_DROP_IN,
-  HOLD_DROP_IN,
   CORES_DROP_IN,
-  ADOPTION_DROP_IN,
   REPLACE_DROP_IN,
 ];

@@ -8,6 +8,7 @@ import type { Platform } from "../program/platform/platform.ts";
 import { findOwnAddress, parsePeers } from "./addresses.ts";
 import { availableCores, type Cores, planCores, storedForAll } from "./cores.ts";
 import { environmentOf, readDropIns, type Setting, valuesOf } from "./drop-ins.ts";
+import { hasData } from "./existing-data.ts";
 import { type JoinToken, readJoinToken } from "./join-token.ts";
 import { readVariables, type Variables, withVariables } from "./options-file.ts";
 import {
@@ -19,7 +20,6 @@ import {
   PRIVATE_DIRECTORY,
   SECRET_FILE,
 } from "./paths.ts";
-import { hasData } from "./private-directory.ts";
 
 export interface SetupFlags {
   readonly peers: string | undefined;
@@ -58,16 +58,12 @@ const HTTPS_FILES = { GYRE_HTTPS_CERT: CERT_FILE, GYRE_HTTPS_KEY: KEY_FILE };
 const OPTIONS_HEADER =
   "# The options of `gyre serve`. After a change: systemctl restart gyre. `gyre setup` keeps your lines.\n";
 
-/**
- * `adopted` has the options of the nodes that become this machine's members.
- * @throws CliError or ConfigError if the node could not start with the result.
- */
+/** @throws CliError or ConfigError if the node could not start with the result. */
 export async function makePlan(
   platform: Platform,
   machine: Machine,
   flags: SetupFlags,
   hasSystemd: boolean,
-  adopted: Variables,
 ): Promise<Plan> {
   const { files } = platform;
   const source = flags["join-token"];
@@ -95,7 +91,6 @@ export async function makePlan(
   const cores =
     flags.cores === "all" ? String(storedForAll(available, current["GYRE_CORES"])) : flags.cores;
   const wanted: Record<string, string> = {
-    ...Object.fromEntries(Object.entries(adopted).filter(([name, is]) => current[name] !== is)),
     // Only a first run applies defaults: later they would move the node, or cut it off from its peers.
     ...(present === undefined && firstOptions(machine, flags, current, token)),
     ...(region !== undefined && { GYRE_REGION: region }),

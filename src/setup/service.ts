@@ -10,8 +10,8 @@ import { DATA_DIRECTORY, OPTIONS_FILE, UNIT_DIRECTORY } from "./paths.ts";
 
 /** That of Ubuntu 22.04. */
 const SYSTEMD_VERSION_MIN = 249;
-/** With an older systemd, 0.4.0 installed no unit, and told the operator to write a service. */
-const SYSTEMD_VERSION_MIN_OF_0_4 = 251;
+/** Below this version, an installed node may run from a service of the operator's, beside which ours would start. */
+const SYSTEMD_VERSION_WITHOUT_OWN_SERVICES = 251;
 
 /** Why the units cannot be used here, or null. */
 export async function systemdFault(files: CliFiles, machine: Machine): Promise<string | null> {
@@ -21,8 +21,8 @@ export async function systemdFault(files: CliFiles, machine: Machine): Promise<s
   const version = Number(/^systemd (\d+)/.exec(output)?.[1]);
   if (version < SYSTEMD_VERSION_MIN)
     return `The unit needs systemd ${SYSTEMD_VERSION_MIN}, and this machine has ${version}`;
-  return version < SYSTEMD_VERSION_MIN_OF_0_4 && (await hasOwnService(files))
-    ? "The node has a service of your own (to switch, see docs/operations/systemd.md)"
+  return version < SYSTEMD_VERSION_WITHOUT_OWN_SERVICES && (await hasOwnService(files))
+    ? "The node has a service of your own (to switch, see docs/operations/systemd.md#a-service-of-your-own)"
     : null;
 }
 

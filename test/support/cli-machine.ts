@@ -17,9 +17,7 @@ export function createFakeHost(address = "10.0.0.1") {
     program: { kind: "executable", path: "/release/gyre" },
     resolve: (name) => Promise.resolve(/:|^[\d.]+$/.test(name) ? [name] : (host.names[name] ?? [])),
     realPath: (path) => Promise.resolve(host.links[path] ?? (stored.has(path) ? path : undefined)),
-    inspect: async (path) =>
-      (await files.list(path)).length === 0 ? undefined : { userId: 0, device: 1n, inode: 1n },
-    rename: () => Promise.reject(new Error("This machine has no directory to rename")),
+    inspect: async (path) => ((await files.list(path)).length === 0 ? undefined : {}),
     run: (command) => Promise.resolve(execute(host, command.join(" "))),
     isInstalled: async (file) => (await files.readText(file.path)) === (await textOf(file)),
     install: async (file) => {
@@ -67,7 +65,6 @@ function execute(host: FakeHost, line: string): { isOk: boolean; output: string 
   const ok = (output: string) => ({ isOk: true, output });
   if (line === "systemctl --version") return ok(`systemd ${host.systemdVersion} (fake)`);
   if (line === "systemctl is-active gyre") return ok(host.unitState);
-  if (line.startsWith("systemctl show ")) return ok("[not set]");
   if (line.startsWith("journalctl ")) return ok(host.crash);
   if (line.includes("getent ")) {
     const added = new RegExp(`add --system.* ${line.split(" ").at(-1)}$`);

@@ -69,8 +69,7 @@ export const setupCommand = makeCommand({
     if (args.address === undefined) refuseFlags(args, ["behind-nat"], "needs --address");
     const machine = await platform.openMachine();
     await checkMachine(platform, machine, isDryRun);
-    if (isPrintOnly)
-      await printJoinToken(platform, await makePlan(platform, machine, args, true, {}));
+    if (isPrintOnly) await printJoinToken(platform, await makePlan(platform, machine, args, true));
     else await setUp(platform, machine, args, isDryRun);
     return EXIT.done;
   },

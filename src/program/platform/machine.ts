@@ -30,9 +30,6 @@ export interface Certificate {
 }
 
 export interface FileEntry {
-  readonly userId: number;
-  readonly device: bigint;
-  readonly inode: bigint;
   /** The target, if the entry is a symbolic link. */
   readonly link?: string;
 }
@@ -49,8 +46,6 @@ export interface Machine {
   realPath(path: string): Promise<string | undefined>;
   /** Does not follow a link at the end of the path. Undefined if the entry is missing, or hidden from this user. */
   inspect(path: string): Promise<FileEntry | undefined>;
-  /** Atomic and durable. Replaces an empty directory, and never copies. */
-  rename(from: string, to: string): Promise<void>;
   /** Runs a program without a shell. Never rejects: `output` has its stdout and stderr, or why it did not run. */
   run(command: readonly string[]): Promise<{ readonly isOk: boolean; readonly output: string }>;
   /** True if the file exists with this content and these permissions. */

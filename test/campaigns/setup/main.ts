@@ -16,7 +16,7 @@ import {
   type PageBlock,
   pageBlocks,
 } from "../../support/harness/production-page.ts";
-import { adoptTemplate, changeCores, type Shell } from "./cores.ts";
+import { changeCores, type Shell } from "./cores.ts";
 import { ADDRESSES, Machines } from "./machines.ts";
 import { replaceOnly } from "./replacement.ts";
 import { operateTwoCores } from "./two-cores.ts";
@@ -33,7 +33,6 @@ const PARTS = {
   replacement: () => replaceOnly(emptyMachines(), ""),
   "replacement-cores": () => replaceOnly(emptyMachines(), "--cores 2"),
   cores: () => changeCores(emptyMachines()),
-  adoption: () => adoptTemplate(emptyMachines()),
 };
 
 const { values } = parseArgs({

@@ -6,7 +6,7 @@ import { ADDRESSES } from "./machines.ts";
 const [FIRST, SECOND, THIRD] = ADDRESSES;
 const SECRET = "--cluster-secret-file /etc/gyre/cluster-secret";
 
-/** Sets up a cluster of its own, with these flags of `gyre setup`. Its second replacement takes the steps of 0.6.0. */
+/** Sets up a cluster of its own, with these flags of `gyre setup`. Its second replacement uses `gyre cluster replace`. */
 export function replaceOnly(shell: Shell, flags: string): void {
   const { must, mustFail } = shell;
   must(FIRST, `gyre setup --peers ${ADDRESSES.join()} --region eu ${flags} > join-token`);

@@ -16,14 +16,12 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { hostname } from "node:os";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const STATE = "/run/stand-in";
 const [verb = "", name = ""] = process.argv.slice(2);
-const [prefix = "", instance] = name.split("@");
-const unit = `${STATE}/units/${instance === undefined ? name : `${prefix}@`}.service`;
+const unit = `${STATE}/units/${name}.service`;
 const pidFile = `${STATE}/${name}.pid`;
 const credentials = `/run/credentials/${name}.service`;
 
@@ -39,9 +37,7 @@ function settings(key: string): string[] {
       line
         .slice(key.length + 1)
         .replaceAll("%S", "/var/lib")
-        .replaceAll("%p", prefix)
-        .replaceAll("%i", instance ?? "")
-        .replaceAll("%l", hostname())
+        .replaceAll("%p", name)
         .replaceAll("%n", `${name}.service`),
     );
 }
@@ -109,9 +105,6 @@ switch (verb) {
     rmSync(`${STATE}/units`, { recursive: true, force: true });
     for (const root of ["/run", "/etc"])
       cpSync(`${root}/systemd/system`, `${STATE}/units`, { recursive: true });
-    break;
-  case "show":
-    console.log("[not set]");
     break;
   case "enable":
   case "reset-failed":

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { chmodSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import process from "node:process";
-import { bindUnit, diskDropIn } from "../../../src/setup/disk-units.ts";
+import { diskDropIn } from "../../../src/setup/disk-units.ts";
 import { UNITS } from "../../../src/setup/units.ts";
 import { temporaryDirectory } from "../../support/sqlite-drivers.ts";
 
@@ -27,8 +27,7 @@ function planBoot(disk: string): (unit: string, setting: string) => string[] {
     "gyre.service": UNITS["gyre.service"],
     "gyre-disk@.service": WAIT,
     "gyre.service.d/10-user.conf": UNITS["gyre-user.conf"],
-    "gyre.service.d/10-disk.conf": diskDropIn("/var/lib/gyre"),
-    "var-lib-gyre.mount": bindUnit(`${disk}/gyre`, disk),
+    "gyre.service.d/10-disk.conf": diskDropIn(disk),
   };
   for (const [name, text] of Object.entries(files)) {
     const path = join(directory.path, name);
@@ -59,24 +58,21 @@ function planBoot(disk: string): (unit: string, setting: string) => string[] {
 }
 
 describe.skipIf(!hasSystemd)("under systemd", () => {
-  test.each(["/var/lib/private", "/.my-disk/5% é$HOME"])(
-    "the node and its bind mount wait for a disk at %s, and for a service that mounts it",
+  test.each(["/var/lib/gyre", "/.my-disk/5% é$HOME"])(
+    "the node waits for a disk at %s, and for a service that mounts it",
     (disk) => {
       const valuesOf = planBoot(disk);
       const comesAfter = (unit: string, other: string, seen = new Set<string>()): boolean =>
         unit === other ||
         (!seen.has(unit) &&
           valuesOf(unit, "After").some((each) => comesAfter(each, other, seen.add(unit))));
-      expect(valuesOf("gyre.service", "Requires")).toContain("var-lib-gyre.mount");
-      const awaited = { "gyre.service": "/var/lib/gyre", "var-lib-gyre.mount": disk };
-      for (const [unit, path] of Object.entries(awaited)) {
-        const wait = valuesOf(unit, "Requires").find((each) => each.startsWith("gyre-disk@")) ?? "";
-        expect(valuesOf(wait, "Description")).toEqual([`Wait for Gyre's disk at ${path}`]);
-        expect(valuesOf(wait, "RequiresMountsFor")).toEqual([path]);
-        // Otherwise an automatic restart would not run it again.
-        expect(valuesOf(wait, "RemainAfterExit")).toEqual(["no"]);
-        expect([comesAfter(unit, wait), comesAfter(unit, "pool.service")]).toEqual([true, true]);
-      }
+      const unit = "gyre.service";
+      const wait = valuesOf(unit, "Requires").find((each) => each.startsWith("gyre-disk@")) ?? "";
+      expect(valuesOf(wait, "Description")).toEqual([`Wait for Gyre's disk at ${disk}`]);
+      expect(valuesOf(wait, "RequiresMountsFor")).toEqual([disk]);
+      // Otherwise an automatic restart would not run it again.
+      expect(valuesOf(wait, "RemainAfterExit")).toEqual(["no"]);
+      expect([comesAfter(unit, wait), comesAfter(unit, "pool.service")]).toEqual([true, true]);
     },
   );
 
@@ -96,8 +92,4 @@ describe.skipIf(!hasSystemd)("under systemd", () => {
     expect(output).toBe(`No disk is mounted at ${path} yet\nround\nround\n`);
     expect((await exit)[0]).toBe(0);
   });
-});
-
-test("a bind mount from the system's disk waits for nothing", () => {
-  expect(bindUnit("/srv/gyre", "/")).not.toContain("gyre-disk@");
 });

@@ -1,10 +1,9 @@
-/** Conversions on a model of the two directories and their mounts. `npm run campaign -- systemd` runs them under systemd. */
+/** Setup on a model of the two data directories and their mounts. `npm run campaign -- systemd` has real ones. */
 import { describe, expect, test } from "bun:test";
 import {
   BIND_UNIT,
   DATA_DIRECTORY as DATA,
   DISK_DROP_IN,
-  HOLD_DROP_IN,
   OPTIONS_FILE,
   PRIVATE_DIRECTORY as PRIVATE,
   SECRET_FILE,
@@ -15,249 +14,196 @@ import { UNITS } from "../../../src/setup/units.ts";
 import { createFakeHost, expectRefusal } from "../../support/cli-machine.ts";
 
 const UNIT = "/etc/systemd/system/gyre.service";
-const ABOVE = "/var/lib/private";
 const FIRST = ["--peers", "10.0.0.1", "--region", "eu"];
 
-interface Directory {
-  readonly inode: bigint;
-  readonly names: readonly string[];
-}
-const NODE: Directory = { inode: 1n, names: ["gyre.db"] };
+type Directory = readonly string[];
+const NODE: Directory = ["gyre.db"];
 /** What a start without the disk has left under the mount point. */
-const STRAY: Directory = { inode: 2n, names: ["gyre.db"] };
-const EMPTY: Directory = { inode: 3n, names: ["lost+found"] };
+const STRAY: Directory = ["identity.json"];
+const EMPTY: Directory = ["lost+found"];
 
-/** A machine that 0.4.0 has set up. */
-class OldMachine {
+/** A running node whose unit has a dynamic user, with its data on the system's disk. */
+class Installed {
   readonly host = createFakeHost();
-  readonly directories = new Map<string, Directory>();
+  readonly directories = new Map([["/var/lib", EMPTY]]).set(PRIVATE, NODE);
   readonly mounts = new Map<string, Directory>();
-  hasLink = true;
-  owner = 62_000;
-  /** Setup is interrupted after this many more changes. */
-  changesLeft = Number.POSITIVE_INFINITY;
-  readonly #fstab: string | null;
+  /** The target of a link at DATA. */
+  link: string | undefined = "private/gyre";
 
-  /** `fstab` is the mount point of the data disk in that file, or else in a script. */
-  constructor(fstab: string | null, isListed = true) {
-    this.#fstab = fstab;
-    const isOwnDisk = fstab === DATA || fstab === PRIVATE;
-    this.directories.set("/var/lib", EMPTY).set(PRIVATE, isOwnDisk ? STRAY : NODE);
-    if (fstab !== null && isListed)
-      this.host.write("/etc/fstab", `#x /var/lib y\nLABEL=d\t${fstab}/ ext4 nofail\n`);
-    this.host.write(UNIT, UNITS["gyre.service"].replace("/run/credentials/%n", "%d"));
-    this.host.write(OPTIONS_FILE, "GYRE_REGION=eu\n");
-    this.host.write(SECRET_FILE, "ab".repeat(32));
-    this.reboot();
-    this.#fakeReads();
-    this.#fakeChanges();
-  }
-
-  has(path: string): boolean {
-    return this.host.platform.stored.has(path);
-  }
-
-  at(path: string): Directory | undefined {
-    return this.mounts.get(this.#real(path)) ?? this.directories.get(this.#real(path));
-  }
-
-  reboot(): void {
-    this.mounts.clear();
-    if (this.#fstab !== null) this.mounts.set(this.#real(this.#fstab), NODE);
-    if (this.has(BIND_UNIT) && !this.hasLink) this.mounts.set(DATA, NODE);
-    this.host.platform.stored.delete("/run/gyre-restart-due");
-    this.host.unitState = this.has(HOLD_DROP_IN) ? "inactive" : "active";
-  }
-
-  #real(path: string): string {
-    return (this.hasLink ? path.replace(DATA, PRIVATE) : path).replace(/\/\.$/, "");
-  }
-
-  #fakeReads(): void {
-    const {
-      machine,
-      platform: { files },
-    } = this.host;
+  constructor() {
+    const { host } = this;
+    host.write(UNIT, UNITS["gyre.service"].replace("/run/credentials/%n", "%d"));
+    host.write(OPTIONS_FILE, "GYRE_REGION=eu\n");
+    host.write(SECRET_FILE, "ab".repeat(32));
+    host.unitState = "active";
+    const { machine } = host;
+    const { files } = host.platform;
     const { realPath, list, readText } = { ...machine, ...files };
-    machine.realPath = async (path) => (this.at(path) ? this.#real(path) : await realPath(path));
-    machine.inspect = (path) => {
-      const link = { userId: 0, device: 1n, inode: 9n, link: "private/gyre" };
-      const found = this.at(path);
-      return Promise.resolve(
-        path === DATA && this.hasLink
-          ? link
-          : found && { userId: this.owner, device: 1n, inode: found.inode },
-      );
-    };
+    machine.realPath = async (path) => (this.#at(path) ? this.#real(path) : await realPath(path));
+    machine.inspect = (path) =>
+      Promise.resolve(path === DATA && this.link ? { link: this.link } : this.#at(path) && {});
     files.list = async (path) =>
-      this.at(path)?.names.map((name) => ({ name, isFolder: false })) ?? (await list(path));
+      this.#at(path)?.map((name) => ({ name, isFolder: false })) ?? (await list(path));
     files.readText = async (path) =>
       path === "/proc/self/mounts"
         ? [...this.mounts.keys()].map((point) => `d ${point} ext4\n`).join("")
         : await readText(path);
   }
 
-  #fakeChanges(): void {
-    const {
-      machine,
-      platform: { files },
-    } = this.host;
-    const { install, run, remove } = { ...machine, ...files };
-    const change = async <T>(act: () => T | Promise<T>): Promise<T> => {
-      if (this.changesLeft-- <= 0) throw new Error("interrupted");
-      return await act();
-    };
-    const move = (act: () => unknown): Promise<void> =>
-      change(() => {
-        expect(this.host.unitState).toBe("inactive");
-        act();
-      });
-    machine.install = (file) => change(() => install(file));
-    machine.installDirectory = (path) => move(() => this.directories.set(path, EMPTY));
-    machine.rename = (from, to) =>
-      move(() => this.directories.set(to, this.directories.get(from) ?? EMPTY).delete(from));
-    files.remove = (path) =>
-      path === DATA
-        ? move(() => Object.assign(this, { hasLink: false }))
-        : change(() => remove(path));
-    machine.run = async (command) => {
-      const [program, verb = "", from = "", to = ""] = command;
-      if (program === "mount") await move(() => this.mounts.set(to, this.at(from) ?? EMPTY));
-      if (program === "umount") await move(() => this.mounts.delete(from));
-      return /reload|stop|start/.test(verb) ? change(() => run(command)) : run(command);
-    };
+  /** Gives it the fixed user, and DATA as a real directory. */
+  convert(data: Directory): this {
+    this.link = undefined;
+    this.directories.set(DATA, data).delete(PRIVATE);
+    this.host.write(userDropIn("gyre"), UNITS["gyre-user.conf"]);
+    return this;
+  }
+
+  has(path: string): boolean {
+    return this.host.platform.stored.has(path);
+  }
+
+  refuses(cause: string, ...flags: string[]): Promise<void> {
+    return expectRefusal(this.host, () => this.host.setup(...flags), cause);
+  }
+
+  #at(path: string): Directory | undefined {
+    return this.mounts.get(this.#real(path)) ?? this.directories.get(this.#real(path));
+  }
+
+  #real(path: string): string {
+    return this.link === undefined ? path : path.replace(DATA, PRIVATE);
   }
 }
 
-describe.each([
-  ["the system's disk", null, true, []],
-  ["a disk mounted through the link", DATA, true, [DATA]],
-  ["a disk mounted at the private directory", PRIVATE, true, [PRIVATE, DATA]],
-  ["a disk that a script mounts there", PRIVATE, false, [PRIVATE, DATA]],
-  // Setup once took its own bind unit for a missing disk here.
-  ["a disk above the private directory", ABOVE, true, [ABOVE, DATA]],
-])("data of 0.4.0 on %s", (_name, fstab, isListed, mounted) => {
-  test.each([false, true])(
-    "is converted, wherever setup is interrupted (reboot: %j)",
-    async (reboots) => {
-      for (let changes = 0; ; changes++) {
-        const old = new OldMachine(fstab, isListed);
-        old.changesLeft = changes;
-        const code = await old.host.setup();
-        if (reboots) old.reboot();
-        // A unit that can start has the node's data, and the kind of user that fits the directory.
-        if (!old.has(HOLD_DROP_IN))
-          expect([old.at(DATA), old.hasLink]).toEqual([NODE, !old.has(userDropIn("gyre"))]);
-        if (old.has(BIND_UNIT) || old.has(DISK_DROP_IN)) expect(old.has(WAIT_UNIT)).toBe(true);
-        old.changesLeft = Number.POSITIVE_INFINITY;
-        expect([await old.host.setup(), old.host.unitState]).toEqual([0, "active"]);
-        expect([old.at(DATA), old.hasLink, [...old.mounts.keys()]]).toEqual([
-          NODE,
-          false,
-          [...mounted],
-        ]);
-        expect([old.has(HOLD_DROP_IN), old.has(DISK_DROP_IN)]).toEqual([false, fstab !== null]);
-        old.reboot();
-        const { starts } = old.host;
-        expect([old.at(DATA), await old.host.setup(), old.host.starts]).toEqual([NODE, 0, starts]);
-        if (code !== 0) continue;
-        expect(changes).toBeGreaterThan(12);
-        return;
-      }
-    },
-  );
+describe("a node with a dynamic user", () => {
+  test("is upgraded with a warning, and both services keep their users", async () => {
+    const old = new Installed();
+    const { host } = old;
+    expect([await host.setup(), host.text(UNIT), host.starts]).toEqual([
+      0,
+      UNITS["gyre.service"],
+      1,
+    ]);
+    expect([userDropIn("gyre"), userDropIn("gyre-backup")].filter((path) => old.has(path))).toEqual(
+      [],
+    );
+    expect(host.commands.join()).not.toContain("useradd");
+    expect(host.platform.errText()).toMatch(/Warning: .*#a-node-with-a-dynamic-user/);
+  });
+
+  test("gets the fixed users once the operator has moved its data", async () => {
+    const old = new Installed();
+    old.link = undefined;
+    old.directories.set(DATA, NODE).delete(PRIVATE);
+    expect(await old.host.setup()).toBe(0);
+    expect([old.has(userDropIn("gyre")), old.has(userDropIn("gyre-backup"))]).toEqual([true, true]);
+  });
+
+  test.each([DATA, PRIVATE])("needs the disk that /etc/fstab lists at %s", async (point) => {
+    const old = new Installed();
+    old.directories.set(PRIVATE, STRAY);
+    old.host.write("/etc/fstab", `#x /var/lib y\nLABEL=d\t${point}/ ext4 nofail\n`);
+    await old.refuses(`expects a disk at ${point},`);
+    old.mounts.set(PRIVATE, NODE);
+    expect([await old.host.setup(), old.has(WAIT_UNIT)]).toEqual([0, true]);
+    expect(old.host.text(DISK_DROP_IN)).toContain(`AssertPathIsMountPoint=${PRIVATE}\n`);
+    expect(old.host.platform.errText()).not.toContain("does not list");
+  });
+
+  test("is taken to miss its disk if the directory is empty, although nothing lists one", async () => {
+    const old = new Installed();
+    old.directories.set(PRIVATE, EMPTY);
+    await old.refuses("If the node has a disk, mount it");
+    old.mounts.set(PRIVATE, NODE);
+    expect(await old.host.setup()).toBe(0);
+    expect(old.host.platform.errText()).toContain(`does not list ${PRIVATE}`);
+  });
+
+  test("is refused with the fixed user's drop-in, which would keep it from starting", async () => {
+    const old = new Installed();
+    old.host.write(userDropIn("gyre"), UNITS["gyre-user.conf"]);
+    await old.refuses("Delete that file, or move the data");
+  });
 });
 
-describe("a node that 0.5.0 has converted with a bind unit", () => {
-  const OWN_LINE = "After=unlock.service\n";
-  const waitFor = (name: string) =>
-    `Requires=gyre-disk@${name}.service\nAfter=gyre-disk@${name}.service\n`;
+test("a link to another place is refused", async () => {
+  const old = new Installed();
+  old.link = "/mnt/gyre";
+  await old.refuses("Replace the link with a directory");
+});
 
-  async function converted(): Promise<OldMachine> {
-    const old = new OldMachine(PRIVATE, false);
-    expect(await old.host.setup()).toBe(0);
-    old.host.platform.stored.delete(WAIT_UNIT);
-    old.host.write(
-      BIND_UNIT,
-      `# Written by \`gyre setup\`, which found the node's disk at ${PRIVATE}. Delete this file if you mount it at ${DATA}.\n` +
-        `[Unit]\nAssertPathIsMountPoint=${PRIVATE}\n${OWN_LINE}\n[Mount]\nWhat=${PRIVATE}\nWhere=${DATA}\nType=none\nOptions=bind,nofail\n`,
-    );
-    old.host.write(
-      DISK_DROP_IN,
-      `[Unit]\nRequiresMountsFor="${DATA}"\nAssertPathIsMountPoint=${DATA}\n`,
-    );
-    return old;
-  }
+test.each([
+  ["/etc/systemd/system/gyre@.service", "run `gyre setup --cores N` of version 0.8.0 once"],
+  ["/etc/gyre/adoption.json", "run `gyre setup` of version 0.8.0 once"],
+  [`${UNIT}.d/10-setup-unfinished.conf`, "run `gyre setup` of version 0.8.0 once"],
+])("a machine with %s gets no empty node", async (path, advice) => {
+  const host = createFakeHost();
+  host.write(path, "");
+  await expectRefusal(host, () => host.setup(...FIRST), advice);
+  host.write(OPTIONS_FILE, "GYRE_REGION=eu\n");
+  host.write(SECRET_FILE, "ab".repeat(32));
+  for (const flags of [[], ["--cores", "2"], ["--dry-run"]])
+    await expectRefusal(host, () => host.setup(...flags), advice);
+});
 
-  test.each([true, false])(
-    "learns to wait for its disk, and keeps the operator's lines (bound at boot: %j)",
-    async (isBound) => {
-      const old = await converted();
-      const { host } = old;
-      if (!isBound) old.mounts.delete(DATA);
-      const starts = host.starts + (isBound ? 0 : 1);
-      expect([await host.setup(), old.at(DATA), host.starts]).toEqual([0, NODE, starts]);
-      expect(host.text(WAIT_UNIT)).toBe(UNITS["gyre-disk@.service"]);
-      expect(host.text(DISK_DROP_IN)).toContain(waitFor("var-lib-gyre"));
-      const bind = host.text(BIND_UNIT);
-      expect(bind).toContain(`[Unit]\n${waitFor("var-lib-private-gyre")}`);
-      expect(bind).toContain(OWN_LINE);
-      expect([await host.setup(), host.text(BIND_UNIT)]).toEqual([0, bind]);
-    },
-  );
+describe("a node that 0.8.0 has converted", () => {
+  const BIND =
+    `# Written by \`gyre setup\`, which found the node's disk at ${PRIVATE}. Delete this file if you mount it at ${DATA}.\n` +
+    "[Unit]\nRequires=gyre-disk@var-lib-private-gyre.service\nAfter=gyre-disk@var-lib-private-gyre.service\n" +
+    `AssertPathIsMountPoint=${PRIVATE}\n\n[Mount]\nWhat=${PRIVATE}\nWhere=${DATA}\nType=none\nOptions=bind,nofail\n`;
 
-  test("is refused without its disk, or with stray files where that belongs", async () => {
-    const old = await converted();
-    old.mounts.clear();
-    await expectRefusal(old.host, () => old.host.setup(), `expects a disk at ${PRIVATE},`);
+  test("keeps its bind unit, and is refused without the disk or the bind mount", async () => {
+    const old = new Installed().convert(STRAY);
+    old.host.write(BIND_UNIT, BIND);
+    await old.refuses(`expects a disk at ${PRIVATE},`);
     old.mounts.set(PRIVATE, NODE);
-    old.directories.set(DATA, STRAY);
-    await expectRefusal(old.host, () => old.host.setup(), "has too");
+    await old.refuses(`systemctl start ${DATA}`);
+    old.mounts.set(DATA, NODE);
+    expect([await old.host.setup(), old.host.text(BIND_UNIT)]).toEqual([0, BIND]);
+    expect(old.host.text(WAIT_UNIT)).toBe(UNITS["gyre-disk@.service"]);
+    expect(old.host.platform.errText()).not.toContain("Warning");
+  });
+
+  test.each([
+    [EMPTY, "has none"],
+    [STRAY, "has too"],
+  ])("is refused if its disk is no longer bound, and leaves %j", async (data, cause) => {
+    const old = new Installed().convert(data);
+    old.mounts.set(PRIVATE, NODE);
+    await old.refuses(cause);
+  });
+
+  test("may have stray files where its disk was, and still needs that disk", async () => {
+    const old = new Installed().convert(EMPTY);
+    old.directories.set(PRIVATE, STRAY);
+    old.host.write("/etc/fstab", `LABEL=d ${DATA} ext4 nofail\n`);
+    await old.refuses(`expects a disk at ${DATA},`);
+    old.mounts.set(DATA, NODE);
+    expect(await old.host.setup()).toBe(0);
   });
 });
 
 test("a mount unit of the operator's is neither changed nor taken for setup's", async () => {
-  const old = new OldMachine(null);
-  expect(await old.host.setup()).toBe(0);
+  const old = new Installed().convert(EMPTY);
   const unit = `[Unit]\nAssertPathIsMountPoint=/mnt\n[Mount]\nWhat=/mnt/gyre\nWhere=${DATA}\n`;
   old.host.write(BIND_UNIT, unit);
-  await expectRefusal(old.host, () => old.host.setup(), `expects a disk at ${DATA},`);
+  await old.refuses(`expects a disk at ${DATA},`);
   old.mounts.set(DATA, NODE);
   expect([await old.host.setup(), old.host.text(BIND_UNIT)]).toEqual([0, unit]);
 });
 
-test("the fixed user takes over the id of the dynamic one", async () => {
-  const { host } = new OldMachine(null);
-  expect(await host.setup()).toBe(0);
-  expect(host.commands.join("\n")).toMatch(/useradd --system --uid 62000 .* gyre$/m);
-});
-
-test.each([DATA, PRIVATE])(
-  "a disk that is missing at %s is refused, before and after the conversion",
-  async (point) => {
-    const old = new OldMachine(point);
-    for (let round = 0; round < 2; round++) {
-      old.mounts.clear();
-      await expectRefusal(old.host, () => old.host.setup(), "expects a disk at /var/lib/");
-      old.reboot();
-      expect(await old.host.setup()).toBe(0);
-    }
-  },
-);
-
 test("data that an incomplete uninstall has left gets no new secret, and no empty node beside it", async () => {
-  const old = new OldMachine(null);
+  const old = new Installed();
   const { host } = old;
-  old.hasLink = false;
+  old.link = undefined;
   for (const path of [SECRET_FILE, OPTIONS_FILE]) host.platform.stored.delete(path);
-  await expectRefusal(host, () => host.setup(...FIRST), `the node that ${PRIVATE} belongs to`);
+  await old.refuses(`the node that ${PRIVATE} belongs to`, ...FIRST);
   host.write(SECRET_FILE, "ab".repeat(32));
+  await old.refuses("has none", ...FIRST);
   old.mounts.set(DATA, EMPTY);
-  await expectRefusal(host, () => host.setup(...FIRST), "is an empty disk");
+  await old.refuses("has none", ...FIRST);
   old.mounts.set(DATA, STRAY);
-  await expectRefusal(host, () => host.setup(...FIRST), "has too");
-  old.mounts.clear();
-  expect([await host.setup(...FIRST), old.at(DATA)]).toEqual([0, NODE]);
+  await old.refuses("has too", ...FIRST);
 });
 
 test.each([
@@ -265,28 +211,27 @@ test.each([
   "StateDirectory=other",
   `BindPaths=/mnt/d:${PRIVATE}`,
   `Environment=GYRE_DATA=${PRIVATE}`,
-])("a drop-in with %s keeps the node as it is, with a warning", async (line) => {
-  const old = new OldMachine(null);
-  old.host.write(`${UNIT}.d/override.conf`, `[Service]\n${line}\n`);
-  expect([await old.host.setup(), old.hasLink, old.has(userDropIn("gyre"))]).toEqual([
+])("a drop-in with %s keeps the node's user as it is, with a warning", async (line) => {
+  const host = createFakeHost();
+  host.write(`${UNIT}.d/override.conf`, `[Service]\n${line}\n`);
+  expect([await host.setup(...FIRST), host.platform.stored.has(userDropIn("gyre"))]).toEqual([
     0,
-    true,
     false,
   ]);
-  expect(old.host.platform.errText()).toMatch(/Warning: .*override\.conf/);
+  expect(host.platform.errText()).toMatch(/Warning: .*override\.conf/);
 });
 
-test("a conversion that a drop-in had put off succeeds later", async () => {
-  const old = new OldMachine(DATA);
-  old.host.write(`${UNIT}.d/override.conf`, "[Service]\nDynamicUser=yes\n");
-  expect(await old.host.setup()).toBe(0);
-  old.host.platform.stored.delete(`${UNIT}.d/override.conf`);
-  expect([await old.host.setup(), [...old.mounts.keys()], old.has(BIND_UNIT)]).toEqual([
-    0,
-    [DATA],
-    false,
-  ]);
-  expect(old.host.platform.errText()).not.toContain("does not list");
+test("the dynamic user of a running backup service does not pass for its account", async () => {
+  const host = createFakeHost();
+  const { run } = host.machine;
+  host.machine.run = async (command) =>
+    command.join(" ") === "getent passwd gyre-backup"
+      ? { isOk: true, output: "" }
+      : await run(command);
+  expect(await host.setup(...FIRST)).toBe(0);
+  expect(host.commands.join("\n")).toMatch(
+    /^env SYSTEMD_NSS_DYNAMIC_BYPASS=1 useradd .* gyre-backup$/m,
+  );
 });
 
 test("the unit depends on the disk of GYRE_DATA, also if /etc/fstab lacks it", async () => {
@@ -305,24 +250,7 @@ test("the unit depends on the disk of GYRE_DATA, also if /etc/fstab lacks it", a
   await expectRefusal(host, () => host.setup(), "expects a disk at /mnt/my disk");
 });
 
-test("an empty directory behind the link is taken for a missing disk, which nothing need list", async () => {
-  const old = new OldMachine(null);
-  old.directories.set(PRIVATE, EMPTY);
-  await expectRefusal(old.host, () => old.host.setup(), "If the node has a disk, mount it");
-  old.mounts.set(PRIVATE, NODE);
-  expect([await old.host.setup(), old.at(DATA)]).toEqual([0, NODE]);
-  expect(old.host.platform.errText()).toContain(`does not list ${PRIVATE}`);
-});
-
-test("data that belongs to nobody, as under systemd 257, is handed over", async () => {
-  const old = new OldMachine(null);
-  old.owner = 65_534;
-  expect(await old.host.setup()).toBe(0);
-  expect(old.host.commands).toContain(`chown 0:0 ${PRIVATE}`);
-  expect(old.host.commands.join()).not.toContain("--uid");
-});
-
-test("a node that 0.4.0 left to the operator's own service on systemd 249 gets no second one", async () => {
+test("a node that runs from the operator's own service on systemd 249 gets no second one", async () => {
   const host = createFakeHost();
   host.systemdVersion = 245;
   expect(await host.setup(...FIRST)).toBe(0);

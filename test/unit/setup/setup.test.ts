@@ -100,15 +100,13 @@ describe("the first machine", () => {
     await expectRefusal(host, () => host.setup(...args), cause);
   });
 
-  test("refuses a port in use, a host name that is no zone, several nodes, and Deno", async () => {
+  test("refuses a port in use, a host name that is no zone, and Deno", async () => {
     const host = createFakeHost();
     const refuses = (cause: string) => expectRefusal(host, () => host.setup(...FIRST), cause);
     host.platform.isPortFree = (_host, port) => Promise.resolve(port !== 7071);
     await refuses("Cannot listen on port 7071 of 10.0.0.1");
     host.machine.hostName = "localhost.localdomain";
     await refuses("give --zone");
-    host.write("/etc/systemd/system/gyre@.service", "");
-    await refuses("several nodes");
     Object.assign(host.platform, { runtime: "deno" });
     await refuses("Deno");
   });
