@@ -1,15 +1,13 @@
 /** The images and charts of the last release and of today's sources. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdirSync, readdirSync } from "node:fs";
+import { copyFileSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
-import process from "node:process";
-import { takeReleased } from "../../support/harness/released-program.ts";
+import { PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
 import { TREE } from "../systemd/guest.ts";
+import { buildPreviousRelease } from "../systemd/previous-release.ts";
 
 export const IMAGE = "gyre.example/gyre";
-/** The release from which the campaign upgrades. */
-const RELEASED = "0.6.0";
 
 export interface Version {
   /** Of `IMAGE`. */
@@ -31,19 +29,12 @@ export function versionIn(folder: string): Version {
 
 /** Builds what the image and the chart of the last release need. Its licence texts are taken from `today`. */
 export function buildReleased(folder: string, today: string): void {
-  const old = takeReleased(RELEASED, "scripts", "deploy");
-  assert.ok(old !== null);
-  try {
-    mkdirSync(folder);
-    const at = (name: string): string => join(folder, `gyre-${RELEASED}-${name}`);
-    execFileSync(process.execPath, [`${old.root}scripts/build-node.ts`, at("node-linux-x64")]);
-    execFileSync("tar", ["-czhf", at("chart.tgz"), "-C", `${old.root}deploy/helm`, "gyre"]);
-    copyFileSync(`${old.root}deploy/release.Dockerfile`, join(folder, "Dockerfile"));
-    for (const name of ["LICENSES.txt", "sbom.cdx.json"])
-      copyFileSync(join(today, name), join(folder, name));
-  } finally {
-    old.remove();
-  }
+  const at = (name: string): string => join(folder, `gyre-${PREVIOUS_RELEASE}-${name}`);
+  buildPreviousRelease(folder, at("node-linux-x64"));
+  execFileSync("tar", ["-czf", at("chart.tgz"), "-C", join(folder, "deploy/helm"), "gyre"]);
+  copyFileSync(join(folder, "deploy/release.Dockerfile"), join(folder, "Dockerfile"));
+  for (const name of ["LICENSES.txt", "sbom.cdx.json"])
+    copyFileSync(join(today, name), join(folder, name));
 }
 
 /** Adds an image for each folder, with the folder's name as its tag, to what becomes /opt/payload. */

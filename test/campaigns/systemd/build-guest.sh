@@ -6,9 +6,11 @@ mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: De
 eval "$(apt-config shell proxy Acquire::http::Proxy)"
 if [ -n "${proxy:-}" ]; then export http_proxy=$proxy; fi
 # A mount namespace keeps debootstrap's mounts off this machine.
-unshare --mount debootstrap --variant=minbase bookworm "$tree" ${mirror:+"$mirror"}
-# The bare system stands in for the image debian:bookworm-slim.
-tar -C "$tree" --exclude=./var/{cache,lib}/apt --exclude=./usr/share/{doc,man,locale,info} -cf "$tree.tar" .
+unshare --mount debootstrap --variant=minbase --include=libatomic1 bookworm "$tree" ${mirror:+"$mirror"}
+# The bare system stands in for the image debian:bookworm-slim. Images are built without a network, so it has the
+# library that the Dockerfile installs for Node, and no package sources.
+tar -C "$tree" --exclude=./var/{cache/apt,lib/apt/lists}/'*' --exclude=./etc/apt/sources.list \
+  --exclude=./usr/share/{doc,man,locale,info} -cf "$tree.tar" .
 mv "$tree.tar" "$tree/opt/slim.tar"
 
 printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$tree/usr/sbin/policy-rc.d" # Packages start no service.

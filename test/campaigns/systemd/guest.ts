@@ -142,8 +142,8 @@ export class Guest {
     this.must(`until ${command}; do [ $SECONDS -lt 400 ]; sleep 3; done`);
   }
 
-  awaitReady(port = 7070): void {
-    this.until(`curl -fs 127.0.0.1:${port}/readyz`);
+  awaitReady(): void {
+    this.until("curl -fs 127.0.0.1:7070/readyz");
   }
 }
 

@@ -2,27 +2,20 @@
  * `npm run campaign -- systemd [--only PART,...]`: runs the release's files under a real systemd and a real Docker, in an
  * emulated guest. It needs root on Linux for x64, the programs of `NEEDS`, and a Debian mirror for its first run.
  */
-import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
-import { takeReleased } from "../../support/harness/released-program.ts";
 import { lackOf } from "../evidence/needs.ts";
 import { ADDRESSES, Machines } from "../setup/machines.ts";
-import { adoptTemplate, runCores } from "./cores.ts";
+import { runCores } from "./cores.ts";
 import { buildGuest, Guest } from "./guest.ts";
 import { runImage } from "./image.ts";
+import { buildPreviousRelease } from "./previous-release.ts";
 import { goToProduction } from "./production.ts";
-import {
-  convertWithDisk,
-  convertWithoutDisk,
-  convertWithPrivateDisk,
-  uninstall,
-  upgradeByHand,
-} from "./upgrades.ts";
+import { uninstall, upgrade, upgradeBound, upgradeDynamicUser } from "./upgrades.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
 const NEEDS = ["root", "history", "debootstrap", "qemu-system-x86_64", "mkfs.ext4", "ip", "ssh"];
@@ -30,12 +23,10 @@ const NEEDS = ["root", "history", "debootstrap", "qemu-system-x86_64", "mkfs.ext
 type Part = (guest: Guest, machines: Machines, program: string) => void | Promise<void>;
 const PARTS: Readonly<Record<string, Part>> = {
   production: goToProduction,
-  convert: convertWithoutDisk,
-  "convert-disk": convertWithDisk,
-  "convert-private-disk": convertWithPrivateDisk,
-  "by-hand": upgradeByHand,
+  upgrade,
+  "upgrade-bound": upgradeBound,
+  "dynamic-user": upgradeDynamicUser,
   cores: runCores,
-  adoption: adoptTemplate,
   image: runImage,
 };
 
@@ -51,19 +42,11 @@ if (missing.length > 0) {
   process.exit(2);
 }
 
-/** Builds today's release and the executable of 0.4.0. Returns the path of today's executable. */
+/** Builds today's release and the previous one. Returns the path of today's executable. */
 function buildPayload(payload: string): string {
   const [release, before] = [join(payload, "release"), join(payload, "old")];
   execFileSync(process.execPath, [join(ROOT, "scripts/build/release.mjs"), "--out", release]);
-  const old = takeReleased("0.4.0", "scripts", "deploy");
-  assert.ok(old !== null);
-  try {
-    mkdirSync(before);
-    execFileSync(process.execPath, [`${old.root}scripts/build-node.ts`, join(before, "gyre")]);
-    copyFileSync(`${old.root}deploy/one-a-core.conf`, join(before, "one-a-core.conf"));
-  } finally {
-    old.remove();
-  }
+  buildPreviousRelease(before, join(before, "gyre"));
   return join(release, readdirSync(release).find((name) => name.includes("-node-")) ?? "");
 }
 
