@@ -800,6 +800,9 @@ tests:
           series: 'gyre_backup_last_success_timestamp_seconds{job="gyre-new",instance="a"}',
           values: 0x1600,
         }
+      - { series: 'gyre_backup_age_max_seconds{job="gyre",instance="a"}', values: 93600x1600 }
+      - { series: 'gyre_backup_age_max_seconds{job="gyre",instance="b"}', values: 93600x1600 }
+      - { series: 'gyre_backup_age_max_seconds{job="gyre-new",instance="a"}', values: 93600x1600 }
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="GyreBackupStale",alertstate="firing"})
         eval_time: 1560m
@@ -808,7 +811,7 @@ tests:
         eval_time: 1570m
         exp_samples:
           - { labels: '{job="gyre"}', value: 1 }
-  # In "gyre", the node "b" runs 0.3.0. In "gyre-daily", it is cut off and still knows an earlier schedule.
+  # In "gyre", the node "b" agrees. In "gyre-daily", it is cut off and still knows an earlier schedule.
   - name: GyreBackupStale by the reported interval
     interval: 1m
     input_series:
@@ -829,6 +832,7 @@ tests:
           values: 30x60,
         }
       - { series: 'gyre_backup_age_max_seconds{job="gyre",instance="a"}', values: 2700x60 }
+      - { series: 'gyre_backup_age_max_seconds{job="gyre",instance="b"}', values: 2700x60 }
       - { series: 'gyre_backup_age_max_seconds{job="gyre-daily",instance="a"}', values: 93600x60 }
       - { series: 'gyre_backup_age_max_seconds{job="gyre-daily",instance="b"}', values: 180x60 }
     promql_expr_test:
@@ -1029,13 +1033,13 @@ tests:
   - name: GyreVersionsMixed
     interval: 1m
     input_series:
-      - { series: 'gyre_member_versions{job="gyre",instance="a",version="0.3.0"}', values: 2x1600 }
+      - { series: 'gyre_member_versions{job="gyre",instance="a",version="0.9.0"}', values: 2x1600 }
       - {
-          series: 'gyre_member_versions{job="gyre",instance="a",version="0.2.0 or older"}',
+          series: 'gyre_member_versions{job="gyre",instance="a",version="0.8.0"}',
           values: 1x1600,
         }
       - {
-          series: 'gyre_member_versions{job="gyre-new",instance="a",version="0.3.0"}',
+          series: 'gyre_member_versions{job="gyre-new",instance="a",version="0.9.0"}',
           values: 2x1600,
         }
       - {

@@ -15,12 +15,11 @@ groups:
       - record: gyre:namespace_quota:share
         expr: sum by (job, namespace) (gyre_namespace_bytes) / max by (job, namespace) (gyre_namespace_quota_bytes)
 
-      # The nodes derive it from the interval that backups report. Those of 0.3.0 do not, and get 26 hours.
+      # The nodes derive it from the interval that backups report.
       - record: gyre:backup_age_max:seconds
         expr: |
           min by (job) (gyre_backup_age_max_seconds and gyre_backup_last_success_timestamp_seconds
             == on (job) group_left max by (job) (gyre_backup_last_success_timestamp_seconds))
-          or max by (job) (gyre_backup_last_success_timestamp_seconds) * 0 + 93600
 
       # A machine that is cut off sees all others down, so half of the scraped machines must agree on a failure, however
       # many nodes each has. `observer` names the machine of a scraped node, or the node itself if it has no label.

@@ -24,7 +24,7 @@ function render(...values: string[]): (path: string) => unknown {
 const field = (value: unknown, key: string): unknown => Object(value)[key];
 
 describe.skipIf(spawnSync("helm", ["version"]).status !== 0)("the chart", () => {
-  test("renders the same with the values of 0.3.0 alone, as after --reuse-values", () => {
+  test("renders the same without the values that its first version lacked, as after --reuse-values", () => {
     const pod = ["affinity", "podLabels", "extraVolumes", "extraVolumeMounts"];
     const missing = [
       ...[

@@ -3,7 +3,6 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import process from "node:process";
 import { Ajv } from "ajv";
 import { parse, parseAllDocuments } from "yaml";
 import { resolveServeConfig } from "../../../src/config/config.ts";
@@ -61,30 +60,15 @@ function checkPods(parts: () => Part[]): void {
   });
 }
 
-/** The chart's pods look for options in this text. */
-const HELP = spawnSync(process.execPath, ["runtimes/bun.ts", "serve", "--help"], {
-  cwd: join(import.meta.dirname, "../../.."),
-  encoding: "utf8",
-}).stdout;
-
 /** Runs each pod's script with a stand-in for the program, which prints one variable. */
 function variableAtStart(pods: readonly Pod[], name: string, more: Record<string, string> = {}) {
   const directory = mkdtempSync(join(tmpdir(), "gyre-pods-"));
   try {
-    const scripts = {
-      node: `echo "$${name}"`,
-      gyre: `case "$*" in
-        status*) echo "\${STATUS:-Cannot reach}" >&2 ;;
-        *--help) echo "$HELP" ;;
-        *) echo "$${name}" ;;
-      esac`,
-    };
-    for (const [program, script] of Object.entries(scripts)) {
-      writeFileSync(join(directory, program), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-    }
+    for (const program of ["node", "gyre"])
+      writeFileSync(join(directory, program), `#!/bin/sh\necho "$${name}"\n`, { mode: 0o755 });
     return pods.map(({ container, environment }) => {
       const [shell = "", ...args] = [...container.command, ...container.args];
-      const env = { ...environment, HELP, ...more, PATH: `${directory}:/usr/bin:/bin` };
+      const env = { ...environment, ...more, PATH: `${directory}:/usr/bin:/bin` };
       const { status, stdout, stderr } = spawnSync(shell, args, { env, encoding: "utf8" });
       return status === 0 ? stdout.trim() : `failed: ${stderr}`;
     });
@@ -191,11 +175,9 @@ describe.skipIf(!hasHelm)("the chart", () => {
   });
 
   const START = "GYRE_FOUNDERS|$GYRE_JOIN";
-  const OLD_IMAGE = { HELP: "--join URLS --peer-cert FILE" };
 
-  test("gives all pods the same founders, whatever responds at the Service", () => {
-    // A sidecar's 503 once passed for an existing cluster.
-    expect(variableAtStart(pods(), START, { STATUS: "503" })).toEqual(
+  test("gives all pods the same founders", () => {
+    expect(variableAtStart(pods(), START)).toEqual(
       new Array(3).fill(`${SEEDS},http://gyre-2.gyre-nodes:7071|`),
     );
     expect(variableAtStart(pods("replicas=1"), START)).toEqual(["http://gyre-0.gyre-nodes:7071|"]);
@@ -212,22 +194,12 @@ describe.skipIf(!hasHelm)("the chart", () => {
     );
   });
 
-  test("lets only a first pod that is alone create a cluster with the image of 0.3.0", () => {
-    const planned = pods();
-    expect(variableAtStart(planned, START, OLD_IMAGE)).toEqual(["|", `|${SEEDS}`, `|${SEEDS}`]);
-    const refused = { ...OLD_IMAGE, STATUS: "A token is required" };
-    expect(variableAtStart(planned, START, refused)[0]).toBe(`|${SEEDS}`);
-  });
-
   test.each([
-    ["peerTls.auto=true", "--peer-tls", "GYRE_PEER_TLS", "auto"],
-    ["https.existingSecret=web", "--https-cert", "GYRE_HTTPS_CERT", "/https/tls.crt"],
-  ])("passes %s on, and starts no image that would ignore it", (value, flag, variable, wanted) => {
+    ["peerTls.auto=true", "GYRE_PEER_TLS", "auto"],
+    ["https.existingSecret=web", "GYRE_HTTPS_CERT", "/https/tls.crt"],
+  ])("passes %s on", (value, variable, wanted) => {
     const planned = pods(value, "replicas=1,createCluster=false");
     expect(variableAtStart(planned, variable)).toEqual([wanted]);
-    expect(variableAtStart(planned, variable, OLD_IMAGE)[0]).toContain(
-      `failed: This image has no ${flag},`,
-    );
   });
 
   test("takes the zone from the machine, and otherwise gives each pod its own", () => {
@@ -235,12 +207,11 @@ describe.skipIf(!hasHelm)("the chart", () => {
     expect(variableAtStart(pods(), "GYRE_ZONE", { POD_ZONE: "EU.west_1a" })[0]).toBe("eu-west-1a");
   });
 
-  test("tells each pod its host, as the manifest does, unless its image is too old to ask", () => {
+  test("tells each pod its host, as the manifest does", () => {
     const hosts = ["worker-0", "worker-1", "worker-2"];
     expect(variableAtStart(planPods(), "GYRE_HOST_NAME")).toEqual(hosts);
     const planned = pods("createCluster=false");
     expect(variableAtStart(planned, "GYRE_HOST_NAME")).toEqual(hosts);
-    expect(variableAtStart(planned, "GYRE_HOST_NAME", OLD_IMAGE)).toEqual(["", "", ""]);
     expect(variableAtStart(planned, "GYRE_HOST_NAME", { GYRE_HOST_NAME: "own" })[0]).toBe("own");
   });
 

@@ -1,4 +1,4 @@
-{{/* `helm upgrade --reuse-values` brings no new defaults, so values that 0.3.0 lacks may be missing: write (.Values.a).b */}}
+{{/* `helm upgrade --reuse-values` brings no new defaults, so values that were added after the installation may be missing: write (.Values.a).b */}}
 
 {{- define "gyre.app" -}}
 {{ .Values.nameOverride | default "gyre" }}

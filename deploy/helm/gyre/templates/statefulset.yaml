@@ -25,14 +25,11 @@
 {{- if .Values.peerTls.existingSecret }}
   {{- $env = merge $env (dict "GYRE_PEER_CERT" "/tls/tls.crt" "GYRE_PEER_KEY" "/tls/tls.key" "GYRE_PEER_CA" "/tls/ca.crt") }}
 {{- end }}
-{{- $newFlags := list }}
 {{- if .Values.peerTls.auto }}
   {{- $_ := set $env "GYRE_PEER_TLS" "auto" }}
-  {{- $newFlags = append $newFlags "--peer-tls" }}
 {{- end }}
 {{- if $httpsSecret }}
   {{- $env = merge $env (dict "GYRE_HTTPS_CERT" "/https/tls.crt" "GYRE_HTTPS_KEY" "/https/tls.key" "GYRE_HTTPS_LISTEN" (printf "%s:7443" $host)) }}
-  {{- $newFlags = append $newFlags "--https-cert" }}
 {{- end }}
 {{- $cores := int (.Values.cores | default 0) }}
 {{- $ofCores := dict }}
@@ -43,11 +40,11 @@
     {{- if gt (len (print $name .Values.region)) 58 }}{{ fail "A pod's name and the region are too long for a machine's label: set env.GYRE_MACHINE, as to $(POD_NAME)-eu" }}{{ end }}
     {{- $_ := set $env "GYRE_MACHINE" (printf "$(POD_NAME)-%s" .Values.region) }}
   {{- end }}
-  {{- $newFlags = append $newFlags "--cores" }}
   {{- $ofCores = dict "gyre/cores" (toString $cores) }}
 {{- end }}
 {{- if $founders }}
-  {{- $env = merge $env (dict "FOUNDER_URLS" (join "," $founders) "SERVICE_URL" (include "gyre.plainUrl" .)) }}
+  {{- $_ := set $env "GYRE_FOUNDERS" (join "," $founders) }}
+  {{- $_ := set $env "GYRE_JOIN" "" }}
 {{- end }}
 {{- range $key, $value := .Values.env }}
   {{- if or (hasKey $env $key) (has $key (list "GYRE_FOUNDERS" "GYRE_CORES")) }}{{ fail (printf "env.%s is set by the chart: see values.yaml" $key) }}{{ end }}
@@ -102,23 +99,7 @@ spec:
           args:
             - |
               export GYRE_ZONE="${GYRE_ZONE:-`echo "${POD_ZONE:-$POD_NAME}" | tr 'A-Z._' 'a-z--'`}"
-              # The image may be 0.3.0, which only warns of variables that it does not know.
-              help=`gyre serve --help` || exit
-              knows() { case "$help" in *"$1 "*) ;; *) false ;; esac; }
-              if knows --host-name; then export GYRE_HOST_NAME="${GYRE_HOST_NAME:-$POD_HOST}"; fi
-              {{- range $newFlags }}
-              knows {{ . }} || { echo "This image has no {{ . }}, which the chart's values need: use one newer than {{ eq . "--cores" | ternary "0.5.0" "0.3.0" }}" >&2; exit 1; }
-              {{- end }}
-              {{- if $founders }}
-              if knows --founders; then
-                export GYRE_FOUNDERS="$FOUNDER_URLS" GYRE_JOIN=
-              elif [ "$POD_NAME" = {{ $name }}-0 ]; then
-                # 0.3.0 creates a cluster unless it is told to join. If anything responds at the Service, one may exist.
-                case `gyre status --url "$SERVICE_URL" 2>&1` in
-                  *"Cannot reach"*) export GYRE_JOIN= ;;
-                esac
-              fi
-              {{- end }}
+              export GYRE_HOST_NAME="${GYRE_HOST_NAME:-$POD_HOST}"
               exec gyre serve
           env:
             - name: POD_NAME
