@@ -3,7 +3,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
-import { broadcast } from "../members/broadcast.ts";
+import { broadcast } from "../replicated/broadcast.ts";
 import { SETTINGS_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import type { Unreached } from "./client-access.ts";
 

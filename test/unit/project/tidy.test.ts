@@ -70,10 +70,11 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     peers: [],
     members: ["peers"],
     time: ["members"],
+    replicated: ["peers", "members"],
     layout: ["peers", "members"],
-    settings: ["peers", "members", "layout"],
+    settings: ["peers", "members", "layout", "replicated"],
     rebalance: ["peers", "members", "layout"],
-    access: ["peers", "members", "layout"],
+    access: ["peers", "members", "layout", "replicated"],
     usage: ["peers", "members"],
   },
   "src/cluster/peers": {

@@ -2,7 +2,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/worker.ts";
-import { SETTINGS_PATIENCE_MS } from "./cluster-limits.ts";
+import { SETTINGS_PATIENCE_MS } from "../members/cluster-limits.ts";
 
 const RETRY_MS = 250;
 
