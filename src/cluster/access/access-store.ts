@@ -1,18 +1,13 @@
-/**
- * This node's durable copy of the access tokens, and of whether requests need one. A change is sent to all members at
- * once (token-spread.ts). Gossip compares digests to find the members that missed it.
- */
-import { decode, encode } from "@msgpack/msgpack";
+/** The replicated map of access tokens, and whether requests need one. */
+import { encode } from "@msgpack/msgpack";
 import { assert } from "../../core/base/assert.ts";
 import { equalBytes, utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { TOKENS_MAX } from "../../core/base/limits.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import type { MetaValues } from "../../env/meta-store.ts";
 import type { ClusterOptions } from "../layout/cluster-options.ts";
 import { ACCESS_DIGEST_BYTES, VOTER_REQUEST } from "../members/cluster-limits.ts";
 import { call, controlMessage } from "../peers/wire/control-message.ts";
-import type { WireFields } from "../peers/wire/peer-channel.ts";
 import {
   bytes,
   checked,
@@ -25,8 +20,10 @@ import {
   ordinal,
   wireStruct,
 } from "../peers/wire/wire-struct.ts";
+import { ReplicatedMap } from "../replicated/replicated-map.ts";
 import type { Openness, TokenContent, TokenView } from "./client-access.ts";
 import {
+  addsTo,
   decodeContent,
   decodeRow,
   encodeRow,
@@ -103,11 +100,12 @@ interface Known extends TokenView {
 
 export class AccessStore {
   readonly #parts: AccessParts;
+  readonly #map: ReplicatedMap<string, TokenRow>;
+  /** The rows of the map, decoded. */
   readonly #tokens = new Map<string, Known>();
   /** For each part, the XOR of its rows' hashes. */
   readonly #sums = Array.from({ length: PARTS }, () => new Uint8Array(ACCESS_DIGEST_BYTES));
   #openness: Openness;
-  #digest: Uint8Array | undefined;
   #isIncomplete: boolean;
   #evictedMs: number;
   /** Members whose tokens this node has fetched, but which were incomplete too. */
@@ -117,6 +115,19 @@ export class AccessStore {
   constructor(parts: AccessParts) {
     const { meta, isReleased } = parts;
     this.#parts = parts;
+    this.#map = new ReplicatedMap(parts, {
+      prefix: TOKEN_META,
+      keyOf: (row) => row.id,
+      encode: encodeRow,
+      decode: decodeRow,
+      onUnreadable: (name, error) =>
+        parts.env.logger.error("token-unreadable", { name, error: String(error) }),
+      merge: mergeRows,
+      addsTo,
+      summary: () => [this.#opennessNumber, ...this.#sums],
+      digestBytes: ACCESS_DIGEST_BYTES,
+      onChange: (before, after) => this.#index(before, after),
+    });
     this.#evictedMs = Number(utf8Decode(meta.get(EVICTED_META) ?? new Uint8Array(0))) || 0;
     const [stored, mark] = meta.get(OPENNESS_META) ?? [];
     this.#openness = OPENNESS[stored ?? 0] ?? "unknown";
@@ -125,7 +136,6 @@ export class AccessStore {
     else if (stored === undefined && isReleased) this.#openness = "open";
     this.#isIncomplete = this.#openness === "closed" && mark === INCOMPLETE;
     if (OPENNESS[stored ?? -1] !== this.#openness) this.#tryToStore();
-    for (const name of meta.names(TOKEN_META)) this.#load(name);
   }
 
   /** A full disk is harmless here: the next start arrives at the same value. */
@@ -135,16 +145,6 @@ export class AccessStore {
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
       this.#parts.env.logger.warn("openness-not-stored", { reason: error.message });
-    }
-  }
-
-  /** Skips an unreadable row. This node rejects its token until a peer sends the row again. */
-  #load(name: string): void {
-    try {
-      const bytes = this.#parts.meta.get(name);
-      if (bytes !== undefined) this.#index(decodeRow(decode(bytes) as WireFields));
-    } catch (error) {
-      this.#parts.env.logger.error("token-unreadable", { name, error: String(error) });
     }
   }
 
@@ -184,7 +184,7 @@ export class AccessStore {
   }
 
   rowOf(id: string): TokenRow | undefined {
-    return this.#tokens.get(id)?.row;
+    return this.#map.get(id);
   }
 
   all(): readonly TokenView[] {
@@ -222,48 +222,24 @@ export class AccessStore {
 
   /** Merges rows into the store atomically. @throws DiskFullError */
   take(rows: readonly TokenRow[]): void {
-    const changed = new Map<string, TokenRow>();
-    for (const row of rows) {
-      const known = this.#tokens.get(row.id)?.row;
-      const merged = known === undefined ? row : mergeRows(known, row);
-      if (known === undefined || !isSame(merged, known)) changed.set(row.id, merged);
-    }
+    const changed = this.#map.changesFrom(rows);
     const evicted = this.#evictedWith([...changed.values()]);
     this.#noteEvicted(evicted.at(-1)?.expiresAtMs ?? 0);
     // Revoked in the same commit, so that none is valid while its deletion is outstanding.
     for (const { row } of evicted)
       if (!row.isRevoked) changed.set(row.id, { ...row, isRevoked: true });
-    if (changed.size > 0) this.#storeRows(changed);
+    if (changed.size > 0) this.#store("closed", this.#mayLackTokens, [...changed.values()]);
     try {
-      if (evicted.length > 0 && this.#mayDelete) this.#delete(evicted.map(({ id }) => id));
+      if (evicted.length > 0 && this.#mayDelete) this.#map.delete(evicted.map(({ id }) => id));
     } catch (error) {
       // The rows are stored, and the next merge deletes the rest.
       if (!(error instanceof DiskFullError)) throw error;
     }
   }
 
-  #delete(ids: readonly string[]): void {
-    this.#parts.meta.delete(...ids.map((id) => TOKEN_META + id));
-    for (const id of ids) this.#toggle(this.rowOf(id));
-    for (const id of ids) this.#tokens.delete(id);
-    this.#digest = undefined;
-  }
-
-  #storeRows(changed: ReadonlyMap<string, TokenRow>): void {
-    const values: [string, Uint8Array][] = [...changed].map(([id, row]) => [
-      TOKEN_META + id,
-      encode(encodeRow(row)),
-    ]);
-    this.#store("closed", this.#mayLackTokens, new Map(values));
-    for (const row of changed.values()) this.#index(row);
-  }
-
   /** Two nodes have the same digest if they have the same tokens and the same openness. */
   digest(): Uint8Array {
-    this.#digest ??= this.#parts.env.crypto
-      .sha256(encode([this.#opennessNumber, ...this.#sums]))
-      .slice(0, ACCESS_DIGEST_BYTES);
-    return this.#digest;
+    return this.#map.digest();
   }
 
   /**
@@ -274,15 +250,10 @@ export class AccessStore {
     const { rows, part } = request;
     this.#mergeOpenness(request.openness);
     this.take(rows);
-    const sent = new Map(rows.map((row) => [row.id, row]));
-    const lacking = this.#rowsOf(part).filter((row) => {
-      const theirs = sent.get(row.id);
-      return theirs === undefined || !isSame(theirs, row);
-    });
     return {
       openness: this.#openness,
       sums: this.#sums,
-      rows: lacking,
+      rows: part === NO_PART ? [] : this.#map.newsFor(rows, isIn(part)),
       mayLackTokens: this.#mayLackTokens,
       evictedUntilMs: this.#evictedMs || undefined,
     };
@@ -302,7 +273,7 @@ export class AccessStore {
     );
     await Promise.all(
       differing.map(async (part) => {
-        this.take((await this.#ask(node, this.#rowsOf(part), part)).rows);
+        this.take((await this.#ask(node, this.#map.rows(isIn(part)), part)).rows);
       }),
     );
     if (!this.#isIncomplete) return;
@@ -330,25 +301,21 @@ export class AccessStore {
     return OPENNESS.indexOf(this.#openness);
   }
 
-  #store(openness: Openness, isIncomplete: boolean, rows: MetaValues = new Map()): void {
+  #store(openness: Openness, isIncomplete: boolean, rows: readonly TokenRow[] = []): void {
     const state = Uint8Array.of(OPENNESS.indexOf(openness), ...(isIncomplete ? [INCOMPLETE] : []));
-    this.#parts.meta.setAll(new Map([...rows, [OPENNESS_META, state]]));
+    this.#map.store(rows, new Map([[OPENNESS_META, state]]));
     this.#openness = openness;
     this.#isIncomplete = isIncomplete;
-    this.#digest = undefined;
     this.version++;
   }
 
-  #rowsOf(part: number): readonly TokenRow[] {
-    return [...this.#tokens.values()].map(({ row }) => row).filter(({ id }) => partOf(id) === part);
-  }
-
-  /** REQUIRES: the row is durable. */
-  #index(row: TokenRow): void {
-    const { id, isRevoked } = row;
-    this.#toggle(this.rowOf(id));
+  #index(before: TokenRow | undefined, row: TokenRow | undefined): void {
+    this.#toggle(before);
     this.#toggle(row);
-    this.#tokens.set(id, { ...this.#contentOf(row), id, isRevoked, row });
+    if (row !== undefined) {
+      const { id, isRevoked } = row;
+      this.#tokens.set(id, { ...this.#contentOf(row), id, isRevoked, row });
+    } else if (before !== undefined) this.#tokens.delete(before.id);
   }
 
   #toggle(row: TokenRow | undefined): void {
@@ -375,6 +342,6 @@ function partOf(id: string): number {
   return Number.parseInt(id.slice(0, 1), 16);
 }
 
-function isSame(a: TokenRow, b: TokenRow): boolean {
-  return a.isRevoked === b.isRevoked && equalBytes(a.body, b.body);
+function isIn(part: number): (id: string) => boolean {
+  return (id) => partOf(id) === part;
 }

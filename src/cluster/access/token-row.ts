@@ -66,6 +66,11 @@ export function mergeRows(a: TokenRow, b: TokenRow): TokenRow {
   return kept.isRevoked === isRevoked ? kept : { ...kept, isRevoked };
 }
 
+/** Whether merging `row` into `other` would change it. */
+export function addsTo(row: TokenRow, other: TokenRow): boolean {
+  return (row.isRevoked && !other.isRevoked) || compareBytes(row.body, other.body) > 0;
+}
+
 /**
  * The tokens to evict above TOKENS_MAX: the first to expire, if that was long before `nowMs` and the newest creation.
  * Expiries up to `floorMs` qualify whatever the time, so a token is evicted again if a stale copy returns.

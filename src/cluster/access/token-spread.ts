@@ -3,8 +3,8 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
-import { broadcast } from "../replicated/broadcast.ts";
 import { SETTINGS_TIMEOUT_MS } from "../members/cluster-limits.ts";
+import { broadcast } from "../replicated/broadcast.ts";
 import type { Unreached } from "./client-access.ts";
 
 export type SpreadParts = Uses<"env" | "self" | "layouts">;

@@ -5,10 +5,10 @@ import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
 import { isSettingsQuorum } from "../../core/layout/member-majority.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import { DECIDED } from "../layout/layout-codec.ts";
-import { broadcast } from "../replicated/broadcast.ts";
 import { VOTER_REQUEST } from "../members/cluster-limits.ts";
 import { call } from "../peers/wire/control-message.ts";
 import { PeerError } from "../peers/wire/peer-channel.ts";
+import { broadcast } from "../replicated/broadcast.ts";
 import type { SettingName } from "./settings-change.ts";
 
 type Outcome = "stored" | "outdated" | "unavailable";

@@ -1,7 +1,4 @@
-/**
- * This node's durable copy of all namespace settings. A change is sent to all members at once. Gossip compares digests
- * to find the members that missed it.
- */
+/** The replicated map of all namespace settings, and what ties it to the layout. */
 
 import { decode, encode } from "@msgpack/msgpack";
 import { equalBytes } from "../../core/base/bytes.ts";
@@ -21,6 +18,7 @@ import {
 } from "../members/cluster-limits.ts";
 import { call } from "../peers/wire/control-message.ts";
 import type { WireValue } from "../peers/wire/peer-channel.ts";
+import { ReplicatedMap } from "../replicated/replicated-map.ts";
 import {
   DEFAULT_NAMESPACE_SETTINGS_WITHOUT_LIMITS,
   limitsSetIn,
@@ -61,36 +59,44 @@ export interface SettingsParts extends Uses<"env" | "channel" | "self" | "layout
 
 export class SettingsStore implements NamespaceSettingsStore {
   readonly #parts: SettingsParts;
-  readonly #rows = new Map<NamespaceId, SettingsRow>();
-  #digest: Uint8Array | undefined;
+  readonly #map: ReplicatedMap<NamespaceId, SettingsRow>;
 
   constructor(parts: SettingsParts) {
     this.#parts = parts;
-    for (const name of parts.meta.names(PREFIX)) {
-      const bytes = parts.meta.get(name);
-      if (bytes !== undefined) this.#load(name, bytes);
-    }
+    this.#map = new ReplicatedMap(parts, {
+      prefix: PREFIX,
+      keyOf: (row) => row.namespace,
+      encode: encodeRow,
+      decode: (stored) => this.#withStoredLimits(decodeRow(stored)),
+      onUnreadable: (name, error) => this.#logUnreadable(name, error),
+      merge: mergeRows,
+      addsTo: (row, other) => laterSettings(row, other).length > 0,
+      summary: () => summaryOf(sorted(this.#map.rows())),
+      digestBytes: SETTINGS_DIGEST_BYTES,
+    });
     // This node may have crashed between storing a layout and erasing a deleted namespace's settings. No other node has
     // those any more, so the digests would differ forever.
     this.forgetDeleted();
   }
 
-  /** Skips an unreadable row instead of failing the start. The other nodes will send it again. */
-  #load(name: string, bytes: Uint8Array): void {
+  /** Unreadable limits do not take the other settings with them. */
+  #withStoredLimits(row: SettingsRow): SettingsRow {
     try {
-      const row = decodeRow(decode(bytes) as WireValue);
-      this.#rows.set(row.namespace, row);
       const limits = this.#parts.meta.get(LIMITS_PREFIX + row.namespace);
-      if (limits === undefined) return;
-      const given = limitsRow.read([decode(limits) as WireValue], 0, "limits");
-      this.#rows.set(row.namespace, withLimits(row, given));
+      if (limits === undefined) return row;
+      return withLimits(row, limitsRow.read([decode(limits) as WireValue], 0, "limits"));
     } catch (error) {
-      this.#parts.env.logger.error("settings-row-unreadable", { name, error: String(error) });
+      this.#logUnreadable(PREFIX + row.namespace, error);
+      return row;
     }
   }
 
+  #logUnreadable(name: string, error: unknown): void {
+    this.#parts.env.logger.error("settings-row-unreadable", { name, error: String(error) });
+  }
+
   get(namespace: NamespaceId): NamespaceSettings {
-    return this.#rows.get(namespace)?.settings ?? DEFAULTS;
+    return this.#map.get(namespace)?.settings ?? DEFAULTS;
   }
 
   /**
@@ -103,7 +109,7 @@ export class SettingsStore implements NamespaceSettingsStore {
     const names = namesIn(change, this.get(namespace));
     for (let stamps = 0; stamps < STAMPS_MAX; stamps++) {
       if (layouts.current()?.active.namespaceById(namespace) === undefined) return "unavailable";
-      const known = this.#rows.get(namespace) ?? unsetRow(namespace, DEFAULTS);
+      const known = this.#map.get(namespace) ?? unsetRow(namespace, DEFAULTS);
       const row = stampSettings(known, change, names, Math.floor(env.clock.wallMs() * 1000));
       this.#store(row);
       const outcome = await spreadSettings(this.#parts, {
@@ -143,19 +149,8 @@ export class SettingsStore implements NamespaceSettingsStore {
     if (isOlder) throw staleLayout(known);
   }
 
-  /**
-   * 16 bytes. Two nodes have the same digest if, and only if, they have the same rows. Limits count only while they are
-   * in effect, so that a node before 0.3.0 agrees again once they are lifted.
-   */
   digest(): Uint8Array {
-    if (this.#digest !== undefined) return this.#digest;
-    const rows = this.#sorted();
-    const limits = rows
-      .filter(({ settings }) => Object.keys(limitsSetIn(settings)).length > 0)
-      .flatMap((row) => limitsOf(row).map(limitsRow.write));
-    const hash = this.#parts.env.crypto.sha256(encode([...rows.map(encodeRow), ...limits]));
-    this.#digest = hash.slice(0, SETTINGS_DIGEST_BYTES);
-    return this.#digest;
+    return this.#map.digest();
   }
 
   /**
@@ -174,13 +169,8 @@ export class SettingsStore implements NamespaceSettingsStore {
       const known = this.#parts.layouts.known();
       if (!isTaken && parts === 0 && known !== undefined) throw staleLayout(known);
     }
-    const sent = new Map(rows.map((row) => [row.namespace, row]));
-    const newer = this.#sorted().filter((row) => {
-      const theirs = sent.get(row.namespace);
-      if (theirs === undefined) return parts > 0 && row.namespace % parts === part;
-      return laterSettings(row, theirs).length > 0;
-    });
-    return newer.slice(0, SETTINGS_ROWS_MAX);
+    const newer = this.#map.newsFor(rows, (id) => parts > 0 && id % parts === part);
+    return sorted(newer).slice(0, SETTINGS_ROWS_MAX);
   }
 
   /** Syncs settings with a node if its digest differs. @throws PeerError */
@@ -193,7 +183,7 @@ export class SettingsStore implements NamespaceSettingsStore {
     // Count namespaces, not rows: the peer may have a row for each, and this node none.
     const parts = partsFor(this.#parts.layouts.known()?.document.namespaces.length ?? 0);
     for (let part = 0; part < parts; part++) {
-      const rows = this.#sorted().filter((row) => row.namespace % parts === part);
+      const rows = sorted(this.#map.rows((id) => id % parts === part));
       await this.#send(node, { rows: rows.slice(0, SETTINGS_ROWS_MAX), part, parts });
     }
   }
@@ -227,22 +217,18 @@ export class SettingsStore implements NamespaceSettingsStore {
     const document = this.#parts.layouts.known()?.document;
     if (document === undefined) return;
     const present = new Set(document.namespaces.map((entry) => entry.id));
-    for (const namespace of [...this.#rows.keys()]) {
-      if (present.has(namespace) || namespace >= document.nextNamespaceId) continue;
-      this.#rows.delete(namespace);
-      this.#digest = undefined;
-      if (this.#parts.meta.get(LIMITS_PREFIX + namespace) !== undefined)
-        this.#erase(LIMITS_PREFIX + namespace);
-      this.#erase(PREFIX + namespace);
-    }
+    const deleted = this.#map.rows((id) => !present.has(id) && id < document.nextNamespaceId);
+    for (const { namespace } of deleted) this.#erase(namespace);
   }
 
   /** On a full disk, leaves the row for the next start to erase: neither startup nor adopting a layout may fail. */
-  #erase(name: string): void {
+  #erase(namespace: NamespaceId): void {
     try {
-      this.#parts.meta.delete(name);
+      this.#map.delete([namespace], [LIMITS_PREFIX + namespace]);
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
+      this.#map.forget([namespace]);
+      const name = PREFIX + namespace;
       this.#parts.env.logger.warn("settings-row-not-erased", { name, error: String(error) });
     }
   }
@@ -269,39 +255,33 @@ export class SettingsStore implements NamespaceSettingsStore {
    * @throws PeerError refused `behind` when this node does not know the namespace yet.
    */
   #take(row: SettingsRow): boolean {
-    const known = this.#rows.get(row.namespace);
-    if (known !== undefined && laterSettings(row, known).length === 0) return true;
+    const [merged] = this.#map.changesFrom([row]).values();
+    if (merged === undefined) return true;
     const document = this.#parts.layouts.known()?.document;
     if (document === undefined || row.namespace >= document.nextNamespaceId) {
       throw refusal("behind", "The namespace is not known here yet");
     }
     if (!document.namespaces.some((entry) => entry.id === row.namespace)) return false;
-    this.#store(known === undefined ? row : mergeRows(known, row));
+    this.#store(merged);
     return true;
   }
 
   #store(row: SettingsRow): void {
-    const { meta } = this.#parts;
-    const [limits] = limitsOf(row);
-    const name = PREFIX + row.namespace;
-    const bytes = encode(encodeRow(row));
-    if (limits === undefined) meta.set(name, bytes);
-    else {
-      const limitsBytes = encode(limitsRow.write(limits));
-      meta.setAll(
-        new Map([
-          [name, bytes],
-          [LIMITS_PREFIX + row.namespace, limitsBytes],
-        ]),
-      );
-    }
-    this.#rows.set(row.namespace, row);
-    this.#digest = undefined;
+    const limits = limitsOf(row).map(
+      (one) => [LIMITS_PREFIX + row.namespace, encode(limitsRow.write(one))] as const,
+    );
+    this.#map.store([row], new Map(limits));
   }
+}
 
-  #sorted(): SettingsRow[] {
-    return [...this.#rows.values()].sort((a, b) => a.namespace - b.namespace);
-  }
+function sorted(rows: readonly SettingsRow[]): readonly SettingsRow[] {
+  return rows.toSorted((a, b) => a.namespace - b.namespace);
+}
+
+/** The digest covers all rows, and the limits of those that have one in effect. */
+function summaryOf(rows: readonly SettingsRow[]): readonly WireValue[] {
+  const limited = rows.filter(({ settings }) => Object.keys(limitsSetIn(settings)).length > 0);
+  return [...rows.map(encodeRow), ...limited.flatMap((row) => limitsOf(row).map(limitsRow.write))];
 }
 
 /** The number of messages for this many namespaces. Each is half full on average, because ids are uneven. */

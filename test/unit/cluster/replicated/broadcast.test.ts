@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { type Broadcast, broadcast } from "../../../../src/cluster/replicated/broadcast.ts";
 import { SETTINGS_PATIENCE_MS } from "../../../../src/cluster/members/cluster-limits.ts";
+import { type Broadcast, broadcast } from "../../../../src/cluster/replicated/broadcast.ts";
 import type { NodeId } from "../../../../src/core/base/ids.ts";
 import { VirtualClock } from "../../../support/virtual-clock.ts";
 
