@@ -156,7 +156,7 @@ async function start(
     if (life.failure !== null) await failed.promise;
     life.end();
   };
-  return {
+  const running: RunningNode = {
     id: nodeId,
     urls: urlsOf(config),
     fetch,
@@ -172,6 +172,11 @@ async function start(
       return closing;
     },
   };
+  void node.clusterTooOld.then((reason) => {
+    const fail = (): void => failed.resolve(new Error(reason));
+    running.close().then(fail, fail);
+  });
+  return running;
 }
 
 function urlsOf({ peerListen, listen, https, healthListen }: ServeConfig): EmbeddedNode["urls"] {

@@ -1,6 +1,7 @@
 /** The composition root: builds one node from its configuration, its environment and its opened data directory. */
 
 import { Cluster } from "./cluster/cluster.ts";
+import type { ClusterOptions } from "./cluster/layout/cluster-options.ts";
 import { OBSTACLE_CHARACTERS_MAX, type ProcessReport } from "./cluster/members/member-report.ts";
 import { Keyring } from "./cluster/peers/auth/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
@@ -122,6 +123,8 @@ export interface GyreNode {
   keysWhileWaiting(): number | null;
   /** Resolves when the cluster has removed this node, at once if it already has. The caller should then stop it. */
   readonly removed: Promise<void>;
+  /** Resolves, with advice, if the cluster's release is too old for this one. The caller should then stop the node. */
+  readonly clusterTooOld: Promise<string>;
   /** Tells all peers to route around this node, which keeps serving them until `stop`. False if it has none. */
   announceStop(): Promise<boolean>;
   /** Ends every watch with 503, and refuses new ones. `stop` does it too. */
@@ -162,12 +165,14 @@ export interface NodeOptions {
  */
 export function createNode(options: NodeOptions): GyreNode {
   const { env, data } = options;
-  const { promise: removed, resolve: onRemoved } = Promise.withResolvers<void>();
+  const removed = Promise.withResolvers<void>();
+  const tooOld = Promise.withResolvers<string>();
+  const ends = { onRemoved: removed.resolve, onClusterTooOld: tooOld.resolve };
   let stopping = false;
   const base = createBase(options);
   const store = openStore(base);
   const client = createPeerClient(base, store);
-  const cluster = base.cluster.set(createMembership(base, store, client, onRemoved));
+  const cluster = base.cluster.set(createMembership(base, store, client, ends));
   const markWorkers = onlyCopyWorkers(data, env.logger, cluster, () => store.isStalled);
   const plane = base.dataPlane.set(
     createDataPlane({
@@ -187,7 +192,8 @@ export function createNode(options: NodeOptions): GyreNode {
   let background: RunningWorker[] = [];
   return {
     nodeId: data.nodeId,
-    removed,
+    removed: removed.promise,
+    clusterTooOld: tooOld.promise,
     repair: plane,
     readAhead: store.readAhead,
     scheduler: base.scheduler,
@@ -203,14 +209,8 @@ export function createNode(options: NodeOptions): GyreNode {
       cluster.start();
       // The boot counter and the marks of a recovery must be durable before gossip, which waits for nothing.
       store.syncNow();
-      const workers = [
-        ...plane.workers(),
-        ...markWorkers,
-        app.worker,
-        usage,
-        base.service.get().audit.worker,
-        base.process ?? [],
-      ].flat();
+      const own = [app.worker, usage, base.service.get().audit.worker, base.process ?? []];
+      const workers = [...plane.workers(), ...markWorkers, ...own].flat();
       background = workers.map((worker) => startWorker(env.clock, env.logger, worker, 0));
     },
     keysWhileWaiting: () => keysWhileWaiting(cluster),
@@ -310,6 +310,7 @@ function createPeerClient(
     barrier: store.meta.whenDurable,
     addressOf: (node) => cluster.get().addressOf(node),
     checkFirstContact: (peer, probe, url) => cluster.get().checkFirstContact(peer, probe, url),
+    refusalOf: (node, kind) => cluster.get().gate.outgoingRefusal(node, kind),
     onRejected: (url, reason) => cluster.get().rejectedBy(url, reason),
   });
 }
@@ -318,7 +319,7 @@ function createMembership(
   base: Base,
   store: Store,
   client: PeerClient,
-  onRemoved: () => void,
+  ends: Pick<ClusterOptions, "onRemoved" | "onClusterTooOld">,
 ): Cluster {
   const { config, env, data, dataPlane } = base;
   const cluster = new Cluster(
@@ -336,7 +337,7 @@ function createMembership(
       mayVote: () => !dataPlane.get().copyCheck.isPending,
       blocksWrites: () => dataPlane.get().copyCheck.blocksWrites,
       onReplaced: (other) => giveWayTo(dataPlane.get().replication, other),
-      onRemoved,
+      ...ends,
       load: () => {
         const { keys, bytes } = store.usage();
         return { keys, bytes, hints: hintUsage(store) };

@@ -64,6 +64,7 @@ export interface StartedNode {
   readonly fetch: ClientFetch;
   /** Resolves when the cluster has permanently removed this node. */
   readonly removed: Promise<void>;
+  readonly clusterTooOld: GyreNode["clusterTooOld"];
   readonly supervised: GyreNode["supervised"];
   stop(): Promise<void>;
   /** Stops as a crash would: writes nothing more, and does not wait for requests in flight. */
@@ -144,6 +145,7 @@ export async function runNode(
       nodeId: node.nodeId,
       fetch,
       removed: node.removed,
+      clusterTooOld: node.clusterTooOld,
       supervised: node.supervised,
       ...endings(opened, data.abandon, logger),
     };

@@ -52,6 +52,7 @@ async function runSupervised(
   const duties = startDuties({ node, place, clock: systemClock, logger, report });
   return {
     removed: duties.removed,
+    clusterTooOld: duties.clusterTooOld,
     stop: () => {
       duties.stop();
       return node.stop();

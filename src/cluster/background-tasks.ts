@@ -57,10 +57,12 @@ export class BackgroundTasks {
     run("suspicion", async () => this.#detectFailures(), SUSPICION_TICK_MS);
     run("membership", () => this.#membership(), 0);
     run("ring", () => this.#rebalance(), REBALANCE_TICK_MS);
+    void this.#parts.upgradeCheck.start();
     if (this.#parts.founding.isUsed) run("founding", () => this.#parts.founding.step(), 0);
   }
 
   async stop(): Promise<void> {
+    this.#parts.upgradeCheck.stop();
     const workers = this.#workers;
     this.#workers = [];
     await Promise.all(workers.map((worker) => worker.stop()));
@@ -85,8 +87,9 @@ export class BackgroundTasks {
   }
 
   async #rebalance(): Promise<number> {
-    const { identity, layouts, rebalancer } = this.#parts;
-    return identity.superseded || layouts.reuniting ? REBALANCE_TICK_MS : rebalancer.driver.step();
+    const { identity, layouts, rebalancer, upgradeCheck } = this.#parts;
+    const mustWait = identity.superseded || layouts.reuniting || upgradeCheck.obstacle !== null;
+    return mustWait ? REBALANCE_TICK_MS : rebalancer.driver.step();
   }
 
   async #membership(): Promise<number> {
@@ -115,6 +118,7 @@ export class BackgroundTasks {
       else this.#complain("no-peer-found", { addresses, advice: ALONE_ADVICE }, "warn");
     }
     if (current === undefined || own === undefined) return MEMBERSHIP_TICK_MS;
+    if (this.#parts.upgradeCheck.obstacle !== null) return MEMBERSHIP_TICK_MS;
     if (layouts.reuniting) {
       const missing = await recovery.reunite();
       if (missing.length > 0) {

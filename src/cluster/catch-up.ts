@@ -6,7 +6,7 @@ import { mayHideSettings } from "../core/layout/member-majority.ts";
 import { sleep } from "../env/worker.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
 import type { Membership } from "./members/membership.ts";
-import { PeerError } from "./peers/wire/peer-channel.ts";
+import { isSlowPeer, PeerError } from "./peers/wire/peer-channel.ts";
 
 /**
  * How long unresponsive peers are retried. They may just be slow, and a revocation must arrive before the first request
@@ -14,8 +14,6 @@ import { PeerError } from "./peers/wire/peer-channel.ts";
  * this time an isolated node continues with what it has.
  */
 const PATIENCE_MS = 10_000;
-/** A message to a slow peer may never be sent, above all the first one, which waits for the handshake. */
-const SLOW_CODES: unknown[] = ["timeout", "expired", "overloaded", "peer_failing", "rehello"];
 const PAUSE_MS = 100;
 const BEHIND_RETRIES = 10;
 
@@ -60,11 +58,10 @@ async function fetchMissed(
     } catch (error) {
       const { logger, clock } = options.env;
       logger.debug("news-not-heard", { node, error: String(error) });
-      const { outcome, code } = error instanceof PeerError ? error : {};
+      if (!(error instanceof PeerError)) return false;
       // A `--join` seed may know the peer's new address.
-      const isSought = code === "no_address" && !joining.isDone;
-      const isSlow = outcome === "timeout" || SLOW_CODES.includes(code);
-      if (!(isSlow || isSought) || !isWorthAsking()) return false;
+      const isSought = error.code === "no_address" && !joining.isDone;
+      if (!(isSlowPeer(error) || isSought) || !isWorthAsking()) return false;
       await sleep(clock, PAUSE_MS);
     }
   }

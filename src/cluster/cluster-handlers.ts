@@ -26,7 +26,10 @@ export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
     serve(PROBE, (target, { from }) => {
       const isForTwin = target === parts.options.self && parts.firstContact.interceptsProbe(from);
       if (isForTwin) throw refusal("not_ready", "Is checking whether its id is taken");
-      return target === from ? describeNamesake(parts, from) : suspicion.respond(target);
+      if (target !== from) return suspicion.respond(target);
+      // A process begins with this probe. If it is an upgraded one, its next requests must not be refused.
+      parts.members.endRefusal(from);
+      return describeNamesake(parts, from);
     }),
     serve(JOIN, (entry, { from }) => joining.respond(entry, from)),
     serve(FOUNDERS, (request, { from }) => founding.respond(request, from)),

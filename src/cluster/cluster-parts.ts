@@ -3,6 +3,7 @@
 import { encode } from "@msgpack/msgpack";
 import { type ClusterId, type NodeId, parseMachineId } from "../core/base/ids.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
+import { PREVIOUS_CLUSTER_VERSION } from "../core/layout/cluster-version.ts";
 import { FailureDetector } from "../core/layout/failure-detector.ts";
 import { type LayoutDocument, replicationFactor } from "../core/layout/layout.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
@@ -27,6 +28,7 @@ import { Newcomers } from "./layout/newcomers.ts";
 import { LayoutProposer } from "./layout/proposer.ts";
 import { Recovery } from "./layout/recovery.ts";
 import { Serial } from "./layout/serial.ts";
+import { UpgradeCheck } from "./layout/upgrade-check.ts";
 import { VersionFinisher } from "./layout/version-finisher.ts";
 import { loadAddressBook } from "./members/address-book.ts";
 import {
@@ -48,6 +50,7 @@ import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.
 import { ProbeBudget } from "./members/probe-budget.ts";
 import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
+import { VersionGate } from "./members/version-gate.ts";
 import { ownEntry } from "./own-entry.ts";
 import { Rebalancer } from "./rebalance/rebalancer.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
@@ -71,6 +74,8 @@ export class ClusterParts {
   readonly rejections = new PeerRejections();
   readonly layouts: LayoutStore;
   readonly members: MemberList;
+  readonly gate: VersionGate;
+  readonly upgradeCheck: UpgradeCheck;
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
   readonly links: LinkMonitor;
@@ -120,18 +125,14 @@ export class ClusterParts {
     const detector = new FailureDetector();
     this.members = this.#makeMembers(self, detector);
     const { layouts, members } = this;
+    this.upgradeCheck = this.#makeUpgradeCheck();
+    this.gate = this.#makeGate();
     this.tokens = this.#makeTokens();
     this.suspicion = this.#makeSuspicion(detector);
     const isMember = (node: NodeId): boolean => layouts.known()?.active.member(node) !== undefined;
+    const { own } = this;
     const budget = this.#newProbeBudget();
-    this.reachability = new Reachability({
-      env,
-      channel,
-      members,
-      isMember,
-      own: this.own,
-      budget,
-    });
+    this.reachability = new Reachability({ env, channel, members, isMember, own, budget });
     this.links = this.#makeLinks();
     this.platforms = new MemberPlatforms(channel, members, this.#newProbeBudget());
     // Paxos, and the parts that propose layouts.
@@ -222,6 +223,7 @@ export class ClusterParts {
     const { env, meta, self } = this.options;
     const isSuperseded = (): boolean => this.identity.superseded || this.firstContact.suspectsTwin;
     return new LayoutStore(env, meta, self, isSuperseded, ({ active }) => {
+      this.upgradeCheck.noteLayout();
       this.settings.forgetDeleted();
       this.#warnOfFewMachines(active.document);
       this.layoutListener?.(active);
@@ -365,8 +367,29 @@ export class ClusterParts {
       onAddress: () => {
         this.addressesChanged = true;
       },
-      onNewProcess: this.options.onNewProcess,
+      onNewProcess: (node) => {
+        this.gate.forget(node);
+        this.options.onNewProcess(node);
+      },
       isKept: (node) => this.layouts.known()?.active.member(node) !== undefined,
+    });
+  }
+
+  #makeUpgradeCheck(): UpgradeCheck {
+    return new UpgradeCheck({
+      ...this.options,
+      layouts: this.layouts,
+      askMember: (node) => this.gossip.ask(node),
+      hasAskedSeeds: () => this.joining.hasAsked,
+    });
+  }
+
+  #makeGate(): VersionGate {
+    return new VersionGate({
+      env: this.options.env,
+      members: this.members,
+      clusterVersion: () => PREVIOUS_CLUSTER_VERSION,
+      onTooOld: (entry) => this.upgradeCheck.noteTooOld(entry),
     });
   }
 
@@ -405,6 +428,9 @@ export class ClusterParts {
       ...this.#consensus(),
       newcomers,
       own: (bump) => this.#ownAfter(bump),
+      gate: this.gate,
+      checkRelease: (url) => this.gossip.checkRelease(url),
+      onUnwelcome: () => this.upgradeCheck.noteUnwelcome(),
       waitOf: (node) => this.#waitOf(node),
       hasFounders: (this.options.config.founders ?? []).length > 0,
       seeds: () => [...join, ...this.founding.seeds.filter((url) => !join.includes(url))],
@@ -482,6 +508,7 @@ export class ClusterParts {
       ...this.#consensus(),
       suspicion: this.suspicion,
       links: this.links,
+      gate: this.gate,
       clocks: this.clocks,
       nonce: this.identity.nonce,
       intervalMs: config.gossipIntervalMs,

@@ -32,6 +32,7 @@ import type {
 } from "./members/membership.ts";
 import { PauseDetector } from "./members/pause-detector.ts";
 import { guessedRoundTripMs } from "./members/round-trips.ts";
+import type { VersionGate } from "./members/version-gate.ts";
 import type { MessageHandlers, WireFields } from "./peers/wire/peer-channel.ts";
 import type { RebalanceControl } from "./rebalance/control.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
@@ -55,6 +56,8 @@ export class Cluster implements Membership {
   readonly clocks: ClockMonitor;
   readonly time: TimeSource;
   readonly lastBackup: LastBackup;
+  /** The peer client and the peer server ask it about each message. */
+  readonly gate: Pick<VersionGate, "incomingRefusal" | "outgoingRefusal">;
   readonly #options: ClusterOptions;
   readonly #parts: ClusterParts;
   readonly #tasks: BackgroundTasks;
@@ -82,6 +85,7 @@ export class Cluster implements Membership {
     this.clocks = this.#parts.clocks;
     this.time = this.#parts.time;
     this.lastBackup = this.#parts.lastBackup;
+    this.gate = this.#parts.gate;
   }
 
   clusterId(): ClusterId | undefined {
@@ -190,7 +194,10 @@ export class Cluster implements Membership {
       return "another process has this node's id: the newest error in this node's log says what to do";
     }
     const present = layouts.known()?.document.members ?? [];
-    const isAlone = present.every(({ id }) => id === this.self);
+    const others = present.map(({ id }) => id).filter((id) => id !== this.self);
+    const mismatch = this.#parts.upgradeCheck.obstacle ?? this.#parts.gate.trouble(others);
+    if (mismatch !== null) return mismatch;
+    const isAlone = others.length === 0;
     const known = [...members.others()].map(({ entry }) => entry.peerUrl);
     const addresses = [...new Set([...joining.seeds, ...known])];
     const wait = founding.wait === null ? null : `waiting for founders: ${founding.wait}`;
@@ -215,11 +222,10 @@ export class Cluster implements Membership {
   }
 
   members(): readonly MemberStatus[] {
-    const { members, reachability, layouts } = this.#parts;
     const nowMs = this.#options.env.clock.monotonicMs();
     const own = this.#parts.own();
-    const all = memberStatuses(own, members, reachability, layouts.current(), nowMs).map((status) =>
-      this.#withPlatform(status),
+    const all = memberStatuses(own, this.#parts, this.#parts.layouts.current(), nowMs).map(
+      (status) => this.#withPlatform(status),
     );
     if (all.every(({ inLayout }) => inLayout)) return all;
     const blocked = this.#parts.waiting().filter(({ takenInMs }) => takenInMs === null);
@@ -344,7 +350,10 @@ export class Cluster implements Membership {
   /** Notifies all reachable peers of the coming shutdown, and waits for their responses. False if there are none. */
   async announceStop(): Promise<boolean> {
     const { identity, members, gossip, clusterId } = this.#parts;
-    const reachable = [...members.others()].filter(({ state }) => state !== "down");
+    // A member that is too old counts as down, but routes to this node.
+    const reachable = [...members.others()].filter(
+      ({ entry, state }) => state !== "down" || members.refused(entry.id) !== undefined,
+    );
     if (clusterId === undefined || identity.superseded || reachable.length === 0) return false;
     this.#parts.leaving = true;
     identity.beat();

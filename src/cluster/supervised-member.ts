@@ -39,7 +39,8 @@ export class SupervisedMember {
    * last heard of a silent one may be outdated, as when all machines are upgraded and restarted at once.
    */
   async stripeVerdict(): Promise<StripeVerdict> {
-    const { layouts, founding } = this.#parts;
+    const { layouts, founding, upgradeCheck } = this.#parts;
+    if (upgradeCheck.obstacle !== null) return { status: "pending", reason: upgradeCheck.obstacle };
     const document = layouts.known()?.document;
     if (document !== undefined && usesMachines(document)) return { status: "allowed" };
     if (document?.formed !== true && !founding.allowsLabels) return tooOld(founding.oldFounders);
@@ -96,6 +97,8 @@ export class SupervisedMember {
     if (layouts.isRemoved) return { status: "ordered" };
     const current = layouts.current();
     if (current === undefined) return NO_LAYOUT;
+    const { obstacle } = this.#parts.upgradeCheck;
+    if (obstacle !== null) return { status: "pending", reason: obstacle };
     const { document, active } = current;
     const isMember = active.member(options.self) !== undefined;
     if (document.change?.leaving.some(({ id }) => id === options.self))

@@ -42,6 +42,7 @@ export function createPeerListener(
     handlers: [...cluster.handlers, ...traffic.handlers, ...plane.handlers, ...more],
     messageLifeMs: parts.lifeMs,
     barrier: plane.replication.store.meta.whenDurable,
+    refusalOf: (node, kind) => cluster.gate.incomingRefusal(node, kind),
     onDiskFull: () => plane.replication.counters.diskFull++,
   });
   return { peer, traffic };

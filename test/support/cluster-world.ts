@@ -106,6 +106,8 @@ export interface TestNode {
   replaced: number;
   /** How often it learned that it was removed from the cluster. */
   removed: number;
+  /** Why its process was told to stop, because the cluster is too old. */
+  clusterTooOld: string | null;
 }
 
 type CallOf = [
@@ -143,6 +145,8 @@ export class ClusterWorld {
   readonly withoutMachines = new Set<number>();
   /** Indexes of nodes that gossip whole entries only, and ignore heartbeats, as version 0.6.0. */
   readonly withoutHeartbeats = new Set<number>();
+  /** The releases that nodes report in place of the current one, by index. */
+  readonly releases = new Map<number, string>();
   /** Sees the fields of each message that is sent. */
   onMessage?: (from: number, to: number, kind: MessageName, fields: WireFields) => void;
   latencyMs = 1;
@@ -191,6 +195,7 @@ export class ClusterWorld {
       asksFirst: true,
       replaced: 0,
       removed: 0,
+      clusterTooOld: null,
       ...process,
     };
     this.nodes.push(node);
@@ -208,7 +213,10 @@ export class ClusterWorld {
   restart(node: TestNode, lostDatabase = false): void {
     if (node.running) this.kill(node);
     if (lostDatabase) node.meta = new MemoryMeta();
-    Object.assign(node, this.#process(node, node.config, lostDatabase), { running: true });
+    Object.assign(node, this.#process(node, node.config, lostDatabase), {
+      running: true,
+      clusterTooOld: null,
+    });
     this.#launch(node);
   }
 
@@ -259,6 +267,7 @@ export class ClusterWorld {
     const incarnation = directory.incarnation + 1;
     const clock = this.clock.clockFor();
     const live = (): TestNode | undefined => this.nodes.find((node) => node.index === index);
+    const release = this.releases.get(index) ?? VERSION;
     const lostRequests = new Map<NodeId, number>();
     const channel = this.#channel(index, id, clock, lostRequests);
     const options: ClusterOptions = {
@@ -280,7 +289,7 @@ export class ClusterWorld {
       freeBytes: () => live()?.freeBytes ?? 0,
       fsyncMs: () => live()?.fsyncMs ?? null,
       processReport: () => ({
-        version: VERSION,
+        version: release,
         diskBytes: 0,
         freeBytes: live()?.freeBytes ?? 0,
         peerTls: null,
@@ -294,6 +303,10 @@ export class ClusterWorld {
       onRemoved: () => {
         const node = live();
         if (node !== undefined) node.removed++;
+      },
+      onClusterTooOld: (reason) => {
+        const node = live();
+        if (node !== undefined) node.clusterTooOld = reason;
       },
       onReplaced: () => {
         const node = live();
@@ -384,6 +397,8 @@ export class ClusterWorld {
     };
     return {
       send: (node, kind, fields, options) => {
+        const refusal = this.nodes[from]?.cluster.gate.outgoingRefusal(node, kind);
+        if (refusal) return Promise.reject(refusal);
         const known = this.nodes[from]?.cluster.addressOf(node);
         if (known === undefined) {
           return Promise.reject(new PeerError("unreachable", "no_address", "Address not known"));
@@ -490,6 +505,8 @@ export class ClusterWorld {
       this.faults.push(new Error(`Node ${node.index} is too old for ${kind}`));
     }
     if (handler === undefined) return new PeerError("refused", "unknown_kind", kind);
+    const refusal = node.cluster.gate.incomingRefusal(from, MESSAGES[kind]);
+    if (refusal !== null) return refusal;
     try {
       const sent = decode(request) as WireFields;
       const ignoresHeartbeats = kind === "gossip" && this.withoutHeartbeats.has(node.index);

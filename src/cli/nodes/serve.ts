@@ -89,10 +89,13 @@ async function runNode(platform: Platform, config: ServeConfig): Promise<ExitCod
   const { asked, isAsked, firstLine } = watchForStop(platform, config.untilStdinCloses);
   const secretFileContent = await receiveSecrets(platform.environment, firstLine);
   const node = await platform.startNode({ ...config, secretFileContent }, isAsked);
-  await Promise.race([asked, node.removed]);
+  const ended = Promise.race([asked, node.removed]).then(() => null);
+  const refusal = await Promise.race([ended, node.clusterTooOld]);
   const stopped = node.stop().then(() => true);
   const late = sleep(platform.clock, STOP_TIMEOUT_MS).then(() => false);
-  if (await Promise.race([stopped, late])) return EXIT.done;
+  const isStopped = await Promise.race([stopped, late]);
+  if (refusal !== null) throw usageError(refusal);
+  if (isStopped) return EXIT.done;
   await platform.stderr.write(
     `gyre serve: could not shut down cleanly within ${STOP_TIMEOUT_MS / 1000} s; exiting anyway\n`,
     "error",

@@ -103,6 +103,8 @@ export interface ClusterOptions {
   readonly onReplaced: (other: OtherProcess) => void;
   /** Called when the cluster removes this node, and at every later start. The node has nothing left to serve. */
   readonly onRemoved: () => void;
+  /** Called once, if this release must not run beside the cluster's (upgrade-check.ts). The node should then stop. */
+  readonly onClusterTooOld: (reason: string) => void;
   /** False while this node checks with its peers whether its database was rolled back, and so forgot promises. */
   readonly mayVote: () => boolean;
   /** True while that check must also keep the node from acknowledging writes (`--wait-for-co-owners`). */

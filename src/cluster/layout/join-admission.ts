@@ -20,10 +20,10 @@ import {
   JOIN_PAUSE_MS,
   JOIN_PAUSES_MAX,
   JOIN_QUIET_MS,
-  JOIN_REFUSED_RETRY_MS,
   JOINER_FRESH_MS,
   ORPHAN_MS,
   REACH_PROBE_MS,
+  REFUSED_FRESH_MS,
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { Uses } from "./consensus-parts.ts";
@@ -37,8 +37,6 @@ import { reportedState } from "./member-status.ts";
 import { type Newcomers, versionObstacle } from "./newcomers.ts";
 import { resizedMembers } from "./supervised-joins.ts";
 
-/** A refused node retries only after JOIN_REFUSED_RETRY_MS. */
-const REFUSED_FRESH_MS = 3 * JOIN_REFUSED_RETRY_MS;
 export const WAITS_FOR_MORE =
   "The cluster holds data, which every change copies, so it waits for more nodes to join together";
 const REPLACES = "It takes over the shards of the member that its --replace names";

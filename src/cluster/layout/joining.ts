@@ -17,6 +17,7 @@ import {
 import { type MemberEntry, memberEntry } from "../members/member-entry.ts";
 import type { Member } from "../members/member-list.ts";
 import { WRONG_CLUSTER_ADVICE } from "../members/peer-rejections.ts";
+import { PEER_TOO_OLD, type VersionGate } from "../members/version-gate.ts";
 import { LogLimiter } from "../peers/auth/log-limiter.ts";
 import { controlMessage } from "../peers/wire/control-message.ts";
 import { PeerError } from "../peers/wire/peer-channel.ts";
@@ -83,6 +84,7 @@ const FINAL_REFUSALS = new Set([
   "wrong_cluster",
   "unauthorized",
   "wrong_option",
+  PEER_TOO_OLD,
 ]);
 /** Final refusals by a peer of this node's own cluster. PeerRejections tracks the others. */
 const MEMBER_REFUSALS = new Set(["cluster_holds_data", "removed"]);
@@ -99,6 +101,11 @@ export interface JoiningParts
   readonly onClusterId: (clusterId: ClusterId) => void;
   readonly hasFounders: boolean;
   readonly newcomers: Newcomers;
+  readonly gate: VersionGate;
+  /** See Gossip. @throws PeerError */
+  readonly checkRelease: (url: string) => Promise<void>;
+  /** Called after a round of requests in which no address has welcomed this node. */
+  readonly onUnwelcome: () => void;
   /** When the cluster admits a joining node, or why it does not. Undefined if there is nothing to report. */
   readonly waitOf: (node: NodeId) => Waiting | undefined;
 }
@@ -124,6 +131,7 @@ export class Joining {
   #nextTryMs = 0;
   #retryMs = JOIN_RETRY_MS;
   #greeted = false;
+  #hasAsked = false;
   #refusal: string | null = null;
   readonly #startedMs: number;
   /** The reason of the last failure, by address. */
@@ -174,6 +182,11 @@ export class Joining {
     return this.#greeted || this.seeds.length === 0;
   }
 
+  /** True once the seeds have been asked, whether or not any responded. */
+  get hasAsked(): boolean {
+    return this.#hasAsked || this.isDone;
+  }
+
   /**
    * Whether some member is believed down. It may have a new address, and so may every node that it knows. If a cluster
    * restarts in two halves with new addresses, only the `--join` list reconnects them.
@@ -201,7 +214,10 @@ export class Joining {
     if (isSettled && (this.seeds.length === 0 || !this.#isAnyMissing())) return;
     const urls = this.#round(isSettled);
     if (urls.length === 0) return;
-    const delayMs = this.#delayAfter(await this.#askAll(urls));
+    const outcome = await this.#askAll(urls);
+    this.#hasAsked = true;
+    if (outcome !== "welcome") this.#parts.onUnwelcome();
+    const delayMs = this.#delayAfter(outcome);
     this.#nextTryMs = env.clock.monotonicMs() + delayMs + env.random.below(JOIN_RETRY_MS);
   }
 
@@ -251,8 +267,9 @@ export class Joining {
   }
 
   async #ask(url: string, mayRepeat = this.#parts.hasFounders): Promise<Outcome> {
-    const { env, channel, own, layouts } = this.#parts;
+    const { env, channel, own, layouts, clusterId, checkRelease } = this.#parts;
     try {
+      if (clusterId() === undefined) await checkRelease(url);
       const entry = own(true);
       const response = await channel.sendTo(url, JOIN, JOIN.request.encode(entry), JOIN_TIMEOUT_MS);
       const welcome = JOIN.response.decode(response, entry);
@@ -299,11 +316,11 @@ export class Joining {
     if (mine !== undefined && mine !== theirs) {
       throw new PeerError("refused", "wrong_cluster", `This node belongs to cluster ${mine}`);
     }
+    const [responder] = entries;
+    if (responder !== undefined) this.#parts.gate.checkResponse(responder.id, entries);
     if (mine === undefined) onClusterId(theirs);
     const nowMs = env.clock.monotonicMs();
     for (const entry of entries) members.merge(entry, nowMs);
-
-    const [responder] = entries;
     this.#logWait(response);
     if (document !== null && responder !== undefined) await adoptLayout(responder.id, document);
   }
@@ -331,6 +348,7 @@ export class Joining {
     if (id === undefined || known === undefined) {
       throw refusal("not_ready", "This node is in no cluster yet");
     }
+    this.#parts.gate.checkRequest(from, [entry]);
     const isMember = known.active.member(entry.id) !== undefined;
     if (known.document.removed.includes(entry.id)) {
       const advice = "give it an empty data directory";

@@ -1,21 +1,27 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutMember } from "../../core/layout/layout.ts";
-import { UNANSWERED_DOWN_MS } from "../members/cluster-limits.ts";
+import { REFUSED_FRESH_MS, UNANSWERED_DOWN_MS } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { Member, MemberList } from "../members/member-list.ts";
 import type { Liveness, MemberStatus } from "../members/membership.ts";
 import type { Reachability } from "../members/reachability.ts";
-import { lackedFeature } from "./layout-features.ts";
+import type { VersionGate } from "../members/version-gate.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
+
+interface Observers {
+  readonly members: MemberList;
+  readonly reachability: Reachability;
+  readonly gate: VersionGate;
+}
 
 /** All members and joining nodes, sorted by region and id, for `gyre status`. */
 export function memberStatuses(
   own: MemberEntry,
-  members: MemberList,
-  reachability: Reachability,
+  observers: Observers,
   current: AdoptedLayout | undefined,
   nowMs: number,
 ): MemberStatus[] {
+  const { members, reachability } = observers;
   const statuses = new Map<NodeId, MemberStatus>();
   const add = (entry: MemberEntry, state: Liveness): void => {
     const { id, region, zone, role, url, peerUrl, incarnation, clockIsOff, isOpenAnyway } = entry;
@@ -30,7 +36,7 @@ export function memberStatuses(
     const node = { id, region, zone, role, url, peerUrl, state, incarnation, ...versionOf(entry) };
     const status = { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, ...place };
     const unreachable = reachability.problem(id);
-    const refused = refusalOf(entry, state, reachability, current);
+    const refused = refusalOf(id, state, observers);
     if (refused !== null) statuses.set(id, { ...status, state: "down", refused });
     else if (unreachable !== null) statuses.set(id, { ...status, state: "down", unreachable });
     else if (state === "down" && entry.leaving) statuses.set(id, { ...status, isStopped: true });
@@ -47,20 +53,12 @@ export function memberStatuses(
     // A node that asked to join and went away again is not shown.
     if (state !== "down" || current?.active.member(entry.id) !== undefined) add(entry, state);
   }
-  const nothing = { keys: 0, bytes: 0, hints: { count: 0, bytes: 0 } };
-  const unheard = {
-    url: "",
-    peerUrl: "",
-    incarnation: 0,
-    ...nothing,
-    clockIsOff: false,
-    isOpenAnyway: false,
-  };
+  for (const { entry, heardMs } of members.allRefused()) {
+    const isAsking = nowMs - heardMs <= REFUSED_FRESH_MS && !removed.has(entry.id);
+    if (isAsking || current?.active.member(entry.id) !== undefined) add(entry, "down");
+  }
   for (const member of current?.document.members ?? []) {
-    const { id, region, zone, role, machine } = member;
-    if (statuses.has(id)) continue;
-    const place = { region, zone, inLayout: true, ...(machine !== undefined && { machine }) };
-    statuses.set(id, { id, role, ...place, ...supervisionOf(member), ...unheard, state: "down" });
+    if (!statuses.has(member.id)) statuses.set(member.id, unheardStatus(member));
   }
   const isDown = (id: NodeId): boolean => (statuses.get(id)?.state ?? "down") === "down";
   const all = [...statuses.values()];
@@ -77,6 +75,29 @@ export function memberStatuses(
   return all
     .map((status) => withLinks(withDns(withAddress(status)), isDown))
     .sort((a, b) => (a.region === b.region ? compare(a.id, b.id) : compare(a.region, b.region)));
+}
+
+/** A member of which this node has no entry. */
+function unheardStatus(member: LayoutMember): MemberStatus {
+  const { id, region, zone, role, machine } = member;
+  return {
+    id,
+    role,
+    region,
+    zone,
+    inLayout: true,
+    ...(machine !== undefined && { machine }),
+    ...supervisionOf(member),
+    url: "",
+    peerUrl: "",
+    incarnation: 0,
+    keys: 0,
+    bytes: 0,
+    hints: { count: 0, bytes: 0 },
+    clockIsOff: false,
+    isOpenAnyway: false,
+    state: "down",
+  };
 }
 
 /** An entry that an older node has relayed has lost its label, and tells nothing about it. */
@@ -121,25 +142,16 @@ function versionOf({ report, knowsLimits }: MemberEntry): Pick<MemberStatus, "ve
   return knowsLimits ? {} : { version: null };
 }
 
-/**
- * A member that cannot read the layout keeps sending heartbeats, and its version may report that it is ready. Its
- * entry gives it away, even if it never asks to rejoin.
- */
 function refusalOf(
-  entry: MemberEntry,
+  node: NodeId,
   state: Liveness,
-  reachability: Reachability,
-  current: AdoptedLayout | undefined,
+  { members, reachability, gate }: Observers,
 ): string | null {
-  if (current?.active.member(entry.id) === undefined) return null;
-  const lacked = lackedFeature(current.document, entry);
-  if (state !== "down" && lacked !== undefined) {
-    return (
-      `It is running, but serves no quorum: its version does not support the cluster's ${lacked.name}. ` +
-      "Upgrade it before you stop another node"
-    );
-  }
-  return state === "up" ? null : reachability.refusal(entry.id);
+  const tooOld = members.refused(node);
+  if (tooOld !== undefined) return tooOld.reason;
+  const theirs = gate.refusalBy(node);
+  if (theirs !== null) return `It refuses the node that reports this: ${theirs}`;
+  return state === "up" ? null : reachability.refusal(node);
 }
 
 function compare(a: string, b: string): number {

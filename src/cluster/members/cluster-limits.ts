@@ -114,6 +114,8 @@ export const JOIN_RETRY_MS = 250;
 export const JOIN_RETRY_MAX_MS = 5_000;
 /** After a refusal such as `cluster_holds_data`, frequent retries would only fill the log. */
 export const JOIN_REFUSED_RETRY_MS = 15_000;
+/** A refused node that has not asked again for this long is no longer shown. */
+export const REFUSED_FRESH_MS = 3 * JOIN_REFUSED_RETRY_MS;
 /** The reason why a joiner has to wait is cut to this length in the response to it. */
 export const JOIN_REASON_CHARACTERS_MAX = 2_000;
 /** A longer `--founders` list is refused. Further nodes join through the founders. */

@@ -37,6 +37,7 @@ import {
 import { draw, type Member, type MemberParts } from "./member-list.ts";
 import type { Reachability } from "./reachability.ts";
 import type { Suspicion } from "./suspicion.ts";
+import type { VersionGate } from "./version-gate.ts";
 
 /** How current a node's state is. Part of every gossip message. */
 export interface Freshness {
@@ -105,6 +106,7 @@ export interface GossipParts extends MemberParts {
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
   readonly links: LinkMonitor;
+  readonly gate: VersionGate;
   /** The ClockMonitor, which samples the clocks of the peers from their responses. */
   readonly clocks: {
     wallMs(): number;
@@ -154,12 +156,15 @@ export class Gossip {
     return intervalMs;
   }
 
-  /** Handles `gossip`: merges the push and returns the pull. */
+  /** Handles `gossip`: merges the push and returns the pull. @throws PeerError if the sender is too old */
   respond(request: GossipRequest, from: NodeId, ageMs: number): GossipResponse {
     // A node whose own requests are all dropped is not overloaded, and has to find its cut links.
     if (ageMs <= PROMPT_RESPONSE_MS / 2) this.promptExchanges++;
     if (request.compressed?.hasMissed) this.#parts.links.noteMissed(from);
     const { entries, respond } = this.#compression.onRequest(from, request);
+    // The request of `checkRelease` has no entry. Its sender may be the upgrade of a process that was refused.
+    const isReleaseCheck = request.entries.length === 0 && request.compressed === undefined;
+    if (!isReleaseCheck) this.#parts.gate.checkRequest(from, entries);
     const response = this.#respond({ ...request, entries }, from);
     return { ...response, ...respond(response.entries) };
   }
@@ -195,9 +200,23 @@ export class Gossip {
     const request = { ...this.#news([this.#parts.own(false)]), digest: null };
     const sentMs = this.#parts.env.clock.monotonicMs();
     const response = await this.#send(node, request);
+    this.#parts.gate.checkResponse(node, response.entries);
     this.#parts.clocks.observe(node, response.wallMs, sentMs);
     this.#merge(response, node, true);
     return freshnessOf(response);
+  }
+
+  /**
+   * Judges the node at `url` without showing it this node's entry. A cluster that is too old would otherwise admit a
+   * node that is about to exit. @throws PeerError
+   */
+  async checkRelease(url: string): Promise<void> {
+    const { channel, gate } = this.#parts;
+    const request = { ...this.#news([]), digest: null };
+    const fields = GOSSIP.request.encode(request);
+    const response = await channel.sendTo(url, GOSSIP, fields, GOSSIP_TIMEOUT_MS);
+    const [responder] = GOSSIP.response.decode(response, request).entries;
+    if (responder !== undefined) gate.checkResponse(responder.id, [responder]);
   }
 
   /** Announces a shutdown, so that peers need not detect it by timeout. */
@@ -231,6 +250,7 @@ export class Gossip {
     } catch (error) {
       reachability.note(to, false, error);
       links.note(target, false);
+      this.#parts.gate.noteFailure(to, error);
       env.logger.debug("gossip-failed", { node: to, error: String(error) });
     } finally {
       this.#calling.delete(to);
@@ -261,6 +281,7 @@ export class Gossip {
       const sentMs = this.#parts.env.clock.monotonicMs();
       const received = await this.#send(to, request);
       const { entries, isComplete } = this.#compression.onResponse(to, request, received);
+      this.#parts.gate.checkResponse(to, entries);
       const response = { ...received, entries };
       take?.(response, sentMs);
       if (isComplete || isRepeat) return response;

@@ -27,6 +27,14 @@ export interface Member {
   isUnanswered?: boolean;
 }
 
+/** A process that is too old (version-gate.ts). Its entry is not merged, so it may be no known member. */
+export interface Refused {
+  readonly entry: MemberEntry;
+  readonly reason: string;
+  /** Local monotonic time at which it last sent its entry. */
+  readonly heardMs: number;
+}
+
 export interface MemberListHooks {
   /** Gossip about this node's own id arrived: an echo, or a second process with the same id. */
   readonly onSelf: (entry: MemberEntry) => void;
@@ -55,6 +63,7 @@ export class MemberList {
   readonly #detector: FailureDetector;
   readonly #hooks: MemberListHooks;
   readonly #members = new Map<NodeId, Member>();
+  readonly #refused = new Map<NodeId, Refused>();
 
   constructor(self: NodeId, detector: FailureDetector, hooks: MemberListHooks) {
     this.#self = self;
@@ -76,12 +85,39 @@ export class MemberList {
     return this.#members.size;
   }
 
+  refused(node: NodeId): Refused | undefined {
+    return this.#refused.get(node);
+  }
+
+  allRefused(): IterableIterator<Refused> {
+    return this.#refused.values();
+  }
+
+  /** The node is down until `endRefusal`, or until the entry of a later process arrives. */
+  refuse(entry: MemberEntry, reason: string, nowMs: number): void {
+    if (entry.id === this.#self) return;
+    this.#refused.delete(entry.id);
+    this.#refused.set(entry.id, { entry, reason, heardMs: nowMs });
+    const [oldest] = this.#refused.keys();
+    if (this.#refused.size > KNOWN_MEMBERS_MAX) this.#refused.delete(oldest as NodeId);
+    const member = this.#members.get(entry.id);
+    if (member !== undefined) member.state = "down";
+  }
+
+  endRefusal(node: NodeId): void {
+    this.#refused.delete(node);
+  }
+
   /** Merges a gossiped entry. True if it was newer. */
   merge(entry: MemberEntry, nowMs: number): boolean {
     if (entry.id === this.#self) {
       this.#hooks.onSelf(entry);
       return false;
     }
+    const refused = this.#refused.get(entry.id);
+    // A node that does not refuse it yet relays its heartbeats.
+    if (refused !== undefined && entry.incarnation <= refused.entry.incarnation) return false;
+    this.#refused.delete(entry.id);
     const known = this.#members.get(entry.id);
     if (known === undefined) return this.#add(entry, nowMs);
     const isSameProcess =
@@ -108,6 +144,7 @@ export class MemberList {
 
   /** Records a sign of life, from a newer entry or a successful probe. */
   revive(member: Member, nowMs: number): void {
+    if (this.#refused.has(member.entry.id)) return;
     this.#detector.rise(member.entry.id, nowMs);
     member.roseMs = nowMs;
     member.state = "up";

@@ -78,6 +78,8 @@ export class PeerClient implements PeerChannel, PeerLag {
     fields: WireFields,
     options: SendOptions,
   ): Promise<WireFields> {
+    const refusal = this.#options.refusalOf?.(node, kind) ?? null;
+    if (refusal !== null) return Promise.reject(refusal);
     if (kind.skipsBarrier !== undefined) return this.#send(node, kind, fields, options);
     return this.#afterBarrier(options.timeoutMs, (timeoutMs) =>
       this.#send(node, kind, fields, { ...options, timeoutMs }),

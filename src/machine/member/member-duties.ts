@@ -15,7 +15,7 @@ const QUIET_MS = 5_000;
 const STAY_MS = 30_000;
 
 export interface DutyParts {
-  readonly node: Pick<GyreNode, "supervised" | "removed">;
+  readonly node: Pick<GyreNode, "supervised" | "removed" | "clusterTooOld">;
   readonly place: Pick<MemberPlace, "index" | "cores" | "isLeaving">;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -25,6 +25,8 @@ export interface DutyParts {
 export interface Duties {
   /** Resolves, after the report, when the cluster has removed the member. */
   readonly removed: Promise<void>;
+  /** Resolves after the report. */
+  readonly clusterTooOld: GyreNode["clusterTooOld"];
   /** REQUIRES: the node has not been stopped yet. */
   stop(): void;
 }
@@ -49,12 +51,16 @@ export function startDuties(parts: DutyParts): Duties {
   const removed = node.removed.then(() => {
     if (!isStopped) report({ kind: "removed", isDrained: node.supervised.isDrained() });
   });
+  const clusterTooOld = node.clusterTooOld.then((reason) => {
+    report({ kind: "cluster-too-old", reason });
+    return reason;
+  });
   const stop = (): void => {
     isStopped = true;
     // It does not wait for a request to a peer that hangs.
     for (const worker of workers) void worker.stop();
   };
-  return { removed, stop };
+  return { removed, clusterTooOld, stop };
 }
 
 function verdict({ node }: DutyParts): Poll {

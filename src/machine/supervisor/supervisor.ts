@@ -173,6 +173,10 @@ export class Supervisor {
       case "stripes-refused":
         if (this.#isStarting(index)) this.#refuseStripes(index, report.reason);
         return;
+      case "cluster-too-old":
+        run.failure = report.reason;
+        this.#refuseRelease(index, run, report.reason);
+        return;
       case "leave-refused":
         if (this.#isStarting(index)) this.#refuseLowering(index, report.reason);
         return;
@@ -223,6 +227,14 @@ export class Supervisor {
     this.#acted.delete(index);
     const error = usageError(`Cannot use --cores yet. ${reason}`);
     this.#end({ kind: "failed", error });
+  }
+
+  /** A member that is restarted may run a program that was replaced on disk. The others then serve on. */
+  #refuseRelease(index: number, run: Run, reason: string): void {
+    const isRestart = run.sinceMs > (this.#started.get(index) ?? run.sinceMs);
+    if (isRestart) return;
+    this.#acted.delete(index);
+    this.#end({ kind: "failed", error: usageError(reason) });
   }
 
   #refuseLowering(index: number, reason: string): void {

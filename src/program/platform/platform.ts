@@ -86,6 +86,8 @@ export interface Sha256 {
 export interface RunningNode {
   /** Resolves when the cluster has removed the node. The caller should then stop it. */
   readonly removed: Promise<void>;
+  /** Resolves, with advice, if the cluster's release is too old for this one. The caller should then stop the node. */
+  readonly clusterTooOld: Promise<string>;
   /** Stops listening, finishes the requests in flight and closes the data directory. */
   stop(): Promise<void>;
 }

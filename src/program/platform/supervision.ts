@@ -20,6 +20,8 @@ export type MemberReport =
   /** Every member of the cluster understands stripes. `label` is the machine that the layout has for this one. */
   | { readonly kind: "stripes-allowed"; readonly label?: string | undefined }
   | { readonly kind: "stripes-refused"; readonly reason: string }
+  /** The cluster's release is too old for this one, and the member exits. */
+  | { readonly kind: "cluster-too-old"; readonly reason: string }
   /** It was told to leave, but the cluster cannot do without it. */
   | { readonly kind: "leave-refused"; readonly reason: string }
   /** It was told to leave by an earlier start, is wanted again, and its leave was never ordered. */

@@ -55,6 +55,8 @@ export interface PeerServerOptions {
   readonly messageLifeMs: number;
   /** See MessageKind.skipsBarrier. */
   readonly barrier?: DurabilityBarrier;
+  /** The error for a message that must not be exchanged with this node, or null. See VersionGate. */
+  readonly refusalOf?: (node: NodeId, kind: MessageKind) => PeerError | null;
   /** Called when a message is refused because the disk is full. */
   readonly onDiskFull: () => void;
 }
@@ -181,6 +183,11 @@ class PeerServer {
     const [kind, handler] = this.#handlers.get(id) ?? [];
     if (kind === undefined || handler === undefined) {
       responses.refuse(index, "unknown_kind", `This node knows no messages of kind ${id}`);
+      return;
+    }
+    const refusal = this.#options.refusalOf?.(context.from, kind) ?? null;
+    if (refusal !== null) {
+      responses.refuse(index, refusal.code, refusal.message);
       return;
     }
     if (context.timeoutMs === 0) {

@@ -74,6 +74,14 @@ export class PeerError extends Error {
   }
 }
 
+/** A message to a slow peer may never be sent, above all the first one, which waits for the handshake. */
+const SLOW_CODES = new Set(["timeout", "expired", "overloaded", "peer_failing", "rehello"]);
+
+/** Whether the peer may be running and just slow, so that another attempt may succeed. */
+export function isSlowPeer({ outcome, code }: PeerError): boolean {
+  return outcome === "timeout" || SLOW_CODES.has(code);
+}
+
 export interface SendOptions {
   /** Sent with the message, so that the peer can drop expired work. */
   readonly timeoutMs: number;

@@ -195,15 +195,6 @@ describe("--auto-join=false", () => {
     const world = await formedWorld(3, 1, { autoJoin: false });
     expect(world.nodes.map(shardsOf)).toEqual([16, 16, 16]);
   });
-
-  test("also holds at a voter that does not know the option", async () => {
-    const world = await formedWorld(1);
-    const held = world.add({ autoJoin: false });
-    // The voter gets entries without the fields that it does not know.
-    world.released.add(held.index);
-    await world.runFor(20_000);
-    expect(layoutOf(held).members).toHaveLength(1);
-  });
 });
 
 describe("--replace", () => {

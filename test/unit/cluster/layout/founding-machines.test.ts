@@ -12,17 +12,6 @@ async function formed(world: ClusterWorld): Promise<LayoutDocument> {
   return world.nodes[0]?.cluster.layout()?.document as LayoutDocument;
 }
 
-/** Its `founders` report and its entry lack the ability, and it is the last that asks to join. */
-function makeOld(world: ClusterWorld, node: TestNode): void {
-  const { founders: respond } = node.handlers;
-  if (respond === undefined) throw new Error("no handler");
-  node.handlers.founders = async (...request) => (await respond(...request)).slice(0, -1);
-  world.released.add(node.index);
-  const isSecondIn = () => world.nodes[0]?.cluster.layout()?.document.members.length === 2;
-  world.interfere = (from, _to, kind) =>
-    from === node.index && kind === "join" && !isSecondIn() ? null : undefined;
-}
-
 describe("nodes with labels", () => {
   test.each([
     ["--founders", { join: [], founders }],
@@ -40,19 +29,5 @@ describe("nodes with labels", () => {
       const members = document.members.filter(({ id }) => nodes.includes(id));
       expect(members.map(({ machine }) => `${machine}`).sort()).toEqual(["a", "b", "c"]);
     }
-  });
-
-  test.each([
-    ["the first two founders", { machine: "a" }],
-    ["only the second founder", {}],
-  ])("form it without them if the last founder is too old: %s", async (_, ofFirst) => {
-    const world = new ClusterWorld();
-    const config = { join: [], founders, bootstrapExpect: 3 };
-    world.add({ ...config, ...ofFirst });
-    world.add({ ...config, machine: "b" });
-    makeOld(world, world.add(config));
-    const { members } = await formed(world);
-    expect(members.map(({ machine }) => machine)).toEqual([undefined, undefined, undefined]);
-    expect(world.logged("joiners-unlabelled").length).toBeGreaterThan(0);
   });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { ClusterWorld, type TestNode } from "../../../support/cluster-world.ts";
+import type { TestNode } from "../../../support/cluster-world.ts";
 import { isSettled, layoutOf, shardsOf, withData } from "../../../support/ring-world.ts";
 
 describe("rebalancing", () => {
@@ -74,25 +74,6 @@ describe("rebalancing", () => {
     world.kill(world.nodes.find(({ id }) => id === voter) as TestNode);
     late.work = {};
     await world.until(() => isSettled(late) && shardsOf(late) > 0, 120_000, "its share");
-  });
-
-  test("a member of 0.1.0 blocks joins until it is upgraded, and the newcomer logs why", async () => {
-    const world = new ClusterWorld();
-    for (let i = 0; i < 3; i++) world.add({ bootstrapExpect: 3 }).keys = 100;
-    const old = world.nodes[2] as TestNode;
-    world.released.add(old.index);
-    await world.until(() => !old.cluster.refusesWrites(), 30_000, "formed");
-    const late = world.add();
-    await world.runFor(60_000);
-    const [line] = world.logged("join-refused");
-    expect(line?.fields["reason"]).toContain(`Upgrade these`);
-    expect(line?.fields["reason"]).toContain(old.config.peerUrl);
-    const view = await world.settle((world.nodes[0] as TestNode).cluster.rebalancer.view());
-    expect(view.newcomers[0]).toMatchObject({ id: late.id, takenInMs: null });
-    expect(layoutOf(old).members).toHaveLength(3);
-    world.released.delete(old.index);
-    world.restart(old);
-    await world.until(() => shardsOf(old) > 0 && isSettled(late), 90_000, "it is in");
   });
 
   test("a newcomer of 0.1.0 is told that it cannot take over data", async () => {

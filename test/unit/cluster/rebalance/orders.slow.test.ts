@@ -5,7 +5,7 @@ import {
   type RebalanceOrder,
   type RebalancePlan,
 } from "../../../../src/cluster/rebalance/control.ts";
-import { ClusterWorld, type TestNode } from "../../../support/cluster-world.ts";
+import type { ClusterWorld, TestNode } from "../../../support/cluster-world.ts";
 import { isSettled, layoutOf, shardsOf, withData } from "../../../support/ring-world.ts";
 
 async function planned(
@@ -68,18 +68,6 @@ describe("an operator", () => {
     });
     await world.runFor(120_000);
     expect(await setRate()).toMatchObject({ status: "ordered", missed: [{ id: last.id }] });
-  });
-
-  test("removes a dead member that never reported support for rebalancing", async () => {
-    const world = new ClusterWorld();
-    for (let i = 0; i < 4; i++) world.add({ bootstrapExpect: 4 }).keys = 100;
-    const [first, dead] = world.nodes as [TestNode, TestNode];
-    world.released.add(dead.index);
-    await world.until(() => !first.cluster.refusesWrites(), 30_000, "formed");
-    world.kill(dead);
-    await world.runFor(30_000);
-    expect(await order(world, first, { remove: [dead.id] })).toMatchObject({ status: "ordered" });
-    await world.until(() => layoutOf(first).members.length === 3, 120_000, "it is removed");
   });
 
   // Each restart logged `member-down` for it, because the address book still had it.

@@ -1,7 +1,7 @@
 /** An operator changes the replication factor of a running cluster. */
 import { describe, expect, test } from "bun:test";
 import { NO_ORDER, type RebalanceOrder } from "../../../../src/cluster/rebalance/control.ts";
-import { ClusterWorld, type TestNode } from "../../../support/cluster-world.ts";
+import type { ClusterWorld, TestNode } from "../../../support/cluster-world.ts";
 import { isSettled, layoutOf, shardsOf, withData } from "../../../support/ring-world.ts";
 
 const copies = (n: number): RebalanceOrder => ({ ...NO_ORDER, policies: { default: { n } } });
@@ -47,17 +47,6 @@ describe("an operator changes the replication factor", () => {
     if (outcome.status !== "planned") throw new Error(outcome.reason);
     expect(outcome.plan).toMatchObject({ units: 16, bytes: 0, waves: 1 });
     expect(outcome.plan.warnings.join()).toContain("more than 1 with r= or w= are refused");
-  });
-
-  test("not while a member runs 0.1.0", async () => {
-    const world = new ClusterWorld();
-    for (let i = 0; i < 3; i++) world.add({ bootstrapExpect: 3 }).keys = 100;
-    const [first, old] = world.nodes as [TestNode, TestNode];
-    world.released.add(old.index);
-    await world.until(() => !first.cluster.refusesWrites(), 30_000, "formed");
-    await world.runFor(3_000);
-    expect(await refusal(world, first, copies(2))).toMatch(/unavailable: .*Upgrade these/);
-    expect(layoutOf(first).policies).toEqual({ default: { n: 3 } });
   });
 
   test("not if the disks have too little free space", async () => {

@@ -11,6 +11,7 @@ function start(place: DutyParts["place"], given: Partial<DutyParts["node"]["supe
   const reports: MemberReport[] = [];
   const logged: string[] = [];
   const log = (event: string): void => void logged.push(event);
+  const tooOld = Promise.withResolvers<string>();
   const removal = Promise.withResolvers<void>();
   const supervised: DutyParts["node"]["supervised"] = {
     stripeVerdict: () => Promise.resolve({ status: "allowed" }),
@@ -21,7 +22,7 @@ function start(place: DutyParts["place"], given: Partial<DutyParts["node"]["supe
     ...given,
   };
   startDuties({
-    node: { supervised, removed: removal.promise },
+    node: { supervised, removed: removal.promise, clusterTooOld: tooOld.promise },
     place,
     clock,
     logger: { debug: log, info: log, warn: log, error: log },

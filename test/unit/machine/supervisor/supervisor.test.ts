@@ -108,6 +108,29 @@ describe("a start", () => {
     expect(machine.stderr).toContain("n2 runs 0.5.0");
   });
 
+  test("in a cluster of a release that is too old exits with 2, and leaves no file", async () => {
+    const machine = new FakeMachine();
+    await machine.start(2);
+    machine.listen(0);
+    await machine.pass(60_000);
+    machine.member(0).onReport({ kind: "cluster-too-old", reason: "n2 runs 0.7.0" });
+    await machine.obey();
+    expect([machine.exit, machine.record]).toEqual([2, null]);
+    expect(machine.stderr).toContain("n2 runs 0.7.0");
+  });
+
+  test("goes on serving if only a restarted member finds the cluster too old", async () => {
+    const machine = await stopped(2);
+    await machine.start(2);
+    machine.listen(0);
+    machine.listen(1);
+    await machine.end(1, 1);
+    await machine.pass(1_000);
+    machine.listen(1);
+    machine.member(1).onReport({ kind: "cluster-too-old", reason: "n2 runs 0.7.0" });
+    expect(machine.member(0).signals).toEqual([]);
+  });
+
   test("goes on serving if the refusal comes late, and adds its members once it may", async () => {
     const machine = new FakeMachine();
     await machine.start(2);
