@@ -4,12 +4,12 @@
  */
 import type { Bytes } from "../contract/wire.ts";
 import { dispatchOptionsOf } from "../undici/dispatch-options.ts";
-import {
-  AsHandlerV2,
-  type Dispatcher,
-  type DispatchOptions,
-  type HandlerV1,
-  type RawFields,
+import type {
+  Controller,
+  Dispatcher,
+  DispatchOptions,
+  Handler,
+  RawFields,
 } from "../undici/interface.ts";
 import { rawHeaders } from "../undici/raw-headers.ts";
 import { replay } from "../undici/replay.ts";
@@ -17,8 +17,8 @@ import type { Abort, Receiver } from "./receiver.ts";
 import type { Outgoing } from "./request.ts";
 import { plainDispatcher, UNDICI_MAJOR } from "./runtime-fetch.ts";
 
-/** The versions whose `fetch` the tests compare with this file: those of Node 22 to 26. */
-const IS_KNOWN_UNDICI = UNDICI_MAJOR >= 6 && UNDICI_MAJOR <= 8;
+/** The version whose `fetch` the tests compare with this file: that of Node 26. */
+const IS_KNOWN_UNDICI = UNDICI_MAJOR === 8;
 
 /** `fetch` returns these at once, and ignores whatever follows their headers. */
 const BODILESS_STATUSES = [204, 205, 304];
@@ -51,7 +51,7 @@ export function sendByDispatcher(
 }
 
 /** One request and its response. */
-class Dispatch implements HandlerV1 {
+class Dispatch implements Handler {
   readonly #endpoint: string;
   readonly #dispatcher: Dispatcher;
   readonly #request: DispatchOptions;
@@ -60,7 +60,7 @@ class Dispatch implements HandlerV1 {
   /** Undefined once it has the outcome. */
   #receiver: Receiver | undefined;
   /** Set from when the request has a connection until the dispatcher has finished with it. */
-  #abortConnection: Abort | undefined;
+  #connection: Controller | undefined;
   /** Set once `fetch` has taken over. */
   #replay: AbortController | undefined;
   /** 0 until the headers arrive. */
@@ -83,9 +83,9 @@ class Dispatch implements HandlerV1 {
   start(): void {
     if (!this.#receiver) return;
     try {
-      this.#dispatcher.dispatch(this.#request, UNDICI_MAJOR < 8 ? this : new AsHandlerV2(this));
+      this.#dispatcher.dispatch(this.#request, this);
     } catch (error) {
-      this.onError(error);
+      this.#fail(error);
     }
   }
 
@@ -96,43 +96,47 @@ class Dispatch implements HandlerV1 {
     receiver?.onError(reason);
   }
 
-  onConnect(abort: Abort): void {
-    this.#abortConnection = abort;
+  onRequestStart(controller: Controller): void {
+    this.#connection = controller;
     // The request was aborted while it waited for the connection.
     if (!this.#receiver) this.#closeConnection();
   }
 
-  onHeaders(status: number, fields: RawFields): boolean {
-    if (status < 200) return true;
+  onResponseStart(controller: Controller, status: number, parsed: object): void {
+    if (status < 200) return;
+    const raw = controller.rawHeaders;
+    const fields: RawFields = Array.isArray(raw) ? raw : Object.entries(parsed).flat();
     this.#status = status;
     this.#fields = fields;
     if (INTERPRETED_STATUSES.includes(status)) {
       void this.#leaveToFetch();
     } else {
       this.#receiver?.onHeaders(rawHeaders(fields));
-      if (!BODILESS_STATUSES.includes(status)) return true;
+      if (!BODILESS_STATUSES.includes(status)) return;
       this.#respond(status, rawHeaders(fields), new Uint8Array(0));
     }
     // Nobody waits for the body, so one that has not come with the headers must not hold the connection.
     if (status !== 204) void RESOLVED.then(() => this.#closeConnection());
-    return true;
   }
 
-  onData(chunk: Uint8Array): boolean {
+  onResponseData(_: Controller, chunk: Uint8Array): void {
     this.#chunks.push(chunk);
-    return true;
   }
 
-  onComplete(): void {
-    this.#abortConnection = undefined;
+  onResponseEnd(): void {
+    this.#connection = undefined;
     if (!this.#receiver || this.#replay) return;
     const headers = rawHeaders(this.#fields);
     if (headers.has("content-encoding")) void this.#leaveToFetch();
     else this.#respond(this.#status, headers, joined(this.#chunks));
   }
 
-  onError(error: unknown): void {
-    this.#abortConnection = undefined;
+  onResponseError(_: Controller, error: unknown): void {
+    this.#fail(error);
+  }
+
+  #fail(error: unknown): void {
+    this.#connection = undefined;
     if (!this.#replay) this.#takeReceiver()?.onError(fetchErrorOf(error, this.#status !== 0));
   }
 
@@ -168,7 +172,7 @@ class Dispatch implements HandlerV1 {
 
   /** A signal's reason can be any value, whereas the dispatcher needs an error. */
   #closeConnection(reason?: unknown): void {
-    this.#abortConnection?.(
+    this.#connection?.abort(
       reason instanceof Error ? reason : new DOMException("The request was aborted", "AbortError"),
     );
   }

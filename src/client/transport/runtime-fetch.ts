@@ -19,9 +19,8 @@ const IS_DENO = "Deno" in globalThis;
 export const UNDICI_MAJOR: number =
   IS_BUN || IS_DENO ? Number.NaN : Number.parseInt(globals.process?.versions?.undici ?? "", 10);
 
-/** Node's `fetch` reads the first up to undici 7, and the second since undici 8. */
-const DISPATCHER_1 = Symbol.for("undici.globalDispatcher.1");
-const DISPATCHER_2 = Symbol.for("undici.globalDispatcher.2");
+/** Where Node's `fetch` finds its dispatcher. It ignores the symbol that ends in 1, which undici before 7.27 sets. */
+const DISPATCHER = Symbol.for("undici.globalDispatcher.2");
 
 /** The dispatchers of undici that only choose and open connections. */
 const PLAIN_CLASSES = ["Agent", "EnvHttpProxyAgent", "ProxyAgent"];
@@ -40,13 +39,10 @@ export function isRuntimeFetch(): boolean {
 /** The dispatcher that Node's `fetch` would use now. Undefined on other runtimes, and unless `isRuntimeFetch()`. */
 export function plainDispatcher(): Dispatcher | undefined {
   if (Number.isNaN(UNDICI_MAJOR) || !hasOwnFetch()) return undefined;
-  const used = globals[UNDICI_MAJOR < 8 ? DISPATCHER_1 : DISPATCHER_2];
-  // An application's own undici 8 gives an older Node its dispatcher in an adapter.
-  const isAdapter = used?.constructor?.name === "Dispatcher1Wrapper";
-  const judged = isAdapter ? globals[DISPATCHER_2] : used;
-  if (!judged) return undefined;
-  if (lastDispatcher?.of !== judged || lastDispatcher.dispatch !== judged.dispatch)
-    lastDispatcher = { of: judged, dispatch: judged.dispatch, isPlain: isPlain(judged) };
+  const used = globals[DISPATCHER];
+  if (!used) return undefined;
+  if (lastDispatcher?.of !== used || lastDispatcher.dispatch !== used.dispatch)
+    lastDispatcher = { of: used, dispatch: used.dispatch, isPlain: isPlain(used) };
   return lastDispatcher.isPlain ? used : undefined;
 }
 
@@ -78,19 +74,16 @@ function isPlain(dispatcher: Dispatcher): boolean {
   if (Object.getPrototypeOf(type).name !== "DispatcherBase") return false;
   // `compose` and spies replace the method, on the object or on its class.
   if (dispatch !== type.prototype.dispatch) return false;
-  if (!/^dispatch ?\(.*this\[k(Dispatch|InterceptedDispatch|Agent)\]/s.test(sourceOf(dispatch)))
+  if (!/^dispatch ?\(.*this\[k(Dispatch|Agent)\]/s.test(sourceOf(dispatch)))
     return false;
-  return hasPlainOptions(dispatcher);
+  return hasDefaultFactory(dispatcher);
 }
 
-/** An Agent can be given a factory of dispatchers, and up to undici 6 also interceptors. */
-function hasPlainOptions(dispatcher: object): boolean {
-  return Object.getOwnPropertySymbols(dispatcher).every((symbol) => {
-    const value = Reflect.get(dispatcher, symbol);
-    if (symbol.description === "factory") return value?.name === "defaultFactory";
-    if (symbol.description === "options") return !value?.interceptors;
-    return true;
-  });
+/** An Agent can be given a factory of dispatchers, which may intercept. */
+function hasDefaultFactory(dispatcher: object): boolean {
+  return Object.getOwnPropertySymbols(dispatcher)
+    .filter(({ description }) => description === "factory")
+    .every((symbol) => Reflect.get(dispatcher, symbol)?.name === "defaultFactory");
 }
 
 /** A function's own `toString` may imitate that of the original. */

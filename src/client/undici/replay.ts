@@ -2,14 +2,7 @@
  * Lets Node's `fetch` interpret a response that has already arrived. It decodes a compressed body, fails on 407, and
  * repeats the request after 421, each with details that differ between versions of Node.
  */
-import {
-  type Dispatcher,
-  type DispatchOptions,
-  type HandlerV1,
-  type HandlerV2,
-  ignore,
-  type RawFields,
-} from "./interface.ts";
+import type { Dispatcher, DispatchOptions, Handler, RawFields } from "./interface.ts";
 
 export interface Recording {
   readonly request: DispatchOptions;
@@ -33,52 +26,35 @@ export function replay(
   const dispatch: Dispatcher["dispatch"] = (options, handler) => {
     if (!isFirst) return dispatcher.dispatch(options, handler);
     isFirst = false;
-    return "onRequestStart" in handler ? playV2(recording, handler) : playV1(recording, handler);
+    return play(recording, handler);
   };
   const init = { method, headers, body, signal, redirect: "manual", dispatcher: { dispatch } };
   return nodeFetch(origin + path, init as RequestInit);
 }
 
 /** As with a real dispatcher, an abort counts only until the response is complete. */
-function playV1({ status, fields, chunks }: Recording, handler: HandlerV1): void {
+function play({ status, fields, chunks }: Recording, handler: Handler): void {
   let isOver = false;
-  handler.onConnect((reason) => {
-    if (isOver) return;
-    isOver = true;
-    handler.onError(reason);
-  });
-  if (!isOver) handler.onHeaders(status, fields, ignore);
-  if (isOver) return;
-  for (const chunk of chunks) handler.onData(chunk);
-  isOver = true;
-  handler.onComplete();
-}
-
-function playV2(recording: Recording, handler: HandlerV2): void {
   const controller = {
-    rawHeaders: recording.fields,
+    rawHeaders: fields,
     aborted: false,
-    abort: ignore as (reason: unknown) => void,
+    abort: (reason: unknown): void => {
+      if (isOver) return;
+      isOver = true;
+      controller.aborted = true;
+      handler.onResponseError(controller, reason);
+    },
     pause: ignore,
     resume: ignore,
   };
-  playV1(recording, {
-    onConnect: (abort) => {
-      controller.abort = abort;
-      handler.onRequestStart(controller);
-    },
-    onHeaders: (status) => {
-      handler.onResponseStart(controller, status, {});
-      return true;
-    },
-    onData: (chunk) => {
-      handler.onResponseData(controller, chunk);
-      return true;
-    },
-    onComplete: () => handler.onResponseEnd(),
-    onError: (error) => {
-      controller.aborted = true;
-      handler.onResponseError(controller, error);
-    },
-  });
+  handler.onRequestStart(controller);
+  if (!isOver) handler.onResponseStart(controller, status, {});
+  if (isOver) return;
+  for (const chunk of chunks) handler.onResponseData(controller, chunk);
+  isOver = true;
+  handler.onResponseEnd();
+}
+
+function ignore(): void {
+  // The whole response is in memory, so there is nothing to pause.
 }

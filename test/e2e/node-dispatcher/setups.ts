@@ -4,7 +4,6 @@ import { Buffer } from "node:buffer";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import process from "node:process";
 import { mock } from "node:test";
 import { type Identity, type Reply, serve, startProxy } from "./servers.ts";
 
@@ -23,9 +22,6 @@ const load = createRequire(new URL("../../../scripts/packages/http-libraries/", 
 const loadClient = () => import("../../../src/client/client.ts");
 const loadCompare = () => import("./compare.ts");
 
-/** Only since then does `fetch` speak HTTP/2 unasked. */
-const HAS_HTTP2 = Number.parseInt(process.versions["undici"] ?? "", 10) >= 8;
-
 const LONG_AGO = new Date(1_000_000_000_000).toUTCString();
 
 export const SETUPS: Readonly<Record<string, (given: Given) => Promise<void>>> = {
@@ -43,7 +39,7 @@ export const SETUPS: Readonly<Record<string, (given: Given) => Promise<void>>> =
   async "extra-authority"(given) {
     await compareOver("https", given, given.seeds);
     await compareOver("https", given, 10, "stranger");
-    if (HAS_HTTP2) await compareOver("h2", given, given.seeds);
+    await compareOver("h2", given, given.seeds);
     assert.equal(await readOverTls(given, "trusted"), "stored");
     await assert.rejects(readOverTls(given, "stranger"), /certificate/);
   },
@@ -69,6 +65,15 @@ export const SETUPS: Readonly<Record<string, (given: Given) => Promise<void>>> =
 
     await assertInterceptorsWork(given, undici);
     await assertMockAgentWorks(given, undici);
+  },
+
+  /** Fails if a release of Node starts to use that dispatcher, which the client would then bypass. */
+  async "ignored-dispatcher"(given) {
+    await getAndPut(given);
+    const dispatch = (): never => assert.fail("The dispatcher was used");
+    Reflect.set(globalThis, Symbol.for("undici.globalDispatcher.1"), { dispatch });
+    await compareOver("http", given, 10);
+    assert.equal((await getAndPut(given)).direct, 2);
   },
 
   async "wrapper-before-import"(given) {
