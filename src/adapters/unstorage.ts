@@ -28,8 +28,8 @@ export type DriverOptions = KeyspaceOptions & {
   /** In seconds, for writes that give none. 0 means never. Default: the namespace's. */
   readonly ttl?: number | undefined;
   /**
-   * Stores values above 64 KiB in an atomic namespace too. Off by default, because earlier releases of the driver
-   * would return a wrong value for a raw item.
+   * Stores values above 64 KiB in an atomic namespace too. Off by default, because each removal then costs one
+   * more request.
    */
   readonly largeValues?: boolean | undefined;
   /** Called if a watch ends for good, as when its token is revoked, or a listener throws. Default: console.error. */
@@ -98,8 +98,6 @@ export function createDriver(options: DriverOptions): Driver {
     value,
     ttlMs: ttlMsOf(given) ?? defaultTtlMs,
     metadata: metadataOf(given, Boolean(options.largeValues) && mayBeChunked(key, value)),
-    // unstorage parses a text, and takes null for a miss.
-    placeholder: typeof value === "string" ? "null" : undefined,
     contentType:
       typeof value !== "string" && looksEncoded(toBytes(value)) ? LITERAL_TYPE : undefined,
   });

@@ -105,7 +105,7 @@ function held({ signal }: RequestInit): Promise<Response> {
   return new Promise((_, reject) => signal?.addEventListener("abort", () => reject(signal.reason)));
 }
 
-/** The response to a probe. Nodes up to 0.6.0 say nothing of their majority. */
+/** The response to a probe. Without `majority`, it is that of a proxy which hides the header. */
 export const ready = (majority?: string) => () =>
   Promise.resolve(new Response("ok", { headers: majority ? { "gyre-majority": majority } : {} }));
 

@@ -1,6 +1,6 @@
 /**
  * The format of a value that is too large for one atomic key (decision 68). It is cut into immutable chunks, and its
- * own key holds a manifest as metadata, and at most a placeholder as content:
+ * own key holds a manifest as metadata, and no content. A reader ignores any that was stored:
  *
  *   manifest       = {"gyre-chunks-v1": write, "gyre-chunks-replaced": [write, ...], "gyre-chunks-metadata": any}
  *   write          = {"id": id, "bytes": length}
@@ -11,7 +11,7 @@
  *
  * "gyre-chunks-replaced" is optional. It names the latest earlier writes, newest first, whose chunks may still exist.
  * "gyre-chunks-metadata" is optional too, and holds the host's own metadata.
- * To an adapter before 0.3.0, a chunk is a hashed name without a key, which its listings skip.
+ * A chunk has the form of a hashed name without a key, which listings skip.
  */
 import type { BatchOperation, ListedKey } from "../../client/contract/types.ts";
 import { type Bytes, fromBase64 } from "../../client/contract/wire.ts";

@@ -9,8 +9,6 @@ export function writeHotKey<T>(
   { client, namespace }: Connection,
   write: (call: CallOptions) => Promise<T>,
 ): Promise<T> {
-  // A program's own wrapper around a client may lack `timeoutMs`, as the client of 0.2.0 did.
-  if (client.timeoutMs === undefined) return write({ namespace });
   const call = callFor({ namespace }, client.timeoutMs, () => worldOf(client).nowMs());
   return outlastCrowd(call, write);
 }

@@ -52,7 +52,6 @@ export interface Entry {
   readonly ttlMs: number | undefined;
   readonly contentType?: string | undefined;
   readonly metadata?: unknown;
-  readonly placeholder?: Write["placeholder"];
 }
 
 /** A "key" is the host's, and a "name" is what Gyre stores it under. Methods reject with the client's errors. */
@@ -254,7 +253,7 @@ export class Keyspace {
 
 /** Undefined if the entry deletes its key. */
 function writeOf(name: string, entry: Entry): Write | undefined {
-  const { key, value, ttlMs, metadata, placeholder } = entry;
+  const { key, value, ttlMs, metadata } = entry;
   if (isOver(ttlMs)) return undefined;
   const contentType = typeof value === "string" ? TEXT_TYPE : entry.contentType;
   const options = {
@@ -262,7 +261,7 @@ function writeOf(name: string, entry: Entry): Write | undefined {
     ...(metadata !== undefined && { metadata }),
     ...(ttlMs !== undefined && { ttl: ttlOption(ttlMs) }),
   };
-  return { name, key, content: toBytes(value), options, placeholder };
+  return { name, key, content: toBytes(value), options };
 }
 
 /** Keeps a leading byte order mark, which is part of the host's value. */

@@ -4,7 +4,7 @@
  */
 
 import type { GyreValue, ListOptions, PutOptions } from "../../client/contract/types.ts";
-import { type Bytes, toBytes } from "../../client/contract/wire.ts";
+import type { Bytes } from "../../client/contract/wire.ts";
 import { fetchNamespace } from "../../client/operations/namespaces.ts";
 import {
   ATOMIC_BYTES_MAX,
@@ -37,8 +37,6 @@ export interface Write {
     readonly contentType?: string;
     readonly metadata?: unknown;
   };
-  /** What an adapter before 0.3.0 reads instead of a large value. Default: nothing. */
-  readonly placeholder?: string | undefined;
   /** A missing key stays missing. */
   readonly onlyIfPresent?: boolean;
 }
@@ -167,8 +165,8 @@ export class Values {
 
   /** Conditional on what it has read, so that each of several concurrent writers knows which chunks it replaced. */
   async #switch(write: Write, manifest: Manifest, ttl: number): Promise<boolean> {
-    const { name, key, onlyIfPresent, placeholder = "" } = write;
-    const value = wrap(name, key, toBytes(placeholder));
+    const { name, key, onlyIfPresent } = write;
+    const value = wrap(name, key, new Uint8Array(0));
     const put = (condition: PutOptions, replaced: readonly Manifest[]) => {
       const options = {
         ...write.options,

@@ -97,7 +97,7 @@ async function send(
   try {
     return await client.send(transactionRequest(client.namespace, operations, headers));
   } catch (error) {
-    throw await explained(error, client, client.namespace, {});
+    throw explained(error, {});
   }
 }
 

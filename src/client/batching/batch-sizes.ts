@@ -1,20 +1,21 @@
 /**
  * How large the batches of one namespace may be at one endpoint (decision 110). A node admits a batch of any size,
- * however far it overdraws a rate limit, and one up to 0.7.0 returns up to 64 MiB. So batches start small, and grow as
- * responses tell the limit and the sizes of values. It is plain data, which the requests of a Worker may share.
+ * however far it overdraws a rate limit, and gets beyond the response's limit must be sent again. So batches start
+ * small, and grow as responses tell the limit and the sizes of values. It is plain data, which the requests of a Worker
+ * may share.
  */
 import type { HttpResponse } from "../contract/http.ts";
 import { jsonOf } from "../transport/failures.ts";
 import type { Link } from "../transport/request.ts";
 import { sharedWith } from "../transport/scope.ts";
 
-/** A node of version 0.2.0 runs 32 operations at a time within one timeout, which a larger batch could use up. */
+/** All operations of a batch share one timeout on the node, which a larger batch could use up. */
 const OPERATIONS_MAX = 256;
 /** While nothing is known. Even the lowest rate limit pays for them within the default timeout. */
 const OPERATIONS_FIRST = 8;
 /** So many of these first batches may be in flight. */
 const BATCHES_FIRST = 8;
-/** A known rate limit, or its absence, holds this long. Version 0.3.0 names the limit only in a refusal. */
+/** A known rate limit, or its absence, holds this long. */
 const LIMIT_KEPT_MS = 60_000;
 
 /** The gets of a batch are expected to return at most this much. */
@@ -93,9 +94,7 @@ export class BatchSizes {
     if (response.status === 429) this.#onRefusal(response);
     if (response.status !== 200) return;
     const perSecond = Number(response.headers.get("gyre-rate-limit"));
-    const mayHaveLimit = this.#knowsLimit && Number.isFinite(this.#perSecond);
-    if (perSecond > 0) this.#setLimit(perSecond);
-    else if (!mayHaveLimit) this.#setLimit(Number.POSITIVE_INFINITY);
+    this.#setLimit(perSecond > 0 ? perSecond : Number.POSITIVE_INFINITY);
     if (gets > 0) this.#onResults(gets, response.body.length);
   }
 

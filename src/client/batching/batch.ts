@@ -18,10 +18,7 @@ import { fixedIdOf, needsBatchId, type Operation } from "./operation.ts";
 
 /** A node may delay or refuse a body above 256 KiB for lack of memory. This leaves room for keys beyond ASCII. */
 const BODY_CHARACTERS_MAX = 192 * 1024;
-/**
- * A node refuses the gets beyond this, which then go alone. It is a parameter of Accept, because nodes up to 0.7.0
- * ignore that, but would refuse a query option or a new CORS header.
- */
+/** A node refuses the gets beyond this, which then go alone. */
 const ACCEPT = `${JSON_TYPE}; max-bytes=${4 * 1024 * 1024}`;
 
 export interface BatchItem {

@@ -37,10 +37,6 @@ export interface CallState {
   readonly othersLeft: number;
   /** The shortest Retry-After of the endpoints tried. */
   readonly retryAfterMs: number;
-  /** How long the failed attempt took, without its wait in the client. */
-  readonly tookMs: number;
-  /** Whether its node has shown that it keeps to the client's timeout. */
-  readonly takesTimeout: boolean;
   /** Some attempt, perhaps the failed one, may have been executed. */
   readonly isUncertain: boolean;
   readonly isBudgetSpent: boolean;
@@ -136,14 +132,7 @@ function obstacleToRepeat(
 function neededMs(state: CallState, error: ClientError): number {
   const { request } = state;
   if (request.urgent || !(error instanceof GyreError && isFromGyre(error.problem))) return 0;
-  // A node up to 0.6.0 ignores the client's timeout, and may be as slow again. But that does not hold for the next
-  // node if this one has lost its peers, which a request that may wait for keys has found out by a hedge.
-  const mayBeAsSlow =
-    !state.takesTimeout &&
-    (error.code !== "quorum_not_reached" ||
-      error.contended ||
-      (policyOf(request).mayWaitForKeys && !state.isUncertain));
-  return Math.max(Math.min(ATTEMPT_MIN_MS, state.timeoutMs / 4), mayBeAsSlow ? state.tookMs : 0);
+  return Math.min(ATTEMPT_MIN_MS, state.timeoutMs / 4);
 }
 
 /** Retry-After plus up to half as much, so that refused calls do not return together, or else the backoff. */

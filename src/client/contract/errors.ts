@@ -65,7 +65,7 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
   ) {
     const code = typeof problem["code"] === "string" ? problem["code"] : `http_${status}`;
     const detail = problem["detail"] ?? problem["title"];
-    // Version 0.1.0 used `not_found` for unknown routes too.
+    // The first release gives an unknown route the code of a missing key. That must be an error, and not a result.
     const isKnownRoute =
       isFromGyre(problem) &&
       code !== "route_not_found" &&
@@ -79,10 +79,7 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
     this.code = code;
     this.requestId = headers.get("x-request-id");
     this.indeterminate = problem["indeterminate"] === true;
-    this.contended =
-      problem["contended"] === true ||
-      // Version 0.6.0 says so only in words.
-      String(detail).startsWith("Other transactions held a key");
+    this.contended = problem["contended"] === true;
     this.retryAfterSeconds = readRetryAfter(headers);
     this.wrongAddress = wrongAddress;
     this.problem = problem;

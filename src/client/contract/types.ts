@@ -238,7 +238,7 @@ export interface Namespace {
   readonly valueBytesMax: number;
   readonly maxAgeSeconds: number | null;
   readonly strict: boolean;
-  /** Its rate limit, or null for none. Nodes up to version 0.2.0 leave it out. */
+  /** Its rate limit, or null for none. */
   readonly requestsPerSecondPerNode?: number | null;
 }
 
@@ -308,7 +308,7 @@ export interface AddOptions extends WriteOptions {
   readonly max?: number | undefined;
   /**
    * The amount counts for this long, so the sum is that of a sliding window, and the result's `expires` is when it next
-   * falls. Not with `min`, an expiry, a batch, or nodes up to 0.5.0.
+   * falls. Not with `min` or an expiry, or in a batch.
    */
   readonly windowMs?: number | undefined;
   /** With `windowMs`: the time of the add, in ms since 1970. Default: the cluster's. */

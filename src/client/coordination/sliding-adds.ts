@@ -66,13 +66,13 @@ export async function decideByAdds(round: Round, waiters: readonly Waiter[]): Pr
 }
 
 /**
- * Whether an add was refused where a compare-and-swap may work. Nodes up to 0.5.0 know no `windowMs` (400). A 409 means
- * that a member is that old, that another window has just taken the key, or that the namespace is above its quota.
+ * Whether an add was refused where a compare-and-swap may work: another window has just taken the key, or the
+ * namespace is above its quota.
  * After an attempt that may have counted, a swap could count the request again. After contention, no time is left.
  */
-export function needsSwap(error: unknown): error is GyreError {
+export function needsSwap(error: unknown): boolean {
   if (!(error instanceof GyreError) || error.indeterminate || error.contended) return false;
-  return [400, 409].includes(error.status);
+  return error.status === 409;
 }
 
 /** The write has the deadline of the latest call. An earlier one could time out during it, and still be counted. */
@@ -116,7 +116,7 @@ async function add(
   group: readonly Waiter[],
   by: number,
 ): Promise<Omit<Decision, "remaining"> & { readonly used: number }> {
-  // The log's times are those of the clients, also of 0.5.0, so the node's clock must not date it.
+  // The log's times are those of the clients, as in a swap, so the node's clock must not date it.
   const options = { max: limit, windowMs, atMs: log.nowMs };
   for (const waiter of group) waiter.isInWrite = true;
   try {

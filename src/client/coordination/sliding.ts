@@ -18,9 +18,6 @@ interface Queued extends Waiter {
   startTimer(): void;
 }
 
-/** After a refusal by a cluster that is too old for adds, a call begins with a swap for this long. */
-const OLD_CLUSTER_MS = 60_000;
-
 export class SlidingWindow implements Algorithm {
   readonly #client: GyreClient;
   readonly #window: Window;
@@ -28,7 +25,6 @@ export class SlidingWindow implements Algorithm {
   readonly #combines: boolean;
   /** For each key with an update under way, the calls that it has not taken up yet. */
   readonly #queues = new Map<string, Queued[]>();
-  #addsFromMs = Number.NEGATIVE_INFINITY;
 
   /** `combines`: concurrent calls share a write. Those of a Worker must not wait for another request's I/O. */
   constructor(client: GyreClient, window: Window, combines: boolean) {
@@ -133,11 +129,9 @@ export class SlidingWindow implements Algorithm {
     const change = (stored: GyreValue | undefined): string | null | undefined => {
       const log = new WindowLog(stored?.json(), windowMs, Math.floor(nowMs()));
       const isFirst = attempts++ === 0;
-      // A lost swap is a reason to ask again: after an upgrade, it could lose to the adds of others every time.
-      const isOld = log.nowMs < this.#addsFromMs && (isFirst || swapsFirst);
       // The node takes only a log that bears this window's name, which a swap gives it.
       const isUnnamed = stored !== undefined && !this.#keys.owns(stored);
-      const swaps = isOld || isUnnamed || (isFirst && swapsFirst);
+      const swaps = isUnnamed || (isFirst && swapsFirst);
       // An add gets a new timeout. A swap keeps that of its read, and would cut off a call that came much later.
       const count = swaps
         ? queue.filter((waiter) => endsWith(waiter, latest)).length
@@ -171,8 +165,6 @@ export class SlidingWindow implements Algorithm {
       return true;
     } catch (error) {
       if (!needsSwap(error)) throw error;
-      const isOld = error.status === 400 || error.code === "members_too_old";
-      if (isOld) this.#addsFromMs = nowMs() + OLD_CLUSTER_MS;
       return false;
     }
   }

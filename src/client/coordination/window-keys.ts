@@ -100,7 +100,7 @@ export class WindowKeys {
   #useOf(value: GyreValue | undefined): "own" | "other" | "open" {
     const name = windowNameOf(value);
     if (name !== undefined) return name === this.#name ? "own" : "other";
-    // Older clients name no window, but a longer one shows in the expiry.
+    // A stored value may name no window, but a longer one shows in the expiry.
     const { nowMs, windowMs } = this.#window;
     return value?.expires && msOf(value.expires) > nowMs() + windowMs + CLOCK_SLACK_MS
       ? "other"

@@ -98,7 +98,7 @@ export function responseOf(
       title: TITLES[code],
       status,
       requestId,
-      // A node that hits a bug may have got anywhere. Those up to 0.7.0 say so only for a single write.
+      // A node that hits a bug may have got anywhere, whether or not its item says so.
       ...(status === 500 && { indeterminate: request.method !== "GET" }),
       ...error,
     };
@@ -123,8 +123,8 @@ function isConclusive({ subject }: Outgoing, item: ItemResult): boolean {
 }
 
 /**
- * False for a plain number that may have been altered. Version 0.1.0 rounds long ids in a batch, and a runtime that
- * cannot preserve numbers would turn 1e400 and -0 into null and 0.
+ * False for a plain number that may have been altered. A runtime that cannot preserve numbers would round long ids,
+ * and turn 1e400 and -0 into null and 0.
  */
 function isExact(value: unknown): boolean {
   if (typeof value === "number") return Math.abs(value) < 2 ** 53 && !Object.is(value, -0);

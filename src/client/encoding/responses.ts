@@ -179,7 +179,7 @@ export function readBatch(
       const result = results[i];
       if (!result?.status) throw errorOf(response);
       // The refusal of a repeated write says nothing about its earlier attempt. A node that hits a bug may have got
-      // anywhere, which those up to 0.7.0 say only for a single write.
+      // anywhere, whether or not its item says so.
       const isUncertain = op !== "get" && (response.isRepeat || result.status === 500);
       return resultOf(result, response, key, isUncertain);
     });

@@ -37,7 +37,7 @@ const RESULT_LIFE_MS = 1_500;
 /** A response shows for this long that its node works. */
 const RESPONSE_LIFE_MS = 1_000;
 
-/** Nodes of every version serve this without a token, and to the origins that they allow. */
+/** A node serves this without a token, and to the origins that it allows. */
 const PROBE = {
   method: "GET",
   target: "/readyz",
@@ -53,7 +53,7 @@ const PROBE = {
  */
 export type Status = "healthy" | "avoided" | "down";
 
-/** `unknown`: the node responds, but does not say that it reaches a majority, as none up to 0.6.0 does. */
+/** `unknown`: the node responds, but does not say that it reaches a majority. */
 type ProbeResult = "passed" | "unknown" | "failed";
 
 const states = sharedWith<EndpointState>("endpoints");
@@ -74,7 +74,7 @@ export class EndpointState {
   /** Responses to anything but a probe, and the time of the last one. */
   responses = 0;
   respondedMs = Number.NEGATIVE_INFINITY;
-  /** The node has shown that it accepts the header Gyre-Timeout. */
+  /** Only for browsers: a response has shown the header Gyre-Timeout, and no request has failed since. */
   takesTimeout = false;
   /**
    * Set by routing: the address that this member shares with the others of its machine. A failure counts for that one
@@ -270,7 +270,7 @@ export class EndpointState {
   }
 }
 
-/** What the response to a probe says about the node's peers. Null up to version 0.6.0. */
+/** What the response to a probe says about the node's peers. Null if a proxy responds itself, or hides the header. */
 function majorityOf({ headers }: HttpResponse): string | null {
   return headers.get("gyre-majority");
 }

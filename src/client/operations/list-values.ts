@@ -1,4 +1,4 @@
-/** Implements lists with `values: true`, also against nodes up to version 0.3.0, which lack the option. */
+/** Implements lists with `values: true`. */
 
 import type {
   BatchResult,
@@ -11,14 +11,8 @@ import type {
 } from "../contract/types.ts";
 import { fromBase64 } from "../contract/wire.ts";
 import { Value } from "../encoding/content.ts";
-import { limitsOf, pick, withInherited } from "../encoding/inherited.ts";
+import { pick } from "../encoding/inherited.ts";
 import { liveValues, readSiblings, type WireSibling } from "../encoding/responses.ts";
-import { isOwnGyreError } from "./own-errors.ts";
-import type { Time } from "./pace.ts";
-import { RateLimitCache } from "./rate-limit-cache.ts";
-
-/** As much as a newer node puts on a page. */
-const VALUES_PAGE_BYTES = 4 * 1024 * 1024;
 
 /** Without `value` and `siblings` if the node has left the value out. */
 interface WireItem
@@ -28,11 +22,10 @@ interface WireItem
   readonly siblingCount?: number;
 }
 
-type Lister = GyreClient & { readonly time: Time };
 type FetchPage = (options: ListOptions) => Promise<ListPage<WireItem>>;
 
 export async function valuePage(
-  client: Lister,
+  client: GyreClient,
   options: ListOptions,
   fetchPage: FetchPage,
 ): Promise<ListPage<ListedValue>> {
@@ -42,11 +35,7 @@ export async function valuePage(
     consistency: options.consistency ?? "quorum",
     sloppy: false,
   };
-  const page = await fetchPage(options).catch((error: unknown) => {
-    const isInvalid = isOwnGyreError(error, terms) && error.status === 400;
-    if (!(isInvalid && error.message.includes('option "values"'))) throw error;
-    return listAndBatch(client, options, terms, fetchPage);
-  });
+  const page = await fetchPage(options);
   const keys: ListedValue[] = [];
   for (const item of page.keys) {
     const { name, value, siblings, contentType = "", metadata, expiration = null } = item;
@@ -78,41 +67,5 @@ export async function valuePage(
       }),
     );
   }
-  return { ...page, keys };
-}
-
-/** Makes the page that a newer node would send: it ends at the same size, and at what the rate limit allows. */
-async function listAndBatch(
-  client: Lister,
-  options: ListOptions,
-  terms: Parameters<GyreClient["batch"]>[1],
-  fetchPage: FetchPage,
-): Promise<ListPage<WireItem>> {
-  const wanted = { ...withInherited(options), values: false };
-  let page = await fetchPage(wanted);
-  const rateLimit = new RateLimitCache(client, options.namespace ?? client.namespace, client.time);
-  await rateLimit.refresh(page.keys.length, limitsOf(options));
-  let bytes = 0;
-  const fitting = page.keys.filter(({ size }) => {
-    bytes += size;
-    return bytes <= VALUES_PAGE_BYTES;
-  });
-  // Such a node admits a batch of any size, and then refuses all tokens until it is paid for.
-  const limit = rateLimit.pace(0.5).size(fitting.length);
-  // Only a node can make a cursor.
-  if (limit < page.keys.length) page = await fetchPage({ ...wanted, limit });
-  const small = page.keys.filter(({ size }) => size <= VALUES_PAGE_BYTES);
-  const gets = small.map(({ name }) => ({ op: "get", key: name }) as const);
-  const results = gets.length > 0 ? await client.batch(gets, terms) : [];
-  let next = 0;
-  const keys = page.keys.flatMap((key) => {
-    const result = key === small[next] ? results[next++] : undefined;
-    // Siblings can overflow the response.
-    if (!result || result.status === 413) return key;
-    if (result.error?.["code"] === "not_found") return [];
-    // Reading a failed result throws its GyreError.
-    if (result.error) result.text();
-    return { ...result, name: key.name, expiration: result.expires } as unknown as WireItem;
-  });
   return { ...page, keys };
 }

@@ -60,9 +60,8 @@ export async function fetchNamespace(
 
 function readNamespace(response: HttpResponse): Namespace {
   const read = jsonOf(response);
-  if (!(read["name"] ?? read["kind"])) throw errorOf(response);
-  // Nodes up to version 0.2.0 have only plain namespaces, and do not say so.
-  return { kind: "plain", ...read } as Namespace;
+  if (!read["kind"]) throw errorOf(response);
+  return read as unknown as Namespace;
 }
 
 /** The flags of `gyre namespace create`, each after a space. */
@@ -103,14 +102,7 @@ export async function makeNamespace(
       method: "PUT",
       target: namespacePath("namespaces", name),
       headers: { [CONTENT_TYPE]: JSON_TYPE, "if-none-match": "*" },
-      // Nodes up to version 0.2.0 refuse the field `kind`.
-      body: JSON.stringify({
-        ...settings,
-        partitionKey,
-        // Version 0.5.0 refuses this one.
-        transactions: transactions === false ? undefined : transactions,
-        kind: kind === "plain" ? undefined : kind,
-      }),
+      body: JSON.stringify({ ...settings, kind, partitionKey, transactions }),
       repeatable: true,
       accept: [200, 201, 403, 412],
       ...call(),

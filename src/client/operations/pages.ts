@@ -71,7 +71,6 @@ export function listRequest(namespace: string, options: ListOptions): Outgoing {
   );
   const target = withQuery(namespacePath("keys", namespace), {
     ...query,
-    // Nodes up to version 0.3.0 refuse the option, even if it is false.
     values: options.values ? true : undefined,
   });
   return {

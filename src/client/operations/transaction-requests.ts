@@ -2,7 +2,7 @@
 
 import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
 import { checkCall, checkString, fieldsOf, wrongType } from "../contract/checks.ts";
-import { adviseKind, type GyreError, ownError, reword } from "../contract/errors.ts";
+import { adviseKind, reword } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { COMMIT_OPTIONS } from "../contract/option-names.ts";
 import type { CommitOptions, Entry, TransactionResult } from "../contract/transaction-types.ts";
@@ -12,12 +12,10 @@ import { CONTENT_TYPE, JSON_TYPE, namespacePath } from "../contract/wire.ts";
 import { limitsOf, pickKnown } from "../encoding/inherited.ts";
 import { readJson, readSibling, unreadableError } from "../encoding/responses.ts";
 import { writeHeaders } from "../encoding/writes.ts";
-import { hidesRefusal } from "../transport/attempt.ts";
 import { errorOf, jsonOf } from "../transport/failures.ts";
 import type { Outgoing, Requester } from "../transport/request.ts";
-import { IS_BROWSER } from "../transport/upload.ts";
 import type { Defaults } from "./defaults.ts";
-import { fetchNamespace, TRANSACTIONS_FLAG } from "./namespaces.ts";
+import { TRANSACTIONS_FLAG } from "./namespaces.ts";
 import { isForeign, isOwnGyreError } from "./own-errors.ts";
 import type { WireOperation } from "./transaction-builder.ts";
 
@@ -28,21 +26,20 @@ type Keyed = readonly Pick<WireOperation, "key">[];
  * So if an earlier attempt may have been executed, the error says so, whatever the last node has responded.
  */
 export async function commit(
-  { ids, written, pacer, namespace: usual }: Defaults,
+  { ids, written, namespace: usual }: Defaults,
   sender: Requester,
   operations: readonly WireOperation[],
   options: CommitOptions,
 ): Promise<TransactionResult> {
   fieldsOf(options, "{ timeoutMs: 5000 }");
   warnOfUnknown("commit", options, COMMIT_OPTIONS);
-  const { namespace = usual, idempotencyKey, issuedMs, timeoutMs, signal } = options;
+  const { namespace = usual, idempotencyKey, issuedMs } = options;
   for (const { op, key } of operations) if (op !== "check") written.add(namespace, key);
   const retryHeaders = writeHeaders(pickKnown(options, COMMIT_OPTIONS));
   const request = {
     ...transactionRequest(namespace, operations, retryHeaders),
     ...limitsOf(options),
   };
-  const leftMs = pacer.countdown(timeoutMs);
   try {
     const isDated = issuedMs || idempotencyKey === undefined;
     const response = await (isDated ? ids.send(sender, namespace, request) : sender.send(request));
@@ -54,7 +51,7 @@ export async function commit(
     if (refused) reword(error, `${error.message} (key ${JSON.stringify(refused.key)})`);
     // `ok: false` promises that nothing was written.
     if (!refused || error.status !== 412 || !error.reason || error.indeterminate)
-      throw await explained(error, pacer, namespace, { timeoutMs: leftMs(), signal });
+      throw explained(error, request);
     const { reason, value } = error;
     return { ok: false, key: refused.key, reason, ...(value !== undefined && { value }) };
   }
@@ -62,7 +59,7 @@ export async function commit(
 
 /** `forUpdate` keeps a coalescing client's commit behind the reads that came before this one. */
 export async function readTogether(
-  { ids, numbers, pacer, namespace: usual }: Defaults,
+  { ids, numbers, namespace: usual }: Defaults,
   sender: Requester,
   keys: readonly string[],
   options: CallOptions,
@@ -70,15 +67,14 @@ export async function readTogether(
 ): Promise<Entry[]> {
   if (!Array.isArray(keys as unknown)) throw wrongType("keys", keys, "an array");
   checkCall(options);
-  const { namespace = usual, timeoutMs, signal } = options;
+  const { namespace = usual } = options;
   const gets = keys.map((key): WireOperation => {
     checkString("a key", key);
     return { op: "get", key };
   });
-  const leftMs = pacer.countdown(timeoutMs);
   const request = transactionRequest(namespace, gets, {}, forUpdate);
-  const response = await sender.send({ ...request, ...limitsOf(options) }).catch(async (error) => {
-    throw await explained(error, pacer, namespace, { timeoutMs: leftMs(), signal });
+  const response = await sender.send({ ...request, ...limitsOf(options) }).catch((error) => {
+    throw explained(error, options);
   });
   const entries = readEntries(response, numbers, gets);
   ids.atomic.add(namespace);
@@ -122,35 +118,7 @@ export function readCommitted(response: HttpResponse): { revision: number; etag:
   return { revision: Number(revision), etag };
 }
 
-/**
- * The error to throw for a failed request. A node of 0.5.0 or older lacks the route, which looks like a wrong address.
- * Up to 0.2.0 its CORS policy also refuses a commit's headers, which a browser reports like a lost response. A look at
- * the namespace tells these cases apart: a wrong address has none, and a node of 0.2.0 has no atomic one.
- * @throws the reason of an abort.
- */
-export async function explained(
-  error: unknown,
-  sender: Requester,
-  namespace: string,
-  options: CallOptions,
-): Promise<unknown> {
-  if (isForeign(error, options)) throw error;
-  const { wrongAddress, status, endpoint, indeterminate } = Object(error) as GyreError;
-  const lacksRoute = wrongAddress && status === 404;
-  if (lacksRoute || (IS_BROWSER && hidesRefusal(error as GyreError))) {
-    const isOld = await fetchNamespace(sender, namespace, options).then(
-      ({ kind }) => lacksRoute || kind !== "atomic",
-      (failure) => {
-        if (isForeign(failure, options)) throw failure;
-        return failure?.code === "namespace_not_found";
-      },
-    );
-    if (isOld)
-      return ownError(400, endpoint, {
-        code: "transactions_disabled",
-        detail: `${endpoint} has no transactions in "${namespace}": they need nodes newer than 0.5.0, and an atomic namespace with${TRANSACTIONS_FLAG}`,
-        indeterminate,
-      });
-  }
-  return adviseKind(error, "atomic", undefined, TRANSACTIONS_FLAG);
+/** The error to throw for a failed request. That of a missing namespace names the command that creates it. */
+export function explained(error: unknown, call: CallOptions): unknown {
+  return isForeign(error, call) ? error : adviseKind(error, "atomic", undefined, TRANSACTIONS_FLAG);
 }

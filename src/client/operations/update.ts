@@ -1,6 +1,7 @@
 /** Read-modify-write: implements GyreClient.update and updateJson. */
 
 import { checkCall, checkFunction, checkWrite } from "../contract/checks.ts";
+import { ownError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { PUT_OPTIONS, UPDATE_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
 import type {
@@ -19,7 +20,6 @@ import { pickKnown, withInherited } from "../encoding/inherited.ts";
 import { liveValues, readGetResponse } from "../encoding/responses.ts";
 import { Attempts } from "./attempts.ts";
 import type { Defaults } from "./defaults.ts";
-import { fetchNamespace } from "./namespaces.ts";
 import { isOwnGyreError } from "./own-errors.ts";
 
 /** Each takes one round trip between replicas. */
@@ -122,7 +122,7 @@ async function repeatUpdate<Given, Next>(
         return { ...(await attempts.write(() => client.delete(key, deletion))), value: null };
       }
       const [old] = values;
-      expires = await keptExpiry(client, old, response, { ...write, ...call() });
+      expires = keptExpiry(old, response, write);
       const { contentType = old?.contentType ?? format.contentType, metadata = old?.metadata } =
         write;
       const put = {
@@ -145,18 +145,20 @@ async function repeatUpdate<Given, Next>(
   }
 }
 
-/** The old value's expiry, unless the caller gives another or the namespace's default TTL is to renew it. */
-async function keptExpiry(
-  client: GyreClient,
+/**
+ * The old value's expiry, unless the caller gives another or the namespace's default TTL is to renew it.
+ * @throws GyreError if the response does not tell. A guess could make the value expire too early.
+ */
+function keptExpiry(
   old: GyreValue | undefined,
-  { headers }: HttpResponse,
+  { headers, endpoint }: HttpResponse,
   options: PutOptions,
-): Promise<number | undefined> {
+): number | undefined {
   if (!old?.expires || options.ttl !== undefined || options.expires !== undefined) return undefined;
-  // Nodes up to version 0.2.0 do not send the header.
-  const defaultTtl =
-    headers.get("gyre-default-ttl") ??
-    (await fetchNamespace(client, options.namespace ?? client.namespace, options))
-      .defaultTtlSeconds;
+  const defaultTtl = headers.get("gyre-default-ttl");
+  if (defaultTtl === null)
+    throw ownError(502, endpoint, {
+      detail: `Cannot update an expiring value: the response of ${endpoint} lacks Gyre-Default-TTL. Let the proxy pass that header, or upgrade the node`,
+    });
   return Number(defaultTtl) > 0 ? undefined : old.expires;
 }

@@ -13,7 +13,6 @@ import {
   type Requester,
   type RequestKind,
 } from "../transport/request.ts";
-import { IS_BROWSER } from "../transport/upload.ts";
 import { isOwnGyreError } from "./own-errors.ts";
 
 /** A new issue time can be out of date again when it arrives. */
@@ -63,8 +62,6 @@ export class WriteIds {
       return await sender.send({ ...request, kind: datedKind(request, true) });
     const isAtomic = this.atomic.has(namespace);
     const repeatable = request.kind !== "write" || isAtomic;
-    // The CORS policy of nodes up to version 0.2.0 does not allow the header.
-    if (IS_BROWSER && !repeatable) return await sender.send(request);
     const lane = this.#idle.pop() ?? { id: randomId(), sequence: 0 };
     const leftMs = this.#pacer.countdown(request.timeoutMs);
     let { timeoutMs } = request;

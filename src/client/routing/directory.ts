@@ -22,8 +22,6 @@ const RETRY_MS = 5_000;
 const REFRESH_MS = 300_000;
 /** A rebalance makes many layouts, and the endpoint may get one later than the owner that reported it. */
 const REFRESH_MIN_MS = 1_000;
-/** For a node up to 0.5.0, which lacks the route until it is upgraded. */
-const UNSUPPORTED_MS = 3_600_000;
 /** Of tables, and of addresses. Beyond this, further ones are not routed to. */
 export const LOOKUPS_MAX = 1_000;
 
@@ -66,10 +64,8 @@ export class Directory {
         endpoint,
         `${namespacePath("namespaces", namespace)}/owners`,
       );
-      const json = jsonOf(response);
-      const isUnsupported = response.status === 404 && json["code"] !== "namespace_not_found";
-      lookup.value = isUnsupported ? undefined : new OwnerTable(json, endpoint);
-      return isUnsupported ? UNSUPPORTED_MS : REFRESH_MS;
+      lookup.value = new OwnerTable(jsonOf(response), endpoint);
+      return REFRESH_MS;
     });
     return lookup.value;
   }
@@ -98,7 +94,7 @@ export class Directory {
     lookup.value = undefined;
     lookup.dueMs = Math.max(lookup.dueMs, avoidedUntilMs);
     this.#askIfDue(lookup, async () => {
-      // With the header of routed requests, which a browser cannot send to a node of 0.5.0.
+      // With the header of routed requests, which the CORS policy of a proxy may not allow.
       const headers = { [LAYOUT]: String(table.layout) };
       const response = await this.#get(url, namespacePath("namespaces", namespace), headers);
       if (response.headers.get("gyre-cluster") !== table.clusterId)

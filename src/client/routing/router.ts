@@ -58,7 +58,7 @@ export class Router {
     const owner = routes?.ownerOf(keys[0] ?? "");
     if (!routes || !owner || keys.some((key, i) => i > 0 && routes.ownerOf(key) !== owner))
       return undefined;
-    // The CORS policy of 0.5.0, or of a proxy, may not allow the header. Only a confirmed address has accepted it.
+    // The CORS policy of a proxy may not allow the header. Only a confirmed address has accepted it.
     const takesHeader = !IS_BROWSER || owner.url !== routes.via;
     return {
       order: this.#startingAt(owner, routes.via),

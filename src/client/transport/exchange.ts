@@ -38,7 +38,7 @@ export function transmit(attempt: Attempt, waitMs: number): void {
   if (attempt.isEnded) return;
   const { link, request, endpoint, takesTimeout } = attempt.plan;
   const headers = { ...link.headers, ...request.headers };
-  // In a browser the header needs a preflight, which a get does not have otherwise, and which 0.6.0 would refuse.
+  // In a browser the header needs a preflight, which a get does not have otherwise, and which a proxy may refuse.
   const mayHaveTimeout = !IS_BROWSER || (takesTimeout && request.method !== "GET");
   if (mayHaveTimeout && !(request.body instanceof Upload))
     headers[TIMEOUT] = String(Math.min(waitMs, TIMEOUT_HEADER_MS_MAX));

@@ -46,7 +46,6 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
   const sentTimeMs = wallMsOf(world);
   const sentMonotonicMs = world.nowMs();
   const headers = {
-    // Version 0.4.0 ignores this parameter, but would refuse a query option or a new CORS header.
     accept: connection.omitDeleted ? `${EVENT_STREAM}; deleted=omit` : EVENT_STREAM,
     ...(lastEventId && { "last-event-id": lastEventId }),
   };

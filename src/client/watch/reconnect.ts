@@ -205,8 +205,8 @@ function pause(
 }
 
 /**
- * Only a node's own refusal is final, and no page of a proxy. A server without the route is transient too: during an
- * upgrade the next one may have it, also behind the same proxy.
+ * Only a node's own refusal is final, and no page of a proxy. A missing route is transient too: only one of the
+ * endpoints may have a wrong address.
  */
 function isTransient(error: unknown): error is Failure {
   if (!(error instanceof GyreError)) return error instanceof GyreConnectionError;
@@ -225,6 +225,6 @@ function finalError(failures: readonly Failure[]): Failure {
     failures.find((each) => each instanceof GyreConnectionError);
   if (other) return other;
   const [first] = failures as [GyreError];
-  first.message = `Cannot watch at ${failures.map((each) => each.endpoint).join(", ")}: no such route. Upgrade the nodes, or check the address`;
+  first.message = `Cannot watch at ${failures.map((each) => each.endpoint).join(", ")}: no such route. Check the address`;
   return first;
 }

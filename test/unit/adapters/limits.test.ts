@@ -11,7 +11,7 @@ import { sessionsOf } from "./hosts.ts";
 const claim = withCluster();
 const ABOVE_QUOTA = { code: "quota_exceeded" };
 
-/** As a node of version 0.3.0 does above the quota. */
+/** As a node does above the quota. */
 function refusePuts(client: WatchedClient): void {
   client.intercept = ({ method }, deliver) =>
     method === "PUT" ? Promise.resolve(Response.json(ABOVE_QUOTA, { status: 409 })) : deliver();

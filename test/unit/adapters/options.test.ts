@@ -190,10 +190,10 @@ claim("a Keyv store warns if two instances give it different namespaces", async 
     expect(await warningsOf(createKeyvStore, namespaces)).toHaveLength(1);
 });
 
-claim("a rate limit store counts through a client's wrapper without timeoutMs", async (cluster) => {
+claim("a rate limit store counts through a wrapper that has only the client's public members", async (cluster) => {
   const client = new Proxy(cluster.client(), {
     get: (target, name) => {
-      const member = name === "timeoutMs" ? undefined : Reflect.get(target, name);
+      const member = name === "time" ? undefined : Reflect.get(target, name);
       return typeof member === "function" ? member.bind(target) : member;
     },
   });

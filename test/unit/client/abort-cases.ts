@@ -120,10 +120,10 @@ const COMPOSITE: Readonly<Record<string, AbortCase>> = {
     prepare: storeTwo,
     call: ({ client, key, signal }) => drain(client.list({ prefix: key, pageSize: 1, signal })),
   },
-  "list of values at an old node": {
-    prepare: storeMany,
-    fault: at(0, () => problem(400, "bad_request", { detail: 'Unknown option "values"' })),
-    call: ({ client, key, signal }) => drain(client.list({ prefix: key, values: true, signal })),
+  "list of values": {
+    prepare: storeTwo,
+    call: ({ client, key, signal }) =>
+      drain(client.list({ prefix: key, pageSize: 1, values: true, signal })),
   },
   count: { fault: paced, call: ({ client, key, signal }) => client.count({ prefix: key, signal }) },
   deleteAll: {
@@ -132,7 +132,7 @@ const COMPOSITE: Readonly<Record<string, AbortCase>> = {
     call: ({ client, key, signal }) => client.deleteAll({ prefix: key, signal }),
   },
   createNamespace: {
-    fault: at(1, async () => Response.json({ name: "new" }, { status: 201 })),
+    fault: at(1, async () => Response.json({ name: "new", kind: "plain" }, { status: 201 })),
     call: ({ client, signal }) => client.createNamespace("new", { signal }),
   },
   "ensureNamespace that loses a race": {

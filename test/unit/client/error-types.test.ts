@@ -50,7 +50,7 @@ class Tagged extends GyreError {
   readonly tag = "mine";
 }
 
-/** As a program for the released types may be written. */
+/** As a program that does not narrow by code may be written. */
 function released(error: unknown, either: GyreError | GyreConnectionError): unknown[] {
   const seen: unknown[] = [either instanceof GyreError ? either.status : either.maybeSent];
   if (error instanceof Tagged) seen.push(error.tag);

@@ -1,9 +1,9 @@
-/** Lists with values against a plain model, on whole nodes in virtual time, and against nodes that lack the option. */
+/** Lists with values against a plain model, on whole nodes in virtual time. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { decode } from "@msgpack/msgpack";
 import type { GyreClient, ListedValue, ListOptions } from "../../../src/client/client.ts";
 import { LARGE_VALUE_BYTES, VALUES_PAGE_BYTES } from "../../../src/core/base/limits.ts";
-import { ClientCluster, type Intercept, type WatchedClient } from "../../support/client-cluster.ts";
+import { ClientCluster, type WatchedClient } from "../../support/client-cluster.ts";
 import { seededRandom } from "../../support/cluster-world.ts";
 import { DistantCluster } from "../../support/distant-cluster.ts";
 
@@ -17,24 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-/** What version 0.3.0 responds to the option. */
-const asOldNode: Intercept = ({ target }, deliver) => {
-  if (!target.includes("values=")) return deliver();
-  const detail = 'Unknown query option "values": want one of prefix, start';
-  const problem = { type: "/docs#bad_request", status: 400, code: "bad_request", detail };
-  const headers = { "content-type": "application/problem+json" };
-  return Promise.resolve(new Response(JSON.stringify(problem), { status: 400, headers }));
-};
-const NODES = [
-  ["this version", null],
-  ["version 0.3.0", asOldNode],
-] as const;
-
-function clientOf(namespace: string, intercept: Intercept | null = null): WatchedClient {
-  const client = cluster.client(0, { namespace });
-  if (intercept !== null) client.intercept = intercept;
-  return client;
-}
+const clientOf = (namespace: string): WatchedClient => cluster.client(0, { namespace });
 
 const listAll = (client: GyreClient, options: ListOptions): Promise<ListedValue[]> =>
   Array.fromAsync(client.list({ ...options, values: true }));
@@ -64,15 +47,15 @@ async function fill(client: GyreClient, prefix: string, seed: number) {
   return model;
 }
 
-describe.each(NODES)("a list with values from %s", (version, intercept) => {
+describe("a list with values", () => {
   const cases = ["default", "atomic", "ruled"].flatMap((name) =>
     [1, 2].map((seed) => [name, seed] as const),
   );
 
   test.each(cases)("agrees with a model in the namespace %s, seed %d", async (name, seed) => {
-    const client = clientOf(name, intercept);
-    const prefix = `${version}:${seed}:`;
-    await cluster.run(() => client.put(`${version}:${seed};`, "outside"));
+    const client = clientOf(name);
+    const prefix = `model:${seed}:`;
+    await cluster.run(() => client.put(`model:${seed};`, "outside"));
     const model = await cluster.run(() => fill(client, prefix, seed));
     const names = [...model.keys()].sort();
     const [reverse, limit] = seed === 1 ? [false, 1000] : [true, 3];
@@ -101,10 +84,10 @@ describe.each(NODES)("a list with values from %s", (version, intercept) => {
     "shows only values that keys had while writers ran, seed %d",
     async (seed) => {
       const [client, writer] = [
-        clientOf("default", intercept),
+        clientOf("default"),
         cluster.client(1, { namespace: "default" }),
       ];
-      const prefix = `busy ${version} ${seed}/`;
+      const prefix = `busy ${seed}/`;
       const names = Array.from({ length: 20 }, (_, at) => `${prefix}${10 + at}`);
       await cluster.run(() => client.batch(names.map((key) => ({ op: "put", key, text: key }))));
       const { below } = seededRandom(seed);
@@ -130,8 +113,8 @@ describe.each(NODES)("a list with values from %s", (version, intercept) => {
   );
 
   test("gives a context that replaces what it has shown, and the totals of counters", async () => {
-    const client = clientOf("default", intercept);
-    const key = `context ${version}`;
+    const client = clientOf("default");
+    const key = "context";
     await cluster.run(async () => {
       await client.putJson(key, [1], { metadata: { a: 1 }, ttl: 600 });
       const [item] = (await listAll(client, { prefix: key })) as [ListedValue];
@@ -149,8 +132,8 @@ describe.each(NODES)("a list with values from %s", (version, intercept) => {
   });
 
   test("ends a page at its size, and fetches a larger value by itself", async () => {
-    const client = clientOf("default", intercept);
-    const prefix = `large ${version}/`;
+    const client = clientOf("default");
+    const prefix = "large/";
     const sizes = [VALUES_PAGE_BYTES - 1, 1, 1, VALUES_PAGE_BYTES + 1, 1];
     for (const [at, size] of sizes.entries())
       await cluster.run(() => client.put(`${prefix}${at}`, new Uint8Array(size).fill(at)));
@@ -167,7 +150,7 @@ describe.each(NODES)("a list with values from %s", (version, intercept) => {
   });
 
   test("keeps within a rate limit", async () => {
-    const client = clientOf(`limited-${intercept === null ? "new" : "old"}`, intercept);
+    const client = clientOf("limited");
     const ops = Array.from(
       { length: 100 },
       (_, at) => ({ op: "put", key: `${at}`, text: "v" }) as const,

@@ -46,8 +46,6 @@ const AFTER_FIRST: Omit<CallState, "request"> = {
   attempts: 1,
   othersLeft: 2,
   retryAfterMs: 0,
-  tookMs: 10,
-  takesTimeout: true,
   isUncertain: false,
   isBudgetSpent: false,
   chance: 0.5,

@@ -63,15 +63,8 @@ test("the limit is read only for many operations, and again after ten seconds", 
   expect(await sizeFor(9)).toBe(99);
 });
 
-test.each([
-  ["a response", true],
-  ["a refusal, as by 0.3.0", false],
-])("coalescing learns the limit from %s, and that it was lifted", async (_name, hasHeader) => {
-  const { client, time, sizes, net, limit } = await open({ coalesce });
-  net.alter = (response) => {
-    if (!hasHeader) response.headers.delete("gyre-rate-limit");
-    return response;
-  };
+test("coalescing learns the limit, and that it was lifted", async () => {
+  const { client, time, sizes, limit } = await open({ coalesce });
   const burst = async (): Promise<number[]> => {
     await Promise.allSettled(Array.from({ length: 30 }, (_, i) => client.get(`k${i}`)));
     // Without retries, the calls of a refused batch go singly.

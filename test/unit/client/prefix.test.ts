@@ -105,7 +105,7 @@ describe("deleteAll", () => {
     expect([few.node.sent, none.node.sent]).toEqual([["keys", "batch 8"], ["keys"]]);
   });
 
-  test("passes on inherited options, and only those that version 0.1.0 knows", async () => {
+  test("passes on inherited options, and only those that each route takes", async () => {
     const { client, node } = open(1_001);
     const options = { namespace: "n", prefix, end: "l", consistency: "all", sloppy: false };
     await client.deleteAll(Object.create({ ...options, all: true, conflict: "siblings" }));

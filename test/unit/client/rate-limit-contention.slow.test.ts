@@ -98,40 +98,38 @@ claim("an add that may have counted is not followed by a swap", async () => {
   const client = cluster.client();
   client.onNextWrite(async (deliver) => {
     await deliver();
-    client.onNextWrite(() => problem(400, "bad_request"));
+    client.onNextWrite(() => problem(409, "quota_exceeded"));
     throw new TypeError("reset");
   });
   const error = await reasonOf(limiterOf("sliding", 5, client).limit("unknown"));
   expect([error, await used("unknown")]).toMatchObject([{ indeterminate: true }, 1]);
 });
 
-for (const [status, code] of [
-  [400, "bad_request"],
-  [409, "members_too_old"],
-] as const) {
-  claim(`after ${code} a sliding limiter swaps for a minute`, async () => {
-    const client = cluster.client();
-    let skippedMs = 0;
-    const options = { limit: 5, windowSeconds: 600, nowMs: () => nowMs() + skippedMs };
-    const limiter = createRateLimiter(client, { algorithm: "sliding", ...options });
-    client.onNextWrite(() => problem(status, code));
-    for (const remaining of [4, 3]) expect(await limiter.limit(code)).toMatchObject({ remaining });
-    skippedMs = 60_000;
-    expect(await limiter.limit(code)).toMatchObject({ remaining: 2 });
-    expect(writesOf(client)).toEqual(["POST", "PUT", "PUT", "POST"]);
-  });
-}
+claim("after a 409 a sliding limiter swaps once, and then adds again", async () => {
+  const client = cluster.client();
+  const limiter = limiterOf("sliding", 5, client);
+  client.onNextWrite(() => problem(409, "quota_exceeded"));
+  for (const remaining of [4, 3]) expect(await limiter.limit("once")).toMatchObject({ remaining });
+  expect(writesOf(client)).toEqual(["POST", "PUT", "POST"]);
+});
 
-claim("a limiter that has met an old cluster adds again when it loses a swap", async () => {
+claim("a sliding limiter reports an add that is refused as invalid", async () => {
+  const client = cluster.client();
+  client.onNextWrite(() => problem(400, "bad_request"));
+  const error = await reasonOf(limiterOf("sliding", 5, client).limit("invalid"));
+  expect([error, writesOf(client)]).toMatchObject([{ code: "bad_request" }, ["POST"]]);
+});
+
+claim("a limiter adds again when it loses the swap that follows a 409", async () => {
   const rival = limiterOf("sliding", 1000);
-  const client = outrun(() => rival.limit("upgraded"));
+  const client = outrun(() => rival.limit("refused"));
   const { intercept } = client;
-  const limiter = limiterOf("sliding", 1000, client);
-  client.onNextWrite(() => problem(409, "members_too_old"));
-  await limiter.limit("upgraded");
-  client.intercept = intercept;
-  await limiter.limit("upgraded");
-  expect([writesOf(client), await used("upgraded")]).toEqual([["POST", "PUT", "PUT", "POST"], 4]);
+  client.onNextWrite(() => {
+    client.intercept = intercept;
+    return problem(409, "quota_exceeded");
+  });
+  await limiterOf("sliding", 1000, client).limit("refused");
+  expect([writesOf(client), await used("refused")]).toEqual([["POST", "PUT", "POST"], 3]);
 });
 
 claim("a limiter that reaches no node throws", async () => {

@@ -167,13 +167,13 @@ claim("new limiters add to another window's count only once, and take that back"
   expect([adds, await client.getText("guessed")]).toEqual([["2", "-2"], "1"]);
 });
 
-claim("a fixed window shares the count of a released limiter, which has no name", async () => {
+claim("a fixed window shares a stored count that has no name", async () => {
   const client = cluster.client();
-  const releasedLimit = () => client.add("mixed", 1, { max: 4, ttl: 12 });
-  const { expires } = await releasedLimit();
+  const addUnnamed = () => client.add("mixed", 1, { max: 4, ttl: 12 });
+  const { expires } = await addUnnamed();
   const resetMs = Math.round(Number(expires) * 1000);
   expect(await exact("fixed", 4, 12).limit("mixed")).toMatchObject({ remaining: 2, resetMs });
-  expect((await releasedLimit()).value).toBe(3);
+  expect((await addUnnamed()).value).toBe(3);
 });
 
 claim("a fixed window that is shorter than a round trip allows requests", async () => {

@@ -36,7 +36,7 @@ test("an endpoint with an extra path, or of another server, never looks like a m
   const old = { detail: "There is no such call: /docs lists all of them", code: "not_found" };
   const responses = {
     "a Gyre of another path": undefined,
-    "a released Gyre of another path": () =>
+    "a Gyre of another path that says not_found": () =>
       Response.json({ ...old, type: "/docs#not_found", requestId: "r" }, { status: 404 }),
     "another program": () => Response.json({ code: "not_found" }, { status: 404 }),
     "a web page": () => new Response("<h1>Not Found</h1>", { status: 404 }),

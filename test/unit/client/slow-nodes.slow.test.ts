@@ -13,8 +13,8 @@ let world: ClientWorld;
 /** Each request as `0 POST`, or `0 probe`. */
 let sent: string[];
 let isFrozen: boolean;
-/** Hides what a node of 0.6.0 neither reads nor sends. */
-let isReleased: boolean;
+/** As a proxy does that answers probes itself. */
+let hidesMajority: boolean;
 
 async function fetchFromNode(url: string, init: RequestInit): Promise<Response> {
   const { port, pathname, search } = new URL(url);
@@ -22,15 +22,11 @@ async function fetchFromNode(url: string, init: RequestInit): Promise<Response> 
   sent.push(`${at} ${pathname === "/readyz" ? "probe" : init.method}`);
   if (isFrozen && at === 0) return await new Promise(() => undefined);
   const headers = new Headers(init.headers);
-  if (isReleased) headers.delete("gyre-timeout");
   const body = init.body === undefined ? null : await new Response(init.body).text();
   const request = { method: init.method ?? "GET", headers, body: body || null };
   const response = await nodes.live.fetch(pathname + search, request, at);
-  if (!isReleased) return response;
-  const old = new Headers(response.headers);
-  for (const name of ["gyre-timeout", "gyre-majority"]) old.delete(name);
-  const text = (await response.text()).replace(',"contended":true', "");
-  return new Response(text || null, { status: response.status, headers: old });
+  const isHidden = hidesMajority && pathname === "/readyz";
+  return isHidden ? new Response(response.body, { status: response.status }) : response;
 }
 
 /** A client for each call, as in a Worker. */
@@ -72,7 +68,7 @@ const countOf = (line: string): number => sent.filter((each) => each === line).l
 beforeEach(() => {
   sent = [];
   isFrozen = false;
-  isReleased = false;
+  hidesMajority = false;
 });
 
 afterEach(() => nodes.settle(nodes.live.stop()));
@@ -86,13 +82,8 @@ test("slow commits are not hedged, share their probes, and leave their node in f
   expect(countOf("0 probe")).toBeLessThan(9);
 });
 
-test.each([
-  ["new", 10_000],
-  ["new", 2_000],
-  ["released", 10_000],
-])("contention on %s nodes ends a call of %d ms clearly", async (version, timeoutMs) => {
+test.each([10_000, 2_000])("contention ends a call of %d ms clearly", async (timeoutMs) => {
   await start(80);
-  isReleased = version === "released";
   const results = await burst(60, (i) =>
     commit(`a${i}`, "shared", { timeoutMs }).catch((error) => error),
   );
@@ -107,10 +98,10 @@ test.each([
   expect(countOf("0 POST")).toBeLessThan(90);
 });
 
-describe.each(["new", "released"])("with %s nodes", (version) => {
+describe.each(["show", "hide"])("with probes that %s the majority", (probes) => {
   test.each(["frozen", "cut off"])("commits leave a node that is %s within 2.5 s", async (how) => {
     await start(20);
-    isReleased = version === "released";
+    hidesMajority = probes === "hide";
     isFrozen = how === "frozen";
     nodes.silent.add(0);
     const startMs = world.nowMs();

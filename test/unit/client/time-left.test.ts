@@ -30,16 +30,15 @@ test("a hedge does not end the attempt of a call with a short timeout", async ()
 });
 
 test.each([
-  [5_500, {}, 1],
-  [5_500, { "gyre-timeout": "5000" }, 2],
-  [9_500, { "gyre-timeout": "5000" }, 1],
-  [100, {}, 2],
-])("a put that is refused after %d ms with %j makes %d attempts", async (ms, headers, attempts) => {
+  [5_500, 2],
+  [9_500, 1],
+  [100, 2],
+])("a put that is refused after %d ms makes %d attempts", async (ms, attempts) => {
   const held = new HeldNet();
   held.net.onProbe = ready("reached");
   held.client.put("k", "v").catch(() => undefined);
   await held.pass(ms);
-  await held.at(0).respond(refusal(503, "overloaded", {}, headers));
+  await held.at(0).respond(refusal(503, "overloaded"));
   expect(held.requests).toHaveLength(attempts);
 });
 
@@ -110,7 +109,7 @@ test("an application's fake timers do not time out a request in flight", async (
   }
 });
 
-test("a browser's write does not fail for Gyre-Timeout where old and new nodes share an address", async () => {
+test("a browser's write does not fail where a proxy's CORS policy refuses Gyre-Timeout", async () => {
   const world = { ...systemWorld(), chance: () => 0 };
   const link = { world, headers: {}, scope: {}, hasGivenFetch: true, onHeaders: () => undefined };
   const options = { ...link, endpoints: [EU], timeoutMs: 10_000, retries: 1, isStrict: false };
@@ -120,7 +119,7 @@ test("a browser's write does not fail for Gyre-Timeout where old and new nodes s
     asked.push(takesTimeout);
     const headers = new Headers({ "gyre-timeout": "5000" });
     const response = { status: 204, headers, body: new Uint8Array(), endpoint, hidesHeaders: true };
-    // An old node refuses the preflight, and a new one serves the request.
+    // The proxy answers preflights itself, and passes the node's responses on.
     if (takesTimeout) attempt.onError(new TypeError("Failed"));
     else attempt.onResponse(response);
   });

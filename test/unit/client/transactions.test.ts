@@ -235,17 +235,12 @@ claim("a namespace without transactions, or a missing one, names the command", a
   }
 });
 
-claim("a node without the route is told from a wrong address", async () => {
+claim("a missing route is a wrong address, and does not hide a lost commit", async () => {
   const client = connect();
   const noRoute = refusal(404, "route_not_found");
-  client.intercept = ({ method }, deliver) => (method === "POST" ? noRoute() : deliver());
-  expect(await reasonOf(client.getTogether(["k"]))).toMatchObject({
-    code: "transactions_disabled",
-    wrongAddress: false,
-  });
   onCommits(client, loseResponse, noRoute);
   expect(await reasonOf(client.transaction().delete("k").commit())).toMatchObject({
-    code: "transactions_disabled",
+    wrongAddress: true,
     indeterminate: true,
   });
   client.intercept = noRoute;

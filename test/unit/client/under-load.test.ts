@@ -187,7 +187,7 @@ describe.each(BATCHING_WAYS)("%s", (_, options) => {
 
   test.each<[string, object, (ops: readonly object[]) => Response]>([
     [
-      "a 500 for its item that does not say so, as up to 0.7.0",
+      "a 500 for its item that does not say so",
       { status: 500, indeterminate: true },
       (ops) =>
         Response.json({

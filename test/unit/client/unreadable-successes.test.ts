@@ -129,7 +129,6 @@ claim("a batch with too few results has an unknown outcome, unless it only reads
   expect(isUnknown(await reasonOf(client.batch([{ op: "get", key: "k" }])))).toBe(false);
 });
 
-// Nodes up to 0.7.0 omit the field.
 claim("a write's item with 500 is indeterminate, and a get's is not", async () => {
   const client = connect();
   const item = { status: 500, error: { code: "internal", detail: "A bug" } };

@@ -62,15 +62,7 @@ describe("an update", () => {
     expect(await fieldsOf("k")).toEqual({ expires: null, metadata: "new", contentType: "a/b" });
   });
 
-  test.each(["sends", "predates"])(
-    "renews a default TTL at a node that %s the header",
-    async (kind) => {
-      scene.intercept = async (_request, deliver) => {
-        const response = await deliver();
-        const headers = new Headers(response.headers);
-        if (kind === "predates") headers.delete("gyre-default-ttl");
-        return new Response(response.body, { status: response.status, headers });
-      };
+  test("keeps an expiry, unless a default TTL renews it", async () => {
       await scene.other.putJson("fixed", 1, { ttl: 60 });
       const { expires } = await fieldsOf("fixed");
       scene.world.advance(10_000);
@@ -87,8 +79,19 @@ describe("an update", () => {
         expires: nowSeconds() + 600,
         metadata: FIELDS.metadata,
       });
-    },
-  );
+  });
+
+  test("writes nothing if the response does not say whether a default TTL applies", async () => {
+    await scene.other.putJson("k", 1, { ttl: 60 });
+    scene.intercept = async (_request, deliver) => {
+      const response = await deliver();
+      const headers = new Headers(response.headers);
+      headers.delete("gyre-default-ttl");
+      return new Response(response.body, { status: response.status, headers });
+    };
+    await expect(scene.client.updateJson("k", () => 2)).rejects.toThrow("lacks Gyre-Default-TTL");
+    expect(await scene.other.getJson<number>("k")).toBe(1);
+  });
 
   test("starts over if the value expires before its write", async () => {
     await scene.other.putJson("k", 1, { ttl: 1 });

@@ -251,10 +251,10 @@ describe.skipIf(lacksBrowser)("the data view in Chromium", () => {
     await user.seeRows(["a"]);
   });
 
-  test("polls a node that is too old to watch", async () => {
+  test("polls where a proxy hides the watch", async () => {
     site.intercept("/v1/watch/", () => problem(404, "route_not_found"));
     await site.open();
-    await user.see("#liveness", "too old");
+    await user.see("#liveness", "cannot watch");
     await user.see("#keys", "No keys");
     await site.requested("/v1/keys/", 2);
     site.store("a");

@@ -262,9 +262,7 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await site.open();
     await user.button("New namespace");
     await user.fill({ name: "ledger", kind: "atomic" });
-    await user.see("dialog .caution", "without atomic keys");
     await user.fill({ transactions: "true" });
-    await user.see("dialog .caution", "without transactions");
     await user.submit("dialog");
     await user.see("#namespace :checked", "ledger (atomic; transactions)");
   });
@@ -274,7 +272,6 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.button("New namespace");
     await user.fill({ name: "users", delimiter: ">", depth: "2" });
     await user.see("#partition-key-sample", "a>b> will");
-    await user.see("dialog .caution", "without partition keys");
     await user.submit("dialog");
     await user.see("#namespace :checked", 'users (partition key ">", depth 2)');
     for (const [key, text] of [

@@ -35,8 +35,6 @@ async function sample(signal: AbortSignal): Promise<typeof history> {
 
 export function Traffic() {
   const { value: { samples, members } = history, error } = useResource(sample, POLL_MS);
-  if (statusOf(error) === 404)
-    return <p class="card empty">This node is too old to report traffic.</p>;
   const timesMs = samples.map(({ atMs }) => atMs);
   const line = (field: keyof Rates, colour: string, name: string = field) => ({
     name,

@@ -1,5 +1,4 @@
 /** Follows the changes below a prefix: by watch where possible, and otherwise by polling. */
-import { GyreError } from "../../../client/contract/errors.ts";
 import type { WatchContext } from "../../../client/watch/reconnect.ts";
 import { watch } from "../../../client/watch/watch.ts";
 import { authorizedFetch } from "../kit/api.ts";
@@ -7,14 +6,14 @@ import { BASE_URL, sleep, visible } from "../kit/browser.ts";
 import type { ListedKey } from "../model/folder-scan.ts";
 import {
   EVENTS_PER_BEAT_MAX,
-  POLLS_AFTER_REFUSAL,
+  POLLS_AFTER_FLOOD,
   REQUEST_TIMEOUT_MS,
   SLOW_POLL_MS,
   STREAMS_MAX,
 } from "../model/limits.ts";
 
 /** All but the first two are reasons for polling. */
-export type Liveness = "connecting" | "live" | "interrupted" | "unsupported" | "busy" | "crowded";
+export type Liveness = "connecting" | "live" | "interrupted" | "busy" | "crowded";
 
 interface Follower {
   readonly namespace: string;
@@ -53,7 +52,7 @@ export async function follow(follower: Follower): Promise<void> {
     const reason = await inFreeSlot(() => stream(follower));
     follower.onLiveness(reason);
     if (reason === "connecting") continue;
-    const polls = reason === "unsupported" || reason === "busy" ? POLLS_AFTER_REFUSAL : 1;
+    const polls = reason === "busy" ? POLLS_AFTER_FLOOD : 1;
     for (let poll = 0; poll < polls; poll++) {
       await visible(signal);
       follower.onGap();
@@ -114,8 +113,8 @@ async function stream({
       }
     }
     return reason;
-  } catch (error) {
-    return error instanceof GyreError && error.wrongAddress ? "unsupported" : "interrupted";
+  } catch {
+    return "interrupted";
   } finally {
     stop.abort();
   }

@@ -15,7 +15,6 @@ const LIVENESS: Readonly<Record<Liveness, string>> = {
   connecting: "Connecting",
   live: "Live",
   interrupted: "Polling: cannot watch now",
-  unsupported: "Polling: node too old to watch",
   busy: "Polling: many changes",
   crowded: "Polling to save connections",
 };

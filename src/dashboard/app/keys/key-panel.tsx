@@ -115,7 +115,7 @@ function Contents({ scope, stored }: Props) {
 function Actions(props: Props) {
   const { scope, stored } = props;
   const [showsOwners, setShowsOwners] = useState(false);
-  const { kind = "plain" } = scope.namespace;
+  const { kind } = scope.namespace;
   const exists = stored.siblings.length > 0;
   const actions = [
     [exists ? "Edit" : "Put a value", Editor, kind !== "counters"],

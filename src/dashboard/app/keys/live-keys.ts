@@ -21,7 +21,7 @@ export class LiveKeys {
   readonly #stop = new AbortController();
   #frame = 0;
 
-  constructor({ name: namespace, kind = "plain" }: Namespace, prefix: string, delimiters: string) {
+  constructor({ name: namespace, kind }: Namespace, prefix: string, delimiters: string) {
     this.#namespace = namespace;
     this.#hasSiblings = kind === "plain";
     const list = (query: ListQuery) => listKeys(namespace, query, this.#stop.signal);

@@ -23,7 +23,7 @@ async function create(field: Fields): Promise<void> {
   if ((await request(target, {}, [404])).status !== 404)
     throw new Error("This namespace exists already.");
   await sendJson("PUT", target, {
-    ...(field("kind") !== "plain" && { kind: field("kind") }),
+    kind: field("kind"),
     ...(field("transactions") && { transactions: true }),
     ...(field("conflict") && { conflict: field("conflict") }),
     ...(field("window") && { windowSeconds: Number(field("window")) }),
@@ -42,9 +42,6 @@ interface Props {
 
 export function NewNamespace({ reload, onCreated }: Props) {
   const [kind, setKind] = useState("plain");
-  const [delimiter, setDelimiter] = useState("");
-  const [transactions, setTransactions] = useState("");
-  const feature = newestFeature(kind, delimiter, transactions);
   const submit = async (field: Fields, closed: AbortSignal): Promise<void> => {
     await create(field).finally(reload);
     if (!closed.aborted) onCreated(field("name"));
@@ -90,43 +87,21 @@ export function NewNamespace({ reload, onCreated }: Props) {
             </select>
           </label>
         )}
-        {kind === "atomic" && <TransactionsField value={transactions} onValue={setTransactions} />}
+        {kind === "atomic" && <TransactionsField />}
       </div>
-      <PartitionKeyFields delimiter={delimiter} onDelimiter={setDelimiter} />
+      <PartitionKeyFields />
       <p class="soft small">
         The kind, the placement policy and the partition key are fixed at creation.
       </p>
-      {feature !== null && (
-        <p class="caution">
-          After this, nodes cannot be downgraded to a version without {feature}.
-        </p>
-      )}
     </Dialog>
   );
 }
 
-/** The newest of the chosen features that end downgrades. */
-function newestFeature(kind: string, delimiter: string, transactions: string): string | null {
-  if (kind === "atomic" && transactions !== "") return "transactions";
-  if (delimiter !== "") return "partition keys";
-  return kind === "plain" ? null : "atomic keys and counters";
-}
-
-interface TransactionsProps {
-  /** Empty for none. */
-  readonly value: string;
-  readonly onValue: (value: string) => void;
-}
-
-function TransactionsField({ value, onValue }: TransactionsProps) {
+function TransactionsField() {
   return (
     <label>
       Transactions
-      <select
-        name="transactions"
-        value={value}
-        onChange={(event) => onValue(event.currentTarget.value)}
-      >
+      <select name="transactions">
         <option value="">no</option>
         <option value="true">yes, permanently</option>
       </select>
@@ -134,13 +109,9 @@ function TransactionsField({ value, onValue }: TransactionsProps) {
   );
 }
 
-interface PartitionKeyProps {
-  /** Empty for no partition key. */
-  readonly delimiter: string;
-  readonly onDelimiter: (delimiter: string) => void;
-}
-
-function PartitionKeyFields({ delimiter, onDelimiter }: PartitionKeyProps) {
+function PartitionKeyFields() {
+  // Empty for no partition key.
+  const [delimiter, setDelimiter] = useState("");
   const [depth, setDepth] = useState(0);
   const parts = [..."abcdefg"].slice(0, depth).map((part) => part + delimiter);
   return (
@@ -148,7 +119,7 @@ function PartitionKeyFields({ delimiter, onDelimiter }: PartitionKeyProps) {
       <div class="columns">
         <label>
           Partition key
-          <select name="delimiter" onChange={(event) => onDelimiter(event.currentTarget.value)}>
+          <select name="delimiter" onChange={(event) => setDelimiter(event.currentTarget.value)}>
             <option value="">none: spread all keys</option>
             {[...new Set(`:/${PARTITION_KEY_DELIMITERS}`)].map((each) => (
               <option key={each} value={each}>

@@ -21,7 +21,7 @@ export function listablePrefixes(permit: Permit, namespace: string): string[] {
 
 function labelOf({
   name,
-  kind = "plain",
+  kind,
   windowSeconds,
   partitionKey,
   transactions,

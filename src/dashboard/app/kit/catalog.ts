@@ -4,8 +4,7 @@ import { EVERYTHING, type Permit, permitOf } from "../../../core/access/permit.t
 import type { Api } from "../../../http/openapi/api.ts";
 import { getJson } from "./api.ts";
 
-/** Older nodes omit `kind`. */
-export type Namespace = Omit<Api<"Namespace">, "kind"> & Partial<Pick<Api<"Namespace">, "kind">>;
+export type Namespace = Api<"Namespace">;
 export type GrantJson = Api<"CreatedToken">["grants"][number];
 
 export interface Catalog {

@@ -14,8 +14,8 @@ export const REVEAL_DEPTH_MAX = 8;
 export const STREAMS_MAX = 3;
 /** Events between two syncs. Above this, polling is cheaper for the nodes and for the browser. */
 export const EVENTS_PER_BEAT_MAX = 2_500;
-/** Polls before a watch is tried again that was refused or too busy. */
-export const POLLS_AFTER_REFUSAL = 6;
+/** Polls before a watch is tried again that was too busy. */
+export const POLLS_AFTER_FLOOD = 6;
 /** How much of a value is fetched to show it. A longer one cannot be edited as text. */
 export const FETCHED_BYTES_MAX = 1024 * 1024;
 /** How much of a text is shown, to keep the page responsive. */

@@ -2,9 +2,7 @@
 import { quotaUse } from "../../../core/text/quota-use.ts";
 import type { Api } from "../../../http/openapi/api.ts";
 
-type Reported = Api<"Usage">["namespaces"][number];
-/** Nodes of version 0.3.0 omit `expiredBytes`. */
-export type Usage = Omit<Reported, "expiredBytes"> & { readonly expiredBytes?: number };
+export type Usage = Api<"Usage">["namespaces"][number];
 export type UsageRow = Usage & { readonly bytesMax: number | null };
 
 export const totalOf = (rates: Readonly<Record<string, number>>): number =>
@@ -18,7 +16,7 @@ const MEASURES = {
   Namespace: () => 0,
   Keys: ({ keys }) => keys,
   Size: ({ bytes }) => bytes,
-  Expired: ({ expiredBytes = 0 }) => expiredBytes,
+  Expired: ({ expiredBytes }) => expiredBytes,
   Quota: shareOf,
   "Requests/s": ({ requestsPerSecond }) => totalOf(requestsPerSecond),
   "Refused/s": ({ refusalsPerSecond }) => totalOf(refusalsPerSecond),

@@ -3,7 +3,6 @@ import { shortId } from "../model/format.ts";
 
 const REASONS = [
   ["away", "Not in effect yet on these unreachable nodes"],
-  ["tooOld", "These nodes are too old to check tokens"],
   ["openAnyway", "These nodes accept requests without a token"],
 ] as const;
 

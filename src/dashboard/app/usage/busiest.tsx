@@ -22,8 +22,7 @@ export function Busiest() {
     POLL_MS,
   );
   if (value === undefined) return <Failure error={error} />;
-  // Nodes of version 0.3.0 omit them.
-  const { partitionKeys = [] } = value;
+  const { partitionKeys } = value;
   return (
     <section class="stack">
       <h2>

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { hasRight, mayReadUsage } from "../../../core/access/permit.ts";
 import { quotaUse } from "../../../core/text/quota-use.ts";
 import type { Api } from "../../../http/openapi/api.ts";
-import { codeOf, getJson, statusOf } from "../kit/api.ts";
+import { getJson, statusOf } from "../kit/api.ts";
 import type { Catalog, Namespace } from "../kit/catalog.ts";
 import { openDialog } from "../kit/dialog.tsx";
 import { Failure, Table } from "../kit/parts.tsx";
@@ -63,8 +63,6 @@ export function UsageView({ catalog, reloadCatalog }: Props) {
       </Login>
     );
   }
-  if (statusOf(error) === 404 && codeOf(error) !== "namespace_not_found")
-    return <p class="card empty">This node is too old to report usage.</p>;
   if (value === undefined) return <Failure error={error} />;
   const isAdmin = hasRight(catalog.permit, "admin");
   const settings = new Map(catalog.namespaces.map((each) => [each.name, each]));
@@ -140,7 +138,7 @@ function Row({ usage, namespace, onChanged }: RowProps) {
       <td>{atLeast + number(usage.keys)}</td>
       <td>{atLeast + bytes(usage.bytes)}</td>
       <td title="Expired values that are still on the disks. They are not part of the size.">
-        {expiredBytes === undefined ? "unknown" : atLeast + bytes(expiredBytes)}
+        {atLeast + bytes(expiredBytes)}
       </td>
       <td>{usage.bytesMax !== null && <Quota used={usage.bytes} bytesMax={usage.bytesMax} />}</td>
       <Rates rates={requests} />

@@ -62,18 +62,20 @@ describe("learning", () => {
     expect([await reached(), await reached(), tableLookups()]).toEqual([[A0], [A1], 2]);
   });
 
-  test("a node of 0.5.0 is asked once in an hour, and gets no new header", async () => {
+  test("an endpoint that hides the owners is asked ever less often, and gets no new header", async () => {
     const serve = machines.net.servers.get(A) ?? broken;
     machines.net.servers.set(A, (target, init) =>
       target.endsWith("/owners") ? refusal(404, "route_not_found")() : serve(target, init),
     );
     for (let call = 0; call < 10; call++) {
       expect(await machines.reached(() => machines.client().get(EVEN))).toEqual([A]);
-      machines.net.pass(360_000);
+      machines.net.pass(10_000);
     }
-    expect(callsTo(A)).toBe(11);
+    // The lookups are at 0, 10, 20, 40 and 80 s.
+    expect(callsTo(A)).toBe(15);
     expect(machines.requests.filter(({ headers }) => headers.has("gyre-layout"))).toEqual([]);
     machines.serve(A);
+    machines.net.pass(60_000);
     const client = await machines.warmClient();
     expect(await machines.reached(() => client.get(EVEN))).toEqual([A0]);
   });

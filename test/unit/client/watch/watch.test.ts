@@ -236,7 +236,7 @@ describe("the end", () => {
     const script = new Script([1, 2, 3, 4].map(() => refusal(404, "route_not_found")));
     await expect(read(script)).rejects.toMatchObject({
       code: "route_not_found",
-      message: `Cannot watch at ${A}, ${B}: no such route. Upgrade the nodes, or check the address`,
+      message: `Cannot watch at ${A}, ${B}: no such route. Check the address`,
     });
   });
 
