@@ -1,10 +1,11 @@
 /** The entry point of gyre/express-session. */
+import { fromUtf8 } from "../client/contract/wire.ts";
 import { checkType, isObject, wrongType } from "../client/contract/checks.ts";
 import type { GyreClient } from "../client/contract/types.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
 import { isAboveQuota, isTooLarge } from "./keyspace/failures.ts";
 import { hostDateOf } from "./keyspace/host-time.ts";
-import { type KeyspaceOptions, type OwnOptions, textOf } from "./keyspace/keyspace.ts";
+import { type KeyspaceOptions, type OwnOptions } from "./keyspace/keyspace.ts";
 import { Logouts, type SessionRequest } from "./keyspace/logouts.ts";
 import type { Stored } from "./keyspace/values.ts";
 import { logError } from "./keyspace/warnings.ts";
@@ -163,7 +164,7 @@ function parseSession<Data>(
   followsCookie: boolean,
 ): Data | null {
   if (stored === undefined) return null;
-  const session = JSON.parse(textOf(stored.bytes));
+  const session = JSON.parse(fromUtf8(stored.bytes));
   // A touch renews only the key. With the cookie's old expiry, `req.session.save()` would end a live session.
   if (followsCookie && session.cookie?.expires && stored.expires !== null)
     session.cookie.expires = hostDateOf(client, stored.expires).toISOString();

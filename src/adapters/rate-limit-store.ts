@@ -1,4 +1,5 @@
 /** The entry point of gyre/rate-limit-store: exact fixed windows for express-rate-limit and hono-rate-limiter. */
+import { fromUtf8 } from "../client/contract/wire.ts";
 import type { AddResult, GyreClient } from "../client/contract/types.ts";
 import { worldOf } from "../client/coordination/algorithm.ts";
 import { wallMsOf } from "../client/transport/system-world.ts";
@@ -6,7 +7,7 @@ import { AtomicKeyspace, checkWindow } from "./keyspace/atomic-keyspace.ts";
 import { allowUnmet, failAfterWrite } from "./keyspace/failures.ts";
 import { hostDateOf } from "./keyspace/host-time.ts";
 import { writeHotKey } from "./keyspace/hot-keys.ts";
-import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";
+import { type KeyspaceOptions } from "./keyspace/keyspace.ts";
 import { ttlOption } from "./keyspace/ttl.ts";
 import { warnOnce } from "./keyspace/warnings.ts";
 import { countApart, counterName } from "./keyspace/windows.ts";
@@ -77,7 +78,7 @@ export function createRateLimitStore(options: RateLimitStoreOptions): RateLimitS
     },
     get: async (key) => {
       const stored = await keys.values.read(await nameOf(key));
-      return stored && hitsOf(client, Number(textOf(stored.bytes)), stored.expires);
+      return stored && hitsOf(client, Number(fromUtf8(stored.bytes)), stored.expires);
     },
     increment: async (key) => {
       if (windowMs === undefined) throw new TypeError("Cannot count before init({ windowMs })");

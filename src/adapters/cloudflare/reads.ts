@@ -1,10 +1,10 @@
 /** The three reads of a KV binding: one key, several keys and a page of names. */
 
+import { fromUtf8 } from "../../client/contract/wire.ts";
 import type { BatchResult, GyreValue, ListedKey } from "../../client/contract/types.ts";
 import type { Result } from "../../client/encoding/content.ts";
 import { liveValues } from "../../client/encoding/responses.ts";
 import type { Connection } from "../keyspace/connection.ts";
-import { textOf } from "../keyspace/keyspace.ts";
 import { checkBulkBytes, parseKey, parseKeys, parseList, parseRead, Refusal } from "./arguments.ts";
 import type { KVListedKey, KVPage } from "./types.ts";
 
@@ -14,8 +14,8 @@ interface Entry {
 }
 
 const DECODERS = new Map<string, (value: GyreValue) => unknown>([
-  ["text", (value) => textOf(value.bytes)],
-  ["json", (value) => JSON.parse(textOf(value.bytes))],
+  ["text", (value) => fromUtf8(value.bytes)],
+  ["json", (value) => JSON.parse(fromUtf8(value.bytes))],
   ["arrayBuffer", (value) => value.bytes.slice().buffer],
 ]);
 
@@ -55,7 +55,7 @@ export async function readMany(
     keys.map((key, index) => {
       const found = values[index];
       if (found === undefined) return [key, null];
-      const text = textOf(found.bytes);
+      const text = fromUtf8(found.bytes);
       return [
         key,
         { value: type === "json" ? parseBulkJson(text) : text, metadata: found.metadata ?? null },

@@ -1,9 +1,10 @@
+import { fromUtf8 } from "../../client/contract/wire.ts";
 import type { AddResult } from "../../client/contract/types.ts";
 import { checkKind } from "../../client/coordination/kinds.ts";
 import type { Connection } from "./connection.ts";
 import { ignore } from "./failures.ts";
 import { writeHotKey } from "./hot-keys.ts";
-import { type Adapter, type Entry, Keyspace, type KeyspaceOptions, textOf } from "./keyspace.ts";
+import { type Adapter, type Entry, Keyspace, type KeyspaceOptions } from "./keyspace.ts";
 import { isOver, ttlOption } from "./ttl.ts";
 
 /** A keyspace of atomic keys. In another kind of namespace every method rejects with WrongKindError. */
@@ -47,7 +48,7 @@ export class AtomicKeyspace extends Keyspace {
 
   async take(key: string): Promise<string | undefined> {
     const taken = await this.values.take(await this.nameOf(key));
-    return taken && textOf(taken.bytes);
+    return taken && fromUtf8(taken.bytes);
   }
 
   /** Like `set`, but a missing key stays missing. Returns false in that case. */

@@ -2,7 +2,7 @@
 
 import type { BatchOperation, ListedKey, PutValue } from "../../client/contract/types.ts";
 import type { Known } from "../../client/contract/warnings.ts";
-import { type Bytes, fromBase64, toBytes } from "../../client/contract/wire.ts";
+import { type Bytes, fromBase64, fromUtf8, toBytes } from "../../client/contract/wire.ts";
 import { deleteKeys } from "../../client/operations/deletion.ts";
 import { BULK_SHARE, type Pace } from "../../client/operations/pace.ts";
 import { pagesOf } from "../../client/operations/pages.ts";
@@ -100,7 +100,7 @@ export class Keyspace {
 
   async getText(key: string): Promise<string | undefined> {
     const stored = await this.get(key);
-    return stored && textOf(stored.bytes);
+    return stored && fromUtf8(stored.bytes);
   }
 
   async getTexts(keys: readonly string[], pace?: Pace): Promise<(string | undefined)[]> {
@@ -112,7 +112,7 @@ export class Keyspace {
       const { value, metadata } = found.get(name) ?? {};
       const small = value === undefined ? undefined : contentOf(name, fromBase64(value));
       const bytes = manifestIn(metadata) ? (await this.values.read(name))?.bytes : small;
-      texts.push(bytes && textOf(bytes));
+      texts.push(bytes && fromUtf8(bytes));
     }
     return texts;
   }
@@ -262,9 +262,4 @@ function writeOf(name: string, entry: Entry): Write | undefined {
     ...(ttlMs !== undefined && { ttl: ttlOption(ttlMs) }),
   };
   return { name, key, content: toBytes(value), options };
-}
-
-/** Keeps a leading byte order mark, which is part of the host's value. */
-export function textOf(bytes: Bytes): string {
-  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
 }

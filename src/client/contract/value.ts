@@ -4,9 +4,9 @@ import type { Bytes } from "./wire.ts";
 export type PutValue = string | Uint8Array | ArrayBuffer;
 
 export interface Readable {
-  /** Decodes the value as UTF-8. */
+  /** Decodes the value as UTF-8. A leading U+FEFF stays. */
   text(): string;
-  /** The type T is not checked. @throws SyntaxError if the value is not JSON. */
+  /** Skips a byte order mark. The type T is not checked. @throws SyntaxError if the value is not JSON. */
   json<T = unknown>(): T;
 }
 

@@ -19,7 +19,8 @@ abstract class Content<Full> {
   }
 
   json<T>(): T {
-    const text = this.text();
+    // A JSON parser may ignore a byte order mark (RFC 8259, section 8.1), which editors on Windows write.
+    const text = this.text().replace(/^\uFEFF/, "");
     try {
       return JSON.parse(text) as T;
     } catch (cause) {

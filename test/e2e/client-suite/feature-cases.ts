@@ -23,6 +23,29 @@ export const FEATURE_CASES: Cases = {
     same([(await gyre.get(key)).status, (await store.read(key)).status], ["missing", 404]);
   },
 
+  "keeps a leading U+FEFF of keys and values, and skips it before JSON": async ({ gyre, key }) => {
+    const [name, text] = [`\uFEFF${key}`, "\uFEFF[1]"];
+    await gyre.put(name, text);
+    const { keys } = await gyre.listPage({ prefix: name, values: true });
+    const [batched] = await gyre.batch([{ op: "get", key: name }]);
+    const mirror = await gyre.mirror({ prefix: name });
+    const mirrored = [mirror.getText(name), mirror.getJson(name)];
+    mirror.close();
+    same(
+      keys.map((each) => [each.name, each.text(), each.json()]),
+      [[name, text, [1]]],
+    );
+    same([await gyre.getText(name), await gyre.getJson(name)], [text, [1]]);
+    same([batched?.text(), batched?.json()], [text, [1]]);
+    same(mirrored, [text, [1]]);
+  },
+
+  "creates a plain namespace": async ({ gyre, key }) => {
+    const name = `made-${key.replace(/\W/g, "")}`;
+    const made = await gyre.createNamespace(name, { transactions: false });
+    same([made.name, made.kind], [name, "plain"]);
+  },
+
   "lists keys page by page": async ({ gyre, key }) => {
     const keys = ["a", "b", "c", "d", "e"].map((name) => key + name);
     await Promise.all(keys.map((each) => gyre.put(each, "")));

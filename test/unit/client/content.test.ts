@@ -34,6 +34,19 @@ test("text and JSON come back as they were put, and undefined is a missing key",
   expect(content).toMatchObject({ contentType: "application/geo+json" });
 });
 
+test("a key and a text keep a leading U+FEFF, and JSON may begin with one", async () => {
+  const [key, text] = ["\uFEFFk", "\uFEFF[1]"];
+  await client.put(key, text);
+  const [batched] = await client.batch([{ op: "get", key }]);
+  expect([await client.getText(key), batched?.text()]).toEqual([text, text]);
+  expect([await client.getJson(key), batched?.json()]).toEqual([[1], [1]]);
+  expect(await client.getText("k")).toBeUndefined();
+  await client.update(key, ([old]) => `${old?.text()} `);
+  expect(await client.getText(key)).toBe(`${text} `);
+  await client.put(key, `\uFEFF${text}`);
+  await expect(client.getJson(key)).rejects.toThrow(SyntaxError);
+});
+
 test("text that is not JSON rejects getJson", async () => {
   await client.put("k", "<p>");
   await expect(client.getJson("k")).rejects.toThrow(SyntaxError);
