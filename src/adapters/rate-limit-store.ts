@@ -56,8 +56,7 @@ export function createRateLimitStore(options: RateLimitStoreOptions): RateLimitS
   const { connection } = keys;
   const { client, namespace } = connection;
   const place = JSON.stringify([namespace, keys.prefix]);
-  const windows = windowsByPrefix.get(place) ?? new Set();
-  windowsByPrefix.set(place, windows);
+  const windows = windowsByPrefix.getOrInsertComputed(place, () => new Set());
   let windowMs: number | undefined;
   // Keys are converted to strings, because key generators often return a numeric user id.
   const nameOf = async (key: string): Promise<string> => {

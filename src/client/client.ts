@@ -1,4 +1,4 @@
-/** A client for the native HTTP API. It needs only fetch, so it runs on every runtime and in browsers. */
+/** A client for the native HTTP API. It needs only web standards, so it also runs in Workers and browsers. */
 
 import { createRequester } from "./calls/requester.ts";
 import type { CoalescingOptions } from "./coalesce/requester.ts";
@@ -18,7 +18,7 @@ import { WrittenKeys } from "./transport/caching.ts";
 import { sendAtOnce } from "./transport/exchange.ts";
 import { createIssueClock } from "./transport/issue-clock.ts";
 import type { Link, Pacer, Requester } from "./transport/request.ts";
-import { isServerRuntime } from "./transport/runtime.ts";
+import { checkRuntime, isServerRuntime } from "./transport/runtime.ts";
 import { scopeOf, untilReset } from "./transport/scope.ts";
 import { systemWorld } from "./transport/system-world.ts";
 
@@ -42,8 +42,9 @@ type FetchWithWorld = ClientOptions["fetch"] & { readonly gyreWorld?: ClientOpti
 
 type Coalesce = (options: CoalescingOptions) => Requester & Pacer;
 
-/** @throws TypeError if an endpoint is not a URL, or an option has the wrong type. */
+/** @throws TypeError if an endpoint is not a URL, or an option has the wrong type. Error on a runtime that is too old. */
 export function createClient(options: ClientOptions): GyreClient {
+  checkRuntime();
   checkOptions(options);
   const { connections, routing, atomic } = options;
   // The fetch of a test store carries the store's clock, so that one option connects a client or an adapter to both.

@@ -62,9 +62,7 @@ export function groupOf(attempt: Attempt, operation: Operation, isCoalesced: boo
 }
 
 function numberOf(client: object): number {
-  const number = clientNumbers.get(client) ?? ++clients;
-  clientNumbers.set(client, number);
-  return number;
+  return clientNumbers.getOrInsertComputed(client, () => ++clients);
 }
 
 function textOf(headers: Link["headers"]): string | null {

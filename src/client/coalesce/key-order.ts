@@ -38,8 +38,6 @@ export class KeyOrder {
   }
 
   #pendingOf(key: string): Pending {
-    const pending = this.#pending.get(key) ?? { write: undefined, reads: [] };
-    this.#pending.set(key, pending);
-    return pending;
+    return this.#pending.getOrInsertComputed(key, () => ({ write: undefined, reads: [] }));
   }
 }

@@ -53,8 +53,7 @@ async function readAll(reading: Reading, waiting: string[]): Promise<void> {
   const { defaults, client, options, results } = reading;
   const { rateLimits, pacer, world } = defaults;
   const { namespace, signal } = options;
-  const rateLimit = rateLimits.get(namespace) ?? new RateLimitCache(pacer, namespace, world);
-  rateLimits.set(namespace, rateLimit);
+  const rateLimit = rateLimits.getOrInsertComputed(namespace, () => new RateLimitCache(pacer, namespace, world));
   await rateLimit.refresh(waiting.length, limitsOf(options));
   const pace = rateLimit.pace(1);
   const readAlone = async (key: string): Promise<unknown> =>

@@ -46,11 +46,8 @@ export class Turns {
 
   /** Joins all queues at once, so that they agree on the order, and calls with several keys cannot deadlock. */
   join(ticket: Ticket): void {
-    for (const key of ticket.keys) {
-      const queue = this.#queues.get(key) ?? { tickets: new Set() };
-      this.#queues.set(key, queue);
-      queue.tickets.add(ticket);
-    }
+    for (const key of ticket.keys)
+      this.#queues.getOrInsertComputed(key, () => ({ tickets: new Set() })).tickets.add(ticket);
     this.#admit(ticket);
   }
 

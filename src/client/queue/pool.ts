@@ -31,9 +31,7 @@ const pools = new WeakMap<Scope, Pool>();
 
 /** REQUIRES: isServerRuntime. `isRealTime`: the clients have not been given a clock. */
 export function poolOf({ scope, world }: Link, isRealTime: boolean): Pool {
-  const pool = pools.get(scope) ?? new Pool(world.nowMs, isRealTime, scope);
-  pools.set(scope, pool);
-  return pool;
+  return pools.getOrInsertComputed(scope, () => new Pool(world.nowMs, isRealTime, scope));
 }
 
 export class Pool implements QueueHost {
@@ -62,12 +60,9 @@ export class Pool implements QueueHost {
 
   queueOf(endpoint: string, connections: number | undefined): Queue {
     this.#prune();
-    const known = this.#queues().get(connections)?.get(endpoint);
-    if (known) return known;
-    const queue = new Queue(this, this.#nowMs, connections);
-    const byEndpoint = this.#queues().get(connections) ?? new Map<string, Queue>();
-    this.#queues().set(connections, byEndpoint.set(endpoint, queue));
-    return queue;
+    return this.#queues()
+      .getOrInsertComputed(connections, () => new Map())
+      .getOrInsertComputed(endpoint, () => new Queue(this, this.#nowMs, connections));
   }
 
   hasRoom({ connections, inFlight, needsConnections }: Queue): boolean {

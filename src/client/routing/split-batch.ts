@@ -53,12 +53,7 @@ function partsOf(
   const routes = router.routes(namespace, isGet);
   if (!routes) return [];
   const parts = new Map<Owner | undefined, number[]>();
-  for (const [index, key] of keys.entries()) {
-    const owner = routes.ownerOf(key);
-    const part = parts.get(owner) ?? [];
-    parts.set(owner, part);
-    part.push(index);
-  }
+  for (const [index, key] of keys.entries()) parts.getOrInsert(routes.ownerOf(key), []).push(index);
   return [...parts.values()];
 }
 

@@ -6,6 +6,17 @@ export interface Globals {
 }
 
 /**
+ * Looks for the newest built-ins that the client uses, so that it does not fail later in the middle of a call.
+ * @throws Error
+ */
+export function checkRuntime(): void {
+  if (!("fromBase64" in Uint8Array && "getOrInsertComputed" in Map.prototype))
+    throw new Error(
+      "Gyre's client needs Node.js 26 or newer, or a browser or runtime that has Uint8Array.fromBase64 and Map.prototype.getOrInsertComputed",
+    );
+}
+
+/**
  * True where one caller may wait for the I/O of another. In a Worker it must not: a request's I/O is cancelled when
  * that request ends. Workers can have `setImmediate` and `process` too, so only the runtime's name tells, and an
  * unknown runtime counts as a Worker.

@@ -28,10 +28,9 @@ export function scopeOf(given: Partial<ClientWorld>): Scope {
   // Any object will do as the key of what the runtime provides.
   const fetch = given.fetch ?? globalThis.fetch ?? byFetch;
   const clock = given.nowMs ?? byFetch;
-  const byClock = byFetch.get(fetch) ?? new WeakMap<object, Scope>();
-  const scope = byClock.get(clock) ?? { resets: given.resets };
-  byFetch.set(fetch, byClock.set(clock, scope));
-  return scope;
+  return byFetch
+    .getOrInsertComputed(fetch, () => new WeakMap())
+    .getOrInsertComputed(clock, () => ({ resets: given.resets }));
 }
 
 /**
@@ -59,10 +58,7 @@ export function sharedWith<T>(sort: string): (scope: Scope, key: string, create:
     const state = scope.state();
     state[sort] ??= new Map();
     const entries = state[sort] as Map<string, T>;
-    const known = entries.get(key);
-    if (known) return known;
-    const entry = create();
-    entries.set(key, entry);
+    const entry = entries.getOrInsertComputed(key, () => create());
     if (entries.size > SHARED_ENTRIES_MAX) entries.delete(entries.keys().next().value as string);
     return entry;
   };

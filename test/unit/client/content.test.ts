@@ -1,5 +1,7 @@
 /** Values as text and JSON, and inputs that are not values. */
 import { beforeEach, describe, expect, test } from "bun:test";
+import { Buffer } from "node:buffer";
+import { runInNewContext } from "node:vm";
 import {
   type BatchOperation,
   createClient,
@@ -94,6 +96,17 @@ describe("a batch", () => {
     expect(bytes).toMatchObject({ status: 200, value: "AP8=" });
     expect(base64?.json<number[]>()).toEqual([1]);
     expect(() => put[0]?.text()).toThrow("A result of status 204 has no value");
+  });
+
+  test.each([
+    ["part of a Buffer", Buffer.from([9, 0, 255, 9]).subarray(1, 3)],
+    ["an array of another realm", runInNewContext("Uint8Array.of(9, 0, 255).subarray(1)")],
+    ["an ArrayBuffer of another realm", runInNewContext("Uint8Array.of(0, 255).buffer")],
+  ])("takes %s, as a put does", async (_, value) => {
+    await client.put("single", value);
+    await client.batch([{ op: "put", key: "batched", value }]);
+    const results = await client.batch(["single", "batched"].map((key) => ({ op: "get", key })));
+    expect(results.map((result) => result.value)).toEqual(["AP8=", "AP8="]);
   });
 
   test("throws the error of a single call when a result without a value is read", async () => {
