@@ -1,11 +1,12 @@
 /** The entry point of gyre/express-session. */
-import { fromUtf8 } from "../client/contract/wire.ts";
+
 import { checkType, isObject, wrongType } from "../client/contract/checks.ts";
 import type { GyreClient } from "../client/contract/types.ts";
+import { fromUtf8 } from "../client/contract/wire.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
 import { isAboveQuota, isTooLarge } from "./keyspace/failures.ts";
 import { hostDateOf } from "./keyspace/host-time.ts";
-import { type KeyspaceOptions, type OwnOptions } from "./keyspace/keyspace.ts";
+import type { KeyspaceOptions, OwnOptions } from "./keyspace/keyspace.ts";
 import { Logouts, type SessionRequest } from "./keyspace/logouts.ts";
 import type { Stored } from "./keyspace/values.ts";
 import { logError } from "./keyspace/warnings.ts";

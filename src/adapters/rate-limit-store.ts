@@ -1,13 +1,14 @@
 /** The entry point of gyre/rate-limit-store: exact fixed windows for express-rate-limit and hono-rate-limiter. */
-import { fromUtf8 } from "../client/contract/wire.ts";
+
 import type { AddResult, GyreClient } from "../client/contract/types.ts";
+import { fromUtf8 } from "../client/contract/wire.ts";
 import { worldOf } from "../client/coordination/algorithm.ts";
 import { wallMsOf } from "../client/transport/system-world.ts";
 import { AtomicKeyspace, checkWindow } from "./keyspace/atomic-keyspace.ts";
 import { allowUnmet, failAfterWrite } from "./keyspace/failures.ts";
 import { hostDateOf } from "./keyspace/host-time.ts";
 import { writeHotKey } from "./keyspace/hot-keys.ts";
-import { type KeyspaceOptions } from "./keyspace/keyspace.ts";
+import type { KeyspaceOptions } from "./keyspace/keyspace.ts";
 import { ttlOption } from "./keyspace/ttl.ts";
 import { warnOnce } from "./keyspace/warnings.ts";
 import { countApart, counterName } from "./keyspace/windows.ts";

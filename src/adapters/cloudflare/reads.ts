@@ -1,7 +1,7 @@
 /** The three reads of a KV binding: one key, several keys and a page of names. */
 
-import { fromUtf8 } from "../../client/contract/wire.ts";
 import type { BatchResult, GyreValue, ListedKey } from "../../client/contract/types.ts";
+import { fromUtf8 } from "../../client/contract/wire.ts";
 import type { Result } from "../../client/encoding/content.ts";
 import { liveValues } from "../../client/encoding/responses.ts";
 import type { Connection } from "../keyspace/connection.ts";

@@ -1,5 +1,5 @@
-import { fromUtf8 } from "../../client/contract/wire.ts";
 import type { AddResult } from "../../client/contract/types.ts";
+import { fromUtf8 } from "../../client/contract/wire.ts";
 import { checkKind } from "../../client/coordination/kinds.ts";
 import type { Connection } from "./connection.ts";
 import { ignore } from "./failures.ts";

@@ -2,7 +2,7 @@
 
 import type { BatchOperation, ListedKey, PutValue } from "../../client/contract/types.ts";
 import type { Known } from "../../client/contract/warnings.ts";
-import { type Bytes, fromBase64, fromUtf8, toBytes } from "../../client/contract/wire.ts";
+import { fromBase64, fromUtf8, toBytes } from "../../client/contract/wire.ts";
 import { deleteKeys } from "../../client/operations/deletion.ts";
 import { BULK_SHARE, type Pace } from "../../client/operations/pace.ts";
 import { pagesOf } from "../../client/operations/pages.ts";

@@ -53,7 +53,10 @@ async function readAll(reading: Reading, waiting: string[]): Promise<void> {
   const { defaults, client, options, results } = reading;
   const { rateLimits, pacer, world } = defaults;
   const { namespace, signal } = options;
-  const rateLimit = rateLimits.getOrInsertComputed(namespace, () => new RateLimitCache(pacer, namespace, world));
+  const rateLimit = rateLimits.getOrInsertComputed(
+    namespace,
+    () => new RateLimitCache(pacer, namespace, world),
+  );
   await rateLimit.refresh(waiting.length, limitsOf(options));
   const pace = rateLimit.pace(1);
   const readAlone = async (key: string): Promise<unknown> =>

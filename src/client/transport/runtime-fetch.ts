@@ -74,8 +74,7 @@ function isPlain(dispatcher: Dispatcher): boolean {
   if (Object.getPrototypeOf(type).name !== "DispatcherBase") return false;
   // `compose` and spies replace the method, on the object or on its class.
   if (dispatch !== type.prototype.dispatch) return false;
-  if (!/^dispatch ?\(.*this\[k(Dispatch|Agent)\]/s.test(sourceOf(dispatch)))
-    return false;
+  if (!/^dispatch ?\(.*this\[k(Dispatch|Agent)\]/s.test(sourceOf(dispatch))) return false;
   return hasDefaultFactory(dispatcher);
 }
 

@@ -28,7 +28,7 @@ export const FEATURE_CASES: Cases = {
     await gyre.put(name, text);
     const { keys } = await gyre.listPage({ prefix: name, values: true });
     const [batched] = await gyre.batch([{ op: "get", key: name }]);
-    const mirror = await gyre.mirror({ prefix: name });
+    const mirror = await gyre.mirror(name);
     const mirrored = [mirror.getText(name), mirror.getJson(name)];
     mirror.close();
     same(

@@ -190,14 +190,17 @@ claim("a Keyv store warns if two instances give it different namespaces", async 
     expect(await warningsOf(createKeyvStore, namespaces)).toHaveLength(1);
 });
 
-claim("a rate limit store counts through a wrapper that has only the client's public members", async (cluster) => {
-  const client = new Proxy(cluster.client(), {
-    get: (target, name) => {
-      const member = name === "time" ? undefined : Reflect.get(target, name);
-      return typeof member === "function" ? member.bind(target) : member;
-    },
-  });
-  const store = createRateLimitStore({ client, namespace: "atomic" });
-  store.init({ windowMs: 60_000 });
-  expect((await store.increment("k")).totalHits).toBe(1);
-});
+claim(
+  "a rate limit store counts through a wrapper that has only the client's public members",
+  async (cluster) => {
+    const client = new Proxy(cluster.client(), {
+      get: (target, name) => {
+        const member = name === "time" ? undefined : Reflect.get(target, name);
+        return typeof member === "function" ? member.bind(target) : member;
+      },
+    });
+    const store = createRateLimitStore({ client, namespace: "atomic" });
+    store.init({ windowMs: 60_000 });
+    expect((await store.increment("k")).totalHits).toBe(1);
+  },
+);

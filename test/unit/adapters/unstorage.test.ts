@@ -129,18 +129,24 @@ describe("a watch", () => {
   });
 });
 
-claim("a large text is read from its chunks, whatever is stored with its manifest", async (cluster) => {
-  const client = cluster.client();
-  const driver = createDriver({ client, prefix: "large:", largeValues: true });
-  const value = "x".repeat(70_000);
-  await driver.setItem("one", value);
-  await driver.setItems([{ key: "many", value }]);
-  for (const key of ["one", "many"]) {
-    expect([await client.getText(`large:${key}`), await driver.getItem(key)]).toEqual(["", value]);
-    // Up to 0.8.0, the driver stored this.
-    await client.update(`large:${key}`, () => "null");
-    expect(await driver.getItem(key)).toBe(value);
-    expect(await driver.getItems([{ key }])).toEqual([{ key, value }]);
-    expect(await driver.getMeta(key)).toMatchObject({ size: value.length });
-  }
-});
+claim(
+  "a large text is read from its chunks, whatever is stored with its manifest",
+  async (cluster) => {
+    const client = cluster.client();
+    const driver = createDriver({ client, prefix: "large:", largeValues: true });
+    const value = "x".repeat(70_000);
+    await driver.setItem("one", value);
+    await driver.setItems([{ key: "many", value }]);
+    for (const key of ["one", "many"]) {
+      expect([await client.getText(`large:${key}`), await driver.getItem(key)]).toEqual([
+        "",
+        value,
+      ]);
+      // Up to 0.8.0, the driver stored this.
+      await client.update(`large:${key}`, () => "null");
+      expect(await driver.getItem(key)).toBe(value);
+      expect(await driver.getItems([{ key }])).toEqual([{ key, value }]);
+      expect(await driver.getMeta(key)).toMatchObject({ size: value.length });
+    }
+  },
+);

@@ -83,10 +83,7 @@ describe("a list with values", () => {
   test.each([1, 2, 3])(
     "shows only values that keys had while writers ran, seed %d",
     async (seed) => {
-      const [client, writer] = [
-        clientOf("default"),
-        cluster.client(1, { namespace: "default" }),
-      ];
+      const [client, writer] = [clientOf("default"), cluster.client(1, { namespace: "default" })];
       const prefix = `busy ${seed}/`;
       const names = Array.from({ length: 20 }, (_, at) => `${prefix}${10 + at}`);
       await cluster.run(() => client.batch(names.map((key) => ({ op: "put", key, text: key }))));

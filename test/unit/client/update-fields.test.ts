@@ -63,22 +63,22 @@ describe("an update", () => {
   });
 
   test("keeps an expiry, unless a default TTL renews it", async () => {
-      await scene.other.putJson("fixed", 1, { ttl: 60 });
-      const { expires } = await fieldsOf("fixed");
-      scene.world.advance(10_000);
-      await scene.client.updateJson("fixed", () => 2);
-      expect(await fieldsOf("fixed")).toMatchObject({ expires });
+    await scene.other.putJson("fixed", 1, { ttl: 60 });
+    const { expires } = await fieldsOf("fixed");
+    scene.world.advance(10_000);
+    await scene.client.updateJson("fixed", () => 2);
+    expect(await fieldsOf("fixed")).toMatchObject({ expires });
 
-      scene.world.settings.set(1, settingsWith({ defaultTtlSeconds: 600 }));
-      await makeSiblings();
-      await scene.client.update("k", () => "3");
-      expect(await fieldsOf("k")).toMatchObject({ expires: nowSeconds() + 600 });
-      scene.world.advance(10_000);
-      await scene.client.updateJson("k", () => 4);
-      expect(await fieldsOf("k")).toMatchObject({
-        expires: nowSeconds() + 600,
-        metadata: FIELDS.metadata,
-      });
+    scene.world.settings.set(1, settingsWith({ defaultTtlSeconds: 600 }));
+    await makeSiblings();
+    await scene.client.update("k", () => "3");
+    expect(await fieldsOf("k")).toMatchObject({ expires: nowSeconds() + 600 });
+    scene.world.advance(10_000);
+    await scene.client.updateJson("k", () => 4);
+    expect(await fieldsOf("k")).toMatchObject({
+      expires: nowSeconds() + 600,
+      metadata: FIELDS.metadata,
+    });
   });
 
   test("writes nothing if the response does not say whether a default TTL applies", async () => {

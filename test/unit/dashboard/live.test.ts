@@ -258,7 +258,7 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.see("#owners", "1200 @");
   });
 
-  test("creates a namespace with transactions, after a warning", async () => {
+  test("creates a namespace with transactions", async () => {
     await site.open();
     await user.button("New namespace");
     await user.fill({ name: "ledger", kind: "atomic" });

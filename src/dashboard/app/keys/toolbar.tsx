@@ -19,13 +19,7 @@ export function listablePrefixes(permit: Permit, namespace: string): string[] {
     : [...new Set(permit.grants?.map(({ prefix }) => prefix))].filter(mayList).sort();
 }
 
-function labelOf({
-  name,
-  kind,
-  windowSeconds,
-  partitionKey,
-  transactions,
-}: Namespace): string {
+function labelOf({ name, kind, windowSeconds, partitionKey, transactions }: Namespace): string {
   const window = windowSeconds === undefined ? "" : `, ${number(windowSeconds)} s`;
   const notes = [
     ...(kind === "plain" ? [] : [`${kind}${window}`]),

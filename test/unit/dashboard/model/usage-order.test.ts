@@ -6,6 +6,7 @@ const row = (name: string, bytes: number, bytesMax: number | null) => ({
   bytes,
   bytesMax,
   keys: 1,
+  expiredBytes: bytes % 10,
   complete: true,
   requestsPerSecond: { reads: 0, writes: 0, lists: 0 },
   refusalsPerSecond: { rateLimited: 0, quotaExceeded: 0, overloaded: 0 },
@@ -17,7 +18,7 @@ test.each<[SortColumn | null, string]>([
   ["Namespace", "free half near over"],
   ["Size", "half free near over"],
   ["Quota", "over near half free"],
-  ["Expired", "free half near over"],
+  ["Expired", "free near over half"],
 ])("sorted by %s, the rows are: %s", (column, names) => {
   expect(sortedRows(ROWS, column).map(({ name }) => name)).toEqual(names.split(" "));
 });
