@@ -23,7 +23,7 @@ function scripted({ fault, limit }: Script = {}) {
   const fetch = async (url: string, init: RequestInit): Promise<Response> => {
     if (url.includes("/namespaces/")) {
       sizes.push(0);
-      return Response.json({ name: "default", requestsPerSecondPerNode: limit });
+      return Response.json({ name: "default", kind: "plain", requestsPerSecondPerNode: limit });
     }
     if (init.method === "GET") {
       sizes.push(1);

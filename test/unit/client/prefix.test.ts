@@ -41,7 +41,7 @@ function open(keyCount: number, options: Partial<ClientOptions> = {}, padding = 
     const bodyOf = (): object => {
       if (route === "keys") return page(Number(searchParams.get("cursor")));
       if (route === "batch") return { results: ops.map(({ key }, i) => node.resultOf(key, i)) };
-      return { name: "default", requestsPerSecondPerNode: node.rateLimit };
+      return { name: "default", kind: "plain", requestsPerSecondPerNode: node.rateLimit };
     };
     return node.intercept(route) ?? Response.json(bodyOf());
   };
