@@ -26,6 +26,7 @@ import { HELD } from "./handoff/held.ts";
 import { scanLocal } from "./list/scan-local.ts";
 import {
   encodeAck,
+  encodeReadResponse,
   READ,
   type ReadMessage,
   type ReadResponse,
@@ -57,7 +58,6 @@ import { isHomeMemberFor } from "./routing/home-member.ts";
 import { hasForeignValue, isForeignGiven, takeGiven, withOwnValues } from "./values/own-values.ts";
 import { pieceHandlers } from "./values/piece-messages.ts";
 import { pushHandlers } from "./values/push-handlers.ts";
-import { handleRead } from "./values/read-responses.ts";
 
 type Deps = RecordMerge &
   LocalRead &
@@ -194,7 +194,7 @@ export class PeerService {
 
   #read(
     message: ReadMessage,
-    { from, timeoutMs, mustNotWait }: MessageContext,
+    { timeoutMs, mustNotWait }: MessageContext,
   ): WireFields | Promise<WireFields> {
     const { owners } = this.#guard.route(message.key);
     if (mustNotWait && isUnsynced(this.#r, message.key)) throw wouldWait();
@@ -202,7 +202,7 @@ export class PeerService {
     const isOwner = owners.all.includes(this.#r.self);
     const read = isOwner ? localRead : fallbackRead;
     const response = read(this.#r, message.key, message.bodyBytesMax === 0 ? 0 : timeoutMs);
-    const encode = (found: ReadResponse) => handleRead(this.#r, from, found, message, timeoutMs);
+    const encode = (found: ReadResponse) => encodeReadResponse(found, message);
     return response instanceof Promise ? response.then(encode) : encode(response);
   }
 

@@ -51,7 +51,7 @@ import { ACTOR_SEEN } from "../../src/replication/recovery/actors-seen.ts";
 import { ACCEPT_GAPS, HOLDINGS } from "../../src/replication/recovery/gap-messages.ts";
 import { INTRODUCE } from "../../src/replication/recovery/introduction.ts";
 import { DELEGATE } from "../../src/replication/transactions/delegate-message.ts";
-import { HELD_ROWS, MANY_HELD_ROWS } from "../../src/replication/transfer/held-rows.ts";
+import { MANY_HELD_ROWS } from "../../src/replication/transfer/held-rows.ts";
 import { TREE_PULL, TREE_PUSH } from "../../src/replication/transfer/record-messages.ts";
 import { ROW_RUN } from "../../src/replication/transfer/row-run.ts";
 import { SHARD_ROWS } from "../../src/replication/transfer/shard-rows.ts";
@@ -90,7 +90,6 @@ export const MESSAGES = kindsOnly({
   treePull: TREE_PULL,
   treePush: TREE_PUSH,
   unitRows: SHARD_ROWS,
-  heldRows: HELD_ROWS,
   reapAsk: REAP_ASK,
   reapDo: REAP_DO,
   freeAsk: FREE_ASK,

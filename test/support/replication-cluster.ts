@@ -129,8 +129,6 @@ export class ReplicationCluster {
   readonly clocksOff = new Set<NodeId>();
   readonly slowDisks = new Set<NodeId>();
   readonly unsure = new Set<NodeId>();
-  /** Nodes of 0.1.0, which takes neither values in pieces nor shared messages. */
-  readonly released = new Set<NodeId>();
   /** Of every shard at every node. */
   reapHorizon = 0;
   drop: Drop = () => "deliver";
@@ -399,11 +397,11 @@ export class ReplicationCluster {
       lacksNamespaces: () => false,
       liveness: (node) => (this.down.has(node) ? "down" : "up"),
       roundTripMs: (node) => 1 + Number.parseInt(node.slice(-2), 16),
-      takesPieces: (node) => !this.released.has(node),
-      takesSlices: (node) => !this.released.has(node),
-      knowsWindows: (node) => !this.released.has(node),
-      skipsNewRows: (node) => !this.released.has(node),
-      takesFoldedWrites: (node) => !this.released.has(node),
+      takesPieces: () => true,
+      takesSlices: () => true,
+      knowsWindows: () => true,
+      skipsNewRows: () => true,
+      takesFoldedWrites: () => true,
       hasSlowDisk: (node) => this.slowDisks.has(node),
       hasClients: () => false,
       members: () => [],

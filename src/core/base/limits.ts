@@ -218,7 +218,7 @@ export const QUIET_LIVES = 4;
 export const REAP_ROUND_LIVES = 2;
 /** Records in one reap round. */
 export const REAP_ROUND_KEYS = 512;
-/** Records in one of its messages, which the receiver handles in one step. Version 0.4.0 refuses more. */
+/** Records in one of its messages, which the receiver handles in one step. It refuses more. */
 export const REAP_KEYS_MAX = 128;
 /** The most rows of a deleted namespace that one commit removes. */
 export const REAP_STEP_ROWS = 128;
@@ -410,7 +410,7 @@ export const OUTPACED_THREAD_PERCENT = 75;
 export const SHARD_RESPONSE_MS = 500;
 /** Shards requested from an owner at once. Otherwise message overhead would dominate for small shards. */
 export const SHARDS_PER_MESSAGE = 32;
-/** Rows in one shard response. Version 0.2.0 accepts no more. */
+/** Rows in one shard response. The requester accepts no more. */
 export const SHARD_ROWS_PER_MESSAGE = 1024;
 /** Rows of other policies that one shard response may skip over. The requester then asks for the rest. */
 export const SHARD_ROWS_SCANNED_MAX = 8192;
@@ -424,7 +424,7 @@ export const RUN_ROWS_MAX = 2048;
 export const RUN_PAGES_AT_ONCE = 4;
 /** A pass reads its source's whole table, so it pays only if one in this many rows is wanted. */
 export const RUN_SPARSEST = 64;
-/** A pass may carry this many times the rows that existed when it began. More: ring order takes over. */
+/** A backup's pass may carry this many times the rows that existed when it began. More: ring order takes over. */
 export const PASS_ROWS_FACTOR = 2;
 /** It may carry this many rows besides, so that a few writes do not end a pass over a nearly empty table. */
 export const PASS_ROWS_SLACK = 32;

@@ -146,7 +146,7 @@ export class AntiEntropy {
       const owned = ShardSet.of(ownShards(first, peer), first.partitions);
       const stream = new RunStream(this.#parts, first, peer, owned);
       const counts = await stream.counts();
-      // Only a scan finds orphaned rows. And versions up to 0.4.0 do not check their sums against their row count.
+      // Only a scan finds orphaned rows.
       const hasNoOthers = counts?.isCounted === true && counts.rowsInShards === counts.rowsInTable;
       const isCovered = hasNoOthers || (counts !== null && first.moved === 0);
       for (;;) {
@@ -157,7 +157,7 @@ export class AntiEntropy {
         const isProof = isCovered && this.#beganEmpty && r.rebuild.losses === 0;
         if (!isCutShort) return isProof && left.length === 0 ? "proven" : "pulled";
         if (rows === 0 && left.length === shards.length && layout === r.membership.layout())
-          return stream.isUnsupported ? "failed" : "interrupted";
+          return "interrupted";
         shards = left;
       }
     } finally {

@@ -11,7 +11,6 @@ import {
   ANTI_ENTROPY_MESSAGE_BYTES,
   ANTI_ENTROPY_RANGE_ROWS_MAX,
   ANTI_ENTROPY_RESPONSES_MAX,
-  REQUEST_TIMEOUT_MAX_MS,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.ts";
@@ -37,7 +36,6 @@ import {
 } from "../transfer/record-messages.ts";
 import { refuseIfStopping } from "../transfer/transfer-parts.ts";
 import { hasForeignValue, withOwnValues } from "../values/own-values.ts";
-import { isSentWhole, withWholeValues } from "../values/whole-values.ts";
 import {
   type PolicyRoots,
   type RootsMessage,
@@ -97,7 +95,7 @@ export class ExchangeResponder {
         this.#limited("treeRows", message, from, (layout) => this.#rows(message, from, layout)),
       ),
       guard.serveEncoded(TREE_PULL, (message, { from }) =>
-        this.#limited("treePull", message, from, () => this.#pull(message, from)),
+        this.#limited("treePull", message, from, () => this.#pull(message)),
       ),
       guard.serve(TREE_PUSH, (message, { from, diesMs }) =>
         this.#limited("treePush", message, from, (layout) => this.#push(message, diesMs, layout)),
@@ -216,8 +214,8 @@ export class ExchangeResponder {
     return { kind: "rows", missing: [...theirs.values()], extra: keys };
   }
 
-  async #pull({ keys }: PullMessage, from: NodeId): Promise<WireFields> {
-    const { env, store } = this.#r;
+  async #pull({ keys }: PullMessage): Promise<WireFields> {
+    const { store } = this.#r;
     await store.readAhead.rows(keys, "read", (key) => key);
     const records: (CausalRecord | null)[] = [];
     let bytes = 0;
@@ -231,11 +229,7 @@ export class ExchangeResponder {
       bytes = slice.bytes;
     }
     this.#parts.figures.rowsSent += records.length;
-    if (!records.some((record) => record !== null && isSentWhole(this.#r, from, record))) {
-      return encodePullResponse(records);
-    }
-    const endMs = env.clock.monotonicMs() + REQUEST_TIMEOUT_MAX_MS;
-    return withWholeValues(this.#r, from, records, endMs, encodePullResponse);
+    return encodePullResponse(records);
   }
 
   /** Stops before the record that takes a response of `bytesBefore` over its limit, unless that is its first. */

@@ -21,7 +21,6 @@ export interface FoldedMessage extends Addressed {
   readonly premise: Premise;
 }
 
-/** It has a kind of its own, because an older node would ignore the premise in a vote, and accept. */
 export const FOLDED_WRITE = dataMessage({
   id: 72,
   name: "foldedWrite",

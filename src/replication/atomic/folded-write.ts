@@ -46,7 +46,6 @@ export function mayFold(r: FoldDeps, route: Route, leftMs: number): boolean {
   if (!isPairAMajority(route)) return false;
   if (store.isTight || store.isStalled || membership.hasSlowDisk(self)) return false;
   const isFit = (peer: NodeId): boolean =>
-    membership.takesFoldedWrites(peer) &&
     isPrompt(r, peer) &&
     !membership.hasSlowDisk(peer) &&
     leftMs >= ROUND_TRIPS_LEFT_MIN * withMarginMs(peerTimes.distanceMs(peer));

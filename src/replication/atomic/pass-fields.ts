@@ -17,7 +17,7 @@ import {
 } from "../../core/base/limits.ts";
 import { entityTags } from "../messages/forward-message.ts";
 
-/** Version 0.2.0+watch refuses a longer list inside this message. */
+/** The receiver refuses a longer list inside this message. */
 export const FIELDS_MAX = 16;
 export const signed = int(Number.MIN_SAFE_INTEGER);
 export const content = {

@@ -85,7 +85,6 @@ const MESSAGE = wireStruct({
   insists: boolean,
   isBulk: boolean,
   write: nullable(write),
-  // 0.5.0 would run a get instead, but it is in no cluster with transactions.
   step: optional(step),
 });
 

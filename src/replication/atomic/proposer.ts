@@ -214,7 +214,7 @@ export class KeyProposer {
       knownBallot: ballotOf(own),
       // While two rivals wait for a paused owner, each one's promise to itself would refuse the other, again and again.
       isThrifty: this.#setbacks === 0 && !this.#host.terms.isContended(this.#key),
-      // A full owner up to 0.6.0 may respond although its promise was rolled back.
+      // A response alone is no vote: it must show the promise.
       choiceOf: ({ before, promise }) => (before < term && promise >= term ? term : null),
     });
     if (round.status !== "won") return round;

@@ -50,7 +50,7 @@ export interface WindowRequest {
   readonly bytesMax: number;
   /** Of a shard's owners, only the first in this list sends values. */
   readonly senders: readonly string[];
-  /** Rows and hints that are new by these epochs are left out. Versions up to 0.5.0 ignore it. */
+  /** Rows and hints that are new by these epochs are left out. */
   readonly start?: StartEpochs | undefined;
 }
 

@@ -5,7 +5,7 @@ import type { PositionCursor } from "../../env/disk.ts";
 import { BACKUP_RUN, BEFORE_ALL, compareKeys, type RunRequest } from "./backup-messages.ts";
 import { GatheredRows, gatherPage } from "./gather-page.ts";
 import { readKeyCursor, writeKeyCursor } from "./increment-page.ts";
-import { MemberPoll, TOO_OLD } from "./member-poll.ts";
+import { MemberPoll } from "./member-poll.ts";
 import {
   type BackupPageOutcome,
   type Deps,
@@ -91,7 +91,7 @@ async function runPage(
     const others = await ask(false);
     const owners = await ask(true);
     const hasFailed = [...others.values(), ...owners.values()].some(({ proof }) => proof.hasFailed);
-    if (hasFailed || [...poll.problems.values()].includes(TOO_OLD)) return STARTING_OVER;
+    if (hasFailed) return STARTING_OVER;
     for (const responses of [others, owners]) gathered.add(responses);
     const merged = await mergePage(r, layout, gathered);
     if (merged === null) return null;

@@ -4,7 +4,7 @@
  * A key is proven if a majority of its owners holds the entry's stamp and hash as its only value, and no owner that
  * responds holds anything else. A strict quorum read could have returned just that value, and no write that a majority
  * has acknowledged is overlooked. The command reads back every key that is not proven. So a shard that is moving, or
- * an owner of 0.5.0 that does not know the message, only makes the check slower.
+ * an owner that does not respond, only makes the check slower.
  */
 import { FormatError } from "../../core/base/errors.ts";
 import { type NamespaceId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";

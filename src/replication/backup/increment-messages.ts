@@ -34,8 +34,8 @@ export interface PositionResponse extends MemberPosition {
   readonly graceMs: number;
   /** The actor id, in hex, which differs for each start. */
   readonly start: string;
-  /** That actor has taken no higher epoch yet. Versions up to 0.5.0 leave it out. */
-  readonly epoch?: number | undefined;
+  /** That actor has taken no higher epoch yet. */
+  readonly epoch: number;
 }
 
 export interface ChangedKeysRequest
@@ -79,7 +79,7 @@ export const POSITION = dataMessage({
     ...PLACE,
     graceMs: count,
     start: hexId,
-    epoch: optional(count),
+    epoch: count,
   }),
 });
 

@@ -24,7 +24,7 @@ import {
 } from "./backup-messages.ts";
 import { GatheredRows } from "./gather-page.ts";
 import { CHANGED_KEYS, type ChangedKeysRequest, KEY_ROWS, POSITION } from "./increment-messages.ts";
-import { MemberPoll, TOO_OLD } from "./member-poll.ts";
+import { MemberPoll } from "./member-poll.ts";
 import {
   type BackupPage,
   type BackupPageOutcome,
@@ -63,7 +63,7 @@ export async function backupPositions(r: Deps): Promise<BackupPositions | null> 
   return {
     members: Object.fromEntries(members),
     starts: Array.from(responses.values(), ({ start }) => start),
-    tooOld: poll.storage.filter((node) => poll.problems.get(node) === TOO_OLD),
+    tooOld: [],
     fromMs,
     toMs: Math.ceil(r.clock.nowForExpiryMs()),
     graceMs: Math.min(r.graceMs, ...Array.from(responses.values(), ({ graceMs }) => graceMs)),

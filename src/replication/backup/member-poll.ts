@@ -17,8 +17,6 @@ export type PollDeps = Needs<
   "adoptRefusal" | "channel" | "env" | "may" | "membership" | "peerTimes" | "region" | "self"
 >;
 
-export const TOO_OLD = "runs a version without this kind of backup";
-
 type Suspects = Pick<BackupGap, "nodes" | "countsNodes">;
 
 export class MemberPoll {
@@ -98,7 +96,6 @@ export class MemberPoll {
       if (error instanceof SqliteError && error.kind !== "other") return "cannot read its disk";
       if (!(error instanceof PeerError)) throw error;
       if (error.code === "stale_layout") r.adoptRefusal(error.detail);
-      if (error.code === "unknown_kind") return TOO_OLD;
       return error.outcome === "refused" ? `has refused (${error.code})` : "does not respond";
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Ends a backup's pass that chases appends which it cannot skip (new-rows.ts): atomic keys, or any keys while a member
- * runs 0.5.0. The backup then starts over in ring order, in which new keys land behind the cursor as often as ahead.
+ * Ends a backup's pass that chases appends which it cannot skip (new-rows.ts), such as atomic keys. The backup then
+ * starts over in ring order, in which new keys land behind the cursor as often as ahead.
  */
 import { PASS_ROWS_FACTOR, PASS_ROWS_SLACK } from "../../core/base/limits.ts";
 import { compareKeys, type KeyName } from "./backup-messages.ts";

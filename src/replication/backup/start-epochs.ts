@@ -1,6 +1,6 @@
 /** Collects the members' epochs when a backup begins, and carries them in its cursor (new-rows.ts). */
 import { base64UrlDecode, base64UrlEncode, hexToBytes } from "../../core/base/bytes.ts";
-import { type ActorId, actorIdFromBytes, actorIdToHex, type NodeId } from "../../core/base/ids.ts";
+import { type ActorId, actorIdFromBytes, actorIdToHex } from "../../core/base/ids.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { STARTING_OVER } from "../../core/records/backup-entry.ts";
@@ -32,10 +32,7 @@ export async function withStartEpochs(
   if (given === null) return { status: "bad-cursor" };
   const start = given !== undefined && isUsable(r, given) ? given : undefined;
   const layout = r.membership.layout();
-  // Any member may be asked for the next page, and version 0.5.0 refuses a cursor with epochs.
-  const readsEpochs = (id: NodeId): boolean => id === r.self || r.membership.skipsNewRows(id);
-  if (!layout?.document.members.every(({ id }) => readsEpochs(id)))
-    return await readPage(place, start);
+  if (layout === undefined) return await readPage(place, start);
   const next = completed(r, layout, start);
   // Only a page that has a successor waits for it, and throws its failure.
   next.catch(() => undefined);
@@ -63,8 +60,7 @@ async function completed(
   const epochs = new Map(start.epochs);
   for (const { start: hex, epoch } of positions.values()) {
     const actor = actorIdFromBytes(hexToBytes(hex));
-    if (epoch !== undefined && !epochs.has(actor) && epochs.size < START_ACTORS_MAX)
-      epochs.set(actor, epoch);
+    if (!epochs.has(actor) && epochs.size < START_ACTORS_MAX) epochs.set(actor, epoch);
   }
   return { atMs: start.atMs, epochs };
 }

@@ -57,8 +57,7 @@ export class SingleRequests {
       return true;
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
-      // A node of 0.2.0 or older refuses the message.
-      return error.code === "unknown_kind";
+      return false;
     }
   }
 

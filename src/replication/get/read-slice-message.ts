@@ -4,12 +4,7 @@ import type {
   WireFields,
   WireValue,
 } from "../../cluster/peers/wire/peer-channel.ts";
-import {
-  readArray,
-  readBoolean,
-  readBytesOrNull,
-  readInt,
-} from "../../cluster/peers/wire/wire-read.ts";
+import { readArray, readBytesOrNull, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type NamespaceId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -31,6 +26,9 @@ import { isUnsynced } from "../replica/rows.ts";
 import type { Route } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 
+/** The third field of the request. Nobody uses its value, but 0.8.0 demands a boolean there. */
+const UNUSED = true;
+
 export const READ_SLICE = dataMessage({
   id: 61,
   name: "readSlice",
@@ -45,10 +43,13 @@ export const READ_SLICE = dataMessage({
     (fields[4] as number) > DIGEST_INLINE_BYTES || (fields[3] as WireFields).includes(null),
   operationsIn: (fields) => (fields[3] as WireFields).length / 2,
   request: {
-    encode: ({ layoutVersion, namespace, wantsValues, flat, bodyBytesMax }: ReadSliceMessage) => {
-      const fields = [layoutVersion, namespace, wantsValues, flat];
-      return bodyBytesMax === null ? fields : [...fields, bodyBytesMax];
-    },
+    encode: ({ layoutVersion, namespace, flat, bodyBytesMax }: ReadSliceMessage) => [
+      layoutVersion,
+      namespace,
+      UNUSED,
+      flat,
+      bodyBytesMax,
+    ],
     decode: decodeReadSlice,
   },
   response: {
@@ -82,12 +83,10 @@ export interface SliceRead {
 export interface ReadSliceMessage {
   readonly layoutVersion: number;
   readonly namespace: NamespaceId;
-  /** Counts only without `bodyBytesMax`. */
-  readonly wantsValues: boolean;
   /** Each key, followed by the identity of the sender's record or null. */
   readonly flat: WireFields;
-  /** As in a read. Null from 0.3.0, which takes only plain records. */
-  readonly bodyBytesMax: number | null;
+  /** As in a read. */
+  readonly bodyBytesMax: number;
 }
 
 /** For each key the response to a read, or null if it needs a message of its own. */
@@ -106,7 +105,7 @@ export function encodeReadSlice(
   const flat: WireValue[] = [];
   for (const { key, known } of reads)
     flat.push(key.text, known === null ? null : identityOf(known));
-  return [layoutVersion, namespace, true, flat, bodyBytesMax];
+  return [layoutVersion, namespace, UNUSED, flat, bodyBytesMax];
 }
 
 export function decodeReadSlice(fields: WireFields): ReadSliceMessage {
@@ -114,10 +113,8 @@ export function decodeReadSlice(fields: WireFields): ReadSliceMessage {
   return {
     layoutVersion: readInt(fields, 0, "layoutVersion", 1, MAX_SAFE_INTEGER),
     namespace: parseNamespaceId(readInt(fields, 1, "namespace", 1, 0xffff_ffff)),
-    wantsValues: readBoolean(fields, 2, "wantsValues"),
     flat: readArray(fields, 3, "keys", 2 * READ_SLICE_KEYS_MAX),
-    bodyBytesMax:
-      fields[4] === undefined ? null : readInt(fields, 4, "bodyBytesMax", 0, MAX_SAFE_INTEGER),
+    bodyBytesMax: readInt(fields, 4, "bodyBytesMax", 0, MAX_SAFE_INTEGER),
   };
 }
 
@@ -129,13 +126,11 @@ export function isPlain(record: CausalRecord): boolean {
 /** This node's record, if it is plain and durable, and counts for the quorum. REQUIRES: an owner. */
 export function plainRead(r: LocalRead, key: Key): PlainRead {
   const response = readOrNull(r, key, 0);
-  if (!(response instanceof Promise)) return plainOf(response);
-  // The read that follows waits for the same commit, and reports its failure.
-  response.catch(() => undefined);
-  return undefined;
-}
-
-function plainOf(response: ReadResponse | null): PlainRead {
+  if (response instanceof Promise) {
+    // The read that follows waits for the same commit, and reports its failure.
+    response.catch(() => undefined);
+    return undefined;
+  }
   if (response?.counts !== true) return undefined;
   return response.record === null || isPlain(response.record) ? response.record : undefined;
 }
@@ -162,13 +157,11 @@ export function handleReadSlice(
   { timeoutMs, mustNotWait, lateKeys }: MessageContext,
 ): WireFields | Promise<WireFields> {
   const { namespace, flat, bodyBytesMax } = message;
-  // Version 0.3.0 sends no copy that could overtake this message.
-  const mayWait = !mustNotWait && bodyBytesMax !== null;
   const encoded: WireValue[] = [];
   const pending: Promise<void>[] = [];
   let bytes = 0;
   const put = (at: number, response: ReadResponse | null): void => {
-    if (response === null || (bodyBytesMax === null && plainOf(response) === undefined)) return;
+    if (response === null) return;
     const fields = encodeAt(message, at, response);
     bytes += (fields[2] as Uint8Array | undefined)?.length ?? 0;
     if (bytes > RESPONSE_BYTES_MAX) return;
@@ -180,7 +173,7 @@ export function handleReadSlice(
     encoded.push(null);
     if (bytes > RESPONSE_BYTES_MAX || !guard.route(key).owners.all.includes(r.self)) continue;
     if (lateKeys?.has(key.id)) continue;
-    const response = readOrNull(r, key, bodyBytesMax ? timeoutMs : 0, mayWait);
+    const response = readOrNull(r, key, bodyBytesMax ? timeoutMs : 0, !mustNotWait);
     if (!(response instanceof Promise)) put(at, response);
     else pending.push(response.then((late) => put(at, late)).catch(() => undefined));
   }
@@ -190,8 +183,7 @@ export function handleReadSlice(
 /** @throws PeerError refused `bad_message` for a malformed identity */
 function encodeAt(message: ReadSliceMessage, at: number, response: ReadResponse): WireFields {
   const known = readBytesOrNull(message.flat, 2 * at + 1, "known", IDENTITY_BYTES_MAX);
-  const bodyBytesMax = message.bodyBytesMax ?? (message.wantsValues ? Number.MAX_SAFE_INTEGER : 0);
-  return encodeReadResponse(response, { bodyBytesMax, known, sibling: null });
+  return encodeReadResponse(response, { bodyBytesMax: message.bodyBytesMax, known, sibling: null });
 }
 
 /** @throws PeerError refused `bad_message` */

@@ -19,7 +19,6 @@ import {
   READ,
   type ReadResponse,
 } from "../messages/data-messages.ts";
-import { nullIfUnknownKind } from "../messages/refusals.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
 import { ownerPatienceMs } from "../replica/peer-times.ts";
 import type { GetFound, GetOutcome, GetRequest } from "../replica/requests.ts";
@@ -112,28 +111,23 @@ export class SharedReads {
     const nearest = nearestFirst(this.#r, route.layout, route.owners.reads);
     const tally = new QuorumTally(requirement);
     const asked: NodeId[] = [];
-    let takesSlices = true;
+    let areResponsive = true;
     for (const node of nearest) {
       if (!tally.needs(node)) continue;
       tally.ack(node);
       asked.push(node);
-      takesSlices &&= this.#takesSlices(node);
+      areResponsive &&= this.#isResponsive(node);
     }
     const spare = nearest.find((node) => !asked.includes(node));
-    const isShared = takesSlices && tally.outcome() === "won";
+    const isShared = areResponsive && tally.outcome() === "won";
     const quorum = isShared ? { asked, spare, acks: tally.counts() } : null;
     this.#quorums.set(requirement, quorum);
     return quorum;
   }
 
-  #takesSlices(node: NodeId): boolean {
+  #isResponsive(node: NodeId): boolean {
     const { membership, peerTimes, self } = this.#r;
-    if (node === self) return true;
-    return (
-      membership.takesSlices(node) &&
-      membership.liveness(node) !== "down" &&
-      !peerTimes.isSilent(node)
-    );
+    return node === self || (membership.liveness(node) !== "down" && !peerTimes.isSilent(node));
   }
 
   #groupOf(quorum: Quorum, layout: ActiveLayout, namespace: NamespaceId): Group {
@@ -217,10 +211,9 @@ export class SharedReads {
         .then((response) => [decodeReadResponse(env.hasher, response, node, only.known)]);
     }
     const fields = encodeReadSlice(layout.version, namespace, bodyBytesMax, gets);
-    return channel.send(node, READ_SLICE, fields, options).then(
-      (response) => decodeReadSliceResponse(env.hasher, response, node, gets),
-      (error: unknown) => gets.map(() => nullIfUnknownKind(error)),
-    );
+    return channel
+      .send(node, READ_SLICE, fields, options)
+      .then((response) => decodeReadSliceResponse(env.hasher, response, node, gets));
   }
 
   #askedOf({ asked, gets }: Group, at: number, asking: readonly Promise<SliceResponses>[]): Asked {

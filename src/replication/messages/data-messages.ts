@@ -326,7 +326,7 @@ function bytesInBody({ value, valueBytes }: Sibling): number {
 }
 
 /** The record with only the sibling at this position. */
-export function alone(record: CausalRecord | null, at: number): CausalRecord | null {
+function alone(record: CausalRecord | null, at: number): CausalRecord | null {
   const sibling = record?.siblings[at];
   if (record === null || sibling === undefined) return null;
   return { context: record.context, siblings: [sibling] };

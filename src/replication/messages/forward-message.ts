@@ -165,11 +165,10 @@ const PUT = wireStruct({
   sloppy: boolean,
   session: sessionDemand,
   asFallback: boolean,
-  // Nodes of 0.2.0 and older neither send nor read it.
   isBulk: flag,
 });
 
-/** An add to a counter appends its amount, and its outcome the sum. Older nodes cannot have such a namespace. */
+/** An add to a counter appends its amount, and its outcome the sum. */
 const ADD_AT = 21;
 const SUM_AT = 8;
 const integer = int(Number.MIN_SAFE_INTEGER);
@@ -244,7 +243,7 @@ function decodeForward(hasher: Hasher, fields: WireFields, from: NodeId): Forwar
   return { requestId: put.requestId, layoutVersion, asFallback: put.asFallback, request };
 }
 
-/** The bytes, or [name, bytes, hash] of a large value. A node of 0.1.0 refuses the latter instead of storing it. */
+/** The bytes, or [name, bytes, hash] of a large value. */
 function encodeValue(given: PutContent["value"]): WireValue {
   if (isBytes(given)) return given;
   const { value, valueBytes, valueHash } = given;

@@ -36,9 +36,3 @@ export function notFormed(): PeerError {
 export function namespaceNotFound(): PeerError {
   return new PeerError("refused", "namespace_not_found", "This node knows no such namespace");
 }
-
-/** For a peer that gossip shows to know a message: it may have been downgraded a moment ago. */
-export function nullIfUnknownKind(error: unknown): null {
-  if (error instanceof PeerError && error.code === "unknown_kind") return null;
-  throw error;
-}

@@ -7,8 +7,8 @@ import type { PutPlan } from "../routing/plan.ts";
 import { isResponsive } from "../routing/route.ts";
 
 /**
- * A forwarded put carries only its session's minimum, and 0.5.0 accepts no more. So the node that has the session makes
- * the wider read itself, and returns the put with a minimum that includes all that the read has found.
+ * A forwarded put carries only its session's minimum. So the node that has the session makes the wider read itself, and
+ * returns the put with a minimum that includes all that the read has found.
  */
 export async function withEvictedWrites(
   r: Needs<"env" | "membership" | "peerTimes">,

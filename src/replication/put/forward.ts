@@ -18,7 +18,6 @@ import { otherHomeMember } from "../routing/home-member.ts";
 import type { PutPlan } from "../routing/plan.ts";
 import { isResponsive, nearestFirst, type Route, routeOf } from "../routing/route.ts";
 import { VALUE_NOT_FETCHED } from "../values/own-values.ts";
-import { expectTime, wholeValue } from "../values/whole-values.ts";
 import type { ConditionalForward, ConditionalForwards } from "./conditional-forwards.ts";
 
 type Deps = RecordSend &
@@ -71,36 +70,10 @@ function groupOfAttempt(
   return attempt === 0 ? groupOf(r, request, route) : undefined;
 }
 
-/** The node fetches a large value in pieces. A node of 0.1.0 cannot, and gets it whole. The caller keeps the value. */
-function sendPut(
-  r: Deps,
-  node: NodeId,
-  request: PutRequest,
-  encode: (put: PutRequest) => WireFields,
-  timeoutMs: number,
-  group: string | undefined,
-): Promise<WireFields> {
-  const { content } = request;
-  const given = content.value;
-  if (isBytes(given) || r.membership.takesPieces(node)) {
-    return r.channel.send(node, FORWARD, encode(request), { timeoutMs, lane: "direct", group });
-  }
-  const endMs = r.env.clock.monotonicMs() + timeoutMs;
-  const sent = r.underWay.linkTo(node).wholes.take(async () => {
-    expectTime(r, endMs);
-    const value = await wholeValue(r, given.value, given.valueBytes);
-    const leftMs = Math.max(1, endMs - r.env.clock.monotonicMs());
-    const fields = encode({ ...request, content: { ...content, value } });
-    return r.channel.send(node, FORWARD, fields, { timeoutMs: leftMs, lane: "direct" });
-  });
-  // The values that are ahead in the queue may have later deadlines.
-  return within(r.env.clock, timeoutMs, sent).then((response) => {
-    if (response !== undefined) return response;
-    throw new PeerError("timeout", "timeout", "The value was not sent and stored in time");
-  });
-}
-
-/** `plan`: under the current layout. `fallback` coordinates the put here; null when only owners may coordinate. */
+/**
+ * `plan`: under the current layout. `fallback` coordinates the put here; null when only owners may coordinate.
+ * REQUIRES: the caller keeps a large value, which the other node fetches in pieces.
+ */
 export async function forwardPut(
   r: Deps,
   request: PutRequest,
@@ -143,11 +116,12 @@ export async function forwardPut(
     const isOwner = owners.reads.includes(node);
     const asFallback = !isOwner && node !== home;
     try {
-      const encode = (put: PutRequest) => encodeForward(requestId, layout.version, put, asFallback);
+      const encode = () => encodeForward(requestId, layout.version, request, asFallback);
       const group = groupOfAttempt(r, request, route, attempt);
+      const options = { timeoutMs, lane: "direct", group } as const;
       const outcome = here
         ? await here({ ...request, timeoutMs })
-        : outcomeOf(await sendPut(r, node, request, encode, timeoutMs, group), terms);
+        : outcomeOf(await r.channel.send(node, FORWARD, encode(), options), terms);
       conditional?.end(outcome);
       // That node stored nothing, and others may have free space.
       if (outcome.status !== "disk-full") return outcome;

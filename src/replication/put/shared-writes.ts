@@ -9,7 +9,6 @@ import { NO_POSITION } from "../../core/collections/roster.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { encodeBody } from "../../core/records/record-codec.ts";
 import { decodeAck, WRITE } from "../messages/data-messages.ts";
-import { nullIfUnknownKind } from "../messages/refusals.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Waiting } from "../replica/deadlines.ts";
 import { type PutPlan, withTermsOf } from "../routing/plan.ts";
@@ -59,8 +58,8 @@ interface Delivery<Put, Outcome> {
   readonly members: Member<Put, Outcome>[];
   /** The owners of these rows, in the order of the ack's generations. */
   readonly owners: NodeId[];
-  /** Null if no message was sent: to this node, or to a peer that takes single writes only. */
-  response: Promise<SliceAck | null> | null;
+  /** Null for this node, which is sent no message. */
+  response: Promise<SliceAck> | null;
   ack: SliceAck | null;
 }
 
@@ -210,9 +209,7 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
         continue;
       }
       delivery.response = this.#write(delivery);
-      if (delivery.response === null || membership.liveness(node) === "down")
-        unusual.push(delivery);
-      if (delivery.response === null) continue;
+      if (membership.liveness(node) === "down") unusual.push(delivery);
       this.#open++;
       delivery.response.then((ack) => this.#ended(delivery, ack), failed);
     }
@@ -221,9 +218,8 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
     deadlines.add(this);
   }
 
-  /** Null, at once or later, if the peer needs a single write of each row. */
-  #write({ node, members, owners }: Delivery<Put, Outcome>): Delivery<Put, Outcome>["response"] {
-    const { channel, env, membership } = this.#r;
+  #write({ node, members, owners }: Delivery<Put, Outcome>): Promise<SliceAck> {
+    const { channel, env } = this.#r;
     const layoutVersion = this.#first.plan.route.layout.version;
     const { namespace } = this.#first.key;
     const options = { timeoutMs: this.#lastDeadlineMs - this.#sentMs, lane: "batch" } as const;
@@ -234,14 +230,10 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
         .send(node, WRITE, fields, options)
         .then((response) => ({ generations: decodeAck(response, owners.length), skipped: NONE }));
     }
-    if (!membership.takesSlices(node)) return null;
     const { request, response } = WRITE_SLICE;
     return channel
       .send(node, WRITE_SLICE, request.encode({ layoutVersion, namespace, rows: members }), options)
-      .then(
-        (ack) => response.decode(ack, { owners: owners.length }, env.hasher, node),
-        nullIfUnknownKind,
-      );
+      .then((ack) => response.decode(ack, { owners: owners.length }, env.hasher, node));
   }
 
   #ended(delivery: Delivery<Put, Outcome>, ack: SliceAck | null): void {

@@ -66,7 +66,7 @@ export interface ReapMessage {
   /** The actors of all members. Compaction keeps the newest entry of each. Empty only if no item is a compaction. */
   readonly actors: ReadonlySet<ActorId>;
   readonly items: readonly ReapItem[];
-  /** The sender's, so that the receiver raises its share too. Version 0.4.0 ignores it. */
+  /** The sender's, so that the receiver raises its share too. */
   readonly lag: number;
 }
 

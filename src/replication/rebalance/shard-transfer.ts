@@ -22,7 +22,7 @@ import type { Needs, SyncHorizons } from "../replica/context.ts";
 import { EarlierHints } from "../replica/earlier-hints.ts";
 import { hintUsage } from "../replica/hint-rows.ts";
 import { Throttle } from "../replica/throttle.ts";
-import { HELD_ROWS, handleHeldRows, MANY_HELD_ROWS } from "../transfer/held-rows.ts";
+import { handleHeldRows, MANY_HELD_ROWS } from "../transfer/held-rows.ts";
 import { ROW_RUN } from "../transfer/row-run.ts";
 import { runSource } from "../transfer/run-source.ts";
 import { SHARD_ROWS } from "../transfer/shard-rows.ts";
@@ -107,7 +107,6 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
     handlers: (guard) => [
       guard.serve(SHARD_ROWS, limited(parts, shardPages)),
       guard.serve(ROW_RUN, limited(parts, runSource())),
-      guard.serve(HELD_ROWS, limited(parts, handleHeldRows)),
       guard.serve(MANY_HELD_ROWS, limited(parts, handleHeldRows)),
     ],
   };

@@ -2,7 +2,7 @@
 
 import { controlMessage, serve } from "../../cluster/peers/wire/control-message.ts";
 import type { MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
-import { count, exactBytes, optional, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
+import { count, exactBytes, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
 import { bytesToHex, compareBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { ACTORS_SEEN_MAX } from "../../core/base/limits.ts";
@@ -33,8 +33,7 @@ export const ACTOR_SEEN = controlMessage({
   request: wireStruct({
     database: exactBytes(DATABASE_BYTES),
     ...SEEN_FIELDS,
-    // Older versions do not send it.
-    incarnation: optional(count),
+    incarnation: count,
   }),
   response: wireStruct<Seen>(SEEN_FIELDS),
 });
@@ -63,7 +62,7 @@ export class ActorsSeen {
     return [
       serve(ACTOR_SEEN, ({ database, incarnation, ...received }, { from }) => {
         const before = this.#learn(metaNameOf(database), received);
-        if (incarnation !== undefined && before.epochEnd !== RETIRED.epochEnd) {
+        if (before.epochEnd !== RETIRED.epochEnd) {
           this.#retireFormer(from, incarnation, database);
         }
         return before;

@@ -149,7 +149,7 @@ export class GapCheck implements Worker {
     const members = membersOf(layout);
     await Promise.all(
       members.map(async (node) => {
-        const report = await this.#ask(layout, node);
+        const report = await this.#ask(node);
         // A member with other owners in its layout has handed its rows to the wrong nodes, or knows a newer layout.
         if (report?.moved === layout.moved) reports.set(node, report);
       }),
@@ -167,26 +167,19 @@ export class GapCheck implements Worker {
   }
 
   /** Null if the member does not respond. */
-  async #ask(layout: ActiveLayout, node: NodeId): Promise<HoldingsReport | null> {
+  async #ask(node: NodeId): Promise<HoldingsReport | null> {
     try {
-      if (node === this.#r.self) return this.#report();
-      const report = await this.#send(node, HOLDINGS);
-      return report ?? { moved: layout.moved, lacking: null, hasHandedOver: true };
+      return node === this.#r.self ? this.#report() : await this.#send(node, HOLDINGS);
     } catch (error) {
       if (error instanceof PeerError) return null;
       throw error;
     }
   }
 
-  /** Null if the member's version does not know about gaps. @throws PeerError */
-  async #send<T>(node: NodeId, message: ControlMessage<void, T>): Promise<T | null> {
+  /** @throws PeerError */
+  #send<T>(node: NodeId, message: ControlMessage<void, T>): Promise<T> {
     const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
-    try {
-      return await call(this.#r.channel, node, message, undefined, options);
-    } catch (error) {
-      if (error instanceof PeerError && error.code === "unknown_kind") return null;
-      throw error;
-    }
+    return call(this.#r.channel, node, message, undefined, options);
   }
 
   /** A policy is deleted with its last namespace, and its gaps with it. @throws DiskFullError */

@@ -98,15 +98,10 @@ async function scanPeer(
     before?.generation === generation &&
     before.rebuilding.equals(rebuilding) &&
     hasOwnersOf(layout, before.layout);
-  let pulled = "failed" as Pulled;
-  let asked = 0;
-  let triedAt = 0;
+  // A scan that resumes pulls in bulk only if it meets many missing rows.
+  let pulled = null as Pulled | null;
   const pull = async (): Promise<void> => {
-    // Each try may wait for a timeout, so back off exponentially.
-    if (pulled === "failed" && 2 * triedAt <= ++asked) {
-      triedAt = asked;
-      pulled = await pullAll(peer);
-    }
+    pulled ??= await pullAll(peer);
   };
   if (!resumes) await pull();
   // Damage can end a scan in key order early, so it is no proof alone.

@@ -48,9 +48,9 @@ export interface RowHearing {
 
 /**
  * How a comparison with a peer in ring order has ended. `proven`: all that this node needs from the peer is durable.
- * `pulled`: a scan must follow. `failed`: with a version that may never complete one, so that a scan must suffice.
+ * `pulled`: a scan must follow.
  */
-export type Pulled = "proven" | "pulled" | "failed" | "interrupted";
+export type Pulled = "proven" | "pulled" | "interrupted";
 
 interface Heard {
   /** The shards that the peer was itself rebuilding when its scan began. For those its rows prove nothing. */

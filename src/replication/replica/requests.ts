@@ -105,7 +105,7 @@ export type Failure =
   /** The responses lack what the session has seen of the key, or are too few to tell. Nothing was stored. */
   | { readonly status: "session-not-reached"; readonly acks: AckCounts }
   | { readonly status: "not-formed" | "overloaded" | "namespace-not-found" }
-  /** `disk` names the nodes and, if known, the directory. A node of 0.1.0 omits it. Nothing was stored. */
+  /** `disk` names the nodes and, if known, the directory. Nothing was stored. */
   | { readonly status: "disk-full"; readonly disk?: string }
   /** The namespace was deleted and recreated. Nothing was done. */
   | { readonly status: "namespace-renewed" }

@@ -73,8 +73,6 @@ export interface Receiving extends Waiting {
 /** Bounds the concurrent transfers with one peer. */
 interface PeerLink {
   readonly window: PieceWindow;
-  /** Nothing is pushed to it before this time, monotonic. */
-  pushFromMs: number;
   /** Pushed pieces in flight to it, over all values. */
   pushes: number;
   /** Uploads that wait for it to fetch their values. */
@@ -83,8 +81,6 @@ interface PeerLink {
   gaveMs: number;
   readonly pieces: Semaphore;
   readonly backgroundPieces: Semaphore;
-  /** Whole values in memory, for a peer that cannot fetch pieces. */
-  readonly wholes: Semaphore;
   /** When it last asked for a piece of any value, monotonic. */
   fetchedMs: number;
 }
@@ -199,13 +195,11 @@ export class ValuesUnderWay implements Waiting {
     if (link === undefined) {
       link = {
         window: new PieceWindow(),
-        pushFromMs: NEVER,
         pushes: 0,
         awaited: 0,
         gaveMs: NEVER,
         pieces: new Semaphore(PIECES_FROM_PEER_MAX),
         backgroundPieces: new Semaphore(BACKGROUND_PIECES_MAX),
-        wholes: new Semaphore(1),
         fetchedMs: NEVER,
       };
       this.#peers.set(peer, link);

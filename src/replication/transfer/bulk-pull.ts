@@ -4,16 +4,10 @@
  *
  * Ascending keys always land ahead of the cursor, so a pass that carried them might never end. The source therefore
  * leaves out what it has written since the pass began: this node got those writes too, or the comparison finds them.
- * A source of 0.5.0 sends them anyway, so a pass also ends when it has carried a multiple of its first row count.
  */
 import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { ActorId, NodeId } from "../../core/base/ids.ts";
-import {
-  COPY_ROW_BYTES,
-  PASS_ROWS_FACTOR,
-  PASS_ROWS_SLACK,
-  RUN_SPARSEST,
-} from "../../core/base/limits.ts";
+import { COPY_ROW_BYTES, RUN_SPARSEST } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Shard } from "../../core/layout/shard-owners.ts";
 import { ShardSet } from "../replica/shard-set.ts";
@@ -33,8 +27,6 @@ interface Pass<U> {
   readonly database: ActorId;
   /** The bytes that have arrived, with COPY_ROW_BYTES for a small row. */
   cost: number;
-  /** How many more rows it may carry. */
-  rowsLeft: number;
 }
 
 /** `share` of each of these shards has arrived, from 0 to 1. */
@@ -121,16 +113,14 @@ export class BulkPull<U extends Shard = Shard> {
       missing -= this.#parts.trees.rowsIn(policy, partition) ?? 0;
     if (missing * RUN_SPARSEST <= counts.rowsInTable) return false;
     stream.untilSequence = counts.sequence;
-    const rows = counts.isCounted ? counts.rowsInShards : counts.rowsInTable;
-    const rowsLeft = PASS_ROWS_FACTOR * rows + PASS_ROWS_SLACK;
-    this.#pass = { source, shards, stream, database: counts.database, cost: 0, rowsLeft };
+    this.#pass = { source, shards, stream, database: counts.database, cost: 0 };
     return true;
   }
 
   async #resume(pass: Pass<U>, onProgress: OnProgress<U>): Promise<void> {
     const { r, figures, bytesThrottle, rowsThrottle } = this.#parts;
     const { source, shards, stream } = pass;
-    for (let start = stream.at; start !== null && pass.rowsLeft > 0; start = stream.at) {
+    for (let start = stream.at; start !== null; start = stream.at) {
       await bytesThrottle.wait();
       await rowsThrottle.wait();
       const page = await stream.next();
@@ -140,7 +130,6 @@ export class BulkPull<U extends Shard = Shard> {
         return;
       }
       const { rows, rowsInShards, rowsInTable, bytesInTable, diesMs } = page;
-      pass.rowsLeft -= rows.length;
       let bytes = 0;
       for (const row of rows)
         bytes += row.keyBytes.length + (row.head?.length ?? 0) + (row.body?.length ?? 0);

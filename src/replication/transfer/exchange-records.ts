@@ -5,16 +5,14 @@ import {
   ANTI_ENTROPY_MESSAGE_BYTES,
   ANTI_ENTROPY_ROWS_PER_MESSAGE,
   PUSH_ROWS_MIN,
-  REQUEST_TIMEOUT_MAX_MS,
 } from "../../core/base/limits.ts";
 import { largeBytesOf } from "../../core/records/large-value.ts";
 import { equalRecords, recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { type Ask, isTooLarge, readWhole } from "../messages/read-whole.ts";
-import type { Needs, RecordSend } from "../replica/context.ts";
+import type { Needs } from "../replica/context.ts";
 import { stillOwns } from "../routing/still-owns.ts";
 import { hasForeignValue, type Incoming, withOwnValues } from "../values/own-values.ts";
-import { isSentWhole, withWholeValues } from "../values/whole-values.ts";
 import { allEnded } from "./all-ended.ts";
 import {
   decodePullResponse,
@@ -210,8 +208,9 @@ async function pushSome(
     if (records.length === 0) break;
     // Never send a record before it is durable.
     await r.store.whenAllDurable(sequences);
+    const largeBytes = records.reduce((sum, { record }) => sum + largeBytesOf(record), 0);
     try {
-      await sendPush(r, peer, records);
+      await peer.ask(TREE_PUSH, encodePush(peer.head, records), largeBytes);
     } catch (error) {
       // A single oversized record. The peer will pull it in parts in a round of its own.
       if (isTooLarge(error)) continue;
@@ -224,23 +223,4 @@ async function pushSome(
   }
   figures.rowsSent += pushed;
   return pushed;
-}
-
-/** REQUIRES: the caller keeps the large values from being deleted. @throws PeerError */
-async function sendPush(
-  r: RecordSend,
-  { node, ask, head }: Peer,
-  pushed: readonly PushedRecord[],
-): Promise<void> {
-  const records = pushed.map(({ record }) => record);
-  if (!records.some((record) => isSentWhole(r, node, record))) {
-    const bytes = records.reduce((sum, record) => sum + largeBytesOf(record), 0);
-    await ask(TREE_PUSH, encodePush(head, pushed), bytes);
-    return;
-  }
-  const endMs = r.env.clock.monotonicMs() + REQUEST_TIMEOUT_MAX_MS;
-  await withWholeValues(r, node, records, endMs, (wholes) => {
-    const whole = pushed.map(({ key, record }, i) => ({ key, record: wholes[i] ?? record }));
-    return ask(TREE_PUSH, encodePush(head, whole));
-  });
 }

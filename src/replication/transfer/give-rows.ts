@@ -6,13 +6,7 @@ import { REQUEST_TIMEOUT_DEFAULT_MS, REQUEST_TIMEOUT_MAX_MS } from "../../core/b
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Ask } from "../messages/read-whole.ts";
 import { exchangeRecords, type Peer } from "./exchange-records.ts";
-import {
-  askLacking,
-  HELD_ROWS,
-  isReleasedOwner,
-  MANY_HELD_ROWS,
-  type RowHead,
-} from "./held-rows.ts";
+import { askLacking, MANY_HELD_ROWS, type RowHead } from "./held-rows.ts";
 import { peerObstacle } from "./peer-obstacle.ts";
 import type { TransferParts } from "./transfer-parts.ts";
 
@@ -61,12 +55,12 @@ function peerOf(
 ): Peer {
   const ask: Ask = async (kind, fields) => {
     // Only a transfer of values gets the long timeout, because a lost request delays all other rows.
-    const isCheck = kind === HELD_ROWS || kind === MANY_HELD_ROWS;
+    const isCheck = kind === MANY_HELD_ROWS;
     const timeoutMs = isCheck ? REQUEST_TIMEOUT_DEFAULT_MS : REQUEST_TIMEOUT_MAX_MS;
     try {
       return await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
     } catch (error) {
-      if (error instanceof PeerError && !isReleasedOwner(error)) onFailure(error);
+      if (error instanceof PeerError) onFailure(error);
       throw error;
     }
   };

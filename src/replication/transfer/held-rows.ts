@@ -1,14 +1,9 @@
 /**
- * `heldRows` asks an owner which of these rows it lacks. It is the batch form of `held` (handoff/held.ts).
+ * `manyHeldRows` asks an owner which of these rows it lacks. It is the batch form of `held` (handoff/held.ts).
  *
- *     heldRows       [version, [ns, key, head, ns, key, head, ..]]   -> [lacking ..]     indexes, ascending
- *     manyHeldRows   the same, for more rows than version 0.2.0 accepts
+ *     manyHeldRows   [version, [ns, key, head, ns, key, head, ..]]   -> [lacking ..]     indexes, ascending
  */
-import {
-  type MessageKind,
-  PeerError,
-  type WireFields,
-} from "../../cluster/peers/wire/peer-channel.ts";
+import { PeerError, type WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import { readArray, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import { int, plain, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
 import { equalBytes, isBytes } from "../../core/base/bytes.ts";
@@ -27,6 +22,8 @@ import { refuseIfStopping, type TransferParts } from "./transfer-parts.ts";
 
 /** A scan is cheaper than lookups while it wants one row in this many. */
 const SCAN_SPARSEST = 12;
+/** Fewer rows are looked up, because a scan would not pay. */
+export const HELD_RUN_ROWS_MIN = 32;
 
 export interface HeldRowsRequest {
   readonly layoutVersion: number;
@@ -34,7 +31,10 @@ export interface HeldRowsRequest {
   readonly flat: WireFields;
 }
 
-const DECLARATION = {
+export const MANY_HELD_ROWS = dataMessage({
+  id: 68,
+  name: "manyHeldRows",
+  onDiskFull: "nothing-stored",
   layout: "same-version",
   showsRows: true,
   request: wireStruct<HeldRowsRequest>({
@@ -42,24 +42,7 @@ const DECLARATION = {
     flat: plain((fields, at) => readArray(fields, at, "rows", 3 * ORPHANED_ROWS_AT_ONCE)),
   }),
   response: { encode: (lacking: readonly number[]) => lacking, decode: decodeLacking },
-} as const;
-
-export const HELD_ROWS = dataMessage({
-  id: 38,
-  name: "heldRows",
-  onDiskFull: "nothing-stored",
-  ...DECLARATION,
 });
-
-export const MANY_HELD_ROWS = dataMessage({
-  id: 68,
-  name: "manyHeldRows",
-  onDiskFull: "nothing-stored",
-  ...DECLARATION,
-});
-
-/** The most rows of a `heldRows` message. */
-export const HELD_ROWS_MAX = 32;
 
 export interface RowHead {
   readonly key: Key;
@@ -72,31 +55,9 @@ export async function askLacking<Row extends RowHead>(
   owner: Peer,
   rows: readonly Row[],
 ): Promise<readonly Row[]> {
-  try {
-    return await ask(owner, MANY_HELD_ROWS, rows);
-  } catch (error) {
-    if (!isReleasedOwner(error)) throw error;
-  }
-  const lacking: Row[] = [];
-  for (let at = 0; at < rows.length; at += HELD_ROWS_MAX) {
-    lacking.push(...(await ask(owner, HELD_ROWS, rows.slice(at, at + HELD_ROWS_MAX))));
-  }
-  return lacking;
-}
-
-/** The owner runs a version without `manyHeldRows`. It is asked again in smaller messages. */
-export function isReleasedOwner(error: unknown): boolean {
-  return error instanceof PeerError && error.code === "unknown_kind";
-}
-
-async function ask<Row extends RowHead>(
-  owner: Peer,
-  kind: MessageKind,
-  rows: readonly Row[],
-): Promise<readonly Row[]> {
   const flat = rows.flatMap(({ key, head }) => [key.namespace, key.text, head]);
   const request = { layoutVersion: owner.head.layoutVersion, flat };
-  const response = await owner.ask(kind, DECLARATION.request.encode(request));
+  const response = await owner.ask(MANY_HELD_ROWS, MANY_HELD_ROWS.request.encode(request));
   return decodeLacking(response, request).map((index) => rows[index] as Row);
 }
 
@@ -155,7 +116,7 @@ async function headsOfRun(
   shards: ShardSet,
 ): Promise<readonly (Uint8Array | undefined)[]> {
   const isSorted = keys.every((key, at) => compareNames(keys[at - 1] ?? FIRST_ROW, key) < 0);
-  if (!isSorted || keys.length < (parts.r.runRows ?? HELD_ROWS_MAX)) return [];
+  if (!isSorted || keys.length < (parts.r.runRows ?? HELD_RUN_ROWS_MIN)) return [];
   const limits = { rowsMax: keys.length, bytesMax: ANTI_ENTROPY_MESSAGE_BYTES };
   const wanted = { start: keys[0] as Key, shards, content: "bodies", ...limits } as const;
   // After damage, the keys are looked up instead.

@@ -33,7 +33,7 @@ export interface RunRequest {
   /** 0 asks only for the counts. */
   readonly rowsMax: number;
   readonly bytesMax: number;
-  /** Leaves out the rows that the source has written after this sequence. Version 0.5.0 ignores it. */
+  /** Leaves out the rows that the source has written after this sequence. */
   readonly untilSequence?: number | undefined;
 }
 
@@ -49,8 +49,8 @@ export interface RunPage {
   readonly start: RowName | null;
   readonly next: RowName | null;
   readonly rows: readonly ShardRow[];
-  /** The source's newest sequence. Version 0.5.0 leaves it out. */
-  readonly sequence?: number | undefined;
+  /** The source's newest sequence. */
+  readonly sequence: number;
 }
 
 const rowName = struct<RowName>({ namespace: int(0, NAMESPACE_MAX), bytes: bytes(KEY_BYTES_MAX) });
@@ -91,7 +91,7 @@ export const ROW_RUN = dataMessage({
         return decodeShardRows(readArray(lists, 0, name, 3 * RUN_ROWS_MAX), bodies);
       },
     },
-    sequence: optional(count),
+    sequence: count,
   }),
 });
 

@@ -1,10 +1,10 @@
 /**
  * `unitRows` lists an owner's rows of some shards for a future owner during a rebalance. It returns record heads in
  * ring order and skips the parts of a shard whose Merkle sums match on both sides. Where the requester has no rows yet,
- * it adds the bodies. Version 0.2.0 neither asks for bodies nor sends them, and records are then pulled by key.
+ * it adds the bodies. Other records are pulled by key.
  *
  *     unitRows   [version, keyId, [[policy, partition, after, sums] ..], [rowsMax, bytesMax, [wantsBodies ..]]]
- *                -> [[counts, next, [ns, key, head, ns, key, head, ..], [body ..]] ..]    for the first shards
+ *                -> [[counts, next, [ns, key, head, ns, key, head, ..], [body ..]?] ..]   for the first shards
  */
 import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
 import {
@@ -47,8 +47,6 @@ const NAME_CHARS_MAX = 64;
 export const NAMESPACE_MAX = 0xffff_ffff;
 /** Sums of all leaves of a shard: 1,024 of 8 bytes. */
 const SUMS_BYTES_MAX = 8192;
-/** The default for the `bodies` field, which version 0.2.0 omits. */
-const NO_BODIES: WireFields = [SHARD_ROWS_PER_MESSAGE, ANTI_ENTROPY_MESSAGE_BYTES, []];
 
 export interface ShardsRequest {
   readonly layoutVersion: number;
@@ -98,7 +96,7 @@ export function encodeShardsRequest(request: ShardsRequest): WireFields {
 
 /** @throws BadMessageError */
 function decodeShardsRequest(fields: WireFields): ShardsRequest {
-  const bodies = fields[3] === undefined ? NO_BODIES : asFields(fields[3], "bodies");
+  const bodies = asFields(fields[3], "bodies");
   const wanted = readArray(bodies, 2, "bodies.wanted", SHARDS_PER_MESSAGE);
   return {
     bodiesMax: readInt(bodies, 0, "bodies.rowsMax", 1, SHARD_ROWS_PER_MESSAGE),
@@ -122,7 +120,6 @@ function encodeShardPages(pages: readonly ShardPage[]): WireFields {
   return pages.map(({ counts, next, rows }): WireValue => {
     const flat = rows.flatMap(({ namespace, keyBytes, head }) => [namespace, keyBytes, head]);
     const page = [counts, encodeCursor(next), flat];
-    // Version 0.2.0 refuses a fourth field.
     return rows.some(({ body }) => body !== null) ? [...page, rows.map(({ body }) => body)] : page;
   });
 }

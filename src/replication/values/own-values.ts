@@ -38,7 +38,8 @@ export interface Incoming {
 }
 
 /**
- * False for nearly all records. True also for a large value that a node of 0.1.0 has sent whole, which needs a file.
+ * False for nearly all records. True also for a large value that has arrived whole, which needs a file: rows that 0.1.0
+ * wrote hold it inline, and 0.8.0 sends it so to a peer whose member entry it lacks.
  */
 export function hasForeignValue({ siblings }: CausalRecord): boolean {
   for (const { value } of siblings) {

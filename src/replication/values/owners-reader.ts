@@ -25,7 +25,7 @@ type Deps = RecordSend & Needs<"peerTimes" | "region" | "self">;
 /** The pause after a pass over all owners in which none had the value. */
 const ROUND_PAUSE_MS = 100;
 
-/** A file on some node, or bytes in memory when a node of 0.1.0 has sent the value whole. */
+/** A file on some node, or bytes in memory when the record has the value inline. */
 type Source = LargeValue | Uint8Array;
 
 /**

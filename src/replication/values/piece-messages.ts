@@ -181,17 +181,17 @@ async function givePiece(
     whenEncoded?.(piece.release);
     return await piece.bytes;
   } catch (error) {
-    throw asGone("refused", error);
+    throw asGone(error);
   }
 }
 
 /** Turns a DamagedValueError into VALUE_GONE and an OpenFilesError into `overloaded`. Other errors pass. */
-export function asGone(outcome: "refused" | "unreachable", error: unknown): unknown {
+function asGone(error: unknown): unknown {
   if (error instanceof OpenFilesError)
-    return new PeerError(outcome, "overloaded", error.message, { cause: error });
+    return new PeerError("refused", "overloaded", error.message, { cause: error });
   if (!(error instanceof DamagedValueError)) return error;
   const message = `${error.message}: another owner may have it`;
-  return new PeerError(outcome, VALUE_GONE, message, { cause: error });
+  return new PeerError("refused", VALUE_GONE, message, { cause: error });
 }
 
 export function isTransient(error: unknown): boolean {

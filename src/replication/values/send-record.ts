@@ -4,10 +4,8 @@ import type { MessageKind, WireFields } from "../../cluster/peers/wire/peer-chan
 import type { NodeId } from "../../core/base/ids.ts";
 import { HEAVY_RECORD_BYTES } from "../../core/base/limits.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
-import { encodeBody } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RecordSend } from "../replica/context.ts";
-import { isSentWhole, withWholeValues } from "./whole-values.ts";
 
 /** Where encodeWrite puts the body of the record. */
 const BODY_AT = 4;
@@ -33,15 +31,8 @@ export function sendRecord(
   const endMs = r.env.clock.monotonicMs() + timeoutMs;
   const message = isBackground ? [...fields, true] : [...fields];
   r.underWay.keep(record, endMs, message);
-  const sendWhole = ([whole]: readonly (CausalRecord | null)[]): Promise<WireFields> => {
-    const leftMs = Math.max(1, endMs - r.env.clock.monotonicMs());
-    const changed = fields.with(BODY_AT, encodeBody(whole ?? record));
-    return r.channel.send(node, kind, changed, { timeoutMs: leftMs, lane: "batch", isHeavy: true });
-  };
   // In a batch the other messages would wait while the receiver fetches the values.
-  const sent = isSentWhole(r, node, record)
-    ? withWholeValues(r, node, [record], endMs, sendWhole)
-    : r.channel.send(node, kind, message, { timeoutMs, lane: "direct" });
+  const sent = r.channel.send(node, kind, message, { timeoutMs, lane: "direct" });
   const unpin = (...holders: (WireFields | NodeId)[]): void => {
     for (const holder of holders) r.underWay.unpin(record, holder);
   };

@@ -1,4 +1,5 @@
 /** Schedules about marks, expiry and reaping (rules 12 to 16 and 18 of docs/internals/watch.md). */
+import { diskStalled } from "../../../src/replication/messages/refusals.ts";
 import { WatchService } from "../../../src/replication/watch-service.ts";
 import { STRICT_READ } from "../terms.ts";
 import { hideRows } from "./atomic.ts";
@@ -37,11 +38,14 @@ async function revealOldDelete(
   await watch.catchUp();
 }
 
-/** Restarts the node without handlers for the messages of watch, as an older version is. */
-function downgrade({ world }: Stage, node: number): void {
+/** Restarts the node with handlers that refuse the messages of watch. */
+function refuseWatch({ world }: Stage, node: number): void {
   const { handlers } = WatchService.prototype;
   world.crash(node);
-  WatchService.prototype.handlers = () => [];
+  const refuse = () => Promise.reject(diskStalled());
+  WatchService.prototype.handlers = function () {
+    return handlers.call(this).map(([kind]) => [kind, refuse]);
+  };
   try {
     world.boot(node);
   } finally {
@@ -65,13 +69,13 @@ export const WATCH_MARK_SCHEDULES = [
     }),
   },
   {
-    // A and B have a write, and do not know the messages of watch. Then A is upgraded.
-    name: "watch-old-nodes",
+    // A and B have a write, and refuse the messages of watch. Then A is restarted.
+    name: "watch-refusing-nodes",
     owners: OWNERS,
     world: watchWorld(),
     play: withReaders(async (stage, watch) => {
       await watch.open();
-      for (const node of [A, B]) downgrade(stage, node);
+      for (const node of [A, B]) refuseWatch(stage, node);
       await stage.allow(undefined, 1_000);
       await stage.write([A, B]);
       await stage.allow();

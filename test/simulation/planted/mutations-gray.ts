@@ -8,8 +8,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "duplicates",
     schedule: "late-forward",
     file: "src/replication/put/forward.ts",
-    find: "outcomeOf(await sendPut(r, node, request, encode, timeoutMs, group), terms);",
-    replace: `await within(clock, r.peerTimes.overdueMs(node), sendPut(r, node, request, encode, timeoutMs, group).then((response) => outcomeOf(response, terms)));
+    find: "outcomeOf(await r.channel.send(node, FORWARD, encode(), options), terms);",
+    replace: `await within(clock, r.peerTimes.overdueMs(node), r.channel.send(node, FORWARD, encode(), options).then((response) => outcomeOf(response, terms)));
       if (outcome === undefined) continue;`,
   },
   {

@@ -5,7 +5,6 @@ const NEW_ROWS = "src/replication/backup/new-rows.ts";
 const COUNT = "src/replication/backup/pass-count.ts";
 const PULL = "src/replication/transfer/bulk-pull.ts";
 
-/** As in version 0.5.0. */
 const ENDLESS_BACKUP: Edit & Pick<Mutation, "also"> = {
   file: NEW_ROWS,
   find: "return isLater && isUsable(r, start);",
@@ -19,11 +18,10 @@ const ENDLESS_BACKUP: Edit & Pick<Mutation, "also"> = {
   ],
 };
 
-const ENDLESS_COPY: Edit & Pick<Mutation, "also"> = {
+const ENDLESS_COPY: Edit = {
   file: PULL,
   find: "stream.untilSequence = counts.sequence;",
   replace: "",
-  also: [{ file: PULL, find: "pass.rowsLeft -= rows.length;", replace: "" }],
 };
 
 const BOUNDED = { rule: "A pass is bounded by what existed when it began", checker: "liveness" };

@@ -297,14 +297,14 @@ const BUGS: readonly Mutation[] = [
     replace: '(this.permit ??= this.#auth.enter(this.#req, "any-token"))',
   },
   {
-    name: "an older node counts as a source without changes",
+    name: "a node that refuses counts as a source without changes",
     rule: "Watch rule 18",
-    schedule: "watch-old-nodes",
+    schedule: "watch-refusing-nodes",
     file: SERVICE,
     find: "return ask(this.#r, node, CHANGES, question, options);",
     replace: `const { channel, env } = this.#r;
-    const isOlder = await channel.send(node, CHANGES, [], options).catch((error) => error.code === "unknown_kind");
-    if (isOlder !== true) return ask(this.#r, node, CHANGES, question, options);
+    const isRefused = await channel.send(node, CHANGES, [], options).catch((error) => error.code === "overloaded");
+    if (isRefused !== true) return ask(this.#r, node, CHANGES, question, options);
     await new Promise((resolve) => env.clock.after(question.waitMs, resolve));
     return { ...question.after, waitedMs: 0, rows: [], last: null, nextExpiryMs: Infinity };`,
   },

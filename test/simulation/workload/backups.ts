@@ -51,7 +51,7 @@ export class Backups {
     const { clock, nodes, nowMs, options } = this.#world;
     this.#faultsEndMs = nowMs + durationMs;
     for (let left = options.backups ?? 0; left > 0; left--) {
-      // Commands up to 0.4.0 begin without a cursor, in ring order.
+      // Without a cursor, a backup begins in ring order.
       const cursor = (options.seed + left) % 4 === 0 ? null : KEY_ORDER_START;
       clock.after(this.#random.between(0, durationMs), () => this.begin(nodes, cursor));
     }

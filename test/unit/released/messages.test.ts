@@ -58,7 +58,7 @@ function fieldsAsSent(kind: AnyMessage, request: unknown): WireFields {
 function withSendersState(request: unknown, response: WireFields): unknown {
   if (typeof request !== "object" || request === null) return request;
   const known = identityOf(EMPTY_RECORD);
-  if ("wantsValues" in request) {
+  if ("flat" in request && "bodyBytesMax" in request) {
     const reads = response.map(() => ({ known: EMPTY_RECORD }));
     return { ...request, reads, flat: reads.flatMap(() => ["", known]) };
   }

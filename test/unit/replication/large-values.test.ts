@@ -4,6 +4,7 @@ import { estimateWireBytes } from "../../../src/cluster/peers/wire/peer-codec.ts
 import { sleep } from "../../../src/env/worker.ts";
 import { done, HintCluster } from "../../support/hint-cluster.ts";
 import type { FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
+import { recordOf } from "../../support/store-bench.ts";
 
 const LARGE = "v".repeat(5_000_000);
 
@@ -33,10 +34,12 @@ test("owners that are still being sent a large value get no fallbacks", async ()
 test("a large value that is on its way is not fetched from another owner as well", async () => {
   const world = new HintCluster();
   const { owners, others } = world.positions("k");
-  const [owner, reader] = [owners[0], others[0]] as [FakeNode, FakeNode];
-  // Only these send the value itself: others name it.
-  for (const { id } of world.nodes) world.released.add(id);
-  done(await world.settle(owner.coordinator.put(world.putRequest("k", LARGE))));
+  const [reader] = others as [FakeNode];
+  // Only a value that its row holds inline is sent in the response. Others are named.
+  for (const { replication, store } of owners) {
+    replication.replica.merge(world.key("k"), recordOf(replication.env.hasher, 1, LARGE));
+    store.commit();
+  }
   slowDown(world, reader);
   const found = await world.settle(reader.coordinator.get(world.getRequest("k")));
   expect(found).toMatchObject({ status: "ok", chosen: [{ valueBytes: LARGE.length }] });

@@ -224,7 +224,6 @@ describe("a replica", () => {
     READ_SLICE.request.encode({
       layoutVersion: ring.document.version,
       namespace: c.namespace.id,
-      wantsValues: true,
       bodyBytesMax: 100,
       flat: keys.flatMap((key) => [key, null]),
     });

@@ -531,7 +531,7 @@ describe("the two ids of a database", () => {
     expect([databaseId, renewed]).not.toContain(bench.store.databaseId);
   });
 
-  // Version 0.1.0 minted under the stored one, from the end of its epochs, and may be started on the same directory again.
+  // Version 0.1.0 minted under the stored one, from the end of its epochs.
   test("nothing is minted under the stored one, and its epoch end never decreases", () => {
     const { databaseId, epochEnd } = bench.store;
     bench.store.countStart();

@@ -135,14 +135,14 @@ describe("one faulty owner stops nothing", () => {
     expect(await c.text(first)).toBe("2");
   });
 
-  test.each(["this version", "0.6.0"])(
-    "a promise is rolled back within its write, at owners of %s: it is no vote",
-    async (version) => {
+  test.each(["refuse", "respond"])(
+    "a promise is rolled back within its write, at owners that then %s: it is no vote",
+    async (reaction) => {
       const c = new AtomicCluster();
       const [first, ...peers] = c.order;
       for (const { store } of peers.map((at) => c.node(at))) {
-        // A write that fills the batch commits it, and returns even if that fails. 0.6.0 then waits for the old row.
-        const rolledBack = version === "0.6.0" ? 0 : Number.MAX_SAFE_INTEGER;
+        // A write that fills the batch commits it, and returns even if that fails.
+        const rolledBack = reaction === "respond" ? 0 : Number.MAX_SAFE_INTEGER;
         const whenDurable = store.whenDurable.bind(store);
         store.write = () => rolledBack;
         store.whenDurable = (sequence) =>
@@ -150,7 +150,7 @@ describe("one faulty owner stops nothing", () => {
             ? Promise.reject(new DiskFullError("full"))
             : whenDurable(sequence);
       }
-      const status = version === "0.6.0" ? "quorum-not-reached" : "disk-full";
+      const status = reaction === "respond" ? "quorum-not-reached" : "disk-full";
       expect(await c.change(first)).toMatchObject({ status });
       expect(c.total("atomicWrites")).toBe(0);
     },

@@ -83,7 +83,6 @@ describe("the two ordinary rounds are used", () => {
   const troubles: Record<string, (c: AtomicCluster) => unknown> = {
     "a peer is down": (c) => c.down.add(c.node(1).id),
     "a peer is overdue": (c) => Object.assign(c.node(0).replication.peerTimes, OVERDUE),
-    "a peer is of an older version": (c) => c.released.add(c.node(2).id),
     "a peer's disk is slow": (c) => c.slowDisks.add(c.node(1).id),
     "the local disk is slow": (c) => c.slowDisks.add(c.node(0).id),
     "the local disk is stalled": (c) => Object.assign(c.node(0).store, { isStalled: true }),

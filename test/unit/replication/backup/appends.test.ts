@@ -106,17 +106,12 @@ describe("a full backup", () => {
     expect(keys).toContain("m");
   });
 
-  test("beside a member of 0.5.0 has that version's cursors, and ends in ring order", async () => {
+  test("ends in ring order beside appends that it cannot leave out", async () => {
     const cluster = await filled();
-    cluster.released.add(cluster.node(2).id);
-    const { keys, cursors, hasStartedOver } = await backUp(
-      cluster,
-      full(cluster),
-      appender(cluster, 3),
-    );
+    const withoutEpochs: Read = (cursor) => full(cluster)(cursor?.split("~")[0] ?? null);
+    const { keys, hasStartedOver } = await backUp(cluster, withoutEpochs, appender(cluster, 3));
     expect(hasStartedOver).toBe(true);
     expect(keys).toEqual(expect.arrayContaining(OLD));
-    expect(cursors.filter((cursor) => !/^[\w.-]+$/.test(cursor))).toEqual([]);
   });
 
   test("spends none of its budget on repeated pages", async () => {

@@ -7,6 +7,7 @@ import {
 } from "../../../../src/core/records/backup-entry.ts";
 import { backupPage } from "../../../../src/replication/backup/backup-page.ts";
 import type { BackupPage } from "../../../../src/replication/backup/merge-page.ts";
+import { diskStalled } from "../../../../src/replication/messages/refusals.ts";
 import type { SideRecord } from "../../../../src/storage/contract/record-store.ts";
 import { done, type HintCluster } from "../../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes, readAll } from "../../../support/large-cluster.ts";
@@ -165,13 +166,13 @@ describe.each([
     expect(problems(gaps)).toEqual(["0 is down", "5 is down"]);
   });
 
-  test("count neither a rebuilding node nor one of a release without backups", async () => {
+  test("count neither a rebuilding node nor one that refuses", async () => {
     const cluster = new LargeCluster(THREE, { rebuilding: [1] });
-    cluster.node(2).handlers.window = undefined as never;
-    cluster.node(2).handlers.backupRun = undefined as never;
+    const refuse = () => Promise.reject(diskStalled());
+    Object.assign(cluster.node(2).handlers, { window: refuse, backupRun: refuse });
     expect(problems((await backUp(cluster, cluster.node(0))).gaps)).toEqual([
       "1 is recovering from lost or damaged data",
-      "2 runs a version without this kind of backup",
+      "2 has refused (overloaded)",
     ]);
   });
 
@@ -312,12 +313,6 @@ describe("a pass in key order", () => {
   test("starts over if the members have lost its count", async () => {
     const { cluster, finish } = await begin();
     for (let i = 0; i < 8; i++) await pageAt(cluster, cluster.node(0), `k${100 + i}.1.000.0.`);
-    expect(await finish()).toBe("starts over");
-  });
-
-  test("starts over if one member runs 0.4.0", async () => {
-    const { cluster, finish } = await begin();
-    cluster.node(2).handlers.backupRun = undefined as never;
     expect(await finish()).toBe("starts over");
   });
 

@@ -81,13 +81,6 @@ test("a sole owner does not acknowledge a run whose commit fails", async () => {
   expect(await load(cluster, 0)).toBe("disk-full");
 });
 
-test("owners that take no runs get single writes", async () => {
-  const cluster = threeOwners();
-  for (const at of [1, 2]) cluster.released.add(cluster.node(at).id);
-  expect(await load(cluster, 4)).toBe("ok");
-  expect(rowsIn(cluster)).toEqual([KEYS, KEYS, KEYS, 0, 0, 0]);
-});
-
 test("a present value that cannot be fetched does not stop a restore", async () => {
   const cluster = threeOwners();
   await cluster.put(0, "k0", "lost", { consistency: { level: "all" } });

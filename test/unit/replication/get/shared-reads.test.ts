@@ -83,11 +83,11 @@ describe("the single gets of one turn", () => {
     expect(toSlow.map(({ kind }) => kind)).toEqual(["readSlice"]);
   });
 
-  test("read a key alone that the peer has left out, as 0.3.0 does with siblings", async () => {
+  test("read a key alone that the peer has left out", async () => {
     const cluster = await filled();
     const { handlers } = cluster.node(1);
     const inner = handlers.readSlice as MessageHandler;
-    handlers.readSlice = (fields, context) => inner(fields.slice(0, 4), context);
+    handlers.readSlice = async (fields, context) => (await inner(fields, context)).with(1, null);
     cluster.drop = (_from, to) => (to === cluster.node(0).id ? "refuse" : "deliver");
     await cluster.put(1, "k1", "sibling", { context: { entries: [], newestStamp: 0 } });
     const got = await getAll(cluster, { ...SINGLE, conflict: "siblings" }, ["k0", "k1"]);
@@ -147,16 +147,6 @@ describe("the gets of a slice", () => {
     expect((await getAll(cluster)).map(shown)).toEqual(KEYS);
   });
 
-  test("become single reads for an older node, also before gossip shows its downgrade", async () => {
-    const cluster = await filled();
-    const { id, handlers } = cluster.node(1);
-    delete handlers.readSlice;
-    expect((await getAll(cluster)).map(shown)).toEqual(KEYS);
-    cluster.released.add(id);
-    expect((await getAll(cluster)).map(shown)).toEqual(KEYS);
-    expect([count(cluster, "readSlice"), count(cluster, "read")]).toEqual([1, 2 * KEYS.length]);
-  });
-
   test("are refused as a bad message if there are too many", () => {
     expect(() => decodeReadSlice([1, 1, true, new Array(514).fill("k")])).toThrow("keys");
   });
@@ -171,8 +161,8 @@ test("a read that must not wait shows durable rows at once, and no others", asyn
   await cluster.clock.run(cluster.clock.monotonicMs() + 10);
   const version = replication.membership.layout()?.version ?? 0;
   const [hot, old] = [cluster.key("hot"), cluster.key("k0")];
-  const patient = { from: cluster.node(0).id, timeoutMs: 1_000, diesMs: 60_000 };
-  const context = { ...patient, mustNotWait: true } as const;
+  const from = cluster.node(0).id;
+  const context = { from, timeoutMs: 1_000, diesMs: 60_000, mustNotWait: true } as const;
   for (const kind of ["read", "confirm", "vote"] as const) {
     const read = (key = old) =>
       handlers[kind]?.(
@@ -191,6 +181,4 @@ test("a read that must not wait shows durable rows at once, and no others", asyn
     [hot, old].map((key) => ({ key, known: null })),
   );
   expect(handlers.readSlice?.(slice, context)).toEqual([null, expect.any(Array)]);
-  // As 0.3.0 sends it.
-  expect(handlers.readSlice?.(slice.slice(0, 4), patient)).toEqual([null, expect.any(Array)]);
 });

@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { compileLayout } from "../../../../src/core/layout/active-layout.ts";
 import { held, texts } from "../../../support/hint-cluster.ts";
 import { type FakeNode, ReplicationCluster } from "../../../support/replication-cluster.ts";
+import { recordOf } from "../../../support/store-bench.ts";
 
 const LARGE = "x".repeat(2_000);
 
@@ -76,10 +77,14 @@ describe("a get that has to fetch the value", () => {
 
   test("does not request it from all owners just because the transfer is slow", async () => {
     const cluster = new ReplicationCluster(["eu", "us", "ap", "eu"]);
-    // Only these send the value itself: others name it.
-    for (const { id } of cluster.nodes) cluster.released.add(id);
     const value = "x".repeat(2 ** 20);
-    await cluster.put(0, "k", value);
+    await cluster.put(0, "k", "small");
+    // Only a value that its row holds inline is sent in the response. Others are named.
+    for (const { replication, store } of cluster.nodes.filter(({ store }) => store.rows.size > 0)) {
+      store.rows.clear();
+      replication.replica.merge(cluster.key("k"), recordOf(replication.env.hasher, 1, value));
+      store.commit();
+    }
     const gateway = cluster.nodes.find(({ store }) => store.rows.size === 0) as FakeNode;
     let sent = 0;
     for (const { handlers } of cluster.nodes) {

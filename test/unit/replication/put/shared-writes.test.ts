@@ -175,21 +175,6 @@ describe("the puts of one commit", () => {
     expect(kindsSentTo(cluster, 2)).toEqual(["writeSlice"]);
   });
 
-  test("become single writes for an older peer, and for that peer only", async () => {
-    const cluster = clusterOf();
-    cluster.released.add(cluster.node(1).id);
-    expect(await putAll(cluster, () => ({ consistency: { level: "all" } }))).toEqual(ALL_OK);
-    expect(kindsSentTo(cluster, 1)).toEqual(KEYS.map(() => "write"));
-    expect(kindsSentTo(cluster, 2)).toEqual(["writeSlice"]);
-  });
-
-  test("reach a peer that was downgraded a moment ago", async () => {
-    const cluster = clusterOf();
-    delete cluster.node(1).handlers.writeSlice;
-    expect(await putAll(cluster, () => ({ consistency: { level: "all" } }))).toEqual(ALL_OK);
-    expect(kindsSentTo(cluster, 1)).toEqual(["writeSlice", ...KEYS.map(() => "write")]);
-  });
-
   test.each([
     ["too many rows", new Array(771).fill("k"), "rows"],
     ["half a row", ["k", new Uint8Array(1)], "body"],

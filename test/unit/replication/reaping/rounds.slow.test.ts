@@ -62,7 +62,7 @@ function delayAsks(ms: number): { most: number } {
 const keysIn = (fields: WireFields): number => (fields[2] as WireFields).length / 5;
 const rowCounts = (): number[] => c.nodes.map(({ store }) => store.rows.size);
 
-test("rounds overlap, in messages that version 0.4.0 accepts", async () => {
+test("rounds overlap, in messages of at most 128 keys", async () => {
   start(1_100);
   const keys = delayAsks(100);
   await c.pass(GRACE_MS);

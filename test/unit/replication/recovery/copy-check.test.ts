@@ -385,8 +385,8 @@ describe("what peers remember of a database", () => {
     const peer = handler();
     const report = reporter(peer);
     report({ database: 1, incarnation: 3 });
-    // Database 0 is first reported by a released version, which retires nothing.
-    teller(peer)(10, 5);
+    // Database 0 is first reported with a lower incarnation, which retires nothing.
+    report({ database: 0, incarnation: 2 });
     disk.isFull = true;
     expect(report({ database: 0, incarnation: 5 })).toEqual(REPORTED);
     expect(disk.failures).toBe(1);
@@ -406,7 +406,7 @@ describe("what peers remember of a database", () => {
 
   function teller(handler: Handler) {
     return (epochEnd: number, sequence: number) =>
-      handler?.([new Uint8Array(16), epochEnd, sequence], {} as never);
+      handler?.([new Uint8Array(16), epochEnd, sequence, 0], { from: "a" } as never);
   }
 
   /** Each `handler` is one of a peer that has just been started. */

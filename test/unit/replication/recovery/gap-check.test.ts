@@ -147,14 +147,6 @@ describe("a shard that no backup holds", () => {
     expect(c.check(1).view().state).toBe("gaps");
   });
 
-  test("is found beside a node of a release that does not know about gaps", async () => {
-    const c = withGaps();
-    Object.assign(c.node(0).handlers, { holdings: undefined, acceptGaps: undefined });
-    await c.compare();
-    expect(c.check(1).view().state).toBe("gaps");
-    expect(await c.settle(c.check(1).accept())).toBeNull();
-  });
-
   test("does not keep a co-owner from rebuilding", async () => {
     const c = new RestoredCluster(4, [0, 1], [2, 3]).restore("after", "after", "before", "before");
     await c.compare();

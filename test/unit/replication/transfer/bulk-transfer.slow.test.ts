@@ -123,29 +123,6 @@ describe("a new owner whose sources serve no runs", () => {
     expect(bytesCopied).toBeLessThan(ROWS * 150);
   });
 
-  test("pulls the records from a released source, which ignores the request for bodies", async () => {
-    fill([0, 1, 2]);
-    for (const node of c.nodes)
-      intercept(node, "unitRows", (fields, handle) => handle(fields.slice(0, 3)));
-    expect(await copy()).toBe(true);
-    expect(c.node(3).store.rows.size).toBe(ROWS);
-    expect(sent(3, "treePull")).toBeGreaterThan(0);
-  });
-
-  test("of a released version gets pages of three fields", async () => {
-    fill([0, 1, 2]);
-    const lengths = new Set<number>();
-    for (const node of c.nodes) {
-      intercept(node, "unitRows", async (fields, handle) => {
-        const pages = await handle(fields.slice(0, 3));
-        for (const page of pages) lengths.add((page as WireFields).length);
-        return pages;
-      });
-    }
-    await copy();
-    expect([...lengths]).toEqual([3]);
-  });
-
   test("gets every row although each slice runs out of time, there and at the source", async () => {
     ring.give([0]);
     fill([0], 200);
@@ -286,19 +263,13 @@ describe("a pass", () => {
     expect([served, most, sent(3, "treePull")]).toEqual([SOME, 4, 0]);
   });
 
-  test.each([
-    ["leaves out what its source writes meanwhile", 8, SOME],
-    // Its request has seven fields. The budget is passed by less than a page, and four pages are in flight.
-    ["from a source of 0.5.0 gives way to ring order", 7, 2 * SOME + 5 * PAGE],
-  ])("beside appends that outrun it %s", async (_, requestFields, servedMax) => {
-    for (const node of c.nodes)
-      intercept(node, "rowRun", (fields, handle) => handle(fields.slice(0, requestFields)));
+  test("beside appends that outrun it leaves out what its source writes meanwhile", async () => {
     let appended = 0;
     onPage((page) => {
       if (page <= 40) appended = append(appended, 2 * PAGE);
     });
     expect(await copy()).toBe(true);
-    expect(served).toBeLessThanOrEqual(servedMax);
+    expect(served).toBeLessThanOrEqual(SOME);
     expect(written.filter((key) => !key.includes("-"))).toHaveLength(SOME);
   });
 
@@ -492,15 +463,8 @@ describe("orphaned rows", () => {
     expect(c.node(0).store.rows.size).toBe(0);
   });
 
-  test.each([false, true])("reach the owners that lack them (released: %p)", async (isReleased) => {
+  test("reach the owners that lack them", async () => {
     fill([0], ROWS, "newer", 2);
-    for (const node of isReleased ? c.nodes : []) {
-      delete node.handlers.manyHeldRows;
-      intercept(node, "heldRows", (fields, handle) => {
-        if ((fields[1] as WireFields).length <= 3 * 32) return handle(fields);
-        throw new PeerError("refused", "bad_message", "Too many rows");
-      });
-    }
     await handOver();
     expect(c.node(0).store.rows.size).toBe(0);
     for (const i of [1, 2, 3]) expect(rowsAt(i, 2)).toBe(ROWS);
@@ -545,26 +509,19 @@ function rowsAt(node: number, counter: number): number {
   return rows.filter(({ record }) => record.context[0]?.counter === counter).length;
 }
 
-// The vote of such a node changes the layout, which can fail its first request.
-test.each([0, 1])(
-  "a node that has lost its disk fetches whole shards after %d failures, and reads no key",
-  async (failures) => {
-    let tries = 0;
-    fill([1, 2]);
-    const { replication, antiEntropy, store } = c.node(0);
-    replication.rebuild.begin();
-    const worker = recoveryWorker(replication, undefined, undefined, async (peer) =>
-      tries++ < failures ? "failed" : antiEntropy.pullAll(peer),
-    );
-    await c.settle(worker.step());
-    expect([replication.rebuild.any, store.rows.size]).toEqual([false, ROWS]);
-    expect(sent(0, "read") + sent(0, "treePull")).toBe(0);
-  },
-);
+test("a node that has lost its disk fetches whole shards, and reads no key", async () => {
+  fill([1, 2]);
+  const { replication, antiEntropy, store } = c.node(0);
+  replication.rebuild.begin();
+  const pullAll = antiEntropy.pullAll.bind(antiEntropy);
+  await c.settle(recoveryWorker(replication, undefined, undefined, pullAll).step());
+  expect([replication.rebuild.any, store.rows.size]).toEqual([false, ROWS]);
+  expect(sent(0, "read") + sent(0, "treePull")).toBe(0);
+});
 
 test.each([
   ["no scan, if it began empty", false, () => undefined],
-  ["a scan of a peer of version 0.4.0", true, withoutRuns],
+  ["a scan of a peer that refuses to count its rows", true, withoutRuns],
   [
     "a scan of a peer with rows outside its shards",
     true,
@@ -662,7 +619,7 @@ describe("after an absence", () => {
     expect([c.node(0).store.rows.size, sent(1, "rowRun")]).toEqual([ROWS, 0]);
   });
 
-  test("it catches up with a peer of version 0.1.0, which lists no shards", async () => {
+  test("it catches up with a peer that refuses to list its shards", async () => {
     fill([1, 2]);
     delete c.node(1).handlers.unitRows;
     withoutRuns();

@@ -128,11 +128,11 @@ test("a put is forwarded to the owner that has its value, although another has b
 });
 
 test.each(LINKS)(
-  "nodes of 0.4.0 get an upload at one of the %s (%i ms) with its record",
+  "nodes that refuse pushes get an upload at one of the %s (%i ms) with its record",
   async (at, ms) => {
     const { world, entry } = scene(at, ms);
-    for (const { handlers } of world.nodes) delete handlers.pushEnd;
-    world.also = (_from, _to, kind) => (kind === "push" ? "refuse" : "deliver");
+    world.also = (_from, _to, kind) =>
+      kind === "push" || kind === "pushEnd" ? "refuse" : "deliver";
     const value = VALUE.subarray(0, 2 * PIECE_BYTES);
     done(await endsIn(world, 1_000, world.upload(entry, "k", value, ALL)));
   },

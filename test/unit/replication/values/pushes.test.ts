@@ -169,17 +169,6 @@ test("an owner whose disk was full during the upload fetches the whole value", a
   expectStored(world);
 });
 
-test("a released owner, which knows no pushes, fetches the value and is not pushed the next one", async () => {
-  const world = new LargeCluster();
-  const [owner, ...released] = world.positions("k").owners as [FakeNode, ...FakeNode[]];
-  for (const { handlers } of released) delete handlers.push;
-  done(await (await begun("owners", world)).finish());
-  expectStored(world);
-  const pushes = sentOf(world, "push");
-  done(await world.settle(world.upload(owner, "k", VALUE, ALL)));
-  expect(sentOf(world, "push")).toBe(pushes);
-});
-
 /** Sends forged messages to an owner of the key. */
 function forger() {
   const world = new LargeCluster();

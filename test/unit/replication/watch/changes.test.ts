@@ -209,7 +209,7 @@ test("an interval adds the rows that expire in it, and tells the next expiry", a
   expect([keysOf(page), page.nextExpiryMs]).toEqual([["b", "c", "f"], nowMs + 4_000]);
 });
 
-test("a rebuilding source says so; one that may be a copy, or is not upgraded, is silent", async () => {
+test("a rebuilding source says so; one that may be a copy, or refuses, is silent", async () => {
   const { c, s } = start(undefined, [1]);
   expect([(await s.page(0)).isRebuilding, (await s.page(1)).isRebuilding]).toEqual([false, true]);
   c.unsure.add(c.node(0).id);

@@ -54,7 +54,7 @@ describe("a watch of one key", () => {
     expect(await polls()).toEqual([5, 5, 5]);
   });
 
-  test("resumes from an id that names every node, as older versions issue", async () => {
+  test("resumes from an id that names every node", async () => {
     await start();
     const [narrow, wide] = [await c.watch("key=a"), await c.watch("")];
     const { positions } = decoded(wide.lastId);

@@ -114,7 +114,7 @@ async function expectExact(watchers: readonly Watcher[]): Promise<void> {
   for (const { keys } of watchers) expect(keys).toEqual(stored);
 }
 
-// Version 0.5.0 began its pass anew after each page or read that timed out, and ended the watch after 10 s.
+// Regression: a node began its pass anew after each page or read that timed out, and ended the watch after 10 s.
 test("a state goes on where it stood when its sources stall", async () => {
   await start(1_000);
   const watcher = new Watcher(0);
@@ -123,7 +123,7 @@ test("a state goes on where it stood when its sources stall", async () => {
   await expectExact([watcher]);
 });
 
-// The client of 0.5.0 left after three silent beats, and with that lost all of the state.
+// Regression: the client left after three silent beats, and with that lost all of the state.
 test("a state goes on where it stood when the serving node stalls", async () => {
   await start(1_000);
   const watcher = new Watcher(0);

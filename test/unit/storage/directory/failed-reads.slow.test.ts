@@ -1,4 +1,4 @@
-/** SQLite reports a read that fails with EIO as corruption. 0.5.0 believed it, and gave up intact databases. */
+/** SQLite reports a read that fails with EIO as corruption. A node that believed it would give up an intact database. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
