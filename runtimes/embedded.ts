@@ -1,5 +1,6 @@
 /** The package's main export: a cluster member inside an application. It installs no process-wide handlers. */
 
+import "./embedded/check-node.cts";
 import "./embedded/check-globals.cts";
 import { createClient } from "../src/client/client.ts";
 import { withInherited } from "../src/client/encoding/inherited.ts";

@@ -1,4 +1,5 @@
 /** The entry point of gyre/testing: a real node in memory, whose clock and faults a test controls (decision 120). */
+import "./embedded/check-node.cts";
 import "./embedded/check-globals.cts";
 import { checkStoreOptions } from "./testing/checks.ts";
 import { Store } from "./testing/store.ts";

@@ -16,7 +16,7 @@ export const GENERATED_FILES: readonly string[] = [
  * REQUIRES: the caller imports the rest of the program only afterwards, since a static import would fail first.
  */
 export function requireGeneratedCode(): void {
-  const isSource = import.meta.url?.endsWith("/generated-code.ts");
+  const isSource = import.meta.url.endsWith("/generated-code.ts");
   if (!isSource) return;
   const root = new URL("../../", import.meta.url);
   const missing = GENERATED_FILES.find((path) => !existsSync(new URL(path, root)));

@@ -5,7 +5,7 @@ import type { DriverOptions } from "../sqlite/sqlite-connection.ts";
 
 /** The parts of a node that differ between runtimes. */
 export interface RuntimeParts {
-  /** Such as `node 24.21.0`. */
+  /** Such as `node 26.15.1`. */
   readonly name: string;
   /** `logger` is told if the usual driver does not load, and another takes its place. */
   loadSqlite(options?: DriverOptions & { readonly logger?: Logger }): Promise<SqliteDriver>;

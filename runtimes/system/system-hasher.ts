@@ -6,7 +6,7 @@ type Hash64 = ReturnType<Env["hasher"]["hash64"]>;
 type Hash64Parts = ReturnType<Env["hasher"]["hash64InParts"]>;
 
 const DIGEST_BITS = 128;
-/** On Node 22, hash-wasm is faster from about here. */
+/** hash-wasm is faster from about here. */
 const PURE_BYTES_MAX = 256;
 
 /** Bun's native xxHash64 takes 35 ns for a key, against 185 in WebAssembly. */

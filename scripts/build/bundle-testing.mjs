@@ -44,7 +44,7 @@ export async function writeCommonJsTesting(root) {
   for (const file of ["testing.d.ts", "testing/types.d.ts"]) {
     const types = readFileSync(join(root, "dist", "runtimes", file), "utf8");
     // An import for its side effects names a file that is inside the bundle here.
-    const standalone = types.replace(/^import ".*\n/m, "");
+    const standalone = types.replaceAll(/^import ".*\n/gm, "");
     writeFileSync(join(into, file), standalone.replaceAll("../../src/client/", "../client/"));
   }
 }

@@ -11,22 +11,8 @@ const POSITIONS = "const BUNDLE_POSITIONS = undefined;";
 const REQUIRE =
   'const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);';
 
-/** @type {import("esbuild").BuildOptions} */
-const MODULE = {
-  format: "esm",
-  // better-sqlite3 finds its addon relative to its own files. The tests also bundle 0.1.0, which imports bun:sqlite.
-  external: ["better-sqlite3", "bun:sqlite"],
-  banner: { js: `${POSITIONS}\nconst BUNDLE_URL = import.meta.url;\n${REQUIRE}` },
-};
-
-/** @type {import("esbuild").BuildOptions} */
-const EMBEDDED = {
-  // The only format that Node can embed.
-  format: "cjs",
-  // The program reads an undefined `import.meta.url` as "in a single executable".
-  define: { "import.meta.url": "undefined" },
-  banner: { js: `"use strict"; ${POSITIONS}\nconst BUNDLE_URL = undefined;` },
-};
+/** better-sqlite3 finds its addon relative to its own files. The tests also bundle 0.1.0, which imports bun:sqlite. */
+const EXTERNAL = ["better-sqlite3", "bun:sqlite"];
 
 /**
  * Bundles the sources in `root` into the entry points of a package in `folder`. There, bin/gyre.mjs and `gyre dev`
@@ -38,17 +24,17 @@ const EMBEDDED = {
 export function writeEntryPoints(root, folder, runtimes = ["node", "bun", "deno"]) {
   const into = join(folder, "dist", "runtimes");
   mkdirSync(into, { recursive: true });
-  for (const { name, code } of bundle(root, runtimes, MODULE))
+  for (const { name, code } of bundle(root, runtimes, EXTERNAL))
     writeFileSync(join(into, name), code);
 }
 
 /**
- * Bundles the sources in `root` into the script that the Node executable embeds.
+ * Bundles the sources in `root` into the module that the Node executable embeds, with better-sqlite3 inside.
  * @param {string} root
  * @param {string} file
  */
 export function writeEmbeddedScript(root, file) {
-  for (const { code } of bundle(root, ["node"], EMBEDDED)) writeFileSync(file, code);
+  for (const { code } of bundle(root, ["node"], [])) writeFileSync(file, code);
 }
 
 /**
@@ -75,17 +61,19 @@ export function writeSqliteScript(root, file) {
  * Returns a bundle for each runtime. A module that is imported on demand still runs only on demand.
  * @param {string} root
  * @param {readonly string[]} runtimes
- * @param {import("esbuild").BuildOptions} form
+ * @param {string[]} external
  */
-function bundle(root, runtimes, form) {
+function bundle(root, runtimes, external) {
   const { outputFiles } = buildSync({
-    ...form,
     absWorkingDir: realpathSync(root),
     entryPoints: runtimes.map((runtime) => `runtimes/${runtime}.ts`),
     // Nothing is written there, but the source maps name the sources relative to it.
     outdir: ".",
     write: false,
     bundle: true,
+    external,
+    format: "esm",
+    banner: { js: `${POSITIONS}\nconst BUNDLE_URL = import.meta.url;\n${REQUIRE}` },
     platform: "node",
     target: "node26",
     // The image and older checkouts have no tsconfig.json, and all must get the same code.

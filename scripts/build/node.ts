@@ -18,7 +18,7 @@ const WORK = join(ROOT, ".cache", "build-node", basename(OUTPUT));
 generate();
 mkdirSync(WORK, { recursive: true });
 mkdirSync(dirname(OUTPUT), { recursive: true });
-writeEmbeddedScript(ROOT, join(WORK, "gyre.cjs"));
+writeEmbeddedScript(ROOT, join(WORK, "gyre.mjs"));
 writeSqliteScript(ROOT, join(WORK, "better_sqlite3.cjs"));
 embed();
 console.log(`${OUTPUT}: ${Math.round(statSync(OUTPUT).size / 1e6)} MB`);
@@ -26,8 +26,9 @@ console.log(`${OUTPUT}: ${Math.round(statSync(OUTPUT).size / 1e6)} MB`);
 function embed(): void {
   const config = join(WORK, "sea.json");
   const settings = {
-    // Relative, because the executable keeps it, and shows it in stack traces.
-    main: "gyre.cjs",
+    // Relative, because the executable keeps it.
+    main: "gyre.mjs",
+    mainFormat: "module",
     output: OUTPUT,
     disableExperimentalSEAWarning: true,
     useCodeCache: false,

@@ -12,7 +12,7 @@ const ELSEWHERE = new Set([
   "src/cli/nodes/dev.ts",
   "src/cli/nodes/dev-nodes.ts",
   "src/http/message/header-reader.ts",
-  // Bun has no dispatcher beneath its fetch. test/e2e/node-dispatcher.test.ts runs these on each Node.
+  // Bun has no dispatcher beneath its fetch. test/e2e/node-dispatcher.test.ts runs these on Node.
   "src/client/transport/node-dispatcher.ts",
   "src/client/undici/dispatch-options.ts",
   "src/client/undici/interface.ts",

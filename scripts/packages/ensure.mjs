@@ -1,4 +1,4 @@
-// Runs before anything is installed, on the machine's own Node.
+// Installs what the npm scripts need. It runs before anything is installed, on the machine's own Node.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -17,52 +17,50 @@ import { fileURLToPath } from "node:url";
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const BIN = join(ROOT, "node_modules", ".bin");
 
-/** The runtimes are a separate package, so that installing Gyre as a dependency does not download 400 MB. */
-const RUNTIMES = join(ROOT, "scripts", "packages", "runtimes");
-const RUNTIME_NAMES = ["node", "bun", "deno"];
-
-/** The packages whose install scripts fetch or link a program, by folder; `allowScripts` there names the same. */
-const PROGRAMS = /** @type {const} */ ([
-  [ROOT, ["esbuild"]],
-  [RUNTIMES, RUNTIME_NAMES],
-]);
+/**
+ * Each is a package of its own in this folder, so that installing Gyre as a dependency downloads none of their 400 MB,
+ * and `npm start` only the one that it is asked for.
+ */
+export const RUNTIMES = ["node", "bun", "deno"];
 
 /**
- * Installs the packages of both lockfiles if necessary, and checks that the programs run. Returns an environment in
- * which they come first on the PATH.
+ * Installs Gyre's packages and these pinned runtimes if necessary, and checks that their programs run. Returns an
+ * environment in which they come first on the PATH, and the pinned Node if it is among them, or else this one.
+ * @param {readonly string[]} runtimes
  * @returns {Promise<{ root: string, bin: string, node: string, env: NodeJS.ProcessEnv }>}
  */
-export async function ensureInstalled() {
-  // Side by side, because each npm keeps only one core busy. If one fails, the other still finishes.
-  const installs = PROGRAMS.map(([folder, programs]) => installPrograms(folder, programs));
+export async function ensureInstalled(runtimes = RUNTIMES) {
+  // Side by side, because each npm keeps only one core busy. If one fails, the others still finish.
+  const installs = [
+    installProgram(ROOT, "esbuild"),
+    ...runtimes.map((name) => installProgram(folderOf(name), name)),
+  ];
   await Promise.allSettled(installs);
   await Promise.all(installs);
   // Only now, because `npm ci` empties the folder of the links.
-  RUNTIME_NAMES.forEach(link);
-  return { root: ROOT, bin: BIN, node: join(BIN, "node"), env: environment() };
+  runtimes.forEach(link);
+  const node = runtimes.includes("node") ? join(BIN, "node") : process.execPath;
+  return { root: ROOT, bin: BIN, node, env: environment() };
 }
 
-/** Installs only what Gyre needs on the machine's own Node. */
-export async function ensurePackages() {
-  await installPrograms(ROOT, ["esbuild"]);
-  // In a clone that an earlier version has installed, this script runs on a link to Node 24.
-  const node = process.env["npm_node_execpath"] ?? process.execPath;
-  return { root: ROOT, node, env: environment() };
+/** @param {string} name */
+function folderOf(name) {
+  return join(ROOT, "scripts", "packages", name);
 }
 
 /** Installs workerd and edge-runtime, which only the step e2e-edge needs. They work without their install scripts. */
 export function ensureEdgeRuntimes() {
-  return install(join(ROOT, "scripts", "packages", "edge-runtimes"));
+  return install(folderOf("edge-runtimes"));
 }
 
 /** Installs the package `etcd3`, which only `npm run bench -- application` needs. It works without install scripts. */
 export function ensureEtcdClient() {
-  return install(join(ROOT, "scripts", "packages", "etcd-client"));
+  return install(folderOf("etcd-client"));
 }
 
 /** Installs msw and undici, which only test/e2e/node-dispatcher.test.ts needs. */
 export function ensureHttpLibraries() {
-  return install(join(ROOT, "scripts", "packages", "http-libraries"));
+  return install(folderOf("http-libraries"));
 }
 
 /** Installs the clients and hosts of `npm run campaign -- conformance`. They work without their install scripts. */
@@ -72,17 +70,16 @@ export function ensureConformance() {
 
 /**
  * @param {string} folder
- * @param {readonly string[]} programs
+ * @param {string} name the one package there whose install script must run, as `allowScripts` there says
  */
-async function installPrograms(folder, programs) {
+async function installProgram(folder, name) {
   await install(folder);
   const bin = join(folder, "node_modules", ".bin");
-  const missing = programs.filter((name) => !isProgram(join(bin, name)) || !runs(bin, name));
-  if (missing.length > 0) await npm(folder, ["rebuild", "--ignore-scripts=false", ...missing]);
-  const broken = missing.filter((name) => !runs(bin, name));
-  if (broken.length > 0) {
+  if (isProgram(join(bin, name)) && runs(bin, name)) return;
+  await npm(folder, ["rebuild", "--ignore-scripts=false", name]);
+  if (!runs(bin, name)) {
     throw new Error(
-      `Cannot start ${broken.join(", ")} from ${bin}: delete ${join(folder, "node_modules")} and try again with access to an npm registry`,
+      `Cannot start ${name} from ${bin}: delete ${join(folder, "node_modules")} and try again with access to an npm registry`,
     );
   }
 }
@@ -99,7 +96,7 @@ async function install(folder) {
  */
 function link(name) {
   const path = join(BIN, name);
-  const target = relative(BIN, join(RUNTIMES, "node_modules", ".bin", name));
+  const target = relative(BIN, join(folderOf(name), "node_modules", ".bin", name));
   try {
     if (readlinkSync(path) === target) return;
   } catch {

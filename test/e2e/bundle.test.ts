@@ -89,7 +89,7 @@ describe("a bug in a bundle", () => {
   });
 
   test("has its source file and line in the form for the Node executable too", async () => {
-    const file = join(folder, "gyre.cjs");
+    const file = join(folder, "gyre.mjs");
     writeEmbeddedScript(folder, file);
     const [port] = await freePorts(1);
     const { stderr } = run("node", file, "status", "--url", `http://127.0.0.1:${port}`);

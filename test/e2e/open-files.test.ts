@@ -93,7 +93,7 @@ test("a node with too few file descriptors to start says so", () => {
     for (const file of files.slice(0, 4)) closeSync(file);
     await createNode({ data: "/dev/null/unused" }).catch((error) => console.log(error.message));`;
   const node = commandOf("node", "runtimes/embedded.ts").slice(0, -1);
-  // The oldest Node opens hundreds of source files at once. The script uses up what the limit leaves.
+  // Loading the sources opens many files at once. The script uses up what the limit leaves.
   const [shell = "", ...args] = limited(node, 2_048);
   const { stdout } = spawnSync(shell, [...args, "--input-type=module", "-e", script], {
     cwd: new URL("../..", import.meta.url),

@@ -46,6 +46,15 @@ export function act(): void {
 }
 `;
 
+/** The test would pass although its property is false. */
+const UNAWAITED_PROPERTY = `import { test } from "bun:test";
+import * as fc from "fast-check";
+
+test("no integer is negative", () => {
+  fc.assert(fc.property(fc.integer(), (n) => n >= 0));
+});
+`;
+
 const FORGETFUL_SWITCH = `type Kind = "a" | "b";
 
 export function act(kind: Kind): number {
@@ -74,6 +83,13 @@ export function forms(): Plant[] {
     planted("a default export", "default", /noDefaultExport/, "const x = 1;\nexport default x;\n"),
     planted("a barrel", "barrel", /noBarrelFile|noReExportAll/, `export * from "./ids.ts";\n`),
     planted("a floating promise", "floating", /noFloatingPromises/, FLOATING),
+    {
+      rule: "a property that a test does not await",
+      file: "test/unit/planted-property.test.ts",
+      text: UNAWAITED_PROPERTY,
+      tool: "biome",
+      expected: /noFloatingPromises/,
+    },
     planted("a missing switch case", "switch", /useExhaustiveSwitchCases/, FORGETFUL_SWITCH),
     planted("a dropped error cause", "cause", /useErrorCause/, LOST_CAUSE),
     planted("an enum", "enum", /noEnum/, "export enum Planted {\n  A = 1,\n}\n"),

@@ -10,7 +10,7 @@ import { delimiter, join } from "node:path";
 import process from "node:process";
 
 const NOBODY = 65_534;
-const INSTALLED = ["node_modules", "scripts/packages/runtimes/node_modules"];
+const INSTALLED = ["node_modules", ...globSync("scripts/packages/{node,bun,deno}/node_modules")];
 
 function copyWorkingTree(copy: string): void {
   const listing = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];

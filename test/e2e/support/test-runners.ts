@@ -21,7 +21,7 @@ export const RUNNER_PACKAGES = [
   `@types/node@${NODE_TYPES}`,
   "jest@30.5.2",
   "jest-environment-jsdom@30.5.2",
-  "jsdom@26.1.0",
+  "jsdom@31.3.0",
   "unstorage@1.17.6",
   `vitest@${MANIFEST.devDependencies.vitest}`,
 ] as const;

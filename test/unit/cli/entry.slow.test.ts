@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { gyreCommand } from "../../support/harness/dev-cluster.ts";
 
@@ -14,6 +15,24 @@ function runAs(version: string, script: string, ...args: string[]) {
   const preload = `--import=data:text/javascript,${encodeURIComponent(pretend)}`;
   return spawnSync(NODE, [preload, `${ROOT}${script}`, ...args], { encoding: "utf8" });
 }
+
+test.each(["runtimes/embedded.ts", "runtimes/testing.ts"])(
+  "an import of %s on an old Node says what is wanted",
+  (entry) => {
+    expect(runAs("24.24.0", entry).stderr).toContain(
+      "Error: Cannot run Gyre on Node 24.24.0, want Node 26 or newer\n",
+    );
+    expect(runAs("26.0.0", entry)).toMatchObject({ status: 0, stderr: "" });
+  },
+);
+
+test.each(["prepare", "start", "test", "test:full", "generate", "bench", "campaign"])(
+  "npm run %s checks the version of Node before it loads anything else",
+  (name) => {
+    const { scripts } = JSON.parse(readFileSync(`${ROOT}package.json`, "utf8"));
+    expect(scripts[name]).toContain(" -r ./bin/require-node.cjs ");
+  },
+);
 
 test.each(["bin/gyre.mjs", "runtimes/node.ts"])(
   "%s on an old Node says what is wanted and exits with 2",

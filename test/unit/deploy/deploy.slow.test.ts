@@ -215,7 +215,7 @@ describe("the image", () => {
   });
 
   test("runs the Node that the project is tested with", () => {
-    const runtimes = readFileSync(join(DEPLOY, "../scripts/runtimes/package.json"), "utf8");
+    const runtimes = readFileSync(join(DEPLOY, "../scripts/packages/node/package.json"), "utf8");
     const { node } = JSON.parse(runtimes).dependencies;
     expect(dockerfile).toContain(`ARG NODE_VERSION=${node}\n`);
   });

@@ -16,6 +16,7 @@ import { join, resolve } from "node:path";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
 const NODE = join(ROOT, "node_modules/.bin/node");
+const RUNTIMES = ["node", "bun", "deno"];
 const LOCK = JSON.stringify({ packages: { "node_modules/a": { version: "2.0.0" } } });
 
 /** Like npm, `ci` first deletes all packages. Every program that `rebuild` provides is Node. */
@@ -23,7 +24,7 @@ const NPM = `
   const fs = require("node:fs");
   const [command, ...args] = process.argv.slice(2);
   if (process.cwd() === process.env.FAILS_IN) process.exit(7);
-  // The other install is slower than the one that fails.
+  // The other installs are slower than the one that fails.
   if (process.env.FAILS_IN) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
   if (command === "ci") {
     fs.rmSync("node_modules", { recursive: true, force: true });
@@ -34,14 +35,16 @@ const NPM = `
   }`;
 
 let clone: string;
-let runtimes: string;
+const folderOf = (runtime: string): string => join(clone, "scripts/packages", runtime);
 
 beforeEach(() => {
   clone = realpathSync(mkdtempSync(join(tmpdir(), "gyre-install-")));
-  runtimes = join(clone, "scripts/packages/runtimes");
-  mkdirSync(runtimes, { recursive: true });
-  cpSync(join(ROOT, "scripts/packages/ensure.mjs"), join(clone, "scripts/packages/ensure.mjs"));
-  for (const folder of [clone, runtimes]) writeFileSync(join(folder, "package-lock.json"), LOCK);
+  for (const path of ["scripts/packages/ensure.mjs", "scripts/start.mjs"])
+    cpSync(join(ROOT, path), join(clone, path));
+  for (const folder of [clone, ...RUNTIMES.map(folderOf)]) {
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(join(folder, "package-lock.json"), LOCK);
+  }
   writeFileSync(join(clone, "npm.js"), NPM);
 });
 
@@ -60,8 +63,8 @@ function install(execPath: string, failsIn = ""): { status: number | null; stder
 }
 
 test("the pinned Node can replace itself when its lockfile has changed", () => {
-  const pinned = join(runtimes, "node_modules/old-node");
-  mkdirSync(join(runtimes, "node_modules"));
+  const pinned = join(folderOf("node"), "node_modules/old-node");
+  mkdirSync(join(folderOf("node"), "node_modules"));
   symlinkSync(NODE, pinned);
   expect(install(pinned)).toMatchObject({ status: 0 });
   expect(existsSync(pinned)).toBe(false);
@@ -69,9 +72,28 @@ test("the pinned Node can replace itself when its lockfile has changed", () => {
     expect(existsSync(join(clone, "node_modules/.bin", name))).toBe(true);
 });
 
-test("an install that fails is reported after the other one has finished", () => {
+test("an install that fails is reported after the others have finished", () => {
   const { status, stderr } = install(NODE, clone);
   expect(status).toBe(1);
   expect(stderr).toContain("Cannot install: npm ci ended with 7");
-  expect(existsSync(join(runtimes, "node_modules/.bin/deno"))).toBe(true);
+  expect(existsSync(join(folderOf("deno"), "node_modules/.bin/deno"))).toBe(true);
+});
+
+test.each([
+  ["--nodes 3", []],
+  ["--runtime node", []],
+  ["--nodes 3 --runtime bun", ["bun"]],
+  ["--runtime=deno", ["deno"]],
+])("npm start -- %s runs on the machine's Node, and installs %j", (flags, installed) => {
+  mkdirSync(join(clone, "scripts/build"));
+  writeFileSync(join(clone, "scripts/build/print-bundle.ts"), 'console.log("gyre.js");');
+  writeFileSync(join(clone, "gyre.js"), "console.log(process.argv0, ...process.argv.slice(2));");
+  const { stdout } = spawnSync(NODE, ["scripts/start.mjs", ...flags.split(" ")], {
+    cwd: clone,
+    env: { npm_execpath: join(clone, "npm.js"), npm_node_execpath: NODE },
+    encoding: "utf8",
+  });
+  expect(stdout).toBe(`${realpathSync(NODE)} dev ${flags}\n`);
+  const found = RUNTIMES.filter((name) => existsSync(join(folderOf(name), "node_modules")));
+  expect(found).toEqual([...installed]);
 });

@@ -18,20 +18,9 @@ const SOURCES = FILES.filter((path) => /^src\/.*\.tsx?$/.test(path));
 const TESTS = FILES.filter((path) => /^test\/.*\.ts$/.test(path));
 const PAGES = FILES.filter((path) => path.endsWith(".md"));
 const MANIFEST = JSON.parse(text("package.json"));
-/** The pinned Node, Bun and Deno are a separate package with its own lockfile. */
-const RUNTIMES = JSON.parse(text("scripts/packages/runtimes/package.json"));
-const EDGE_RUNTIMES = JSON.parse(text("scripts/packages/edge-runtimes/package.json"));
-const ETCD_CLIENT = JSON.parse(text("scripts/packages/etcd-client/package.json"));
-const HTTP_LIBRARIES = JSON.parse(text("scripts/packages/http-libraries/package.json"));
-const CONFORMANCE = JSON.parse(text("test/campaigns/conformance/package.json"));
-const LOCKS = [
-  "package-lock.json",
-  "scripts/packages/runtimes/package-lock.json",
-  "scripts/packages/edge-runtimes/package-lock.json",
-  "scripts/packages/etcd-client/package-lock.json",
-  "scripts/packages/http-libraries/package-lock.json",
-  "test/campaigns/conformance/package-lock.json",
-] as const;
+/** What only some checks install is in packages with their own lockfiles. */
+const PACKAGES = FILES.filter((path) => /(?:^|\/)package\.json$/.test(path));
+const LOCKS = PACKAGES.map((path) => path.replace(/\.json$/, "-lock.json"));
 
 /**
  * The folders of each layer, and which others each may import. Files at the top level of a layer may import
@@ -470,14 +459,7 @@ function brokenLinks(page: string): string[] {
 }
 
 describe("dependencies", () => {
-  const direct = [
-    MANIFEST,
-    RUNTIMES,
-    EDGE_RUNTIMES,
-    ETCD_CLIENT,
-    HTTP_LIBRARIES,
-    CONFORMANCE,
-  ].flatMap((manifest) =>
+  const direct = PACKAGES.map((path) => JSON.parse(text(path))).flatMap((manifest) =>
     Object.entries<string>({ ...manifest.dependencies, ...manifest.devDependencies }),
   );
 
@@ -521,7 +503,7 @@ describe("dependencies", () => {
     const scripts: Record<string, string> = MANIFEST.scripts;
     const missing = Object.values(scripts)
       .flatMap((command) =>
-        [...command.matchAll(/\b(?:node|tsx) (\S+\.(?:ts|mjs))/g)].map((match) => match[1] ?? ""),
+        [...command.matchAll(/ (\S+\.(?:ts|[cm]js))\b/g)].map((match) => match[1] ?? ""),
       )
       .concat(Object.values<string>(MANIFEST.bin ?? {}))
       .filter((path) => !existsSync(join(ROOT, path)));

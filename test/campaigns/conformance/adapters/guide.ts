@@ -10,7 +10,7 @@ export async function example<Exports>(heading: string, options: object): Promis
   assert(text, `The guide has no example under "${heading}"`);
   const source = text
     .replace('"keyv"; // version 5', '"keyv5";')
-    .replaceAll(/from "gyre\/(.+?)"/g, 'from "../../../src/adapters/$1.ts"')
+    .replaceAll(/from "gyre\/(.+?)"/g, 'from "../../../../src/adapters/$1.ts"')
     .replaceAll(/from "(.+?)"/g, (_, name) => `from "${import.meta.resolve(name)}"`)
     .replaceAll(/endpoints: ".+?"(?:, namespace: "web")?/g, `...${JSON.stringify(options)}`);
   return await import(`data:text/javascript,${encodeURIComponent(source)}`);

@@ -10,7 +10,7 @@ import { freePorts } from "../../../support/harness/ports.ts";
 import { until } from "../adapters/setup.ts";
 
 export const CONFORMANCE = resolve(import.meta.dirname, "..");
-export const ROOT = resolve(CONFORMANCE, "../..");
+export const ROOT = resolve(CONFORMANCE, "../../..");
 const NODE = process.execPath;
 /** Ends a build that hangs, and a server that is left over. */
 const PROCESS_TIMEOUT_MS = 290_000;
