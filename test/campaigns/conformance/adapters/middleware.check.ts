@@ -7,6 +7,7 @@ import { rateLimit } from "express-rate-limit";
 import session from "express-session";
 import { Hono } from "hono";
 import { rateLimiter } from "hono-rate-limiter";
+import { Hono as Hono4, type MiddlewareHandler as Middleware4 } from "hono4";
 import {
   createSessionStore,
   type SessionStore,
@@ -53,6 +54,16 @@ await check("three Hono apps let exactly 20 of 120 concurrent requests pass", as
   const headers = { "x-user": "long".repeat(200) };
   const counts = await burst(await appsOf<Hono>("Hono"), (app) => app.request("/", { headers }));
   assert.deepEqual(counts, { 200: 20, 429: 100 });
+});
+
+await check("so do three apps on Hono 4, which the limiter declares as its peer", async () => {
+  const apps = NODES.map((node) => {
+    const store = createRateLimitStore({ ...on(node), prefix: "hono4:" });
+    const limiter = rateLimiter({ store, limit: 20, windowMs: HOUR_MS, keyGenerator: () => "k" });
+    // The limiter's types name the package `hono`, which here is version 5.
+    return new Hono4().use(limiter as unknown as Middleware4).get("/", (c) => c.text("ok"));
+  });
+  assert.deepEqual(await burst(apps, (app) => app.request("/")), { 200: 20, 429: 100 });
 });
 
 await check("a request that the limiter skips is taken back", async () => {

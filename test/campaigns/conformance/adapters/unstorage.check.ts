@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { createApp, eventHandler, toNodeListener } from "h3";
+import type { RequestListener } from "node:http";
+import { H3, toNodeHandler } from "h3/node";
 import { createStorage, type Driver, type Storage } from "unstorage";
 import { createDriver } from "../../../../src/adapters/unstorage.ts";
 import { createClient } from "../../../../src/client/client.ts";
@@ -16,11 +17,11 @@ await check("h3 apps on three nodes share a page cache, also for a long URL", as
   let renders = 0;
   for (const node of NODES) {
     const pages = storageOf("pages:", node);
-    const handler = eventHandler(async ({ path }) => {
+    const app = new H3().get("/**", async ({ url: { pathname: path } }) => {
       if (!(await pages.hasItem(path))) await pages.setItem(path, { render: ++renders });
       return await pages.getItem(path);
     });
-    const url = await serve(toNodeListener(createApp().use(handler)));
+    const url = await serve(toNodeHandler(app) as RequestListener);
     assert.deepEqual(await (await fetch(`${url}/a/b`)).json(), { render: 1 });
     assert.deepEqual(await (await fetch(`${url}/${LONG}`)).json(), { render: 2 });
   }

@@ -42,7 +42,7 @@ function runShell(script: string): Promise<string> {
 
 function runModule(text: string): Promise<string> {
   const source = text
-    .replace('"gyre/cloudflare"', '"../../../src/adapters/cloudflare.ts"')
+    .replace('"gyre/cloudflare"', '"../../../../src/adapters/cloudflare.ts"')
     .replaceAll(/from "(.+?)"/g, (_, name) => `from "${import.meta.resolve(name)}"`);
   return run(process.execPath, "--input-type=module", "--eval", source);
 }

@@ -72,11 +72,26 @@ export async function startOnMiniflare(): Promise<RunningWorker> {
     host: "127.0.0.1",
     // Otherwise it downloads an example of `request.cf`.
     cf: false,
-    modules: [{ type: "ESModule", path: "worker.js", contents: bundle() }],
-    compatibilityDate: COMPATIBILITY_DATE,
-    compatibilityFlags: ["nodejs_compat"],
-    kvNamespaces: ["KV", "OTHER"],
-    bindings: { REASONS: true },
+    telemetry: { enabled: false },
+    enableDevRegistry: false,
+    workers: [
+      {
+        config: {
+          name: "main",
+          compatibilityDate: COMPATIBILITY_DATE,
+          compatibilityFlags: ["nodejs_compat"],
+          manifest: {
+            mainModule: "worker.js",
+            modules: { "worker.js": { type: "esm", contents: bundle() } },
+          },
+          env: {
+            KV: { type: "kv", id: "KV" },
+            OTHER: { type: "kv", id: "OTHER" },
+            REASONS: { type: "json", value: true },
+          },
+        },
+      },
+    ],
   });
   return { url: (await miniflare.ready).origin, stop: () => miniflare.dispose() };
 }

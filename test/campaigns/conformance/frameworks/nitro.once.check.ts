@@ -22,8 +22,8 @@ const guide = sectionOf("adapters.md", "Nitro")
   .replace('prefix: "users:"', `$&, namespace: "${options.namespace}"`);
 const folder = createApplication({
   ...filesIn(guide),
-  "routes/user.ts": `import { useStorage } from "nitro/runtime";
-    export default () => useStorage("users").setItem("7", { name: "Ann" }).then(() => "stored");`,
+  "routes/user.ts": `import { useKV } from "nitro/kv";
+    export default () => useKV("users").setItem("7", { name: "Ann" }).then(() => "stored");`,
 });
 // Nitro imports a driver from its own folder, so it must lie beside `gyre`, as after an installation.
 const nitro = join(folder, "node_modules/nitro");

@@ -138,7 +138,7 @@ const operation = fc.oneof(
 
 /** They have passed through JSON, so a Worker and a local adapter get exactly the same. */
 export async function generate(seed: number, count: number): Promise<Operation[]> {
-  const operations: Operation[] = await fc.sample(operation, {
+  const operations = await fc.sample(operation, {
     seed,
     numRuns: count,
     unbiased: true,
