@@ -4,6 +4,7 @@ import { openAsBlob, read } from "node:fs";
 import { open, readdir, readFile, rename, rm, rmdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
+import { fileText } from "../../src/config/file-text.ts";
 import type { CliFiles, FileWriter, Sha256 } from "../../src/program/platform/platform.ts";
 import { destinationFault } from "../system/destination-fault.ts";
 import { FileSyncs } from "../system/file-syncs.ts";
@@ -13,12 +14,15 @@ import { unlessMissing } from "../system/unless-missing.ts";
 const READ_CHUNK_BYTES = 256 * 1024;
 
 export const cliFiles: CliFiles = {
-  readText: (path) => named("read", path, () => unlessMissing(readFile(path, "utf8"))),
-  readBytes: (path) =>
-    named("read", path, async () => {
-      const buffer = await unlessMissing(readFile(path));
-      return buffer && new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.length);
-    }),
+  readText: async (path) => {
+    const bytes = await readBytes(path);
+    return bytes && fileText(path, bytes);
+  },
+  readLossyText: async (path) => {
+    const bytes = await readBytes(path);
+    return bytes && new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
+  },
+  readBytes,
   writeText: replaceFile,
   writeBytes: replaceFile,
   list: (path) =>
@@ -41,6 +45,13 @@ export const cliFiles: CliFiles = {
       if ((await unlessMissing(readdir(path)))?.length === 0) await unlessMissing(rmdir(path));
     }),
 };
+
+function readBytes(path: string): Promise<Uint8Array | undefined> {
+  return named("read", path, async () => {
+    const buffer = await unlessMissing(readFile(path));
+    return buffer && new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.length);
+  });
+}
 
 function replaceFile(
   path: string,

@@ -1,5 +1,6 @@
 /** The cluster secrets of a node: from its file, or else from its data directory. */
 import { parseSecrets, type ServeConfig } from "../../src/config/config.ts";
+import { fileText } from "../../src/config/file-text.ts";
 import type { Files } from "../../src/env/files.ts";
 
 const SECRET_BYTES_MIN = 32;
@@ -17,7 +18,7 @@ export function readSecrets(
   }
   const content = config.secretFileContent ?? readSecretFile(files, path);
   if (content === undefined) throw new Error(`Cannot find the cluster secret file ${path}`);
-  return parseSecrets(path, new TextDecoder().decode(content));
+  return parseSecrets(path, fileText(path, content));
 }
 
 function readSecretFile(files: Files, path: string): Uint8Array | undefined {

@@ -4,7 +4,6 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { PeerTlsConfig } from "../../src/config/config-peer-tls.ts";
 import { certificatesIn, hasPassphrase, privateKeyIn } from "../../src/config/pem.ts";
-import { encodingFault } from "../../src/config/text-encoding.ts";
 import {
   ambiguousIssuer,
   buildChain,
@@ -97,9 +96,9 @@ export function readPem(flag: string, file: string): string {
     throw new Error(`Cannot read ${flag} ${file}: ${(cause as Error).message}`, { cause });
   }
   if (text.includes("-----BEGIN ")) return text;
-  const isPem = text.replaceAll("\0", "").includes("-----BEGIN ");
-  const reason = isPem ? encodingFault(text) : 'it is not a PEM file (no "-----BEGIN ..." line)';
-  throw new Error(`Cannot use ${flag} ${file}: ${reason}`);
+  throw new Error(
+    `Cannot use ${flag} ${file}: it is not a PEM file (no "-----BEGIN ..." line in UTF-8)`,
+  );
 }
 
 export function parseCertificates(

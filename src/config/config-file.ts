@@ -1,20 +1,15 @@
 import { ConfigError } from "./config-error.ts";
 import { closestName } from "./config-names.ts";
 import { SERVE_OPTION_KEYS, SERVE_OPTIONS } from "./config-options.ts";
-import { encodingFault } from "./text-encoding.ts";
 
 /** @throws ConfigError */
 export function parseFile(file: {
   readonly path: string;
   readonly text: string;
 }): Readonly<Record<string, unknown>> {
-  const fault = encodingFault(file.text);
-  if (fault !== null)
-    throw new ConfigError(`Cannot read the configuration file ${file.path}: ${fault}`);
   let content: unknown;
   try {
-    // Windows editors may prepend a byte order mark.
-    content = JSON.parse(file.text.replace(/^\ufeff/, ""));
+    content = JSON.parse(file.text);
   } catch (error) {
     const reason = (error as Error).message;
     const message = `Cannot read the configuration file ${file.path} as JSON: ${reason}`;

@@ -21,7 +21,6 @@ import { explainSlip, findPathSlip, findSlip, type Slip } from "./config-slips.t
 import { isWildcard, type ListenAddress, urlOf } from "./config-values.ts";
 import { isLoopback } from "./loopback.ts";
 import type { NodeConfig } from "./node-config.ts";
-import { encodingFault } from "./text-encoding.ts";
 
 /** Everything needed to start a node, except the secrets, which the runtime reads from their file. */
 export interface ServeConfig {
@@ -204,12 +203,6 @@ function findSuspiciousPath(
  * @throws ConfigError; the message never shows a secret.
  */
 export function parseSecrets(path: string, content: string): Uint8Array[] {
-  const fault = encodingFault(content);
-  if (fault !== null) {
-    throw new ConfigError(
-      `Cannot read the cluster secret file ${path}: ${fault}, with 64 or more hex digits per line`,
-    );
-  }
   const secrets: Uint8Array[] = [];
   for (const [index, line] of content.split("\n").entries()) {
     const digits = line.trim();

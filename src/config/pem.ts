@@ -5,7 +5,7 @@
 
 /** A block begins a line or follows another, so one that is commented out does not count. Its end may be missing. */
 const BLOCK =
-  /(?:^|(?<=-----))[ \t\ufeff]*-----BEGIN ([A-Z\d ]+)-----(.*?)(?:(-----END \1-----)|(?=-----|(?!.)))/gms;
+  /(?:^|(?<=-----))[^\S\r\n]*-----BEGIN ([A-Z\d ]+)-----(.*?)(?:(-----END \1-----)|(?=-----|(?!.)))/gms;
 
 /** Includes truncated and corrupt ones, for the caller's parser to refuse. */
 export function certificatesIn(text: string): string[] {

@@ -51,7 +51,7 @@ export async function readDropIns(
   const settings: Setting[] = [];
   for (const [file, path] of [...paths].sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (!file.endsWith(".conf") || OWN_DROP_INS.includes(path)) continue;
-    const text = ((await files.readText(path)) ?? "")
+    const text = ((await files.readLossyText(path)) ?? "")
       .replaceAll("\r\n", "\n")
       .replaceAll(/^[ \t]*[#;].*\n?/gm, "")
       .replaceAll("\\\n", " ")
@@ -92,7 +92,7 @@ export async function environmentOf(
     ...(!isReset("EnvironmentFile") && ownFile.variables),
   };
   for (const path of valuesOf(settings, "EnvironmentFile").map((each) => each.replace(/^-/, ""))) {
-    const text = (await files.readText(path)) ?? "";
+    const text = (await files.readLossyText(path)) ?? "";
     Object.assign(variables, path === ownFile.path ? ownFile.variables : readVariables(text));
   }
   for (const name of wordsOf(settings, "UnsetEnvironment")) delete variables[name];

@@ -8,7 +8,6 @@
  *
  * test/fixtures/golden/join-token.txt is an example.
  */
-import { encodingFault } from "../config/text-encoding.ts";
 import {
   base64UrlDecode,
   base64UrlEncode,
@@ -52,7 +51,7 @@ export async function readJoinToken(platform: Platform, source: string): Promise
   }
   const text = source === "-" ? await readLine(platform) : await platform.files.readText(source);
   if (text === undefined) throw usageError(`There is no join token file ${source}`);
-  const token = encodingFault(text) ?? parse(platform.crypto, text.trim());
+  const token = parse(platform.crypto, text.trim());
   if (typeof token !== "string") return token;
   throw usageError(
     `Cannot use the join token in ${source === "-" ? "standard input" : source}: ${token}. ` +

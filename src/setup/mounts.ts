@@ -20,7 +20,7 @@ export interface Mounts {
 }
 
 export async function readMounts(files: CliFiles): Promise<Mounts> {
-  const textOf = async (path: string) => (await files.readText(path)) ?? "";
+  const textOf = async (path: string) => (await files.readLossyText(path)) ?? "";
   const expected = new Map<string, string>();
   const asserted = assertedMountPoint(await textOf(DISK_DROP_IN));
   if (asserted !== undefined) expected.set(asserted, DISK_DROP_IN);

@@ -1,4 +1,5 @@
 /** An in-memory platform for the CLI. Files are a map, servers are functions, and only sleeps advance the time. */
+import { fileText } from "../../src/config/file-text.ts";
 import { createHash } from "node:crypto";
 import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
 import { runCli } from "../../src/cli/main.ts";
@@ -203,9 +204,13 @@ function sha256(): Sha256 {
 
 function memoryFiles(stored: Map<string, Uint8Array>): CliFiles {
   return {
-    readText: (path) => {
+    readText: async (path) => {
       const bytes = stored.get(path);
-      return Promise.resolve(bytes === undefined ? undefined : new TextDecoder().decode(bytes));
+      return bytes && fileText(path, bytes);
+    },
+    readLossyText: async (path) => {
+      const bytes = stored.get(path);
+      return bytes && new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
     },
     writeText: (path, text) => {
       stored.set(path, new TextEncoder().encode(text));

@@ -54,7 +54,7 @@ export interface Backup {
 
 /** Checks all but the records. @throws CliError */
 export async function openBackup(platform: Platform, directory: string): Promise<Backup> {
-  const sums = await platform.files.readText(`${directory}/${SUMS_FILE}`);
+  const sums = await platform.files.readLossyText(`${directory}/${SUMS_FILE}`);
   if (sums === undefined && (await hasFile(platform, directory, STATE_FILE))) {
     throw new DamagedBackupError(
       `${directory} is an unfinished backup: run its \`gyre backup --cluster\` again to complete it`,
@@ -64,7 +64,7 @@ export async function openBackup(platform: Platform, directory: string): Promise
   const sumOf = (name: string): string =>
     new RegExp(`^([0-9a-f]{64})  ${name}\\r?$`, "m").exec(sums)?.[1] ?? "";
   const read = async (name: string): Promise<unknown> => {
-    const text = await platform.files.readText(`${directory}/${name}`);
+    const text = await platform.files.readLossyText(`${directory}/${name}`);
     if (text === undefined) throw damaged(directory, `${name} is missing`);
     if (sumOfText(platform, text) !== sumOf(name)) throw notMatching(directory, name);
     return JSON.parse(text);

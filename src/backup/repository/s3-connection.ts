@@ -58,7 +58,7 @@ export class S3Connection {
     const path = this.#platform.environment["AWS_CA_BUNDLE"]?.trim();
     const isUsed = [this.#bucket, this.#proxy?.url].some((url) => url?.protocol === "https:");
     if (!path || !isUsed) return null;
-    const text = await this.#platform.files.readText(path).catch((cause: Error) => {
+    const text = await this.#platform.files.readLossyText(path).catch((cause: Error) => {
       throw usageError(`Cannot use AWS_CA_BUNDLE. ${cause.message}`, cause);
     });
     const certificates = certificatesIn(text ?? "");

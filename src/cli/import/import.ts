@@ -14,6 +14,10 @@ const INPUT_ARGS = {
     description:
       "auto detects all but json-map, and csv only in a .csv or .tsv file (default: auto)",
   },
+  encoding: valueFlag(
+    "NAME",
+    "Encoding of a JSON or CSV file, such as utf-16le or windows-1252 (default: utf-8)",
+  ),
   "key-column": valueFlag("NAME", "CSV: the column of the keys (default: key)"),
   "value-column": valueFlag("NAME", "CSV: the column of the values (default: value)"),
   "whole-row": booleanFlag("CSV: store each row as a JSON object, whatever its columns are called"),

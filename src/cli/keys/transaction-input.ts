@@ -2,7 +2,7 @@
 
 import { isObject } from "../../client/contract/checks.ts";
 import { JSON_TYPE, toBase64, toBytes } from "../../client/contract/wire.ts";
-import { encodingFault } from "../../config/text-encoding.ts";
+import { fileText } from "../../config/file-text.ts";
 import { base64Decode } from "../../core/base/bytes.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import { parseJson } from "../../core/encoding/json-numbers.ts";
@@ -51,9 +51,8 @@ async function readText(
   const bytes = await readAtMost(stream, INPUT_BYTES_MAX);
   if (bytes === null)
     throw usageError(`Cannot read a transaction of more than ${INPUT_BYTES_MAX} bytes`);
-  const text = new TextDecoder().decode(bytes);
-  const fault = text.trim() === "" ? "the input is empty" : encodingFault(text);
-  if (fault !== null) throw usageError(`Cannot read the transaction: ${fault}`);
+  const text = fileText(isFile ? file : "standard input", bytes);
+  if (text.trim() === "") throw usageError("Cannot read the transaction: the input is empty");
   return text;
 }
 

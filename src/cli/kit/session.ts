@@ -1,6 +1,5 @@
 /** `--session FILE`: keeps one session across several commands. */
 import type { GyreClient } from "../../client/client.ts";
-import { encodingFault } from "../../config/text-encoding.ts";
 import { usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { type ConnectionFlags, connect } from "../../program/remote/connection.ts";
@@ -24,8 +23,6 @@ export async function withSession<T>(
   // Other odd names are harmless: the same command finds the same file again.
   if (path === "") throw usageError('Cannot use --session "", want a path');
   const before = (await platform.files.readText(path))?.trim();
-  const fault = encodingFault(before ?? "");
-  if (fault !== null) throw usageError(`Cannot read the session file ${path}: ${fault}`);
   const session = client.session(before === "" ? undefined : before);
   try {
     return await act(session);

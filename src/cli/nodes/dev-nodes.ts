@@ -118,7 +118,7 @@ export async function tryFetch(platform: Platform, url: string): Promise<Respons
 
 /** True if the node's log shows that it was removed from the cluster, which is permanent. */
 export async function isRemoved(platform: Platform, { node, ended }: DevProcess): Promise<boolean> {
-  const log = (await platform.files.readText(node.logPath)) ?? "";
+  const log = (await platform.files.readLossyText(node.logPath)) ?? "";
   if (node.members.length === 0) return log.includes('"event":"removed-from-cluster"');
   // Single members are removed when --cores is lowered. A supervisor ends unasked with 0 only after the last one.
   const lastRun = log.slice(Math.max(0, log.lastIndexOf('"event":"supervisor-started"')));
@@ -133,7 +133,7 @@ export function describeEnd(started: DevProcess): string {
 
 /** The node's final error message, or else the end of its log. */
 async function failureDetail(platform: Platform, node: DevNode): Promise<string> {
-  const text = (await platform.files.readText(node.logPath)) ?? "";
+  const text = (await platform.files.readLossyText(node.logPath)) ?? "";
   const lines = text.trimEnd().split("\n").slice(-LOG_TAIL_LINES);
   // Log lines are JSON. Anything before the last one belongs to an earlier run.
   const said = lines.slice(lines.findLastIndex((line) => line.startsWith("{")) + 1);

@@ -65,7 +65,7 @@ export const ITEM_FIELDS: readonly string[] = [
 export type Fields = Readonly<Record<string, unknown>>;
 
 export const NOT_UTF8 =
-  "not UTF-8: save the file as UTF-8, or convert it, for example with iconv -f WINDOWS-1252 -t UTF-8";
+  "not UTF-8: save the file as UTF-8, or name its encoding, as in --encoding windows-1252";
 const UTF8_STRICT = new TextDecoder("utf-8", { fatal: true });
 
 export function parseItem(raw: RawItem): ParsedItem {

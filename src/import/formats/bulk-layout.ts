@@ -1,7 +1,7 @@
 /** Detects from the start of a file how its items are laid out, or what kind of file it is instead. */
 import { MAP_HINT } from "./bulk-fields.ts";
 import { ITEM_FIELDS } from "./bulk-item.ts";
-import { BulkSyntaxError } from "./bulk-source.ts";
+import { BulkSyntaxError, ENCODING_HINT } from "./bulk-source.ts";
 
 /** `lines`: one item per line. `array`: one JSON array. `objects`: consecutive multi-line objects. */
 export type BulkLayout = "lines" | "array" | "objects";
@@ -25,7 +25,7 @@ export function layoutOf(head: string, isAll: boolean): BulkLayout | null {
   throw new BulkSyntaxError(
     /^[[{]/.test(second)
       ? `Cannot read the file: it ${beginning(first)}; remove what is above the JSON`
-      : `Cannot read the file: it ${describe(first)}; ${WANT}`,
+      : `Cannot read the file: it ${describe(first)}; ${WANT}. ${ENCODING_HINT}`,
   );
 }
 

@@ -1,11 +1,11 @@
-/** Splits a byte stream into items. Buffers one item at most, because files may be larger than memory. */
+/** Splits a stream of UTF-8 into items. Buffers one item at most, because files may be larger than memory. */
 
 import { concatBytes } from "../../core/base/bytes.ts";
 import { JsonNesting } from "../../core/encoding/json-nesting.ts";
 import { concatChunks } from "../../program/platform/read-at-most.ts";
 import type { BulkFormat, RawItem } from "./bulk-item.ts";
 import { type BulkLayout, layoutOf } from "./bulk-layout.ts";
-import { BulkSyntaxError, readUtf8 } from "./bulk-source.ts";
+import { BulkSyntaxError } from "./bulk-source.ts";
 
 /** Fits a 25 MiB value with every byte escaped or in base64, plus the other fields. */
 export const ITEM_BYTES_MAX = 192 * 1024 * 1024;
@@ -36,7 +36,7 @@ export async function* readItems(
     splitter = splitterOf(found, layout);
     return true;
   };
-  for await (const chunk of readUtf8(stream)) {
+  for await (const chunk of stream) {
     if (splitter !== undefined) {
       yield* splitter.push(chunk);
       continue;

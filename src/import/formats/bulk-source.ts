@@ -1,10 +1,14 @@
-/** Converts the input of an import to UTF-8. Handles gzip, and UTF-16 as PowerShell and Excel write it. */
+/** Converts the input of an import to UTF-8. Handles gzip, and the encoding that `--encoding` names. */
 import { concatBytes } from "../../core/base/bytes.ts";
 
 /** The file, or the rest of it, cannot be read. */
 export class BulkSyntaxError extends Error {
   override readonly name = "BulkSyntaxError";
 }
+
+/** For errors that another encoding may have caused. */
+export const ENCODING_HINT =
+  "If the file is not UTF-8, name its encoding, as in --encoding utf-16le (PowerShell, Excel's Unicode text) or --encoding windows-1252";
 
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
 const GZIP = [0x1f, 0x8b];
@@ -18,9 +22,13 @@ const PACKED: readonly (readonly [string, readonly number[], string])[] = [
 /** Enough to detect the format. */
 const HEAD_BYTES = 4;
 
-/** Strips the byte order mark. @throws BulkSyntaxError */
+/**
+ * Strips the byte order mark. UTF-8 is not validated here, so that an invalid byte fails only its item.
+ * REQUIRES: `encoding` is the name that a TextDecoder reports. @throws BulkSyntaxError
+ */
 export async function* readUtf8(
   stream: AsyncIterable<Uint8Array>,
+  encoding = "utf-8",
 ): AsyncGenerator<Uint8Array, void, void> {
   const iterator = stream[Symbol.asyncIterator]();
   let head: Uint8Array = new Uint8Array(0);
@@ -36,28 +44,13 @@ export async function* readUtf8(
         `Cannot read the file: it is ${name}. Unpack it: ${unpack} FILE | gyre import -`,
       );
   }
-  if (beginsWith(head, GZIP)) yield* readUtf8(unzipped(whole));
-  else {
-    const encoding = encodingOf(head);
-    if (encoding === "utf-8") yield* whole;
-    else yield* reencoded(whole, encoding);
-  }
-}
-
-/** JSON starts with ASCII, so in UTF-16 every other byte is zero, with or without a byte order mark. */
-function encodingOf(head: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
-  const [first, second, third, fourth] = head;
-  const isLittle = second === 0 || (first === 0xff && second === 0xfe);
-  const isBig = first === 0 || (first === 0xfe && second === 0xff);
-  if (!isLittle && !isBig) return "utf-8";
-  if ((isLittle && third === 0 && fourth === 0) || (first === 0 && second === 0))
-    throw new BulkSyntaxError("Cannot read the file: it is UTF-32, or not text. Save it as UTF-8");
-  return isLittle ? "utf-16le" : "utf-16be";
+  if (beginsWith(head, GZIP)) yield* readUtf8(unzipped(whole), encoding);
+  else yield* encoding === "utf-8" ? whole : reencoded(whole, encoding);
 }
 
 async function* reencoded(
   stream: AsyncIterable<Uint8Array>,
-  encoding: "utf-16le" | "utf-16be",
+  encoding: string,
 ): AsyncGenerator<Uint8Array, void, void> {
   const decoder = new TextDecoder(encoding, { fatal: true });
   const encoder = new TextEncoder();
@@ -67,7 +60,7 @@ async function* reencoded(
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
     throw new BulkSyntaxError(
-      "Cannot read the rest of the file: it starts as UTF-16 but continues as something else. Save it as UTF-8",
+      `Cannot read the rest of the file: it is not valid ${encoding}. Check --encoding`,
       { cause: error },
     );
   }

@@ -77,7 +77,7 @@ export async function openJournal(
   target: BulkTarget,
   isTrusted: boolean,
 ): Promise<ImportJournal> {
-  const text = (await platform.files.readText(path)) ?? "";
+  const text = (await platform.files.readLossyText(path)) ?? "";
   expectJournal(path, text);
   // Ignore a line torn by a crash. The next append overwrites it.
   const whole = text.slice(0, text.lastIndexOf("\n") + 1);

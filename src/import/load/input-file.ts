@@ -4,7 +4,7 @@ import { usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { type ParsedItem, parseItem } from "../formats/bulk-item.ts";
 import { readItems } from "../formats/bulk-read.ts";
-import { BulkSyntaxError } from "../formats/bulk-source.ts";
+import { BulkSyntaxError, readUtf8 } from "../formats/bulk-source.ts";
 import type { CsvOptions } from "../sources/csv.ts";
 import { readJsonMap } from "../sources/json-map.ts";
 import { SourceNotes } from "../sources/source-notes.ts";
@@ -17,6 +17,7 @@ export async function openFileInput(
   platform: Platform,
   path: string,
   format: FileFormat | null,
+  encoding: string,
   csv: CsvOptions,
 ): Promise<Input> {
   const isStdin = path === "-";
@@ -36,7 +37,7 @@ export async function openFileInput(
       yield value;
     }
   }
-  const found = await detect(path, format, csv, chunks());
+  const found = await detect(path, format, csv, readUtf8(chunks(), encoding));
   async function* items(): AsyncGenerator<ParsedItem, void, void> {
     try {
       for await (const item of await split()) {
@@ -80,7 +81,7 @@ async function detect(
   format: FileFormat | null,
   csv: CsvOptions,
   source: AsyncGenerator<Uint8Array, void, void>,
-): Promise<{ readonly format: FileFormat | null; readonly chunks: AsyncIterable<Uint8Array> }> {
+): Promise<{ readonly format: FileFormat | null; readonly chunks: typeof source }> {
   if (format !== null || !hasTableName(path)) return { format, chunks: source };
   const { content, chunks } = await peekContent(source);
   const hasOptions = Object.values(csv).some((option) => option !== undefined);

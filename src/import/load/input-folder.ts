@@ -5,6 +5,7 @@ import type { Platform } from "../../program/platform/platform.ts";
 import { terminalName } from "../../program/text/output.ts";
 import { parseItem } from "../formats/bulk-item.ts";
 import { readItems } from "../formats/bulk-read.ts";
+import { readUtf8 } from "../formats/bulk-source.ts";
 import type { StoreSource } from "../sources/source.ts";
 import { findFiles, openUnstorage } from "../sources/unstorage.ts";
 
@@ -73,7 +74,7 @@ async function holdsItems({ files }: Platform, path: string, isJson: boolean): P
   if (opened === null) return false;
   const chunks = opened.stream[Symbol.asyncIterator]();
   try {
-    for await (const raw of readItems(chunks, null, () => undefined)) {
+    for await (const raw of readItems(readUtf8(chunks), null, () => undefined)) {
       if (parseItem(raw).status !== "item") return false;
       if (isJson || (raw.isLine && raw.index > 0)) return true;
     }

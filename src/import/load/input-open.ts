@@ -1,10 +1,11 @@
 /** Decides from the command line what an import reads, and loads only the code for that. */
 
+import { orNull } from "../../core/base/or-null.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import type { LiveOptions, StoreSource } from "../sources/source.ts";
 import { badAddress, readClientCertificate, readSecret } from "../sources/source-secret.ts";
-import type { Input, InputFormat } from "./input.ts";
+import { type Input, type InputFormat, STORE_FORMATS } from "./input.ts";
 import { openFileInput } from "./input-file.ts";
 import { storeInput } from "./input-store.ts";
 import { hasTableName } from "./input-table.ts";
@@ -12,6 +13,7 @@ import { hasTableName } from "./input-table.ts";
 export interface InputFlags {
   readonly file: string;
   readonly format: "auto" | InputFormat | undefined;
+  readonly encoding: string | undefined;
   readonly "key-column": string | undefined;
   readonly "value-column": string | undefined;
   readonly "whole-row": boolean | undefined;
@@ -48,6 +50,8 @@ export async function openInput(
     if (flags[flag] !== undefined && (expected === null || !formats.includes(expected)))
       throw usageError(`Cannot use --${flag} here: it is for --format ${formats.join(" or ")}`);
   }
+  if (flags.encoding !== undefined && STORE_FORMATS.some((store) => store === format))
+    throw usageError("Cannot use --encoding here: it is for files of JSON or CSV");
   if (format === "redis" || format === "workers-kv") {
     const options = {
       ...patience,
@@ -81,11 +85,20 @@ export async function openInput(
     throw usageError("Cannot use --whole-row with --value-column: give one of them");
   if (flags.file !== "-" && (await platform.sources.inspect(flags.file)).kind === "folder")
     throw new CliError(`Cannot read ${flags.file}: it is a directory. Import its files one by one`);
-  return await openFileInput(platform, flags.file, format, {
+  return await openFileInput(platform, flags.file, format, encodingOf(flags), {
     keyColumn: flags["key-column"],
     valueColumn: flags["value-column"],
     isWholeRow: flags["whole-row"],
   });
+}
+
+/** The standard name of the encoding, which has many labels. @throws CliError (usage) */
+function encodingOf({ encoding = "utf-8" }: InputFlags): string {
+  const decoder = orNull(() => new TextDecoder(encoding));
+  if (decoder !== null) return decoder.encoding;
+  throw usageError(
+    `Cannot use --encoding ${JSON.stringify(encoding)}, want a name such as utf-8, utf-16le, utf-16be or windows-1252`,
+  );
 }
 
 /** Null for a text file whose name and start decide. */

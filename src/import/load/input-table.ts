@@ -1,5 +1,5 @@
 /** Recognizes a table by the name of its file, and JSON under such a name by its start. */
-import { BulkSyntaxError, readUtf8 } from "../formats/bulk-source.ts";
+import { BulkSyntaxError } from "../formats/bulk-source.ts";
 
 /** Includes the archives that cannot be read, so that their error says how to unpack them. */
 const TABLE_NAME = /\.[ct]sv(?:\.(?:gz|zst|xz|bz2|zip))?$/i;
@@ -24,37 +24,29 @@ export async function peekContent(
   source: Chunks,
 ): Promise<{ readonly content: "table" | "json" | "blank"; readonly chunks: Chunks }> {
   const seen: Uint8Array[] = [];
-  async function* record(): Chunks {
-    for (let next = await source.next(); next.done !== true; next = await source.next()) {
+  const decoder = new TextDecoder();
+  let text = "";
+  let failure: BulkSyntaxError | undefined;
+  try {
+    while (text.length < HEAD_CHARS) {
+      const { done, value } = await source.next();
+      if (done === true) break;
       // Copy, because the reader may reuse its buffer.
-      seen.push(new Uint8Array(next.value));
-      yield next.value;
+      seen.push(new Uint8Array(value));
+      text += decoder.decode(value, { stream: true });
     }
+  } catch (error) {
+    if (!(error instanceof BulkSyntaxError)) throw error;
+    failure = error;
   }
   async function* replay(): Chunks {
     yield* seen.splice(0);
+    // The import reports it after the items before it.
+    if (failure !== undefined) throw failure;
     yield* source;
   }
-  const recording = record();
-  const head = await readHead(recording);
-  // Gzip reads ahead. This waits for its last read, and prevents another.
-  await recording.return();
+  const head = text.slice(0, HEAD_CHARS);
   if (head.trim() === "") return { content: "blank", chunks: replay() };
   const isJson = JSON_START.test(head) || JSON_LINE.test(head);
   return { content: isJson ? "json" : "table", chunks: replay() };
-}
-
-async function readHead(chunks: Chunks): Promise<string> {
-  const decoder = new TextDecoder();
-  let head = "";
-  try {
-    for await (const chunk of readUtf8(chunks)) {
-      head += decoder.decode(chunk, { stream: true });
-      if (head.length >= HEAD_CHARS) break;
-    }
-  } catch (error) {
-    // The import meets the same error again, and reports it after the items before it.
-    if (!(error instanceof BulkSyntaxError)) throw error;
-  }
-  return head.slice(0, HEAD_CHARS);
 }

@@ -2,7 +2,7 @@
 import { type CsvError, type InfoField, parse } from "csv-parse";
 import { byteString, bytesFromByteString, concatBytes } from "../../core/base/bytes.ts";
 import { ITEM_BYTES_MAX } from "../formats/bulk-read.ts";
-import { BulkSyntaxError, readUtf8 } from "../formats/bulk-source.ts";
+import { BulkSyntaxError } from "../formats/bulk-source.ts";
 
 const DELIMITERS = [",", ";", "\t", "|"];
 /** The header must be within this many bytes and lines. */
@@ -47,10 +47,9 @@ export interface HeaderSearch {
 
 /** Yields the header, then every row that is not empty. Yields nothing without a header. @throws BulkSyntaxError */
 export async function* readRows(
-  stream: AsyncIterable<Uint8Array>,
+  chunks: AsyncGenerator<Uint8Array, void, void>,
   search: HeaderSearch,
 ): AsyncGenerator<CsvRow, void, void> {
-  const chunks = readUtf8(stream);
   let head: Uint8Array = new Uint8Array(0);
   while (head.length < HEAD_BYTES) {
     const { done, value } = await chunks.next();

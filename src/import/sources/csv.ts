@@ -13,7 +13,7 @@ import {
   type ParsedItem,
   readJson,
 } from "../formats/bulk-item.ts";
-import { BulkSyntaxError } from "../formats/bulk-source.ts";
+import { BulkSyntaxError, ENCODING_HINT } from "../formats/bulk-source.ts";
 import { type CsvRow, readRows } from "./csv-rows.ts";
 import { SourceNotes } from "./source-notes.ts";
 
@@ -34,7 +34,7 @@ export interface CsvOptions {
   readonly isWholeRow?: boolean | undefined;
 }
 
-/** Part of the journal's checksums: with another field, the journals of 0.3.0 would no longer match. */
+/** Part of the journal's checksums: with another field, stored journals would no longer match. */
 interface Header {
   /** Without the spaces around them. Empty for a column without a name. */
   readonly names: readonly string[];
@@ -45,7 +45,7 @@ interface Header {
 
 /** @throws BulkSyntaxError */
 export async function* readCsv(
-  stream: AsyncIterable<Uint8Array>,
+  stream: AsyncGenerator<Uint8Array, void, void>,
   options: CsvOptions = {},
   notes = new SourceNotes(),
 ): AsyncGenerator<ParsedItem, void, void> {
@@ -58,7 +58,7 @@ export async function* readCsv(
   if (first === undefined) {
     throw new BulkSyntaxError(
       `Cannot read the file: it has no header with a column ${JSON.stringify(keyColumn)} and at least one more. ` +
-        "Begin it with a line such as key,value, or name the column of the keys with --key-column",
+        `Begin it with a line such as key,value, or name the column of the keys with --key-column. ${ENCODING_HINT}`,
     );
   }
   const header = readHeader(first, options, notes);

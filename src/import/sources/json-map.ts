@@ -8,7 +8,7 @@ import {
   strictText,
 } from "../formats/bulk-item.ts";
 import { isSpace, JsonSplitter } from "../formats/bulk-read.ts";
-import { BulkSyntaxError, readUtf8 } from "../formats/bulk-source.ts";
+import { BulkSyntaxError } from "../formats/bulk-source.ts";
 
 const LF = 0x0a;
 const QUOTE = 0x22;
@@ -29,7 +29,7 @@ export async function* readJsonMap(
   stream: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<ParsedItem, void, void> {
   const splitter = new MemberSplitter();
-  for await (const chunk of readUtf8(stream)) {
+  for await (const chunk of stream) {
     for (const raw of splitter.push(chunk)) yield parseMember(raw);
   }
   splitter.end();

@@ -1,6 +1,6 @@
 /** The credentials of a source. They have their own flags and variable, so Gyre's token is never sent instead. */
+import { fileText } from "../../config/file-text.ts";
 import { certificatesIn, privateKeyIn } from "../../config/pem.ts";
-import { encodingFault } from "../../config/text-encoding.ts";
 import { usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import type { ClientCertificate } from "../../program/platform/source-access.ts";
@@ -9,7 +9,7 @@ import { terminalName } from "../../program/text/output.ts";
 export const SECRET_PLACES = "GYRE_SOURCE_SECRET or the file of --source-secret-file";
 const QUOTED_CHARS_MAX = 300;
 
-/** @throws CliError (usage), which names neither the secret nor the path: one may be given in place of the other. */
+/** @throws CliError (usage) or ConfigError. Neither shows the secret, nor a path without a file, which may be the secret. */
 export async function readSecret(
   platform: Platform,
   path: string | undefined,
@@ -18,9 +18,9 @@ export async function readSecret(
     return platform.environment["GYRE_SOURCE_SECRET"]?.replace(/[\r\n]+$/, "") || undefined;
   const text = await readFlagFile(platform, "--source-secret-file", path);
   // A password may begin or end with a space.
-  const line = /^\uFEFF?([^\r\n\uFEFF]+)[\r\n]*$/.exec(text)?.[1];
-  const fault = encodingFault(text) ?? (line === undefined ? "want one line in the file" : null);
-  if (fault !== null) throw usageError(`Cannot use --source-secret-file: ${fault}`);
+  const line = /^([^\r\n]+)[\r\n]*$/.exec(text)?.[1];
+  if (line === undefined)
+    throw usageError("Cannot use --source-secret-file: want one line in the file");
   return line;
 }
 
@@ -41,8 +41,8 @@ export async function readClientCertificate(
 }
 
 async function readFlagFile({ files }: Platform, flag: string, path: string): Promise<string> {
-  const text = await files.readText(path).catch(() => undefined);
-  if (text !== undefined) return text;
+  const bytes = await files.readBytes(path).catch(() => undefined);
+  if (bytes !== undefined) return fileText(path, bytes);
   throw usageError(`Cannot use ${flag}: there is no readable file at that path`);
 }
 

@@ -36,8 +36,13 @@ export interface FileWriter {
 
 /** Every method throws an Error whose message names the path and the reason. */
 export interface CliFiles {
-  /** Undefined when there is no such file. */
+  /** Without a byte order mark. Undefined when there is no such file. @throws ConfigError unless it is UTF-8. */
   readText(path: string): Promise<string | undefined>;
+  /**
+   * For files that need not be UTF-8 throughout, such as a log, /etc/fstab or a damaged backup. Invalid bytes become
+   * U+FFFD, and nothing is removed. Undefined when there is no such file.
+   */
+  readLossyText(path: string): Promise<string | undefined>;
   /** Replaces the file atomically and durably. After an error, a new file does not exist. `secret` sets mode 0600. */
   writeText(path: string, text: string, options?: { readonly secret?: boolean }): Promise<void>;
   /** Undefined when there is no such file. */

@@ -5,7 +5,6 @@ import type { HttpResponse } from "../../client/contract/http.ts";
 import type { Time } from "../../client/operations/pace.ts";
 import { onAbort } from "../../client/transport/signals.ts";
 import { explainSlip, findSlip } from "../../config/config-slips.ts";
-import { encodingFault } from "../../config/text-encoding.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import type { Clock } from "../../env/clock.ts";
 import { usageError } from "../platform/errors.ts";
@@ -63,8 +62,6 @@ export async function givenToken(
   if (path !== undefined && fromFile === undefined) {
     throw usageError(`There is no token file ${path}`);
   }
-  const fault = encodingFault(fromFile ?? "");
-  if (fault !== null) throw usageError(`Cannot read the token file ${path}: ${fault}`);
   const token = (fromFile ?? platform.environment["GYRE_TOKEN"] ?? "").trim();
   if (token === "" && path === undefined) return undefined;
   if (/^[\x21-\x7e]+$/.test(token)) return token;
@@ -80,8 +77,6 @@ async function fetchesOf(platform: Platform, flags: ConnectionFlags): Promise<Fe
   try {
     const pem = await platform.files.readText(path);
     if (pem === undefined) throw new Error("there is no such file");
-    const fault = encodingFault(pem);
-    if (fault !== null) throw new Error(fault);
     return platform.trusting(pem);
   } catch (cause) {
     const from = flags["ca-file"] === undefined ? " (from GYRE_CA_FILE)" : "";

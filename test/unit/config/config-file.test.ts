@@ -1,22 +1,24 @@
 import { expect, test } from "bun:test";
 import { parseFile } from "../../../src/config/config-file.ts";
+import { fileText } from "../../../src/config/file-text.ts";
 
-const parse = (content: string | Buffer) => parseFile({ path: "gyre.json", text: String(content) });
+const parse = (content: string | Buffer) =>
+  parseFile({ path: "gyre.json", text: fileText("gyre.json", Buffer.from(content)) });
 const JSON_TEXT = '{\n"region":"eu"}';
 const wide = (text: string) => Buffer.from(text, "utf16le");
 
 test.each([
-  ["UTF-16LE", wide(`\ufeff${JSON_TEXT}`), "it is UTF-16"],
-  ["UTF-16BE", wide(`\ufeff${JSON_TEXT}`).swap16(), "it is UTF-16"],
-  ["UTF-16 without a byte order mark", wide(JSON_TEXT), "it is UTF-16"],
-  ["UTF-32", wide(wide(JSON_TEXT).toString("latin1")), "it is UTF-32"],
-  ["Latin-1", Buffer.from('{\n"data":"café"}', "latin1"), "line 2 is not valid UTF-8"],
-])("a configuration file in %s is refused with its encoding", (_name, bytes, reason) => {
-  expect(() => parse(bytes)).toThrow(`Cannot read the configuration file gyre.json: ${reason}`);
+  ["UTF-16LE", wide(`\ufeff${JSON_TEXT}`), "gyre.json: it is not valid UTF-8"],
+  ["UTF-16BE", wide(`\ufeff${JSON_TEXT}`).swap16(), "gyre.json: it is not valid UTF-8"],
+  ["UTF-16 without a byte order mark", wide(JSON_TEXT), "gyre.json as JSON"],
+  ["UTF-32", wide(wide(JSON_TEXT).toString("latin1")), "gyre.json as JSON"],
+  ["Latin-1", Buffer.from('{\n"data":"café"}', "latin1"), "gyre.json: it is not valid UTF-8"],
+])("a configuration file in %s is refused by its name", (_name, bytes, reason) => {
+  expect(() => parse(bytes)).toThrow(reason);
 });
 
 test("a configuration file in UTF-8 may have a byte order mark and any character", () => {
-  expect(parse('\ufeff{"data":"café"}')).toEqual({ data: "café" });
+  expect(parse('\ufeff{"data":"\ufeffcafé\ufffd"}\r\n')).toEqual({ data: "\ufeffcafé\ufffd" });
 });
 
 test("a key that is given twice is refused, however it is spelled", () => {

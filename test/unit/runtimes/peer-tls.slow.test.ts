@@ -389,7 +389,10 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     const pem = readFileSync(at("ca.pem"), "utf8");
     for (const [content, reason] of [
       ["hello", "it is not a PEM file"],
-      [Buffer.from(`\ufeff${pem}`, "utf16le"), "it is UTF-16"],
+      [
+        Buffer.from(`\ufeff${pem}`, "utf16le"),
+        'it is not a PEM file (no "-----BEGIN ..." line in UTF-8)',
+      ],
       [pem + pem.slice(0, 200), "certificate 2 in it is truncated"],
       [readFileSync(at("ca.key")), 'it has no "-----BEGIN CERTIFICATE-----" line'],
     ] as const) {

@@ -38,16 +38,16 @@ class Installed {
     host.unitState = "active";
     const { machine } = host;
     const { files } = host.platform;
-    const { realPath, list, readText } = { ...machine, ...files };
+    const { realPath, list, readLossyText } = { ...machine, ...files };
     machine.realPath = async (path) => (this.#at(path) ? this.#real(path) : await realPath(path));
     machine.inspect = (path) =>
       Promise.resolve(path === DATA && this.link ? { link: this.link } : this.#at(path) && {});
     files.list = async (path) =>
       this.#at(path)?.map((name) => ({ name, isFolder: false })) ?? (await list(path));
-    files.readText = async (path) =>
+    files.readLossyText = async (path) =>
       path === "/proc/self/mounts"
         ? [...this.mounts.keys()].map((point) => `d ${point} ext4\n`).join("")
-        : await readText(path);
+        : await readLossyText(path);
   }
 
   /** Gives it the fixed user, and DATA as a real directory. */

@@ -7,15 +7,18 @@ import {
   parseItem,
 } from "../../../../src/import/formats/bulk-item.ts";
 import { readItems } from "../../../../src/import/formats/bulk-read.ts";
-import { BulkSyntaxError } from "../../../../src/import/formats/bulk-source.ts";
+import { BulkSyntaxError, readUtf8 } from "../../../../src/import/formats/bulk-source.ts";
 import { readCsv } from "../../../../src/import/sources/csv.ts";
 import { readJsonMap } from "../../../../src/import/sources/json-map.ts";
 import type { SeededRandom } from "../../../simulation/seeded-random.ts";
 import { chunksOf, JSON_WORDS } from "../mutate.ts";
 import { assertDeliberate, attempt, type Bytes, REFUSED, type Target } from "../target.ts";
 
-async function* streamOf(input: Bytes, random: SeededRandom): AsyncGenerator<Uint8Array> {
-  yield* chunksOf(input, random);
+function streamOf(input: Bytes, random: SeededRandom): AsyncGenerator<Uint8Array, void, void> {
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    yield* chunksOf(input, random);
+  }
+  return readUtf8(chunks());
 }
 
 /** Null if the import would report an error. */
@@ -50,7 +53,7 @@ export const csv: Target = {
     Buffer.from('\ufeffsep=;\r\nKey;Value;Metadata\r\n;;\r\na;b;"{""n"":1.0}"\r\n'),
     Buffer.from(' "key" , value \na, "1, 2"\nb,  3\n'),
     Buffer.from("key|value_b64|expiration|expiration_ttl\na|AP8=|2030-01-01T00:00Z|60"),
-    Buffer.from("\ufeffkey\tvalue\r\na\té\r\n", "utf16le"),
+    Buffer.from("\ufeffkey\tvalue\r\na\té\r\n"),
   ],
   words: [...',;|"', '""', "key", "value", "base64", "expiration", "content_type"],
   check: async (input, random) => {

@@ -124,3 +124,15 @@ test("after an unknown outcome, the advised key repeats the transaction without 
   expect((await send(operations, ...advice)).code).toBe(0);
   expect(await read("once")).toMatchObject([{ value: "1" }]);
 });
+
+test("a file in UTF-8 is stored as it is, and another one is refused by its name", async () => {
+  const put = { op: "put", key: "\ufeffkey", text: "\ufeffCaf\ufffd" };
+  expect(
+    (await run(newPlatform(`\ufeff${JSON.stringify([put])}`), "--file", "ops.json")).code,
+  ).toBe(0);
+  expect(await read(put.key)).toMatchObject([{ key: put.key, value: put.text }]);
+  const platform = newPlatform();
+  platform.stored.set("ops.json", Buffer.from('[{"op":"put","key":"a","text":"Café"}]', "latin1"));
+  const { code, err } = await run(platform, "--file", "ops.json");
+  expect([code, err]).toEqual([2, expect.stringContaining("ops.json: it is not valid UTF-8")]);
+});

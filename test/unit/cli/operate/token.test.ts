@@ -89,7 +89,7 @@ describe("gyre token", () => {
     }
   });
 
-  test("a token, secret or session file in UTF-16 is named as such", async () => {
+  test("a token, secret or session file in UTF-16 is refused by its name", async () => {
     const { platform } = await closedCluster();
     platform.stored.set("wide", Buffer.from(`\ufeff${"ab".repeat(32)}\r\n`, "utf16le"));
     for (const words of [
@@ -99,7 +99,7 @@ describe("gyre token", () => {
     ]) {
       expect(await platform.run(...words.split(" "), "wide")).toBe(2);
       expect(lastLine(platform.errText().replace(/\n.*--help.*/g, ""))).toContain(
-        "file wide: it is UTF-16",
+        "Cannot read wide: it is not valid UTF-8",
       );
     }
   });

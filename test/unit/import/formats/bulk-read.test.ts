@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import * as fc from "fast-check";
 import type { BulkFormat, RawItem } from "../../../../src/import/formats/bulk-item.ts";
 import { readItems } from "../../../../src/import/formats/bulk-read.ts";
+import { readUtf8 } from "../../../../src/import/formats/bulk-source.ts";
 import { streamOf } from "../../../support/cli-platform.ts";
 
 const encoder = new TextEncoder();
@@ -10,7 +11,7 @@ async function read(text: string | Uint8Array, chunkBytes = 5, given: BulkFormat
   const bytes = typeof text === "string" ? encoder.encode(text) : text;
   const items: RawItem[] = [];
   let format: BulkFormat | undefined;
-  const stream = readItems(streamOf(bytes, chunkBytes), given, (found) => {
+  const stream = readItems(readUtf8(streamOf(bytes, chunkBytes)), given, (found) => {
     format = found;
   });
   for await (const raw of stream) items.push(raw);

@@ -17,7 +17,7 @@ async function check(name: string, content: string | Uint8Array, ...flags: strin
 
 test.each([
   ["in.csv", TABLE, "csv", 1],
-  ["IN.TSV", Buffer.from(`\uFEFF${TABLE.replaceAll(",", "\t")}`, "utf16le"), "csv", 1],
+  ["IN.TSV", `\uFEFF${TABLE.replaceAll(",", "\t")}`, "csv", 1],
   ["in.Csv.gz", gzipSync(TABLE), "csv", 1],
   ["braces.csv", "key,value\n{user}:1,a\n", "csv", 1],
   ["title.csv", `[Export]\n${TABLE}`, "csv", 1],
@@ -65,7 +65,7 @@ test("a file that is longer than the part that decides is read once and whole", 
   }
 });
 
-test("a journal of 0.3.0 resumes, without --format too", async () => {
+test("a journal that 0.3.0 has stored resumes, without --format too", async () => {
   const platform = createFakePlatform();
   platform.servers.set(ORIGIN, serverOf(await createHttpWorld()));
   await platform.files.writeText("in.csv", "key,value\na, 1\nb\n");

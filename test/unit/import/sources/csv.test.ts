@@ -21,7 +21,7 @@ test.each(
     "no last line end": CLEAN.trimEnd(),
     semicolons: CLEAN.replaceAll(",", ";"),
     "Excel's sep line": `sep=|\n${CLEAN.replaceAll(",", "|")}`,
-    "tabs in UTF-16": Buffer.from(`\uFEFF${CLEAN.replaceAll(",", "\t")}`, "utf16le"),
+    tabs: CLEAN.replaceAll(",", "\t"),
     "empty rows": `\n,,\n${CLEAN.replaceAll("\n", "\n\n,,\n")}`,
     "empty columns": CLEAN.replaceAll("\n", ",,\n"),
     "a quoted header in capitals": CLEAN.replace("key,value", '"Key","VALUE"'),

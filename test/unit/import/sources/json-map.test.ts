@@ -11,7 +11,6 @@ test.each(
     "nothing unusual": CLEAN,
     "one line": CLEAN.replaceAll("\n", ""),
     "a byte order mark, CRLF and empty lines": `\uFEFF${CLEAN.replaceAll("\n", "\r\n\r\n\t")}`,
-    "UTF-16": Buffer.from(CLEAN, "utf16le"),
     "a trailing comma": CLEAN.replace("null", "null,"),
   }),
 )("a map with %s keeps its strings, numbers and order", async (_, file) => {

@@ -3,6 +3,7 @@
  */
 import { beforeEach, describe, expect, test } from "bun:test";
 import { resolveServeConfig, type ServeConfig } from "../../../../src/config/config.ts";
+import { fileText } from "../../../../src/config/file-text.ts";
 import { createFakePlatform, type FakePlatform } from "../../../support/cli-platform.ts";
 
 let platform: FakePlatform;
@@ -199,7 +200,10 @@ describe("other values", () => {
   });
 
   test("a configuration file with the byte order mark of Windows is read", () => {
-    const file = { path: "gyre.json", text: '\ufeff{"region": "eu"}\r\n' };
+    const file = {
+      path: "gyre.json",
+      text: fileText("gyre.json", Buffer.from('\ufeff{"region": "eu"}\r\n')),
+    };
     expect(resolveServeConfig({ flags: {}, environment: {}, file }).node.region).toBe("eu");
   });
 });
