@@ -1,8 +1,9 @@
 /** An in-memory platform for the CLI. Files are a map, servers are functions, and only sleeps advance the time. */
-import { fileText } from "../../src/config/file-text.ts";
+
 import { createHash } from "node:crypto";
 import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
 import { runCli } from "../../src/cli/main.ts";
+import { fileText } from "../../src/config/file-text.ts";
 import type { CliFiles, Platform, Sha256 } from "../../src/program/platform/platform.ts";
 import type { HttpWorld } from "./http-world.ts";
 import { withoutClientWarnings } from "./warnings.ts";

@@ -7,10 +7,10 @@ import {
   METADATA_BYTES_MAX,
 } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
-import { JsonNesting } from "../../core/encoding/json-nesting.ts";
+import { type JsonFrame, JsonSplitter } from "../../core/encoding/json-splitter.ts";
 import type { Expiry } from "../../service/inputs.ts";
 import { Refusal } from "../../service/refusal.ts";
-import { type BatchItem, Scratch } from "../batch/batch-cutter.ts";
+import { type BatchItem, FIELDS_BYTES_MAX } from "../batch/batch-cutter.ts";
 import { JsonCutter } from "../batch/json-cutter.ts";
 import { decodeLongBase64 } from "../batch/long-value.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
@@ -120,61 +120,48 @@ function decodeShort(text: string, isBase64: boolean): Uint8Array {
   return bytes;
 }
 
-type KeysState = "start" | "first" | "next" | "after" | "end";
-/** Outside strings: the state that follows each allowed character. */
-const KEYS_GRAMMAR: Partial<Record<KeysState, Readonly<Record<string, KeysState>>>> = {
-  start: { "[": "first" },
-  first: { '"': "after", "]": "end" },
-  next: { '"': "after" },
-  after: { ",": "next", "]": "end" },
+const KEYS: JsonFrame<"before" | "first" | "next" | "key" | "after"> = {
+  items: "strings",
+  start: "before",
+  steps: {
+    before: { "[": "first" },
+    first: { '"': "key", "]": "after" },
+    next: { '"': "key" },
+    key: { ",": "next", "]": "after" },
+    after: {},
+  },
+  ends: ["after"],
 };
 
 /** Parses `["key", ...]` as it arrives. */
 export class KeysParser {
   readonly #keys: string[] = [];
-  readonly #key = new Scratch("A key");
-  readonly #nesting = new JsonNesting();
-  #state: KeysState = "start";
+  readonly #splitter = new JsonSplitter(KEYS, FIELDS_BYTES_MAX, {
+    unexpected: malformedKeys,
+    tooLong: () =>
+      new HttpProblem("payload_too_large", `A key is longer than ${FIELDS_BYTES_MAX} bytes`),
+  });
 
   push(chunk: Uint8Array): void {
-    let from = 0;
-    for (let at = 0; at < chunk.length; at++) {
-      const byte = chunk[at] as number;
-      const isInKey = this.#nesting.isString;
-      this.#nesting.take(byte);
-      if (!isInKey) {
-        this.#step(String.fromCharCode(byte));
-        from = at;
-      } else if (!this.#nesting.isString) this.#take(chunk.subarray(from, at + 1));
-    }
-    if (this.#nesting.isString) this.#key.add(chunk.subarray(from));
+    for (const { text } of this.#splitter.push(chunk)) this.#take(text);
   }
 
   end(): readonly string[] {
-    if (this.#state !== "end") throw malformedKeys();
+    this.#splitter.end();
     return this.#keys;
   }
 
-  #step(character: string): void {
-    if (" \t\r\n".includes(character)) return;
-    const next = KEYS_GRAMMAR[this.#state]?.[character];
-    if (next === undefined) throw malformedKeys();
-    this.#state = next;
-  }
-
-  #take(last: Uint8Array): void {
+  #take(text: Uint8Array): void {
     if (this.#keys.length === CLOUDFLARE_BULK_KEYS_MAX) {
       throw badBody(`Cannot take more than ${CLOUDFLARE_BULK_KEYS_MAX} keys in one request`);
     }
-    this.#key.add(last);
-    const key: unknown = orNull(() => JSON.parse(utf8Decode(this.#key.from(0))));
+    const key: unknown = orNull(() => JSON.parse(utf8Decode(text)));
     if (key === null) throw malformedKeys();
     try {
       this.#keys.push(checkedKey(key));
     } catch (error) {
       throw inItem(error, this.#keys.length);
     }
-    this.#key.length = 0;
   }
 }
 

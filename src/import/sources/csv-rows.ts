@@ -1,8 +1,8 @@
 /** Splits CSV (RFC 4180) into rows, and finds its header and delimiter. */
 import { type CsvError, type InfoField, parse } from "csv-parse";
 import { byteString, bytesFromByteString, concatBytes } from "../../core/base/bytes.ts";
-import { ITEM_BYTES_MAX } from "../formats/bulk-read.ts";
 import { BulkSyntaxError } from "../formats/bulk-source.ts";
+import { ITEM_BYTES_MAX } from "../formats/file-frames.ts";
 
 const DELIMITERS = [",", ";", "\t", "|"];
 /** The header must be within this many bytes and lines. */
