@@ -1,7 +1,9 @@
 import { describe, expect, test } from "bun:test";
+import { runInNewContext } from "node:vm";
 import {
   base64Decode,
   base64DecodeDigits,
+  base64Digits,
   base64Encode,
   base64UrlDecode,
   base64UrlEncode,
@@ -73,6 +75,9 @@ describe("base64", () => {
       "====",
       "Zg= =",
       "Zm9v\n",
+      "Zm9v    ",
+      "Zg==    ",
+      "Z g =  =",
       "Zh==",
       "Zm9=",
       "Zm9-",
@@ -97,6 +102,15 @@ describe("base64", () => {
       expect(bytesToHex(base64Decode(text))).toBe(bytesToHex(bytes));
       expect(bytesToHex(base64DecodeDigits(utf8Encode(text)))).toBe(bytesToHex(bytes));
     }
+  });
+
+  test("arrays of another realm, as under Jest, are encoded and decoded", () => {
+    const foreign = (bytes: Uint8Array): Uint8Array => runInNewContext("Uint8Array").from(bytes);
+    const bytes = foreign(hexToBytes("fbeff0".repeat(30)));
+    expect(bytes instanceof Uint8Array).toBe(false);
+    expect(base64UrlEncode(bytes)).toBe("--_w".repeat(30));
+    expect(bytesToHex(bytes)).toBe("fbeff0".repeat(30));
+    expect(base64Encode(base64DecodeDigits(foreign(base64Digits(bytes))))).toBe("++/w".repeat(30));
   });
 
   test("url form refuses padding, stray bits and foreign digits", () => {
