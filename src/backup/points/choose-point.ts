@@ -1,5 +1,6 @@
 /** Opens a repository, and chooses a restore point by the flags of `gyre restore` and `gyre verify`. */
 
+import { orNull } from "../../core/base/or-null.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { type BulkFlags, retryBudgetMsOf } from "../../program/remote/bulk-command.ts";
@@ -113,14 +114,8 @@ export async function choosePoint(
 
 /** The zone is required: a restore must not depend on the settings of the machine. @throws CliError (usage) */
 function parseTime(text: string): number {
-  const match = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?)(Z|[+-]\d\d:\d\d)$/.exec(
-    text,
-  );
-  const [, day, time, zone] = match ?? [];
-  const atMs = Date.parse(`${day}T${time}${zone}`);
-  // Date.parse would take February 30 for a day in March.
-  const isReal = !Number.isNaN(atMs) && isoTime(Date.parse(`${day}T00:00Z`)).startsWith(`${day}`);
-  if (isReal) return atMs;
+  const atMs = orNull(() => Temporal.Instant.from(text).epochMilliseconds);
+  if (atMs !== null) return atMs;
   throw usageError(
     `Cannot use --at ${JSON.stringify(text)}, want a time with its zone, as in 2026-03-01T09:00Z or 2026-03-01T10:00+01:00`,
   );

@@ -1,6 +1,7 @@
 /** Parses `--ttl` and `--expires`. */
 
 import { counted } from "../../core/base/counted.ts";
+import { orNull } from "../../core/base/or-null.ts";
 import { usageError } from "../platform/errors.ts";
 import { durationMsOf } from "./duration.ts";
 import { isoTime } from "./output.ts";
@@ -40,9 +41,8 @@ export function parseExpires(given: string | undefined): Expiry | undefined {
   if (given === undefined) return undefined;
   if (SECONDS.test(given)) return { unixSeconds: checkedSeconds(given) };
   const [, day = "", time = "00:00", zone] = DATE.exec(given) ?? [];
-  const ms = Date.parse(`${day}T${time}${zone?.toUpperCase() ?? "Z"}`);
-  // Some engines parse February 30 as March 2.
-  if (Number.isNaN(ms) || isoTime(Date.parse(`${day}T00:00Z`)).slice(0, 10) !== day) {
+  const ms = orNull(() => Temporal.Instant.from(`${day}T${time}${zone ?? "Z"}`).epochMilliseconds);
+  if (ms === null) {
     throw usageError(
       `Cannot use --expires ${JSON.stringify(given)}, want a date such as 2030-01-31 or 2030-01-31T18:00+01:00, ` +
         "or unix seconds such as 1893456000",
