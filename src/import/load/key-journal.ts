@@ -112,8 +112,7 @@ class DigestSet {
   }
 
   add(digest: string): void {
-    const name = digest.slice(0, 2);
-    this.#parts.set(name, (this.#parts.get(name) ?? new Set<string>()).add(digest));
+    this.#parts.getOrInsertComputed(digest.slice(0, 2), () => new Set()).add(digest);
   }
 
   has(digest: string): boolean {

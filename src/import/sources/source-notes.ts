@@ -31,8 +31,7 @@ export class SourceNotes {
 }
 
 function add(tallies: Map<string, NoteTally>, name: string, key: string): void {
-  const tally = tallies.get(name) ?? { count: 0, examples: [] };
-  tallies.set(name, tally);
+  const tally = tallies.getOrInsertComputed(name, () => ({ count: 0, examples: [] }));
   tally.count += 1;
   if (tally.examples.length === EXAMPLES_MAX) return;
   tally.examples.push(
