@@ -6,8 +6,7 @@ import { Agent, type ClientRequest, request as requestHttp } from "node:http";
 import { request as requestHttps, Agent as SecureAgent } from "node:https";
 import { isIP } from "node:net";
 import { unescape as percentDecoded } from "node:querystring";
-import type { Duplex } from "node:stream";
-import { connect as connectTls } from "node:tls";
+import { HttpsProxyAgent } from "https-proxy-agent";
 import { BucketFetchError, type BucketRequest } from "../../src/program/platform/bucket-fetch.ts";
 import { isTransient } from "../../src/program/remote/backoff.ts";
 import { wholeResponse } from "./whole-response.ts";
@@ -19,28 +18,6 @@ const PIECE_BYTES = 64 * 1024;
 /** Idle connections are closed before a server does that, which may be after 5 s. */
 const KEEP_ALIVE = { keepAlive: true, timeout: 4_000 } as const;
 const UNTRUSTED = /SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|CERT_UNTRUSTED/;
-
-/** Opens a TLS connection through an HTTP proxy (RFC 9110, 9.3.6). Its own requests end with `signal`. */
-interface Tunnel {
-  readonly target: URL;
-  readonly proxy: URL;
-  readonly trust: Trust;
-  readonly signal: AbortSignal;
-}
-type Trust = { readonly ca?: string };
-
-class TunnelAgent extends SecureAgent {
-  /** The agent passes on the options of the request that needs a connection. */
-  override createConnection(
-    options: object,
-    done?: (error: Error | null, socket: Duplex) => void,
-  ): undefined {
-    openTunnel((options as { readonly tunnel: Tunnel }).tunnel).then(
-      (socket) => done?.(null, socket),
-      (error: Error) => done?.(error, undefined as never),
-    );
-  }
-}
 
 const agents = new Map<string, Agent>();
 
@@ -54,12 +31,19 @@ export async function fetchBucket(url: string, request: BucketRequest): Promise<
   const onProgress = (): void => void stall.refresh();
   try {
     return await new Promise<Response>((resolve, reject) => {
-      const call = begin(new URL(url), request, abort.signal);
+      const call = begin(new URL(url), request);
       abort.signal.addEventListener("abort", () => {
         reject(abort.signal.reason);
         call.destroy();
       });
       call.on("error", reject);
+      // The agent would pass a refusal on as the bucket's response.
+      call.on("proxyConnect", ({ statusCode: status }: { readonly statusCode: number }) => {
+        if (status === 200) return;
+        const message = `the proxy has responded with the status ${status}`;
+        if (isTransient(status)) abort.abort(new Error(message));
+        else giveUp("proxy-refused", message);
+      });
       call.on("response", (response) => {
         onProgress();
         wholeResponse(response).then((whole) => {
@@ -80,27 +64,26 @@ export async function fetchBucket(url: string, request: BucketRequest): Promise<
   }
 }
 
-function begin(target: URL, request: BucketRequest, signal: AbortSignal): ClientRequest {
+function begin(target: URL, request: BucketRequest): ClientRequest {
   const { method, body, authorities } = request;
-  const trust: Trust = authorities === null ? {} : { ca: authorities };
+  const trust = authorities === null ? {} : { ca: authorities };
   const headers = {
     ...Object.fromEntries(request.headers),
     host: target.host,
     ...(body && { "content-length": `${body.length}` }),
   };
-  if (request.proxy === null) {
-    return send(target, { method, headers, ...trust, agent: agentFor(target, null) });
-  }
+  const options = { method, headers, ...trust };
+  if (request.proxy === null) return send(target, { ...options, agent: agentFor(target) });
   const proxy = new URL(request.proxy);
-  if (target.protocol === "https:") {
-    const tunnel: Tunnel = { target, proxy, trust, signal };
-    return send(target, { method, headers, ...trust, agent: agentFor(target, proxy), tunnel });
-  }
+  if (target.protocol === "https:")
+    return send(target, { ...options, agent: tunnelAgentFor(proxy, trust, request.stallMs) });
   return send(proxy, {
-    method,
+    ...options,
     path: target.href,
-    agent: agentFor(proxy, null),
-    ...proxyOptions(proxy, headers, trust),
+    headers: { ...headers, ...authorizationFor(proxy) },
+    // The proxy's certificate is checked against its own name, and not against the `host` header.
+    servername: serverNameOf(proxy),
+    agent: agentFor(proxy),
   });
 }
 
@@ -110,12 +93,21 @@ function send(url: URL, options: object): ClientRequest {
 }
 
 /** The global agents are not used, because a runtime may apply the proxy variables to them. */
-function agentFor({ protocol }: URL, tunnelProxy: URL | null): Agent {
-  const name = tunnelProxy?.href ?? protocol;
+function agentFor({ protocol }: URL): Agent {
   const Direct = protocol === "https:" ? SecureAgent : Agent;
-  const agent = agents.get(name) ?? new (tunnelProxy === null ? Direct : TunnelAgent)(KEEP_ALIVE);
-  agents.set(name, agent);
-  return agent;
+  return agents.getOrInsertComputed(protocol, () => new Direct(KEEP_ALIVE));
+}
+
+/** The runtimes' own `proxyEnv` cannot trust a private CA for the connection to the proxy. */
+function tunnelAgentFor(proxy: URL, trust: { readonly ca?: string }, stallMs: number): Agent {
+  return agents.getOrInsertComputed(JSON.stringify([proxy, trust, stallMs]), () => {
+    // The password stays out of the URL, which the agent logs if DEBUG is set.
+    const headers = authorizationFor(proxy);
+    const agent = new HttpsProxyAgent(proxy.origin, { ...KEEP_ALIVE, ...trust, headers });
+    // Otherwise the timeout of idle connections would also limit the wait for a tunnel.
+    agent.connectOpts.timeout = stallMs;
+    return agent;
+  });
 }
 
 function upload(call: ClientRequest, rest: Uint8Array, onProgress: () => void): void {
@@ -130,54 +122,12 @@ function upload(call: ClientRequest, rest: Uint8Array, onProgress: () => void): 
   });
 }
 
-function openTunnel({ target, proxy, trust, signal }: Tunnel): Promise<Duplex> {
-  return new Promise((resolve, reject) => {
-    const authority = `${target.hostname}:${target.port || 443}`;
-    const call = send(proxy, {
-      method: "CONNECT",
-      path: authority,
-      agent: agentFor(proxy, null),
-      signal,
-      ...proxyOptions(proxy, { host: authority }, trust),
-    });
-    call.on("error", reject);
-    call.on("connect", ({ statusCode: status = 0 }, socket) => {
-      if (status >= 200 && status < 300) {
-        socket.setTimeout(0);
-        // Node 24.24 drops a connection that has unread bytes when a request gets it, as one has during a handshake.
-        const secure = connectTls({ socket, ...namesOf(target), ...trust });
-        const cancel = (): void => void secure.destroy(signal.reason);
-        signal.addEventListener("abort", cancel);
-        secure.once("error", reject);
-        secure.once("secureConnect", () => {
-          signal.removeEventListener("abort", cancel);
-          resolve(secure);
-        });
-        return;
-      }
-      socket.destroy();
-      const message = `the proxy has responded with the status ${status}`;
-      reject(
-        isTransient(status) ? new Error(message) : new BucketFetchError("proxy-refused", message),
-      );
-    });
-    call.end();
-  });
-}
-
-/** The proxy's certificate is checked against its own name, and not against the `host` header. */
-function proxyOptions(proxy: URL, headers: object, trust: Trust): object {
-  const user = percentDecoded(`${proxy.username}:${proxy.password}`);
-  const authorization = `Basic ${Buffer.from(user).toString("base64")}`;
-  return {
-    ...trust,
-    servername: namesOf(proxy).servername,
-    headers: { ...headers, ...(user !== ":" && { "proxy-authorization": authorization }) },
-  };
+function authorizationFor({ username, password }: URL): Record<string, string> {
+  const user = percentDecoded(`${username}:${password}`);
+  return user === ":" ? {} : { "proxy-authorization": `Basic ${Buffer.from(user).toBase64()}` };
 }
 
 /** TLS must not send an IP address as the server's name. */
-function namesOf({ hostname }: URL): { readonly host: string; readonly servername: string } {
-  const host = hostname.replace(/^\[|\]$/g, "");
-  return { host, servername: isIP(host) === 0 ? host : "" };
+function serverNameOf({ hostname }: URL): string {
+  return isIP(hostname.replace(/^\[|\]$/g, "")) === 0 ? hostname : "";
 }

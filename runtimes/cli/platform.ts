@@ -2,7 +2,6 @@
 import { fstatSync, readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import process from "node:process";
-import { confirm, isCancel } from "@clack/prompts";
 import { VERSION } from "../../src/config/node-config.ts";
 import type { Output, Platform, ProgressBar } from "../../src/program/platform/platform.ts";
 import { isRootsOwn, keepOwnerOf } from "../system/directory-owner.ts";
@@ -12,7 +11,8 @@ import { systemClock } from "../system/system-clock.ts";
 import { systemCrypto } from "../system/system-crypto.ts";
 import { createSystemRandom } from "../system/system-random.ts";
 import { usableCores, usableMemoryBytes } from "../system/usable-cores.ts";
-import { fetchBucket } from "./bucket-fetch.ts";
+import { isInRange } from "./address-range.ts";
+import { confirm } from "./confirm.ts";
 import { fetchPatiently } from "./patient-fetch.ts";
 import { pipeOutputOnDeno } from "./pipe-output-deno.ts";
 import { cliFiles, createSha256, streamOfDescriptor } from "./platform-files.ts";
@@ -49,17 +49,16 @@ export function createPlatform(
     fetch: (input, init) => fetch(input, init),
     fetchPatiently,
     trusting,
-    fetchBucket,
+    fetchBucket: async (url, request) =>
+      (await import("./bucket-fetch.ts")).fetchBucket(url, request),
+    isInRange,
     clock: systemClock,
     random: createSystemRandom(),
     sha256: createSha256,
     crypto: systemCrypto,
     progressBar,
     clearScreen: () => void process.stdout.write(CLEAR_SCREEN),
-    confirm: async (message) => {
-      const response = await confirm({ message, initialValue: false, output: process.stderr });
-      return !isCancel(response) && response;
-    },
+    confirm,
     onStopSignal,
     exitNow: exitWithoutWrites,
     startNode,

@@ -4,10 +4,7 @@ const BAR_COLUMNS = 24;
 /** Returns to the first column and clears the line. */
 const CLEAR = "\r\x1b[K";
 
-/**
- * Redraws one line of a terminal, and never reads the keyboard. The bar of @clack/prompts does: it intercepts Ctrl-C
- * and exits with code 0 in the middle of an import.
- */
+/** Redraws one line of a terminal. It never reads the keyboard, so that Ctrl-C stays a signal. */
 export function createProgressBar(
   terminal: { write(text: string): unknown; readonly columns: number },
   total: number,

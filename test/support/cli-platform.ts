@@ -1,6 +1,7 @@
 /** An in-memory platform for the CLI. Files are a map, servers are functions, and only sleeps advance the time. */
 
 import { createHash } from "node:crypto";
+import { isInRange } from "../../runtimes/cli/address-range.ts";
 import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
 import { runCli } from "../../src/cli/main.ts";
 import { fileText } from "../../src/config/file-text.ts";
@@ -89,6 +90,7 @@ export function createFakePlatform(): FakePlatform {
     fetch: (url, init) => callServer(servers, url, init),
     fetchPatiently: (url, init) => callServer(servers, url, init),
     trusting: () => platform,
+    isInRange,
     fetchBucket: (url, { method, headers, body }) =>
       callServer(servers, url, { method, headers, ...(body && { body: body as BodyInit }) }),
     clock: {

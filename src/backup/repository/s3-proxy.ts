@@ -12,7 +12,7 @@ export interface S3Proxy {
 
 /** Null for a direct connection. @throws CliError (usage) */
 export function proxyFor(
-  { environment, runtime }: Pick<Platform, "environment" | "runtime">,
+  { environment, runtime, isInRange }: Pick<Platform, "environment" | "runtime" | "isInRange">,
   bucket: URL,
 ): S3Proxy | null {
   const isSecure = bucket.protocol === "https:";
@@ -23,7 +23,7 @@ export function proxyFor(
   const variable = given(isSecure ? "HTTPS_PROXY" : "HTTP_PROXY");
   if (variable === undefined) return null;
   const exceptions = environment[given("NO_PROXY") ?? ""]?.toLowerCase().split(/[\s,]+/) ?? [];
-  if (exceptions.some((entry) => matches(entry, bucket))) return null;
+  if (exceptions.some((entry) => matches(entry, bucket, isInRange))) return null;
   const text = environment[variable]?.trim() ?? "";
   const url = orNull(() => new URL(text.includes("://") ? text : `http://${text}`));
   if (url !== null && /^https?:$/.test(url.protocol)) return { variable, url };
@@ -34,32 +34,23 @@ export function proxyFor(
 }
 
 /** An entry is `*`, a range of addresses, or a host with an optional port. A name covers its subdomains. */
-function matches(entry: string, { hostname, port, protocol }: URL): boolean {
+function matches(
+  entry: string,
+  { hostname, port, protocol }: URL,
+  isInRange: Platform["isInRange"],
+): boolean {
   if (entry === "*") return true;
-  const address = bitsOf(hostname);
-  const [, start = "", length] = /^(.*?)(?:\/(\d+))?$/.exec(entry) ?? [];
-  const network = bitsOf(start);
-  if (network !== null) {
-    const bits = Number(length ?? network.length);
-    if (address?.length !== network.length || bits > network.length) return false;
-    return address.startsWith(network.slice(0, bits));
-  }
-  const [, name = "", wantedPort] = /^(?:\*?\.)?(.*?)\.?(?::(\d+))?$/.exec(entry) ?? [];
+  const address = unbracketed(hostname);
+  const [, start = "", bits] = /^(.*?)(?:\/(\d+))?$/.exec(entry) ?? [];
+  if (isInRange(address, unbracketed(start), bits === undefined ? null : Number(bits))) return true;
+  const [, name = "", wantedPort] = /^(?:\*?\.)?(\[.*\]|[^:]*?)\.?(?::(\d+))?$/.exec(entry) ?? [];
   const usualPort = protocol === "https:" ? "443" : "80";
   if (name === "" || (wantedPort !== undefined && wantedPort !== (port || usualPort))) return false;
-  if (address !== null) return address === bitsOf(name);
+  // An address has no subdomains.
+  if (/^\[|^[\d.]+$/.test(hostname)) return isInRange(address, unbracketed(name), null);
   return `.${hostname.replace(/\.$/, "")}`.endsWith(`.${name}`);
 }
 
-/** An IP address as 32 or 128 binary digits. Null for any other text. */
-function bitsOf(text: string): string | null {
-  const binary = (parts: readonly string[], radix: number, bits: number): string =>
-    parts.map((part) => Number.parseInt(part, radix).toString(2).padStart(bits, "0")).join("");
-  if (/^\d{1,3}(\.\d{1,3}){3}$/.test(text)) return binary(text.split("."), 10, 8);
-  const ipv6 = orNull(() => new URL(`http://[${text.replace(/^\[(.*)\]$/, "$1")}]`).hostname);
-  if (ipv6 === null) return null;
-  const [high = "", low = ""] = ipv6
-    .split("::")
-    .map((half) => binary(half.match(/\w+/g) ?? [], 16, 16));
-  return high + low.padStart(128 - high.length, "0");
+function unbracketed(host: string): string {
+  return host.replace(/^\[(.*)\]$/, "$1");
 }

@@ -133,6 +133,8 @@ export interface Platform extends Fetches {
   /** Fetches that trust the CAs in this text, and perhaps no others. @throws Error that says what is wrong with it. */
   trusting(pem: string): Fetches;
   readonly fetchBucket: BucketFetch;
+  /** Null `prefixBits` compares all bits. False unless both are IP addresses of one version, without brackets. */
+  isInRange(address: string, start: string, prefixBits: number | null): boolean;
   readonly clock: Clock;
   readonly random: Random;
   sha256(): Sha256;
@@ -141,7 +143,7 @@ export interface Platform extends Fetches {
   progressBar(total: number, label: string): ProgressBar | null;
   /** REQUIRES stdout to be a terminal. */
   clearScreen(): void;
-  /** Asks on the terminal. REQUIRES stdin to be a terminal. */
+  /** Asks on the terminal. Only `y` or `yes` agrees; Ctrl-C and the end of input decline. REQUIRES stdin to be a terminal. */
   confirm(question: string): Promise<boolean>;
   /** Calls `act` instead of exiting on each SIGINT and SIGTERM, and on the first SIGHUP. Returns an unsubscriber. */
   onStopSignal(act: (signal: string) => void): () => void;

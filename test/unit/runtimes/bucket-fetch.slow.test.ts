@@ -45,12 +45,13 @@ const echo: RequestListener = async (request, response) => {
 };
 
 /** Tunnels every CONNECT to one port of this machine, whatever it names. */
-async function startProxy(port: number, { status = 200, isSecure = false } = {}) {
+async function startProxy(port: number, { status = 200, isSecure = false, delayMs = 0 } = {}) {
   const heads: string[] = [];
   const serve = (socket: Socket): void => {
     socket.on("error", () => undefined);
-    socket.once("data", (head) => {
+    socket.once("data", async (head) => {
       heads.push(String(head));
+      await new Promise((resolve) => setTimeout(resolve, delayMs));
       socket.write(`HTTP/1.1 ${status} Status\r\n\r\n`);
       if (status !== 200) return;
       const onward = connect(port, "127.0.0.1").on("error", () => undefined);
@@ -103,6 +104,14 @@ test.each([false, true])(
     expect(heads[0]).toContain(`Basic ${btoa("me:p@ss")}`);
   },
 );
+
+test("a tunnel may take longer to open than a connection may be idle", async () => {
+  const port = await listen(createSecureServer(keysOf("bucket"), echo));
+  const { proxy } = await startProxy(port, { delayMs: 4_500 });
+  expect(await ask("https://bucket.test/a", { proxy, authorities })).toContain(
+    "GET bucket.test /a",
+  );
+});
 
 test("the bucket's certificate is checked inside a tunnel", async () => {
   const { proxy } = await startProxy(await listen(createSecureServer(keysOf("bucket"), echo)));

@@ -1,9 +1,10 @@
 import { expect, test } from "bun:test";
+import { isInRange } from "../../../../runtimes/cli/address-range.ts";
 import { proxyFor } from "../../../../src/backup/repository/s3-proxy.ts";
 import type { RuntimeName } from "../../../../src/program/platform/platform.ts";
 
 function chosen(url: string, environment: Record<string, string>, runtime: RuntimeName = "node") {
-  return proxyFor({ environment, runtime }, new URL(url))?.url.origin ?? null;
+  return proxyFor({ environment, runtime, isInRange }, new URL(url))?.url.origin ?? null;
 }
 
 test.each<[Record<string, string>, string | null]>([
@@ -45,6 +46,7 @@ test.each([
   ["fc00::/8", "[fd12::1]", false],
   ["[fd00::10]/124", "[fd00::1f]", true],
   ["fd00::10/124", "[fd00::20]", false],
+  ["fd00::10:443", "[fd00::10]", false],
   ["::/0", "10.1.2.3", false],
   ["10.1.2.3/33", "10.1.2.3", false],
   ["s3.test", "b.s3.test.", true],
