@@ -1,4 +1,4 @@
-/** Cuts the items out of JSON as it arrives. It checks only the frame around them, and leaves the items to JSON.parse. */
+/** Cuts the items out of JSON as it arrives. Checks only the frame around them, and leaves the rest to JSON.parse. */
 import { JsonNesting } from "./json-nesting.ts";
 import { PendingBytes } from "./pending-bytes.ts";
 

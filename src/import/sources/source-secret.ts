@@ -9,7 +9,7 @@ import { terminalName } from "../../program/text/output.ts";
 export const SECRET_PLACES = "GYRE_SOURCE_SECRET or the file of --source-secret-file";
 const QUOTED_CHARS_MAX = 300;
 
-/** @throws CliError (usage) or ConfigError. Neither shows the secret, nor a path without a file, which may be the secret. */
+/** @throws CliError (usage) or ConfigError. Neither shows the secret, or a missing path, which may be the secret. */
 export async function readSecret(
   platform: Platform,
   path: string | undefined,

@@ -143,7 +143,7 @@ export interface Platform extends Fetches {
   progressBar(total: number, label: string): ProgressBar | null;
   /** REQUIRES stdout to be a terminal. */
   clearScreen(): void;
-  /** Asks on the terminal. Only `y` or `yes` agrees; Ctrl-C and the end of input decline. REQUIRES stdin to be a terminal. */
+  /** Only `y` or `yes` agrees; Ctrl-C and the end of input decline. REQUIRES stdin to be a terminal. */
   confirm(question: string): Promise<boolean>;
   /** Calls `act` instead of exiting on each SIGINT and SIGTERM, and on the first SIGHUP. Returns an unsubscriber. */
   onStopSignal(act: (signal: string) => void): () => void;
