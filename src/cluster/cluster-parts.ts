@@ -153,10 +153,7 @@ export class ClusterParts {
       sendNotice: (current, next) => this.rebalancer.notice.send(current, next),
     });
     this.settings = new SettingsStore({ env, meta, channel, self, layouts });
-    this.namespaces = new Namespaces({
-      ...this.#consensus(),
-      askMember: (node) => this.gossip.ask(node),
-    });
+    this.namespaces = new Namespaces(this.#consensus());
     this.rebalancer = this.#makeRebalancer(worker, newcomers);
     // Finding the cluster and staying in touch with it.
     this.recovery = new Recovery({
@@ -464,7 +461,6 @@ export class ClusterParts {
       loopbackOnly: config.loopbackOnly,
       isReleased: meta.get(BELONGS) !== undefined,
       isInCluster: () => this.clusterId !== undefined,
-      evictsTokens: (node) => this.members.get(node)?.entry.evictsTokens === true,
       confirmedWallMs: () => this.clocks.confirmedWallMs(),
       otherMembers: () =>
         this.layouts
@@ -475,10 +471,9 @@ export class ClusterParts {
 
   #makeTokens(): AccessTokens {
     const { env, self } = this.options;
-    const { layouts, members, access: store } = this;
+    const { layouts, access: store } = this;
     const isOpenAnyway = this.options.config.open;
-    const gossip = () => this.gossip;
-    return new AccessTokens({ env, self, layouts, members, store, isOpenAnyway, gossip });
+    return new AccessTokens({ env, self, layouts, store, isOpenAnyway });
   }
 
   /** A node that waits to join a one-node cluster is not alone: its layout names another node. */

@@ -289,10 +289,6 @@ export class Cluster implements Membership {
     return this.#parts.namespaces.delete(name);
   }
 
-  whyNoLimits(feature: string): Promise<string | null> {
-    return this.#parts.namespaces.whyNoLimits(feature);
-  }
-
   /**
    * Asks two peers for a newer layout, since an unknown namespace may only mean that this node is behind. If `holder`
    * is known to have one, asks only that node. Never rejects.

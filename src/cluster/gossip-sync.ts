@@ -31,7 +31,9 @@ export function gossipSync(
       accessDigest: access.digest(),
     }),
     onFreshness: (from: NodeId, theirs: Freshness, asked: boolean): void => {
-      if (asked) syncTokens(from, () => tokens.onDigest(from, theirs.accessDigest));
+      const { accessDigest } = theirs;
+      if (asked && accessDigest !== null)
+        syncTokens(from, () => tokens.onDigest(from, accessDigest));
       const { generation, version } = layouts;
       if (layouts.isBehind(theirs.generation, theirs.version)) {
         fetchLayout(from, () => recovery.fetchFrom(from));

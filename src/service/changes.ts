@@ -90,7 +90,7 @@ export function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeF
       checkInteger("max", max);
       const isCounter = target.entry.kind === "counters";
       if (isCounter && isSliding) throw notForCounters("windowMs or atMs");
-      if (isSliding) return slidingAddOf(parts, target, by, fields);
+      if (isSliding) return slidingAddOf(parts, by, fields);
       if (isCounter && (min ?? max) !== null) throw notForCounters("min or max");
       if (min !== null && max !== null && min > max) {
         throw invalid(`Cannot take min=${min} with max=${max}: no sum is in that range`);

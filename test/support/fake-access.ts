@@ -8,7 +8,7 @@ import type {
   Unreached,
 } from "../../src/cluster/access/client-access.ts";
 
-const ALL_REACHED: Unreached = { away: [], tooOld: [] };
+const ALL_REACHED: Unreached = { away: [] };
 
 export class FakeAccess implements ClientAccess {
   readonly tokens = new Map<string, TokenView>();

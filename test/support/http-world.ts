@@ -72,7 +72,7 @@ export interface HttpWorld {
   /** What the quota is compared with. */
   usedBytes: number;
   lastBackupMs: number | null;
-  /** Why the members do not support limits. */
+  /** Why enabling transactions must wait for an upgrade. */
   tooOld: string | null;
   /** The members that a sync of the settings has not reached. */
   unreached: readonly string[];
@@ -454,7 +454,6 @@ function membershipOf(
       { ...status(NODE_B, "us", "down"), ...world.otherMember },
     ],
     refusesWrites: () => false,
-    whyNoLimits: () => Promise.resolve(world.tooOld),
     createNamespace: (
       name: string,
       policy: { readonly name: string } | PlacementPolicy,

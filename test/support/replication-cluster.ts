@@ -406,7 +406,6 @@ export class ReplicationCluster {
       hasClients: () => false,
       members: () => [],
       refusesWrites: () => false,
-      whyNoLimits: () => Promise.resolve(null),
       createNamespace: () => Promise.resolve({ status: "unavailable", reason: "fixed layout" }),
       enableTransactions: () => Promise.resolve({ status: "unavailable", reason: "fixed layout" }),
       deleteNamespace: () => Promise.resolve({ unavailable: "nobody votes here" }),

@@ -34,10 +34,7 @@ import {
 
 /** Prefix of the token id. */
 export const TOKEN_META = "access/token/";
-/**
- * An index into OPENNESS, followed by INCOMPLETE while this node may lack tokens. Version 0.2.0 reads and writes only
- * the first byte. Present in every database that this version has opened.
- */
+/** An index into OPENNESS, followed by INCOMPLETE while this node may lack tokens. Every start stores it. */
 export const OPENNESS_META = "access/openness";
 /** Later values win a merge, so a cluster that a token has closed stays closed. */
 const OPENNESS: readonly Openness[] = ["unknown", "open", "closed"];
@@ -61,7 +58,7 @@ const SHARED_FIELDS = {
   rows: list(coded(encodeRow, decodeRow), ROWS_MAX),
 };
 
-/** Stores its tokens one by one. Sent only to members with MemberEntry.knowsTokens. */
+/** Stores its tokens one by one. */
 export const TOKENS = controlMessage({
   id: 26,
   name: "tokens",
@@ -75,9 +72,8 @@ export const TOKENS = controlMessage({
       "one for each part",
     ),
     rows: SHARED_FIELDS.rows,
-    // Version 0.2.0 omits it.
     mayLackTokens: flag,
-    // Omitted before the first eviction, and by version 0.4.0.
+    // Omitted before the first eviction.
     evictedUntilMs: optional(int(0)),
   }),
 });
@@ -90,7 +86,6 @@ export interface AccessParts extends Pick<ClusterOptions, "env" | "meta" | "chan
   readonly isInCluster: () => boolean;
   /** Undefined while this node has no layout. */
   readonly otherMembers: () => readonly NodeId[] | undefined;
-  readonly evictsTokens: (node: NodeId) => boolean;
   readonly confirmedWallMs: () => number | null;
 }
 
@@ -160,11 +155,6 @@ export class AccessStore {
     this.#store(this.#parts.loopbackOnly ? "open" : "closed", false);
   }
 
-  /** The responding members do not support tokens, so this cluster runs version 0.1.0 and is open. */
-  foundNoTokenSupport(): void {
-    if (this.#openness === "unknown") this.#store("open", false);
-  }
-
   /** See ClientAccess. Once no member is left to ask, as after a restore into a new cluster, no token can arrive. */
   get isIncomplete(): boolean {
     if (!this.#isIncomplete) return false;
@@ -197,13 +187,7 @@ export class AccessStore {
     const added = rows.filter(({ id }) => !this.#tokens.has(id));
     const count = this.count + added.length;
     if (added.length === 0 || count <= TOKENS_MAX) return true;
-    const evicted = this.#evictedWith(added);
-    return count - evicted.length <= TOKENS_MAX && (count <= ROWS_MAX || this.#mayDelete);
-  }
-
-  /** Version 0.4.0 would send deleted rows back for ever, and must still learn of their revocation. */
-  get #mayDelete(): boolean {
-    return this.#parts.otherMembers()?.every(this.#parts.evictsTokens) ?? false;
+    return count - this.#evictedWith(added).length <= TOKENS_MAX;
   }
 
   /** Only a confirmed clock makes room, because one that is far ahead would evict valid tokens. */
@@ -230,7 +214,7 @@ export class AccessStore {
       if (!row.isRevoked) changed.set(row.id, { ...row, isRevoked: true });
     if (changed.size > 0) this.#store("closed", this.#mayLackTokens, [...changed.values()]);
     try {
-      if (evicted.length > 0 && this.#mayDelete) this.#map.delete(evicted.map(({ id }) => id));
+      if (evicted.length > 0) this.#map.delete(evicted.map(({ id }) => id));
     } catch (error) {
       // The rows are stored, and the next merge deletes the rest.
       if (!(error instanceof DiskFullError)) throw error;
@@ -259,12 +243,12 @@ export class AccessStore {
     };
   }
 
-  /** Pushes rows to a member that supports tokens. @throws PeerError */
+  /** Pushes rows to a member. @throws PeerError */
   async send(node: NodeId, rows: readonly TokenRow[]): Promise<void> {
     await this.#ask(node, rows, NO_PART);
   }
 
-  /** Syncs in both directions. REQUIRES: `node` supports tokens. @throws PeerError; DiskFullError */
+  /** Syncs in both directions. @throws PeerError; DiskFullError */
   async exchange(node: NodeId): Promise<void> {
     const response = await this.#ask(node, [], NO_PART);
 

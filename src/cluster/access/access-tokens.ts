@@ -2,25 +2,26 @@
 import { equalBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
-import type { Gossip } from "../members/gossip.ts";
-import type { MemberList } from "../members/member-list.ts";
+import type { Uses } from "../layout/consensus-parts.ts";
+import { SETTINGS_TIMEOUT_MS } from "../members/cluster-limits.ts";
+import { broadcast } from "../replicated/broadcast.ts";
 import type { AccessStore } from "./access-store.ts";
 import type { ClientAccess, NewToken, Openness, TokenView, Unreached } from "./client-access.ts";
 import { encodeContent, isSoundRow, type TokenRow } from "./token-row.ts";
-import { type Spread, type SpreadParts, spreadToken } from "./token-spread.ts";
 
-export interface AccessTokensParts extends SpreadParts {
+interface Spread extends Unreached {
+  /** A majority of the voters has it on disk. */
+  readonly isCertain: boolean;
+}
+
+export interface AccessTokensParts extends Uses<"env" | "self" | "layouts"> {
   readonly store: AccessStore;
-  readonly members: MemberList;
-  readonly gossip: () => Gossip;
   readonly isOpenAnyway: boolean;
 }
 
 export class AccessTokens implements ClientAccess {
   readonly isOpenAnyway: boolean;
   readonly #parts: AccessTokensParts;
-  /** Members that run a version without tokens. */
-  readonly #tooOld = new Set<NodeId>();
 
   constructor(parts: AccessTokensParts) {
     this.#parts = parts;
@@ -78,42 +79,45 @@ export class AccessTokens implements ClientAccess {
   }
 
   /** Syncs tokens with a member in both directions. @throws PeerError; DiskFullError */
-  async syncWith(node: NodeId): Promise<void> {
-    const { store, members } = this.#parts;
-    if (members.get(node)?.entry.knowsTokens === true) await store.exchange(node);
-    else await this.onDigest(node, await this.#digestOf(node));
+  syncWith(node: NodeId): Promise<void> {
+    return this.#parts.store.exchange(node);
   }
 
-  /** Handles a member's token digest, which is null if its version has no tokens. @throws as `syncWith` */
-  async onDigest(node: NodeId, digest: Uint8Array | null): Promise<void> {
+  /** Handles a member's token digest. @throws as `syncWith` */
+  async onDigest(node: NodeId, digest: Uint8Array): Promise<void> {
     const { store } = this.#parts;
-    if (digest === null) this.#foundOld(node);
-    else if (store.isIncomplete || !equalBytes(digest, store.digest())) await store.exchange(node);
+    if (store.isIncomplete || !equalBytes(digest, store.digest())) await store.exchange(node);
   }
 
+  /**
+   * Stores rows, and resolves when every promptly responding member has them. With `waitsForMajority` it also waits for
+   * a majority of the voters, up to SETTINGS_TIMEOUT_MS.
+   */
   async #spread(rows: readonly TokenRow[], waitsForMajority: boolean): Promise<Spread> {
-    const { store, members } = this.#parts;
+    const { store, env, self, layouts } = this.#parts;
     store.take(rows);
-    const knowsTokens = async (node: NodeId): Promise<boolean> =>
-      members.get(node)?.entry.knowsTokens === true || (await this.#digestOf(node)) !== null;
-    const deliver = async (node: NodeId) => {
-      if (!(await knowsTokens(node))) return "too-old";
+    const { members = [], voters = [] } = layouts.known()?.document ?? {};
+    const others = members.map(({ id }) => id).filter((id) => id !== self);
+    const isCertain = (stored: ReadonlyMap<NodeId, "stored">): boolean =>
+      voters.filter((id) => id === self || stored.has(id)).length >= majorityOf(voters.length);
+    const stored = await broadcast(env.clock, {
+      members: others,
+      deliver: (node) => this.#deliver(node, rows),
+      isEnough: (soFar, isAwaiting) => !isAwaiting && (!waitsForMajority || isCertain(soFar)),
+      deadlineMs: env.clock.monotonicMs() + SETTINGS_TIMEOUT_MS,
+    });
+    return { isCertain: isCertain(stored), away: others.filter((id) => !stored.has(id)) };
+  }
+
+  /** Null on failure. */
+  async #deliver(node: NodeId, rows: readonly TokenRow[]): Promise<"stored" | null> {
+    const { store, env } = this.#parts;
+    try {
       await store.send(node, rows);
       return "stored";
-    };
-    return await spreadToken(this.#parts, deliver, waitsForMajority);
-  }
-
-  async #digestOf(node: NodeId): Promise<Uint8Array | null> {
-    return (await this.#parts.gossip().ask(node)).accessDigest;
-  }
-
-  /** In a cluster of version 0.1.0 no member can report that it is open, so a joining node infers that. */
-  #foundOld(node: NodeId): void {
-    const { store, layouts } = this.#parts;
-    this.#tooOld.add(node);
-    const voters = layouts.known()?.document.voters ?? [];
-    const count = voters.filter((id) => this.#tooOld.has(id)).length;
-    if (voters.length > 0 && count >= majorityOf(voters.length)) store.foundNoTokenSupport();
+    } catch (error) {
+      env.logger.debug("token-not-delivered", { node, error: String(error) });
+      return null;
+    }
   }
 }

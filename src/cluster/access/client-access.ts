@@ -28,8 +28,6 @@ export interface TokenView extends TokenContent {
 export interface Unreached {
   /** Members that did not respond. They get the change when they return. */
   readonly away: readonly NodeId[];
-  /** Members of a version without access tokens. They accept every request. */
-  readonly tooOld: readonly NodeId[];
 }
 
 export interface NewToken extends Omit<TokenContent, "createdAtMs"> {

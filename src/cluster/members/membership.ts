@@ -104,11 +104,6 @@ export interface Membership {
   /** Decides a layout in which this atomic namespace has transactions. Resolves when this node has adopted it. */
   enableTransactions(namespace: NamespaceEntry): Promise<EnableTransactionsOutcome>;
   deleteNamespace(name: string): Promise<DeleteNamespaceOutcome>;
-  /**
-   * Asks the members whether they know the limits of namespaces and the right `backup`. Returns advice about those
-   * that are too old for `feature`, or null if there is none.
-   */
-  whyNoLimits(feature: string): Promise<string | null>;
 }
 
 export type EnableTransactionsOutcome =

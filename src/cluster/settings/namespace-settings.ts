@@ -7,7 +7,7 @@ import type { NamespaceId } from "../../core/base/ids.ts";
 import type { ConsistencyLevel } from "../../core/layout/consistency.ts";
 import type { ConflictPolicy } from "../../core/records/conflict.ts";
 
-/** The settings for sharing a cluster. Nodes before 0.3.0 do not know them. */
+/** The settings for sharing a cluster. */
 export interface NamespaceLimits {
   /** Above this size of one copy, puts and adds are refused; null for no quota. */
   readonly bytesMax: number | null;

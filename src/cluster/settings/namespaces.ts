@@ -13,7 +13,6 @@ import { withTransactions } from "../../core/layout/namespace-transactions.ts";
 import { inTurns } from "../../env/worker.ts";
 import { askVoters, unavailable } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
-import { FeatureSupport, type FeatureSupportParts } from "../layout/feature-support.ts";
 import {
   decodePolicy,
   encodeKind,
@@ -21,12 +20,6 @@ import {
   layoutBytes,
   readKind,
 } from "../layout/layout-codec.ts";
-import {
-  KINDS,
-  type LayoutFeature,
-  PARTITION_KEYS,
-  TRANSACTIONS,
-} from "../layout/layout-features.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import type {
@@ -57,6 +50,7 @@ interface Outcome {
   readonly reason: string;
 }
 
+/** Sent as ordinals. A voter responds with `members-too-old` to what must wait for an upgrade. */
 const STATUSES = [
   "done",
   "exists",
@@ -73,9 +67,8 @@ const NAME_CHARACTERS_MAX = 63;
 const REASON_CHARACTERS_MAX = 1_000;
 const CREATE = 0;
 const DELETE = 1;
-/** An act of its own: an older voter must refuse it, not ignore the kind and create a plain namespace. */
+/** A new property needs an act of its own: a voter that does not know it must refuse it, not ignore it. */
 const CREATE_WITH_KIND = 2;
-/** Likewise for a partition key. */
 const CREATE_WITH_RULE = 3;
 const ENABLE_TRANSACTIONS = 4;
 const BY_NAME = 0;
@@ -100,16 +93,13 @@ export const PROPOSE = controlMessage({
 
 export type NamespacesParts = Uses<
   "env" | "channel" | "self" | "layouts" | "members" | "proposer" | "decisions" | "adoptLayout"
-> &
-  FeatureSupportParts;
+>;
 
 export class Namespaces {
   readonly #parts: NamespacesParts;
-  readonly #support: FeatureSupport;
 
   constructor(parts: NamespacesParts) {
     this.#parts = parts;
-    this.#support = new FeatureSupport(parts);
   }
 
   async create(
@@ -119,9 +109,7 @@ export class Namespaces {
     rule: PartitionKeyRule | null,
   ): Promise<CreateNamespaceOutcome> {
     const proposal = { act: "create", name, policy, kind, rule } as const;
-    // The voter checks again, but it may itself be too old to do so.
-    const { status, reason } =
-      (await this.#askMembers(proposal)) ?? (await this.#propose(proposal));
+    const { status, reason } = await this.#propose(proposal);
     switch (status) {
       case "done":
         return { status: "created" };
@@ -140,8 +128,7 @@ export class Namespaces {
 
   async enableTransactions({ name, id }: NamespaceEntry): Promise<EnableTransactionsOutcome> {
     const proposal = { act: "enable-transactions", name, id } as const;
-    const { status, reason } =
-      (await this.#askMembers(proposal)) ?? (await this.#propose(proposal));
+    const { status, reason } = await this.#propose(proposal);
     switch (status) {
       case "done":
       case "exists":
@@ -175,38 +162,13 @@ export class Namespaces {
     return status === "is-default" ? status : { unavailable: reason };
   }
 
-  /** See Membership.whyNoLimits. */
-  async whyNoLimits(name: string): Promise<string | null> {
-    const document = this.#parts.layouts.current()?.document;
-    if (document === undefined) return null;
-    const feature = { name, ability: "knowsLimits", isUsed: () => false } as const;
-    await this.#support.refresh(document, feature);
-    return this.#support.obstacle(document, feature);
-  }
-
   /** Handles `propose`. @throws PeerError */
   async respond(proposal: Proposal, context: MessageContext): Promise<ProposeResponse> {
     const timeoutMs = Math.min(context.timeoutMs, DECISION_TIMEOUT_MS);
     const { env, layouts } = this.#parts;
     const deadlineMs = env.clock.monotonicMs() + timeoutMs;
-    const outcome =
-      (await this.#askMembers(proposal)) ?? (await this.#decide(proposal, deadlineMs));
+    const outcome = await this.#decide(proposal, deadlineMs);
     return { ...outcome, layout: layouts.current()?.encoded ?? null };
-  }
-
-  /** Returns a refusal if the proposal needs a feature that a member lacks. */
-  async #askMembers(proposal: Proposal): Promise<Outcome | null> {
-    const document = this.#parts.layouts.current()?.document;
-    const feature = featureOf(proposal);
-    if (document === undefined || feature === null) return null;
-    await this.#support.refresh(document, feature);
-    return this.#tooOld(document, proposal);
-  }
-
-  #tooOld(document: LayoutDocument, proposal: Proposal): Outcome | null {
-    const feature = featureOf(proposal);
-    const reason = feature === null ? null : this.#support.obstacle(document, feature);
-    return reason === null ? null : { status: "members-too-old", reason };
   }
 
   /** A voter proposes directly. Any other node forwards to a voter. */
@@ -237,23 +199,12 @@ export class Namespaces {
         const step = await inTurns(env.clock, apply(proposal, current));
         if (layouts.current() !== current) continue;
         if (!("document" in step)) return step;
-        // An older node may have joined since the members were asked.
-        const tooOld = this.#tooOld(current.document, proposal);
-        if (tooOld !== null) return tooOld;
         const decision = await proposer.decide(step.document, deadlineMs);
         if (decision === "chosen") return { status: "done", reason: "" };
         if (decision === "unavailable") return unavailable(proposer.whyUnavailable());
       }
     });
   }
-}
-
-/** The newest feature that the proposal needs. */
-function featureOf(proposal: Proposal): LayoutFeature | null {
-  if (proposal.act !== "create") return proposal.act === "delete" ? null : TRANSACTIONS;
-  if (proposal.kind.transactions === true) return TRANSACTIONS;
-  if (proposal.rule !== null) return PARTITION_KEYS;
-  return proposal.kind.kind === undefined ? null : KINDS;
 }
 
 function* apply(

@@ -29,7 +29,7 @@ export interface SettingsRequest {
 const settingsRows = list(coded(encodeRow, decodeRow), SETTINGS_ROWS_MAX);
 const limitsRows = optional(list(limitsRow, SETTINGS_ROWS_MAX));
 
-/** Appends the limits of a message's rows as one more field, which nodes before 0.3.0 ignore. */
+/** Appends the limits of a message's rows as one more field, unless there are none. */
 function withLimitsField<T extends { readonly rows: readonly SettingsRow[] }>(
   codec: WireCodec<T>,
   index: number,

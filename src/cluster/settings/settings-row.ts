@@ -44,7 +44,7 @@ export function mergeRows(a: SettingsRow, b: SettingsRow): SettingsRow {
 
 /**
  * `row` with the named settings taken from `settings`, stamped above all stamps that it has. A limit that was never set
- * is not stamped for its default, so that a cluster without limits keeps the rows that nodes before 0.3.0 have.
+ * is not stamped for its default, so that a namespace without limits stores and sends none.
  */
 export function stampSettings(
   row: SettingsRow,
@@ -93,7 +93,7 @@ function stampsOf(
   return Object.fromEntries(stamps);
 }
 
-/** The limits of a row. They travel and are stored beside it, where nodes before 0.3.0 do not look. */
+/** The limits of a row. They travel and are stored beside it. */
 export interface LimitsRow {
   readonly namespace: number;
   readonly stamps: readonly number[];
@@ -124,7 +124,7 @@ export function withLimits(row: SettingsRow, given: LimitsRow | undefined): Sett
   return withSettings(row, { ...row, settings, stamps }, LIMIT_NAMES);
 }
 
-/** Without the limits, which nodes before 0.3.0 would refuse. */
+/** Without the limits: see LimitsRow. */
 export function encodeRow({ namespace, settings, stamps }: SettingsRow): WireFields {
   return [
     FORMAT,

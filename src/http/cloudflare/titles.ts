@@ -1,5 +1,5 @@
 /**
- * The titles of namespaces. They are ordinary keys, so older nodes replicate them and backups contain them
+ * The titles of namespaces. They are ordinary keys, so nodes replicate them and backups contain them
  * (decision 66). Callers check the rights. All functions throw an HttpProblem or a Refusal.
  */
 

@@ -22,7 +22,7 @@ import type { Service } from "../../service/service.ts";
 
 /** This node's own figures, which gossip does not carry. */
 export interface NodeInfo {
-  /** The program's version, such as `0.1.0`. */
+  /** The program's version, such as `0.9.0`. */
   readonly version: string;
   /** Such as `node 24.21.0`; "" when unknown. */
   readonly runtime: string;

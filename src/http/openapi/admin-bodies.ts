@@ -83,9 +83,7 @@ export function namespaceBody() {
       "Required for counters, and only there.",
     ),
     partitionKey: partitionKey().nullable(),
-    transactions: flag().describe(
-      "Only in an atomic namespace. It cannot be switched off, and no node can return to 0.5.0 afterwards.",
-    ),
+    transactions: flag().describe("Only in an atomic namespace. It cannot be switched off."),
     conflict: oneOf(CONFLICT_POLICIES),
     consistency: oneOf(CONSISTENCY_LEVELS),
     defaultTtlSeconds: seconds.min(0).max(TTL_SECONDS_MAX),
@@ -178,9 +176,7 @@ export function backupChangesBody() {
 }
 
 export function backupSuccessBody() {
-  const intervalMs = integer(1, BACKUP_INTERVAL_MAX_MS).describe(
-    "The time until the next backup. Nodes up to 0.3.0 ignore it.",
-  );
+  const intervalMs = integer(1, BACKUP_INTERVAL_MAX_MS).describe("The time until the next backup.");
   return object({ intervalMs }).partial();
 }
 

@@ -127,7 +127,7 @@ export function disk({ number, flag, text } = primitives()) {
         .optional()
         .describe("Why its checkpoints block it. Absent if they run on another thread."),
     })
-    .describe("Absent for a node that is down, or too old to report it.");
+    .describe("Absent for a node that is down.");
 }
 
 export function peerTls({ int, flag } = primitives()) {
@@ -167,7 +167,7 @@ export function links({ text, int } = primitives()) {
         .optional()
         .describe("Those of `cut` that only small packets reach, usually because of the MTU."),
     })
-    .describe("Absent for a node that is down, or runs 0.3.0 or older.");
+    .describe("Absent for a node that is down.");
 }
 
 export function reaping({ text, int } = primitives()) {
@@ -212,7 +212,7 @@ export function machineLabels({ text, int, flag } = primitives()) {
       ownUrl: text.describe(
         "With `--cores`: its own client address. `url` is that of its machine.",
       ),
-      knowsStripes: flag.describe("Its version is known to support `--cores`."),
+      knowsStripes: flag.describe("Always true."),
       host: text.describe("Its `--host-name`. Absent if it is down, or reports none."),
       lacksFullFsync: flag.describe("Present if its runtime cannot keep `--durability power`."),
     }),

@@ -29,7 +29,7 @@ function tokenSchemas({ text, number, flag } = primitives()) {
   const nodes = list({ id: text, url: text });
   const unreached = {
     away: nodes.describe("Nodes that did not respond. They get the change when they return."),
-    tooOld: nodes.describe("Nodes whose version has no tokens. They accept every request."),
+    tooOld: nodes.describe("Always empty."),
     openAnyway: nodes.describe("Nodes with --insecure-allow-anonymous."),
   };
   const token = { id: text, name: text, expires };
@@ -96,7 +96,7 @@ function adminSchemas({ text, int } = primitives()) {
     BackupPositions: z.object({
       members: admin.memberPositions(),
       starts: z.array(text).describe("An id for the process of each member that responded."),
-      tooOld: z.array(text).describe("Members that cannot list their changes."),
+      tooOld: z.array(text).describe("Always empty."),
       fromMs: int.describe("The positions were taken between this time and `toMs`."),
       toMs: int,
       graceMs: int.describe("The shortest time for which a member keeps tombstones."),
@@ -172,7 +172,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         version: text
           .nullable()
           .optional()
-          .describe("Null for 0.2.0 or older. Absent while the node's report has not arrived."),
+          .describe("Absent until it reports. Null if it is refused, and names no version."),
         disk: disk().optional(),
         peerTls: peerTls().optional(),
         https: https().optional(),
@@ -190,7 +190,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
       version: int,
       partitions: int,
       nodes: z.array(text),
-      voters: z.array(int).optional().describe("Indexes into `nodes`. Absent up to 0.5.0."),
+      voters: z.array(int).describe("Indexes into `nodes`."),
       policies: z.record(text, z.object({ placement, owners: z.array(z.array(int)) })),
     }),
     Traffic: traffic(),

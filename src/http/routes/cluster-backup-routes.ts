@@ -228,7 +228,7 @@ async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> 
         auditWrites,
         ...basic
       } = namespaceJson(document, { entry, settings });
-      // A restore sends these fields back, and an older cluster would refuse a kind or a limit, even at its default.
+      // The backup format omits the kind `plain`, and limits at their defaults.
       return { ...basic, ...limitsSetIn(settings), kind: entry.kind };
     }),
     tokens: deps.access.all().length,

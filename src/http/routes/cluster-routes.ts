@@ -125,7 +125,8 @@ function nodeJson(deps: HttpDeps, member: MemberStatus): Api<"Cluster">["nodes"]
     ...(member.host !== undefined && { host: member.host }),
     ...(member.lacksFullFsync === true && { lacksFullFsync: true }),
     ...(member.cores !== undefined && { stripe: member.stripe ?? 0, cores: member.cores }),
-    ...(member.knowsStripes === true && { knowsStripes: true }),
+    // `gyre setup` of 0.8.0 reads it.
+    knowsStripes: true,
     role: member.role,
     url: member.url,
     ...(member.ownUrl !== undefined && { ownUrl: member.ownUrl }),

@@ -1,5 +1,5 @@
 /** Creates, changes and deletes namespaces. Callers check the rights. All throw an HttpProblem or a Refusal. */
-import { limitsSetIn, type NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
+import type { NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
 import { changeSettings } from "../../cluster/settings/settings-change.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { NamespaceEntry, PlacementPolicy } from "../../core/layout/layout.ts";
@@ -73,19 +73,6 @@ export async function storeSettings(
     "A majority of the storage nodes has not stored the settings yet: retry",
     UNDECIDED,
   );
-}
-
-/** A limit that is in effect may change at any time, because every member knew it when it was set. */
-export async function demandSupport(
-  { membership }: HttpDeps,
-  present: Partial<NamespaceSettings>,
-  patch: Partial<NamespaceSettings>,
-): Promise<void> {
-  const known = limitsSetIn(present);
-  const names = Object.keys(limitsSetIn(patch)).filter((name) => !(name in known));
-  if (names.length === 0) return;
-  const reason = await membership.whyNoLimits(`the setting ${names.join(" and ")}`);
-  if (reason !== null) throw new HttpProblem("members_too_old", reason);
 }
 
 /** This node may have missed a change of the setting, so it asks the others first. */

@@ -40,7 +40,6 @@ import type { AdminSteps } from "./administer.ts";
 import {
   createNamespace,
   deleteNamespace,
-  demandSupport,
   enableTransactions,
   type PolicyChoice,
   storeSettings,
@@ -196,7 +195,6 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
   }
   const fault = checkKind(kind) ?? contradiction(kind, patch);
   if (fault !== null) throw badRequest(fault);
-  await demandSupport(deps, present, patch);
   let isNew = false;
   if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy, rule);
   else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);

@@ -97,9 +97,6 @@ async function create(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): P
   }));
   // A node discards its earlier state when it joins a cluster.
   if (membership.layout() === undefined) throw notFormed();
-  const isForBackups = grants.some(({ allow }) => allow.includes("backup"));
-  const tooOld = isForBackups ? await membership.whyNoLimits("the right `backup`") : null;
-  if (tooOld !== null) throw new HttpProblem("members_too_old", tooOld);
   const { random, crypto } = env;
   const token = makeToken(random.bytes(TOKEN_ID_BYTES), random.bytes(TOKEN_SECRET_BYTES));
   const digest = crypto.sha256(utf8Encode(token.secret));
@@ -151,13 +148,14 @@ async function revoke(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): P
 /** The nodes on which the change is not in effect. The operator may have to stop them. */
 function unreachedJson(
   deps: HttpDeps,
-  { away, tooOld }: Unreached,
+  { away }: Unreached,
 ): Omit<Api<"RevokedToken">, "id" | "revoked"> {
   const members = deps.membership.members();
   const named = (ids: readonly NodeId[]) =>
     ids.map((id) => ({ id, url: members.find((member) => member.id === id)?.url ?? "" }));
   const open = members.filter((member) => member.isOpenAnyway).map(({ id }) => id);
-  return { away: named(away), tooOld: named(tooOld), openAnyway: named(open) };
+  // The commands of 0.8.0 read `tooOld`.
+  return { away: named(away), tooOld: [], openAnyway: named(open) };
 }
 
 function tokenJson({ id, name, isRevoked, createdAtMs, expiresAtMs, grants }: TokenView) {

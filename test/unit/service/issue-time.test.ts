@@ -47,7 +47,7 @@ test.each(Object.entries(WRITES))(
     const late = await problemOf(write, nowMs - 30 * 86_400_000);
     expect(late).toMatchObject({ code: "receipt_dropped" });
     expect(late["detail"]).not.toContain("milliseconds");
-    // Released clients recover by the code and the fields.
+    // Clients recover by the code and the fields.
     expect(await problemOf(write, Math.floor(nowMs / 1000))).toEqual({
       ...late,
       horizonMs: expect.any(Number),

@@ -67,7 +67,7 @@ describe("gyre token", () => {
     expect(await platform.run("token", "list", ...WITH_SECRET)).toBe(0);
     expect(platform.outText()).toContain("read in a; read in b");
     expect(platform.outText().split(token.slice(22))).toHaveLength(2);
-    world.access.untold = { away: [NODE_B], tooOld: [] };
+    world.access.untold = { away: [NODE_B] };
     expect(await platform.run("token", "revoke", token, ...WITH_SECRET)).toBe(0);
     expect(platform.errText()).toContain(`revoked ${token.slice(0, 22)}...`);
     expect(platform.errText()).toContain("http://us.test: unreachable");

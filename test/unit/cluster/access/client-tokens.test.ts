@@ -42,7 +42,7 @@ describe("access tokens", () => {
   test("the first one is on all nodes when create returns, and closes the cluster permanently", async () => {
     const world = await formedWorld(3);
     expect(openness(world)).toEqual(["open", "open", "open"]);
-    expect(await create(world, 1)).toMatchObject({ away: [], tooOld: [] });
+    expect(await create(world, 1)).toMatchObject({ away: [] });
     expect([known(world), openness(world)]).toEqual(["+++", ["closed", "closed", "closed"]]);
     await world.settle(nodeAt(world, 2).cluster.access.revoke(idOf(1)) ?? Promise.resolve());
     for (const node of world.nodes) world.restart(node);
@@ -54,7 +54,7 @@ describe("access tokens", () => {
   test("a member that was down is reported, and gets the token by gossip", async () => {
     const world = await formedWorld(3);
     world.interfere = (from, to) => (from === 2 || to === 2 ? null : undefined);
-    expect(await create(world, 0)).toMatchObject({ away: [nodeAt(world, 2).id], tooOld: [] });
+    expect(await create(world, 0)).toMatchObject({ away: [nodeAt(world, 2).id] });
     expect(known(world)).toBe("++?");
     world.interfere = () => undefined;
     await world.runFor(3_000);
@@ -167,29 +167,7 @@ describe("access tokens", () => {
     ]);
   });
 
-  test("members of the released version are reported, and sent no unknown message", async () => {
-    const world = new ClusterWorld();
-    world.released.add(0);
-    for (let i = 0; i < 3; i++) world.add({ bootstrapExpect: 3 });
-    await world.until(
-      () => world.nodes.every((node) => !node.cluster.refusesWrites()),
-      30_000,
-      "all form a cluster",
-    );
-    await world.runFor(5_000);
-    // The new nodes joined an old one, which cannot report that the cluster is open.
-    expect(openness(world)).toEqual(["open", "open", "open"]);
-    expect(await create(world, 1)).toMatchObject({ away: [], tooOld: [nodeAt(world, 0).id] });
-    expect(known(world)).toBe("?++");
-    // Upgraded.
-    world.released.delete(0);
-    world.restart(nodeAt(world, 0));
-    void nodeAt(world, 0).cluster.catchingUp();
-    await world.until(() => !nodeAt(world, 0).cluster.isBehind, 2_000, "the node has caught up");
-    expect([known(world), openness(world)[0]]).toEqual(["+++", "closed"]);
-  });
-
-  test("data of the released version opens with an open cluster, and a lost database with none", async () => {
+  test("data of 0.1.0 opens with an open cluster, and a lost database with none", async () => {
     const world = await formedWorld(3);
     const node = nodeAt(world, 0);
     world.interfere = (from, to) => (from === 0 || to === 0 ? null : undefined);

@@ -31,7 +31,6 @@ const fresh = (number: number): TokenRow => rowOf(TOKENS_MAX + number, NOW_MS, 0
 class FullNode {
   readonly meta = new MemoryMeta();
   nowMs: number | null = NOW_MS;
-  peerEvicts = true;
   peer: FullNode = this;
   store = this.open();
 
@@ -49,7 +48,6 @@ class FullNode {
       loopbackOnly: true,
       isInCluster: () => true,
       otherMembers: () => [PEER],
-      evictsTokens: () => this.peerEvicts,
       confirmedWallMs: () => this.nowMs,
     } as unknown as AccessParts);
   }
@@ -80,15 +78,13 @@ test("a node that missed a revocation cannot revive the evicted token, whatever 
   expect(away.store.digest()).toEqual(node.store.digest());
 });
 
-test("an evicted token stays as revoked beside 0.4.0 or on a full disk, and is deleted later", () => {
+test("an evicted token stays as revoked on a full disk, and is deleted later", () => {
   const node = new FullNode();
   const { store, meta } = node;
-  node.peerEvicts = false;
-  store.take([fresh(0)]);
-  node.peerEvicts = true;
   meta.delete = () => {
     throw new DiskFullError("no room");
   };
+  store.take([fresh(0)]);
   store.take([fresh(1)]);
   expect([OLDEST, OLD, RECENT].map(({ id }) => store.find(id)?.isRevoked)).toEqual([
     true,

@@ -31,7 +31,6 @@ class Member {
   store: AccessStore;
   /** Later requests are lost. */
   requestsLeft = Number.POSITIVE_INFINITY;
-  respond = (fields: WireFields): WireFields => this.serve(fields);
 
   constructor(members: Map<NodeId, Member>) {
     this.id = String(members.size).repeat(32) as NodeId;
@@ -54,7 +53,7 @@ class Member {
     };
     const send = async (node: NodeId, _kind: unknown, fields: WireFields) =>
       this.requestsLeft-- > 0
-        ? this.#members.get(node)?.respond(fields)
+        ? this.#members.get(node)?.serve(fields)
         : Promise.reject(new Error("lost"));
     this.requestsLeft = Number.POSITIVE_INFINITY;
     this.store = new AccessStore({
@@ -128,11 +127,8 @@ test("a member is complete once no other is left to ask", async () => {
   expect(blank.store.isIncomplete).toBe(false);
 });
 
-test("the data and the responses of version 0.2.0 count as complete", async () => {
-  const { founder, added, blank } = await afterBrokenSync();
+test("a stored openness without the mark counts as complete", async () => {
+  const { blank } = await afterBrokenSync();
   blank.disk.set(OPENNESS_META, Uint8Array.of(2));
   expect([blank.restart().openness(), blank.store.isIncomplete]).toEqual(["closed", false]);
-  founder.respond = (fields) => founder.serve(fields).slice(0, 3);
-  await added.gossipWith(founder);
-  expect(added.store.isIncomplete).toBe(false);
 });

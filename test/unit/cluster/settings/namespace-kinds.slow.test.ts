@@ -1,4 +1,4 @@
-/** Namespaces with a kind or a partition key need nodes that can read their layout. */
+/** Namespaces with a kind or a partition key: how they spread, and what they do to the layout. */
 import { describe, expect, test } from "bun:test";
 import { decode } from "@msgpack/msgpack";
 import { decodeLayout, encodeLayout } from "../../../../src/cluster/layout/layout-codec.ts";
@@ -6,7 +6,7 @@ import type { PartitionKeyRule } from "../../../../src/core/base/partition-key.t
 import { legalSuccessor } from "../../../../src/core/layout/layout-successor.ts";
 import type { NamespaceKind } from "../../../../src/core/layout/namespace-kind.ts";
 import { UNCHANGED } from "../../../../src/core/layout/staying.ts";
-import { type ClusterWorld, formedWorld, type TestNode } from "../../../support/cluster-world.ts";
+import { formedWorld, type TestNode } from "../../../support/cluster-world.ts";
 import { layoutOf } from "../../../support/ring-world.ts";
 
 const ATOMIC = { kind: "atomic" } as const;
@@ -22,12 +22,6 @@ async function start() {
   const create = (at: TestNode, name: string, kind: NamespaceKind, rule?: PartitionKeyRule) =>
     world.settle(at.cluster.createNamespace(name, { name: "default" }, kind, rule));
   return { world, voter, other, create };
-}
-
-function run(world: ClusterWorld, node: TestNode, version: "older" | "today's"): void {
-  if (version === "older") world.released.add(node.index);
-  else world.released.delete(node.index);
-  world.restart(node);
 }
 
 describe("the kind of a namespace", () => {
@@ -98,85 +92,5 @@ describe("the partition key of a namespace", () => {
       expect((decode(encodeLayout(document)) as number[])[0]).toBe(4);
       expect(decodeLayout(encodeLayout(document))).toEqual(document);
     }
-  });
-});
-
-describe("an older node", () => {
-  test("blocks the first partition key, and cannot join even after that is deleted", async () => {
-    const { world, voter, other, create } = await start();
-    run(world, other, "older");
-    await world.runFor(5_000);
-    expect(await create(voter, "users", {}, RULE)).toEqual({
-      status: "members-too-old",
-      reason: expect.stringMatching(new RegExp(`must support partition keys.*${other.id}`)),
-    });
-    run(world, other, "today's");
-    await world.runFor(5_000);
-    expect(await create(voter, "users", {}, RULE)).toEqual({ status: "created" });
-    await world.settle(voter.cluster.deleteNamespace("users"));
-    world.released.add(world.nodes.length);
-    const { index } = world.add();
-    await world.runFor(60_000);
-    expect(layoutOf(voter).members.length).toBe(4);
-    const line = world.logged("join-refused").find(({ node }) => node === index);
-    expect(line?.fields["reason"]).toContain("partition keys");
-  });
-
-  test("blocks the first kind as a member, also while it is down, until it is upgraded", async () => {
-    const { world, voter, other, create } = await start();
-    run(world, other, "older");
-    await world.runFor(5_000);
-    const refused = {
-      status: "members-too-old",
-      reason: expect.stringContaining(other.id),
-    } as const;
-    expect(await create(voter, "locks", ATOMIC)).toEqual(refused);
-    expect(await create(voter, "plain", {})).toEqual({ status: "created" });
-    world.kill(other);
-    await world.runFor(30_000);
-    expect(await create(voter, "hits", COUNTERS)).toEqual(refused);
-    run(world, other, "today's");
-    await world.runFor(5_000);
-    world.kill(other);
-    await world.runFor(30_000);
-    expect(await create(voter, "hits", COUNTERS)).toEqual({ status: "created" });
-  });
-
-  test("is found although no gossip has reported its downgrade yet", async () => {
-    const { world, voter, other, create } = await start();
-    world.interfere = (from, _to, _kind, isResponse) =>
-      from === other.index && !isResponse ? null : undefined;
-    run(world, other, "older");
-    expect(await create(voter, "locks", ATOMIC)).toMatchObject({ status: "members-too-old" });
-  });
-
-  test("that the others refuse is not ready, and is shown as refused until it is upgraded", async () => {
-    const { world, voter, other, create } = await start();
-    const shown = () => voter.cluster.members().filter(({ state }) => state !== "up");
-    await create(voter, "locks", ATOMIC);
-    run(world, other, "older");
-    await world.runFor(60_000);
-    const reason = expect.stringContaining("atomic or counters namespaces");
-    expect(shown()).toMatchObject([{ id: other.id, state: "down", refused: reason }]);
-    expect(other.cluster.trouble()).toEqual(reason);
-    run(world, other, "today's");
-    await world.runFor(10_000);
-    expect([shown(), other.cluster.trouble()]).toEqual([[], null]);
-  });
-
-  test("cannot join or rejoin a cluster with kinds, and logs why", async () => {
-    const { world, voter, other, create } = await start();
-    await create(voter, "locks", ATOMIC);
-    world.released.add(world.nodes.length);
-    const newcomer = world.add();
-    run(world, other, "older");
-    await world.runFor(60_000);
-    expect(layoutOf(voter).members.length).toBe(4);
-    for (const { index } of [newcomer, other]) {
-      const line = world.logged("join-refused").find(({ node }) => node === index);
-      expect(line?.fields["reason"]).toContain("atomic or counters namespaces");
-    }
-    run(world, newcomer, "today's");
-    await world.until(() => layoutOf(voter).members.length === 5, 120_000, "it joins");
   });
 });

@@ -1,4 +1,4 @@
-/** Transactions are enabled in the layout, once every member supports them, and stay enabled. */
+/** Transactions are enabled in the layout, and stay enabled. */
 import { expect, test } from "bun:test";
 import { decode } from "@msgpack/msgpack";
 import { decodeLayout, encodeLayout } from "../../../../src/cluster/layout/layout-codec.ts";
@@ -69,33 +69,6 @@ test("a layout may enable transactions but not disable them, also after a rebala
     expect(legalSuccessor(before, enabled, PARENT)).toBeNull();
     const disabled = { ...before, parent: PARENT, version: enabled.version + 1 };
     expect(legalSuccessor(enabled, disabled, PARENT)).toContain("cannot be switched off");
-  }
-});
-
-test("a member of 0.5.0 blocks transactions, also while it is down, and cannot return afterwards", async () => {
-  const { world, voter, other, create, enable } = await start();
-  const refused = { status: "members-too-old", reason: expect.stringContaining(other.id) } as const;
-  world.withoutMachines.add(other.index);
-  world.restart(other);
-  expect(await enable(voter)).toEqual(refused);
-  world.kill(other);
-  await world.runFor(30_000);
-  expect(await create(voter, "new", WITH_TRANSACTIONS)).toEqual(refused);
-  world.withoutMachines.delete(other.index);
-  world.restart(other);
-  await world.runFor(5_000);
-  world.kill(other);
-  await world.runFor(30_000);
-  expect(await enable(voter)).toEqual({ status: "enabled" });
-
-  world.withoutMachines.add(other.index).add(world.nodes.length);
-  const newcomer = world.add();
-  world.restart(other);
-  await world.runFor(60_000);
-  expect(layoutOf(voter).members.length).toBe(4);
-  for (const { index } of [newcomer, other]) {
-    const line = world.logged("join-refused").find(({ node }) => node === index);
-    expect(line?.fields["reason"]).toContain("transactions");
   }
 });
 

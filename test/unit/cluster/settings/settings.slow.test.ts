@@ -429,7 +429,7 @@ describe("namespace settings", () => {
 });
 
 describe("limits", () => {
-  test("reach a node that missed them, and are stored beside the row that released nodes read", async () => {
+  test("reach a node that missed them, and are stored beside the row", async () => {
     const world = await formedWorld(3);
     world.interfere = (from, to) => (from === 2 || to === 2 ? null : undefined);
     expect(await patch(world, 0, { bytesMax: 5, protected: true })).toBe("stored");

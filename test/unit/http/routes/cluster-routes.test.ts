@@ -39,6 +39,7 @@ describe("GET /v1/cluster", () => {
       state: "up",
       incarnation: 4,
       keys: 10,
+      knowsStripes: true,
       bytes: 100,
       inLayout: true,
       clockIsOff: false,

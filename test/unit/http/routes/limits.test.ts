@@ -1,8 +1,7 @@
-/** `protected`, and how limits and the right `backup` meet older members and older programs. */
+/** The setting `protected`, and the limits of a namespace in requests and backups. */
 import { beforeEach, expect, test } from "bun:test";
 import { NO_LIMITS } from "../../../../src/cluster/settings/namespace-settings.ts";
 import { CLOUDFLARE_NAMESPACES } from "../../../../src/http/message/paths.ts";
-import { addToken, bearer } from "../../../support/access-tokens.ts";
 import { createHttpWorld, type HttpWorld, problemOf } from "../../../support/http-world.ts";
 
 let world: HttpWorld;
@@ -34,38 +33,10 @@ test("a namespace is not deleted while a majority that may have protected it is 
   expect(names()).toContain("shop");
 });
 
-test.each([
-  { bytesMax: 1 },
-  { requestsPerSecondPerNode: 1 },
-  { protected: true },
-  { auditWrites: true },
-])("%j is refused while a member is too old, and creates nothing", async (settings) => {
-  world.tooOld = "Upgrade b";
-  expect(await problemOf(await put("shop", settings))).toMatchObject({
-    code: "members_too_old",
-    detail: "Upgrade b",
-  });
-  expect(names()).toEqual(["default"]);
-});
-
-test("defaults, and changes of a limit that is in effect, are never refused", async () => {
+test("limits can be given at their defaults, and changed while they are in effect", async () => {
   await put("default", { bytesMax: 1 });
-  world.tooOld = "Upgrade b";
   expect((await put("shop", NO_LIMITS)).status).toBe(201);
   expect((await put("default", { bytesMax: 2 })).status).toBe(200);
-});
-
-test("the right `backup` is refused while a member is too old", async () => {
-  const headers = bearer(
-    addToken(world.access, [{ allow: ["admin"], namespace: null, prefix: "" }]),
-  );
-  world.tooOld = "Upgrade b";
-  const create = (right: string) =>
-    world.call("POST", "/v1/tokens", {
-      headers,
-      body: JSON.stringify({ grants: [{ allow: [right] }] }),
-    });
-  expect([(await create("backup")).status, (await create("metrics")).status]).toEqual([409, 201]);
 });
 
 test("a backup's catalog has only the limits that are set", async () => {

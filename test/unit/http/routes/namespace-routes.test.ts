@@ -110,7 +110,7 @@ describe("a namespace", () => {
     expect((await world.call("GET", "/v1/namespaces/other")).status).toBe(404);
   });
 
-  test("gets 409 members_too_old while a member does not support its kind", async () => {
+  test("gets 409 members_too_old if a voter says that it must wait for an upgrade", async () => {
     world.createOutcome = { status: "members-too-old", reason: "Upgrade these" };
     const problem = await problemOf(await put("locks", { kind: "atomic" }));
     expect(problem).toMatchObject({ status: 409, code: "members_too_old" });

@@ -46,7 +46,7 @@ describe("/v1/tokens", () => {
 
   test("reports the nodes that missed a change, and those that accept all requests", async () => {
     const { world, headers, create } = await worldWithAdmin();
-    world.access.untold = { away: [NODE_B], tooOld: [] };
+    world.access.untold = { away: [NODE_B] };
     const created = (await (await create({ grants: [READ] })).json()) as { id: string };
     expect(created).toMatchObject({
       away: [{ id: NODE_B, url: "http://us.test" }],
