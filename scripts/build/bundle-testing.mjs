@@ -4,6 +4,9 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 
+/** Hono is only an ES module, and its server requires it. The other dependencies can be required. */
+const INSIDE = ["hono", "@hono/node-server"];
+
 /**
  * The client stays outside the bundle, so that a store's clients share their state with those of `require("gyre/client")`.
  * @type {import("esbuild").Plugin}
@@ -23,6 +26,7 @@ const SHARED_CLIENT = {
  */
 export async function writeCommonJsTesting(root) {
   const into = join(root, "dist", "commonjs");
+  const { dependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   await build({
     absWorkingDir: root,
     entryPoints: ["runtimes/testing.ts"],
@@ -31,7 +35,7 @@ export async function writeCommonJsTesting(root) {
     format: "cjs",
     platform: "node",
     target: "node26",
-    packages: "external",
+    external: Object.keys(dependencies).filter((name) => !INSIDE.includes(name)),
     // Jest refuses `import()` unless Node runs with an experimental flag.
     supported: { "dynamic-import": false },
     define: { "import.meta.url": "BUNDLE_URL" },

@@ -48,7 +48,8 @@ async function build() {
   writeEntryPoints(ROOT, ROOT);
   const { writeCommonJsTesting } = await import("./bundle-testing.mjs");
   await writeCommonJsTesting(ROOT);
-  const introduction = "node.js, bun.js and deno.js in this folder contain the software below.";
+  const introduction =
+    "node.js, bun.js and deno.js in this folder contain the software below, and ../commonjs/testing.js some of it.";
   writeFileSync(
     join(ROOT, "dist", "runtimes", "LICENSES.txt"),
     licenceText(ROOT, introduction, bundledPackages(ROOT)),
