@@ -42,7 +42,10 @@ type FetchWithWorld = ClientOptions["fetch"] & { readonly gyreWorld?: ClientOpti
 
 type Coalesce = (options: CoalescingOptions) => Requester & Pacer;
 
-/** @throws TypeError if an endpoint is not a URL, or an option has the wrong type. Error on a runtime that is too old. */
+/**
+ * @throws TypeError if an endpoint is not a URL, or an option has the wrong type.
+ * @throws Error on a runtime that is too old.
+ */
 export function createClient(options: ClientOptions): GyreClient {
   checkRuntime();
   checkOptions(options);
