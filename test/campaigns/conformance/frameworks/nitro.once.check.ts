@@ -28,6 +28,9 @@ const folder = createApplication({
 // Nitro imports a driver from its own folder, so it must lie beside `gyre`, as after an installation.
 const nitro = join(folder, "node_modules/nitro");
 cpSync(join(CONFORMANCE, "node_modules/nitro"), nitro, { recursive: true });
+// Nitro's `kv` needs unstorage 2, which it would otherwise offer to install.
+const unstorage = join(folder, "node_modules/unstorage");
+cpSync(join(CONFORMANCE, "node_modules/unstorage2"), unstorage, { recursive: true });
 const urls: string[] = [];
 
 await check("the guide's application builds and starts", async () => {

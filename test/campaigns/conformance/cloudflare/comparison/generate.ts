@@ -138,10 +138,6 @@ const operation = fc.oneof(
 
 /** They have passed through JSON, so a Worker and a local adapter get exactly the same. */
 export async function generate(seed: number, count: number): Promise<Operation[]> {
-  const operations = await fc.sample(operation, {
-    seed,
-    numRuns: count,
-    unbiased: true,
-  });
+  const operations = await fc.sample(fc.noBias(operation), { seed, numRuns: count });
   return JSON.parse(JSON.stringify(operations));
 }
