@@ -16,7 +16,7 @@ await node.ready();
 const app = new Hono();
 app.mount("/kv", node.fetch);
 const put = await app.request("/kv/v1/kv/default/a%2Fb", { method: "PUT", body: "stored" });
-const list = await app.request("/kv/v1/kv/default?prefix=a");
+const list = await app.request("/kv/v1/keys/default?prefix=a");
 const { keys } = (await list.json()) as { keys: { name: string }[] };
 const dashboard = await app.request("/kv/");
 const value = await node.client().getText("a/b");

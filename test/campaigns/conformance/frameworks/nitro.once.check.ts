@@ -1,7 +1,9 @@
 /** The guide's Nitro application, built once and served twice. */
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
+import { get } from "node:http";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { createClient } from "../../../../src/client/client.ts";
 import { namespaceOf, until } from "../adapters/setup.ts";
 import { check, cluster, finish } from "../harness.ts";
@@ -33,6 +35,14 @@ const unstorage = join(folder, "node_modules/unstorage");
 cpSync(join(CONFORMANCE, "node_modules/unstorage2"), unstorage, { recursive: true });
 const urls: string[] = [];
 
+/** As through a load balancer: the key of a cached result contains the host, which `fetch` cannot set. */
+function bannerAt(server: number): Promise<string> {
+  const headers = { host: "shop.example" };
+  return new Promise((resolve, reject) => {
+    get(`${urls[server]}/banner`, { headers }, (body) => resolve(text(body))).on("error", reject);
+  });
+}
+
 await check("the guide's application builds and starts", async () => {
   await run(folder, [join(nitro, "dist/cli/index.mjs"), "build"]);
   const env = { GYRE_URL: cluster().url };
@@ -43,10 +53,10 @@ await check(
   "a cached handler reads a mount, and another server gets its cached result",
   async () => {
     await client.put("data:banner", "first");
-    assert.equal(await textAt(`${urls[0]}/banner`), "first");
+    assert.equal(await bannerAt(0), "first");
     await until(async () => (await client.listPage({ prefix: "cache:" })).keys.length > 0);
     await client.put("data:banner", "second");
-    assert.equal(await textAt(`${urls[1]}/banner`), "first");
+    assert.equal(await bannerAt(1), "first");
   },
 );
 
