@@ -1,6 +1,7 @@
 /** File access for the CLI, through node:fs on all runtimes. Errors name the path and the reason. */
 import { createHash, randomUUID } from "node:crypto";
-import { openAsBlob, read } from "node:fs";
+// Not by name: an old Node, which lacks `openAsBlob`, would fail here before it can be told which version is needed.
+import * as fs from "node:fs";
 import { open, readdir, readFile, rename, rm, rmdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
@@ -33,7 +34,7 @@ export const cliFiles: CliFiles = {
         .sort((a, b) => (a.name < b.name ? -1 : 1));
     }),
   openRead: (path) => named("read", path, () => openRead(path)),
-  openBlob: (path) => named("read", path, () => openAsBlob(path)),
+  openBlob: (path) => named("read", path, () => fs.openAsBlob(path)),
   openWrite: (path, keepBytes, options) =>
     named("write", path, () => openWrite(path, keepBytes, options?.secret === true)),
   sizeBytes: (path) => named("access", path, async () => (await unlessMissing(stat(path)))?.size),
@@ -99,7 +100,7 @@ export function createSha256(): Sha256 {
  * process.stdin would start at the beginning of the file.
  */
 export function streamOfDescriptor(descriptor: number): ReadableStream<Uint8Array> {
-  const readSome = promisify(read);
+  const readSome = promisify(fs.read);
   return new ReadableStream<Uint8Array>({
     pull: async (controller) => {
       const chunk = new Uint8Array(READ_CHUNK_BYTES);

@@ -1,4 +1,5 @@
-import { createHash, hash, hkdfSync, timingSafeEqual } from "node:crypto";
+// Not by name: an old Node, which lacks `hash`, would fail here before it can be told which version is needed.
+import * as nodeCrypto from "node:crypto";
 import type { Crypto } from "../../src/env/crypto.ts";
 
 /** SHA-256 sizes. */
@@ -26,7 +27,7 @@ function hmacSha256(key: Uint8Array, ...parts: readonly Uint8Array[]): Uint8Arra
 
 /** Gets the digest as a binary string: for 100 bytes Node takes 0.3 us that way, and 1.1 us with a Buffer. */
 function writeSha256(bytes: Uint8Array, target: Uint8Array, at: number): void {
-  const text = hash("sha256", bytes, "binary");
+  const text = nodeCrypto.hash("sha256", bytes, "binary");
   for (let i = 0; i < HASH_BYTES; i++) target[at + i] = text.charCodeAt(i);
 }
 
@@ -60,7 +61,7 @@ function scratchOf(length: number): Uint8Array {
 function padsOf(key: Uint8Array): Pads {
   const known = pads.get(key);
   if (known !== undefined) return known;
-  const block = key.length > BLOCK_BYTES ? hash("sha256", key, "buffer") : key;
+  const block = key.length > BLOCK_BYTES ? nodeCrypto.hash("sha256", key, "buffer") : key;
   const inner = new Uint8Array(BLOCK_BYTES);
   const outer = new Uint8Array(BLOCK_BYTES + HASH_BYTES);
   for (let i = 0; i < BLOCK_BYTES; i++) {
@@ -77,11 +78,11 @@ function padsOf(key: Uint8Array): Pads {
 export const systemCrypto: Crypto = {
   sha256,
   sha256InParts: () => {
-    const sum = createHash("sha256");
+    const sum = nodeCrypto.createHash("sha256");
     return { add: (bytes) => void sum.update(bytes), end: () => new Uint8Array(sum.digest()) };
   },
   hmacSha256,
   hkdfSha256: (key, salt, info, bytes) =>
-    new Uint8Array(hkdfSync("sha256", key, salt, info, bytes)),
-  equal: (a, b) => a.byteLength === b.byteLength && timingSafeEqual(a, b),
+    new Uint8Array(nodeCrypto.hkdfSync("sha256", key, salt, info, bytes)),
+  equal: (a, b) => a.byteLength === b.byteLength && nodeCrypto.timingSafeEqual(a, b),
 };
