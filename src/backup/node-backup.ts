@@ -4,6 +4,7 @@ import { backupData, type Manifest } from "../offline/data-tools.ts";
 import { backupStoppedMachine, isMachineDirectory } from "../offline/machine-tools.ts";
 import type { Platform } from "../program/platform/platform.ts";
 import { type ConnectionFlags, connect, jsonOf } from "../program/remote/connection.ts";
+import { checkNodeVersion } from "../program/remote/node-version.ts";
 import { withMemberProgress, yieldingProgress } from "../program/text/progress.ts";
 
 /** The response comes only when the backup is complete, which takes a while for a large database. */
@@ -40,6 +41,7 @@ export async function backupRunningNode(
     { ...flags, "timeout-ms": timeoutMs },
     { retries: 0, isPatient: true },
   );
+  await checkNodeVersion(client);
   const response = await client.send({
     method: "POST",
     target: "/v1/backups",

@@ -62,12 +62,11 @@ describe.skipIf(released === null)("an interrupted backup", () => {
     expect(JSON.parse((await run(today, "verify", "old")).stdout)).toMatchObject({ keys: KEYS });
   });
 
-  test("in key order is refused by 0.4.0, and goes on after a restart of the node", async () => {
+  test("in key order goes on after a restart of the node", async () => {
     await interrupt(today, "new");
-    await expect(resume(old, "new")).rejects.toThrow("choose a new directory");
     await cluster.node(0).stop();
     await cluster.restart(0);
     expect((await resume(today, "new")).stderr).not.toContain("starting over");
-    expect(JSON.parse((await run(old, "verify", "new")).stdout)).toMatchObject({ keys: KEYS });
+    expect(JSON.parse((await run(today, "verify", "new")).stdout)).toMatchObject({ keys: KEYS });
   });
 });

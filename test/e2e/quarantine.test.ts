@@ -107,7 +107,7 @@ test("a machine repairs what verify found, and one command restores and drops it
   expect(await gyre("quarantine", "restore", "lost-1", ...at)).toMatchObject({ code: 0 });
   expect(await (await fetch(urlOf("lost-1"))).text()).toBe("old lost-1");
   const dropped = await gyre("quarantine", "drop", "--all", "--yes", "--json", ...at);
-  expect(JSON.parse(dropped.out)).toEqual({ dropped: 1, kept: 0, tooOld: [] });
+  expect(JSON.parse(dropped.out)).toEqual({ dropped: 1, kept: 0 });
   await machine.stop();
 
   const after = JSON.parse((await gyre("verify", root, "--json")).out);

@@ -23,13 +23,8 @@ const GAPS_MAX = 100;
 const MORE_GAPS = `More may be missing: only the first ${GAPS_MAX} gaps are listed`;
 
 export const SECRET = { secret: true } as const;
-export const BACKUP_VERSION = 1;
-/** For a backup with an atomic or counters namespace. An older `gyre restore` must refuse it before it writes. */
-const BACKUP_VERSION_WITH_KINDS = 2;
-/** Likewise for a namespace with a partition key. */
-const BACKUP_VERSION_WITH_PARTITION_KEYS = 3;
-/** Likewise for transactions: an older `gyre restore` would not say that it may restore part of one. */
-export const BACKUP_VERSION_WITH_TRANSACTIONS = 4;
+/** Of the manifest. Version 2 added the kinds of namespaces, 3 partition keys, and 4 transactions. */
+export const BACKUP_VERSION = 4;
 
 const count = z.int().min(0);
 const PLACEMENT = z.union([
@@ -56,12 +51,7 @@ export type Totals = z.infer<typeof TOTALS>;
 
 export const MANIFEST = z.object({
   gyre: z.literal("cluster backup"),
-  version: z.literal([
-    BACKUP_VERSION,
-    BACKUP_VERSION_WITH_KINDS,
-    BACKUP_VERSION_WITH_PARTITION_KEYS,
-    BACKUP_VERSION_WITH_TRANSACTIONS,
-  ]),
+  version: z.int().min(1).max(BACKUP_VERSION),
   cluster: z.string(),
   startedAtMs: count,
   finishedAtMs: count,
@@ -71,18 +61,6 @@ export const MANIFEST = z.object({
   gaps: z.array(z.string()),
 });
 export type Manifest = z.infer<typeof MANIFEST>;
-
-/** The oldest version that can describe the namespaces. */
-export function versionFor(namespaces: readonly Namespace[]): Manifest["version"] {
-  if (namespaces.some(({ transactions }) => transactions === true)) {
-    return BACKUP_VERSION_WITH_TRANSACTIONS;
-  }
-  if (namespaces.some(({ partitionKey }) => partitionKey !== undefined)) {
-    return BACKUP_VERSION_WITH_PARTITION_KEYS;
-  }
-  const hasKinds = namespaces.some(({ kind }) => kind !== undefined);
-  return hasKinds ? BACKUP_VERSION_WITH_KINDS : BACKUP_VERSION;
-}
 
 export const TOKENS = z.object({
   tokens: z.array(z.object({ id: z.string(), revoked: z.boolean(), body: z.string() })),

@@ -1,7 +1,7 @@
 /** Writes the directory of a cluster backup, and the state that lets an unfinished one resume. */
 import { z } from "zod";
 import { joinBytes } from "../../core/base/bytes.ts";
-import { KEY_ORDER_START, STARTING_OVER } from "../../core/records/backup-entry.ts";
+import { STARTING_OVER } from "../../core/records/backup-entry.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import type { Platform, Sha256 } from "../../program/platform/platform.ts";
 import { beginsAsWritten, readState, SummedWriter } from "../../program/remote/resume.ts";
@@ -20,7 +20,6 @@ import {
   sumOfText,
   TOKENS_FILE,
   TOTALS,
-  versionFor,
   withGaps,
 } from "./backup-files.ts";
 import type { Page } from "./backup-pages.ts";
@@ -29,9 +28,10 @@ import type { Catalog } from "./backup-session.ts";
 /** A backup never overwrites a file, and is never mixed with a node's data or its backup. */
 const USED_FILES = [...SUMMED_FILES, SUMS_FILE, "gyre.db", "dev.json"];
 
+const STATE_VERSION = 1;
 const STATE = z.strictObject({
   gyre: z.literal("cluster backup state"),
-  version: z.literal(BACKUP_VERSION),
+  version: z.literal(STATE_VERSION),
   cluster: z.string(),
   startedAtMs: z.int(),
   /** By id, for the namespaces that existed at the start. */
@@ -39,7 +39,7 @@ const STATE = z.strictObject({
   gaps: z.array(z.string()),
   /** Null before the first page and after the last. */
   cursor: z.string().nullable(),
-  /** Makes 0.4.0 refuse the state. It would keep the earlier pages when the backup starts over. */
+  /** Ignored. The states of 0.5.0 to 0.8.0 may have it. */
   mayStartOver: z.literal(true).optional(),
   isRead: z.boolean(),
   /** The valid length of the records, and their SHA-256. Resuming truncates the rest. */
@@ -111,7 +111,6 @@ export class BackupOutput {
     }
     this.addGaps(gaps);
     state.cursor = page.cursor;
-    state.mayStartOver = page.cursor?.startsWith(KEY_ORDER_START) || undefined;
     state.isRead = page.cursor === null;
   }
 
@@ -153,7 +152,7 @@ export class BackupOutput {
     });
     const manifest: Manifest = {
       gyre: "cluster backup",
-      version: versionFor(namespaces.map(({ namespace }) => namespace)),
+      version: BACKUP_VERSION,
       cluster,
       startedAtMs,
       finishedAtMs: Math.floor(platform.clock.wallMs()),
@@ -193,7 +192,7 @@ function noTotals(ids: readonly (number | string)[]): State["totals"] {
 function newState(platform: Platform, catalog: Catalog, sum: Sha256): State {
   return {
     gyre: "cluster backup state",
-    version: BACKUP_VERSION,
+    version: STATE_VERSION,
     cluster: catalog.clusterId,
     startedAtMs: Math.floor(platform.clock.wallMs()),
     totals: noTotals(catalog.namespaces.map(({ id }) => id)),

@@ -13,7 +13,7 @@ import {
 import { ByteStream } from "../../env/byte-stream.ts";
 import { terminalName } from "../../program/text/output.ts";
 import { type Namespace, type StoredEntry, storedEntries } from "./backup-files.ts";
-import { BACKUP_PATH, type Catalog, isBadRequest, type Session } from "./backup-session.ts";
+import { BACKUP_PATH, type Catalog, type Session } from "./backup-session.ts";
 
 const NAMESPACES_NAMED_MAX = 5;
 const WHY_NODES_COUNT =
@@ -32,7 +32,7 @@ export async function fetchPage(
 ): Promise<Page> {
   const from = cursor ?? KEY_ORDER_START;
   const records = `${BACKUP_PATH}/records${from === STARTING_OVER.cursor ? "" : `?cursor=${from}`}`;
-  const reading = session.read(
+  return await session.read(
     async () => session.client,
     since === null ? records : `${BACKUP_PATH}/changes`,
     ({ body, endpoint }) =>
@@ -41,8 +41,6 @@ export async function fetchPage(
       }),
     since === null ? undefined : { since, cursor },
   );
-  if (since !== null || !from.startsWith(KEY_ORDER_START)) return await reading;
-  return await reading.catch((why) => (isBadRequest(why) ? STARTING_OVER : reading));
 }
 
 async function readPage(body: Uint8Array): Promise<Page> {
@@ -85,7 +83,7 @@ export function describeUnreached(
 ): string[] {
   if (nodes.length === 0) return [];
   const nameOf = (id: string): string => {
-    const machine = machines?.[id];
+    const machine = machines[id];
     return id.slice(0, 8) + (machine === undefined ? "" : ` (machine ${machine})`);
   };
   const names = nodes.map(nameOf).join(", ");

@@ -24,6 +24,7 @@ import {
   timeoutMsOf,
   urlsOf,
 } from "../../program/remote/connection.ts";
+import { checkNodeVersion } from "../../program/remote/node-version.ts";
 import { withRetries } from "../../program/remote/resume.ts";
 import { guardCluster, type TargetGuard } from "../../program/remote/target-guard.ts";
 import { OverloadThrottle } from "../../program/remote/throttle.ts";
@@ -43,17 +44,8 @@ export interface SessionFlags extends BulkFlags {
 }
 
 /** Its namespaces are typed as in the backup's manifest, where they are stored. */
-export interface Catalog
-  extends Omit<
-    Api<"BackupCatalog">,
-    "namespaces" | "lastBackupMs" | "machines" | "machineRegions"
-  > {
+export interface Catalog extends Omit<Api<"BackupCatalog">, "namespaces"> {
   readonly namespaces: readonly Namespace[];
-  /** Nodes up to 0.3.0 leave it out. */
-  readonly lastBackupMs?: number | null;
-  /** Nodes up to 0.5.0 leave both out. Each of their storage members is a machine. */
-  readonly machines?: Readonly<Record<string, string>>;
-  readonly machineRegions?: readonly string[];
 }
 
 export interface Session {
@@ -212,7 +204,7 @@ async function guarded(
   return response;
 }
 
-export function isBadRequest(error: unknown): boolean {
+function isBadRequest(error: unknown): boolean {
   return error instanceof GyreError && error.status === 400;
 }
 
@@ -221,17 +213,6 @@ function ignoreUnauthorized(error: unknown): void {
 }
 
 async function readCatalog(client: GyreClient): Promise<Catalog> {
-  try {
-    return await getJson<Catalog>(client, BACKUP_PATH);
-  } catch (error) {
-    if ((error as { readonly code?: unknown }).code !== "route_not_found") throw error;
-    // This throws if the address is wrong.
-    await getJson(client, "/v1/cluster");
-    throw new CliError(
-      "This node runs a version without cluster backups: upgrade the cluster first",
-      {
-        cause: error,
-      },
-    );
-  }
+  await checkNodeVersion(client);
+  return await getJson<Catalog>(client, BACKUP_PATH);
 }

@@ -1,5 +1,3 @@
-/** Repeats the reads of a cluster backup until nothing may be missing from them, and reports the success. */
-import { GyreError } from "../../client/contract/errors.ts";
 import {
   type BackupPositions,
   type MemberPositions,
@@ -92,33 +90,24 @@ export async function reportSuccess(
   intervalMs: number | undefined,
 ): Promise<void> {
   try {
-    // Version 0.3.0 does not read this body.
     await session.read(async () => session.client, `${BACKUP_PATH}/success`, jsonOf, {
       intervalMs,
     });
   } catch (error) {
-    if (lacksRoute(error)) return;
     await session.platform.stderr.write(
       `warning: the cluster was not told of this backup: ${(error as Error).message}\n`,
     );
   }
 }
 
-/** Null if the node is too old to tell. `onAttempt` is called just before each request. */
+/** `onAttempt` is called just before each request. */
 export async function readPositions(
   session: Session,
   onAttempt?: () => void,
-): Promise<BackupPositions | null> {
+): Promise<BackupPositions> {
   const client = async (): Promise<Session["client"]> => {
     onAttempt?.();
     return session.client;
   };
-  return await session
-    .read(client, `${BACKUP_PATH}/positions`, jsonOf<BackupPositions>)
-    .catch((error: unknown) => (lacksRoute(error) ? null : Promise.reject(error)));
-}
-
-/** The node is too old for the request. */
-function lacksRoute(error: unknown): boolean {
-  return error instanceof GyreError && error.code === "route_not_found";
+  return await session.read(client, `${BACKUP_PATH}/positions`, jsonOf<BackupPositions>);
 }

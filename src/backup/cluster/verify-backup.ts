@@ -11,7 +11,6 @@ import { placementText } from "../../program/text/placement.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import {
   BACKUP_VERSION,
-  BACKUP_VERSION_WITH_TRANSACTIONS,
   hasFile,
   MANIFEST,
   MANIFEST_FILE,
@@ -73,7 +72,7 @@ export async function openBackup(platform: Platform, directory: string): Promise
   const tokens = TOKENS.safeParse(await read(TOKENS_FILE));
   if (!manifest.success || !tokens.success) {
     throw new CliError(
-      `${directory} is not a cluster backup of format ${BACKUP_VERSION} to ${BACKUP_VERSION_WITH_TRANSACTIONS}: use the version of Gyre that made it`,
+      `${directory} is not a cluster backup of format 1 to ${BACKUP_VERSION}: use the version of Gyre that made it`,
     );
   }
   const recordsSum = sumOf(RECORDS_FILE);

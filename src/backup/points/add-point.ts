@@ -59,8 +59,8 @@ export async function addPoint(
       {
         startedAtMs,
         fullAtMs: begun.parent?.fullAtMs ?? startedAtMs,
-        forced: start?.forced ?? 0,
-        starts: start?.starts ?? [],
+        forced: start.forced,
+        starts: start.starts,
         positions,
         chainEntries,
       },
@@ -134,14 +134,14 @@ class ClusterSource implements PointSource {
     return Math.ceil(wallMs + this.#session.platform.clock.monotonicMs() - monotonicMs);
   }
 
-  async positions(): Promise<BackupPositions | null> {
+  async positions(): Promise<BackupPositions> {
     const session = this.#session;
     const { clock } = session.platform;
     let own = { wallMs: 0, monotonicMs: 0 };
     const positions = await readPositions(session, () => {
       own = { wallMs: Math.floor(clock.wallMs()), monotonicMs: clock.monotonicMs() };
     });
-    this.#asked = { ...own, wallMs: positions?.fromMs ?? own.wallMs };
+    this.#asked = { ...own, wallMs: positions.fromMs };
     return positions;
   }
 

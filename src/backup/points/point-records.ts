@@ -7,12 +7,12 @@ import type { Platform } from "../../program/platform/platform.ts";
 import { concatChunks } from "../../program/platform/read-at-most.ts";
 import { startProgress } from "../../program/text/progress.ts";
 import {
+  BACKUP_VERSION,
   type Manifest,
   RecordsReader,
   type StoredEntry,
   storedEntries,
   type Totals,
-  versionFor,
 } from "../cluster/backup-files.ts";
 import type { Backup } from "../cluster/verify-backup.ts";
 import type { Identities } from "../repository/part-codec.ts";
@@ -76,7 +76,7 @@ export class ChainBackup implements Backup {
     const { id, cluster, startedAtMs, finishedAtMs } = chain[0] as Point;
     this.manifest = {
       gyre: "cluster backup",
-      version: versionFor(namespaces),
+      version: BACKUP_VERSION,
       cluster,
       startedAtMs,
       finishedAtMs,

@@ -98,7 +98,7 @@ async function askCluster(
   return await inSession(platform, flags, "Nothing was deleted", async (session) => {
     const ask = async (): Promise<number | undefined> => {
       refuseOtherCluster(repository, owner, (await session.catalog()).clusterId);
-      return (await readPositions(session))?.fromMs;
+      return (await readPositions(session)).fromMs;
     };
     const timeMs = await ask().catch(async (error: unknown) => {
       if (error instanceof CliError && error.exitCode === EXIT.usage) throw error;

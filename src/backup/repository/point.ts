@@ -55,7 +55,7 @@ const POINT = z.object({
   gaps: count,
   /** Of an increment in a bucket: a checksum of the listing up to its parent, when that was found to be whole. */
   inventory: z.string().optional(),
-  /** Of the chain up to and including this point. Versions up to 0.5.0 neither write nor read it. */
+  /** Of the chain up to and including this point. Points that 0.5.0 and older have written lack it. */
   chainEntries: CHAIN_ENTRIES.optional(),
   catalog: PART,
   parts: z.array(PART),

@@ -23,8 +23,7 @@ export interface Parent
 }
 
 export interface PointSource {
-  /** Null if the node is too old to tell. */
-  positions(): Promise<BackupPositions | null>;
+  positions(): Promise<BackupPositions>;
   /** Reads the catalog and begins a point, in place of any that was begun. `whyFull` is null for an increment. */
   begin(whyFull: string | null): Promise<void>;
   /** Reads a page into that point, and waits out or records its gaps. `since` is null for a full point. */
@@ -35,8 +34,7 @@ export interface PointSource {
 }
 
 export interface TakenPoint {
-  /** Null if the node is too old to tell. */
-  readonly start: BackupPositions | null;
+  readonly start: BackupPositions;
   readonly whyFull: string | null;
   readonly positions: Point["positions"];
   readonly chainEntries: ChainEntries;
@@ -49,7 +47,7 @@ export async function takePoint(source: PointSource, parent: Parent | string): P
   const whyFull = whyNoIncrement(parent, start) ?? whyGenerationEnds(parent, start);
   const base = whyFull === null && typeof parent !== "string" ? parent : null;
   const before = base?.positions ?? null;
-  const entriesMax = base === null || start === null ? Infinity : incrementEntriesMax(base, start);
+  const entriesMax = base === null ? Infinity : incrementEntriesMax(base, start);
   await source.begin(whyFull);
   const since = before && withoutTimes(before);
   const incomplete = new Set<string>();
@@ -57,7 +55,7 @@ export async function takePoint(source: PointSource, parent: Parent | string): P
   let entries = 0;
   do {
     const page: Awaited<ReturnType<PointSource["page"]>> = await source.page(since, cursor);
-    for (const node of page.incomplete ?? Object.keys(start?.members ?? {})) incomplete.add(node);
+    for (const node of page.incomplete) incomplete.add(node);
     entries += page.entries;
     cursor = page.cursor;
     if (cursor !== null && entries > entriesMax) {
@@ -71,7 +69,7 @@ export async function takePoint(source: PointSource, parent: Parent | string): P
   // Tombstones may also have been reaped while the pages were read.
   const whyNot = since === null ? null : whyNoIncrement(parent, await source.positions());
   if (whyNot !== null) return await takePoint(source, whyNot);
-  const isKnown = start !== null && start.tooOld.length === 0;
+  const isKnown = start.tooOld.length === 0;
   return {
     start,
     whyFull,
@@ -84,8 +82,8 @@ export async function takePoint(source: PointSource, parent: Parent | string): P
  * Why an increment would be correct, but a full point is due. This is asked only before reading: an increment that has
  * been read is kept, however large or late it is, and the next point is the full one.
  */
-function whyGenerationEnds(parent: Parent | string, now: BackupPositions | null): string | null {
-  if (typeof parent === "string" || now === null) return null;
+function whyGenerationEnds(parent: Parent | string, now: BackupPositions): string | null {
+  if (typeof parent === "string") return null;
   if (now.toMs - parent.fullAtMs >= GENERATION_MS) return "the last full point is a day old";
   const { full, increments } = parent.chainEntries;
   if (increments < Math.max(full / 2, INCREMENT_ENTRIES_MIN)) return null;
@@ -107,9 +105,9 @@ function incrementEntriesMax({ chainEntries, positions }: Parent, start: BackupP
 }
 
 /** Why an increment could miss a change. */
-function whyNoIncrement(parent: Parent | string, now: BackupPositions | null): string | null {
+function whyNoIncrement(parent: Parent | string, now: BackupPositions): string | null {
   if (typeof parent === "string") return parent;
-  if (now === null || now.tooOld.length > 0) return "a member runs a version without increments";
+  if (now.tooOld.length > 0) return "a member runs a version without increments";
   const { positions } = parent;
   if (positions === null) return "the last point was taken from a version without increments";
   if (now.forced !== parent.forced) return "a layout was forced";

@@ -84,7 +84,7 @@ export async function loadItems(
   await session.retry(() => session.client.send(request));
 }
 
-/** The items whose owners have not proven by stamp and hash that they hold them. With nodes up to 0.5.0, all. */
+/** The items whose owners have not proven by stamp and hash that they hold them. */
 export async function unprovenOf(
   servers: RestoreServers,
   items: readonly Item[],

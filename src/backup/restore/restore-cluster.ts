@@ -192,9 +192,7 @@ async function createNamespaces(
   // A journal that cannot be written must stop the restore before it changes the cluster.
   await journal.save();
   const ids: Record<string, number> = {};
-  // These come first, so that a cluster that is too old for them refuses before anything has changed.
-  const enabling = enablingTransactions(planned, target);
-  for (const one of new Set([...enabling, ...planned])) {
+  for (const one of planned) {
     const { name, source, policy, partitionKey, transactions } = one;
     const existing = target.namespaces.find((namespace) => namespace.name === name);
     if (one.keepsSettings && existing !== undefined) {
@@ -203,31 +201,14 @@ async function createNamespaces(
     }
     const { name: _name, id: _id, placement: _placement, ...settings } = source.namespace;
     const postponed = Object.keys(lastSettingsOf(one)).map((each) => [each, LAST_SETTINGS[each]]);
-    // With all settings at first, so that a cluster that is too old for one refuses now.
+    // With all settings at first, so that a cluster that does not accept one refuses now.
     const body = { ...settings, policy, partitionKey, transactions };
-    const created = await putNamespace(session, name, body).catch((error: unknown) => {
-      throw one === enabling[0] ? explainTooOld(error, name) : error;
-    });
+    const created = await putNamespace(session, name, body);
     ids[name] = created.id;
     if (postponed.length > 0) await putNamespace(session, name, Object.fromEntries(postponed));
   }
   journal.state.namespaces = ids;
   await journal.save();
-}
-
-/** Adds the remedies to a cluster's refusal of transactions. Returns any other error as it is. */
-function explainTooOld(error: unknown, name: string): unknown {
-  if (!(error instanceof GyreError)) return error;
-  const isUnknown = /^Unknown \w+ "transactions":/.test(error.message);
-  if (!isUnknown && error.code !== "members_too_old") return error;
-  const reason = isUnknown
-    ? `The node at ${error.endpoint} runs a version without them`
-    : error.message;
-  return new CliError(
-    `Cannot restore ${name} with its transactions. ${reason}. Nothing was restored. Upgrade every node, or restore ` +
-      `its keys without transactions: first run \`gyre namespace create ${name} --kind atomic\``,
-    { cause: error },
-  );
 }
 
 /** None with `--prefix`: a run that resumes cannot tell a namespace that it has created from one that is in use. */

@@ -124,8 +124,8 @@ function whyNotMet(
     return `it had ${placementText(was)}, and would have ${placementText(placement)} here`;
   }
   if (!("n" in was)) return whyNotInRegions(was, target, (copies) => copies);
-  if (isDefault || machineRegions(target).length >= was.n) return null;
-  return `it had ${counted(was.n, "copy", "copies")}, and this cluster has ${machinesText(machineRegions(target).length, target)}`;
+  if (isDefault || target.machineRegions.length >= was.n) return null;
+  return `it had ${counted(was.n, "copy", "copies")}, and this cluster has ${machinesText(target.machineRegions.length, target)}`;
 }
 
 function whyNotAsMapped(
@@ -146,20 +146,15 @@ function whyNotInRegions(
   machinesFor: (copies: number) => number,
 ): string | null {
   for (const [region, copies] of Object.entries("n" in placement ? {} : placement.regions)) {
-    const machines = machineRegions(target).filter((one) => one === region).length;
+    const machines = target.machineRegions.filter((one) => one === region).length;
     if (machines >= machinesFor(copies)) continue;
     return `it needs ${placementText(placement)}, and this cluster has ${machinesText(machines, target)} in ${region}`;
   }
   return null;
 }
 
-/** A machine holds one copy of a key, however many storage nodes it has. */
-export function machineRegions(target: Catalog): readonly string[] {
-  return target.machineRegions ?? target.regions;
-}
-
 function hasSharedMachines(target: Catalog): boolean {
-  return machineRegions(target).length < target.regions.length;
+  return target.machineRegions.length < target.regions.length;
 }
 
 /** Says "storage node" where that is the same as a machine. */

@@ -6,7 +6,7 @@
  * addresses put no more rows in flight.
  */
 import type { GyreClient, HttpRequest, HttpResponse } from "../../client/client.ts";
-import { GyreError, isClientError } from "../../client/contract/errors.ts";
+import { isClientError } from "../../client/contract/errors.ts";
 import { jsonOf } from "../../client/transport/failures.ts";
 import { headerTimeoutMs } from "../../client/transport/timeouts.ts";
 import type { Api } from "../../http/openapi/api.ts";
@@ -33,8 +33,6 @@ interface Server {
   /** When it is probed again, on the monotonic clock. Null while it takes turns. */
   restsUntilMs: number | null;
   failures: number;
-  /** The targets for which it has no route, as a node of 0.5.0 has none for checks. */
-  readonly lacks: Set<string>;
 }
 
 export class RestoreServers {
@@ -63,7 +61,7 @@ export class RestoreServers {
    */
   async attempt(request: HttpRequest): Promise<HttpResponse | null> {
     const session = this.#session;
-    const server = this.#next(request.target);
+    const server = this.#next();
     if (server === undefined) return null;
     // The time that the session's client gives one address before it fails over.
     const timeoutMs = headerTimeoutMs(request, session.timeoutMs, session.urls.length - 1);
@@ -74,10 +72,8 @@ export class RestoreServers {
       return response;
     } catch (error) {
       if (!isClientError(error)) throw error;
-      if (error instanceof GyreError && error.code === "route_not_found")
-        server.lacks.add(request.target);
       // The requests that were in flight together count as one failure.
-      else if (server.restsUntilMs === null) this.#rest(server);
+      if (server.restsUntilMs === null) this.#rest(server);
       return null;
     }
   }
@@ -86,7 +82,7 @@ export class RestoreServers {
     const { platform, urls, isQuiet, timeoutMs } = this.#session;
     for (const url of new Set(urls)) {
       const client = await this.#session.connectTo(url, Math.min(timeoutMs, CONFIRM_TIMEOUT_MS));
-      this.#servers.push({ url, client, restsUntilMs: null, failures: 0, lacks: new Set() });
+      this.#servers.push({ url, client, restsUntilMs: null, failures: 0 });
     }
     const identities = await Promise.all(this.#servers.map(({ client }) => identify(client)));
     for (const [index, server] of this.#servers.entries()) {
@@ -112,7 +108,7 @@ export class RestoreServers {
   }
 
   /** Also probes the servers whose rest is over. No batch waits for that. */
-  #next(target: string): Server | undefined {
+  #next(): Server | undefined {
     const servers = this.#servers;
     const nowMs = this.#session.platform.clock.monotonicMs();
     for (const server of servers) {
@@ -120,7 +116,7 @@ export class RestoreServers {
       server.restsUntilMs = Number.POSITIVE_INFINITY;
       void identify(server.client).then((identity) => this.#admit(server, identity));
     }
-    const at = servers.findIndex((one) => one.restsUntilMs === null && !one.lacks.has(target));
+    const at = servers.findIndex((one) => one.restsUntilMs === null);
     if (at === -1) return undefined;
     servers.push(...servers.splice(at, 1));
     return servers.at(-1);

@@ -4,7 +4,7 @@ import { totalsOf } from "../../backup/cluster/backup-files.ts";
 import { type Backup, describeGaps } from "../../backup/cluster/verify-backup.ts";
 import type { Checked } from "../../backup/restore/restore-check.ts";
 import type { Restored } from "../../backup/restore/restore-cluster.ts";
-import { machineRegions, machinesText, type Planned } from "../../backup/restore/restore-plan.ts";
+import { machinesText, type Planned } from "../../backup/restore/restore-plan.ts";
 import { describeTokens, type ListedToken } from "../../backup/restore/restore-tokens.ts";
 import { counted } from "../../core/base/counted.ts";
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
@@ -51,7 +51,7 @@ export async function summarize(
   text += table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows);
   text += planned.map(describeConversion).join("") + planned.map(describeProtection).join("");
   text += describeChecked(checked) + describeGaps(backup.manifest) + ofTransactions;
-  const machines = machineRegions(target).length;
+  const machines = target.machineRegions.length;
   if (planned.some(({ placement }) => "n" in placement && placement.n > machines)) {
     text += `This cluster has ${machinesText(machines, target)}, so it keeps no more copies than that until others join.\n`;
   }

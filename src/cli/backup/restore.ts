@@ -51,7 +51,7 @@ const CLUSTER_ARGS = {
   "only-tokens": booleanFlag(
     "Restore only the access tokens, also into a cluster with keys. Those that it has revoked stay revoked",
   ),
-  yes: booleanFlag("Do not ask before enabling transactions, which ends downgrades"),
+  yes: booleanFlag("Do not ask before enabling transactions, which cannot be undone"),
   resume: valueFlag(
     "FILE",
     "The journal that lets a restore resume (default: in the backup; for a repository, here)",

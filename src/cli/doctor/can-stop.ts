@@ -34,7 +34,7 @@ export const canStopCommand = makeCommand({
     wait: booleanFlag("Wait until it can"),
     ...GIVE_UP_ARG,
     "allow-unchecked": booleanFlag(
-      "Accept older members that are up, but cannot be asked from here",
+      "Accept members that are up, but have sent no report and cannot be asked from here",
     ),
     ...CONNECTION_ARGS,
     ...JSON_ARG,

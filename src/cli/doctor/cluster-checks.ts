@@ -2,14 +2,13 @@
 
 import { counted } from "../../core/base/counted.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
-import { versionText } from "../../core/text/version-text.ts";
 import { NO_EXPIRY_MS } from "../../env/peer-tls-status.ts";
-import { versionOf } from "../../program/remote/views.ts";
 import { formatDuration } from "../../program/text/duration.ts";
 import { isoTime } from "../../program/text/output.ts";
 import { nameOf } from "../kit/links.ts";
 import { groupByServer } from "../kit/machines.ts";
 import { outdatedNotes } from "../kit/outdated.ts";
+import { unfinishedUpgrade } from "../kit/upgrade.ts";
 import { isBlocked, waitNote } from "../rebalance/render.ts";
 import { type Examined, type Finding, some } from "./finding.ts";
 
@@ -25,16 +24,10 @@ export function clusterFindings(examined: Examined): Finding[] {
 }
 
 /** What could not be examined, so that silence is not taken for health. */
-export function uncheckedNotes({ cluster, members }: Examined): string[] {
+export function uncheckedNotes({ members }: Examined): string[] {
   const topics = "links, disks, certificates, encryption";
-  if (cluster.isOpen === undefined) {
-    return [`${topics}, backups and versions, because this node runs ${versionText(null)}`];
-  }
   const running = members.filter(({ state }) => state !== "down");
   const silent = running.filter(({ peerTls }) => peerTls === undefined).map(nameOf);
-  const linkless = running
-    .filter(({ peerTls, links }) => peerTls !== undefined && !links)
-    .map(nameOf);
   const storage = running.filter(({ role }) => role === "storage");
   const hostless = storage.filter(({ host }) => host === undefined).map(nameOf);
   return [
@@ -42,17 +35,14 @@ export function uncheckedNotes({ cluster, members }: Examined): string[] {
     ...(hostless.length === 0 || hostless.length === storage.length
       ? []
       : [`hosts of ${some(hostless)}, which reported none`]),
-    ...(linkless.length === 0
-      ? []
-      : [`links of ${some(linkless)}, because versions up to 0.3.0 neither report nor relay them`]),
     ...(silent.length === 0
       ? []
       : [`${topics} and rebuilding of ${some(silent)}, which sent no report`]),
   ];
 }
 
-function isLocal(url: string | undefined): boolean {
-  return /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/]|$)/.test(url ?? "");
+function isLocal(url: string): boolean {
+  return /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/]|$)/.test(url);
 }
 
 function formation({ cluster: { layout }, members }: Examined): Finding | null {
@@ -74,14 +64,10 @@ function formation({ cluster: { layout }, members }: Examined): Finding | null {
 }
 
 /** One finding for each reason. */
-function waiting({ cluster, change, commandLine }: Examined): Finding[] {
-  const { self, nodes: all, layout } = cluster;
-  const isAtMember = all.some(({ id, inLayout }) => id === self && inLayout !== false);
-  // Members up to 0.4.0 give the reason only here.
-  const held = isAtMember ? change?.newcomers.filter(({ takenInMs }) => takenInMs === null) : [];
+function waiting({ cluster: { nodes: all, layout }, commandLine }: Examined): Finding[] {
   const groups = Map.groupBy(
-    all.filter(({ inLayout }) => inLayout === false),
-    (node) => node.notAdmitted ?? held?.find(({ id }) => id === node.id)?.reason,
+    all.filter(({ inLayout }) => !inLayout),
+    ({ refused, notAdmitted }) => refused ?? notAdmitted,
   );
   if (layout.formed === false) groups.delete(undefined);
   return [...groups].map(([reason, nodes]) => ({
@@ -97,8 +83,8 @@ function waiting({ cluster, change, commandLine }: Examined): Finding[] {
 }
 
 function restore({ cluster, commandLine }: Examined): Finding | null {
-  const { gaps, namespaces = [] } = cluster.restore ?? {};
-  if (gaps === undefined || gaps.count === 0) return null;
+  const { gaps, namespaces } = cluster.restore;
+  if (gaps.count === 0) return null;
   return {
     check: "restore",
     severity: "serious",
@@ -118,19 +104,16 @@ function outdated({ members, commandLine }: Examined): Finding[] {
   }));
 }
 
-function open({ cluster, members, change, hasToken, commandLine }: Examined): Finding | null {
-  // A node before 0.3.0 does not report that it is open, but it has just served this command.
-  const self = members.find(({ id }) => id === cluster.self);
-  if (!(cluster.isOpen ?? (!hasToken && self?.openAnyway !== true))) return null;
-  // Only version 0.1.0 has formed a cluster and cannot rebalance.
-  const hasNoTokens = change === null && cluster.layout.formed !== false;
+function open({ cluster, members, commandLine }: Examined): Finding | null {
+  if (!cluster.isOpen) return null;
   // The HTTPS listener is never open.
   const isLocalOnly = members.every(({ url, https }) => url === "" || isLocal(url) || https);
   return {
     check: "access",
     severity: isLocalOnly ? "warning" : "serious",
     problem: `The cluster has no access token, so ${isLocalOnly ? "every local program" : "anyone who reaches it"} can read and delete everything`,
-    advice: `${hasNoTokens ? "Upgrade every node, because 0.1.0 has no tokens. Then create" : "Create"} the first token (without a secret file, give the node's --data DIR). From then on, every client needs one:`,
+    advice:
+      "Create the first token (without a secret file, give the node's --data DIR). From then on, every client needs one:",
     command: commandLine("token create operator --allow admin --cluster-secret-file FILE"),
   };
 }
@@ -170,8 +153,8 @@ function rebalance({ change, commandLine }: Examined): Finding | null {
 
 function backup({ cluster, nowMs, backupAgeMaxMs, commandLine }: Examined): Finding | null {
   const atMs = cluster.lastBackupMs;
-  if (atMs === undefined || (atMs !== null && nowMs - atMs <= backupAgeMaxMs)) return null;
-  const { backupIntervalMs: intervalMs = null } = cluster;
+  if (atMs !== null && nowMs - atMs <= backupAgeMaxMs) return null;
+  const { backupIntervalMs: intervalMs } = cluster;
   const due = intervalMs === null ? "" : `, and one is due every ${formatDuration(intervalMs)}`;
   return {
     check: "backup",
@@ -202,11 +185,8 @@ function encryption({ members }: Examined): Finding | null {
   const plain = members.filter(({ peerTls }) => peerTls === null);
   const lenient = members.filter(({ peerTls }) => peerTls?.allowsPlain === true);
   if (plain.length + lenient.length === 0) return null;
-  // A switch to TLS that began with certificate files must continue with files. Versions up to 0.3.0, which report no
-  // links, need files too.
-  const needsFiles =
-    members.some(({ peerTls }) => peerTls && peerTls.expiresAtMs < NO_EXPIRY_MS) ||
-    (members.every(({ peerTls }) => !peerTls) && plain.some(({ links }) => !links));
+  // A switch to TLS that began with certificate files must continue with files.
+  const needsFiles = members.some(({ peerTls }) => peerTls && peerTls.expiresAtMs < NO_EXPIRY_MS);
   const flags = needsFiles
     ? "--peer-cert node.pem --peer-key node.key --peer-ca ca.pem"
     : "--peer-tls auto";
@@ -227,18 +207,13 @@ function encryption({ members }: Examined): Finding | null {
   };
 }
 
-function versions({ cluster, members, commandLine }: Examined): Finding | null {
-  const known = members.filter(({ version }) => version !== undefined);
-  const names = [...new Set(known.map((node) => versionOf(cluster, node)))].sort();
-  if (names.length < 2) return null;
-  const groups = names.map((name) => {
-    const nodes = known.filter((node) => versionOf(cluster, node) === name);
-    return `${name} on ${some(nodes.map(({ id }) => id.slice(0, 8)))}`;
-  });
+function versions({ cluster, commandLine }: Examined): Finding | null {
+  const problem = unfinishedUpgrade(cluster);
+  if (problem === null) return null;
   return {
     check: "versions",
     severity: "warning",
-    problem: `Members run different versions: ${groups.join("; ")}`,
+    problem,
     advice: "Upgrade the rest one by one, as in docs/operations/upgrading.md. Before each:",
     command: commandLine("cluster can-stop NODE --wait"),
   };

@@ -5,7 +5,6 @@ import { counted } from "../../core/base/counted.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { observe } from "../../program/remote/admin-key.ts";
 import { commandLineFor } from "../../program/remote/command-line.ts";
-import { givenToken } from "../../program/remote/connection.ts";
 import { parseDuration } from "../../program/text/duration.ts";
 import { printJson, terminalName } from "../../program/text/output.ts";
 import { valueFlag } from "../kit/arguments.ts";
@@ -52,9 +51,8 @@ export const doctorCommand = makeCommand({
     if ("check" in state) return report([state], ["the cluster, until this node is ready"], 0);
     const examined: Examined = {
       ...state,
-      hasToken: (await givenToken(platform, args)) !== undefined,
       nowMs: platform.clock.wallMs(),
-      backupAgeMaxMs: withinMs ?? backupAgeMaxMs(state.cluster.backupIntervalMs ?? null),
+      backupAgeMaxMs: withinMs ?? backupAgeMaxMs(state.cluster.backupIntervalMs),
       commandLine: commandLineFor(platform, args),
     };
     const checks = [

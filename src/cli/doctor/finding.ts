@@ -59,14 +59,13 @@ export interface ClusterState {
   /** Null before the cluster has formed. */
   readonly ring: Api<"Ring"> | null;
   readonly namespaces: readonly NamespaceView[];
-  /** Null before the cluster has formed, and from a node that cannot rebalance. */
+  /** Null before the cluster has formed. */
   readonly change: ChangeView | null;
 }
 
 export interface Examined extends ClusterState {
   /** The usage of each namespace that has a quota. */
   readonly quotas: readonly (UsageView & { readonly bytesMax: number })[];
-  readonly hasToken: boolean;
   readonly nowMs: number;
   readonly backupAgeMaxMs: number;
   /** A `gyre` command that reaches the same cluster. */

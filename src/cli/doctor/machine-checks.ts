@@ -50,7 +50,7 @@ function missingMembers({ cluster }: Examined): Finding[] {
   });
 }
 
-/** Such as `3 of the 5 voters`, if these nodes are a majority of them. Always null from 0.5.0 and older. */
+/** Such as `3 of the 5 voters`, if these nodes are a majority of them. */
 export function majorityOfVoters(
   { ring }: ClusterState,
   nodes: readonly NodeView[],
@@ -66,7 +66,7 @@ function storageOf({ members }: Examined): NodeView[] {
 }
 
 /** Null on loopback: such a cluster is all on one machine by design, and labels would leave its keys one copy. */
-function hostOf({ peerUrl = "" }: NodeView): string | null {
+function hostOf({ peerUrl }: NodeView): string | null {
   if (!URL.canParse(peerUrl)) return null;
   const { hostname } = new URL(peerUrl);
   return isLoopback(hostname.replace(/^\[|\]$/g, "")) ? null : hostname;
@@ -134,12 +134,12 @@ function sharedAddresses(examined: Examined): Finding | null {
     .filter(([, nodes]) => !areHostsKnown(nodes))
     .map(([host, nodes]) => `${host} (${counted(nodes.length, "node")})`);
   if (hosts.length === 0) return null;
-  const isTooOld = examined.ring !== null && examined.ring.voters === undefined;
   return {
     check: "machines",
     severity: "warning",
     problem: `Nodes without --machine seem to share a host: ${some(hosts)}. Each counts as a failure of its own, so one disk may hold every copy of an acknowledged write`,
-    advice: `${isTooOld ? "Upgrade every node, because 0.5.0 has no labels. Restart" : "Restart"} them one by one with the name of their machine in --machine, as in docs/operations/rebalancing.md. If they only share an address, give each its own --host-name instead. Then:`,
+    advice:
+      "Restart them one by one with the name of their machine in --machine, as in docs/operations/rebalancing.md. If they only share an address, give each its own --host-name instead. Then:",
     command: examined.commandLine("cluster plan"),
   };
 }

@@ -1,4 +1,4 @@
-/** Asks each member at its own client address what gossip does not tell, with requests that every release serves. */
+/** Asks each member at its own client address what gossip does not tell. */
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
@@ -46,7 +46,7 @@ async function problemsOf(client: GyreClient): Promise<string[]> {
   const problems = await Promise.all([
     get("/readyz").then(() => [], failure("is not ready")),
     isRebuilt().then((is) => (is ? [] : ["is rebuilding its data"]), failure("shows no metrics")),
-    // A list asks a quorum by default. Older nodes refuse the option that says so.
+    // A list asks a quorum by default.
     client.listPage({ limit: 1 }).then(() => [], failure("serves no quorum read")),
   ]);
   return problems.flat();

@@ -7,6 +7,7 @@ import type { NodeView } from "../../program/remote/views.ts";
 import { humanBytes, isoTime } from "../../program/text/output.ts";
 import { ADDRESS_TAKEN, cutPeers, cutText, dropsLarge, nameOf } from "../kit/links.ts";
 import { downMachines, groupByServer, supervisorOf } from "../kit/machines.ts";
+import { isRefusedAsTooOld } from "../kit/upgrade.ts";
 import { type Examined, type Finding, some } from "./finding.ts";
 
 const DAY_MS = 86_400_000;
@@ -89,8 +90,7 @@ function oncePerMachine(
 /** The node that waits to join at this member's address, such as a pod with a new volume. */
 function successorOf({ cluster }: Examined, member: NodeView): NodeView | undefined {
   return cluster.nodes.find(
-    ({ inLayout, peerUrl }) =>
-      inLayout === false && peerUrl !== undefined && peerUrl === member.peerUrl,
+    ({ inLayout, peerUrl }) => inLayout === false && peerUrl === member.peerUrl,
   );
 }
 
@@ -132,6 +132,15 @@ function down(examined: Examined, node: NodeView): Finding {
   const reason = node.refused ?? node.dnsFailure ?? node.unreachable;
   const id = node.id.slice(0, 8);
   const problem = `Member ${nameOf(node)} in ${node.region}/${node.zone} is down${reason === undefined ? "" : `. ${reason}`}`;
+  if (isRefusedAsTooOld(examined.cluster, node)) {
+    return {
+      check: "members",
+      severity: "serious",
+      problem: `Member ${nameOf(node)} in ${node.region}/${node.zone} is refused, and counts in no quorum. ${reason}`,
+      advice: `Stop no other node. Restart this one with Gyre ${examined.cluster.version} and its own data directory, as in docs/operations/upgrading.md. Then check:`,
+      command: commandLine("status --wait"),
+    };
+  }
   const successor = successorOf(examined, node);
   if (successor !== undefined) {
     return {

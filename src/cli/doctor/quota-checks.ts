@@ -6,12 +6,12 @@ import type { ClusterUsageView } from "../../program/remote/views.ts";
 import { humanBytes } from "../../program/text/output.ts";
 import { type ClusterState, type Examined, type Finding, some } from "./finding.ts";
 
-/** Of the namespaces with a quota. Without any, it asks nothing: a node that shows a quota also reports usage. */
+/** Of the namespaces with a quota. Without any, it asks nothing. */
 export async function readQuotaUsage(
   client: GyreClient,
   { namespaces }: ClusterState,
 ): Promise<Examined["quotas"]> {
-  const quotas = new Map(namespaces.map(({ name, bytesMax }) => [name, bytesMax ?? null]));
+  const quotas = new Map(namespaces.map(({ name, bytesMax }) => [name, bytesMax]));
   if ([...quotas.values()].every((bytesMax) => bytesMax === null)) return [];
   const usage = await getJson<ClusterUsageView>(client, "/v1/cluster/usage");
   return usage.namespaces.flatMap((each) => {

@@ -1,12 +1,14 @@
-/** Reads the state of a cluster from one node, of any version. */
+/** Reads the state of a cluster from one node. */
+
 import type { GyreClient } from "../../client/client.ts";
 import type { Api } from "../../http/openapi/api.ts";
-import { getJson, jsonOf, sendGet } from "../../program/remote/connection.ts";
-import type { ChangeView, ClusterView, NamespaceView } from "../../program/remote/views.ts";
+import { getJson } from "../../program/remote/connection.ts";
+import { readCluster } from "../../program/remote/node-version.ts";
+import type { ChangeView, NamespaceView } from "../../program/remote/views.ts";
 import type { ClusterState } from "./finding.ts";
 
 export async function readState(client: GyreClient): Promise<ClusterState> {
-  const cluster = await getJson<ClusterView>(client, "/v1/cluster");
+  const cluster = await readCluster(client);
   const members = cluster.nodes.filter(({ inLayout }) => inLayout !== false);
   if (cluster.layout.formed === false) {
     return { cluster, members, ring: null, namespaces: [], change: null };
@@ -14,14 +16,7 @@ export async function readState(client: GyreClient): Promise<ClusterState> {
   const [ring, { namespaces }, change] = await Promise.all([
     getJson<Api<"Ring">>(client, "/v1/cluster/ring"),
     getJson<{ readonly namespaces: readonly NamespaceView[] }>(client, "/v1/namespaces"),
-    // Version 0.1.0 has no such route.
-    sendGet(client, "/v1/cluster/change", [200, 404]),
+    getJson<ChangeView>(client, "/v1/cluster/change"),
   ]);
-  return {
-    cluster,
-    members,
-    ring,
-    namespaces,
-    change: change.status === 200 ? jsonOf<ChangeView>(change) : null,
-  };
+  return { cluster, members, ring, namespaces, change };
 }

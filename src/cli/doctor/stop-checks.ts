@@ -27,7 +27,7 @@ export function judgeStop(
   const stopping = new Set(target.nodes.map(({ id }) => id));
   const others = state.members.filter(({ id }) => !stopping.has(id));
   const { withFewCopies, withSeveralCopies } = namespacesNeeding(state, stopping);
-  // An obstacle in any member's view counts, because an older node reports no links, and shows a refused member as up.
+  // An obstacle in any member's view counts, because the node at --url may not have heard of it yet.
   const views = [state.cluster, ...Array.from(answers.values(), ({ view }) => view)];
   const reporting = new Set(
     views.flatMap(({ nodes }) => nodes.filter(({ links }) => links).map(({ id }) => id)),
@@ -59,7 +59,7 @@ export function judgeStop(
     obstacles: [...new Set(obstacles)],
     warnings: warningsOf(target, state, withFewCopies),
     unchecked: [
-      ...note(linkless, "the links of", "versions up to 0.3.0 neither report nor relay them"),
+      ...note(linkless, "the links of", "no report has arrived"),
       ...note(allowsUnchecked ? unknown : [], "readiness and a quorum read at", "not asked"),
       ...note(reported, "a quorum read at", "not asked, but judged by gossip"),
     ],
@@ -81,7 +81,7 @@ function warningsOf(
   ];
 }
 
-/** By its id alone, because older nodes know other addresses than newer ones, and each obstacle is shown once. */
+/** By its id alone, because the views may differ in its address, and each obstacle is shown once. */
 function about({ id }: NodeView, problem: string): string {
   return `Member ${id.slice(0, 8)} ${problem}`;
 }

@@ -78,6 +78,6 @@ function nodesMeant(name: string, { nodes }: ClusterView): NodeView[] {
 }
 
 function named(node: NodeView): NamedNode {
-  const { id, url, peerUrl = "", ownUrl } = node;
+  const { id, url, peerUrl, ownUrl } = node;
   return { id: id as NodeId, url, peerUrl, ownUrl, machine: runningMachine(node) };
 }

@@ -4,7 +4,8 @@ import { counted } from "../../core/base/counted.ts";
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { EXIT } from "../../program/platform/errors.ts";
-import { connect, getJson, namespaceOf } from "../../program/remote/connection.ts";
+import { getJson, namespaceOf } from "../../program/remote/connection.ts";
+import { connectChecked } from "../../program/remote/node-version.ts";
 import { humanBytes, isoTime, printJson, table, terminalName } from "../../program/text/output.ts";
 import { operand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
@@ -26,7 +27,7 @@ export const explainCommand = makeCommand({
   run: async (args, platform) => {
     const namespace = namespaceOf(platform, args);
     const target = keyTarget(`/v1/cluster/explain/${encodeURIComponent(namespace)}`, args.key);
-    const view = await getJson<ExplainView>(await connect(platform, args), target);
+    const view = await getJson<ExplainView>(await connectChecked(platform, args), target);
     if (args.json === true) await printJson(platform, view);
     else await platform.stdout.write(render(namespace, args.key, view));
     return EXIT.done;

@@ -138,15 +138,7 @@ function subjectOf({ key: keys, prefix }: Args): string {
 }
 
 function explain(error: unknown, { resume }: Args): unknown {
-  if (resume !== undefined && isRefusedPosition(error)) return damagedFile(resume, error);
-  // Other commands blame the address for a missing route, but here an older node is the likelier cause.
-  const isOldNode =
-    error instanceof GyreError &&
-    error.wrongAddress &&
-    error.status === 404 &&
-    !error.code.startsWith("http_") &&
-    new URL(error.endpoint).pathname === "/";
-  return isOldNode ? new CliError(error.message, { cause: error }) : error;
+  return resume !== undefined && isRefusedPosition(error) ? damagedFile(resume, error) : error;
 }
 
 /** Undefined if there is no file yet. @throws CliError (usage), because starting over would hide missed changes. */

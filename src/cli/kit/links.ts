@@ -7,8 +7,8 @@ import type { NodeView } from "../../program/remote/views.ts";
 export const ADDRESS_TAKEN =
   "A node outside this cluster responds at its peer address. It has probably started on an empty directory, and formed a second cluster";
 
-/** Names a node by its peer address, since nodes may share a client address. Up to 0.3.0 only that is reported. */
-export function nameOf({ id, url, peerUrl = url }: NodeView): string {
+/** Names a node by its peer address, since nodes may share a client address. */
+export function nameOf({ id, peerUrl }: NodeView): string {
   return peerUrl === "" ? id.slice(0, 8) : `${id.slice(0, 8)} (${peerUrl})`;
 }
 

@@ -1,4 +1,4 @@
-/** Finds an address for each member at which it alone responds, with requests that every release serves. */
+/** Finds an address for each member at which it alone responds. */
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
@@ -8,10 +8,10 @@ import { certificateFault } from "../../program/remote/client-errors.ts";
 import {
   type ConnectionFlags,
   connect,
-  getJson,
   givenToken,
   urlsOf,
 } from "../../program/remote/connection.ts";
+import { readCluster } from "../../program/remote/node-version.ts";
 import type { ClusterView } from "../../program/remote/views.ts";
 
 /** Items that are worked on at the same time. */
@@ -50,7 +50,7 @@ export async function reachMembers(
   const refusals = new Map<string, string>();
   const ask = async (url: string): Promise<void> => {
     const client = await connect(platform, { ...flags, url }, { retries: 0 });
-    const view = await getJson<ClusterView>(client, "/v1/cluster").catch((error: unknown) => {
+    const view = await readCluster(client).catch((error: unknown) => {
       if (!(error instanceof GyreError || error instanceof GyreConnectionError)) throw error;
       const refusal = refusalOf(error);
       if (refusal !== null) refusals.set(url, refusal);

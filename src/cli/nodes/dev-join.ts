@@ -4,8 +4,9 @@ import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { connect, getJson } from "../../program/remote/connection.ts";
-import type { ClusterView, NodeView } from "../../program/remote/views.ts";
+import { connect } from "../../program/remote/connection.ts";
+import { readCluster } from "../../program/remote/node-version.ts";
+import type { NodeView } from "../../program/remote/views.ts";
 import { runningMachine } from "../kit/machines.ts";
 import { applyPlan, makePlan } from "../rebalance/requests.ts";
 import { type DevProcess, isReady } from "./dev-nodes.ts";
@@ -48,7 +49,7 @@ async function membersProgress(
   nodes: readonly DevNode[],
   cores: number,
 ): Promise<Progress> {
-  const cluster = await getJson<ClusterView>(client, "/v1/cluster");
+  const cluster = await readCluster(client);
   const machines = nodes.map((node) =>
     cluster.nodes.filter((member) => runningMachine(member) === machineName(node)),
   );

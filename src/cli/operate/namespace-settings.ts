@@ -32,7 +32,7 @@ export const FIXED_ARGS = {
   ),
   "partition-key-delimiter": valueFlag(
     "MARK",
-    "Keep keys that begin alike on the same replicas: the mark between their parts, such as : or /. Fixed at creation; ends downgrades",
+    "Keep keys that begin alike on the same replicas: the mark between their parts, such as : or /. Fixed at creation",
   ),
   "partition-key-depth": valueFlag(
     "COUNT",
@@ -77,7 +77,7 @@ export const SETTING_ARGS = {
   transactions: {
     ...TRUE_OR_FALSE,
     description:
-      "For an atomic namespace: allow transactions over several keys. Cannot be switched off; ends downgrades",
+      "For an atomic namespace: allow transactions over several keys. Cannot be switched off",
   },
   "bytes-max": valueFlag(
     "SIZE",
@@ -166,7 +166,7 @@ function parseSize(flag: string, given: string | undefined, or = ""): number | u
 }
 
 /** `atomic`, or `counters (60 s)`. */
-export function kindColumn({ kind = "plain", windowSeconds }: NamespaceView): string {
+export function kindColumn({ kind, windowSeconds }: NamespaceView): string {
   return windowSeconds === undefined ? kind : `${kind} (${windowSeconds} s)`;
 }
 

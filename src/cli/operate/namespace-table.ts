@@ -88,7 +88,7 @@ export function namespaceFacts(namespace: Shown): string {
 }
 
 /** `98% of 1.0 MiB, NEAR` */
-function quotaText({ bytesMax = null, usage }: Shown): string | undefined {
+function quotaText({ bytesMax, usage }: Shown): string | undefined {
   if (bytesMax === null) return undefined;
   if (usage === undefined) return humanBytes(bytesMax);
   const { state, percent } = quotaUse(usage.bytes, bytesMax);
@@ -97,7 +97,7 @@ function quotaText({ bytesMax = null, usage }: Shown): string | undefined {
 
 /** `500/s per node, protected` */
 function limitsText(view: NamespaceView): string | undefined {
-  const { requestsPerSecondPerNode: perSecond = null } = view;
+  const { requestsPerSecondPerNode: perSecond } = view;
   const limits = [
     ...(perSecond === null ? [] : [`${perSecond}/s per node`]),
     ...(view.protected === true ? ["protected"] : []),

@@ -3,7 +3,6 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { pagesOf } from "../../client/operations/pages.ts";
-import { LIMIT_NAMES, limitsSetIn } from "../../cluster/settings/namespace-settings.ts";
 import {
   EVERYTHING,
   hasRight,
@@ -19,7 +18,8 @@ import type { Api } from "../../http/openapi/api.ts";
 import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
 import { findTarget } from "../../program/remote/bulk-target.ts";
 import { commandLineFor } from "../../program/remote/command-line.ts";
-import { connect, getJson, putJson } from "../../program/remote/connection.ts";
+import { getJson, putJson } from "../../program/remote/connection.ts";
+import { connectChecked } from "../../program/remote/node-version.ts";
 import { guardTarget } from "../../program/remote/target-guard.ts";
 import type { ClusterUsageView, NamespaceView } from "../../program/remote/views.ts";
 import { printJson, WIDTH_MAX } from "../../program/text/output.ts";
@@ -57,7 +57,7 @@ export const namespaceListCommand = makeCommand({
   },
   examples: ["gyre namespace list"],
   run: async (args, platform) => {
-    const client = await connect(platform, args);
+    const client = await connectChecked(platform, args);
     const view = await getJson<Listing>(client, "/v1/namespaces");
     const usage = hasRight(permitIn(view), "metrics") ? await readUsage(client) : null;
     const namespaces = withUsage(view.namespaces, usage);
@@ -88,12 +88,10 @@ export const namespaceShowCommand = makeCommand({
   examples: ["gyre namespace show default"],
   run: async (args, platform) => {
     const name = checkedName(args.name);
-    const client = await connect(platform, args);
+    const client = await connectChecked(platform, args);
     const view = await find(client, name);
     if (view === undefined) throw missing(name);
-    const mayAsk =
-      view.protected !== undefined &&
-      mayReadUsage(permitIn(await getJson(client, "/v1/namespaces")), name);
+    const mayAsk = mayReadUsage(permitIn(await getJson(client, "/v1/namespaces")), name);
     const usage = mayAsk ? await readUsage(client, name) : null;
     const [shown] = withUsage([view], usage);
     if (args.json === true) await printJson(platform, { ...shown, missing: usage?.missing });
@@ -126,7 +124,7 @@ export const namespaceCreateCommand = makeCommand({
   run: async (args, platform) => {
     const name = checkedName(args.name);
     const body = bodyOf(args);
-    const client = await connect(platform, args);
+    const client = await connectChecked(platform, args);
     const present = await find(client, name);
     if (present !== undefined && args["if-missing"] !== true) {
       throw new CliError(
@@ -170,7 +168,7 @@ export const namespaceSetCommand = makeCommand({
       const flags = Object.keys(SETTING_ARGS).map((flag) => `--${flag}`);
       throw usageError(`Nothing to change: give one of ${flags.join(", ")}`);
     }
-    const client = await connect(platform, args);
+    const client = await connectChecked(platform, args);
     // A PUT would create a namespace from a mistyped name.
     const present = await find(client, name);
     if (present === undefined) throw missing(name);
@@ -194,7 +192,7 @@ export const namespaceDeleteCommand = makeCommand({
   examples: ["gyre namespace delete shop --yes"],
   run: async (args, platform) => {
     const name = checkedName(args.name);
-    const client = await connect(platform, args);
+    const client = await connectChecked(platform, args);
     if (args.yes !== true) {
       const view = await find(client, name);
       if (view === undefined) throw missing(name);
@@ -273,32 +271,8 @@ async function find(client: GyreClient, name: string): Promise<NamespaceView | u
   }
 }
 
-async function put(
-  client: GyreClient,
-  name: string,
-  body: Readonly<Record<string, unknown>>,
-): Promise<NamespaceView> {
-  try {
-    return await putJson(client, targetOf(name), body);
-  } catch (error) {
-    if (!(error instanceof GyreError)) throw error;
-    // An older node names a field, which the user has not typed.
-    const [, field = ""] = /^Unknown \w+ "(\w+)":/.exec(error.message) ?? [];
-    const isSetting = ["transactions", ...LIMIT_NAMES].includes(field);
-    if (!(field === "partitionKey" || (isSetting && field in body))) throw error;
-    // Without the setting, it has its default already.
-    if (isSetting && body[field] !== true && !(field in limitsSetIn(body))) {
-      return await put(
-        client,
-        name,
-        Object.fromEntries(Object.entries(body).filter(([each]) => each !== field)),
-      );
-    }
-    throw new CliError(
-      `The node at ${error.endpoint} runs a version without ${isSetting ? `the setting ${field}` : "partition keys"}: upgrade every node first. Nothing was changed`,
-      { cause: error },
-    );
-  }
+function put(client: GyreClient, name: string, body: object): Promise<NamespaceView> {
+  return putJson(client, targetOf(name), body);
 }
 
 /** Describes how many keys would be lost. */

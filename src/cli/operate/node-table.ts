@@ -2,7 +2,8 @@
 
 import { counted } from "../../core/base/counted.ts";
 import { idPrefix, ownAddress } from "../../core/text/node-names.ts";
-import { type ClusterView, type NodeView, versionOf } from "../../program/remote/views.ts";
+import { versionText } from "../../core/text/version-text.ts";
+import type { ClusterView, NodeView } from "../../program/remote/views.ts";
 import { bootsText, humanBytes, table } from "../../program/text/output.ts";
 import { groupByServer, supervisorOf } from "../kit/machines.ts";
 
@@ -28,7 +29,7 @@ export function inTableOrder(nodes: readonly NodeView[]): NodeView[] {
 export function nodeTable(cluster: ClusterView, listsMembers: boolean): string {
   const nodes = inTableOrder(cluster.nodes);
   const rows = groupByServer(nodes).flatMap((members): Row[] =>
-    !listsMembers && areAlike(cluster, members) ? [members] : members.map((node) => [node]),
+    !listsMembers && areAlike(members) ? [members] : members.map((node) => [node]),
   );
   const isWholeMachine = (node: NodeView): boolean =>
     node.cores === 1 && nodes.filter((each) => labelOf(each) === labelOf(node)).length === 1;
@@ -52,7 +53,7 @@ export function nodeTable(cluster: ClusterView, listsMembers: boolean): string {
     {
       title: "PEER",
       isShown: addresses.some((each) => ownAddress(each, addresses) !== each.url),
-      text: ([node]) => node.peerUrl ?? "",
+      text: ([node]) => node.peerUrl,
     },
     { title: "BOOTS", text: (row) => bootsText(Math.max(...row.map((node) => node.incarnation))) },
     { title: "KEYS", text: (row) => String(row.reduce((sum, node) => sum + node.keys, 0)) },
@@ -61,7 +62,7 @@ export function nodeTable(cluster: ClusterView, listsMembers: boolean): string {
       title: "ID",
       text: (row) => (row.length > 1 ? counted(row.length, "node") : idPrefix(row[0].id)),
     },
-    { title: "VERSION", text: ([node]) => versionOf(cluster, node) },
+    { title: "VERSION", text: ([node]) => versionText(node.version) },
   ];
   const shown = columns.filter(({ isShown = true }) => isShown);
   return table(
@@ -75,8 +76,8 @@ function labelOf(node: NodeView): string | undefined {
 }
 
 /** REQUIRES: the members are sorted by stripe. */
-function areAlike(cluster: ClusterView, members: Row): boolean {
-  const looks = members.map((node) => `${stateText(node)} ${versionOf(cluster, node)}`);
+function areAlike(members: Row): boolean {
+  const looks = members.map((node) => `${stateText(node)} ${versionText(node.version)}`);
   return new Set(looks).size === 1 && members.every(({ stripe }, index) => stripe === index);
 }
 

@@ -8,7 +8,8 @@ import type { Api } from "../../http/openapi/api.ts";
 import { CliError, EXIT } from "../../program/platform/errors.ts";
 import { observe } from "../../program/remote/admin-key.ts";
 import { explainClientError } from "../../program/remote/client-errors.ts";
-import { getJson, jsonOf, sendGet, urlsOf } from "../../program/remote/connection.ts";
+import { jsonOf, sendGet, urlsOf } from "../../program/remote/connection.ts";
+import { readCluster } from "../../program/remote/node-version.ts";
 import type { ClusterView, NamespaceView, NodeView } from "../../program/remote/views.ts";
 import { formatDuration } from "../../program/text/duration.ts";
 import { humanBytes, isoTime, printJson, terminalName } from "../../program/text/output.ts";
@@ -18,6 +19,7 @@ import { JSON_ARG, OBSERVER_ARGS } from "../kit/flags.ts";
 import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
 import { countMachines, downMachines, groupByServer, pendingLabels } from "../kit/machines.ts";
 import { outdatedLines, outdatedNotes } from "../kit/outdated.ts";
+import { unfinishedUpgrade } from "../kit/upgrade.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { policyText } from "./namespace-settings.ts";
 import { inTableOrder, nodeTable, stateText } from "./node-table.ts";
@@ -44,7 +46,7 @@ export const statusCommand = makeCommand({
   run: async (args, platform) => {
     const waits = args.wait === true;
     const read = async (client: GyreClient) => {
-      const cluster = await getJson<ClusterView>(client, "/v1/cluster");
+      const cluster = await readCluster(client);
       const obstacles = [...failedChecks(cluster), ...(waits ? notReady(cluster) : [])];
       return { cluster, namespaces: await readNamespaces(client), obstacles };
     };
@@ -83,13 +85,10 @@ function failedChecks({ layout, nodes }: ClusterView): string[] {
 }
 
 /** A node that has just started takes its peers for up before it has heard them, and knows no version of theirs. */
-function notReady({ layout, nodes, isOpen }: ClusterView): string[] {
+function notReady({ layout, nodes }: ClusterView): string[] {
   const names = nodes
     .filter(({ state }) => state === "up")
-    .filter(
-      ({ isReady, version }) =>
-        isReady === false || (isOpen !== undefined && version === undefined),
-    )
+    .filter(({ isReady, version }) => isReady === false || version === undefined)
     .map(({ id }) => id.slice(0, 8));
   return layout.formed && names.length > 0 ? [`Not every node is ready: ${names.join(", ")}`] : [];
 }
@@ -110,7 +109,7 @@ async function readNamespaces(client: GyreClient): Promise<readonly NamespaceVie
     if (error.code === "not_formed") return [];
     throw error;
   }
-  return jsonOf<{ readonly namespaces?: readonly NamespaceView[] }>(response).namespaces ?? [];
+  return jsonOf<{ readonly namespaces: readonly NamespaceView[] }>(response).namespaces;
 }
 
 /** Shows at a glance whether the cluster is complete and, if not, which node is missing. */
@@ -126,6 +125,7 @@ function render(
   const regions = new Set(nodes.map((node) => node.region)).size;
   const onMachines = showsMachines ? ` on ${machinesUpText(nodes)}` : "";
   const { version, state, formed } = cluster.layout;
+  const upgrade = unfinishedUpgrade(cluster);
   return [
     `Cluster ${cluster.clusterId ?? "(none yet)"} as ${url} sees it`,
     `${up} of ${counted(nodes.length, "node")} up${onMachines} in ${counted(regions, "region")}; layout version ${version}, ` +
@@ -134,16 +134,17 @@ function render(
     nodeTable(cluster, listsMembers),
     ...machineLines(cluster),
     ...nodes.flatMap(troubleLines),
+    ...(upgrade === null ? [] : [terminalName(upgrade)]),
     ...linkLines(nodes),
     ...nodes.flatMap(unusableDiskLines),
     ...nodes.flatMap(diskLines),
     ...openLines(nodes),
     ...hintLines(nodes),
-    ...(cluster.antiEntropy === undefined ? [] : [repairLine(cluster.antiEntropy)]),
-    ...(cluster.reaping === undefined ? [] : reapingLines(cluster.reaping, nodes)),
-    ...(cluster.restore === undefined ? [] : restoreLines(cluster.restore)),
+    repairLine(cluster.antiEntropy),
+    ...reapingLines(cluster.reaping),
+    ...restoreLines(cluster.restore),
     ...outdatedLines(nodes),
-    ...backupLines(cluster),
+    backupLine(cluster),
     `Namespaces: ${namespaces.map((namespace) => namespace.name + policyNote(namespace)).join(", ") || "none yet"}`,
     "",
   ].join("\n");
@@ -171,10 +172,9 @@ function machineLines({ nodes, layout }: ClusterView): string[] {
   return [...lines, ...sharedHosts(nodes).map(sharedHostText)].map(terminalName);
 }
 
-function backupLines({ lastBackupMs: atMs, backupIntervalMs = null }: ClusterView): string[] {
-  if (atMs === undefined) return [];
+function backupLine({ lastBackupMs: atMs, backupIntervalMs }: ClusterView): string {
   const due = backupIntervalMs === null ? "" : `, due every ${formatDuration(backupIntervalMs)}`;
-  return [`Last cluster backup: ${atMs === null ? "none reported" : isoTime(atMs)}${due}`];
+  return `Last cluster backup: ${atMs === null ? "none reported" : isoTime(atMs)}${due}`;
 }
 
 function troubleLines({
@@ -230,8 +230,8 @@ function hintLines(nodes: readonly NodeView[]): string[] {
   let count = 0;
   let bytes = 0;
   for (const { hints } of nodes) {
-    count += hints?.count ?? 0;
-    bytes += hints?.bytes ?? 0;
+    count += hints.count;
+    bytes += hints.bytes;
   }
   return count === 0
     ? []
@@ -251,19 +251,13 @@ function repairLine(view: AntiEntropyView): string {
 /** Empty in normal operation. */
 export function reapingLines(
   view: Pick<ReapingView, "postponed" | "restoredRows" | "quarantinedRows">,
-  nodes: readonly Pick<NodeView, "id" | "state">[],
 ): string[] {
   const lines: string[] = [];
   if (view.postponed !== null) {
     const { by, sinceMs, reason } = view.postponed;
-    // Up to 0.6.0, the reaper reports a wait until it has made progress again, long after the node has returned.
-    const hasReturned =
-      reason === "down" && nodes.some(({ id, state }) => id === by && state === "up");
-    if (!hasReturned) {
-      lines.push(
-        `Reaping of deleted and expired keys has waited for node ${by.slice(0, 8)} (${reason}) since ${isoTime(sinceMs)}`,
-      );
-    }
+    lines.push(
+      `Reaping of deleted and expired keys has waited for node ${by.slice(0, 8)} (${reason}) since ${isoTime(sinceMs)}`,
+    );
   }
   if (view.restoredRows > 0) {
     lines.push(`Restored rows waiting for a response from every other owner: ${view.restoredRows}`);

@@ -1,9 +1,11 @@
 /** `gyre token create | list | revoke`, on top of `/v1/tokens`. */
+
 import { CLUSTER_RIGHTS } from "../../core/access/permit.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { connectAsAdmin } from "../../program/remote/admin-key.ts";
 import { getJson, jsonOf } from "../../program/remote/connection.ts";
+import { checkNodeVersion } from "../../program/remote/node-version.ts";
 import { parseExpires } from "../../program/text/expiry.ts";
 import { printJson } from "../../program/text/output.ts";
 import { tokenTable } from "../../program/text/token-table.ts";
@@ -47,6 +49,7 @@ export const tokenCreateCommand = makeCommand({
     const grants = grantsOf(args.allow, args.namespace, args.prefix);
     const name = args.name ?? "";
     const client = await connectAsAdmin(platform, args);
+    await checkNodeVersion(client);
     const response = await client.send({
       method: "POST",
       target: "/v1/tokens",
@@ -123,6 +126,7 @@ export const tokenListCommand = makeCommand({
   examples: ["gyre token list"],
   run: async (args, platform) => {
     const client = await connectAsAdmin(platform, args);
+    await checkNodeVersion(client);
     const view = await getJson<Api<"Tokens">>(client, "/v1/tokens");
     if (args.json === true) await printJson(platform, view);
     else await platform.stdout.write(tokenTable(view.tokens, platform.clock.wallMs()));
@@ -146,6 +150,7 @@ export const tokenRevokeCommand = makeCommand({
       throw usageError("Cannot use this id: want 16 hex digits, as `gyre token list` shows them");
     }
     const client = await connectAsAdmin(platform, args);
+    await checkNodeVersion(client);
     const target = `/v1/tokens/${id}`;
     const response = await client.send({
       method: "DELETE",

@@ -11,7 +11,7 @@ const REASONS = {
   counting: "is still counting its keys",
 } as const;
 
-/** Of all namespaces, or of one. Null if the token may not read it, or the node is too old. */
+/** Of all namespaces, or of one. Null if the token may not read it, or the namespace has just been deleted. */
 export async function readUsage(
   client: GyreClient,
   name?: string,

@@ -31,13 +31,8 @@ export const quarantineDropCommand = makeCommand({
   run: async (args, platform) => {
     demandChoice(args, args.all);
     const selection = await select(platform, args);
-    const { counts, tooOld } = await countRows(selection);
+    const counts = await countRows(selection);
     const total = [...counts.values()].reduce((sum, { rows }) => sum + rows, 0);
-    for (const { name } of tooOld) {
-      await platform.stderr.write(
-        `Node ${name} has such rows, but runs 0.6.0 or older, which cannot drop them: upgrade it\n`,
-      );
-    }
     if (total > 0) {
       for (const [{ name }, { rows }] of counts)
         await platform.stderr.write(`Node ${name}: ${counted(rows, "quarantined row")} to drop\n`);
@@ -49,37 +44,31 @@ export const quarantineDropCommand = makeCommand({
       const newest = counts.get(member)?.newestSequence;
       if (newest === undefined) return;
       for await (const rows of member.pages(selection.filter, false))
-        dropped += await member.drop(rows.filter(({ sequence = 0 }) => sequence <= newest));
+        dropped += await member.drop(rows.filter(({ sequence }) => sequence <= newest));
     });
     const kept = Math.max(0, total - dropped);
-    if (args.json === true)
-      await printJson(platform, { dropped, kept, tooOld: tooOld.map(({ id }) => id) });
+    if (args.json === true) await printJson(platform, { dropped, kept });
     else await platform.stderr.write(`Dropped ${counted(dropped, "quarantined row")}\n`);
     if (kept > 0) {
       await platform.stderr.write(
         `${kept} of ${total} changed meanwhile, or could not be dropped: see \`gyre quarantine list\`\n`,
       );
     }
-    return await selection.finish(kept + tooOld.length > 0 ? EXIT.failed : EXIT.done);
+    return await selection.finish(kept > 0 ? EXIT.failed : EXIT.done);
   },
 });
 
 /** Leaves out the members without a matching row. */
-async function countRows(selection: Selection) {
+async function countRows(selection: Selection): Promise<Map<MemberQuarantine, Counted>> {
   const counts = new Map<MemberQuarantine, Counted>();
-  const tooOld: MemberQuarantine[] = [];
   await selection.forEachMember(async (member) => {
     let rows = 0;
     let newestSequence = 0;
     for await (const page of member.pages(selection.filter, false)) {
-      if (member.isOld) {
-        tooOld.push(member);
-        return;
-      }
       rows += page.length;
-      newestSequence = Math.max(newestSequence, ...page.map(({ sequence = 0 }) => sequence));
+      newestSequence = Math.max(newestSequence, ...page.map(({ sequence }) => sequence));
     }
     if (rows > 0) counts.set(member, { rows, newestSequence });
   });
-  return { counts, tooOld };
+  return counts;
 }

@@ -1,13 +1,11 @@
-/** One member's quarantine, through the routes that its version has. */
+/** One member's quarantine. */
 
 import type { GyreClient } from "../../client/client.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { CliError } from "../../program/platform/errors.ts";
-import { jsonOf } from "../../program/remote/connection.ts";
+import { jsonOf, sendGet } from "../../program/remote/connection.ts";
 
-type ListedRow = Api<"QuarantineRows">["rows"][number];
-/** Nodes up to 0.6.0 give a row no id and no sequence. */
-export type Row = Omit<ListedRow, "id" | "sequence"> & Partial<Pick<ListedRow, "id" | "sequence">>;
+export type Row = Api<"QuarantineRows">["rows"][number];
 export type RowSibling = Row["siblings"][number];
 
 export interface Filter {
@@ -24,8 +22,6 @@ interface Page {
 
 export class MemberQuarantine {
   readonly id: string;
-  /** True once the member has turned out to run 0.6.0 or older, which cannot drop rows. */
-  isOld = false;
   readonly #client: GyreClient;
 
   /** REQUIRES: `client` reaches this member alone. */
@@ -53,9 +49,9 @@ export class MemberQuarantine {
     } while (cursor !== null);
   }
 
-  /** Returns how many were dropped. Rows without an id stay, as do those that have changed since they were listed. */
+  /** Returns how many were dropped. Rows that have changed since they were listed stay. */
   async drop(rows: readonly Row[]): Promise<number> {
-    const ids = rows.flatMap(({ id }) => id ?? []);
+    const ids = rows.map(({ id }) => id);
     if (ids.length === 0) return 0;
     const response = await this.#client.send({
       method: "POST",
@@ -70,42 +66,17 @@ export class MemberQuarantine {
   }
 
   async #page(filter: Filter, withValues: boolean, cursor: string | null): Promise<Page> {
-    if (this.isOld) return await this.#oldPage(filter, withValues, cursor);
-    const options = { ...filter, values: withValues, cursor };
-    const response = await this.#get("/v1/quarantine/rows", options, [200, 404]);
-    if (response.status === 404) {
-      this.isOld = true;
-      return await this.#oldPage(filter, withValues, cursor);
-    }
+    const query = Object.entries({ ...filter, values: withValues, cursor })
+      .flatMap(([name, value]) =>
+        value === null || value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
+      )
+      .join("&");
+    const response = await sendGet(this.#client, `/v1/quarantine/rows?${query}`);
     const page = jsonOf<Api<"QuarantineRows">>(response);
     if (page.node === this.id) return page;
     throw new CliError(
       `Cannot list the quarantine of node ${this.name}: another node responds at ${response.endpoint}. Give --url an address of one node, not of a load balancer`,
     );
-  }
-
-  async #oldPage(filter: Filter, withValues: boolean, cursor: string | null): Promise<Page> {
-    const page = jsonOf<Api<"Quarantine">>(await this.#get("/v1/quarantine", { cursor }, [200]));
-    const rows = page.rows
-      .filter(({ namespaceId }) => namespaceId === (filter.namespaceId ?? namespaceId))
-      .filter(({ key }) => key === (filter.key ?? key) && key.startsWith(filter.prefix ?? ""))
-      .map((row) => ({
-        ...row,
-        damaged: false,
-        siblings: row.siblings.map(({ value, ...sibling }) => ({
-          ...sibling,
-          ...(withValues && { value }),
-          valueBytes: atob(value).length,
-        })),
-      }));
-    return { rows, cursor: page.cursor };
-  }
-
-  #get(path: string, options: object, accept: readonly number[]) {
-    const given = Object.entries(options).filter(([, value]) => (value ?? null) !== null);
-    const query = given.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join("&");
-    const target = query === "" ? path : `${path}?${query}`;
-    return this.#client.send({ method: "GET", target, repeatable: true, accept });
   }
 }
 

@@ -40,7 +40,6 @@ export const quarantineRestoreCommand = makeCommand({
     const mayOverwrite = args.overwrite === true;
     if (mayOverwrite) await confirmed(platform, args, OVERWRITE_QUESTION);
     const totals: Totals = { restored: 0, present: 0, conflict: 0, failed: 0, unusable: 0 };
-    const tooOld = new Set<string>();
     const lineOf = args.json === true ? jsonLine : textLine;
     await selection.forEachMember(async (member) => {
       for await (const rows of member.pages(selection.filter, true)) {
@@ -54,11 +53,10 @@ export const quarantineRestoreCommand = makeCommand({
           if (!("reason" in result)) done.push(row);
           await platform.stdout.write(lineOf(selection, member, row, result));
         });
-        if (member.isOld && done.length > 0) tooOld.add(member.name);
         await member.drop(done);
       }
     });
-    await platform.stderr.write(summaryOf(totals, tooOld));
+    await platform.stderr.write(summaryOf(totals));
     const code = await selection.finish(
       totals.conflict + totals.failed + totals.unusable > 0 ? EXIT.failed : EXIT.done,
     );
@@ -92,7 +90,7 @@ function jsonLine(
   return `${JSON.stringify({ node: member.id, namespace, namespaceId, key, ...result })}\n`;
 }
 
-function summaryOf(totals: Totals, tooOld: ReadonlySet<string>): string {
+function summaryOf(totals: Totals): string {
   const { restored, present, conflict, failed, unusable } = totals;
   const note = (rows: number, text: string): string[] =>
     rows === 0 ? [] : [`Kept ${counted(rows, "row")} ${text}`];
@@ -104,10 +102,6 @@ function summaryOf(totals: Totals, tooOld: ReadonlySet<string>): string {
     ),
     ...note(failed, "after a failure. Remove the cause, and repeat the command"),
     ...note(unusable, "that cannot be restored. `gyre quarantine drop` removes such rows"),
-    ...[...tooOld].map(
-      (name) =>
-        `Node ${name} runs 0.6.0 or older, so the restored rows stay in its quarantine too: upgrade it, and drop them`,
-    ),
   ];
   return `${lines.join("\n")}\n`;
 }

@@ -7,6 +7,7 @@ import { CliError, EXIT, type ExitCode, usageError } from "../../program/platfor
 import type { Platform } from "../../program/platform/platform.ts";
 import { explainClientError } from "../../program/remote/client-errors.ts";
 import { connect, getJson, namespaceOf } from "../../program/remote/connection.ts";
+import { readCluster } from "../../program/remote/node-version.ts";
 import type { ClusterView, NamespaceView, NodeView } from "../../program/remote/views.ts";
 import { optionalOperand, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
 import { SERVER_ARGS } from "../kit/flags.ts";
@@ -54,7 +55,7 @@ export async function select(platform: Platform, args: SelectionArgs): Promise<S
   // A deleted namespace has no valid name, and every request names its own.
   const flags = { ...args, namespace: "default" };
   const client = await connect(platform, flags);
-  const cluster = await getJson<ClusterView>(client, "/v1/cluster");
+  const cluster = await readCluster(client);
   const listed = await getJson<{ namespaces: NamespaceView[] }>(client, "/v1/namespaces");
   const namespaceId = namespaceIdOf(platform, args, listed.namespaces);
   const nodes = nodesOf(cluster, args.node);

@@ -4,7 +4,8 @@ import { errorOf } from "../../client/transport/failures.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { EXIT } from "../../program/platform/errors.ts";
-import { connect, getJson, jsonOf } from "../../program/remote/connection.ts";
+import { connect, jsonOf } from "../../program/remote/connection.ts";
+import { readCluster } from "../../program/remote/node-version.ts";
 import type { ClusterView } from "../../program/remote/views.ts";
 import { printJson } from "../../program/text/output.ts";
 import { makeCommand } from "../kit/command.ts";
@@ -23,7 +24,7 @@ export const acceptGapsCommand = makeCommand({
   examples: ["gyre cluster accept-gaps --url http://127.0.0.1:7070"],
   run: async (args, platform) => {
     const client = await connect(platform, args);
-    const losses = lossesOf(await getJson<ClusterView>(client, "/v1/cluster"));
+    const losses = lossesOf(await readCluster(client));
     if (losses.length > 0) await platform.stderr.write(`${losses.join("\n")}\n`);
     await confirmed(platform, args, QUESTION);
     const response = await client.send({
@@ -44,7 +45,7 @@ function lossesOf({ restore, nodes }: ClusterView): string[] {
   const losses = outdatedNotes(nodes).map(
     ({ problem, advice }) => `${problem}\n  ${advice} this command`,
   );
-  if (restore === undefined || restore.gaps.count === 0) return losses;
+  if (restore.gaps.count === 0) return losses;
   const names = restore.namespaces.join(", ");
   return [
     ...losses,

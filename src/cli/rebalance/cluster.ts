@@ -4,7 +4,7 @@ import { describeNode } from "../../core/text/node-names.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { commandLineFor } from "../../program/remote/command-line.ts";
-import { connect } from "../../program/remote/connection.ts";
+import { connectChecked } from "../../program/remote/node-version.ts";
 import { humanBytes, printJson } from "../../program/text/output.ts";
 import { booleanFlag, operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
@@ -49,7 +49,7 @@ export const clusterRingCommand = makeCommand({
     const view =
       args.wait === true
         ? await waitForRing(platform, args, isJson)
-        : await readChange(await connect(platform, args));
+        : await readChange(await connectChecked(platform, args));
     if (isJson) await printJson(platform, view);
     else await platform.stdout.write(changeText(view, commandLineFor(platform, args)));
     return EXIT.done;
@@ -83,7 +83,7 @@ export const clusterPlanCommand = makeCommand({
       ...(args["accept-fewer-copies"] === true ? { acceptFewerCopies: true } : {}),
       ...(args["accept-loss"] === true ? { acceptLoss: true } : {}),
     };
-    const plan = await makePlan(await connect(platform, args), order).catch(unchanged);
+    const plan = await makePlan(await connectChecked(platform, args), order).catch(unchanged);
     if (typeof plan === "string") {
       if (args.json === true) await printJson(platform, { id: null, reason: plan });
       else await platform.stderr.write(`nothing to do: ${plan}\n`);
@@ -114,7 +114,9 @@ export const clusterApplyCommand = makeCommand({
   },
   examples: ["gyre cluster apply join@3f9a0c1b --wait"],
   run: async (args, platform) => {
-    const outcome = await applyPlan(await connect(platform, args), args.plan).catch(unchanged);
+    const outcome = await applyPlan(await connectChecked(platform, args), args.plan).catch(
+      unchanged,
+    );
     return await finish(platform, args, outcome ?? "submitted");
   },
 });
@@ -127,7 +129,7 @@ export const clusterAbortCommand = makeCommand({
   args: { ...SERVER_ARGS, ...JSON_ARG },
   examples: ["gyre cluster abort"],
   run: async (args, platform) => {
-    const outcome = await abortChange(await connect(platform, args)).catch(unchanged);
+    const outcome = await abortChange(await connectChecked(platform, args)).catch(unchanged);
     return await finish(platform, args, outcome ?? STOPPED);
   },
 });
@@ -190,7 +192,7 @@ export const clusterForceCommand = makeCommand({
       "Data held only by lost nodes is gone. Continue from this node?",
     );
     const lost = args.lost === undefined ? [] : args.lost.split(",");
-    const outcome = await forceLayout(await connect(platform, args), lost).catch(unchanged);
+    const outcome = await forceLayout(await connectChecked(platform, args), lost).catch(unchanged);
     return await finish(platform, args, outcome ?? "forced");
   },
 });
@@ -206,9 +208,9 @@ export const clusterRateCommand = makeCommand({
   examples: ["gyre cluster rate 16MiB"],
   run: async (args, platform) => {
     const bytesPerSecond = parseRate(args.rate);
-    const { missed } = await setCopyRate(await connect(platform, args), bytesPerSecond);
+    const { missed } = await setCopyRate(await connectChecked(platform, args), bytesPerSecond);
     if (args.json === true) await printJson(platform, { bytesPerSecond, missed });
-    else await platform.stderr.write(rateText(bytesPerSecond, missed ?? []));
+    else await platform.stderr.write(rateText(bytesPerSecond, missed));
     return EXIT.done;
   },
 });

@@ -80,19 +80,6 @@ function fromTo(before: number, after: number, show: (value: number) => string):
   return before === after ? show(after) : `${show(before)} -> ${show(after)}`;
 }
 
-/** Progress from 0 to 1. For a node that does not report it, counts the shards of the slowest member. */
-export function shareDone(view: ChangeView): number {
-  const { progress, unitsAtFirst: shardsAtFirst, unitsLeft: shardsLeft, members } = view;
-  if (progress !== undefined) return progress;
-  if (shardsLeft === 0) return 1;
-  if (shardsAtFirst === 0) return 0;
-  const copying = members.filter((member) => member.unitsToCopy > 0);
-  const shares = copying.map((member) => member.unitsCopied / member.unitsToCopy);
-  const copied = copying.length === 0 || isBlocked(view) ? 0 : Math.min(...shares);
-  const done = shardsAtFirst - shardsLeft + Math.min(view.unitsInWave, shardsLeft) * copied;
-  return Math.max(0, Math.min(1, done / shardsAtFirst));
-}
-
 export function durationText(ms: number): string {
   const seconds = Math.ceil(ms / 1000);
   if (seconds < 100) return `${seconds} s`;
@@ -131,13 +118,13 @@ export function changeText(view: ChangeView, commandLine: CommandLine): string {
 }
 
 function headlineOf(view: ChangeView): string {
-  const { state, unitsLeft: shardsLeft, bytesLeft, rowsToHandOff = 0, stalledMs = 0 } = view;
+  const { state, unitsLeft: shardsLeft, bytesLeft, rowsToHandOff, stalledMs } = view;
   if (state === "settled") return "Settled: all shards are in place";
   const toGo = `${counted(shardsLeft, "shard")}${bytesLeft === 0 ? "" : ` with ${about(bytesLeft)}`}`;
   if (state === "paused") return `Stopped by an operator: ${toGo} would move`;
   const since = stalledMs === 0 ? "" : ` for ${durationText(stalledMs)}`;
   const parts = [
-    `${Math.floor(shareDone(view) * 100)} % done`,
+    `${Math.floor(view.progress * 100)} % done`,
     shardsLeft === 0 ? "all shards have moved" : `${toGo} to go`,
     ...(rowsToHandOff === 0 ? [] : [`${counted(rowsToHandOff, "row")} to hand off`]),
   ];
@@ -153,7 +140,7 @@ function copiedText(member: MemberView): string {
 
 /** True if the rebalance is stalled, or needs a node that is unreachable. */
 export function isBlocked(view: ChangeView): boolean {
-  return (view.stalls ?? []).length > 0 || view.waits?.why === "away" || awayOf(view).length > 0;
+  return view.stalls.length > 0 || view.waits?.why === "away" || awayOf(view).length > 0;
 }
 
 /** The unreachable nodes among those being waited for. The rest may be healthy, and waiting for these too. */
@@ -173,7 +160,7 @@ const REASONS = {
 
 /** Short enough to fit beside a progress bar: `copying: 809c6ac8 and 2 others`. Empty if nothing is awaited. */
 export function waitNote(view: ChangeView): string {
-  const { waits, stalls = [] } = view;
+  const { waits, stalls } = view;
   if (stalls.length > 0) return `blocked: ${stalls.map(({ reason }) => reason).join("; ")}`;
   const [first, ...others] = isBlocked(view) ? awayOf(view) : (waits?.for ?? []);
   if (waits === null || first === undefined) return "";
@@ -183,7 +170,7 @@ export function waitNote(view: ChangeView): string {
 }
 
 function waitLines(view: ChangeView, commandLine: CommandLine): readonly string[] {
-  const { waits, members, stalls = [] } = view;
+  const { waits, members, stalls } = view;
   if (view.state === "paused") return [`To continue, see ${commandLine("cluster plan")}`];
   if (stalls.length > 0) {
     // If the advice ends in a command, add the connection flags of the current command to it.

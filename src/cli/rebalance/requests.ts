@@ -4,9 +4,9 @@ import type { GyreClient } from "../../client/client.ts";
 import { errorOf } from "../../client/transport/failures.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { jsonOf } from "../../program/remote/connection.ts";
-import type { ChangeView, MaybeWithPeerUrl } from "../../program/remote/views.ts";
+import type { ChangeView } from "../../program/remote/views.ts";
 
-export type PlanView = MaybeWithPeerUrl<Api<"Plan">, "members">;
+export type PlanView = Api<"Plan">;
 export type MemberView = ChangeView["members"][number];
 export type Order = Api<"Order">;
 
@@ -30,11 +30,10 @@ export async function forceLayout(client: GyreClient, lost: readonly string[]): 
   await call(client, "POST", "force", { lost });
 }
 
-/** Nodes of 0.7.0 and older do not say who has missed it. */
 export async function setCopyRate(
   client: GyreClient,
   bytesPerSecond: number,
-): Promise<Partial<Api<"CopyRateSet">>> {
+): Promise<Api<"CopyRateSet">> {
   return await call(client, "PUT", "copy-rate", { bytesPerSecond });
 }
 

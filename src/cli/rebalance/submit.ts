@@ -5,6 +5,7 @@ import { CliError, EXIT, type ExitCode, usageError } from "../../program/platfor
 import type { Platform } from "../../program/platform/platform.ts";
 import { commandLineFor } from "../../program/remote/command-line.ts";
 import { type ConnectionFlags, connect } from "../../program/remote/connection.ts";
+import { connectChecked } from "../../program/remote/node-version.ts";
 import type { ChangeView } from "../../program/remote/views.ts";
 import { printJson } from "../../program/text/output.ts";
 import { booleanFlag, type FlagsOf } from "../kit/arguments.ts";
@@ -41,13 +42,11 @@ export async function submitOrder(
   question: string,
   order: Order,
 ): Promise<ExitCode> {
-  const client = await connect(platform, flags);
+  const client = await connectChecked(platform, flags);
   for (let plans = 1; ; plans++) {
     const plan = await makePlan(client, order).catch(unchanged);
     if (typeof plan === "string") return await finish(platform, flags, plan);
-    // With --json the plan is not shown, but what cannot be undone must be said before the question.
-    const notices = (plan.endsDowngrades ?? []).map((notice) => `Warning: ${notice}\n`).join("");
-    await platform.stderr.write(flags.json === true ? notices : planText(plan));
+    if (flags.json !== true) await platform.stderr.write(planText(plan));
     await confirmed(platform, flags, question);
     try {
       const outcome = await applyPlan(client, plan.id).catch(unchanged);

@@ -13,7 +13,7 @@ import { guardCluster } from "../../program/remote/target-guard.ts";
 import type { ChangeView } from "../../program/remote/views.ts";
 import { humanBytes } from "../../program/text/output.ts";
 import { startProgress } from "../../program/text/progress.ts";
-import { durationText, isBlocked, shareDone, sumOf, waitNote } from "./render.ts";
+import { durationText, isBlocked, sumOf, waitNote } from "./render.ts";
 import { type MemberView, readChange } from "./requests.ts";
 import { TimeLeft } from "./time-left.ts";
 
@@ -74,7 +74,7 @@ export async function waitForRing(
         }
         roles.note(view.members);
         urls = [...new Set([...urlsOf(platform, flags), ...urlsToAsk(view)])];
-        const share = shareDone(view);
+        const share = view.progress;
         if (isBlocked(view)) timeLeft.reset();
         copied.add(view.members);
         const note = noteOf(view, copied, timeLeft.estimateMs(share, respondedMs));

@@ -51,11 +51,11 @@ export interface BackupPageHead {
   /** The share that has been read, from 0 to 1. */
   readonly progress: number;
   readonly gaps: readonly BackupGap[];
-  /** The members that have not shown all they hold, even if they are too few for a gap. Absent from older nodes. */
-  readonly incomplete?: readonly string[];
+  /** The members that have not shown all they hold, even if they are too few for a gap. */
+  readonly incomplete: readonly string[];
 }
 
-/** The cursor that begins a full backup in key order. All its cursors begin so, and 0.4.0 refuses them. */
+/** The cursor that begins a full backup in key order. All its cursors begin so. */
 export const KEY_ORDER_START = "k";
 
 /** The page that voids all earlier ones. Its cursor is the start of the ring. */

@@ -9,6 +9,7 @@ import { sealFirstToken } from "../../offline/first-token.ts";
 import { CliError, usageError } from "../platform/errors.ts";
 import type { Platform } from "../platform/platform.ts";
 import { type ConnectionFlags, connect, givenToken, urlsOf } from "./connection.ts";
+import { checkNodeVersion } from "./node-version.ts";
 
 interface AdminFlags extends ConnectionFlags {
   readonly data?: string | undefined;
@@ -35,18 +36,12 @@ export async function observe<T>(
   read: (client: GyreClient) => Promise<T>,
 ): Promise<T> {
   if (flags["cluster-secret-file"] === undefined) return await read(await connect(platform, flags));
-  try {
-    return await read(await connectSealed(platform, flags, "metrics"));
-  } catch (cause) {
-    // Older nodes take it for an ordinary token, and have no error code of their own for that.
-    if (!(cause instanceof GyreError && cause.message.includes("no such access token")))
-      throw cause;
-    throw new CliError(
-      "This node runs 0.3.0 or older, and takes the cluster secret only to manage tokens. " +
-        "Leave out --cluster-secret-file, and if the cluster has tokens, give one with the right metrics",
-      { cause },
-    );
-  }
+  const client = await connectSealed(platform, flags, "metrics");
+  return await read(client).catch(async (error: unknown) => {
+    // A node that is too old may not know this kind of token.
+    if (error instanceof GyreError && error.status === 401) await checkNodeVersion(client);
+    throw error;
+  });
 }
 
 async function connectSealed(platform: Platform, flags: AdminFlags, purpose: SealPurpose) {

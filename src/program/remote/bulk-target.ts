@@ -8,7 +8,7 @@ import { getJson, jsonOf, sendGet } from "./connection.ts";
 import type { NamespaceView } from "./views.ts";
 
 /**
- * Older nodes tell their cluster's id only to a token with the `metrics` right. Another cluster refuses the token
+ * `/v1/cluster` tells the cluster's id only to a token with the `metrics` right. Another cluster refuses the token
  * itself, unless it was restored with the tokens of this one.
  */
 const CLUSTER_UNKNOWN = "";

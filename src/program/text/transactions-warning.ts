@@ -2,8 +2,7 @@
 import { CliError } from "../platform/errors.ts";
 import type { Platform } from "../platform/platform.ts";
 
-const WARNING =
-  "warning: transactions cannot be switched off, and end downgrades: afterwards no node can return to 0.5.0 or older\n";
+const WARNING = "warning: transactions cannot be switched off again\n";
 
 /** Asks only on a terminal, and not with `yes`, so that scripts keep working. @throws CliError if the user declines */
 export async function warnOfTransactions(

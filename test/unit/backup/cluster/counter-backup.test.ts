@@ -35,9 +35,8 @@ for (const query of ["a?add=5", "a?add=-7", "gone?add=1", "zero?add=0"])
 await text("DELETE", "hits/gone");
 await platform.run("backup", "--cluster", "b");
 
-test("a backup with kinds has a format that older programs refuse, and plain namespaces no kind", () => {
+test("a backup has the kind of each namespace that is not plain", () => {
   const manifest = JSON.parse(new TextDecoder().decode(platform.stored.get("b/cluster.json")));
-  expect(manifest.version).toBe(2);
   expect(manifest.namespaces[0].namespace).not.toHaveProperty("kind");
   expect(manifest.namespaces[1]).toMatchObject({ namespace: { kind: "counters" }, keys: 2 });
 });

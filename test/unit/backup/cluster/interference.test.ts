@@ -16,7 +16,7 @@ const RECORDS = "/v1/cluster/backup/records";
 const isLoad = ({ method, target }: Request) => method === "POST" && target.startsWith(RECORDS);
 const isRead = ({ target }: Request) => target.startsWith("/v1/batch/");
 const isCheck = ({ target }: Request) => target === "/v1/cluster/backup/check";
-/** As a node of 0.5.0 responds. */
+/** Without the check, a restore reads every key back. */
 const noCheck = () => Promise.resolve(Response.json({ code: "route_not_found" }, { status: 404 }));
 
 async function call(method: string, path: string, body?: string): Promise<string | number> {

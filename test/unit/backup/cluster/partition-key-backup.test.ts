@@ -17,26 +17,14 @@ async function create(name: string, body: object): Promise<void> {
   expect((await cluster.fetch(`/v1/namespaces/${name}`, request)).status).toBe(201);
 }
 
-async function backUp(directory: string): Promise<unknown> {
-  expect(await platform.run("backup", "--cluster", directory)).toBe(0);
-  const text = new TextDecoder().decode(platform.stored.get(`${directory}/cluster.json`));
-  return JSON.parse(text).version;
-}
-
-const versions = [await backUp("before")];
 await create("users", { partitionKey: RULE });
 for (const key of KEYS) {
   for (const name of ["users", "default"]) {
     await cluster.fetch(`/v1/kv/${name}/${key}`, { method: "PUT", body: key });
   }
 }
-versions.push(await backUp("b"));
+expect(await platform.run("backup", "--cluster", "b")).toBe(0);
 await cluster.fetch("/v1/namespaces/users", { method: "DELETE" });
-versions.push(await backUp("after"));
-
-test("only a backup with a partition key has the version that older programs refuse", () => {
-  expect(versions).toEqual([1, 3, 1]);
-});
 
 test("verify shows the partition key", async () => {
   expect(await platform.run("verify", "b")).toBe(0);

@@ -1,5 +1,6 @@
 /** A backup whose pages in key order prove too little starts over in ring order. */
 import { afterAll, expect, test } from "bun:test";
+import { STARTING_OVER } from "../../../../src/core/records/backup-entry.ts";
 import type { FakeServer } from "../../../support/cli-platform.ts";
 import { FakeS3 } from "../../../support/fake-s3.ts";
 import { LiveCluster } from "../../../support/live-cluster.ts";
@@ -12,30 +13,33 @@ const cluster = await LiveCluster.start(7000, ["eu"], { config: { runRows: 2 } }
 afterAll(() => cluster.stop());
 for (let i = 0; i < KEYS; i++) await ok(cluster, "PUT", `/v1/kv/default/k${i}`, { body: `v${i}` });
 
-/** Like 0.4.0 after `pages` pages in key order. As for a token that may only back up, other routes are forbidden. */
-function refusingAfter(pages: number): FakeServer {
+/** Starts over after `pages` pages in key order. As for a token that may only back up, other routes are forbidden. */
+function givingUpAfter(pages: number): FakeServer {
   let left = pages;
-  return (request) => {
+  return async (request) => {
     const { target } = request;
-    if (!target.includes("/backup")) return Promise.resolve(new Response(null, { status: 403 }));
-    const isRefused = target.includes("cursor=k") && left-- <= 0;
-    return cluster.server({ ...request, target: isRefused ? target.replace("=k", "=x") : target });
+    if (!target.includes("/backup")) return new Response(null, { status: 403 });
+    const response = await cluster.server(request);
+    if (!target.includes("cursor=k") || left-- > 0) return response;
+    const headers = { "gyre-cluster": response.headers.get("gyre-cluster") ?? "" };
+    await response.body?.cancel();
+    return new Response(`${JSON.stringify({ ...STARTING_OVER, entries: 0 })}\n`, { headers });
   };
 }
 
-test.each([0, 2])("a backup that meets 0.4.0 after %d pages holds each key once", async (pages) => {
-  const run = await succeeds(cli(cluster, new Map(), refusingAfter(pages)), ...SINGLE);
+test.each([0, 2])("a backup that starts over after %d pages holds each key once", async (pages) => {
+  const run = await succeeds(cli(cluster, new Map(), givingUpAfter(pages)), ...SINGLE);
   expect(run.errText().includes("starting over")).toBe(pages > 0);
   const verified = await succeeds(cli(cluster, run.stored), "verify", "b", "--json");
   expect(JSON.parse(verified.outText())).toMatchObject({ keys: KEYS, gaps: [] });
 });
 
 test("a backup that has started over resumes in ring order", async () => {
-  const refusing = refusingAfter(2);
+  const givingUp = givingUpAfter(2);
   const first = cli(cluster, new Map(), (request) =>
     /cursor=\d/.test(request.target)
       ? Promise.reject(new TypeError("fetch failed"))
-      : refusing(request),
+      : givingUp(request),
   );
   expect(await first.run(...SINGLE)).toBe(3);
   const second = await succeeds(cli(cluster, first.stored), ...SINGLE, "--resume", "--json");
@@ -45,7 +49,7 @@ test("a backup that has started over resumes in ring order", async () => {
 
 test("a restore point that has started over holds each key once", async () => {
   const s3 = new FakeS3();
-  await succeeds(machine(cluster, s3, refusingAfter(2)), ...BACKUP);
+  await succeeds(machine(cluster, s3, givingUpAfter(2)), ...BACKUP);
   const scope = ["--namespace", "default", "--into", "copy", "--json"];
   const run = await succeeds(machine(cluster, s3), "restore", PLACE, ...scope);
   expect(JSON.parse(run.outText()).keys).toBe(KEYS);

@@ -40,13 +40,13 @@ const manifest: Manifest = JSON.parse(
   new TextDecoder().decode(platform.stored.get("b/cluster.json")),
 );
 
-test("a backup with transactions has a version that 0.5.0 refuses", () => {
+test("a backup has the version that describes transactions", () => {
   expect(manifest.version).toBe(4);
 });
 
 test("a restore enables transactions after a warning, and says which may be incomplete", async () => {
   const { out, err } = await restore("app", "copy");
-  expect(err).toContain("end downgrades");
+  expect(err).toContain("cannot be switched off");
   expect(out).toContain("copy may hold part of a transaction");
   expect(out).toContain(`between ${isoTime(manifest.startedAtMs)} and`);
   expect(out).toContain("acknowledged earlier are whole");

@@ -33,13 +33,13 @@ const NOW: BackupPositions = {
 
 function read(
   parent: Partial<Parent>,
-  now: Partial<BackupPositions> | null,
-  page: Partial<BackupPageHead> = { incomplete: [] },
+  now: Partial<BackupPositions>,
+  page: Partial<BackupPageHead> = {},
 ) {
   const source = {
-    positions: () => Promise.resolve(now && { ...NOW, ...now }),
+    positions: () => Promise.resolve({ ...NOW, ...now }),
     begin: () => Promise.resolve(),
-    page: () => Promise.resolve({ cursor: null, entries: 1_000_000, ...page }),
+    page: () => Promise.resolve({ cursor: null, entries: 1_000_000, incomplete: [], ...page }),
   };
   return takePoint(source, { ...PARENT, ...parent });
 }
@@ -50,7 +50,6 @@ test.each<[string, Parameters<typeof read>]>([
   ["clock has gone back", [{ startedAtMs: NOW_MS + 1 }, {}]],
   ["was forced", [{}, { forced: 1 }]],
   ["every node has restarted", [{}, { starts: ["u", "v"] }]],
-  ["a member runs a version without", [{}, null]],
   ["a member runs a version without", [{}, { tooOld: ["a"] }]],
   ["was taken from a version without", [{ positions: null }, {}]],
   ["nodes have changed", [{}, { members: { ...NOW.members, b: null } }]],
@@ -76,7 +75,11 @@ async function readPages(
     page: () => {
       const page = left.shift() ?? 0;
       if (typeof page !== "number") return Promise.resolve({ ...page, entries: 0 });
-      return Promise.resolve({ cursor: left.length > 0 ? "more" : null, entries: page });
+      return Promise.resolve({
+        cursor: left.length > 0 ? "more" : null,
+        entries: page,
+        incomplete: [],
+      });
     },
   };
   const { chainEntries } = await takePoint(source, { ...PARENT, ...parent });
@@ -134,7 +137,6 @@ test.each<[string, Parameters<typeof read>, number]>([
   ["has shown all its rows", [{}, {}], 9],
   ["has missed a page", [{}, {}, { incomplete: ["a"] }], 5],
   ["was down at the start", [{}, { members: { a: null } }], 5],
-  ["may have missed a page of an older node", [{}, {}, {}], 5],
   [
     "has missed a page soon after the parent",
     [{ positions: { a: { ...OLD, atMs: NOW_MS - 120_000 } } }, {}, { incomplete: ["a"] }],

@@ -16,14 +16,10 @@ function plan(placement: Placement, target: Catalog): unknown {
   return planRestore({ namespaces: [{ namespace }] } as never, target, {});
 }
 
-test.each<Placement>([{ n: 2 }, { regions: { eu: 2 } }])(
-  "%j needs two machines, which for 0.5.0 are two nodes",
-  (placement) => {
-    expect(() => plan(placement, catalog)).toThrow("this cluster has 1 machine");
-    const { machines: _, machineRegions: __, ...older } = catalog;
-    expect(plan(placement, older)).toHaveLength(1);
-  },
-);
+test.each<Placement>([{ n: 2 }, { regions: { eu: 2 } }])("%j needs two machines", (placement) => {
+  expect(() => plan(placement, catalog)).toThrow("this cluster has 1 machine");
+  expect(plan(placement, { ...catalog, machineRegions: ["eu", "eu"] })).toHaveLength(1);
+});
 
 test("a restore into fewer machines than copies says so", async () => {
   const { stored } = await succeeds(cli(cluster), "backup", "--cluster", "b");
@@ -32,7 +28,7 @@ test("a restore into fewer machines than copies says so", async () => {
 });
 
 test("members that did not respond are named with their machines", () => {
-  const [id = ""] = Object.keys(catalog.machines ?? {});
+  const [id = ""] = Object.keys(catalog.machines);
   expect(describeUnreached([id], catalog)[0]).toContain(`${id.slice(0, 8)} (machine m)`);
-  expect(describeUnreached([id], {})[0]).not.toContain("machine");
+  expect(describeUnreached([id], { machines: {} })[0]).not.toContain("machine");
 });

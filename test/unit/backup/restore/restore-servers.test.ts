@@ -101,7 +101,7 @@ test("atomic keys go through the first address, and are read back", async () => 
 });
 
 test.each<[string, FakeServer]>([
-  ["old", async () => Response.json({ code: "route_not_found" }, { status: 404 })],
+  ["refusing", async () => Response.json({ code: "route_not_found" }, { status: 404 })],
   ["dead", dead],
   ["garbled", async () => new Response("<html>")],
   ["short", async () => Response.json({ entries: 1, unproven: [] })],
@@ -119,7 +119,7 @@ test("a batch whose address dies is loaded through another", async () => {
 });
 
 test("an address of another region, version or cluster takes no turns", async () => {
-  const older = reporting({ version: "0.4.0" });
+  const older = reporting({ version: "0.8.0" });
   const { run, posts } = through(node(0), node(2), older, source.server, dead, node(1));
   await withServers(run, async (servers) => {
     for (let turn = 0; turn < 4; turn++) await servers.attempt(EMPTY_CHECK);

@@ -8,13 +8,12 @@ const urlOf = (index: number): string => `http://10.0.0.${index + 1}:7070`;
 /** Changes or replaces a node's response. */
 type Rewrite = (target: string, response: Response) => Promise<Response> | Response;
 
-/** As older versions respond. */
-const asReleased: Rewrite = async (target, response) => {
-  if (target.includes("consistency=")) return new Response(null, { status: 400 });
+/** As a node responds before the reports of the members have reached it. */
+const withoutReports: Rewrite = async (target, response) => {
   if (target !== "/v1/cluster") return response;
-  const isNew = (name: string): boolean => name === "links" || name === "isReady";
+  const isReported = (name: string): boolean => name === "links" || name === "isReady";
   const text = await response.text();
-  return Response.json(JSON.parse(text, (name, value) => (isNew(name) ? undefined : value)));
+  return Response.json(JSON.parse(text, (name, value) => (isReported(name) ? undefined : value)));
 };
 
 async function start(advertise: (index: number) => string = urlOf, regions = ["eu", "us", "ap"]) {
@@ -92,29 +91,34 @@ test.each<[string, string, () => Response]>([
   ["is not ready", "/readyz", unavailable],
   ["is rebuilding", "/metrics", () => new Response("gyre_in_doubt 1\n")],
   ["serves no quorum read", "/v1/keys/", unavailable],
-])("an older member that %s is an obstacle to all but itself", async (problem, path, respond) => {
-  const { run, idOf, rewrites } = await start();
-  rewrites.set(0, asReleased).set(2, asReleased);
-  rewrites.set(1, (target, got) => (target.startsWith(path) ? respond() : asReleased(target, got)));
-  expect(await run()).toEqual(ended(1, `Member ${idOf(1)} ${problem}`));
-  expect(await run(idOf(1))).toEqual(ended(0, "Not checked: the links of "));
-});
+])(
+  "a member without a report that %s is an obstacle to all but itself",
+  async (problem, path, respond) => {
+    const { run, idOf, rewrites } = await start();
+    rewrites.set(0, withoutReports).set(2, withoutReports);
+    rewrites.set(1, (target, got) =>
+      target.startsWith(path) ? respond() : withoutReports(target, got),
+    );
+    expect(await run()).toEqual(ended(1, `Member ${idOf(1)} ${problem}`));
+    expect(await run(idOf(1))).toEqual(ended(0, "Not checked: the links of "));
+  },
+);
 
-test("an older node at --url does not hide what the upgraded ones know", async () => {
+test("a node at --url without reports does not hide what the others know", async () => {
   const { cluster, run, rewrites } = await start();
-  rewrites.set(0, asReleased);
+  rewrites.set(0, withoutReports);
   cluster.cut.add("1>2");
   await cluster.pass(30_000);
   expect(await run()).toEqual(ended(1, "cannot reach"));
 });
 
-test("behind a load balancer, members are judged by gossip, and older ones need consent", async () => {
+test("behind a load balancer, members are judged by gossip, and those without a report need consent", async () => {
   const { run, idOf, rewrites } = await start(() => "https://gyre.example");
   expect(await run()).toEqual(ended(0, "Not checked: a quorum read at "));
   expect(await run("--url", "https://gyre.example")).toEqual(ended(2, "Name the node"));
   expect(await run("gyre.example")).toEqual(ended(2, "is ambiguous"));
   expect(await run("nobody")).toEqual(ended(2, 'There is no node "nobody"'));
-  for (const index of [0, 1, 2]) rewrites.set(index, asReleased);
+  for (const index of [0, 1, 2]) rewrites.set(index, withoutReports);
   expect(await run()).toEqual(ended(1, `Member ${idOf(1)} cannot be checked`));
   expect(await run("--allow-unchecked")).toEqual(ended(0, "Not checked: readiness"));
   expect((await run(idOf(0), "--url", [0, 1, 2].map(urlOf).join())).code).toBe(0);
@@ -148,7 +152,7 @@ test("a member whose certificate is refused is not said to be silent", async () 
   const { run, rewrites } = await start((index) =>
     index === 1 ? "https://new.example" : urlOf(index),
   );
-  for (const index of [0, 2]) rewrites.set(index, asReleased);
+  for (const index of [0, 2]) rewrites.set(index, withoutReports);
   expect((await run()).text).toContain(
     "at https://new.example. The server's certificate has expired",
   );

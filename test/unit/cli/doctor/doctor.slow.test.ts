@@ -167,20 +167,6 @@ test("an open cluster without a backup", async () => {
   expect(await examine("--ignore", "backup,access")).toEqual([]);
 });
 
-test("a cluster of version 0.1.0 is told to upgrade before it creates a token", async () => {
-  const { cluster } = await start(undefined, REGIONS, true);
-  const platform = Object.assign(createFakePlatform(), { clock: cluster.clock });
-  platform.servers.set(cluster.live.url, async (request) =>
-    request.target === "/v1/cluster/change"
-      ? new Response(null, { status: 404 })
-      : cluster.live.server(request),
-  );
-  await cluster.settle(platform.run("doctor"));
-  expect(platform.outText()).toContain(
-    "  Upgrade every node, because 0.1.0 has no tokens. Then create",
-  );
-});
-
 const withTls =
   (change: (nowMs: number) => object): Adjust =>
   ({ tls, ...options }) => ({

@@ -179,7 +179,7 @@ test("an unreadable dev.json does not advise removing the data", async () => {
   expect(platform.errText()).not.toContain("remove");
 });
 
-// Only a warning, because version 0.1.0 allowed it and scripts may rely on that.
+// Only a warning, because scripts may rely on it.
 test("a cluster begins with a warning beside the data of a single node", async () => {
   platform.stored.set("node/identity.json", utf8("{}"));
   await platform.run("dev", "--data", "node", "--only", "1");

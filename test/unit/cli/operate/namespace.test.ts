@@ -164,32 +164,12 @@ describe("gyre namespace", () => {
     expect(await platform.run("namespace", "show", "absent")).toBe(1);
   });
 
-  // The responses of 0.1.0 and of 0.2.0.
-  test.each(["setting", "field"])(
-    "a node that reports an unknown %s needs an upgrade for partition keys only",
-    async (word) => {
-      const server = serverOf(world);
-      platform.servers.set(ORIGIN, async (request) => {
-        if (!new TextDecoder().decode(request.body).includes("partitionKey"))
-          return await server(request);
-        const detail = `Unknown ${word} "partitionKey": want policy, conflict or strict`;
-        return Response.json(
-          { type: "/docs#bad_request", code: "bad_request", detail },
-          { status: 400 },
-        );
-      });
-      expect(await platform.run("namespace", "create", "users", ...rule(":", "2"))).toBe(1);
-      expect(platform.errText()).toContain("a version without partition keys: upgrade every node");
-      expect(await platform.run("namespace", "create", "users")).toBe(0);
-    },
-  );
-
   describe("--transactions", () => {
     const ENABLE = ["--transactions", "true"];
 
     test("warns before it enables them, at creation or later, and only then", async () => {
       expect(await platform.run("namespace", "create", "a", "--kind", "atomic", ...ENABLE)).toBe(0);
-      expect(platform.errText()).toMatch(/^warning: .* end downgrades.*\ncreated/);
+      expect(platform.errText()).toMatch(/^warning: .* cannot be switched off.*\ncreated/);
       await platform.run("namespace", "create", "b", "--kind", "atomic");
       expect(await settingsOf("b")).not.toHaveProperty("transactions");
       expect(await platform.run("namespace", "set", "b", ...ENABLE)).toBe(0);

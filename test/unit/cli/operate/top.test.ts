@@ -13,23 +13,6 @@ beforeEach(async () => {
   platform.servers.set(ORIGIN, serverOf(world));
 });
 
-/** A node that refuses the fields and routes of this version, as released ones do. */
-function useReleasedNode(): void {
-  const server = serverOf(world);
-  platform.servers.set(ORIGIN, (request) => {
-    const field = /"(bytesMax|protected)"/.exec(new TextDecoder().decode(request.body))?.[1];
-    if (field !== undefined) {
-      const problem = {
-        type: "/docs#bad_request",
-        code: "bad_request",
-        detail: `Unknown field "${field}": want`,
-      };
-      return Promise.resolve(Response.json(problem, { status: 400 }));
-    }
-    return server({ ...request, target: request.target.replace(/\/(usage|top)$/, "/none") });
-  });
-}
-
 /** Changes the JSON of the responses whose target ends with `ending`. */
 function rewrite(ending: string, change: (text: string) => string): void {
   const server = platform.servers.get(ORIGIN) ?? serverOf(world);
@@ -74,8 +57,7 @@ test("top prints titled tables, keys as text that a terminal cannot execute, and
   ]);
 });
 
-test("top shortens a long key in the middle, also from a node without partition keys", async () => {
-  rewrite("/top", (text) => text.replace('"partitionKeys"', '"unknown"'));
+test("top shortens a long key in the middle", async () => {
   for (const _ of [1, 2]) await world.call("GET", `/v1/kv/default/a${"-".repeat(400)}z`);
   expect(await platform.run("top")).toBe(0);
   expect(platform.outText()).toMatch(/^2 +default +a-{46}\.\.\.-{46}z$/m);
@@ -156,18 +138,4 @@ test("namespace set takes sizes with units, and list shows usage and limits", as
 test.each(["1GB", "-1", "", "GiB"])("--bytes-max refuses %j", async (size) => {
   expect(await platform.run("namespace", "set", "default", `--bytes-max=${size}`)).toBe(2);
   expect(platform.errText()).toContain("--bytes-max");
-});
-
-test("with a released node, list and defaults work, and the rest asks for an upgrade", async () => {
-  useReleasedNode();
-  expect(await platform.run("namespace", "list")).toBe(0);
-  expect(platform.outText()).not.toContain("KEYS");
-  expect(
-    await platform.run("namespace", "create", "a", "--protected", "false", "--bytes-max", "none"),
-  ).toBe(0);
-  expect(await platform.run("namespace", "set", "a", "--bytes-max", "5")).toBe(1);
-  expect(await platform.run("top")).toBe(1);
-  expect(platform.errText()).toMatch(
-    /without the setting bytesMax: upgrade[\s\S]*too old for this command/,
-  );
 });

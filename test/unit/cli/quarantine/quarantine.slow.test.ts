@@ -299,7 +299,7 @@ describe("drop", () => {
       stdinIsTerminal: true,
       confirms: true,
     });
-    expect([code, JSON.parse(out)]).toEqual([0, { dropped: 1, kept: 0, tooOld: [] }]);
+    expect([code, JSON.parse(out)]).toEqual([0, { dropped: 1, kept: 0 }]);
     expect([held(), await textOf("default/gone")]).toEqual([[0, 1, 0], "served"]);
   });
 
@@ -313,23 +313,4 @@ describe("drop", () => {
     expect([code, held()]).toEqual([1, [0, 2, 0]]);
     expect(err).toContain("1 of 2 changed meanwhile");
   });
-});
-
-test("at a node of 0.6.0, rows are listed and restored, and a drop asks for an upgrade", async () => {
-  for (let i = 0; i < 20; i++)
-    quarantine(stores[1], keyIn(DEFAULT, `older/${i}`), holding(`v${i}`));
-  intercept = (index, _, target) => {
-    const isUnknown = index === 1 && target.startsWith("/v1/quarantine/");
-    return Promise.resolve(isUnknown ? new Response(null, { status: 404 }) : undefined);
-  };
-  expect((await run(["list", "--json", "--prefix", "older/1"])).lines()).toHaveLength(11);
-  const upgrade = expect.stringContaining("upgrade it");
-  expect(await run(["restore", "older/1"])).toMatchObject({
-    code: 0,
-    out: 'restored default "older/1"\n',
-    err: upgrade,
-  });
-  expect(await textOf("default/older/1")).toBe("v1");
-  expect(await run(["drop", "--all", "--yes"])).toMatchObject({ code: 1, err: upgrade });
-  expect(held()).toEqual([0, 20, 0]);
 });

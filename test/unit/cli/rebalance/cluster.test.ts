@@ -81,13 +81,6 @@ describe("gyre cluster ring", () => {
     expect(platform.outText()).toContain("4 of 16: 40 keys, 4.0 KiB");
   });
 
-  test("counts shards for a node of 0.2.0, however few bytes it says are left", async () => {
-    const { progress, stalls, stalledMs, rowsToHandOff, ...old } = leaving(4, { bytesLeft: 0 });
-    world.ring.views = [old as RebalanceView];
-    await platform.run("cluster", "ring");
-    expect(platform.outText()).toContain("Rebalancing: 25 % done, 16 shards to go;");
-  });
-
   test("says why a rebalance is stalled, also while it waits, and then gives no time left", async () => {
     const advice = "Stop it: gyre cluster abort";
     const stalls = [{ cause: "disk-full", node: NODE_B, reason: "B is full", advice }] as const;
@@ -209,19 +202,16 @@ describe("gyre cluster plan", () => {
     );
   });
 
-  test("shows changed labels, and that they end downgrades before any question", async () => {
+  test("shows changed labels and warnings", async () => {
     const machine = parseMachineId("db1");
     const members = PLAN.members.map((member, index) =>
       index === 0 ? { ...member, machine, machineBefore: null } : member,
     );
-    const endsDowngrades = ["No way back"];
-    const plan = { ...PLAN, members, endsDowngrades, warnings: endsDowngrades };
+    const plan = { ...PLAN, members, warnings: ["No way back"] };
     world.ring.planned = { status: "planned", plan };
     expect(await platform.run("cluster", "plan")).toBe(0);
     expect(platform.outText()).toMatch(/REGION +MACHINE +PLAN.*\n.* us +- .*\n.* \(none\) -> db1 /);
     expect(platform.outText()).toContain("\nWarning: No way back\n");
-    expect(await platform.run("cluster", "leave", "us.test", "--json")).toBe(2);
-    expect(platform.errText()).toMatch(/^Warning: No way back\n/);
   });
 
   test("with nothing to do is no failure", async () => {
@@ -355,14 +345,6 @@ describe("the other commands", () => {
     expect(platform.errText()).toContain(`${NODE_B.slice(0, 8)} (http://late.test)`);
     expect(await platform.run("cluster", "rate", "1MiB", "--json")).toBe(0);
     expect(JSON.parse(platform.outText())).toEqual({ bytesPerSecond: 1_048_576, missed });
-  });
-
-  test("rate works with a node of 0.7.0, which does not say who has missed it", async () => {
-    platform.servers.set(ORIGIN, () => Promise.resolve(Response.json({ layoutVersion: 4 })));
-    expect(await platform.run("cluster", "rate", "1MiB")).toBe(0);
-    expect(platform.errText()).not.toContain("warning");
-    expect(await platform.run("cluster", "rate", "1MiB", "--json")).toBe(0);
-    expect(JSON.parse(platform.outText())).toEqual({ bytesPerSecond: 1_048_576 });
   });
 });
 

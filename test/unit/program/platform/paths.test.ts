@@ -145,7 +145,7 @@ describe("a suspicious path", () => {
   });
 });
 
-// Version 0.1.0 accepted all of these, so its users' scripts and systemd units may rely on them.
+// Existing scripts and systemd units may keep a node's data at such a path.
 describe("a node starts with a warning", () => {
   test("beside a cluster of gyre dev", async () => {
     put("data/dev.json");
