@@ -139,7 +139,7 @@ function doubles(numbers: readonly number[]): Uint8Array {
   return bytes;
 }
 
-/** The count, and a checksum that ties it to this commit. Older releases update the other columns but not this one. */
+/** The count, and a checksum that ties it to this commit. It is absent or stale if 0.1.0 made the last commit. */
 function encodeDead(hasher: Hasher, dead: number, { rows, bytes, commits }: Counters): Uint8Array {
   const encoded = doubles([dead, 0]);
   encoded.set(sumOf(hasher, doubles([dead, rows, bytes, commits])), FIELD_BYTES);

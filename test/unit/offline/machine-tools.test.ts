@@ -171,7 +171,7 @@ test("a restore warns of partial transactions if any member's layout has them", 
 test("a backup holds every member, and a restore brings back the whole machine", async () => {
   const made = JSON.parse((await gyre("backup", "--data", data, "--to", backup, "--json")).out);
   expect(made).toMatchObject({ machine: "m-1", rows: 6, members: [{ rows: 1 }, {}, { rows: 3 }] });
-  // As the restore of 0.5.0 would read it.
+  // It cannot be mistaken for the backup of a single node.
   expect(() => decodeManifest(readFileSync(`${backup}/manifest.json`))).toThrow("format is 3");
   expect(await gyre("restore", backup, "--data", restored)).toMatchObject({
     code: 0,
