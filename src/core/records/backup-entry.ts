@@ -83,7 +83,7 @@ export interface BackupPositions {
   readonly members: MemberPositions;
   /** An id for the running process of each member that responded. */
   readonly starts: readonly string[];
-  /** Those that cannot list their changes. */
+  /** Always empty. The commands of 0.8.0 read it. */
   readonly tooOld: readonly string[];
   /** The positions were taken between these times, by the cluster's clock. */
   readonly fromMs: number;
