@@ -132,6 +132,7 @@ export class BackgroundTasks {
       return MEMBERSHIP_TICK_MS;
     }
     const isBusy = isStorage && ((await admission.step(current)) || finisher.isPending());
+    if (options.config.holdsClusterVersion !== true) await this.#parts.raiser.step(current);
     return isBusy || !current.document.formed || !joining.isDone
       ? MEMBERSHIP_TICK_MS
       : MEMBERSHIP_IDLE_MS;

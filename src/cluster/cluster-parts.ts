@@ -3,7 +3,7 @@
 import { encode } from "@msgpack/msgpack";
 import { type ClusterId, type NodeId, parseMachineId } from "../core/base/ids.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
-import { PREVIOUS_CLUSTER_VERSION } from "../core/layout/cluster-version.ts";
+import { CLUSTER_VERSION, oldestAllowedBy } from "../core/layout/cluster-version.ts";
 import { FailureDetector } from "../core/layout/failure-detector.ts";
 import { type LayoutDocument, replicationFactor } from "../core/layout/layout.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
@@ -15,6 +15,7 @@ import { AccessTokens } from "./access/access-tokens.ts";
 import { gossipSync } from "./gossip-sync.ts";
 import { Acceptor } from "./layout/acceptor.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
+import { ClusterVersionRaiser } from "./layout/cluster-version-raiser.ts";
 import type { ConsensusParts } from "./layout/consensus-parts.ts";
 import { FeatureSupport } from "./layout/feature-support.ts";
 import { Founding } from "./layout/founding.ts";
@@ -88,6 +89,7 @@ export class ClusterParts {
   readonly acceptor: Acceptor;
   readonly proposer: LayoutProposer;
   readonly finisher: VersionFinisher;
+  readonly raiser: ClusterVersionRaiser;
   readonly freezer: Freezer;
   readonly recovery: Recovery;
   readonly joining: Joining;
@@ -141,6 +143,7 @@ export class ClusterParts {
     const announce = this.#announce;
     this.proposer = new LayoutProposer({ env, channel, self, layouts, acceptor, announce, meta });
     this.finisher = new VersionFinisher(this.#consensus());
+    this.raiser = new ClusterVersionRaiser({ ...this.#consensus(), own, askMember: this.#ask });
     this.freezer = new Freezer({ ...this.#consensus(), hasRows });
     const newcomers = new Newcomers({ self, members, holdsData: () => this.holdsData() });
     this.admission = new JoinAdmission({
@@ -194,6 +197,7 @@ export class ClusterParts {
     };
   }
 
+  readonly #ask = (node: NodeId) => this.gossip.ask(node);
   readonly #announce = (adopted: AdoptedLayout): void => announce(this, adopted);
 
   #makeFirstContact(): FirstContact {
@@ -341,7 +345,9 @@ export class ClusterParts {
     const member = this.founding.allowsLabels ? labelled : withoutLabel(labelled);
     const policy = { n: copies };
     this.access.found();
-    this.layouts.adopt(firstLayout({ clusterId, member, expect, partitions, policy }));
+    const first = firstLayout({ clusterId, member, expect, partitions, policy });
+    const isHeld = config.holdsClusterVersion === true;
+    this.layouts.adopt(isHeld ? first : { ...first, clusterVersion: CLUSTER_VERSION });
     env.logger.info("cluster-created", { clusterId, expect, partitions, copies });
     this.belongTo(clusterId);
   }
@@ -376,7 +382,7 @@ export class ClusterParts {
     return new UpgradeCheck({
       ...this.options,
       layouts: this.layouts,
-      askMember: (node) => this.gossip.ask(node),
+      askMember: this.#ask,
       hasAskedSeeds: () => this.joining.hasAsked,
     });
   }
@@ -385,7 +391,7 @@ export class ClusterParts {
     return new VersionGate({
       env: this.options.env,
       members: this.members,
-      clusterVersion: () => PREVIOUS_CLUSTER_VERSION,
+      oldestAllowed: () => oldestAllowedBy(this.layouts.known()?.document),
       onTooOld: (entry) => this.upgradeCheck.noteTooOld(entry),
     });
   }
@@ -493,8 +499,7 @@ export class ClusterParts {
 
   #makeTime(votes: ClockVotes): TimeSource {
     const members = () => this.#layoutMembers();
-    const ask = (node: NodeId) => this.gossip.ask(node);
-    return new SampledTime({ votes, clocks: this.clocks, members, ask });
+    return new SampledTime({ votes, clocks: this.clocks, members, ask: this.#ask });
   }
 
   #makeGossip(): Gossip {

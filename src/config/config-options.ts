@@ -278,6 +278,14 @@ export const SERVE_OPTIONS = {
     fallback: null,
     internal: true,
   }),
+  holdClusterVersion: option({
+    schema: yesOrNo,
+    want: "true or false",
+    hint: "",
+    help: "Create a cluster with the previous cluster version, and never propose to raise it, for tests",
+    fallback: "false",
+    internal: true,
+  }),
   wanDelayMs: option({
     ...milliseconds(0, 60_000),
     help: "Artificial one-way delay to other regions, for experiments",

@@ -133,6 +133,7 @@ function configOf(
       join: values.join ?? [],
       ...(values.founders !== undefined && { founders: values.founders }),
       autoJoin: values.autoJoin,
+      ...(values.holdClusterVersion && { holdsClusterVersion: true }),
       ...(values.replace !== undefined && { replace: values.replace }),
       bootstrapExpect: founderCount ?? values.bootstrapExpect,
       partitions: values.partitions,

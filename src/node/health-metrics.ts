@@ -7,12 +7,16 @@ import { membersByMachine } from "../core/layout/machines.ts";
 import { sharedHosts } from "../core/layout/shared-hosts.ts";
 import { versionText } from "../core/text/version-text.ts";
 
+const CLUSTER_VERSION_HELP = "The cluster version. It rises once all members run a new release.";
+
 export interface Health {
   readonly runtime: string;
   readonly process: ProcessReport;
   readonly isReady: boolean;
   /** The previous process of this data directory did not stop cleanly. */
   readonly hasCrashed: boolean;
+  /** Null without a layout. */
+  readonly clusterVersion: number | null;
   readonly self: NodeId;
   readonly members: readonly MemberStatus[];
 }
@@ -22,6 +26,7 @@ export function healthMetrics({
   process,
   isReady,
   hasCrashed,
+  clusterVersion,
   self,
   members,
 }: Health): Metric[] {
@@ -38,6 +43,7 @@ export function healthMetrics({
       "1 if this process started after a crash, a kill, a power cut or a fail-stop.",
       hasCrashed ? 1 : 0,
     ),
+    ...(clusterVersion === null ? [] : [gauge("cluster_version", CLUSTER_VERSION_HELP, clusterVersion)]),
     ...(diskBytes === 0 ? [] : space),
     ...memberMetrics(members.filter(({ inLayout }) => inLayout)),
     ...machineMetrics(

@@ -2,6 +2,7 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import type { MetricSource } from "../core/base/metrics.ts";
+import { clusterVersionIn } from "../core/layout/cluster-version.ts";
 import type { HttpsStatus } from "../env/https-status.ts";
 import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 import { antiEntropyMetrics } from "../replication/anti-entropy/anti-entropy-figures.ts";
@@ -45,8 +46,13 @@ export function metricSources(
 ): MetricSource[] {
   const { replication, reaping, antiEntropy, trees, rebalance } = plane;
   const { runtime } = monitors;
+  const membership = (): Pick<Health, "clusterVersion" | "self" | "members"> => {
+    const document = cluster.layout()?.document;
+    const clusterVersion = document === undefined ? null : clusterVersionIn(document);
+    return { clusterVersion, self: cluster.self, members: cluster.members() };
+  };
   return [
-    () => healthMetrics({ ...health(), runtime, self: cluster.self, members: cluster.members() }),
+    () => healthMetrics({ ...health(), ...membership(), runtime }),
     () => monitors.process?.collect() ?? [],
     () => monitors.logged?.collect() ?? [],
     nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance, reaping }),

@@ -318,6 +318,11 @@ export interface SimOptions {
   readonly freeing?: { readonly keptMs: number; readonly ttlMaxMs: number };
   /** Each namespace has a quota of one byte until healing. */
   readonly hasQuotas?: true;
+  /**
+   * `held`: the cluster keeps the previous cluster version. `rising`: it does until a voter has restarted. By default
+   * the seed decides, and most clusters have the current one.
+   */
+  readonly clusterVersion?: "current" | "held" | "rising";
   /** Null: no rebalancing. */
   readonly ring: RingOptions | null;
   /** Overrides the probability of the availability check after healing (availability.ts). */

@@ -461,6 +461,7 @@ export class World {
         changesRingKeys: options.watch.ringKeys,
       }),
       ...ringConfig(options),
+      holdsClusterVersion: holdsClusterVersion(options, node.incarnation),
       diskBytes: options.diskBytes,
       ...(options.repairBytesPerSecond && {
         antiEntropyBytesPerSecond: options.repairBytesPerSecond,
@@ -598,6 +599,11 @@ export class World {
     }
     this.violate("error-log", `node ${index} ${event} ${String(fields["error"] ?? "")}`);
   }
+}
+
+function holdsClusterVersion({ clusterVersion, seed }: SimOptions, starts: number): boolean {
+  const mode = clusterVersion ?? ({ 3: "held", 6: "rising" } as Record<number, string>)[seed % 8];
+  return mode === "held" || (mode === "rising" && starts === 1);
 }
 
 /** Shortens the production waits: half a minute for further joiners, and a minute for a silent member. */

@@ -23,7 +23,7 @@ import {
 } from "../peers/wire/wire-struct.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
 import { decodeLayout, layoutBytes } from "./layout-codec.ts";
-import type { AdoptedLayout, LayoutStore } from "./layout-store.ts";
+import { type AdoptedLayout, type LayoutStore, storeWithLayout } from "./layout-store.ts";
 
 /**
  * Ballots are ordered by round, then node, then nonce. The nonce is random for each attempt, so a proposer that lost
@@ -132,7 +132,9 @@ export class Acceptor {
     // A retransmitted ballot gets the same response.
     if (state !== undefined && compareBallots(ballot, state.promised) < 0) throw outbid(state);
     const accepted = state?.accepted ?? null;
-    this.#store({ version, promised: ballot, accepted });
+    const next = { version, promised: ballot, accepted };
+    this.#meta.set(STATE, encodeState(next));
+    this.#state = next;
     return accepted;
   }
 
@@ -146,9 +148,13 @@ export class Acceptor {
     const state = this.#at(version);
     if (state !== undefined && compareBallots(ballot, state.promised) < 0) throw outbid(state);
 
-    const fault = this.#layouts.faultAsNext(decodeLayout(value));
+    const document = decodeLayout(value);
+    const fault = this.#layouts.faultAsNext(document);
     if (fault !== null) throw new BadMessageError(`Cannot accept layout: ${fault}`);
-    this.#store({ version, promised: ballot, accepted: { ballot, value } });
+    const next = { version, promised: ballot, accepted: { ballot, value } };
+    // This node may have to finish the decision, which a release that cannot read the value could never do.
+    storeWithLayout(this.#meta, STATE, encodeState(next), document);
+    this.#state = next;
     this.#acceptedAtMs = this.#env.clock.monotonicMs();
   }
 
@@ -181,11 +187,6 @@ export class Acceptor {
 
   #at(version: number): AcceptorState | undefined {
     return this.#state?.version === version ? this.#state : undefined;
-  }
-
-  #store(state: AcceptorState): void {
-    this.#meta.set(STATE, encodeState(state));
-    this.#state = state;
   }
 }
 

@@ -53,6 +53,11 @@ export interface ClusterConfig {
   readonly rebalanceAwayMs?: number;
   /** The most shards that one rebalance round moves. Default: REBALANCE_ROUND_SHARDS_MAX. */
   readonly roundShardsMax?: number;
+  /**
+   * For tests: a cluster that this node creates has the previous cluster version, and the node never proposes to raise
+   * it. Default: false.
+   */
+  readonly holdsClusterVersion?: boolean;
   /** Never require a token on this node. For use behind other access control, or while clients migrate to tokens. */
   readonly open: boolean;
   /** Only local programs can reach this node. They need no token until the cluster has its first one. */

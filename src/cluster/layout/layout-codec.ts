@@ -22,6 +22,10 @@ import {
   POLICIES_MAX,
   VOTERS_MAX,
 } from "../../core/base/limits.ts";
+import {
+  CLUSTER_VERSION,
+  FIRST_RECORDED_CLUSTER_VERSION,
+} from "../../core/layout/cluster-version.ts";
 import type {
   LayoutDocument,
   LayoutMember,
@@ -85,31 +89,32 @@ export const DECIDED = controlMessage({
   response: single("version", unusedNumber),
 });
 
-/** For a cluster that has never rebalanced. Version 0.1.0 knows only this format. */
+/** For a cluster that has never rebalanced. */
 const FORMAT = 1;
 /** Format 1 with the rebalance appended. */
 const FORMAT_WITH_CHANGE = 2;
 /** Format 1 or 2, in which some namespace has a kind. */
 const FORMAT_WITH_KINDS = 3;
-/** Format 3, in which namespace ids hold partition key rules. An older node would accept them and misplace rows. */
+/** Format 3, in which namespace ids hold partition key rules. */
 const FORMAT_WITH_PARTITION_KEYS = 4;
 /** Format 4, with the label of a machine, a change of labels under way, or a namespace with transactions. */
 const FORMAT_WITH_MACHINES_OR_TRANSACTIONS = 5;
+/** Format 5, with the cluster version. Further additions need no format of their own, because they wait for that. */
+const FORMAT_WITH_CLUSTER_VERSION = 6;
 const ATOMIC = 1;
 const COUNTERS = 2;
-/** A number of its own: version 0.5.0 refuses it in a proposal, where it would ignore a further field. */
 const ATOMIC_WITH_TRANSACTIONS = 3;
 /** A legacy field that held the ring's state before rebalancing existed. */
 const STABLE = "stable";
 const FIELDS = 16;
-const TAIL_FIELDS = 3;
+const TAIL_FIELDS = 4;
 /** More nodes than the largest cluster loses in its lifetime. */
 const REMOVED_MAX = 65_536;
 const NAME_CHARACTERS_MAX = 63;
 const U32_MAX = 0xffff_ffff;
 const ROLES = ["storage", "gateway"] as const;
 
-const layoutFormat = int(FORMAT, FORMAT_WITH_MACHINES_OR_TRANSACTIONS);
+const layoutFormat = int(FORMAT, FORMAT_WITH_CLUSTER_VERSION);
 const MEMBER = {
   id: nodeId,
   region: parsed(NAME_CHARACTERS_MAX, parseRegionId),
@@ -164,8 +169,8 @@ export function encodeLayout(document: LayoutDocument): Uint8Array {
   const format = formatOf(document);
   const policies = Object.keys(document.policies).sort();
   const assignments = policies.map((name) => document.assignments[name] ?? []);
-  const { change, relabelling = null, regrouping = null } = document;
-  const tail = [...tailStruct(node).encode({ change, relabelling, regrouping })];
+  const { change, relabelling = null, regrouping = null, clusterVersion = null } = document;
+  const tail = [...tailStruct(node).encode({ change, relabelling, regrouping, clusterVersion })];
   while (tail.at(-1) === null) tail.pop();
   return encode([
     ...layoutStruct(node).encode({ ...document, format, phase: STABLE, assignments }),
@@ -180,12 +185,14 @@ function tailStruct(node: WireField<NodeId>) {
     change: appended(nullable(rebalance(node)), null),
     relabelling: appended(nullable(struct<Relabelling>({ since: int(1) }, 1)), null),
     regrouping: appended(nullable(struct<Regrouping>({ before }, 1)), null),
+    clusterVersion: appended(nullable(int(FIRST_RECORDED_CLUSTER_VERSION, CLUSTER_VERSION)), null),
   };
   return wireStruct(declaration, "layout.");
 }
 
-/** The oldest format that can hold the document, so that as many versions as possible can read it. */
+/** The oldest format that can hold the document. Stored layouts have these bytes, and only they count as canonical. */
 function formatOf(document: LayoutDocument): number {
+  if (document.clusterVersion !== undefined) return FORMAT_WITH_CLUSTER_VERSION;
   if (usesMachines(document) || hasTransactions(document))
     return FORMAT_WITH_MACHINES_OR_TRANSACTIONS;
   if (hasUsedPartitionKeys(document)) return FORMAT_WITH_PARTITION_KEYS;
@@ -280,7 +287,8 @@ function readDocument(fields: WireFields): LayoutDocument {
   if (assignments.some(({ length }) => length !== document.partitions)) {
     throw badField("layout.assignment", `${counted(document.partitions, "list")} of owners`);
   }
-  const { change, relabelling, regrouping } = tailStruct(node).decode(fields.slice(FIELDS));
+  const tail = tailStruct(node).decode(fields.slice(FIELDS));
+  const { change, relabelling, regrouping, clusterVersion } = tail;
   if (format === FORMAT_WITH_CHANGE && change === null)
     throw badField("layout.change", "a rebalance");
   return {
@@ -289,6 +297,7 @@ function readDocument(fields: WireFields): LayoutDocument {
     change,
     ...(relabelling !== null && { relabelling }),
     ...(regrouping !== null && { regrouping }),
+    ...(clusterVersion !== null && { clusterVersion }),
   };
 }
 

@@ -7,12 +7,13 @@ import { decode, encode } from "@msgpack/msgpack";
 import { equalBytes } from "../../core/base/bytes.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import { type ActiveLayout, compileLayout, hasOwnersOf } from "../../core/layout/active-layout.ts";
+import { CLUSTER_VERSION } from "../../core/layout/cluster-version.ts";
 import type { LayoutDocument, NamespaceEntry } from "../../core/layout/layout.ts";
 import { validateLayout } from "../../core/layout/layout-checks.ts";
 import { legalSuccessor } from "../../core/layout/layout-successor.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
-import type { MetaStore } from "../../env/meta-store.ts";
+import { CLUSTER_VERSION_META, type MetaStore } from "../../env/meta-store.ts";
 import { PeerError } from "../peers/wire/peer-channel.ts";
 import { BadMessageError } from "../peers/wire/wire-read.ts";
 import { decodeLayout, encodeLayout, layoutHash } from "./layout-codec.ts";
@@ -108,8 +109,8 @@ export class LayoutStore {
   /**
    * The layout used to route keys. It differs from the known one only on a full disk: if a newer document cannot be
    * stored and moves no shard, the node uses it anyway, because responses count only under the same version. New
-   * namespaces are left out, since their settings are missing. A document that enables transactions in an existing
-   * namespace is used only once it is stored.
+   * namespaces are left out, since their settings are missing. The cluster version stays the stored one. A document
+   * that enables transactions in an existing namespace is used only once it is stored.
    */
   get acting(): ActiveLayout | undefined {
     return this.#acting;
@@ -181,7 +182,7 @@ export class LayoutStore {
   /** @throws DiskFullError */
   #store(next: AdoptedLayout): void {
     try {
-      this.#meta.set(DOCUMENT, next.encoded);
+      storeWithLayout(this.#meta, DOCUMENT, next.encoded, next.document);
     } catch (error) {
       if (error instanceof DiskFullError) this.#keepUp(next);
       throw error;
@@ -195,13 +196,13 @@ export class LayoutStore {
     const { document } = active;
     if (held.document.generation !== document.generation) return;
     if (!hasOwnersOf(active, held.active)) return;
-    const { nextNamespaceId } = held.document;
+    const { nextNamespaceId, clusterVersion } = held.document;
     const namespaces = document.namespaces.filter(({ id }) => id < nextNamespaceId);
-    // It could then store an intent in a database whose format still lets an older program open it.
+    // After a restart it would hold intents in a namespace that its layout shows without transactions.
     const gainsTransactions = ({ id, transactions }: NamespaceEntry): boolean =>
       transactions !== held.active.namespaceById(id)?.transactions;
     if (namespaces.some(gainsTransactions)) return;
-    this.#acting = compileLayout({ ...document, namespaces, nextNamespaceId });
+    this.#acting = compileLayout({ ...document, namespaces, nextNamespaceId, clusterVersion });
     this.#lacksNamespaces = namespaces.length < document.namespaces.length;
   }
 
@@ -305,6 +306,19 @@ export class LayoutStore {
     this.#meta.delete(RECOVERING);
     this.#recovering = false;
   }
+}
+
+/** Stores a meta row that contains `document`. If the previous release cannot read that, it is locked out at once. */
+export function storeWithLayout(
+  meta: MetaStore,
+  name: string,
+  value: Uint8Array,
+  document: LayoutDocument,
+): void {
+  const isFirst =
+    document.clusterVersion === CLUSTER_VERSION && meta.get(CLUSTER_VERSION_META) === undefined;
+  if (isFirst) meta.setAll(new Map<string, Uint8Array>([[CLUSTER_VERSION_META, encode(1)]]).set(name, value));
+  else meta.set(name, value);
 }
 
 function readMark(meta: MetaStore, name: string): number {

@@ -3,7 +3,7 @@
  * shards by a rebalance (core/rebalance), which every member must support.
  */
 import type { NodeId } from "../../core/base/ids.ts";
-import { PREVIOUS_CLUSTER_VERSION } from "../../core/layout/cluster-version.ts";
+import { oldestAllowedBy } from "../../core/layout/cluster-version.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import { whyTooOld } from "../members/version-gate.ts";
@@ -12,7 +12,7 @@ import { lackedFeature } from "./layout-features.ts";
 
 /** Why the node could not read the layout, worded for its operator. Null if it can. */
 export function versionObstacle(document: LayoutDocument, entry: MemberEntry): string | null {
-  const tooOld = whyTooOld(entry, PREVIOUS_CLUSTER_VERSION);
+  const tooOld = whyTooOld(entry, oldestAllowedBy(document));
   if (tooOld !== null) return tooOld;
   const feature = lackedFeature(document, entry);
   if (feature === undefined) return null;

@@ -40,7 +40,7 @@ export class UpgradeCheck {
   readonly #parts: UpgradeCheckParts;
   /** The node has a layout from an earlier start. Otherwise it gets one only from a node that is not too old. */
   readonly #hadLayout: boolean;
-  #hasPassed: boolean;
+  #hasServed: boolean;
   #failure: string | null = null;
   /** A node that is too old, and has responded while this one had no layout. */
   #oldSeed: MemberEntry | null = null;
@@ -50,7 +50,13 @@ export class UpgradeCheck {
     this.#parts = parts;
     this.#hadLayout = parts.layouts.known() !== undefined;
     const served = parts.meta.get(SERVED);
-    this.#hasPassed = served !== undefined && Number(decode(served)) >= CLUSTER_VERSION;
+    this.#hasServed = served !== undefined && Number(decode(served)) >= CLUSTER_VERSION;
+  }
+
+  /** A cluster that has this release's version is not too old, whatever node returns to it. */
+  get #hasPassed(): boolean {
+    const document = this.#parts.layouts.known()?.document;
+    return this.#hasServed || document?.clusterVersion === CLUSTER_VERSION;
   }
 
   /** Why the node must neither get clients nor change the layout. Null if it may. */
@@ -106,7 +112,7 @@ export class UpgradeCheck {
 
   #pass(): void {
     if (this.#hasPassed || this.#failure !== null) return;
-    this.#hasPassed = true;
+    this.#hasServed = true;
     try {
       this.#parts.meta.set(SERVED, encode(CLUSTER_VERSION));
     } catch (error) {

@@ -24,8 +24,8 @@ const ALWAYS_PASSED = new Set(["gossip", "join", "probe"]);
 export interface VersionGateParts {
   readonly env: Pick<Env, "clock" | "logger">;
   readonly members: MemberList;
-  /** That of the newest known layout. */
-  readonly clusterVersion: () => number;
+  /** The lowest cluster version whose release is let in. */
+  readonly oldestAllowed: () => number;
   /** Called whenever a node is found too old. */
   readonly onTooOld: (entry: MemberEntry) => void;
 }
@@ -70,10 +70,10 @@ export class VersionGate {
 
   /** A message without its sender's entry leaves the verdict as it is. */
   #judge(from: NodeId, entries: readonly MemberEntry[]): string | null {
-    const { env, members, clusterVersion, onTooOld } = this.#parts;
+    const { env, members, oldestAllowed, onTooOld } = this.#parts;
     const entry = entries.find(({ id }) => id === from);
     if (entry === undefined) return members.refused(from)?.reason ?? null;
-    const reason = whyTooOld(entry, clusterVersion());
+    const reason = whyTooOld(entry, oldestAllowed());
     if (reason === null) {
       members.endRefusal(from);
       return null;

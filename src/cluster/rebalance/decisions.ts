@@ -126,9 +126,10 @@ export class RebalanceDecisions {
       namespaces: [],
       nextNamespaceId: 0,
       change,
-      // These phases end by themselves, and have no effect on placement.
+      // These change by themselves, and have no effect on placement.
       relabelling: undefined,
       regrouping: undefined,
+      clusterVersion: undefined,
     };
     const digest = this.#parts.env.crypto.sha256(encodeLayout(placement));
     return bytesToHex(digest.subarray(0, PLAN_ID_BYTES));

@@ -2,6 +2,7 @@
 
 import { own } from "../base/own.ts";
 import { checkRebalanceStep } from "./change-checks.ts";
+import { clusterVersionIn } from "./cluster-version.ts";
 import type { LayoutDocument, NamespaceEntry } from "./layout.ts";
 import { checkOwnersLeft, validateLayout } from "./layout-checks.ts";
 import { areSameMembers } from "./layout-rules.ts";
@@ -30,6 +31,7 @@ export function legalSuccessor(
   if (next.expect !== current.expect) return "The expected number of members is fixed";
   if (next.partitions !== current.partitions) return "The number of partitions is fixed";
   if (current.formed && !next.formed) return "A formed cluster stays formed";
+  if (clusterVersionIn(next) < clusterVersionIn(current)) return "The cluster version falls";
   return validateLayout(next) ?? checkChange(current, next);
 }
 

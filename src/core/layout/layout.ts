@@ -138,10 +138,12 @@ export interface LayoutDocument {
   readonly nextNamespaceId: number;
   /** The current owners of the shards, by policy name. */
   readonly assignments: Readonly<Record<string, Assignment>>;
-  /** Null if the cluster has never rebalanced. Nodes that predate rebalancing can read only such documents. */
+  /** Null if the cluster has never rebalanced. */
   readonly change: Rebalance | null;
   readonly relabelling?: Relabelling | undefined;
   readonly regrouping?: Regrouping | undefined;
+  /** Never falls. Absent until it first rises: read it with `clusterVersionIn` (cluster-version.ts). */
+  readonly clusterVersion?: number | undefined;
 }
 
 /** The version under which shards last moved; 0 if none ever has. */

@@ -4,7 +4,7 @@
  */
 import type { SqliteDatabase } from "../../env/sqlite.ts";
 import { formatByTables } from "../tables/format-by-tables.ts";
-import { migrate, PAGE_BYTES } from "../tables/schema.ts";
+import { migrate, PAGE_BYTES, raiseFormat } from "../tables/schema.ts";
 import { repairLargeBodies } from "./large-body-columns.ts";
 import { whileSpilling } from "./spill.ts";
 
@@ -47,10 +47,12 @@ export function copyRows(database: SqliteDatabase, from: string): void {
     PRAGMA synchronous=OFF`);
   migrate(database, false);
   database.prepare(`ATTACH ? AS ${OLD}`).run(from);
+  const format = database.prepare(`PRAGMA ${OLD}.user_version`).get()?.["user_version"];
   const indexes = database
     .prepare("SELECT name, sql FROM main.sqlite_schema WHERE type = 'index'")
     .all();
   whileSpilling(database, () => {
+    raiseFormat(database, Number(format));
     // Sorting the keys once is much faster than inserting each at a random place.
     for (const { name } of indexes) database.exec(`DROP INDEX main.${name}`);
     database.exec("DELETE FROM main.counter");

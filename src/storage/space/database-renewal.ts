@@ -110,7 +110,7 @@ export class DatabaseRenewal {
       this.#begin();
       return true;
     }
-    if (this.isHalted) {
+    if (this.isHalted || this.#hasNewFormat()) {
       this.#end();
       return true;
     }
@@ -120,6 +120,13 @@ export class DatabaseRenewal {
       throw new SqliteError("corrupt", "the row counts of the copy do not match");
     if (this.#end(true)) onRenewed();
     return false;
+  }
+
+  /** The format was raised after the copy's tables were created, so the copy must start again. */
+  #hasNewFormat(): boolean {
+    const formatOf = (schema: string): unknown =>
+      this.#database.prepare(`PRAGMA ${schema}.user_version`).get()?.["user_version"];
+    return formatOf("main") !== formatOf(COPY);
   }
 
   /** True once the copy is complete, and another background fsync would not shorten the last one. */

@@ -20,6 +20,8 @@ import { LargeBodies } from "../tables/large-bodies.ts";
 import { LogPages } from "../tables/log-pages.ts";
 import { RestoredTables } from "../tables/restored-tables.ts";
 import { bytesOf, countedBytesOf, numberOf, packHead, unpackHead } from "../tables/row-bytes.ts";
+import { CLUSTER_VERSION_META } from "../../env/meta-store.ts";
+import { raiseFormat, SCHEMA_VERSION } from "../tables/schema.ts";
 import { SqliteMeta, storedSumOfMeta } from "../tables/sqlite-meta.ts";
 import { namespaceAfter, scanKeys, scanMasked, scanPositions } from "../tables/sqlite-scan.ts";
 import { SqliteSideTables } from "../tables/sqlite-side-tables.ts";
@@ -276,6 +278,7 @@ export class SqliteDisk implements Disk {
   getMeta: Disk["getMeta"] = (name) => this.#meta.get(name);
 
   setMeta(name: string, value: Uint8Array): void {
+    if (name === CLUSTER_VERSION_META) this.#write(() => raiseFormat(this.#database, SCHEMA_VERSION));
     this.#write(() => this.#meta.set(name, value));
     this.#log.wrote(1, value.byteLength);
   }

@@ -15,6 +15,7 @@ const STEPS: readonly (readonly string[])[] = [
   ["counter kinds"],
   ["counter partition_keys"],
   ["counter machines"],
+  ["counter cluster_version_9"],
 ];
 /** Added without a migration. */
 const OPTIONAL = "counter dead";

@@ -34,8 +34,9 @@ const LOG_BYTES_KEPT = 64 * 1024 * 1024;
  *   are null until the first commit. `dead` belongs to no format: `migrate` adds it to any file that lacks it.
  * - `large_body`: bodies that do not fit in their row's page, or that reference value files (large-bodies.ts). The
  *   latter have `bytes`.
- * - Formats 5 to 7 allow new contents: atomic and counters namespaces, partition keys, and machine labels and
- *   transactions. Their columns stay empty. They exist so that the tables identify the format (format-by-tables.ts).
+ * - Formats 5 to 8 allow new contents: atomic and counters namespaces, partition keys, machine labels and transactions,
+ *   and cluster version 9. Their columns stay empty, and exist so that the tables identify the format
+ *   (format-by-tables.ts).
  */
 const MIGRATIONS: readonly string[] = [
   `CREATE TABLE record (
@@ -81,10 +82,16 @@ const MIGRATIONS: readonly string[] = [
   "ALTER TABLE counter ADD COLUMN kinds INTEGER;",
   "ALTER TABLE counter ADD COLUMN partition_keys INTEGER;",
   "ALTER TABLE counter ADD COLUMN machines INTEGER;",
+  "ALTER TABLE counter ADD COLUMN cluster_version_9 INTEGER;",
 ];
 
 /** The newest format. */
 export const SCHEMA_VERSION = MIGRATIONS.length;
+/**
+ * The newest that the previous release opens. A start migrates only this far, so that the node can go back. The later
+ * steps wait for the cluster version (CLUSTER_VERSION_META).
+ */
+const PREVIOUS_RELEASE_VERSION = 7;
 /** The first released format. Read-only tools accept it without migrating. */
 const RELEASED_VERSION = 3;
 /** The tables that the first migrations create. The others only add columns. */
@@ -195,7 +202,7 @@ export function migrate(database: SqliteDatabase, expectData: boolean): boolean 
   }
   if (version === 0 && expectData) throw new SqliteError("corrupt", "the database is empty");
   if (version > 0) assertTables(database, TABLES.slice(0, version).flat());
-  for (let step = version; step < SCHEMA_VERSION; step++) {
+  for (let step = version; step < PREVIOUS_RELEASE_VERSION; step++) {
     database.exec(`BEGIN IMMEDIATE;
       ${MIGRATIONS[step]};
       PRAGMA application_id=${APPLICATION_ID};
@@ -207,6 +214,14 @@ export function migrate(database: SqliteDatabase, expectData: boolean): boolean 
     database.exec("ALTER TABLE counter ADD COLUMN dead BLOB");
   }
   return isRepaired;
+}
+
+/** Runs the steps that `migrate` leaves out, up to `format`. It never lowers it. REQUIRES: an open transaction. */
+export function raiseFormat(database: SqliteDatabase, format: number): void {
+  const present = pragmaNumber(database, "user_version");
+  if (present >= format) return;
+  for (const step of MIGRATIONS.slice(present, format)) database.exec(step);
+  database.exec(`PRAGMA main.user_version=${format}`);
 }
 
 /** One bit makes a letter a capital. SQL still finds the column, but its values would be missing from result rows. */

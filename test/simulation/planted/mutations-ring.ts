@@ -174,8 +174,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
     checker: "layouts",
     schedule: "two-behind",
     file: "src/cluster/layout/layout-store.ts",
-    find: "this.#meta.set(DOCUMENT, next.encoded);",
+    find: "storeWithLayout(this.#meta, DOCUMENT, next.encoded, next.document);",
     replace:
-      "if (next.document.change === null) this.#meta.set(DOCUMENT, next.encoded);\nelse this.#env.clock.after(500, () => this.#meta.set(DOCUMENT, next.encoded));",
+      "if (next.document.change === null) storeWithLayout(this.#meta, DOCUMENT, next.encoded, next.document);\nelse this.#env.clock.after(500, () => this.#meta.set(DOCUMENT, next.encoded));",
   },
 ];

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { VERSION } from "../../../src/config/node-config.ts";
+import { CLUSTER_VERSION } from "../../../src/core/layout/cluster-version.ts";
 import { renderMetrics } from "../../../src/http/response/metrics-text.ts";
 import { ProcessMetrics } from "../../../src/node/process-metrics.ts";
 import { DistantCluster } from "../../support/distant-cluster.ts";
@@ -16,7 +17,7 @@ test("a node exports its readiness and disk, and names the member that is down",
     const text = await cluster.settle(cluster.live.fetch("/metrics").then((got) => got.text()));
     return text
       .split("\n")
-      .filter((line) => /^gyre_(?:member|ready|disk_\w+_bytes|disk_\w*inodes)/.test(line));
+      .filter((line) => /^gyre_(?:member|ready|cluster_version|disk_\w+_bytes|disk_\w*inodes)/.test(line));
   };
   cluster.silent.add(1);
   await cluster.settle(cluster.live.nodes[2]?.stop() ?? Promise.resolve());
@@ -25,7 +26,8 @@ test("a node exports its readiness and disk, and names the member that is down",
   const down = (index: number, reason: string) =>
     `gyre_member_down{member="${cluster.live.nodes[index]?.nodeId.slice(0, 8)}",address="http://127.0.0.1:${index + 1}",reason="${reason}"} 1`;
   expect(await scrape()).toEqual([
-    ...["gyre_ready 1", "gyre_disk_size_bytes 900", "gyre_disk_free_bytes 400"],
+    ...["gyre_ready 1", `gyre_cluster_version ${CLUSTER_VERSION}`],
+    ...["gyre_disk_size_bytes 900", "gyre_disk_free_bytes 400"],
     ...['gyre_members{state="up"} 1', 'gyre_members{state="suspect"} 0'],
     ...['gyre_members{state="down"} 2', `gyre_member_versions{version="${VERSION}"} 3`],
     ...[down(2, "stopped"), down(1, "failed")],

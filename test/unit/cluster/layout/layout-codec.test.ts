@@ -133,7 +133,7 @@ describe("layout codec", () => {
         return (error as Error).message;
       }
     };
-    expect(refusal(0, 6)).toContain("layout.format");
+    expect(refusal(0, 7)).toContain("layout.format");
     expect(refusal(0, 2)).toContain("layout.change");
     expect(refusal(1, "C".repeat(32))).toContain("layout.clusterId");
     expect(refusal(2, 1.5)).toContain("layout.version");

@@ -17,7 +17,7 @@ const PREVIOUS = firstReleaseOf(PREVIOUS_CLUSTER_VERSION);
 const REQUEST = { timeoutMs: 1_000, lane: "direct" } as const;
 
 async function threeNodes() {
-  const world = await formedWorld(3);
+  const world = await formedWorld(3, 1, { holdsClusterVersion: true });
   const [a, b, c] = world.nodes as [TestNode, TestNode, TestNode];
   await world.runFor(2_000);
   return { world, a, b, c };

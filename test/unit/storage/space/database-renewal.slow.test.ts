@@ -9,6 +9,7 @@ import { bytesToHex, equalBytes, utf8Encode } from "../../../../src/core/base/by
 import { encodeHead } from "../../../../src/core/records/record-codec.ts";
 import type { BackgroundSync } from "../../../../src/env/disk.ts";
 import type { Files, SyncedFile } from "../../../../src/env/files.ts";
+import { CLUSTER_VERSION_META } from "../../../../src/env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../../../src/env/sqlite.ts";
 import { beginCopy, DatabaseCopy } from "../../../../src/storage/space/database-copy.ts";
 import { openSqliteDisk } from "../../../../src/storage/sqlite/open-sqlite-disk.ts";
@@ -206,6 +207,23 @@ test("a repair during a renewal would sort in files, and later transactions use 
   expect(events()).toContain("database-renewed");
   expect(connection.prepare("PRAGMA temp_store").get()).toEqual({ temp_store: 2 });
   expect(connection.prepare("PRAGMA temp_store_directory").all()).toEqual([]);
+});
+
+test("a copy starts again if the format is raised meanwhile, and has the new one", async () => {
+  disk.maintain();
+  for (let step = 0; disk.tidy(16); step++) {
+    if (step === 2) commit(() => disk.setMeta(CLUSTER_VERSION_META, new Uint8Array([1])));
+    await DONE;
+    if (step > 200) throw new Error("no end");
+  }
+  const began = "database-renewal-began";
+  expect(events()).toEqual([began, began, "database-renewed"]);
+  disk.close();
+  const database = driver.open(path);
+  expect(database.prepare("PRAGMA user_version").get()).toEqual({ user_version: 8 });
+  database.close();
+  open();
+  expectWhole();
 });
 
 test("whenever the process ends, everything is there, and the next start restarts", async () => {

@@ -1,6 +1,7 @@
 /** The header's application id and version identify the file and its format. The tables do so too. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { join } from "node:path";
+import { CLUSTER_VERSION_META } from "../../../../src/env/meta-store.ts";
 import { openTestDirectory } from "../../../support/data-directories.ts";
 import { createTestHasher } from "../../../support/hasher.ts";
 import {
@@ -54,9 +55,22 @@ function lowerTo(format: number): void {
   execute(`PRAGMA user_version=${format}`);
 }
 
-test("a new database has the newest format", () => {
+test("a new database has the newest format of the previous release", () => {
   run(({ write }) => write("k", "v"));
   expect(storedFormat()).toBe(FORMAT);
+});
+
+test("the cluster version raises the format for good, also if a bit of it flips", () => {
+  const mark = ({ store, write }: StoreBench): void => {
+    store.meta.set(CLUSTER_VERSION_META, new Uint8Array([1]));
+    write("k", "v");
+  };
+  expect([run(mark), run(mark), storedFormat()]).toEqual([[], [], FORMAT + 1]);
+  for (const bit of [0, 1, 2, 3]) {
+    execute(`PRAGMA user_version=${(FORMAT + 1) ^ (1 << bit)}`);
+    expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
+    expect(storedFormat()).toBe(FORMAT + 1);
+  }
 });
 
 describe.each([4, 5, 6])("a database of format %d", (format) => {
