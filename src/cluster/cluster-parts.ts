@@ -7,7 +7,6 @@ import { CLUSTER_VERSION, oldestAllowedBy } from "../core/layout/cluster-version
 import { FailureDetector } from "../core/layout/failure-detector.ts";
 import { type LayoutDocument, replicationFactor } from "../core/layout/layout.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
-import { withoutLabel } from "../core/layout/machines.ts";
 import { storageMachines } from "../core/layout/placement-machines.ts";
 import { RESTART_DUE } from "../env/env.ts";
 import { AccessStore } from "./access/access-store.ts";
@@ -17,7 +16,6 @@ import { Acceptor } from "./layout/acceptor.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import { ClusterVersionRaiser } from "./layout/cluster-version-raiser.ts";
 import type { ConsensusParts } from "./layout/consensus-parts.ts";
-import { FeatureSupport } from "./layout/feature-support.ts";
 import { Founding } from "./layout/founding.ts";
 import { Freezer } from "./layout/freezer.ts";
 import { JoinAdmission, type Waiting } from "./layout/join-admission.ts";
@@ -145,14 +143,13 @@ export class ClusterParts {
     this.finisher = new VersionFinisher(this.#consensus());
     this.raiser = new ClusterVersionRaiser({ ...this.#consensus(), own, askMember: this.#ask });
     this.freezer = new Freezer({ ...this.#consensus(), hasRows });
-    const newcomers = new Newcomers({ self, members, holdsData: () => this.holdsData() });
+    const newcomers = new Newcomers({ members, holdsData: () => this.holdsData() });
     this.admission = new JoinAdmission({
       ...this.#consensus(),
       freezer: this.freezer,
       newcomers,
       own: this.own,
       joinPauseMs: config.joinPauseMs,
-      foundersAllowLabels: () => this.founding.allowsLabels,
       sendNotice: (current, next) => this.rebalancer.notice.send(current, next),
     });
     this.settings = new SettingsStore({ env, meta, channel, self, layouts });
@@ -164,7 +161,7 @@ export class ClusterParts {
       mayBeAlone: () => this.joining.isDone,
       seeds: () => this.joining.seeds,
     });
-    this.joining = this.#makeJoining(newcomers);
+    this.joining = this.#makeJoining();
     this.founding = this.#makeFounding();
     const votes = this.#makeClockVotes();
     this.clocks = new ClockMonitor(env, () => this.#isOnlyMachine(votes), votes);
@@ -252,10 +249,6 @@ export class ClusterParts {
       config,
       worker,
       newcomers,
-      support: new FeatureSupport({
-        ...this.#consensus(),
-        askMember: (node) => this.gossip.ask(node),
-      }),
       mayVote,
       freeBytes,
       admission: this.admission,
@@ -341,8 +334,7 @@ export class ClusterParts {
   create(clusterId: ClusterId): void {
     const { env, config } = this.options;
     const { bootstrapExpect: expect, partitions, copies } = config;
-    const labelled = layoutMember(this.own());
-    const member = this.founding.allowsLabels ? labelled : withoutLabel(labelled);
+    const member = layoutMember(this.own());
     const policy = { n: copies };
     this.access.found();
     const first = firstLayout({ clusterId, member, expect, partitions, policy });
@@ -424,14 +416,14 @@ export class ClusterParts {
     });
   }
 
-  #makeJoining(newcomers: Newcomers): Joining {
+  #makeJoining(): Joining {
     const { config } = this.options;
     const join = config.join.filter((url) => trimSlash(url) !== trimSlash(config.peerUrl));
     return new Joining({
       ...this.#consensus(),
-      newcomers,
       own: (bump) => this.#ownAfter(bump),
       gate: this.gate,
+      isUnchecked: () => !this.upgradeCheck.hasPassed,
       checkRelease: (url) => this.gossip.checkRelease(url),
       onUnwelcome: () => this.upgradeCheck.noteUnwelcome(),
       waitOf: (node) => this.#waitOf(node),

@@ -135,18 +135,6 @@ export class Cluster implements Membership {
     return guessedRoundTripMs(entry?.region === region, entry?.zone === zone);
   }
 
-  takesSlices(node: NodeId): boolean {
-    return this.#parts.members.get(node)?.entry.takesSlices === true;
-  }
-
-  knowsWindows(node: NodeId): boolean {
-    return node === this.self || this.#parts.members.get(node)?.entry.knowsWindows === true;
-  }
-
-  takesFoldedWrites(node: NodeId): boolean {
-    return this.#parts.members.get(node)?.entry.takesFoldedWrites === true;
-  }
-
   hasSlowDisk(node: NodeId): boolean {
     if (node === this.self) return this.disk.isSlow;
     return this.#parts.members.get(node)?.entry.report?.disk.isSlow === true;
@@ -154,14 +142,6 @@ export class Cluster implements Membership {
 
   hasClients(node: NodeId): boolean {
     return this.#parts.members.get(node)?.entry.report?.process?.hasClients === true;
-  }
-
-  skipsNewRows(node: NodeId): boolean {
-    return this.#parts.members.get(node)?.entry.skipsNewRows === true;
-  }
-
-  takesPieces(node: NodeId): boolean {
-    return node === this.self || this.#parts.members.get(node)?.entry.takesPieces === true;
   }
 
   /**

@@ -1,14 +1,10 @@
 /** What a supervisor (`--cores`) asks of its members: whether it may add some, and that the surplus ones leave. */
-import type { NodeId } from "../core/base/ids.ts";
 import type { LayoutDocument, LayoutMember } from "../core/layout/layout.ts";
-import { membersNotLost } from "../core/layout/machine-checks.ts";
-import { usesMachines, withoutLabel } from "../core/layout/machines.ts";
+import { withoutLabel } from "../core/layout/machines.ts";
 import { stayingMembers } from "../core/layout/staying.ts";
 import type { TargetLayout } from "../core/rebalance/target-layout.ts";
-import { idPrefix } from "../core/text/node-names.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
 import { isSurplus } from "./layout/supervised-joins.ts";
-import { PeerError } from "./peers/wire/peer-channel.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 
 /** `pending`: ask again. `refused`: it takes an operator. The reason is worded for one. */
@@ -17,7 +13,6 @@ interface Obstacle {
   readonly reason: string;
 }
 
-export type StripeVerdict = { readonly status: "allowed" } | Obstacle;
 export type LeaveOutcome = { readonly status: "ordered" } | Obstacle;
 
 const NO_LAYOUT: Obstacle = {
@@ -34,57 +29,16 @@ export class SupervisedMember {
     this.#worker = worker;
   }
 
-  /**
-   * Whether every member of the cluster understands stripes. Only a member's own response leads to a refusal. What was
-   * last heard of a silent one may be outdated, as when all machines are upgraded and restarted at once.
-   */
-  async stripeVerdict(): Promise<StripeVerdict> {
-    const { layouts, founding, upgradeCheck } = this.#parts;
-    if (upgradeCheck.obstacle !== null) return { status: "pending", reason: upgradeCheck.obstacle };
-    const document = layouts.known()?.document;
-    if (document !== undefined && usesMachines(document)) return { status: "allowed" };
-    if (document?.formed !== true && !founding.allowsLabels) return tooOld(founding.oldFounders);
-    if (document === undefined) return NO_LAYOUT;
-    const responders = await Promise.all(
-      this.#unconfirmed(document).map(async (node) => ((await this.#responds(node)) ? node : null)),
-    );
-    const unconfirmed = this.#unconfirmed(document);
-    if (unconfirmed.length === 0) return { status: "allowed" };
-    const names = unconfirmed.map((node) => this.#name(node));
-    if (unconfirmed.some((node) => responders.includes(node))) return tooOld(names);
-    return {
-      status: "pending",
-      reason: `These nodes do not respond, and may be too old for --cores. Start them, or remove those that will never return: ${names.join(", ")}`,
-    };
+  /** Why the supervisor must not add members yet, or null. The layout tells it its label (`labelInLayout`). */
+  whyNotAddMembers(): string | null {
+    const { layouts, upgradeCheck } = this.#parts;
+    return upgradeCheck.obstacle ?? (layouts.known() === undefined ? NO_LAYOUT.reason : null);
   }
 
   /** The machine that the layout has for this node, which may differ from the one that it was started with. */
   labelInLayout(): string | undefined {
     const { layouts, options } = this.#parts;
     return layouts.known()?.active.member(options.self)?.machine;
-  }
-
-  #unconfirmed(document: LayoutDocument): readonly NodeId[] {
-    const { members, options } = this.#parts;
-    return membersNotLost(document)
-      .map(({ id }) => id)
-      .filter((id) => id !== options.self && members.get(id)?.entry.knowsStripes !== true);
-  }
-
-  /** The response also brings the member's entry, from which no older node has dropped an ability. */
-  async #responds(node: NodeId): Promise<boolean> {
-    try {
-      await this.#parts.gossip.ask(node);
-      return true;
-    } catch (error) {
-      if (!(error instanceof PeerError)) throw error;
-      return false;
-    }
-  }
-
-  #name(node: NodeId): string {
-    const url = this.#parts.members.get(node)?.entry.peerUrl;
-    return url === undefined ? idPrefix(node) : `${idPrefix(node)} (${url})`;
   }
 
   /**
@@ -163,11 +117,4 @@ export class SupervisedMember {
   isDrained(): boolean {
     return this.#worker.work().holdsNothing;
   }
-}
-
-function tooOld(names: readonly string[]): Obstacle {
-  return {
-    status: "refused",
-    reason: `All nodes must support --cores. Upgrade these first, and run this one without --cores until then: ${names.join(", ")}`,
-  };
 }

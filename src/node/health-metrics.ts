@@ -43,7 +43,9 @@ export function healthMetrics({
       "1 if this process started after a crash, a kill, a power cut or a fail-stop.",
       hasCrashed ? 1 : 0,
     ),
-    ...(clusterVersion === null ? [] : [gauge("cluster_version", CLUSTER_VERSION_HELP, clusterVersion)]),
+    ...(clusterVersion === null
+      ? []
+      : [gauge("cluster_version", CLUSTER_VERSION_HELP, clusterVersion)]),
     ...(diskBytes === 0 ? [] : space),
     ...memberMetrics(members.filter(({ inLayout }) => inLayout)),
     ...machineMetrics(

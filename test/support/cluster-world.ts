@@ -5,11 +5,6 @@ import { decode, encode } from "@msgpack/msgpack";
 import { Cluster } from "../../src/cluster/cluster.ts";
 import type { ClusterConfig, ClusterOptions } from "../../src/cluster/layout/cluster-options.ts";
 import {
-  decodeEntry,
-  encodeEntry,
-  type MemberEntry,
-} from "../../src/cluster/members/member-entry.ts";
-import {
   type PeerChannel,
   PeerError,
   refusalWhenFull,
@@ -100,7 +95,7 @@ export interface TestNode {
   running: boolean;
   /** Its copy check is pending. */
   mayVote: boolean;
-  /** If false, it announces itself before it checks whether its id is in use, as version 0.1.0 did. */
+  /** If false, it announces itself before it checks whether its id is in use. */
   asksFirst: boolean;
   /** How often it learned that another process had replaced it. */
   replaced: number;
@@ -126,10 +121,6 @@ export type Interference = (
   bytes: number,
 ) => number | null | undefined;
 
-const RELEASED_ENTRY_FIELDS = 15;
-const RELEASED_GOSSIP_FIELDS = 7;
-const UNCOMPRESSED_GOSSIP_FIELDS = 8;
-
 export class ClusterWorld {
   readonly clock = new VirtualClock();
   readonly nodes: TestNode[] = [];
@@ -139,12 +130,6 @@ export class ClusterWorld {
   readonly trace = createHash("sha256");
   /** Further names of nodes' addresses. */
   readonly aliases = new Map<string, TestNode>();
-  /** Indexes of nodes that speak as version 0.1.0 does, and know no access tokens. */
-  readonly released = new Set<number>();
-  /** Indexes of nodes that report and relay no support for machine labels, as version 0.5.0. */
-  readonly withoutMachines = new Set<number>();
-  /** Indexes of nodes that gossip whole entries only, and ignore heartbeats, as version 0.6.0. */
-  readonly withoutHeartbeats = new Set<number>();
   /** The releases that nodes report in place of the current one, by index. */
   readonly releases = new Map<number, string>();
   /** Sees the fields of each message that is sent. */
@@ -434,10 +419,7 @@ export class ClusterWorld {
     options: SendOptions,
   ): Promise<WireFields> {
     // Pass through the codec, so that unencodable messages fail and nodes share no memory.
-    if (kind === "tokens" && this.released.has(from)) {
-      return Promise.reject(new PeerError("unreachable", "unreachable", "Sends no such message"));
-    }
-    const request = encode(this.#asSpoken(from, kind, fields));
+    const request = encode(fields);
     this.trace
       .update(`${this.clock.monotonicMs()} ${from} ${target?.index} ${kind}`)
       .update(request);
@@ -483,16 +465,6 @@ export class ClusterWorld {
     });
   }
 
-  /** Without what an older version leaves out: the last fields of gossip, and those of entries. */
-  #asSpoken(index: number, kind: MessageName, fields: WireFields): WireFields {
-    const whole = kind === "gossip" ? fields.slice(0, UNCOMPRESSED_GOSSIP_FIELDS) : fields;
-    if (this.withoutMachines.has(index)) return withEntries(whole, WITHOUT_LABELS);
-    if (this.withoutHeartbeats.has(index)) return withEntries(whole, { takesHeartbeats: false });
-    if (!this.released.has(index)) return fields;
-    const known = withoutAbilities(fields);
-    return kind === "gossip" ? known.slice(0, RELEASED_GOSSIP_FIELDS) : known;
-  }
-
   async #respond(
     node: TestNode,
     kind: MessageName,
@@ -501,18 +473,13 @@ export class ClusterWorld {
     timeoutMs: number,
   ): Promise<WireFields | PeerError> {
     const handler = node.handlers[kind];
-    if (kind === "tokens" && this.released.has(node.index)) {
-      this.faults.push(new Error(`Node ${node.index} is too old for ${kind}`));
-    }
     if (handler === undefined) return new PeerError("refused", "unknown_kind", kind);
     const refusal = node.cluster.gate.incomingRefusal(from, MESSAGES[kind]);
     if (refusal !== null) return refusal;
     try {
-      const sent = decode(request) as WireFields;
-      const ignoresHeartbeats = kind === "gossip" && this.withoutHeartbeats.has(node.index);
-      const fields = ignoresHeartbeats ? sent.slice(0, UNCOMPRESSED_GOSSIP_FIELDS) : sent;
+      const fields = decode(request) as WireFields;
       const response = await handler(fields, { from, timeoutMs, diesMs: Number.POSITIVE_INFINITY });
-      return decode(encode(this.#asSpoken(node.index, kind, response))) as WireFields;
+      return decode(encode(response)) as WireFields;
     } catch (error) {
       if (error instanceof PeerError) return error;
       if (error instanceof DiskFullError) return refusalWhenFull(MESSAGES[kind], error);
@@ -520,35 +487,6 @@ export class ClusterWorld {
       return new PeerError("refused", "internal", String(error));
     }
   }
-}
-
-/** Member entries occur in several kinds of messages. They begin with an id, and unlike a list of ids hold numbers. */
-function isEntry(fields: WireFields): boolean {
-  const hasNumbers = fields.some((field) => typeof field === "number");
-  return fields.length > RELEASED_ENTRY_FIELDS && String(fields[0]).length === 32 && hasNumbers;
-}
-
-const WITHOUT_LABELS = {
-  machine: undefined,
-  knowsMachines: false,
-  knowsStripes: false,
-  knowsTransactions: false,
-  hasPlatform: false,
-  takesFoldedWrites: false,
-  takesHeartbeats: false,
-};
-
-function withEntries(fields: WireFields, changes: Partial<MemberEntry>): WireFields {
-  if (isEntry(fields)) return encodeEntry({ ...decodeEntry(fields), ...changes });
-  return fields.map((field) =>
-    Array.isArray(field) ? withEntries(field as WireFields, changes) : field,
-  );
-}
-
-function withoutAbilities(fields: WireFields): WireFields {
-  return (isEntry(fields) ? fields.slice(0, RELEASED_ENTRY_FIELDS) : fields).map((field) =>
-    Array.isArray(field) ? withoutAbilities(field as WireFields) : field,
-  );
 }
 
 /** A formed cluster of this many nodes. */

@@ -442,13 +442,8 @@ function membershipOf(
     lacksNamespaces: () => false,
     liveness: (node) => (node === NODE_A ? "up" : "down"),
     roundTripMs: () => 12.34,
-    takesPieces: () => true,
-    takesSlices: () => true,
-    knowsWindows: () => true,
-    takesFoldedWrites: () => true,
     hasSlowDisk: () => false,
     hasClients: () => false,
-    skipsNewRows: () => true,
     members: () => [
       status(NODE_A, "eu", "up"),
       { ...status(NODE_B, "us", "down"), ...world.otherMember },

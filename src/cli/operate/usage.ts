@@ -7,7 +7,6 @@ import type { ClusterUsageView } from "../../program/remote/views.ts";
 
 const REASONS = {
   unreachable: "does not respond",
-  "too-old": "is too old to count",
   counting: "is still counting its keys",
 } as const;
 

@@ -40,7 +40,7 @@ export interface FounderReport {
    */
   readonly state: "empty" | "gateway" | "seeking" | "forming" | "formed";
   readonly reservation: Reservation | null;
-  /** Absent up to version 0.5.0, which cannot read a layout with machine labels. */
+  /** Always sent as true. Without it, a founder of 0.8.0 would form a cluster without machine labels. */
   readonly knowsMachines?: boolean | undefined;
 }
 
@@ -123,8 +123,6 @@ export function failureOf(error: PeerError): string {
   switch (error.code) {
     case "unauthorized":
       return "does not accept this node's cluster secret: give all nodes the same";
-    case "unknown_kind":
-      return "runs 0.3.0 or older, which lacks --founders: upgrade it";
     case "wrong_cluster":
       return "belongs to another cluster";
     case "unauthenticated_answer":

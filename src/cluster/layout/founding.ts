@@ -55,8 +55,6 @@ export class Founding {
   readonly #founders: readonly string[];
   /** The founders' addresses that lead to this node. */
   readonly #own: Set<string>;
-  /** The addresses of the founders whose last report showed that they do not support machine labels. */
-  readonly #withoutMachines = new Set<string>();
   readonly #logLimiter: LogLimiter;
   /** The address of a member of an existing cluster that has looked for its peers here. */
   #caller: string | null = null;
@@ -87,19 +85,6 @@ export class Founding {
   /** For which founders this node waits, and why. Null if it waits for none. */
   get wait(): string | null {
     return this.#isWaiting ? this.#reason : null;
-  }
-
-  /**
-   * Whether a cluster that is forming may take machine labels. A founder that cannot read them could never join, and
-   * the cluster would wait for it forever. It may not have asked to join yet, so the members' entries do not tell.
-   */
-  get allowsLabels(): boolean {
-    return this.#withoutMachines.size === 0;
-  }
-
-  /** The addresses of the founders that keep `allowsLabels` false. */
-  get oldFounders(): readonly string[] {
-    return [...this.#withoutMachines];
   }
 
   get #isWaiting(): boolean {
@@ -162,20 +147,11 @@ export class Founding {
       return JOIN_RETRY_MAX_MS;
     }
     const replies = await this.#askAll(null);
-    const verdict = this.#judge(replies);
+    const verdict = judgeFounders(replies);
     const isFirst = this.#isSelf(replies[0]?.report ?? null);
     if (verdict.kind === "agreed" && isFirst && this.#hasListened()) await this.#create();
     else this.#explain(verdict);
     return FOUNDERS_POLL_MS;
-  }
-
-  /** A supervised founder must not create a cluster without its label: the rest of its machine could never join. */
-  #judge(replies: readonly Reply[]): Verdict {
-    const verdict = judgeFounders(replies);
-    const needsLabels = this.#parts.config.cores !== undefined;
-    if (verdict.kind !== "agreed" || !needsLabels || this.allowsLabels) return verdict;
-    const reason = `these founders do not support --cores: ${this.oldFounders.join(", ")}. Upgrade them`;
-    return { kind: "blocked", reason };
   }
 
   /** Whether a surviving member has had the time to call. After a reservation, its call would be ignored. */
@@ -196,7 +172,7 @@ export class Founding {
     // The requests wait until this is durable, so that a restart continues with the same id.
     if (!isReserved(this.respond({ founders: this.#founders, reserve }, self))) return;
     const replies = await this.#askAll(reserve);
-    const verdict = this.#judge(replies);
+    const verdict = judgeFounders(replies);
     const reports = [this.#report(), ...replies.map(({ report }) => report)];
     if (verdict.kind !== "agreed" || !reports.every(isReserved)) {
       this.#explain(verdict);
@@ -221,8 +197,6 @@ export class Founding {
       const report = FOUNDERS.response.decode(response, request);
       if (this.#isSelf(report)) this.#own.add(url);
       else this.#own.delete(url);
-      if (report.knowsMachines === true) this.#withoutMachines.delete(url);
-      else this.#withoutMachines.add(url);
       return { url, report };
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;

@@ -43,7 +43,7 @@ const REPLACES = "It takes over the shards of the member that its --replace name
 const REUNITING =
   "The cluster was restored, and waits for all of its members. Start them, or give up one that has no backup: gyre cluster force NODE";
 const JOINS_UNLABELLED =
-  "nodes join without their machine labels, because the first label ends downgrades. Once all nodes support labels, apply them with gyre cluster plan";
+  "nodes join without their machine labels, because the cluster has none yet. Apply them with gyre cluster plan";
 const TOO_MANY = `A cluster has at most ${MEMBERS_MAX} members. Stop some of the new nodes, or remove members first`;
 
 export interface JoinAdmissionParts
@@ -52,8 +52,6 @@ export interface JoinAdmissionParts
   readonly newcomers: Newcomers;
   readonly own: () => MemberEntry;
   readonly joinPauseMs: number | undefined;
-  /** See Founding.allowsLabels. */
-  readonly foundersAllowLabels: () => boolean;
   /** Notifies the members of newcomers before the decision. Returns an obstacle or null (see LayoutNotice). */
   readonly sendNotice: (current: AdoptedLayout, next: LayoutDocument) => Promise<string | null>;
 }
@@ -149,10 +147,9 @@ export class JoinAdmission {
   }
 
   #eligible(document: LayoutDocument): readonly MemberEntry[] {
-    const { members, newcomers } = this.#parts;
+    const { members } = this.#parts;
     return this.#askers(document, JOINER_FRESH_MS).filter(
-      (entry) =>
-        members.get(entry.id)?.state === "up" && newcomers.obstacle(document, entry) === null,
+      (entry) => members.get(entry.id)?.state === "up" && versionObstacle(document, entry) === null,
     );
   }
 
@@ -169,17 +166,15 @@ export class JoinAdmission {
     entry: MemberEntry,
     reached?: readonly MemberEntry[],
   ): JoinTerms {
-    const { self, members, reachability, newcomers, foundersAllowLabels } = this.#parts;
+    const { self, members, reachability } = this.#parts;
     const problem = reachability.problem(entry.id);
     if (problem !== null) return { act: "wait", reason: problem };
     return joinTerms(current, entry, {
       entryOf: (node) => this.#entryOf(node),
       askers: () => this.#askers(current.document, JOINER_FRESH_MS),
       isDown: (node) => node !== self && (members.get(node)?.state ?? "down") === "down",
-      rebalanceObstacle: (document, lost) => newcomers.rebalanceObstacle(document, lost),
       isReached: (node) =>
         reached?.some(({ id }) => id === node) ?? reachability.problem(node) === null,
-      foundersAllowLabels,
     });
   }
 
@@ -235,7 +230,7 @@ export class JoinAdmission {
   ): string | null {
     const { layouts, newcomers } = this.#parts;
     if (layouts.reuniting) return REUNITING;
-    const obstacle = majorityObstacle(document, absence) ?? newcomers.obstacle(document, entry);
+    const obstacle = majorityObstacle(document, absence) ?? versionObstacle(document, entry);
     if (obstacle !== null) return obstacle;
     if (terms.act === "wait") return terms.reason;
     if (!document.formed || entry.role !== "storage") return null;
@@ -361,9 +356,7 @@ export class JoinAdmission {
 
   #asMembers(document: LayoutDocument, joiners: readonly MemberEntry[]): readonly LayoutMember[] {
     const members = joiners.map(layoutMember);
-    if (!hasMachines({ members })) return members;
-    const entryOf = (node: NodeId) => this.#entryOf(node);
-    if (takesLabels(document, joiners, entryOf, this.#parts.foundersAllowLabels())) return members;
+    if (!hasMachines({ members }) || takesLabels(document)) return members;
     this.#parts.env.logger.warn("joiners-unlabelled", { advice: JOINS_UNLABELLED });
     return members.map(withoutLabel);
   }

@@ -1,6 +1,6 @@
 /**
- * What becomes of a newcomer's machine label when the cluster admits it without an operator. The first label ends
- * downgrades, so in a formed cluster only a plan sets it.
+ * What becomes of a newcomer's machine label when the cluster admits it without an operator. The first labels move shards
+ * and change how majorities are counted, so in a formed cluster only a plan sets them.
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
@@ -9,17 +9,9 @@ import { usesMachines } from "../../core/layout/machines.ts";
 import { idPrefix } from "../../core/text/node-names.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 
-/** A cluster that is still forming takes no plans, and takes labels if all its nodes and founders can read them. */
-export function takesLabels(
-  document: LayoutDocument,
-  joiners: readonly MemberEntry[],
-  entryOf: (node: NodeId) => MemberEntry | undefined,
-  foundersAllowLabels: boolean,
-): boolean {
-  if (usesMachines(document)) return true;
-  if (document.formed || !foundersAllowLabels) return false;
-  const entries = [...document.members.map(({ id }) => entryOf(id)), ...joiners];
-  return entries.every((entry) => entry?.knowsMachines === true);
+/** A cluster that is still forming takes no plans, and has no data to move. */
+export function takesLabels(document: LayoutDocument): boolean {
+  return usesMachines(document) || !document.formed;
 }
 
 /**
@@ -56,6 +48,6 @@ export function labelWait(
   if (sharer === undefined) return null;
   return (
     `It shares the machine ${machine} with node ${idPrefix(sharer.id)}, and that label is not in effect yet. ` +
-    "Once all nodes support machine labels, apply them with gyre cluster plan"
+    "Apply the labels with gyre cluster plan"
   );
 }

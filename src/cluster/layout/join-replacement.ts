@@ -48,8 +48,6 @@ export function replacement(
   if (!old.every(({ id }) => known.isDown(id))) {
     return `that node is not down. To have it hand off its data and leave: ${command}`;
   }
-  const obstacle = known.rebalanceObstacle(document, [...successors.keys()]);
-  if (obstacle !== null) return obstacle;
   const leaves = Array.from(successors, ([id, successor]) => ({ id, successor, isLost: true }));
   const next = withTargetLayout(document, { members, leaves }, hash);
   if (next.status !== "next") return "reason" in next ? next.reason : "nothing to change";

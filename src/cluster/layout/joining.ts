@@ -23,7 +23,6 @@ import { controlMessage } from "../peers/wire/control-message.ts";
 import { PeerError } from "../peers/wire/peer-channel.ts";
 import { BadMessageError } from "../peers/wire/wire-read.ts";
 import {
-  appended,
   boolean,
   count,
   list,
@@ -31,7 +30,6 @@ import {
   parsed,
   single,
   text,
-  type WireField,
   wireStruct,
 } from "../peers/wire/wire-struct.ts";
 import { refusal } from "./acceptor.ts";
@@ -39,7 +37,6 @@ import type { Uses } from "./consensus-parts.ts";
 import { WAITS_FOR_MORE, type Waiting } from "./join-admission.ts";
 import { JoinOutlook, type Outlook } from "./join-outlook.ts";
 import { layoutBytes } from "./layout-codec.ts";
-import { type Newcomers, versionObstacle } from "./newcomers.ts";
 
 interface Welcome {
   readonly clusterId: ClusterId;
@@ -50,7 +47,7 @@ interface Welcome {
   readonly waitMs: number | null;
   /** Why the node must wait. */
   readonly reason: string | null;
-  /** See Waiting. Versions up to 0.4.0 do not check that. */
+  /** See Waiting. */
   readonly isCleared: boolean;
 }
 
@@ -63,19 +60,11 @@ export const JOIN = controlMessage({
     clusterId: parsed(32, parseClusterId),
     layout: nullable(layoutBytes),
     entries: list(memberEntry, KNOWN_MEMBERS_MAX + 1),
-    waitMs: nullUnless("number", count),
-    reason: nullUnless("string", text(JOIN_REASON_CHARACTERS_MAX)),
-    isCleared: appended(boolean, false),
+    waitMs: nullable(count),
+    reason: nullable(text(JOIN_REASON_CHARACTERS_MAX)),
+    isCleared: boolean,
   }),
 });
-
-/** Older nodes omit the fields about the wait. They are only reported, so one of another type is ignored too. */
-function nullUnless<T>(type: "number" | "string", field: WireField<T>): WireField<T | null> {
-  return {
-    read: (fields, at, name) => (typeof fields[at] === type ? field.read(fields, at, name) : null),
-    write: nullable(field).write,
-  };
-}
 
 /** Refusals that need an operator. They are logged as errors and retried slowly. */
 const FINAL_REFUSALS = new Set([
@@ -100,8 +89,9 @@ export interface JoiningParts
   readonly clusterId: () => ClusterId | undefined;
   readonly onClusterId: (clusterId: ClusterId) => void;
   readonly hasFounders: boolean;
-  readonly newcomers: Newcomers;
   readonly gate: VersionGate;
+  /** Whether this release has yet to pass its first check (upgrade-check.ts). */
+  readonly isUnchecked: () => boolean;
   /** See Gossip. @throws PeerError */
   readonly checkRelease: (url: string) => Promise<void>;
   /** Called after a round of requests in which no address has welcomed this node. */
@@ -267,9 +257,9 @@ export class Joining {
   }
 
   async #ask(url: string, mayRepeat = this.#parts.hasFounders): Promise<Outcome> {
-    const { env, channel, own, layouts, clusterId, checkRelease } = this.#parts;
+    const { env, channel, own, layouts, isUnchecked, checkRelease } = this.#parts;
     try {
-      if (clusterId() === undefined) await checkRelease(url);
+      if (isUnchecked()) await checkRelease(url);
       const entry = own(true);
       const response = await channel.sendTo(url, JOIN, JOIN.request.encode(entry), JOIN_TIMEOUT_MS);
       const welcome = JOIN.response.decode(response, entry);
@@ -337,7 +327,7 @@ export class Joining {
 
   /** Handles `join`. Members also send it after a restart, to learn the current addresses. @throws PeerError */
   respond(entry: MemberEntry, from: NodeId): Welcome {
-    const { env, layouts, members, own, clusterId, newcomers, waitOf } = this.#parts;
+    const { env, layouts, members, own, clusterId, waitOf } = this.#parts;
     if (entry.id !== from) throw new BadMessageError("Cannot join for another node");
     // A node may appear in its own `--join` list under another name. A different nonce means another process with this
     // node's id, which members.merge detects below.
@@ -354,13 +344,7 @@ export class Joining {
       const advice = "give it an empty data directory";
       throw refusal("removed", `Node ${entry.id} was removed and cannot come back: ${advice}`);
     }
-    const obstacle = isMember ? null : newcomers.obstacle(known.document, entry);
-    // Record it even if it is refused, so that operators see it waiting.
     members.merge(entry, env.clock.monotonicMs());
-    if (obstacle !== null) throw refusal("cluster_holds_data", `Cannot join: ${obstacle}`);
-    // A member that was downgraded before it stored the layout. It cannot read that, and must be told why.
-    const tooOld = versionObstacle(known.document, entry);
-    if (tooOld !== null) throw refusal("cluster_holds_data", `Cannot rejoin: ${tooOld}`);
     const entries = [own(false), ...[...members.others()].map((member) => member.entry)];
     const wait = isMember ? undefined : waitOf(entry.id);
     const reason = wait?.reason.slice(0, JOIN_REASON_CHARACTERS_MAX) ?? null;

@@ -12,10 +12,6 @@ export interface KnownMembers {
   askers(): readonly MemberEntry[];
   /** Whether a node that asks to join responds at its peer address, as far as is known. */
   isReached(node: NodeId): boolean;
-  /** Why the cluster cannot rebalance yet, even without the lost nodes. Null if it can. */
-  rebalanceObstacle(document: LayoutDocument, lost: readonly NodeId[]): string | null;
-  /** See Founding.allowsLabels. */
-  foundersAllowLabels(): boolean;
 }
 
 /** The entries of the members that are not leaving. */

@@ -317,7 +317,8 @@ export function storeWithLayout(
 ): void {
   const isFirst =
     document.clusterVersion === CLUSTER_VERSION && meta.get(CLUSTER_VERSION_META) === undefined;
-  if (isFirst) meta.setAll(new Map<string, Uint8Array>([[CLUSTER_VERSION_META, encode(1)]]).set(name, value));
+  if (isFirst)
+    meta.setAll(new Map<string, Uint8Array>([[CLUSTER_VERSION_META, encode(1)]]).set(name, value));
   else meta.set(name, value);
 }
 

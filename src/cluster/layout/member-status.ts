@@ -5,7 +5,7 @@ import type { MemberEntry } from "../members/member-entry.ts";
 import type { Member, MemberList } from "../members/member-list.ts";
 import type { Liveness, MemberStatus } from "../members/membership.ts";
 import type { Reachability } from "../members/reachability.ts";
-import type { VersionGate } from "../members/version-gate.ts";
+import { releaseOf, type VersionGate } from "../members/version-gate.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
 
 interface Observers {
@@ -30,10 +30,19 @@ export function memberStatuses(
     const place = {
       inLayout: member !== undefined,
       ...labelsOf(entry, member),
-      ...supervisionOf(entry.knowsStripes ? entry : member),
-      ...(entry.knowsStripes && { knowsStripes: true as const }),
+      ...supervisionOf(entry),
     };
-    const node = { id, region, zone, role, url, peerUrl, state, incarnation, ...versionOf(entry) };
+    const node = {
+      id,
+      region,
+      zone,
+      role,
+      url,
+      peerUrl,
+      state,
+      incarnation,
+      ...versionOf(entry, members),
+    };
     const status = { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, ...place };
     const unreachable = reachability.problem(id);
     const refused = refusalOf(id, state, observers);
@@ -100,13 +109,12 @@ function unheardStatus(member: LayoutMember): MemberStatus {
   };
 }
 
-/** An entry that an older node has relayed has lost its label, and tells nothing about it. */
 function labelsOf(
   entry: MemberEntry,
   member: LayoutMember | undefined,
 ): Pick<MemberStatus, "machine" | "pendingMachine"> {
   const { machine } = member ?? entry;
-  const isPending = entry.knowsMachines && entry.machine !== machine;
+  const isPending = entry.machine !== machine;
   return {
     ...(machine !== undefined && { machine }),
     ...(isPending && { pendingMachine: entry.machine ?? null }),
@@ -136,10 +144,11 @@ export function reportedState({ state, isUnanswered, roseMs }: Member, nowMs: nu
   return isUnanswered === true && nowMs - roseMs >= UNANSWERED_DOWN_MS ? "down" : state;
 }
 
-/** An entry of the address book has no report. Its abilities show whether one will come. */
-function versionOf({ report, knowsLimits }: MemberEntry): Pick<MemberStatus, "version"> {
-  if (report?.process !== undefined) return { version: report.process.version };
-  return knowsLimits ? {} : { version: null };
+/** An entry of the address book has no report. A refused node's own entry has none if its release predates them. */
+function versionOf(entry: MemberEntry, members: MemberList): Pick<MemberStatus, "version"> {
+  const version = releaseOf(entry);
+  if (version !== undefined) return { version };
+  return members.refused(entry.id)?.entry === entry ? { version: null } : {};
 }
 
 function refusalOf(

@@ -53,13 +53,7 @@ export function stripeWait(
 ): string | null {
   const { id, machine, stripe, cores, role } = newcomer;
   if (cores === undefined) return null;
-  if (!usesMachines(document)) {
-    const old = stayingMembers(document).filter((one) => !known.entryOf(one.id)?.knowsStripes);
-    const names = old.map((one) => idPrefix(one.id)).join(", ");
-    if (old.length > 0) return `All nodes must support --cores. Upgrade these: ${names}`;
-    if (document.formed || known.foundersAllowLabels()) return null;
-    return "All founders must support --cores: upgrade them";
-  }
+  if (!usesMachines(document)) return null;
   // A cluster that is still forming takes no orders, so there the newcomer gets a free stripe.
   if (!document.formed || role !== "storage") return null;
   const holder = stayingEntries(document, known).find(

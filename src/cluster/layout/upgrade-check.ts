@@ -54,7 +54,7 @@ export class UpgradeCheck {
   }
 
   /** A cluster that has this release's version is not too old, whatever node returns to it. */
-  get #hasPassed(): boolean {
+  get hasPassed(): boolean {
     const document = this.#parts.layouts.known()?.document;
     return this.#hasServed || document?.clusterVersion === CLUSTER_VERSION;
   }
@@ -62,13 +62,13 @@ export class UpgradeCheck {
   /** Why the node must neither get clients nor change the layout. Null if it may. */
   get obstacle(): string | null {
     if (this.#failure !== null) return this.#failure;
-    return this.#hasPassed || !this.#hadLayout ? null : "checking the other members' releases";
+    return this.hasPassed || !this.#hadLayout ? null : "checking the other members' releases";
   }
 
   /** Asks the members, if this is the first start of the release. */
   async start(): Promise<void> {
     const { env, self, layouts } = this.#parts;
-    if (this.#hasPassed || !this.#hadLayout) return;
+    if (this.hasPassed || !this.#hadLayout) return;
     const others = layouts.known()?.document.members.filter(({ id }) => id !== self) ?? [];
     const endMs = env.clock.monotonicMs() + PATIENCE_MS;
     if (others.length > 0) await Promise.all(others.map(({ id }) => this.#ask(id, endMs)));
@@ -111,7 +111,7 @@ export class UpgradeCheck {
   }
 
   #pass(): void {
-    if (this.#hasPassed || this.#failure !== null) return;
+    if (this.hasPassed || this.#failure !== null) return;
     this.#hasServed = true;
     try {
       this.#parts.meta.set(SERVED, encode(CLUSTER_VERSION));
@@ -122,7 +122,7 @@ export class UpgradeCheck {
   }
 
   #fail(old: MemberEntry): void {
-    if (this.#hasPassed || this.#failure !== null) return;
+    if (this.hasPassed || this.#failure !== null) return;
     const { env, onClusterTooOld } = this.#parts;
     const previous = firstReleaseOf(PREVIOUS_CLUSTER_VERSION);
     const reason =

@@ -1,12 +1,12 @@
 /** Asks a member for figures that an operator wants to see. */
 import type { NodeId } from "../../core/base/ids.ts";
 import { type ControlMessage, call } from "../peers/wire/control-message.ts";
-import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
+import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 import { TRAFFIC_TIMEOUT_MS } from "./cluster-limits.ts";
 import type { Liveness } from "./membership.ts";
 
 /** Why a member gave no figures. */
-export type Silence = "unreachable" | "too-old";
+export type Silence = "unreachable";
 
 /** Never rejects. */
 export async function askMember<Request, Response extends object>(
@@ -19,7 +19,7 @@ export async function askMember<Request, Response extends object>(
   try {
     const options = { timeoutMs: TRAFFIC_TIMEOUT_MS, lane: "direct" } as const;
     return await call(channel, id, message, request, options);
-  } catch (error) {
-    return error instanceof PeerError && error.code === "unknown_kind" ? "too-old" : "unreachable";
+  } catch {
+    return "unreachable";
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Before this process announces itself to a peer, it asks whether another process is running under its id. Otherwise a
  * restored backup or a copied directory, started beside its live node, would pass for that node's next start and put it
- * out of service. The check is a `probe` of this node's own id, which every version supports.
+ * out of service. The check is a `probe` of this node's own id.
  */
 
 import type { NodeId } from "../../core/base/ids.ts";

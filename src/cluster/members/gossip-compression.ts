@@ -77,7 +77,7 @@ export const compressed = struct<Compressed>({
 /** The entries of one message. */
 export interface Entries {
   readonly entries: readonly MemberEntry[];
-  /** Further entries. Versions up to 0.6.0 neither send nor read it. */
+  /** Further entries. Absent from a request with whole entries only, such as that of `ask`, and from its response. */
   readonly compressed?: Compressed | undefined;
 }
 
@@ -115,7 +115,6 @@ export class GossipCompression {
 
   /** The entries of a request to the process of which `to` is the newest entry. */
   request(to: MemberEntry, entries: readonly MemberEntry[], isRepeat = false): Entries {
-    if (!to.takesHeartbeats) return { entries };
     const peer = this.#peers.get(to.id);
     const isTrusted = peer?.nonce === to.nonce && !isRepeat;
     return this.#compress(isTrusted ? peer : undefined, entries, isRepeat);
@@ -140,11 +139,8 @@ export class GossipCompression {
 
   /** Expands the response to `request`. If that is incomplete, the next request to the peer has whole entries only. */
   onResponse(from: NodeId, request: Entries, response: Entries): Expanded {
-    if (response.compressed === undefined) {
-      // A peer that has just been downgraded has ignored the heartbeats.
-      this.#peers.delete(from);
-      return { entries: response.entries, isComplete: !request.compressed?.heartbeats.length };
-    }
+    // Only a node that is too old ignores the field. It is about to be refused.
+    if (response.compressed === undefined) return { entries: response.entries, isComplete: true };
     const { entries, isComplete } = this.#expand(response);
     if (!isComplete || response.compressed.hasMissed) {
       this.#peers.delete(from);

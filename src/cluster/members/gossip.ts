@@ -44,7 +44,7 @@ export interface Freshness {
   readonly generation: number;
   readonly version: number;
   readonly settingsDigest: Uint8Array;
-  /** Null from a version without access tokens. */
+  /** Null only from a node that is too old, whose message must be read so that it can be told. */
   readonly accessDigest: Uint8Array | null;
 }
 

@@ -20,7 +20,7 @@ export const COPY_ADVICE =
   "The node stops now. After a restart it uses a new actor id, and quarantines its rows until it has checked " +
   "them against the other replicas. Shards without another owner then fail until an operator decides: see `gyre status`";
 
-/** What a peer has told of another process with this node's id. Nodes up to 0.5.0 tell less. */
+/** What a peer has told of another process with this node's id. */
 export interface OtherProcess extends Liveliness {
   readonly peerUrl?: string | undefined;
   /** It knows that its own database is outdated. */

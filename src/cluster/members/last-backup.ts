@@ -11,7 +11,7 @@ import type { Member } from "./member-list.ts";
 import type { ScheduledBackup } from "./member-report.ts";
 
 const META = "last-backup";
-/** A row of its own, because version 0.3.0 ignores a longer META. */
+/** A row of its own: META is stored with a fixed length. */
 const SCHEDULED_META = "last-scheduled-backup";
 /** A later time comes from a wrong clock, and would silence the alert until then. */
 const AHEAD_MAX_MS = 60_000;

@@ -15,7 +15,7 @@ import {
 } from "../peers/wire/wire-read.ts";
 import { coded, nodeId } from "../peers/wire/wire-struct.ts";
 import { ADDRESS_CHARACTERS_MAX } from "./cluster-limits.ts";
-import { type MemberReport, memberReport, newestReport } from "./member-report.ts";
+import { type MemberReport, memberReport } from "./member-report.ts";
 
 /**
  * A heartbeat, ordered by incarnation (a durable boot counter), then nonce (random at each start, so that two processes
@@ -32,53 +32,8 @@ export interface HintLoad {
   readonly bytes: number;
 }
 
-/** Fields that stay the same for a process. An older node drops those that it does not know when it relays an entry. */
-export interface Abilities {
-  /** Transfers large values in pieces. */
-  readonly takesPieces: boolean;
-  /** Supports access tokens and their peer messages. */
-  readonly knowsTokens: boolean;
-  /** Accepts requests without a token, even in a closed cluster. */
-  readonly isOpenAnyway: boolean;
-  /** Supports layouts with a rebalance. */
-  readonly knowsRebalance: boolean;
-  /** Supports atomic and counters namespaces. */
-  readonly knowsKinds: boolean;
-  /** Supports namespaces with a partition key. */
-  readonly knowsPartitionKeys: boolean;
-  /** Supports the limits of namespaces, and the right `backup`. */
-  readonly knowsLimits: boolean;
-  /** Takes the writes of several puts, and any reads of several gets, in one message. */
-  readonly takesSlices: boolean;
-  /** Deletes long-expired access tokens above the limit. */
-  readonly evictsTokens: boolean;
-  /** Reads the cursors of backups that leave out the rows created since they began. */
-  readonly skipsNewRows: boolean;
-  /** Supports adds to sliding windows. */
-  readonly knowsWindows: boolean;
-  /** Supports machine labels. Without this, the entry's label is unknown, because older nodes drop both. */
-  readonly knowsMachines: boolean;
-  /** Places partitions by stripe, and supports the members of a supervisor. */
-  readonly knowsStripes: boolean;
-  /** Supports namespaces with transactions. */
-  readonly knowsTransactions: boolean;
-  /** Has something to tell in the message `platform`. */
-  readonly hasPlatform: boolean;
-  /** Knows the message `foldedWrite`. */
-  readonly takesFoldedWrites: boolean;
-  /** Reads gossip in which heartbeats take the place of entries. */
-  readonly takesHeartbeats: boolean;
-  /**
-   * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
-   * add it.
-   */
-  readonly joinsOnOrder: boolean;
-  /** With `joinsOnOrder`: the operator's name for the member whose place it takes, or "". */
-  readonly replaces: string;
-}
-
 /** Only the member itself creates its entries. Other nodes relay them unchanged. */
-export interface MemberEntry extends Liveliness, Abilities, LayoutMember {
+export interface MemberEntry extends Liveliness, LayoutMember {
   /** Client-facing ("" when it serves no clients) and peer-facing base addresses. */
   readonly url: string;
   readonly peerUrl: string;
@@ -95,11 +50,19 @@ export interface MemberEntry extends Liveliness, Abilities, LayoutMember {
   readonly leaving: boolean;
   /** Its clock is far from its peers': puts should go to other owners first. */
   readonly clockIsOff: boolean;
-  /** Older nodes send none, and drop it when they relay an entry. */
+  /** Accepts requests without a token, even in a closed cluster. */
+  readonly isOpenAnyway: boolean;
+  /** Has something to tell in the message `platform`. */
+  readonly hasPlatform: boolean;
+  /** Asks to join, but not to be added automatically. `wantsToJoin` is then false. */
+  readonly joinsOnOrder: boolean;
+  /** With `joinsOnOrder`: the operator's name for the member whose place it takes, or "". */
+  readonly replaces: string;
+  /** Absent from an entry of the address book. */
   readonly report?: MemberReport;
 }
 
-/** Only a supervised member declares a stripe. The layout gives one to the others. Older nodes drop all of these. */
+/** Only a supervised member declares a stripe. The layout gives one to the others. */
 export type PlaceOnMachine = Pick<MemberEntry, "machine" | "stripe" | "cores" | "ownUrl">;
 
 /** Positive if `a` is newer. */
@@ -109,43 +72,35 @@ export function compareLiveliness(a: Liveliness, b: Liveliness): number {
   return a.counter - b.counter;
 }
 
-/** Every version since 0.1.0 refuses unknown flags, so append a field instead of adding one. */
-const FLAGS = ["wantsToJoin", "leaving", "clockIsOff"] as const;
+/** The bits of an entry's field `flags`. A node refuses any other. */
+const FLAGS = { wantsToJoin: 1, leaving: 2, clockIsOff: 4 };
 const FLAGS_MAX = 7;
-/** In the order of their bits: only ever append one. */
-const ABILITIES = [
-  "takesPieces",
-  "knowsTokens",
-  "isOpenAnyway",
-  "knowsRebalance",
-  "joinsOnOrder",
-  "knowsKinds",
-  "knowsPartitionKeys",
-  "knowsLimits",
-  "takesSlices",
-  "evictsTokens",
-  "skipsNewRows",
-  "knowsWindows",
-  "knowsMachines",
-  "knowsStripes",
-  "knowsTransactions",
-  "hasPlatform",
-  "takesFoldedWrites",
-  "takesHeartbeats",
-] as const;
+/** The bits of its field `abilities` that tell of the process. A node ignores any other. */
+const STATES = { isOpenAnyway: 1 << 2, joinsOnOrder: 1 << 4, hasPlatform: 1 << 15 };
+/**
+ * The other 15 of the lowest 18 bits each announced a feature. 0.8.0 still reads them: without them it would refuse
+ * joins and features, and send large values whole.
+ */
+const FEATURE_BITS = 0b11_0111_1111_1110_1011;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
 
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 
-/** The first name has the lowest bit. */
-function toBits<Name extends string>(names: readonly Name[], flags: Record<Name, boolean>): number {
-  return names.reduce((bits, name, at) => (flags[name] ? bits | (1 << at) : bits), 0);
+type Bits<Name extends string> = Readonly<Record<Name, number>>;
+
+function toBits<Name extends string>(
+  bits: Bits<Name>,
+  flags: Record<NoInfer<Name>, boolean>,
+): number {
+  let set = 0;
+  for (const name in bits) if (flags[name]) set |= bits[name];
+  return set;
 }
 
-function fromBits<Name extends string>(names: readonly Name[], bits: number) {
+function fromBits<Name extends string>(bits: Bits<Name>, set: number): Record<Name, boolean> {
   const flags = {} as Record<Name, boolean>;
-  for (const [at, name] of names.entries()) flags[name] = (bits & (1 << at)) !== 0;
+  for (const name in bits) flags[name] = (set & bits[name]) !== 0;
   return flags;
 }
 
@@ -166,12 +121,12 @@ export function encodeEntry(entry: MemberEntry): WireFields {
     toBits(FLAGS, entry),
     entry.hints.count,
     entry.hints.bytes,
-    toBits(ABILITIES, entry),
+    FEATURE_BITS | toBits(STATES, entry),
     ...encodeTail(entry),
   ];
 }
 
-/** Holds the place of a missing report before a label. Version 0.5.0 would refuse a nil there. */
+/** Holds the place of a missing report before a label, where the wire takes no nil. */
 const NO_REPORT: MemberReport = {
   sequence: 0,
   disk: { fsyncMs: null, peersFsyncMs: null, isSlow: false },
@@ -193,7 +148,7 @@ function decodeTail(fields: WireFields): Pick<MemberEntry, "report"> & PlaceOnMa
   const report = memberReport.read(fields, 17, "member.report");
   if (fields.length === 18) return { report };
   const place = decodePlace(fields);
-  // Every version that sends a label also reports `backupMs`.
+  // NO_REPORT has no `backupMs`.
   return report.backupMs === undefined ? place : { report, ...place };
 }
 
@@ -207,36 +162,12 @@ function decodePlace(fields: WireFields): PlaceOnMachine {
   return { machine, stripe, cores, ownUrl: readAddress(fields, 21, "member.ownUrl") };
 }
 
-/** `entry` with the newest parts of the two reports. REQUIRES: both entries are of one process. */
-export function withNewestReport(entry: MemberEntry, { report }: MemberEntry): MemberEntry {
-  if (report === undefined) return entry;
-  const newest = entry.report === undefined ? report : newestReport(entry.report, report);
-  return newest === entry.report ? entry : { ...entry, report: newest };
-}
-
-/**
- * Adds the abilities and the place on a machine that `other` reports for the same process: an older node drops them
- * when it relays an entry, and a process never loses them. Returns `entry` itself if nothing is added.
- */
-export function withAbilities(entry: MemberEntry, other: Abilities & PlaceOnMachine): MemberEntry {
-  const own = toBits(ABILITIES, entry);
-  const all = own | toBits(ABILITIES, other);
-  const replaces = entry.replaces || other.replaces;
-  if (all === own && replaces === entry.replaces) return entry;
-  const { machine, stripe, cores, ownUrl } = entry.machine === undefined ? other : entry;
-  return {
-    ...entry,
-    ...fromBits(ABILITIES, all),
-    replaces,
-    ...(machine !== undefined && { machine }),
-    ...(cores !== undefined && { stripe, cores }),
-    ...(ownUrl !== undefined && { ownUrl }),
-  };
-}
-
 export const memberEntry = coded(encodeEntry, decodeEntry);
 
-/** @throws BadMessageError */
+/**
+ * An entry may end after its first 15 fields. Stored address books have such entries, and a node that is too old sends
+ * them, and must be told so. @throws BadMessageError
+ */
 export function decodeEntry(value: WireValue | undefined): MemberEntry {
   const fields = asFields(value, "member", ENTRY_FIELDS_MAX);
   const flags = readInt(fields, 12, "member.flags", 0, FLAGS_MAX);
@@ -259,7 +190,7 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
       bytes: readInt(fields, 14, "member.hintBytes", 0, COUNT_MAX),
     },
     ...fromBits(FLAGS, flags),
-    ...fromBits(ABILITIES, abilities),
+    ...fromBits(STATES, abilities),
     replaces:
       fields.length > 16 ? readString(fields, 16, "member.replaces", ADDRESS_CHARACTERS_MAX) : "",
     ...decodeTail(fields),

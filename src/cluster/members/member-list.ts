@@ -7,12 +7,7 @@ import { machineOf } from "../../core/layout/machines.ts";
 import type { Env } from "../../env/env.ts";
 import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 import { INCARNATION_JUMP_MAX, KNOWN_MEMBERS_MAX } from "./cluster-limits.ts";
-import {
-  compareLiveliness,
-  type MemberEntry,
-  withAbilities,
-  withNewestReport,
-} from "./member-entry.ts";
+import { compareLiveliness, type MemberEntry } from "./member-entry.ts";
 import type { Liveness } from "./membership.ts";
 
 /** Owned by the list; `state`, `suspectUntilMs` and `isUnanswered` are set by Suspicion. */
@@ -46,9 +41,9 @@ export interface MemberListHooks {
   readonly isKept: (node: NodeId) => boolean;
 }
 
-/** Restores what an older node dropped when it relayed `entry`, from another entry of the same process. */
-function completed(entry: MemberEntry, other: MemberEntry): MemberEntry {
-  return withNewestReport(withAbilities(entry, other), other);
+/** An entry from an address book has no report, so it takes that of another entry of the same process. */
+function completed(entry: MemberEntry, { report }: MemberEntry): MemberEntry {
+  return entry.report === undefined && report !== undefined ? { ...entry, report } : entry;
 }
 
 /** What every part that talks to the members needs. */

@@ -48,15 +48,13 @@ export interface ProcessReport {
   readonly isRebuilding: boolean;
   /** It has lately served clients, as a coordinator or as a replica. Transfers with it then use small messages. */
   readonly hasClients?: boolean | undefined;
-  /** Null without an HTTPS listener. Older nodes neither report nor relay it. */
+  /** Null without an HTTPS listener. */
   readonly https?: HttpsStatus | null | undefined;
-  /** Version 0.4.0 neither reports nor relays it. */
   readonly isReapingBehind?: boolean | undefined;
-  /** Version 0.5.0 neither reports nor relays it. */
   readonly outdated?: OutdatedReport | null | undefined;
-  /** Why its checkpoints always block it, if they do. Version 0.5.0 neither reports nor relays it. */
+  /** Why its checkpoints always block it, if they do. */
   readonly checkpointObstacle?: string | null | undefined;
-  /** Its keys that an unresolved transaction has locked for too long. Version 0.5.0 neither reports nor relays it. */
+  /** Its keys that an unresolved transaction has locked for too long. */
   readonly stalledIntents?: number | undefined;
 }
 
@@ -67,7 +65,7 @@ export interface LinksReport {
   readonly cutCount: number;
   /** Some of the others that are down, have not responded yet, or failed the last probe. */
   readonly unconfirmed: readonly NodeId[];
-  /** Those of `cut` that only small packets reach. Absent if there is none. Version 0.5.0 does not relay it. */
+  /** Those of `cut` that only small packets reach. Absent if there is none. */
   readonly dropsLarge?: readonly NodeId[] | undefined;
 }
 
@@ -77,13 +75,13 @@ export interface SpaceReport {
   readonly isFull: boolean;
   /** Rounded down. Null if the file system has no limit, or does not tell. */
   readonly freeInodesPercent: number | null;
-  /** Not one is free, which 0 % does not tell. Version 0.5.0 neither reports nor relays this and `fault`. */
+  /** Not one is free, which 0 % does not tell. */
   readonly isOutOfInodes?: boolean | undefined;
   /** How its volume fails. Absent while that works. */
   readonly fault?: string | undefined;
 }
 
-/** Whether a member can serve requests. Version 0.3.0 drops this part when it relays a report. */
+/** Whether a member can serve requests. */
 export interface ServingReport {
   /** That of the report in which the member sent it. */
   readonly sequence: number;
@@ -105,27 +103,16 @@ export interface ReadsReport {
 }
 
 export interface MemberReport {
-  /** Orders the reports of one process. The entry's counter cannot, because older nodes relay entries without them. */
+  /** Rises with each report of a process. 0.8.0 keeps the report with the highest. */
   readonly sequence: number;
   readonly disk: DiskReport;
   /** The latest success of a cluster backup that the member knows of, in ms since 1970; 0 for none. */
   readonly backupMs?: number | undefined;
   readonly process?: ProcessReport | undefined;
   readonly serving?: ServingReport | undefined;
-  /** The latest that the member knows of. Version 0.3.0 drops it. */
+  /** The latest that the member knows of. */
   readonly scheduledBackup?: ScheduledBackup | null | undefined;
-  /** Version 0.4.0 drops it. */
   readonly reads?: ReadsReport | undefined;
-}
-
-/** The newest parts of two reports of one process. Returns `report` itself if `other` adds nothing. */
-export function newestReport(report: MemberReport, other: MemberReport): MemberReport {
-  const newest = other.sequence > report.sequence ? other : report;
-  const isNewer = (other.serving?.sequence ?? -1) > (report.serving?.sequence ?? -1);
-  const { serving } = isNewer ? other : report;
-  const { reads } = (other.reads?.window ?? 0) > (report.reads?.window ?? 0) ? other : report;
-  const isWhole = serving === newest.serving && reads?.window === newest.reads?.window;
-  return isWhole ? newest : { ...newest, serving, reads };
 }
 
 export const durationMs = nullable(number(0));
@@ -184,7 +171,7 @@ const servingReport = struct<ServingReport>({
   ),
 });
 
-/** All lists take new fields at their end, which older nodes ignore. */
+/** All lists take new fields at their end, which the previous release ignores. */
 export const memberReport = struct<MemberReport>({
   sequence: count,
   disk: struct<DiskReport>({ fsyncMs: durationMs, peersFsyncMs: durationMs, isSlow: boolean }),

@@ -29,8 +29,6 @@ export interface MemberStatus
   /** Its number on its machine, and the number of its supervisor's members. Absent without a supervisor. */
   readonly stripe?: number;
   readonly cores?: number;
-  /** Set if its version is known to support `--cores`. */
-  readonly knowsStripes?: true;
   /** Set if it is running but cannot be reached at its peer address, with the reason. Its state is then "down". */
   readonly unreachable?: string;
   /** Set if it is running but its version, secret or options do not fit, with the reason. Its state is then "down". */
@@ -41,11 +39,11 @@ export interface MemberStatus
   readonly dnsFailure?: string;
   /** Set if it announced its stop, as for a restart. Its state is then "down". */
   readonly isStopped?: true;
-  /** Null if it is too old to report it. Absent while its report has not arrived. */
+  /** Null if it is refused, and too old to report it. Absent while its report has not arrived. */
   readonly version?: string | null;
   /** Its clock is more than 5 s from the median of its peers' (the clock-offset alarm). */
   readonly clockIsOff: boolean;
-  /** Absent if it is down, or too old to send one. */
+  /** Absent if it is down, or none has arrived yet. */
   readonly report?: MemberReport;
   /** Those of its report, without the cut links to members that this node sees down. Absent if there is none. */
   readonly links?: LinksReport;
@@ -74,16 +72,6 @@ export interface Membership {
   liveness(node: NodeId): Liveness;
   /** Smoothed round-trip time in ms; a guess before the first response. */
   roundTripMs(node: NodeId): number;
-  /** Whether the node transfers large values in pieces. Others get them whole. Always true for self. */
-  takesPieces(node: NodeId): boolean;
-  /** Whether several puts or gets may share a message to the peer. Up to 0.3.0 each needs its own. */
-  takesSlices(node: NodeId): boolean;
-  /** The member has announced that it reads backup cursors with epochs. */
-  skipsNewRows(node: NodeId): boolean;
-  /** The member has announced that it supports adds to sliding windows. Always true for self. */
-  knowsWindows(node: NodeId): boolean;
-  /** The peer has announced that it knows the message `foldedWrite`. */
-  takesFoldedWrites(node: NodeId): boolean;
   /** The latest report of the member, which may be self, warns of a slow disk. */
   hasSlowDisk(node: NodeId): boolean;
   /** The peer's latest report says that it serves clients. */

@@ -86,15 +86,11 @@ export interface RebalancePlan {
   readonly waves: number;
   /** What an operator should know before applying it, such as too little free space on a node. */
   readonly warnings: readonly string[];
-  /**
-   * Why nodes cannot be downgraded afterwards. These are among the warnings too, which is all that older commands show.
-   */
-  readonly endsDowngrades?: readonly string[];
 }
 
 /**
  * `unchanged`: the cluster already matches the order. `invalid`: the order is impossible. `moved-on`: the plan is
- * outdated. `unavailable`: no majority of the voters responded, or a member is too old to rebalance.
+ * outdated. `unavailable`: no majority of the voters responded.
  */
 export type OrderRefusal = {
   readonly status: "unchanged" | "invalid" | "moved-on" | "unavailable";

@@ -12,14 +12,12 @@ import { type TargetLayout, withTargetLayout } from "../../core/rebalance/target
 import { inTurns } from "../../env/worker.ts";
 import { askVoters, unavailable } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
-import type { FeatureSupport } from "../layout/feature-support.ts";
 import { encodeLayout } from "../layout/layout-codec.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import type { Newcomers } from "../layout/newcomers.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import type { MessageContext } from "../peers/wire/peer-channel.ts";
 import type { OrderOutcome, OrderRefusal } from "./control.ts";
-import { labelObstacle } from "./first-labels.ts";
 import { prepareTarget } from "./forecast.ts";
 import type { LayoutNotice } from "./layout-notice.ts";
 import {
@@ -36,7 +34,6 @@ export interface RebalanceDecisionsParts
   > {
   readonly newcomers: Newcomers;
   readonly notice: LayoutNotice;
-  readonly support: FeatureSupport;
 }
 
 const SHARDS_NAMED_MAX = 100;
@@ -87,25 +84,14 @@ export class RebalanceDecisions {
     return decision === "chosen" ? refusal : null;
   }
 
-  /** Returns a refusal if a member that is not `lost` does not support rebalancing. */
-  tooOldFor(document: LayoutDocument, lost: readonly NodeId[]): OrderRefusal | null {
-    const obstacle = this.#parts.newcomers.rebalanceObstacle(document, lost);
-    return obstacle === null ? null : unavailable(obstacle);
-  }
-
   /** The next document for this target layout, or why there is none. */
   async planned(
     { document, hash }: AdoptedLayout,
     targetLayout: TargetLayout,
   ): Promise<MembersChange | OrderRefusal> {
-    const lost = (targetLayout.leaves ?? []).filter(({ isLost }) => isLost).map(({ id }) => id);
-    const old = this.tooOldFor(document, lost);
-    if (old !== null) return old;
     const joiners = (targetLayout.members ?? []).map(({ id }) => id);
-    const obstacle = this.#parts.newcomers.featureObstacle(document, joiners);
+    const obstacle = this.#parts.newcomers.obstacle(document, joiners);
     if (obstacle !== null) return invalid(obstacle);
-    const unreadable = await labelObstacle(this.#parts.support, document, targetLayout);
-    if (unreadable !== null) return unavailable(unreadable);
     const next = withTargetLayout(document, { ...targetLayout, resumes: true }, hash);
     const shards = next.status === "next" ? lostShards(next.document) : [];
     if (next.status !== "next" || shards.length === 0) return next;

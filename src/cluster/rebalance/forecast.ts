@@ -27,7 +27,6 @@ import {
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { PlannedMember, PlannedPolicy, RebalancePlan } from "./control.ts";
-import { bringsFirstLabels, ENDS_DOWNGRADES } from "./first-labels.ts";
 
 /** A full disk accepts no puts, and compaction needs free space too. */
 const DISK_PART_MAX = 0.8;
@@ -129,9 +128,7 @@ export function planOf(input: PlanInput): RebalancePlan {
   }));
   const members = plannedMembers(input, ahead, size);
   const policies = plannedPolicies(current, next);
-  const endsDowngrades = bringsFirstLabels(current, next) ? [ENDS_DOWNGRADES] : [];
   const warnings = [
-    ...endsDowngrades,
     ...(labelsWait === null ? [] : [`This plan leaves out the machine labels. ${labelsWait}`]),
     ...lossWarning(current, next),
     ...crowded(members, input),
@@ -149,7 +146,6 @@ export function planOf(input: PlanInput): RebalancePlan {
     bytes: copiedBytes(moves),
     waves: Math.ceil(ahead.shards / roundShards(ahead, input)),
     warnings,
-    ...(endsDowngrades.length > 0 && { endsDowngrades }),
   };
 }
 

@@ -85,16 +85,11 @@ function targetLayoutOfRest(order: RebalanceOrder, known: KnownNodes): TargetLay
   }
   if (order.takeIn) {
     for (const newcomer of newcomers) members.set(newcomer.id, layoutMember(newcomer));
-    for (const { id, role, machine, stripe, cores } of document.members) {
+    for (const { id, role } of document.members) {
       const entry = entryOf(id);
       if (entry === undefined) continue;
-      // An entry that an older node has relayed says nothing about the label.
-      const label = entry.knowsMachines ? {} : { machine, stripe, cores };
       // A storage node cannot become a gateway. It must leave and join as a new node.
-      members.set(
-        id,
-        layoutMember({ ...entry, ...label, role: role === "storage" ? role : entry.role }),
-      );
+      members.set(id, layoutMember({ ...entry, role: role === "storage" ? role : entry.role }));
     }
   }
   const { stay: stays, policies, acceptsFewerCopies, acceptsLoss } = order;

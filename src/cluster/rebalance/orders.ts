@@ -9,7 +9,6 @@ import type { TargetLayout } from "../../core/rebalance/target-layout.ts";
 import type { NamedNode } from "../../core/text/node-names.ts";
 import { inTurns } from "../../env/worker.ts";
 import { unavailable } from "../layout/ask-voters.ts";
-import type { FeatureSupport } from "../layout/feature-support.ts";
 import type { JoinAdmission } from "../layout/join-admission.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import {
@@ -31,7 +30,7 @@ import type {
 } from "./control.ts";
 import { ALL_DONE, invalid, type RebalanceDecisions } from "./decisions.ts";
 import type { RebalanceDriver } from "./driver.ts";
-import { bringsFirstLabels, labelObstacle, withoutLabels } from "./first-labels.ts";
+import { bringsFirstLabels, withoutLabels } from "./first-labels.ts";
 import { crowded, planOf, prepareTarget } from "./forecast.ts";
 import type { RebalanceMonitor, RebalanceMonitorParts } from "./monitor.ts";
 import { targetLayoutOf } from "./order-target.ts";
@@ -41,7 +40,6 @@ import { viewRebalance } from "./view.ts";
 
 export interface RebalanceOrdersParts extends RebalanceMonitorParts {
   readonly admission: JoinAdmission;
-  readonly support: FeatureSupport;
   readonly decided: RebalanceDecisions;
   readonly monitor: RebalanceMonitor;
   readonly driver: RebalanceDriver;
@@ -171,7 +169,7 @@ export class RebalanceOrders implements RebalanceControl {
   }
 
   async force(lost: readonly NodeId[]): Promise<OrderOutcome> {
-    const { env, layouts, monitor, announce, decided } = this.#parts;
+    const { env, layouts, monitor, announce } = this.#parts;
     const current = layouts.current();
     if (current === undefined) {
       return unavailable(`${NO_LAYOUT}: force it at a node that has one, and its data`);
@@ -188,8 +186,6 @@ export class RebalanceOrders implements RebalanceControl {
       const holder = layouts.reuniting ? "Another member's backup" : "Another member";
       return unavailable(`${holder} has a newer layout: try again`);
     }
-    const old = decided.tooOldFor(document, lost);
-    if (old !== null) return old;
     const mayVote = (node: NodeId): boolean => reports.get(node)?.mayVote === true;
     if (document.voters.filter(mayVote).length >= majorityOf(document.voters.length)) {
       return invalid("A majority of the voters responds: order the change without force");
@@ -250,21 +246,17 @@ export class RebalanceOrders implements RebalanceControl {
     return { status: "ordered", layoutVersion: layouts.version, missed };
   }
 
-  /**
-   * Labels wait while a member cannot read them, but the rest of the order does not: a node may have to be added in the
-   * middle of an upgrade. Only an order that applies the members' options sets the first ones.
-   */
+  /** Only an order that applies the members' options sets the first labels. Any other goes on without them. */
   async #targetOf(
     order: RebalanceOrder,
     document: LayoutDocument,
   ): Promise<OrderedTarget | OrderRefusal> {
     const wanted = await this.#targetLayoutOf(order, document);
     if ("status" in wanted) return wanted;
-    if (!bringsFirstLabels(document, wanted)) return { targetLayout: wanted, labelsWait: null };
-    const labelsWait = order.takeIn
-      ? await labelObstacle(this.#parts.support, document, wanted)
-      : "The cluster has none yet: apply them with gyre cluster plan";
-    return { targetLayout: labelsWait === null ? wanted : withoutLabels(wanted), labelsWait };
+    if (order.takeIn || !bringsFirstLabels(document, wanted))
+      return { targetLayout: wanted, labelsWait: null };
+    const labelsWait = "The cluster has none yet: apply them with gyre cluster plan";
+    return { targetLayout: withoutLabels(wanted), labelsWait };
   }
 
   async #targetLayoutOf(

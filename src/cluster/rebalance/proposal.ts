@@ -27,7 +27,7 @@ const PLAN_ID_CHARACTERS_MAX = 64;
 
 export type RebalanceProposal =
   | {
-      /** Sets the target layout. The name must stay: the log event `ring-ordered` has shown it since 0.2.0. */
+      /** Sets the target layout. The name must stay: the log event `ring-ordered` shows it. */
       readonly act: "wish";
       readonly targetLayout: TargetLayout;
       /** Apply only if the cluster has not changed since this plan. Null: apply unconditionally. */
@@ -56,7 +56,6 @@ export const VERDICT = wireStruct({
 /** Null for a copy rate or a notice. */
 export type RingResponse = RebalanceReport | Verdict | null;
 
-/** Sent only to members with MemberEntry.knowsRebalance. */
 export const RING = controlMessage({
   id: 27,
   name: "ring",

@@ -52,8 +52,6 @@ export interface RebalanceReport {
 
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 const NAME_CHARACTERS_MAX = 64;
-/** A report of 0.2.0 ends after this many fields. */
-const FIRST_FIELDS = 13;
 
 export function encodeReport(report: RebalanceReport): WireFields {
   const { generation, version, mayVote, work, freeBytes, observation } = report;
@@ -97,9 +95,6 @@ function encodeObstacles(obstacles: readonly Obstacle[]): WireValue {
 /** Fields that a later version adds at the end are ignored. @throws BadMessageError */
 export function decodeReport(fields: WireFields): RebalanceReport {
   const count = (index: number, name: string) => readInt(fields, index, name, 0, COUNT_MAX);
-  const isOld = fields.length <= FIRST_FIELDS;
-  const shardsToCopy = count(5, "ring.unitsToCopy");
-  const shardsCopied = count(6, "ring.unitsCopied");
   return {
     generation: readInt(fields, 0, "ring.generation", 0, 0xffff_ffff),
     version: count(1, "ring.version"),
@@ -108,18 +103,16 @@ export function decodeReport(fields: WireFields): RebalanceReport {
       copied: count(3, "ring.copied"),
       holdsNothing: readBoolean(fields, 4, "ring.holdsNothing"),
       deliveredUnder: fields[17] == null ? 0 : count(17, "ring.deliveredUnder"),
-      shardsToCopy,
-      shardsCopied,
-      shareCopied: isOld
-        ? shardsCopied / Math.max(1, shardsToCopy)
-        : readNumber(fields, 13, "ring.shareCopied", 0, 1),
+      shardsToCopy: count(5, "ring.unitsToCopy"),
+      shardsCopied: count(6, "ring.unitsCopied"),
+      shareCopied: readNumber(fields, 13, "ring.shareCopied", 0, 1),
       keysCopied: count(7, "ring.keysCopied"),
       bytesCopied: count(8, "ring.bytesCopied"),
       bytesPerSecond: count(9, "ring.bytesPerSecond"),
       orphanedRows: count(10, "ring.leftOvers"),
       waitsFor: list(nodeId, MEMBERS_MAX).read(fields, 11, "ring.waitsFor"),
-      rowsHeld: fields[14] == null ? null : count(14, "ring.rowsHeld"),
-      obstacles: isOld ? [] : readObstacles(fields, 15),
+      rowsHeld: count(14, "ring.rowsHeld"),
+      obstacles: readObstacles(fields, 15),
     },
     freeBytes: count(12, "ring.freeBytes"),
     observation:

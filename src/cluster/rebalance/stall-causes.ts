@@ -96,6 +96,6 @@ export const STALL_TEXTS: Readonly<Record<StallCause, Texts>> = {
   error: ({ name }) => [`${name} fails with an error`, "Check its log and its disk"],
   unknown: ({ name }) => [
     `${name} makes no progress and reports no cause`,
-    "It may be copying a very large value. Otherwise check its log: versions up to 0.2.0 report no causes, and wait for a secret rotation to end",
+    "It may be copying a very large value. Otherwise check its log",
   ],
 };

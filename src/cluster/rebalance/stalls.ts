@@ -65,7 +65,7 @@ function ofAwaited(poll: Poll, node: NodeId): readonly Finding[] {
   if (state !== null) return [state];
   const { obstacles = [], waitsFor = [], holdsNothing } = reports.get(node)?.work ?? {};
   if (obstacles.length > 0) return obstacles.map((one) => ofObstacle(poll, node, one));
-  // Versions up to 0.2.0 name their sources, but no cause.
+  // Its request to a source may not have failed yet.
   const sources = waitsFor.flatMap((source) => ofState(poll, source) ?? []);
   if (sources.length > 0) return sources;
   const isLastVoter =

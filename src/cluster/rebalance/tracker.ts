@@ -94,7 +94,7 @@ export class RebalanceTracker {
       if (stays && document.relabelling !== undefined) {
         return [node, work?.orphanedRows, entryOf(node)?.hints.count];
       }
-      return [node, work?.rowsHeld ?? work?.orphanedRows];
+      return [node, work?.rowsHeld];
     });
     const text = JSON.stringify([document.generation, document.version, awaited]);
     return bytesToHex(this.#env.crypto.sha256(utf8Encode(text)).subarray(0, MARK_BYTES));

@@ -58,8 +58,8 @@ export interface RebalanceWork {
   readonly orphanedRows: number;
   /** Current owners that have not responded, and block the copying. */
   readonly waitsFor: readonly NodeId[];
-  /** All its rows, including hints and restored rows. Null from versions up to 0.2.0. */
-  readonly rowsHeld: number | null;
+  /** All its rows, including hints and restored rows. */
+  readonly rowsHeld: number;
   /** During a round, what hinders the copying. Otherwise what hinders the handoff. */
   readonly obstacles: readonly Obstacle[];
 }

@@ -43,7 +43,7 @@ export class ClockVotes {
   /**
    * Unlike quorums, medians need not be counted alike on all nodes, so a label need not wait for the layout. Nor may
    * it: nodes that wait to join are sampled too, and those of one new machine could outvote the cluster. The layout's
-   * label remains for a node that was restarted without its own, or whose entry has come through version 0.5.0.
+   * label remains for a node that was restarted without its own.
    */
   #machineOf(id: NodeId): MachineKey {
     const { gossiped, inLayout } = this.#labels;

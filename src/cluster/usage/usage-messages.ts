@@ -42,7 +42,6 @@ export interface UsageRow {
   readonly keys: number;
   readonly bytes: number;
   readonly perSecond: OperationCounts;
-  /** Version 0.3.0 does not count them. */
   readonly expiredBytes?: number | undefined;
 }
 
@@ -88,7 +87,6 @@ export interface HotSpot {
 /** Each list has the busiest first. */
 export interface HotSpots
   extends Readonly<Record<"keys" | "namespaces" | "tokens", readonly HotSpot[]>> {
-  /** Version 0.3.0 does not sample them. */
   readonly partitionKeys?: readonly HotSpot[] | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Invariants of every layout document. Voters check them before accepting a document, and all nodes before adopting
- * one, so an invalid document from a faulty or older program does not spread.
+ * one, so an invalid document from a faulty program does not spread.
  */
 
 import { counted } from "../base/counted.ts";

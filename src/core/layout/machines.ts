@@ -19,7 +19,7 @@ export function hasMachines({ members }: Pick<LayoutDocument, "members">): boole
 }
 
 /**
- * Whether the layout has labels, or has yet to catch up with their removal. Version 0.5.0 cannot read such a layout.
+ * Whether the layout has labels, or has yet to catch up with their removal.
  */
 export function usesMachines(document: LayoutDocument): boolean {
   const { relabelling, regrouping } = document;

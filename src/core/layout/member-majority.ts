@@ -27,13 +27,13 @@ function sharesMachines({ members }: LayoutDocument): boolean {
 
 /**
  * The members of whom a majority is counted. Where machines are shared, leavers are left out, so that their settings
- * are copied while they are still there. Elsewhere they count, as they do in version 0.5.0.
+ * are copied while they are still there. Elsewhere they count.
  */
 export function groupingOf(document: LayoutDocument): readonly OnMachine[] {
   return storageOf(sharesMachines(document) ? stayingMembers(document) : document.members);
 }
 
-/** Whether `next` needs a joint phase. Without shared machines it has none, because version 0.5.0 could not read it. */
+/** Whether `next` needs a joint phase. Without shared machines it has none. */
 export function changesMajorities(current: LayoutDocument, next: LayoutDocument): boolean {
   if (!current.formed || !(sharesMachines(current) || sharesMachines(next))) return false;
   return !isSameGrouping(groupingOf(current), groupingOf(next));

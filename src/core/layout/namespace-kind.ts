@@ -43,7 +43,7 @@ export function kindIsFixed(entry: NamespaceEntry): string {
   );
 }
 
-/** Whether any namespace is not plain. Nodes that predate kinds cannot read such a layout. */
+/** Whether any namespace is not plain. */
 export function hasKinds({ namespaces }: Pick<LayoutDocument, "namespaces">): boolean {
   return namespaces.some(({ kind }) => kind !== undefined);
 }

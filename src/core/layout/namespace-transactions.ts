@@ -4,7 +4,7 @@
  */
 import type { LayoutDocument, NamespaceEntry } from "./layout.ts";
 
-/** Whether any namespace has transactions. Version 0.5.0 cannot read such a layout. */
+/** Whether any namespace has transactions. */
 export function hasTransactions({ namespaces }: Pick<LayoutDocument, "namespaces">): boolean {
   return namespaces.some(({ transactions }) => transactions === true);
 }

@@ -92,7 +92,7 @@ function deal(
   return dealt;
 }
 
-/** A member as it stands in for its whole machine, in a layout that cannot have labels yet. */
+/** A member as it stands in for its whole machine, in a layout that has no labels yet. */
 export function asSingleNode(member: LayoutMember): LayoutMember {
   return { ...withoutLabel(member), weight: member.weight * (member.cores ?? 1) };
 }

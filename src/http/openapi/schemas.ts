@@ -127,6 +127,12 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
       self: text,
       version: text,
       runtime: text,
+      clusterVersion: int
+        .optional()
+        .describe(
+          "9 once all members run 0.9.0. Until then a node can go back. Absent without a layout.",
+        ),
+      clusterVersionWait: text.optional().describe("Why the cluster version has not risen yet."),
       layout: z.object({
         version: int,
         state: z.enum(["stable", "changing"]),
@@ -209,7 +215,7 @@ function traffic({ text, int, number } = primitives()) {
     nodes: list({
       id: text,
       region: text,
-      status: z.enum(["ok", "unreachable", "too-old"]).describe("Only ok has the other fields."),
+      status: z.enum(["ok", "unreachable"]).describe("Only ok has the other fields."),
       ...optional({
         incarnation: int,
         uptimeMs: int,
@@ -307,9 +313,6 @@ function planSchema({ text, int, number } = primitives()) {
     bytes: int,
     waves: int.describe("Number of rebalance rounds."),
     warnings: texts,
-    endsDowngrades: texts
-      .optional()
-      .describe("Why nodes cannot be downgraded afterwards. Also among the warnings."),
   });
 }
 

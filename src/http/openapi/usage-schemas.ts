@@ -6,7 +6,7 @@ export function usageSchemas({ text, int, number, flag } = primitives()) {
   const missing = list({
     id: text,
     reason: z
-      .enum(["unreachable", "too-old", "counting"])
+      .enum(["unreachable", "counting"])
       .describe("With `counting`, its requests are in the sum."),
   }).describe(
     "Members that are missing from the sum. Other owners count their keys, if any can. Always empty without the right `metrics`.",

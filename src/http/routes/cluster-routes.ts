@@ -2,7 +2,9 @@
 
 import type { MemberReport } from "../../cluster/members/member-report.ts";
 import type { MemberStatus } from "../../cluster/members/membership.ts";
+import { clusterVersionWait } from "../../cluster/members/new-features.ts";
 import type { NodeId } from "../../core/base/ids.ts";
+import { clusterVersionIn } from "../../core/layout/cluster-version.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { notFormed } from "../../service/refusal.ts";
 import type { HttpDeps } from "../message/deps.ts";
@@ -90,11 +92,14 @@ function readCluster(deps: HttpDeps, req: HttpRequest): Response {
   const { membership, nodeInfo, access } = deps;
   const document = membership.layout()?.document;
   const info = nodeInfo();
+  const wait = clusterVersionWait(membership);
   return jsonResponse(req, 200, {
     clusterId: document?.clusterId ?? null,
     self: membership.self,
     version: info.version,
     runtime: info.runtime,
+    ...(document !== undefined && { clusterVersion: clusterVersionIn(document) }),
+    ...(wait !== null && { clusterVersionWait: wait }),
     layout: {
       version: document?.version ?? 0,
       state: document === undefined || isChanging(document) ? "changing" : "stable",

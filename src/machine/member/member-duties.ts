@@ -34,7 +34,7 @@ export interface Duties {
 /** Why a poll must be repeated. That includes a refusal, because the supervisor ignores one that comes late. */
 interface Wait {
   readonly waitsFor: string;
-  readonly refusal?: "stripes-refused" | "leave-refused";
+  readonly refusal?: "leave-refused";
 }
 
 /** One poll. It returns the final report, a wait, or null if it must be repeated and that is no news. */
@@ -64,15 +64,10 @@ export function startDuties(parts: DutyParts): Duties {
 }
 
 function verdict({ node }: DutyParts): Poll {
-  return async () => {
-    const outcome = await node.supervised.stripeVerdict();
-    if (outcome.status === "allowed") {
-      return { kind: "stripes-allowed", label: node.supervised.labelInLayout() };
-    }
-    const { status, reason } = outcome;
-    return status === "pending"
-      ? { waitsFor: reason }
-      : { waitsFor: reason, refusal: "stripes-refused" };
+  return () => {
+    const waitsFor = node.supervised.whyNotAddMembers();
+    const label = node.supervised.labelInLayout();
+    return Promise.resolve(waitsFor === null ? { kind: "stripes-allowed", label } : { waitsFor });
   };
 }
 

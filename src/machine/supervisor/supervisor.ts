@@ -23,7 +23,7 @@ const STEADY_MS = 60_000;
 const FAILING_MAX_MS = 60_000;
 /**
  * A refusal ends the machine only for this long after the member has first listened. Later nobody may be watching, and
- * all machines may get it at once, as when an old node returns. The member then keeps asking, and logs the reason.
+ * all machines may get it at once. The member then keeps asking, and logs the reason.
  */
 const REFUSAL_MS = 15_000;
 /** A killed process still waits for a disk that hangs. The supervisor does not. */
@@ -75,7 +75,7 @@ export class Supervisor {
   /** Directories that are being deleted. */
   #discards = 0;
   #isAccepted = false;
-  /** A member that runs with the present label has found that the cluster understands stripes. */
+  /** A member that runs with the present label has found its cluster. */
   #isAllowed = false;
   /** The members whose word on a tentative label is missing. The machine is not accepted before. */
   #unheard = new Set<number>();
@@ -170,9 +170,6 @@ export class Supervisor {
       case "stripes-allowed":
         if (run.label === this.#parts.stored.label) this.#onAllowed(index, report.label);
         return;
-      case "stripes-refused":
-        if (this.#isStarting(index)) this.#refuseStripes(index, report.reason);
-        return;
       case "cluster-too-old":
         run.failure = report.reason;
         this.#refuseRelease(index, run, report.reason);
@@ -220,13 +217,6 @@ export class Supervisor {
     this.#parts.stored.accept();
     this.#isAccepted = true;
     for (const index of this.#parts.plan.missing) this.#spawn(index);
-  }
-
-  #refuseStripes(index: number, reason: string): void {
-    if (this.#isAccepted) return;
-    this.#acted.delete(index);
-    const error = usageError(`Cannot use --cores yet. ${reason}`);
-    this.#end({ kind: "failed", error });
   }
 
   /** A member that is restarted may run a program that was replaced on disk. The others then serve on. */

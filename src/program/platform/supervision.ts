@@ -17,9 +17,8 @@ export type MemberReport =
   | { readonly kind: "failed"; readonly message: string; readonly isOwnData?: boolean }
   /** A long call blocks its event loop, and has made progress within the last second. */
   | { readonly kind: "working" }
-  /** Every member of the cluster understands stripes. `label` is the machine that the layout has for this one. */
+  /** It has found its cluster, so further members may start. `label` is the machine that the layout has for this one. */
   | { readonly kind: "stripes-allowed"; readonly label?: string | undefined }
-  | { readonly kind: "stripes-refused"; readonly reason: string }
   /** The cluster's release is too old for this one, and the member exits. */
   | { readonly kind: "cluster-too-old"; readonly reason: string }
   /** It was told to leave, but the cluster cannot do without it. */

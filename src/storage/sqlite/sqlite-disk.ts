@@ -278,7 +278,8 @@ export class SqliteDisk implements Disk {
   getMeta: Disk["getMeta"] = (name) => this.#meta.get(name);
 
   setMeta(name: string, value: Uint8Array): void {
-    if (name === CLUSTER_VERSION_META) this.#write(() => raiseFormat(this.#database, SCHEMA_VERSION));
+    if (name === CLUSTER_VERSION_META)
+      this.#write(() => raiseFormat(this.#database, SCHEMA_VERSION));
     this.#write(() => this.#meta.set(name, value));
     this.#log.wrote(1, value.byteLength);
   }

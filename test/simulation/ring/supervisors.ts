@@ -131,8 +131,7 @@ export class Supervisors {
   /** Resolves to true if the later members must go on waiting. */
   async #startLaterMembers({ machine }: SimNode, process: SimProcess): Promise<boolean> {
     if (unstartedOn(machine).length === 0) return false;
-    const verdict = await process.node?.supervised.stripeVerdict();
-    if (verdict?.status !== "allowed") return true;
+    if ((await process.node?.supervised.whyNotAddMembers()) !== null) return true;
     // Not inside the turn of the process that was asked.
     this.#world.clock.after(0, () => {
       if (!process.alive) return;

@@ -138,17 +138,16 @@ describe("formation", () => {
     expect(more).toEqual([]);
   });
 
-  test("a founder of 0.3.0 is named, and its cluster is joined all the same", async () => {
+  test("a founder without --founders is named, and its cluster is joined all the same", async () => {
     const world = new ClusterWorld();
     const founders = ["http://node-0:7071", "http://node-1:7071"];
     const first = world.add({ join: [], founders });
-    const old = world.add({ join: ["http://node-2:7071"] });
-    delete old.handlers.founders;
+    const other = world.add({ join: ["http://node-2:7071"] });
     await world.runFor(2_000);
-    expect(first.cluster.trouble()).toContain(`${founders[1]} runs 0.3.0 or older`);
+    expect(first.cluster.trouble()).toContain(`${founders[1]} was started without --founders`);
     world.add({ join: [] });
     await world.until(() => !first.cluster.refusesWrites(), 20_000, "it has joined");
-    expect([first.clusterId, first.cluster.trouble()]).toEqual([old.clusterId, null]);
+    expect([first.clusterId, first.cluster.trouble()]).toEqual([other.clusterId, null]);
   });
 
   test("a member that finds no peer continues, and warns", async () => {

@@ -137,45 +137,15 @@ describe("a new cluster", () => {
       copies: 3,
     });
   });
-
-  test("is not created by a supervisor beside a founder that is too old", async () => {
-    const world = new ClusterWorld();
-    const options = { join: [], founders: [peerUrl("a"), peerUrl("old")], bootstrapExpect: 2 };
-    const [first] = start(world, "a", 2, options, [0]) as [TestNode];
-    const old = world.add({ ...options, peerUrl: peerUrl("old") });
-    const { founders: respond } = old.handlers;
-    old.handlers.founders = async (...request) => (await respond?.(...request))?.slice(0, -1) ?? [];
-    await world.runFor(15_000);
-    expect(first.clusterId).toBeUndefined();
-    expect(await first.cluster.supervised.stripeVerdict()).toEqual({
-      status: "refused",
-      reason: expect.stringContaining(peerUrl("old")),
-    });
-  });
 });
 
 describe("--cores", () => {
-  test("is refused while a member is too old, and undecided while that is silent", async () => {
-    const world = new ClusterWorld();
-    world.withoutMachines.add(2);
-    for (const _ of upTo(3)) world.add({ ...QUICK, bootstrapExpect: 3 }).keys = 100;
-    await formed(world);
-    const [first, , old] = world.nodes as [TestNode, TestNode, TestNode];
-    const [newcomer] = start(world, "d", 1) as [TestNode];
-    await world.runFor(6_000);
-    const verdictOf = ({ cluster }: TestNode) => world.settle(cluster.supervised.stripeVerdict());
-    const refused = {
-      status: "refused",
-      reason: expect.stringContaining(old.config.peerUrl),
-    } as const;
-    expect([await verdictOf(first), await verdictOf(newcomer)]).toEqual([refused, refused]);
-    await order(world, first, TAKE_IN);
-    expect(layoutOf(first).members.length).toBe(3);
-    world.kill(old);
-    expect((await verdictOf(first)).status).toBe("pending");
-    world.withoutMachines.clear();
-    world.restart(old);
-    expect(await verdictOf(first)).toEqual({ status: "allowed" });
+  test("adds no member before the first has found its cluster", async () => {
+    const { world } = await withData(3, QUICK);
+    const [newcomer] = start(world, "d", 2, {}, [0]) as [TestNode];
+    expect(newcomer.cluster.supervised.whyNotAddMembers()).toContain("not found its cluster");
+    await world.runFor(2_000);
+    expect(newcomer.cluster.supervised.whyNotAddMembers()).toBeNull();
   });
 
   test("on a node without a label waits for one plan, which labels it and admits the other members", async () => {

@@ -40,7 +40,7 @@ function pollOf(responses: Record<string, () => WireFields>) {
     membership: { self: "self" as NodeId, members: () => members },
     incarnation: 1,
     totals: () => ({ boundsMs: [], operations: [] }),
-    roundTripMs: (node) => ({ down: 900, released: 7 })[node as string],
+    roundTripMs: (node) => ({ down: 900, refusing: 7 })[node as string],
     channel: {
       send: (node) => {
         asked.push(node);
@@ -52,21 +52,21 @@ function pollOf(responses: Record<string, () => WireFields>) {
   return { poll, asked };
 }
 
-test("a released node, a malformed report and a node that is down spoil only their own entries", async () => {
+test("a refusal, a malformed report and a node that is down spoil only their own entries", async () => {
   const { poll, asked } = pollOf({
-    released: () => {
-      throw new PeerError("refused", "unknown_kind", "This node knows no messages of kind 80");
+    refusing: () => {
+      throw new PeerError("refused", "overloaded", "Too many messages");
     },
     malformed: () => [1, 1, [], [["get", -1, 0, []]], []],
     down: () => [],
   });
   expect(await poll.ofMembers()).toMatchObject([
     { status: "ok", roundTrips: [{ region: "eu", ms: 7 }] },
-    { status: "too-old" },
+    { status: "unreachable" },
     { status: "unreachable" },
     { status: "unreachable" },
   ]);
-  expect(asked).toEqual(["released", "malformed"]);
+  expect(asked).toEqual(["refusing", "malformed"]);
 });
 
 test("concurrent callers share their messages", async () => {

@@ -17,7 +17,9 @@ test("a node exports its readiness and disk, and names the member that is down",
     const text = await cluster.settle(cluster.live.fetch("/metrics").then((got) => got.text()));
     return text
       .split("\n")
-      .filter((line) => /^gyre_(?:member|ready|cluster_version|disk_\w+_bytes|disk_\w*inodes)/.test(line));
+      .filter((line) =>
+        /^gyre_(?:member|ready|cluster_version|disk_\w+_bytes|disk_\w*inodes)/.test(line),
+      );
   };
   cluster.silent.add(1);
   await cluster.settle(cluster.live.nodes[2]?.stop() ?? Promise.resolve());
@@ -35,7 +37,21 @@ test("a node exports its readiness and disk, and names the member that is down",
   ]);
 });
 
-test("only five metrics of 0.3.0 have a name that promtool objects to", async () => {
+test("a node shows the cluster version, and what it waits for", async () => {
+  const shown = async (holdsClusterVersion: boolean) => {
+    const cluster = await DistantCluster.start(["eu"], 2, { holdsClusterVersion });
+    return await cluster.settle(cluster.live.fetch("/v1/cluster").then((got) => got.json()));
+  };
+  expect(await shown(true)).toMatchObject({
+    clusterVersion: CLUSTER_VERSION - 1,
+    clusterVersionWait: expect.stringContaining("rises once every member"),
+  });
+  const risen = await shown(false);
+  expect(risen).toMatchObject({ clusterVersion: CLUSTER_VERSION });
+  expect(risen).not.toHaveProperty("clusterVersionWait");
+});
+
+test("only five released metrics have a name that promtool objects to", async () => {
   const cluster = await DistantCluster.start(["eu"], 2);
   const text = await cluster.settle(cluster.live.fetch("/metrics").then((got) => got.text()));
   const names = text.match(/(?<=^# TYPE )\S+/gm) ?? [];

@@ -16,7 +16,6 @@ const READERS = [
   "src/cluster/layout/layout-store.ts",
   "src/cluster/layout/newcomers.ts",
   "src/cluster/layout/upgrade-check.ts",
-  "src/cluster/members/version-gate.ts",
   "src/core/layout/cluster-version.ts",
   "src/core/layout/layout-successor.ts",
   "src/http/routes/cluster-routes.ts",
@@ -50,7 +49,7 @@ test("no check is for a cluster version below the current one", () => {
 });
 
 test("features ask for the cluster version only through new-features.ts", () => {
-  const reads = /\/cluster-version\.ts"|document\??\.clusterVersion\b/;
+  const reads = /\b(?:clusterVersionIn|oldestAllowedBy)\b|document\??\.clusterVersion\b/;
   const readers = sources.filter(({ path, text }) => !READERS.includes(path) && reads.test(text));
   expect(readers.map(({ path }) => path)).toEqual([]);
 });

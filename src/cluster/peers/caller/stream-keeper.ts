@@ -123,7 +123,7 @@ export class StreamKeeper {
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MAX_MS);
   }
 
-  /** A failure says nothing about the peer's health: it may be an older node, or behind a proxy. */
+  /** A failure says nothing about the peer's health: it may be behind a proxy. */
   async #upgrade(stream: CallerStream): Promise<boolean> {
     const { env, session, url } = this.#parts;
     const auth = session.signUpgrade();

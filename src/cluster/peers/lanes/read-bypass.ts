@@ -17,7 +17,7 @@ const MEMORY_FACTOR = 10;
 /** More than any read has. */
 const FIELDS_MAX = 64;
 /** Refusals of the copy that say nothing about the original. */
-const INCONCLUSIVE: readonly string[] = ["overloaded", "unknown_kind", "expired"];
+const INCONCLUSIVE: readonly string[] = ["overloaded", "expired"];
 
 const unchanged = (fields: WireFields): WireFields => fields;
 
@@ -73,8 +73,6 @@ export class ReadBypass {
       return response;
     } catch (error) {
       const { outcome, code } = asPeerError(error);
-      // An older node answers every copy this way, also when it is overloaded.
-      if (code === "unknown_kind") this.#noteAnswer(sentMs);
       if (outcome === "refused" && !INCONCLUSIVE.includes(code)) throw error;
       return null;
     }

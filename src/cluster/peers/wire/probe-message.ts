@@ -16,7 +16,7 @@ interface ProbeResponse {
   readonly nonce: number;
   readonly counter: number;
   readonly isReached: boolean;
-  /** These two only if the sender asks about its own id, and not from versions up to 0.5.0 (members/identity.ts). */
+  /** These two only if the sender asks about its own id (members/identity.ts). */
   readonly peerUrl?: string | undefined;
   readonly isOutdated?: boolean | undefined;
 }

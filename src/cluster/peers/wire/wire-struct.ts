@@ -149,7 +149,7 @@ export function nullable<T>({ read, write }: WireField<T>): WireField<T | null> 
   };
 }
 
-/** A field that older nodes do not send. */
+/** A field that a sender may leave out at the end. */
 export function appended<T>({ read, write }: WireField<T>, missing: T): WireField<T> {
   return {
     read: (fields, index, name) => (index < fields.length ? read(fields, index, name) : missing),

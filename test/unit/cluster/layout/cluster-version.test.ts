@@ -55,7 +55,11 @@ test("a new cluster has the current version from its first layout on", async () 
   const { version } = layoutOf(world.nodes[0] as TestNode);
   await world.runFor(30_000);
   for (const node of world.nodes) {
-    expect([hasRisen(node), isLockedIn(node), layoutOf(node).version]).toEqual([true, true, version]);
+    expect([hasRisen(node), isLockedIn(node), layoutOf(node).version]).toEqual([
+      true,
+      true,
+      version,
+    ]);
     expect(clusterVersionWait(node.cluster)).toBeNull();
     expect(whyMembersTooOld(node.cluster, CLUSTER_VERSION, "An index")).toBeNull();
   }
@@ -105,18 +109,25 @@ describe("the cluster version", () => {
 
   test("does not rise past a node of the previous release that joins while the members are asked", async () => {
     const { world, first, last } = await almostUpgraded();
-    // The first voter hears every response late, so the second admits the node meanwhile.
+    // The first voter hears every response late, so another admits the node meanwhile.
     world.interfere = (from, to, kind, isResponse) =>
       kind === "gossip" && isResponse && from === last.index && to === first.index
         ? 1_900
         : undefined;
     run(world, last, VERSION);
-    const isHeard = () => clusterVersionWait(first.cluster)?.includes("all do") === true;
-    world.releases.set(4, PREVIOUS);
-    await world.until(isHeard, 5_000, "all seem upgraded");
-    const joiner = world.add({ role: "gateway", holdsClusterVersion: true });
-    await world.runFor(100);
+    let isAsked = false;
+    world.onMessage = (from, to, kind, fields) => {
+      // Unlike the rounds, the question has no compressed entries.
+      if (kind === "gossip" && from === first.index && to === last.index)
+        isAsked ||=
+          fields.length === 8 && clusterVersionWait(first.cluster)?.includes("all do") === true;
+    };
+    await world.until(() => isAsked, 10_000, "the last member is asked");
     const other = world.nodes.find((node) => node !== first && node !== last) as TestNode;
+    world.releases.set(4, PREVIOUS);
+    const join = [other.config.peerUrl];
+    const joiner = world.add({ role: "gateway", join, holdsClusterVersion: true });
+    await world.runFor(300);
     expect(await order(world, other, { takeIn: true })).toMatchObject({ status: "ordered" });
     await world.runFor(30_000);
     expect(layoutOf(first).members.map(({ id }) => id)).toContain(joiner.id);

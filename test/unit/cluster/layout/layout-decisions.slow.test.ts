@@ -418,7 +418,7 @@ describe("a lost database", () => {
     const world = await formedWorld(3);
     const lost = nodeAt(world, 1);
     world.interfere = (_f, _t, kind) => (kind === "layout" ? null : undefined);
-    // As in version 0.1.0. Otherwise one would detect the other.
+    // Without the first probe. Otherwise one would detect the other.
     lost.asksFirst = false;
     world.restart(lost, true);
     const twin = world.clone(lost, false);

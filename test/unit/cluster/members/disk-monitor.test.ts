@@ -23,13 +23,9 @@ describe("judgeDisk", () => {
 });
 
 describe("in a cluster whose third node has a slow disk", () => {
-  async function setUp(released: readonly number[] = []) {
+  async function setUp() {
     const world = await formedWorld(3);
     const [first, second, slow] = world.nodes as [TestNode, TestNode, TestNode];
-    for (const index of released) {
-      world.released.add(index);
-      world.restart(world.nodes[index] as TestNode);
-    }
     [first.fsyncMs, second.fsyncMs, slow.fsyncMs] = [1, 2, 100];
     await world.runFor(10_000);
     const shown = (node: TestNode) =>
@@ -66,13 +62,5 @@ describe("in a cluster whose third node has a slow disk", () => {
     world.restart(first);
     expect(first.cluster.addressOf(slow.id)).toBe(slow.config.peerUrl);
     expect(shown(slow)).toBeUndefined();
-  });
-
-  test("a released member reports nothing, and does not hide the warning", async () => {
-    const { world, second, slow, shown } = await setUp([1]);
-    for (let round = 0; round < 50; round++) {
-      expect([shown(second), shown(slow)?.isSlow]).toEqual([undefined, true]);
-      await world.runFor(100);
-    }
   });
 });

@@ -81,14 +81,14 @@ test("a content's digest is that of the example in the protocol's description", 
     0,
     0,
     0,
-    0,
+    229_355,
     "",
     report,
   ]);
   exchange(a, b, [entry]);
   const [heartbeat] = a.compression.request(b.own, [entry]).compressed?.heartbeats ?? [];
   expect(heartbeat).toEqual({
-    digest: hexToBytes("0229c7d78b832e3f"),
+    digest: hexToBytes("6dca7417bf9ed90e"),
     counter: 7,
     readsWindow: 0,
     freeBytes: 500,

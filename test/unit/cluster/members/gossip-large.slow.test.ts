@@ -10,6 +10,7 @@ import { FailureDetector } from "../../../../src/core/layout/failure-detector.ts
 import { seededRandom } from "../../../support/cluster-world.ts";
 import { idleEntry } from "../../../support/member-entries.ts";
 import { VirtualClock } from "../../../support/virtual-clock.ts";
+import { withWholeEntries } from "../../../support/whole-gossip.ts";
 
 const IDS = Array.from({ length: GOSSIP_RECENT_ENTRIES + 16 }, (_, at) =>
   parseNodeId(at.toString(16).padStart(32, "0")),
@@ -25,13 +26,13 @@ const FRESHNESS = {
 const ignore = (): void => undefined;
 
 /** What each member knows of the others after each round, and how many entries went as heartbeats. */
-async function run(takesHeartbeats: boolean) {
+async function run() {
   const clock = new VirtualClock();
   const gossips = new Map<NodeId, Gossip>();
   const sent = { heartbeats: 0, failures: 0 };
   const entryOf = (id: NodeId, counter: number) =>
     // The first member's load changes in each round.
-    idleEntry(counter, { id, takesHeartbeats, keys: id === IDS[0] ? counter : 0 });
+    idleEntry(counter, { id, keys: id === IDS[0] ? counter : 0 });
   const lists = IDS.map((self, at) => {
     const hooks = { onSelf: ignore, onAddress: ignore, onNewProcess: ignore, isKept: () => true };
     const members = new MemberList(self, new FailureDetector(), hooks);
@@ -54,6 +55,7 @@ async function run(takesHeartbeats: boolean) {
       suspicion: { accusations: () => [], goodRound: ignore },
       reachability: { note: ignore },
       links: { note: ignore, noteMissed: ignore, takeLoss: () => false },
+      gate: { checkRequest: ignore, checkResponse: ignore, noteFailure: ignore },
       clocks: { wallMs: () => 0, observe: ignore },
       freshness: () => FRESHNESS,
       onFreshness: ignore,
@@ -80,7 +82,7 @@ async function run(takesHeartbeats: boolean) {
 }
 
 test("among 80 members, each learns every heartbeat at the same time as from whole entries", async () => {
-  const [whole, compressed] = [await run(false), await run(true)];
+  const [whole, compressed] = [await withWholeEntries(run), await run()];
   expect([whole.heartbeats, whole.failures, compressed.failures]).toEqual([0, 0, 0]);
   expect(compressed.heartbeats).toBeGreaterThan(ROUNDS * IDS.length * GOSSIP_RECENT_ENTRIES);
   expect(new Set(whole.views).size).toBe(ROUNDS * IDS.length);

@@ -2,8 +2,8 @@
 import { describe, expect, test } from "bun:test";
 import { GOSSIP } from "../../../../src/cluster/members/gossip.ts";
 import { ClusterWorld, seededRandom, type TestNode } from "../../../support/cluster-world.ts";
+import { withWholeEntries } from "../../../support/whole-gossip.ts";
 
-const WHOLE_FIELDS = 8;
 const STEP_MS = 50;
 
 function nodeAt(world: ClusterWorld, index: number): TestNode {
@@ -12,16 +12,12 @@ function nodeAt(world: ClusterWorld, index: number): TestNode {
   return node;
 }
 
-/** `isOld` chooses the nodes that know no heartbeats. */
-async function steadyWorld(size: number, isOld: (index: number) => boolean, steadyMs = 10_000) {
+async function steadyWorld(size: number) {
   const world = new ClusterWorld();
-  for (let index = 0; index < size; index++) {
-    if (isOld(index)) world.withoutHeartbeats.add(index);
-    world.add({ bootstrapExpect: size });
-  }
+  for (let index = 0; index < size; index++) world.add({ bootstrapExpect: size });
   const isFormed = () => world.nodes.every((node) => !node.cluster.refusesWrites());
   await world.until(isFormed, 60_000, "the cluster forms");
-  await world.runFor(steadyMs);
+  await world.runFor(10_000);
   return world;
 }
 
@@ -43,12 +39,11 @@ async function timeline(world: ClusterWorld, forMs: number, observe: () => unkno
   return changes;
 }
 
-/** Expects the same timeline with whole entries, with heartbeats, and with both. Returns the last observation. */
+/** Expects the same timeline with whole entries and with heartbeats. Returns the last observation. */
 async function compare(size: number, run: (world: ClusterWorld) => ReturnType<typeof timeline>) {
-  const whole = await run(await steadyWorld(size, () => true));
+  const whole = await withWholeEntries(async () => run(await steadyWorld(size)));
   expect(whole.length).toBeGreaterThan(1);
-  expect(await run(await steadyWorld(size, () => false))).toEqual(whole);
-  expect(await run(await steadyWorld(size, (index) => index % 3 === 0))).toEqual(whole);
+  expect(await run(await steadyWorld(size))).toEqual(whole);
   return JSON.parse(whole.at(-1)?.[1] ?? "");
 }
 
@@ -117,7 +112,6 @@ describe.each([0, 20])("with %d percent of gossip lost, heartbeats are as fast",
       const original = nodeAt(world, 1);
       // A copy that does not ask first can only be found by gossip.
       const copy = world.clone(original, false);
-      if (world.withoutHeartbeats.has(1)) world.withoutHeartbeats.add(copy.index);
       return timeline(world, 5_000, () => [original.replaced, copy.replaced]);
     });
     expect(replaced).toEqual([1, 0]);
@@ -136,8 +130,8 @@ async function gossipBytes(world: ClusterWorld, forMs: number): Promise<number> 
 }
 
 test("12 idle members gossip less than a quarter of the bytes, although their disks fill", async () => {
-  const bytes = async (isOld: boolean): Promise<number> => {
-    const world = await steadyWorld(12, () => isOld);
+  const bytes = async (): Promise<number> => {
+    const world = await steadyWorld(12);
     const fill = (): void => {
       for (const node of world.nodes) node.freeBytes = 2 ** 40 - world.clock.monotonicMs();
       world.clock.after(400, fill);
@@ -145,67 +139,42 @@ test("12 idle members gossip less than a quarter of the bytes, although their di
     fill();
     return gossipBytes(world, 5_000);
   };
-  expect(await bytes(false)).toBeLessThan((await bytes(true)) / 4);
+  expect(await bytes()).toBeLessThan((await withWholeEntries(bytes)) / 4);
 });
 
-/** Counts the gossip messages to a node that have more than the fields of 0.6.0. */
-function countCompressed(world: ClusterWorld, node: number): { count: number } {
-  const seen = { count: 0 };
-  world.onMessage = (_from, to, kind, fields) => {
-    if (kind === "gossip" && to === node && fields.length > WHOLE_FIELDS) seen.count++;
+test("a peer that was restarted unnoticed gets the whole entries one round trip after the heartbeats", async () => {
+  const world = await steadyWorld(2);
+  const requests: { atMs: number; entries: number; heartbeats: number; isRepeat: boolean }[] = [];
+  // Past the comparison of all counters, so that the next request has both entries.
+  await world.runFor(2_000);
+  // Its own requests would announce the new process.
+  world.interfere = (from, _to, _kind, isResponse) =>
+    from === 1 && !isResponse ? null : undefined;
+  await world.runFor(10);
+  world.restart(nodeAt(world, 1));
+  world.onMessage = (from, _to, kind, fields) => {
+    if (kind !== "gossip" || from !== 0) return;
+    const { entries, compressed } = GOSSIP.request.decode(fields);
+    const heartbeats = compressed?.heartbeats.length ?? 0;
+    const isRepeat = compressed?.hasMissed ?? false;
+    requests.push({
+      atMs: world.clock.monotonicMs(),
+      entries: entries.length,
+      heartbeats,
+      isRepeat,
+    });
   };
-  return seen;
-}
-
-test("an older node gets only the fields that it knows, until it is upgraded", async () => {
-  const world = await steadyWorld(4, (index) => index === 3, 0);
-  const seen = countCompressed(world, 3);
-  await world.runFor(15_000);
-  expect(seen.count).toBe(0);
-  world.withoutHeartbeats.delete(3);
-  world.restart(nodeAt(world, 3));
-  await world.runFor(3_000);
-  expect(seen.count).toBeGreaterThan(0);
+  await world.until(() => requests.length >= 2, 1_000, "two requests");
+  const atMs = requests[0]?.atMs ?? 0;
+  expect(requests).toEqual([
+    { atMs, entries: 0, heartbeats: 2, isRepeat: false },
+    {
+      atMs: atMs + 2 * world.latencyMs,
+      entries: 2,
+      heartbeats: 0,
+      isRepeat: true,
+    },
+  ]);
+  await world.runFor(2_000);
+  expect(requests.at(-1)?.heartbeats).toBeGreaterThan(0);
 });
-
-test.each(["restarted", "downgraded"])(
-  "a peer that was %s unnoticed gets the whole entries one round trip after the heartbeats",
-  async (how) => {
-    const world = await steadyWorld(2, () => false);
-    const requests: { atMs: number; entries: number; heartbeats: number; isRepeat: boolean }[] = [];
-    // Past the comparison of all counters, so that the next request has both entries.
-    await world.runFor(2_000);
-    // Its own requests would announce the new process.
-    world.interfere = (from, _to, _kind, isResponse) =>
-      from === 1 && !isResponse ? null : undefined;
-    await world.runFor(10);
-    if (how === "downgraded") world.withoutHeartbeats.add(1);
-    world.restart(nodeAt(world, 1));
-    world.onMessage = (from, _to, kind, fields) => {
-      if (kind !== "gossip" || from !== 0) return;
-      const { entries, compressed } = GOSSIP.request.decode(fields);
-      const heartbeats = compressed?.heartbeats.length ?? 0;
-      const isRepeat = compressed?.hasMissed ?? false;
-      requests.push({
-        atMs: world.clock.monotonicMs(),
-        entries: entries.length,
-        heartbeats,
-        isRepeat,
-      });
-    };
-    await world.until(() => requests.length >= 2, 1_000, "two requests");
-    const atMs = requests[0]?.atMs ?? 0;
-    expect(requests).toEqual([
-      { atMs, entries: 0, heartbeats: 2, isRepeat: false },
-      {
-        atMs: atMs + 2 * world.latencyMs,
-        entries: 2,
-        heartbeats: 0,
-        isRepeat: how === "restarted",
-      },
-    ]);
-    const seen = countCompressed(world, 1);
-    await world.runFor(2_000);
-    expect(seen.count > 0).toBe(how === "restarted");
-  },
-);

@@ -47,7 +47,7 @@ test.each([
         .last.collect()
         .map(({ value }) => value),
     ).toEqual([NOW_MS / 1000, intervalSeconds, ageMaxSeconds]);
-    // Version 0.3.0 reads the time only from a row of this length.
+    // The stored time has a fixed length.
     expect(stored.get("last-backup")?.length).toBe(8);
   },
 );
@@ -65,7 +65,7 @@ test("a backup without an interval ends that of a schedule only once that is ove
   expect(intervalAfter(46)).toEqual([900_000, null]);
 });
 
-test("the latest interval is adopted in any order, even after a peer of 0.3.0 has brought its time", () => {
+test("the latest interval is adopted in any order, even after a report with only its time", () => {
   const reports = [
     { backupMs: NOW_MS },
     { backupMs: NOW_MS - 1, scheduledBackup: { atMs: NOW_MS - 1, intervalMs: 1_000 } },

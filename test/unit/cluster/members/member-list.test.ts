@@ -11,13 +11,6 @@ import { FailureDetector } from "../../../../src/core/layout/failure-detector.ts
 import { entryOf } from "../../../support/member-entries.ts";
 
 const NODE = entryOf({}).id;
-/** Fields that nodes of 0.1.0 write. */
-const RELEASED_FIELDS = 15;
-
-/** As a node of 0.1.0 passes it on. */
-function passedOn(entry: MemberEntry): MemberEntry {
-  return decodeEntry(encodeEntry(entry).slice(0, RELEASED_FIELDS));
-}
 
 function listOf(changes: Partial<MemberListHooks> = {}): MemberList {
   const nothing = (): void => undefined;
@@ -28,70 +21,33 @@ function listOf(changes: Partial<MemberListHooks> = {}): MemberList {
   });
 }
 
-test("an entry says whether its node takes pieces; a released node's does not", () => {
-  expect(decodeEntry(encodeEntry(entryOf({})))).toEqual(entryOf({}));
-  expect(passedOn(entryOf({}))).toEqual(
-    entryOf({
-      takesPieces: false,
-      knowsTokens: false,
-      knowsRebalance: false,
-      knowsKinds: false,
-      knowsPartitionKeys: false,
-      knowsLimits: false,
-      takesSlices: false,
-      skipsNewRows: false,
-      knowsWindows: false,
-      knowsMachines: false,
-      knowsStripes: false,
-      knowsTransactions: false,
-      hasPlatform: false,
-      takesFoldedWrites: false,
-      takesHeartbeats: false,
-      evictsTokens: false,
-    }),
-  );
+test("an entry has the feature bits that 0.8.0 reads, beside those of its process", () => {
+  const bitsOf = (changes: Partial<MemberEntry>) => {
+    const entry = entryOf({ hasPlatform: false, ...changes });
+    expect(decodeEntry(encodeEntry(entry))).toEqual(entry);
+    return encodeEntry(entry)[15];
+  };
+  const features = 2 ** 18 - 1 - 4 - 16 - 32_768;
+  const changes = [{}, { isOpenAnyway: true }, { joinsOnOrder: true }, { hasPlatform: true }];
+  expect(changes.map(bitsOf)).toEqual([0, 4, 16, 32_768].map((bit) => features + bit));
 });
 
-test("the ability to take pieces survives relaying by a released node", () => {
-  const members = listOf();
-  members.merge(entryOf({}), 0);
-  expect(members.merge(passedOn(entryOf({ counter: 2 })), 1)).toBe(true);
-  expect(members.get(NODE)?.entry).toEqual(entryOf({ counter: 2 }));
+test("an entry of the oldest address books, which ends before those bits, is read", () => {
+  const stored = encodeEntry(entryOf({})).slice(0, 15);
+  expect(decodeEntry(stored)).toEqual(entryOf({ hasPlatform: false }));
 });
 
-test("a supervised member's place on its machine survives the wire, and relaying by a released node", () => {
+test("a supervised member's place on its machine survives the wire", () => {
   // A member that leaves after `--cores` was lowered.
   const place = { machine: parseMachineId("a"), stripe: 3, cores: 2, ownUrl: "http://a:7470" };
-  const members = listOf();
-  members.merge(decodeEntry(encodeEntry(entryOf(place))), 0);
-  members.merge(passedOn(entryOf({ ...place, counter: 2 })), 1);
-  expect(members.get(NODE)?.entry).toEqual(entryOf({ ...place, counter: 2 }));
+  expect(decodeEntry(encodeEntry(entryOf(place)))).toEqual(entryOf(place));
 });
 
-test("that a process takes pieces is learned from an older entry too", () => {
-  const members = listOf();
-  members.merge(passedOn(entryOf({ counter: 3 })), 0);
-  expect(members.get(NODE)?.entry.takesPieces).toBe(false);
-  expect(members.merge(entryOf({ counter: 2 }), 1)).toBe(false);
-  expect(members.get(NODE)?.entry).toEqual(entryOf({ counter: 3 }));
-});
-
-test("a node that goes back to the released program takes no pieces from then on", () => {
-  const members = listOf();
-  members.merge(entryOf({}), 0);
-  members.merge(passedOn(entryOf({ incarnation: 2, nonce: 9 })), 1);
-  expect(members.get(NODE)?.entry.takesPieces).toBe(false);
-});
-
-test("a label survives relaying by an older node, and travels with or without a report", () => {
+test("a label travels with or without a report", () => {
   const machine = parseMachineId("db1.example");
   const reported = entryOf({ machine, report: { ...reportOf(1), backupMs: 0 } });
   expect(decodeEntry(encodeEntry(reported))).toEqual(reported);
   expect(decodeEntry(encodeEntry(entryOf({ machine })))).toEqual(entryOf({ machine }));
-  const members = listOf();
-  members.merge(entryOf({ machine }), 0);
-  members.merge(passedOn(entryOf({ machine, counter: 2 })), 1);
-  expect(members.get(NODE)?.entry).toEqual(entryOf({ machine, counter: 2 }));
 });
 
 function reportOf(sequence: number): MemberReport {
@@ -143,44 +99,18 @@ test("a report may have fields of a later version", () => {
   );
 });
 
-test("the latest verdict on reads survives reports that version 0.4.0 has relayed", () => {
-  const members = listOf();
-  const windowAfter = (sequence: number, window?: number) => {
-    const reads = window === undefined ? undefined : { window, isReadBound: true };
-    members.merge(entryOf({ counter: sequence, report: { ...reportOf(sequence), reads } }), 0);
-    return members.get(NODE)?.entry.report?.reads?.window;
-  };
-  expect([windowAfter(1, 1), windowAfter(3), windowAfter(2, 2), windowAfter(1, 1)]).toEqual([
-    1, 1, 2, 2,
-  ]);
-});
-
-test("the links of a process survive a newer report that version 0.3.0 has relayed", () => {
-  const members = listOf();
-  const sequencesAfter = (sequence: number, hasLinks: boolean) => {
-    const links = { cut: [], cutCount: 0, unconfirmed: [] };
-    const serving = hasLinks ? { sequence, isReady: true, links } : undefined;
-    members.merge(entryOf({ counter: sequence, report: { ...reportOf(sequence), serving } }), 0);
-    const report = members.get(NODE)?.entry.report;
-    return [report?.sequence, report?.serving?.sequence];
-  };
-  expect(sequencesAfter(2, true)).toEqual([2, 2]);
-  expect(sequencesAfter(4, false)).toEqual([4, 2]);
-  expect(sequencesAfter(3, true)).toEqual([4, 3]);
-  expect(sequencesAfter(1, true)).toEqual([4, 3]);
-});
-
-test("the newest report of a process is kept, in whichever entry it arrives", () => {
+test("the report of a process outlasts an entry from an address book, and ends with the process", () => {
   const members = listOf();
   const sequenceAfter = (entry: MemberEntry) => {
     members.merge(entry, 0);
     return members.get(NODE)?.entry.report?.sequence;
   };
+  expect(sequenceAfter(entryOf({ counter: 2 }))).toBeUndefined();
   expect(sequenceAfter(entryOf({ counter: 1, report: reportOf(1) }))).toBe(1);
-  expect(sequenceAfter(passedOn(entryOf({ counter: 3, report: reportOf(3) })))).toBe(1);
-  expect(sequenceAfter(entryOf({ counter: 2, report: reportOf(2) }))).toBe(2);
-  expect(sequenceAfter(entryOf({ counter: 4, report: reportOf(1) }))).toBe(2);
-  expect(sequenceAfter(passedOn(entryOf({ incarnation: 2 })))).toBeUndefined();
+  expect(sequenceAfter(entryOf({ counter: 3 }))).toBe(1);
+  expect(sequenceAfter(entryOf({ counter: 4, report: reportOf(4) }))).toBe(4);
+  expect(sequenceAfter(entryOf({ counter: 3, report: reportOf(3) }))).toBe(4);
+  expect(sequenceAfter(entryOf({ incarnation: 2 }))).toBeUndefined();
   expect(sequenceAfter(entryOf({ counter: 5, report: reportOf(5) }))).toBeUndefined();
 });
 

@@ -106,10 +106,7 @@ describe("a node that is too old", () => {
       ...b.handlers,
       gossip: async (fields, context) => {
         const request = GOSSIP.request.decode(fields);
-        const own = GOSSIP.response.decode(
-          (await gossip?.(fields, context)) ?? [],
-          request,
-        );
+        const own = GOSSIP.response.decode((await gossip?.(fields, context)) ?? [], request);
         const entries = [...own.entries, ...(relayed ? [{ ...relayed, counter: counter++ }] : [])];
         return GOSSIP.response.encode({ ...own, entries });
       },
@@ -154,7 +151,7 @@ describe("the first start of a release", () => {
       );
       await world.runFor(15_000);
       expect(a.cluster.trouble()).toBe(a.clusterTooOld);
-      expect((await a.cluster.supervised.stripeVerdict()).status).toBe("pending");
+      expect(a.cluster.supervised.whyNotAddMembers()).toBe(a.clusterTooOld);
     }
   });
 

@@ -49,7 +49,7 @@ interface TestStream {
 class StreamWire extends TestWire {
   readonly streams: TestStream[] = [];
   upgrades = 0;
-  obstacle: "none" | "older node" | "proxy that swallows frames" = "none";
+  obstacle: "none" | "proxy without the path" | "proxy that swallows frames" = "none";
   readonly #clock: Clock;
 
   constructor(clock: Clock) {
@@ -60,7 +60,7 @@ class StreamWire extends TestWire {
 
   async upgrade(request: PeerRequest, caller: StreamReader): Promise<UpgradeResponse> {
     this.upgrades++;
-    const path = this.obstacle === "older node" ? "/unknown" : request.path;
+    const path = this.obstacle === "proxy without the path" ? "/unknown" : request.path;
     const { accept, ...response }: PeerReply = await this.call({ ...request, path });
     if (accept === undefined) return response;
     const later = (act: () => void): void => void this.#clock.after(ONE_WAY_MS, act);
@@ -233,7 +233,7 @@ describe("a stream", () => {
     expect([distinct(outcomes), stats.framed]).toEqual([["answered 10"], 0]);
   });
 
-  test.each(["older node", "proxy that swallows frames"] as const)(
+  test.each(["proxy without the path", "proxy that swallows frames"] as const)(
     "is tried ever more rarely with an obstacle, and costs no request and no log line: %s",
     async (obstacle) => {
       const { wire, alice, bob, stats, load } = world(obstacle);

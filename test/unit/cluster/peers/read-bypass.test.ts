@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { systemCrypto } from "../../../../runtimes/system/system-crypto.ts";
 import { GOSSIP, Gossip } from "../../../../src/cluster/members/gossip.ts";
 import { NO_WAIT, wouldWait } from "../../../../src/cluster/peers/lanes/read-bypass.ts";
 import {
@@ -135,7 +136,7 @@ test("a peer with too many waiting messages still serves durable rows", async ()
 });
 
 test.each([
-  ["unknown_kind", "waiting"],
+  ["overloaded", "waiting"],
   ["stale_layout", "stale_layout"],
 ])("after its copy is refused with %s, a read is %s", async (code, state) => {
   const { bob, stateAfter, copies } = await world();
@@ -160,14 +161,6 @@ test("noWait executes nothing but reads", async () => {
   expect(await stateAfter(11, NO_WAIT, READ.id)).toBe("bad_message");
 });
 
-test("a slow peer that knows no copies gets few", async () => {
-  const { bob, fsync, stateAfter, copies } = await world();
-  Object.assign(bob, { oneWayMs: 200, refusal: new PeerError("refused", "unknown_kind", "") });
-  fsync.resolve([]);
-  for (let i = 0; i < 20; i++) await stateAfter(500, READ, "hot");
-  expect(copies()).toBeLessThan(5);
-});
-
 test("gossip passes a blocked lane, in rounds and outside them", async () => {
   const { clock, client, fill, pass } = await world();
   await fill(WRITE);
@@ -177,9 +170,16 @@ test("gossip passes a blocked lane, in rounds and outside them", async () => {
   const entry = [ALICE, 2, 1, 6, url, url, "eu", "a", 0, 1, 0, 0, 1, 0, 0, 43];
   const news = GOSSIP.request.decode([0, 1, digest, [entry], [], null, 0, digest]);
   const gossip = new Gossip({
-    env: { clock, random: { below: () => 0 }, logger: { debug: () => undefined } },
+    env: {
+      clock,
+      crypto: systemCrypto,
+      random: { below: () => 0 },
+      logger: { debug: () => undefined },
+    },
     reachability: { note: () => undefined },
     links: { note: () => undefined, takeLoss: () => false },
+    gate: { checkResponse: () => undefined, noteFailure: () => undefined },
+    nonce: 1,
     channel: client,
     members: { merge: () => undefined, others: () => [{ entry: { ...news.entries[0], id: BOB } }] },
     suspicion: { accusations: () => [], goodRound: () => undefined },

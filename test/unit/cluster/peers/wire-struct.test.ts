@@ -23,7 +23,7 @@ test("a struct ignores appended fields, unless it limits their number", () => {
   expect(() => struct(PAIR, 2).read([["a", 1, "new"]], 0, "pair")).toThrow("pair");
 });
 
-test("a field that an older node omits has its default", () => {
+test("a field that the sender omits has its default", () => {
   const codec = wireStruct({ size: count, limit: appended(count, 7), isBulk: flag });
   expect(codec.decode([1])).toEqual({ size: 1, limit: 7, isBulk: false });
 });

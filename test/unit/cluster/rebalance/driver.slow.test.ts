@@ -75,14 +75,4 @@ describe("rebalancing", () => {
     late.work = {};
     await world.until(() => isSettled(late) && shardsOf(late) > 0, 120_000, "its share");
   });
-
-  test("a newcomer of 0.1.0 is told that it cannot take over data", async () => {
-    const { world, first } = await withData(3);
-    const late = world.add();
-    world.released.add(late.index);
-    await world.runFor(60_000);
-    const [line] = world.logged("join-refused");
-    expect(line?.fields["reason"]).toContain("upgrade it");
-    expect(layoutOf(first).members).toHaveLength(3);
-  });
 });

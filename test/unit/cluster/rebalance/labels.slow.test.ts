@@ -59,12 +59,11 @@ function protect(world: ClusterWorld, { cluster: { settings } }: TestNode) {
 }
 
 describe("labels", () => {
-  test("wait for a plan, which says that downgrades end, and can be removed by another", async () => {
+  test("wait for a plan, and can be removed by another", async () => {
     const { world, first, last } = await withData(6, EU);
     await restartAs(world, "aabbcc");
     expect(labelsOf(first)).toBe("------");
     const plan = await planned(world, last);
-    expect(plan.endsDowngrades).toEqual(plan.warnings.slice(0, 1));
     expect(plan.members[0]).toMatchObject({ machine: "a", machineBefore: null, change: "changes" });
     const outcome = await world.settle(last.cluster.rebalancer.order(TAKE_IN, plan.id));
     expect(outcome.status).toBe("ordered");
@@ -77,34 +76,13 @@ describe("labels", () => {
 
     await restartAs(world, "------");
     const removal = await planned(world, first);
-    expect([removal.endsDowngrades, removal.members[0]?.machineBefore]).toEqual([undefined, "a"]);
+    expect(removal.members[0]?.machineBefore).toBe("a");
     await apply(world, first);
     expect([labelsOf(first), usesMachines(layoutOf(first))]).toEqual(["------", true]);
     await caughtUp(world, first);
   });
 
-  test("wait for an older member, while the rest of a plan does not", async () => {
-    const world = new ClusterWorld();
-    world.withoutMachines.add(2);
-    for (let i = 0; i < 3; i++) world.add({ ...EU, bootstrapExpect: 3 }).keys = 100;
-    const [first, , old] = world.nodes as [TestNode, TestNode, TestNode];
-    await world.runFor(5_000);
-    await restartAs(world, "ab");
-    const refusal = { status: "unavailable", reason: expect.stringContaining(old.id) } as const;
-    expect(await world.settle(first.cluster.rebalancer.plan(TAKE_IN))).toEqual(refusal);
-    expect(await world.settle(first.cluster.rebalancer.order(TAKE_IN, null))).toEqual(refusal);
-    world.add({ ...EU, machine: "a" });
-    await world.runFor(2_000);
-    const plan = await planned(world, first);
-    expect([plan.endsDowngrades, plan.warnings]).toEqual([
-      undefined,
-      [expect.stringContaining(old.id)],
-    ]);
-    await apply(world, first);
-    expect(labelsOf(first)).toBe("----");
-  });
-
-  test("keep an older node from joining", async () => {
+  test("that put no two members on one machine need no phases", async () => {
     const { world, first } = await withData(3, EU);
     await restartAs(world, "abc");
     await apply(world, first);
@@ -112,10 +90,6 @@ describe("labels", () => {
       undefined,
       undefined,
     ]);
-    world.withoutMachines.add(3);
-    const old = world.add(EU);
-    await world.runFor(5_000);
-    expect(old.cluster.trouble()).toContain("machine labels");
   });
 });
 
@@ -134,16 +108,13 @@ describe("a labelled newcomer", () => {
     expect(labelsOf(first)).toBe("abcda");
   });
 
-  test("brings its label to a forming cluster only if all nodes can read it", async () => {
-    for (const hasOld of [false, true]) {
-      const world = new ClusterWorld();
-      if (hasOld) world.withoutMachines.add(1);
-      const first = world.add({ ...EU, bootstrapExpect: 3 });
-      world.add(EU);
-      world.add({ ...EU, machine: "c" });
-      await world.runFor(5_000);
-      expect(labelsOf(first)).toBe(hasOld ? "---" : "--c");
-    }
+  test("brings its label to a forming cluster", async () => {
+    const world = new ClusterWorld();
+    const first = world.add({ ...EU, bootstrapExpect: 3 });
+    world.add(EU);
+    world.add({ ...EU, machine: "c" });
+    await world.runFor(5_000);
+    expect(labelsOf(first)).toBe("--c");
   });
 
   test("joins an empty labelled cluster with the rest of its machine, but not from another zone", async () => {

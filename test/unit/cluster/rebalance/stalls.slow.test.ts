@@ -186,13 +186,6 @@ describe("a report", () => {
     expect(decodeReport(encodeReport(report))).toEqual(report);
   });
 
-  test("of 0.2.0 counts whole shards, and has no causes", () => {
-    expect(decodeReport(encodeReport(report).slice(0, 13))).toMatchObject({
-      work: { shareCopied: 0.25, rowsHeld: null, obstacles: [] },
-      observation: null,
-    });
-  });
-
   test("of a later version may have an unknown cause", () => {
     const fields = [...encodeReport(report).slice(0, 15), [["flood", null, "wet"]]];
     expect(decodeReport(fields).work.obstacles).toEqual([obstacle("error", null, "flood wet")]);

@@ -20,7 +20,8 @@ function entryAt(node: TestNode, name = "app"): NamespaceEntry {
 
 /** Four nodes with the atomic namespace `app`. `other` is no voter. */
 async function start() {
-  const world = await formedWorld(4);
+  // Once the cluster version has risen, the layout has one format.
+  const world = await formedWorld(4, 1, { holdsClusterVersion: true });
   const { voters } = layoutOf(world.nodes[0] as TestNode);
   const voter = world.nodes.find(({ id }) => voters.includes(id)) as TestNode;
   const other = world.nodes.find(({ id }) => !voters.includes(id)) as TestNode;

@@ -14,7 +14,7 @@ function start(place: DutyParts["place"], given: Partial<DutyParts["node"]["supe
   const tooOld = Promise.withResolvers<string>();
   const removal = Promise.withResolvers<void>();
   const supervised: DutyParts["node"]["supervised"] = {
-    stripeVerdict: () => Promise.resolve({ status: "allowed" }),
+    whyNotAddMembers: () => null,
     orderLeave: () => Promise.reject(new Error("Only a surplus member may order its leave")),
     labelInLayout: () => undefined,
     isStaying: () => false,
@@ -31,23 +31,15 @@ function start(place: DutyParts["place"], given: Partial<DutyParts["node"]["supe
   return { clock, reports, logged, remove: removal.resolve };
 }
 
-test("a refusal is reported once, the polls go on, and a long wait is logged once", async () => {
+test("new members are allowed once the node has found its cluster, and a long wait is logged once", async () => {
   const { clock, reports, logged } = start(
     { index: 0, cores: 2, isLeaving: false },
-    {
-      stripeVerdict: () => {
-        if (clock.monotonicMs() >= 40_000) return Promise.resolve({ status: "allowed" });
-        return Promise.resolve(
-          clock.monotonicMs() < 20_000 ? { ...REFUSED, status: "pending" } : REFUSED,
-        );
-      },
-    },
+    { whyNotAddMembers: () => (clock.monotonicMs() >= 40_000 ? null : "no cluster") },
   );
+  await clock.run(39_000);
+  expect(reports).toEqual([]);
   await clock.run(60_000);
-  expect(reports).toEqual([
-    { kind: "stripes-refused", reason: "no room" },
-    { kind: "stripes-allowed" },
-  ]);
+  expect(reports).toEqual([{ kind: "stripes-allowed" }]);
   expect(logged).toEqual(["cores-waiting"]);
 });
 

@@ -98,16 +98,6 @@ describe("a start", () => {
     expect([machine.running, machine.record?.cores]).toEqual([[0, 1, 2], 3]);
   });
 
-  test("that the cluster refuses leaves no file", async () => {
-    const machine = new FakeMachine();
-    await machine.start(2);
-    machine.listen(0);
-    machine.member(0).onReport({ kind: "stripes-refused", reason: "n2 runs 0.5.0" });
-    await machine.obey();
-    expect([machine.exit, machine.record]).toEqual([2, null]);
-    expect(machine.stderr).toContain("n2 runs 0.5.0");
-  });
-
   test("in a cluster of a release that is too old exits with 2, and leaves no file", async () => {
     const machine = new FakeMachine();
     await machine.start(2);
@@ -131,12 +121,11 @@ describe("a start", () => {
     expect(machine.member(0).signals).toEqual([]);
   });
 
-  test("goes on serving if the refusal comes late, and adds its members once it may", async () => {
+  test("adds its members however late it may", async () => {
     const machine = new FakeMachine();
     await machine.start(2);
     machine.listen(0);
     await machine.pass(60_000);
-    machine.member(0).onReport({ kind: "stripes-refused", reason: "n2 runs 0.5.0" });
     expect(machine.member(0).signals).toEqual([]);
     machine.member(0).onReport({ kind: "stripes-allowed" });
     expect(machine.running).toEqual([0, 1]);
