@@ -23,6 +23,19 @@ export const COMMITS = {
   "0.8.0": "0eb24bef6356d49e68b24b271d9e8750967624f0",
 } as const;
 
+/** By commit, the highest storage format that the release writes. */
+export const STORAGE_FORMATS = {
+  [COMMITS["0.1.0"]]: 3,
+  [COMMITS["0.2.0"]]: 4,
+  [COMMITS["0.2.0+watch"]]: 5,
+  [COMMITS["0.3.0"]]: 6,
+  [COMMITS["0.4.0"]]: 6,
+  [COMMITS["0.5.0"]]: 6,
+  [COMMITS["0.6.0"]]: 7,
+  [COMMITS["0.7.0"]]: 7,
+  [COMMITS["0.8.0"]]: 7,
+} as const;
+
 /** The only release that today's nodes, commands and clients run beside. Stored data of every release must open. */
 export const PREVIOUS_RELEASE: keyof typeof COMMITS = "0.8.0";
 

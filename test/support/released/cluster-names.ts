@@ -203,8 +203,7 @@ function namesInOpenApi(document: Tree): string[] {
       }
     }
   }
-  // The document of 0.2.0 also allowed an object here, but a response has always held the name of the policy.
-  return names.filter((name) => !name.startsWith("schema Namespace.policy."));
+  return names;
 }
 
 /** The paths of all fields and enum values. A reference is not followed: its schema is listed under its own name. */

@@ -6,21 +6,9 @@
  *
  * A file is named by its release's commit, which may be given as a short hash or as the version.
  */
-import {
-  RELEASE_0_1,
-  RELEASE_0_2,
-  RELEASE_0_3,
-  RELEASE_0_4,
-  RELEASE_0_5,
-  RELEASE_0_6,
-  RELEASE_0_7,
-  RELEASE_0_8,
-  RELEASE_KINDS,
-  RELEASES,
-  type ReleasedProgram,
-  takeReleased,
-} from "../harness/released-program.ts";
-import { COMMITS, commitOf, PREVIOUS_RELEASE } from "../harness/versions.ts";
+import { RELEASES, type ReleasedProgram, takeReleased } from "../harness/released-program.ts";
+import { COMMITS, commitOf, PREVIOUS_RELEASE, STORAGE_FORMATS } from "../harness/versions.ts";
+import { onlyPromised } from "./documented-names.ts";
 import { NAMES_FILE, publicNames, writeReleasedNames } from "./public-names.ts";
 import { writeReleasedData } from "./released-data.ts";
 import {
@@ -32,20 +20,11 @@ import {
   type Release,
 } from "./scenarios.ts";
 
-const FORMATS = {
-  [RELEASE_0_1]: 3,
-  [RELEASE_0_2]: 4,
-  [RELEASE_KINDS]: 5,
-  [RELEASE_0_3]: 6,
-  [RELEASE_0_4]: 6,
-  [RELEASE_0_5]: 6,
-  [RELEASE_0_6]: 7,
-  [RELEASE_0_7]: 7,
-  [RELEASE_0_8]: 7,
-} as const;
-
-async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS): Promise<string> {
-  const release: Release = { program, format: FORMATS[commit] };
+async function makeData(
+  program: ReleasedProgram,
+  commit: keyof typeof STORAGE_FORMATS,
+): Promise<string> {
+  const release: Release = { program, format: STORAGE_FORMATS[commit] };
   const nodes = { sole: await makeSingleNode(release), ...(await makeMemberAndRestored(release)) };
   const cluster = release.format < 4 ? undefined : await makeCluster(release);
   const unfinished = release.format < 7 ? undefined : await makeUnfinished(release);
@@ -64,8 +43,9 @@ async function makeNames({ root }: ReleasedProgram): Promise<string> {
     configKeys: options["SERVE_OPTION_KEYS"],
     environmentName: options["environmentName"],
   });
-  writeReleasedNames(names);
-  return `${names.length} names`;
+  const promised = onlyPromised(names, root);
+  writeReleasedNames(promised);
+  return `${promised.length} names`;
 }
 
 const FIXTURES = [
@@ -81,7 +61,7 @@ async function main(names: readonly string[]): Promise<number> {
     return 2;
   }
   for (const { file, commit, make } of wanted) {
-    const released = takeReleased(commit, "test");
+    const released = takeReleased(commit, "test", "docs", "README.md");
     if (released === null) {
       console.error(`Cannot generate ${file}: this clone has no commit ${commit}`);
       return 1;
