@@ -171,10 +171,7 @@ export async function makeCluster({ program, format }: Release): Promise<Release
     await cluster.start();
     const node = cluster.node(0);
     const writer = new Writer(node.url);
-    await writeSampleData(writer);
-    await writeLargeValues(writer);
-    const kinds = await writeKindsOf(format, writer);
-    const lists = [...LISTS, ...(format >= 6 ? await writeSettings(writer) : [])];
+    const paths = await writeSamples(format, writer);
     const body = JSON.stringify({ policy: { regions: { eu: 1, us: 1 } } });
     await writer.send("/v1/namespaces/regional", 201, { method: "PUT", body });
     await writer.put("text", "in both regions", { namespace: "regional" });
@@ -191,7 +188,7 @@ export async function makeCluster({ program, format }: Release): Promise<Release
       await writer.put(key, i % 4 === 0 ? largeValue(key) : hintedValue(key), { query: "w=3" });
     }
     const gets = [...writer.keys].map((key) => `/v1/kv/${key}&conflict=siblings&r=1`);
-    const responses = await read(node, [...gets, ...kinds, ...lists, "/v1/tokens"], writer.token);
+    const responses = await read(node, [...gets, ...paths, "/v1/tokens"], writer.token);
     await untilChangeShows(node, /"state":"copying"/);
     await kill(cluster.nodes);
     const nodes = [];
@@ -273,16 +270,13 @@ export async function makeMachine({ program, format }: Release): Promise<Release
     const node = cluster.node(0);
     await untilSettled(node.url, 2);
     const writer = new Writer(node.url);
-    await writeSampleData(writer);
-    await writeLargeValues(writer);
-    const kinds = await writeKindsOf(format, writer);
-    const lists = [...LISTS, ...(await writeSettings(writer))];
+    const paths = await writeSamples(format, writer);
     writer.token = await createAdminToken(command, cluster);
     const access = await writeTokens(writer);
     await writer.send("/v1/backups", 201, { method: "POST" });
     await writer.put("after-the-backup", "in the log");
     const gets = [...writer.keys].map((key) => `/v1/kv/${key}&conflict=siblings`);
-    const responses = await read(node, [...gets, ...kinds, ...lists, "/v1/tokens"], writer.token);
+    const responses = await read(node, [...gets, ...paths, "/v1/tokens"], writer.token);
     await kill([node]);
     const data = cluster.dataOf(0);
     const kept = await keep(program, cluster, data, responses);
@@ -296,6 +290,14 @@ export async function makeMachine({ program, format }: Release): Promise<Release
   } finally {
     await cluster.close();
   }
+}
+
+/** Stores every kind of data that the format has. Returns the paths that read it back, besides the writer's keys. */
+export async function writeSamples(format: Release["format"], writer: Writer): Promise<string[]> {
+  await writeSampleData(writer);
+  await writeLargeValues(writer);
+  const kinds = await writeKindsOf(format, writer);
+  return [...kinds, ...LISTS, ...(format >= 6 ? await writeSettings(writer) : [])];
 }
 
 /** Stores the atomic keys, counters and transactions that the format has. Returns the paths that read them back. */
@@ -322,7 +324,7 @@ async function untilChangeShows(node: ServeNode, pattern: RegExp): Promise<void>
   });
 }
 
-async function kill(nodes: readonly ServeNode[]): Promise<void> {
+export async function kill(nodes: readonly ServeNode[]): Promise<void> {
   for (const node of nodes) node.crash();
   await Promise.all(nodes.map((node) => node.ended));
 }
@@ -335,7 +337,11 @@ async function killAndWaitUntilDown(cluster: ServeCluster, index: number): Promi
   });
 }
 
-async function read(node: ServeNode, paths: readonly string[], token?: string): Promise<Responses> {
+export async function read(
+  node: ServeNode,
+  paths: readonly string[],
+  token?: string,
+): Promise<Responses> {
   const auth = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const get = async (path: string): Promise<Response> => {
     const headers = { accept: "application/json", ...auth };
