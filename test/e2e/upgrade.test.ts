@@ -1,17 +1,20 @@
 /** A short upgrade from the previous release, under load. `npm run campaign -- upgrade` runs more steps. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { upgrade } from "../campaigns/upgrade/main.ts";
+import { type Step, upgrade } from "../campaigns/upgrade/main.ts";
 import { takeReleased } from "../support/harness/released-program.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
 
 setDefaultTimeout(600_000);
 
-const STEPS = [
+/** After the fourth, each node has run today's program, but one has gone back. */
+const STEPS: readonly Step[] = [
   { node: 0, by: "SIGTERM" },
   { node: 1, by: "SIGKILL" },
+  { node: 0, by: "SIGTERM", goesBack: true },
   { node: 2, by: "SIGTERM" },
-] as const;
+  { node: 0, by: "SIGTERM" },
+];
 /** A quarter of the campaign's rate of atomic calls, which saturates two cores and so slows each restart. */
 const SLOWDOWN = 32;
 

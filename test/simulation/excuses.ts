@@ -54,10 +54,6 @@ export const EXCUSES = {
     section: "docs/reference/atomic.md#expiry",
     accepts: "a 503 `overloaded` after healing, in worlds whose ledgers hold only a few receipts",
   },
-  "owner not upgraded": {
-    section: "docs/reference/version-differences.md#late-requests-and-wrong-clocks",
-    accepts: "a TTL that starts when the request begins, during a rolling upgrade",
-  },
   "undetectable loss, atomic key or counter": {
     section: "docs/reference/atomic.md#lost-data",
     accepts:

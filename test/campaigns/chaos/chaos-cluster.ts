@@ -93,12 +93,12 @@ export class ChaosCluster {
     for (const node of this.nodes) node.release = program;
     await this.start();
     const ahead = this.nodes.filter(({ number }) => number % 2 === (seed >> (number >> 1)) % 2);
-    await this.upgrade(ahead);
+    await this.#upgrade(ahead);
     return `nodes ${ahead.map(({ number }) => number).join()} are upgraded, the others run ${commit}`;
   }
 
-  /** Restarts those of the nodes that run a release with today's program. */
-  async upgrade(nodes: readonly ChaosNode[]): Promise<void> {
+  /** Restarts the nodes with today's program. */
+  async #upgrade(nodes: readonly ChaosNode[]): Promise<void> {
     const upgrade = async (node: ChaosNode): Promise<void> => {
       if (!(await node.stop()))
         throw new Error(`node ${node.number} had to be killed: see ${node.log}`);
@@ -106,7 +106,7 @@ export class ChaosCluster {
       node.start();
       await node.ready();
     };
-    await Promise.all(nodes.filter(({ release }) => release !== null).map(upgrade));
+    await Promise.all(nodes.map(upgrade));
     await this.untilAllUp(60_000);
   }
 

@@ -44,8 +44,6 @@ const LIST_PAGE_KEYS = 40;
 export interface Server {
   readonly number: number;
   readonly url: string;
-  /** Null once it runs today's program. */
-  readonly release: object | null;
 }
 
 export interface WorkloadOptions {
@@ -189,20 +187,17 @@ export class Workload {
       const group = BATCH_GROUPS[turn % BATCH_GROUPS.length] as Group;
       const { reads, writes } = this.#rules[group];
       const client = { process, session: group === "session" ? session : null };
-      // These sessions overflow, which versions up to 0.5.0 do not notice.
-      const servers = group === "session" ? this.#upgradedNodes : nodes;
-      if (servers.length === 0) continue;
       const share = random();
       const keys = [
         this.#pickKey(group),
         ...(this.#batchKeys.get(group) ?? []).filter(() => random() < share),
       ];
-      const found = await this.#client.getBatch(keys, this.#askOneOf(servers, reads, client));
+      const found = await this.#client.getBatch(keys, this.#askOneOf(nodes, reads, client));
       const planned = [...found].map(([state, known]) => {
         const isDelete = group !== "set" && known.context !== null && random() < 0.12;
         return { state, known, isDelete };
       });
-      const writing = this.#askOneOf(servers, writes, client);
+      const writing = this.#askOneOf(nodes, writes, client);
       const outcomes = planned.length === 0 ? [] : await this.#client.writeBatch(planned, writing);
       if (outcomes.includes("info")) {
         process = this.#processes++;
@@ -214,10 +209,9 @@ export class Workload {
 
   /** Reads a key several times at one node, so that its cache is hit while others write the key. */
   async #runStaleGets(): Promise<void> {
-    await this.#untilOneUpgraded();
     while (!this.#stopped) {
       const state = this.#pickKey("strict");
-      const asked = this.#askOneOf(this.#upgradedNodes, STRICT);
+      const asked = this.#askOneOf(this.#options.nodes, STRICT);
       for (let left = 1 + this.#below(40); left > 0 && !this.#stopped; left--) {
         const known = await this.#client.get(state, asked, true);
         await this.#pause(2 * PAUSE_MS_MAX * this.#options.random());
@@ -240,9 +234,8 @@ export class Workload {
   }
 
   async #runLists(): Promise<void> {
-    await this.#untilOneUpgraded();
     while (!this.#stopped) {
-      await this.#list(this.#askOneOf(this.#upgradedNodes, "&consistency=one"));
+      await this.#list(this.#askOneOf(this.#options.nodes, "&consistency=one"));
       await this.#pause(0.5 * SLOW_PAUSE_MS_MAX * this.#options.random());
     }
   }
@@ -266,15 +259,6 @@ export class Workload {
       target = `${first}&cursor=${encodeURIComponent(page.cursor)}`;
     }
     this.#options.history.addListing({ node, invokedMs, completedMs: performance.now(), names });
-  }
-
-  /** Released nodes refuse `stale=`, and `consistency=` in a list. They still serve as replicas for those. */
-  get #upgradedNodes(): readonly Server[] {
-    return this.#options.nodes.filter(({ release }) => release === null);
-  }
-
-  async #untilOneUpgraded(): Promise<void> {
-    while (!this.#stopped && this.#upgradedNodes.length === 0) await this.#pause(REFUSED_PAUSE_MS);
   }
 
   #askOneOf(nodes: readonly Server[], query: string, client?: Client): Asked {

@@ -9,7 +9,7 @@ import { checkHistory } from "../chaos/checkers/whole-history.ts";
 import { coverageOf, uncovered } from "../chaos/coverage.ts";
 import { History } from "../chaos/history.ts";
 import { finalValues, untilAgreed } from "../chaos/settle.ts";
-import { type Server, Workload } from "../chaos/workload.ts";
+import { Workload } from "../chaos/workload.ts";
 import { UpgradeAtomic } from "../upgrade/atomic.ts";
 import { checkFailures, hasFailed, type Outage, ROUTED } from "./failures.ts";
 import { RoutedKeys } from "./routed-keys.ts";
@@ -23,7 +23,6 @@ const CONVERGED_WITHIN_MS = 60_000;
 
 export class CoresLoad {
   readonly #urls: readonly string[];
-  readonly #servers: { -readonly [Field in keyof Server]: Server[Field] }[];
   readonly #history: History;
   readonly #plain: Workload;
   readonly #routed: RoutedKeys;
@@ -32,15 +31,14 @@ export class CoresLoad {
   /** Requests of routing clients to a member's own port. */
   #sentToMembers = 0;
   /** Clients with the same `fetch` share what they know. */
-  #fetch = this.#countingFetch();
+  readonly #fetch = this.#countingFetch();
 
-  /** `urls`: the one address of each machine. They all run `release`. The history is written into `directory`. */
-  constructor(urls: readonly string[], release: object, directory: string) {
+  /** `urls`: the one address of each machine. The history is written into `directory`. */
+  constructor(urls: readonly string[], directory: string) {
     this.#urls = urls;
-    this.#servers = urls.map((url, number) => ({ url, number, release }));
     this.#history = new History(join(directory, "history.jsonl"));
     this.#plain = new Workload({
-      nodes: this.#servers,
+      nodes: urls.map((url, number) => ({ url, number })),
       history: this.#history,
       sessionsWriteOne: false,
       random: Math.random,
@@ -52,23 +50,12 @@ export class CoresLoad {
   async start(): Promise<void> {
     const options = {
       library: this.#library,
-      hasReleasedNodes: true,
       losesDisks: true,
       slowdown: ATOMIC_SLOWDOWN,
     };
     this.#atomic = await UpgradeAtomic.start(this.#urls, options);
     this.#plain.start();
     this.#routed.start();
-  }
-
-  noteUpgraded(machine: number): void {
-    for (const server of this.#servers) if (server.number === machine) server.release = null;
-    if (this.#servers.some(({ release }) => release !== null)) return;
-    this.#atomic?.noteAllUpgraded();
-    // A routing client that has met 0.5.0 does not ask for the owners again for an hour. So the application restarts.
-    this.#fetch = this.#countingFetch();
-    this.#atomic?.renewClients();
-    this.#routed.use(this.#library.createClient({ endpoints: this.#urls }));
   }
 
   note(text: string): void {

@@ -20,7 +20,6 @@ export const CORES = 2;
 const PARTITIONS = 64;
 /** At the default rate, a rebalance would yield to the load for minutes. */
 const COPY_BYTES_PER_SECOND = 2 ** 30;
-const EXIT_USAGE = 2;
 const POLL_MS = 250;
 
 interface View {
@@ -29,7 +28,6 @@ interface View {
 
 export class Machines {
   readonly cluster: ServeCluster;
-  readonly #release: ReleasedProgram;
   readonly #upgraded = new Set<number>();
   /** By machine, how many of its members are in the layout and stay there. */
   readonly #members = MACHINES.map(() => 1);
@@ -38,7 +36,6 @@ export class Machines {
   #load: CoresLoad | undefined;
 
   constructor(release: ReleasedProgram, runtime: Runtime) {
-    this.#release = release;
     // Bundling blocks this process, so it must not happen under load.
     const todays = gyreCommand(runtime);
     const released = release.command(runtime);
@@ -68,7 +65,7 @@ export class Machines {
   async start(directory: string): Promise<void> {
     await this.cluster.start();
     const urls = this.cluster.nodes.map(({ url }) => url);
-    this.#load = new CoresLoad(urls, this.#release, directory);
+    this.#load = new CoresLoad(urls, directory);
     await this.#load.start();
   }
 
@@ -80,28 +77,12 @@ export class Machines {
       writeFileSync(join(directory, `machine-${machine}.log`), log);
   }
 
-  /** If another machine still runs the release, the operator first tries `--cores`, which must be refused. */
   async upgrade(machine: number): Promise<void> {
     await this.whileImpaired(machine, async () => {
       await this.#stop(machine);
       this.#upgraded.add(machine);
-      if (this.#upgraded.size < MACHINES.length) await this.#startRefused(machine);
       await this.restart(machine);
     });
-    this.load.noteUpgraded(machine);
-  }
-
-  async #startRefused(machine: number): Promise<void> {
-    const { cluster } = this;
-    cluster.setCores(machine, CORES);
-    this.#past.push(cluster.node(machine));
-    const node = await cluster.restartFor(machine, 0);
-    cluster.setCores(machine, null);
-    await until("--cores to be refused", () => node.hasEnded || undefined);
-    const old = cluster.peerUrlOf(MACHINES.length - 1);
-    const refusal = node.output.split("\n").find((line) => line.includes("Cannot use --cores yet"));
-    if ((await node.ended) !== EXIT_USAGE || refusal?.includes(old) !== true)
-      throw new Error(`Want exit code ${EXIT_USAGE}, and ${old} in the refusal:\n${node.output}`);
   }
 
   /** Restarts the machines in turn with more cores, and then applies one plan. */

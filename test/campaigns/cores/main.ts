@@ -1,5 +1,5 @@
 /**
- * The life of three machines with `--cores`, under one continuous load. A cluster of 0.5.0 is upgraded node by node,
+ * The life of three machines with `--cores`, under one continuous load. A cluster of the previous release is upgraded node by node,
  * grows to two cores, suffers each fault of strikes.ts, and shrinks to one core again.
  *
  * The clients are those of the campaigns `chaos` and `chaos-atomic`, at the machines' shared addresses, and routing clients beside
@@ -16,11 +16,7 @@ import { readCommandLine } from "../../support/command-line.ts";
 import { RUNTIMES, type Runtime } from "../../support/harness/dev-cluster.ts";
 import { hintsAt } from "../../support/harness/hints-kept.ts";
 import { untilOwnersAgree } from "../../support/harness/owners-agree.ts";
-import {
-  RELEASE_0_5,
-  type ReleasedProgram,
-  takeReleased,
-} from "../../support/harness/released-program.ts";
+import { type ReleasedProgram, takeReleased } from "../../support/harness/released-program.ts";
 import { until } from "../../support/harness/requests.ts";
 import { idOf, ownersAt } from "../../support/harness/ring-orders.ts";
 import { checkRows } from "../chaos/checkers/convergence.ts";
@@ -138,9 +134,9 @@ async function main(): Promise<number> {
       },
     },
   });
-  const release = takeReleased(RELEASE_0_5);
+  const release = takeReleased();
   if (release === null) {
-    console.error("Cannot take 0.5.0 from git. Run this in a clone with history.");
+    console.error("Cannot take the previous release from git. Run this in a clone with history.");
     return 1;
   }
   let failed = 0;

@@ -29,7 +29,7 @@ type Ending = Pick<Operation, "outcome" | "response"> & Partial<Pick<Operation, 
 
 export class RoutedKeys {
   readonly keys: KeyState[] = [];
-  #client: GyreClient;
+  readonly #client: GyreClient;
   readonly #history: History;
   #workers: Promise<void>[] = [];
   #isRunning = true;
@@ -37,11 +37,6 @@ export class RoutedKeys {
   constructor(client: GyreClient, history: History) {
     this.#client = client;
     this.#history = history;
-  }
-
-  /** For all further calls. */
-  use(client: GyreClient): void {
-    this.#client = client;
   }
 
   start(): void {

@@ -385,13 +385,9 @@ function operationSteps(size: Size): Step[] {
   });
   return [
     step("s3", "restore points in SeaweedFS", 2.6, keys, ["weed", "age", "age-keygen"]),
-    step(
-      "upgrade",
-      "a rolling upgrade from the previous release, under load",
-      2.8,
-      `--from ${PREVIOUS_RELEASE}`,
-      ["history"],
-    ),
+    step("upgrade", "a rolling upgrade from the previous release, under load", 2.8, "", [
+      "history",
+    ]),
     step(
       "resize",
       "three nodes grow to six and shrink to three, under load",
@@ -400,7 +396,7 @@ function operationSteps(size: Size): Step[] {
     ),
     {
       name: "cores",
-      what: "machines of 0.5.0 on Node are upgraded, grow to two cores, are killed, and shrink again, under load",
+      what: "machines of the previous release on Node are upgraded, grow to two cores, are killed, and shrink again, under load",
       minutes: 3.1,
       needs: ["history"],
       runs: [bundled(campaign("node", "cores --runtime node"))],

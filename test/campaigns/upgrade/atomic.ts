@@ -16,7 +16,6 @@ const SLOWDOWN = 8;
 interface UpgradeAtomicOptions {
   /** Half of the workers use it. */
   readonly library?: Library;
-  readonly hasReleasedNodes?: boolean;
   readonly losesDisks?: boolean;
   readonly slowdown?: number | undefined;
 }
@@ -30,14 +29,12 @@ export class UpgradeAtomic {
     urls: readonly string[],
     {
       library = TODAYS_LIBRARY,
-      hasReleasedNodes = false,
       losesDisks = false,
       slowdown = SLOWDOWN,
     }: UpgradeAtomicOptions = {},
   ): Promise<UpgradeAtomic> {
     const scene = new Scene(urls, Math.random, { libraries: [TODAYS_LIBRARY, library] });
     scene.slowdown = slowdown;
-    scene.hasReleasedNodes = hasReleasedNodes;
     scene.losesDisks = losesDisks;
     await scene.createNamespaces();
     await scene.health.declare([...urls.keys()]);
@@ -63,14 +60,6 @@ export class UpgradeAtomic {
     await this.#scene.health.declare(all.filter((other) => other !== node));
     await act();
     await this.#scene.health.declare(all);
-  }
-
-  noteAllUpgraded(): void {
-    this.#scene.hasReleasedNodes = false;
-  }
-
-  renewClients(): void {
-    this.#scene.renewClients();
   }
 
   /** Stops the workers, and returns all violations. */

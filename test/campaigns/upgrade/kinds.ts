@@ -1,6 +1,5 @@
-/** Atomic and counters namespaces during and after an upgrade. Each check returns its faults. */
-import { spawnSync } from "node:child_process";
-import { ask, jsonOf, until } from "../../support/harness/requests.ts";
+/** Atomic and counters namespaces that are created after an upgrade. */
+import { ask, until } from "../../support/harness/requests.ts";
 import type { ServeCluster } from "../../support/harness/serve-cluster.ts";
 
 const KINDS = {
@@ -8,7 +7,6 @@ const KINDS = {
   // The longest window, so that none ends during a run.
   hits: { kind: "counters", windowSeconds: 31_622_400 },
 } as const;
-const REFUSAL_MS = 60_000;
 
 function headersOf(admin: string | undefined): Record<string, string> {
   return admin === undefined ? {} : { authorization: `Bearer ${admin}` };
@@ -24,28 +22,7 @@ function create(url: string, name: keyof typeof KINDS, admin: string | undefined
   });
 }
 
-/** REQUIRES: `node` is upgraded, and the last node is not. */
-export async function checkKindsRefused(
-  cluster: ServeCluster,
-  node: number,
-  admin: string | undefined,
-): Promise<string[]> {
-  const faults: string[] = [];
-  const old = cluster.node(cluster.nodes.length - 1);
-  for (const name of ["locks", "hits"] as const) {
-    const refused = await create(cluster.node(node).url, name, admin);
-    if (jsonOf<{ code?: string }>(refused).code !== "members_too_old") {
-      faults.push(`${name} beside an old node: ${refused.status} ${refused.body}`);
-    }
-    const unknown = await create(old.url, name, admin);
-    if (unknown.status !== 400) faults.push(`${name} at an old node: ${unknown.status}`);
-    const shown = await ask(`${old.url}/v1/namespaces/${name}`, { headers: headersOf(admin) });
-    if (shown.status !== 404) faults.push(`${name} was created: ${shown.body}`);
-  }
-  return faults;
-}
-
-/** Adds 1 through each node to a key of each kind, which holds `before`. REQUIRES: every node is upgraded. */
+/** Adds 1 through each node to a key of each kind, which holds `before`. Returns the faults. */
 export async function checkKinds(
   cluster: ServeCluster,
   admin: string | undefined,
@@ -68,19 +45,4 @@ export async function checkKinds(
     }
   }
   return faults;
-}
-
-/** Stops the first node and starts the release on its directory. REQUIRES: `checkKinds` has run. */
-export async function checkOldProgramRefuses(
-  cluster: ServeCluster,
-  [program, ...words]: readonly [string, ...string[]],
-): Promise<string[]> {
-  await cluster.node(0).stop();
-  const client = new URL(cluster.node(0).url).host;
-  const listeners = ["--listen", client, "--peer-listen", new URL(cluster.peerUrlOf(0)).host];
-  const argv = [...words, "serve", "--data", cluster.dataOf(0), ...listeners];
-  const run = spawnSync(program, argv, { encoding: "utf8", timeout: REFUSAL_MS });
-  const said = run.stdout + run.stderr;
-  const isRefused = run.status !== 0 && said.includes("Cannot open a database of format 5");
-  return isRefused ? [] : [`the release did not refuse a directory with kinds: ${said}`];
 }

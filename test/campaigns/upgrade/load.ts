@@ -4,7 +4,7 @@ import { type Asked, ask, jsonOf, parallel, until } from "../../support/harness/
 
 const CLIENTS = 16;
 const VALUE_BYTES_MAX = 2_000;
-/** One key in this many has a large value, which format 4 stores in a file. */
+/** One key in this many has a large value, which a node stores in a file. */
 const LARGE_ONE_IN = 50;
 const LARGE_BYTES = 700_000;
 /** Written before the first restart, so that the released program has certainly stored some large values. */

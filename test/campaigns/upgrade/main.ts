@@ -1,24 +1,20 @@
 /**
- * Upgrades a cluster of a released program to today's, node by node, while clients put, get, delete, batch and list. No acknowledged
- * write may be lost, and requests may fail only at the node that is being restarted. Some nodes are killed instead of stopped.
- * If the release has access tokens, the clients use one, and more are created and revoked along the way. If it has atomic keys and
- * counters, its client and today's use them throughout. Otherwise they are refused until the last node is upgraded, and then work,
- * and the release must refuse the data directory. At the end a fourth node joins and takes its share of the data. Watches work
- * from the time when a majority is upgraded. Partition keys and limits that the release has set hold at every node after each step.
- * If it has transactions, transfers commit before, during and after each restart.
+ * Upgrades a cluster of the previous release to today's program, node by node under load. No acknowledged write may be
+ * lost, and requests may fail only at the node that is being restarted. Some nodes are killed instead of stopped, and one
+ * goes back to the release for a while.
  *
- *     npm run campaign -- upgrade [--runtime node|bun|deno] [--from VERSION]
+ * The release's client and today's use plain and atomic keys, counters, transactions and watches throughout. Access
+ * tokens are created and revoked along the way, and partition keys and limits must hold at every node after each step.
+ * At the end a fourth node joins and takes its share of the data.
+ *
+ *     npm run campaign -- upgrade [--runtime node|bun|deno] [--cores N]
  */
 import process from "node:process";
 import { readCommandLine } from "../../support/command-line.ts";
 import { gyreCommand, RUNTIMES, type Runtime } from "../../support/harness/dev-cluster.ts";
 import { hintsAt } from "../../support/harness/hints-kept.ts";
 import { untilOwnersAgree } from "../../support/harness/owners-agree.ts";
-import {
-  RELEASES,
-  type ReleasedProgram,
-  takeReleased,
-} from "../../support/harness/released-program.ts";
+import { type ReleasedProgram, takeReleased } from "../../support/harness/released-program.ts";
 import { until } from "../../support/harness/requests.ts";
 import {
   changeOf,
@@ -29,13 +25,13 @@ import {
   untilSettled,
 } from "../../support/harness/ring-orders.ts";
 import { ServeCluster } from "../../support/harness/serve-cluster.ts";
-import { COMMITS } from "../../support/harness/versions.ts";
+import { PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
 import { releasedLibrary } from "../chaos/atomic/library.ts";
 import { checkRows } from "../chaos/checkers/convergence.ts";
 import { UpgradeAtomic } from "./atomic.ts";
-import { type Features, featuresOf } from "./features.ts";
-import { checkKinds, checkKindsRefused, checkOldProgramRefuses } from "./kinds.ts";
+import { checkKinds } from "./kinds.ts";
 import { UpgradeLoad } from "./load.ts";
+import { checkReads } from "./reads.ts";
 import { UpgradeSettings } from "./settings.ts";
 import { ALLOW_ANONYMOUS, UpgradeTokens } from "./tokens.ts";
 import { UpgradeTransfers } from "./transfers.ts";
@@ -50,29 +46,34 @@ const COPY_BYTES_PER_SECOND = 2 ** 30;
 /** Large values yield to small requests, so whether one meets the default 5 s under this load depends on the machine. */
 const LONG_DEADLINE = ["--request-timeout-ms", "30000"];
 
-interface Step {
+export interface Step {
   readonly node: number;
   readonly by: "SIGTERM" | "SIGKILL";
+  /** The node starts with the release again, instead of today's program. */
+  readonly goesBack?: true;
 }
 
 const STEPS: readonly Step[] = [
   { node: 0, by: "SIGTERM" },
   { node: 0, by: "SIGKILL" },
   { node: 1, by: "SIGKILL" },
+  { node: 1, by: "SIGKILL", goesBack: true },
   { node: 1, by: "SIGTERM" },
+  { node: 0, by: "SIGTERM", goesBack: true },
   { node: 2, by: "SIGTERM" },
+  { node: 0, by: "SIGTERM" },
 ];
 
 export interface UpgradeOptions {
   readonly released: ReleasedProgram;
   readonly runtime: Runtime;
-  /** REQUIRES: they upgrade every node. */
+  /** REQUIRES: the last one, and no earlier one, leaves every node upgraded. */
   readonly steps?: readonly Step[];
   /** Adds a fourth node at the end. */
   readonly grows?: boolean;
   /**
    * Each node is a machine with this `--cores`. Its processes leave the processor time for the plain load and the
-   * transfers only. REQUIRES: the release has the option, and the cluster does not grow.
+   * transfers only. REQUIRES: the cluster does not grow.
    */
   readonly cores?: number;
   /** Multiplies the pauses of the atomic workers. Each step waits for the plain load, which gets what they leave. */
@@ -90,8 +91,7 @@ export interface UpgradeFigures {
 
 /** @throws Error when a node does not start. */
 export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> {
-  const command = options.released.command(options.runtime);
-  const run = new Upgrade(options, await featuresOf(command));
+  const run = new Upgrade(options);
   try {
     return await run.whole();
   } finally {
@@ -101,7 +101,6 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
 
 class Upgrade {
   readonly #options: UpgradeOptions;
-  readonly #release: Features;
   readonly #cluster: ServeCluster;
   /** The nodes that start with today's program. */
   readonly #upgraded = new Set<number>();
@@ -113,10 +112,9 @@ class Upgrade {
   #settings: UpgradeSettings | undefined;
   #transfers: UpgradeTransfers | undefined;
 
-  constructor(options: UpgradeOptions, release: Features) {
+  constructor(options: UpgradeOptions) {
     const { released, runtime, cores } = options;
     this.#options = options;
-    this.#release = release;
     this.#cluster = new ServeCluster({
       nodes: NODES + 1,
       founders: NODES,
@@ -126,25 +124,22 @@ class Upgrade {
         node === NODES || this.#upgraded.has(node)
           ? gyreCommand(runtime)
           : released.command(runtime),
-      flags: release.hasTokens ? [...LONG_DEADLINE, ALLOW_ANONYMOUS] : LONG_DEADLINE,
+      flags: [...LONG_DEADLINE, ALLOW_ANONYMOUS],
     });
   }
 
   async whole(): Promise<UpgradeFigures> {
-    const { released, slowdown, steps = STEPS, grows, cores } = this.#options;
+    const { released, steps = STEPS, grows, cores } = this.#options;
     const [cluster, load] = [this.#cluster, this.#load];
     await cluster.start();
     if (cores !== undefined) await untilSettled(cluster.node(0).url, NODES * cores);
     const urls = cluster.nodes.map(({ url }) => url);
     for (const url of urls) load.add(url);
     if (cores === undefined) await this.#startOtherLoads(urls);
-    if (this.#release.hasTransactions)
-      this.#transfers = await UpgradeTransfers.start(urls, releasedLibrary(released.root));
+    this.#transfers = await UpgradeTransfers.start(urls, releasedLibrary(released.root));
     await load.start(await this.#tokens?.issue(0));
     for (const step of steps) await this.#step(step);
     this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
-    if (!this.#release.hasKinds) this.#atomic = await UpgradeAtomic.start(urls, { slowdown });
-    this.#atomic?.noteAllUpgraded();
     if (grows === true) await this.#grow();
     await Promise.all([load.untilAnswered(RESPONSES_BETWEEN), this.#transfers?.untilCommitted()]);
     await this.#verify();
@@ -169,23 +164,20 @@ class Upgrade {
   async #startOtherLoads(urls: readonly string[]): Promise<void> {
     const { released, runtime, slowdown } = this.#options;
     this.#watch = await UpgradeWatch.start(urls);
-    if (this.#release.hasKinds)
-      this.#atomic = await UpgradeAtomic.start(urls, {
-        library: releasedLibrary(released.root),
-        hasReleasedNodes: true,
-        slowdown,
-      });
-    if (this.#release.hasTokens)
-      this.#tokens = await UpgradeTokens.create(released.command(runtime), this.#cluster);
-    if (this.#release.hasPartitionKeys)
-      this.#settings = await UpgradeSettings.create(this.#cluster, this.#tokens?.admin);
+    this.#atomic = await UpgradeAtomic.start(urls, {
+      library: releasedLibrary(released.root),
+      slowdown,
+    });
+    this.#tokens = await UpgradeTokens.create(released.command(runtime), this.#cluster);
+    this.#settings = await UpgradeSettings.create(this.#cluster, this.#tokens?.admin);
   }
 
-  async #step({ node, by }: Step): Promise<void> {
+  async #step({ node, by, goesBack }: Step): Promise<void> {
     const [cluster, load, tokens] = [this.#cluster, this.#load, this.#tokens];
     const faultsBefore = load.faults.length;
     await Promise.all([load.untilAnswered(RESPONSES_BETWEEN), this.#transfers?.untilCommitted()]);
-    this.#upgraded.add(node);
+    if (goesBack) this.#upgraded.delete(node);
+    else this.#upgraded.add(node);
     const restart = async (): Promise<void> => {
       await load.whileRestarting(node, async () => {
         if (by === "SIGKILL") cluster.node(node).crash();
@@ -197,16 +189,18 @@ class Upgrade {
       await cluster.untilAllUp();
     };
     await (this.#atomic?.whileRestarting(node, restart) ?? restart());
-    if (!this.#release.hasKinds && this.#upgraded.size < NODES)
-      this.#faults.push(...(await checkKindsRefused(cluster, node, tokens?.admin)));
-    if (this.#upgraded.size === NODES - 1) await this.#watch?.checkProgress();
+    await this.#watch?.checkProgress();
+    const [writer, reader] = [cluster.node((node + 1) % NODES), cluster.node(node)];
+    // The members of a machine have a cache each.
+    if (this.#options.cores === undefined)
+      this.#faults.push(...(await checkReads(writer.url, reader.url, `read-${reader.pid}`)));
     await tokens?.exchange(node, (node + 1) % NODES);
     await tokens?.check();
     await this.#settings?.check();
     await this.#transfers?.check();
     await load.untilAnswered(RESPONSES_BETWEEN);
     this.#options.say?.(
-      `node ${node} runs today's program after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
+      `node ${node} runs ${goesBack ? PREVIOUS_RELEASE : "today's program"} after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
         `being restarted so far, ${load.faults.length - faultsBefore} faults`,
     );
   }
@@ -225,7 +219,7 @@ class Upgrade {
   }
 
   async #verify(): Promise<void> {
-    const { released, runtime, grows, say } = this.#options;
+    const { grows, say } = this.#options;
     const [cluster, load, faults] = [this.#cluster, this.#load, this.#faults];
     await load.stop();
     faults.push(...((await this.#transfers?.finish()) ?? []));
@@ -240,8 +234,6 @@ class Upgrade {
     faults.push(...load.faults, ...(this.#tokens?.faults ?? []), ...(this.#settings?.faults ?? []));
     if (load.batched === 0) faults.push("no item of a batch succeeded");
     if (grows === true) faults.push(...(await faultsInFiles(cluster)));
-    if (!this.#release.hasKinds)
-      faults.push(...(await checkOldProgramRefuses(cluster, released.command(runtime))));
   }
 }
 
@@ -272,9 +264,9 @@ async function faultsInFiles(cluster: ServeCluster): Promise<readonly string[]> 
 }
 
 async function main(): Promise<number> {
-  const { runtime, from } = await readCommandLine({
+  const { runtime, cores } = await readCommandLine({
     name: "npm run campaign -- upgrade",
-    description: "Upgrade from each release to today's program, node by node under load",
+    description: "Upgrade from the previous release to today's program, node by node under load",
     options: {
       runtime: {
         type: "choice",
@@ -282,41 +274,28 @@ async function main(): Promise<number> {
         default: "node",
         description: "Runtime of the nodes",
       },
-      from: {
-        type: "text",
-        hint: "VERSION",
-        description: `A release or a commit, instead of ${Object.keys(COMMITS).join(", ")}`,
-      },
+      cores: { type: "count", description: "Each node is a machine with this many cores" },
     },
   });
-  let passed = 0;
-  let failed = 0;
-  for (const commit of from === undefined ? RELEASES : [from]) {
-    const released = takeReleased(commit);
-    if (released === null) {
-      console.error(
-        `Cannot upgrade from ${commit}: git or this commit is missing. Run it in a clone with history.`,
-      );
-      return 1;
-    }
-    try {
-      console.log(`Upgrading from ${commit}`);
-      const { steps, acknowledged, faults } = await upgrade({
-        released,
-        runtime,
-        grows: true,
-        say: (line) => console.log(line),
-      });
-      for (const fault of faults.slice(0, FAULTS_SHOWN)) console.log(`FAULT ${fault}`);
-      console.log(`${acknowledged} acknowledged writes read at every node`);
-      passed += steps;
-      failed += faults.length;
-    } finally {
-      released.remove();
-    }
+  const released = takeReleased();
+  if (released === null) {
+    console.error(`Cannot take ${PREVIOUS_RELEASE} from git. Run this in a clone with history.`);
+    return 1;
   }
-  console.log(`${passed} passed, ${failed} failed`);
-  return failed === 0 ? 0 : 1;
+  try {
+    const { steps, acknowledged, faults } = await upgrade({
+      released,
+      runtime,
+      ...(cores === undefined ? { grows: true } : { cores }),
+      say: (line) => console.log(line),
+    });
+    for (const fault of faults.slice(0, FAULTS_SHOWN)) console.log(`FAULT ${fault}`);
+    console.log(`${acknowledged} acknowledged writes read at every node`);
+    console.log(`${steps} passed, ${faults.length} failed`);
+    return faults.length === 0 ? 0 : 1;
+  } finally {
+    released.remove();
+  }
 }
 
 if (import.meta.main) process.exitCode = await main();

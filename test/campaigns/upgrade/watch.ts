@@ -1,4 +1,4 @@
-/** Readers that start before any node can watch, and stay through an upgrade. The checks are those of `npm run campaign -- chaos-watch`. */
+/** Readers that stay through an upgrade. The checks are those of `npm run campaign -- chaos-watch`. */
 import { Scene } from "../chaos/atomic/scene.ts";
 import { Watched } from "../chaos/watch/watched.ts";
 import { NAMESPACES } from "../chaos/watch/writers.ts";
@@ -21,7 +21,7 @@ export class UpgradeWatch {
     this.#writing = this.#watched.run();
   }
 
-  /** Adds a reader, and waits until all are current. REQUIRES: a majority of the nodes is upgraded. */
+  /** Adds a reader, and waits until all are current. */
   async checkProgress(): Promise<void> {
     this.#watched.addReader("roaming", 0);
     await this.#watched.synced();

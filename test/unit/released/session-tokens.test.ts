@@ -1,4 +1,4 @@
-/** Session tokens pass back and forth between today's code and the real code of 0.5.0. */
+/** Today's code reads the session tokens that 0.5.0 has issued or changed. A client may hold one across an upgrade. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { COUNTER_MAX, EPOCH_MAX, SESSION_LIFE_MS } from "../../../src/core/base/limits.ts";
 import * as today from "../../../src/core/records/session.ts";
@@ -52,17 +52,7 @@ function demands(token: Uint8Array, keys: readonly number[], nowMs = NOW): strin
   return [...new Set(asked)].sort();
 }
 
-describe.skipIf(released === null)("a session beside 0.5.0", () => {
-  test("is accepted there when it is full, with the dots of each entry", () => {
-    const token = tokenOf(range(0, 3_000), (key) => HOLDERS[key % 3] as Holders);
-    const theirs = oldCodec.decodeSession(token, at(NOW));
-    const { entries } = decodeSession(token, at(NOW));
-    expect(entries).toHaveLength(60);
-    for (const { hash, dots } of entries) {
-      expect(old.demandOf(theirs, hash).minimum?.dots).toEqual(dots);
-    }
-  });
-
+describe.skipIf(released === null)("a session that has been at 0.5.0", () => {
   test("keeps its holders and evictions, and their age, through a request there", () => {
     const token = tokenOf(range(0, 200), (key) => HOLDERS[key % 3] as Holders);
     const laterMs = NOW + SESSION_LIFE_MS;

@@ -59,8 +59,6 @@ export class Registers implements Workload {
     const request = this.#choose(number, seen);
     const expires = (request.op === "put" || request.op === "touch") && this.#scene.random() < 0.3;
     const began = performance.now();
-    const { hasReleasedNodes } = this.#scene;
-    if (expires && hasReleasedNodes) this.#scene.excuse("owner not upgraded");
     let result: KeyResult | null = null;
     try {
       result = await this.#send(client, key, request, seen, expires ? TTL_MS / 1000 : 0);
@@ -78,7 +76,7 @@ export class Registers implements Workload {
     const latest = mayLast ? Number.POSITIVE_INFINITY : ended + TTL_MS + CLOCK_SLACK_MS;
     const shortest = TTL_MS - CLOCK_SLACK_MS;
     const lifetime = expires && {
-      lifetime: { earliest: began + shortest, latest, ...(!hasReleasedNodes && { shortest }) },
+      lifetime: { earliest: began + shortest, latest, shortest },
     };
     const history = this.histories.get(key) ?? [];
     history.push({

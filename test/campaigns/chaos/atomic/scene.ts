@@ -33,8 +33,6 @@ export class Scene {
   isRunning = true;
   /** Multiplies the workers' pauses, to leave the machine to another load. */
   slowdown = 1;
-  /** A released node starts a TTL when the write arrives, and not when it is applied. */
-  hasReleasedNodes = false;
   /** An add that only one replica has acknowledged may be lost with its disk, so the counters then use quorums. */
   losesDisks = false;
   readonly #excused = new Map<ExcuseName, number>();
@@ -116,11 +114,6 @@ export class Scene {
       this.#kept.set(id, kept);
       return kept;
     };
-  }
-
-  /** The workers that keep their client get a new one, as after a restart of the application. */
-  renewClients(): void {
-    this.#kept.clear();
   }
 
   below(limit: number): number {
