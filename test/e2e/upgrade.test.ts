@@ -1,6 +1,6 @@
 /** A short upgrade from the previous release, under load. `npm run campaign -- upgrade` runs more steps. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { type Step, upgrade } from "../campaigns/upgrade/main.ts";
+import { type Size, type Step, upgrade } from "../campaigns/upgrade/main.ts";
 import { takeReleased } from "../support/harness/released-program.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
@@ -15,8 +15,8 @@ const STEPS: readonly Step[] = [
   { node: 2, by: "SIGTERM" },
   { node: 0, by: "SIGTERM" },
 ];
-/** A quarter of the campaign's rate of atomic calls, which saturates two cores and so slows each restart. */
-const SLOWDOWN = 32;
+/** The campaign's rate of atomic calls saturates two cores, and so slows each restart. */
+const SIZE: Size = { responsesBetween: 100, partitions: 16, slowdown: 32 };
 
 const released = takeReleased();
 afterAll(() => released?.remove());
@@ -32,7 +32,7 @@ test.skipIf(released === null).each([
       released,
       runtime: E2E_RUNTIME,
       steps: STEPS,
-      slowdown: SLOWDOWN,
+      size: SIZE,
       ...options,
     });
     expect(figures.faults).toEqual([]);

@@ -38,13 +38,22 @@ import { UpgradeTransfers } from "./transfers.ts";
 import { UpgradeWatch } from "./watch.ts";
 
 const NODES = 3;
-const RESPONSES_BETWEEN = 500;
 const FAULTS_SHOWN = 10;
 const READY_MS = 120_000;
 /** The load saturates the machine. At the default rate the rebalance would yield to it for minutes. */
 const COPY_BYTES_PER_SECOND = 2 ** 30;
 /** Large values yield to small requests, so whether one meets the default 5 s under this load depends on the machine. */
 const LONG_DEADLINE = ["--request-timeout-ms", "30000"];
+
+export interface Size {
+  /** Of the plain load, before and after each restart. */
+  readonly responsesBetween: number;
+  readonly partitions: number;
+  /** Multiplies the pauses of the atomic workers. Each step waits for the plain load, which gets what they leave. */
+  readonly slowdown: number;
+}
+
+const FULL_SIZE: Size = { responsesBetween: 500, partitions: 1024, slowdown: 8 };
 
 export interface Step {
   readonly node: number;
@@ -76,8 +85,7 @@ export interface UpgradeOptions {
    * transfers only. REQUIRES: the cluster does not grow.
    */
   readonly cores?: number;
-  /** Multiplies the pauses of the atomic workers. Each step waits for the plain load, which gets what they leave. */
-  readonly slowdown?: number;
+  readonly size?: Size;
   readonly say?: (line: string) => void;
 }
 
@@ -101,6 +109,7 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
 
 class Upgrade {
   readonly #options: UpgradeOptions;
+  readonly #size: Size;
   readonly #cluster: ServeCluster;
   /** The nodes that start with today's program. */
   readonly #upgraded = new Set<number>();
@@ -113,7 +122,8 @@ class Upgrade {
   #transfers: UpgradeTransfers | undefined;
 
   constructor(options: UpgradeOptions) {
-    const { released, runtime, cores } = options;
+    const { released, runtime, cores, size = FULL_SIZE } = options;
+    this.#size = size;
     this.#options = options;
     this.#cluster = new ServeCluster({
       nodes: NODES + 1,
@@ -124,7 +134,7 @@ class Upgrade {
         node === NODES || this.#upgraded.has(node)
           ? gyreCommand(runtime)
           : released.command(runtime),
-      flags: [...LONG_DEADLINE, ALLOW_ANONYMOUS],
+      flags: [...LONG_DEADLINE, ALLOW_ANONYMOUS, "--partitions", String(size.partitions)],
     });
   }
 
@@ -141,7 +151,10 @@ class Upgrade {
     for (const step of steps) await this.#step(step);
     this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
     if (grows === true) await this.#grow();
-    await Promise.all([load.untilAnswered(RESPONSES_BETWEEN), this.#transfers?.untilCommitted()]);
+    await Promise.all([
+      load.untilAnswered(this.#size.responsesBetween),
+      this.#transfers?.untilCommitted(),
+    ]);
     await this.#verify();
     return {
       steps: steps.length,
@@ -162,11 +175,11 @@ class Upgrade {
   }
 
   async #startOtherLoads(urls: readonly string[]): Promise<void> {
-    const { released, runtime, slowdown } = this.#options;
+    const { released, runtime } = this.#options;
     this.#watch = await UpgradeWatch.start(urls);
     this.#atomic = await UpgradeAtomic.start(urls, {
       library: releasedLibrary(released.root),
-      slowdown,
+      slowdown: this.#size.slowdown,
     });
     this.#tokens = await UpgradeTokens.create(released.command(runtime), this.#cluster);
     this.#settings = await UpgradeSettings.create(this.#cluster, this.#tokens?.admin);
@@ -175,7 +188,10 @@ class Upgrade {
   async #step({ node, by, goesBack }: Step): Promise<void> {
     const [cluster, load, tokens] = [this.#cluster, this.#load, this.#tokens];
     const faultsBefore = load.faults.length;
-    await Promise.all([load.untilAnswered(RESPONSES_BETWEEN), this.#transfers?.untilCommitted()]);
+    await Promise.all([
+      load.untilAnswered(this.#size.responsesBetween),
+      this.#transfers?.untilCommitted(),
+    ]);
     if (goesBack) this.#upgraded.delete(node);
     else this.#upgraded.add(node);
     const restart = async (): Promise<void> => {
@@ -198,7 +214,7 @@ class Upgrade {
     await tokens?.check();
     await this.#settings?.check();
     await this.#transfers?.check();
-    await load.untilAnswered(RESPONSES_BETWEEN);
+    await load.untilAnswered(this.#size.responsesBetween);
     this.#options.say?.(
       `node ${node} runs ${goesBack ? PREVIOUS_RELEASE : "today's program"} after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
         `being restarted so far, ${load.faults.length - faultsBefore} faults`,
