@@ -35,9 +35,9 @@ describe.skipIf(RUNTIME === "deno")("credentials from the cluster secret", () =>
     expect([own.verify(authority.publicKey), own.ca, authority.ca]).toEqual([true, false, true]);
   });
 
-  // The file has what 0.4.0 derived from SECRET: certificates without key identifiers or key usage.
-  test("are accepted by the authority of 0.4.0, and accept its certificate", async () => {
-    const file = join(import.meta.dirname, "../../fixtures/released/derived-by-0.4.0.json");
+  // The file has what 0.8.0 derived from SECRET.
+  test("are accepted by the authority of 0.8.0, and accept its certificate", async () => {
+    const file = join(import.meta.dirname, "../../fixtures/released/derived-by-0.8.0.json");
     const released: Pems = JSON.parse(readFileSync(file, "utf8"));
     const { pems } = derive();
     expect(await trialHandshake({ ...pems, ca: released.ca })).toBeNull();

@@ -1,4 +1,4 @@
-/** A checkpoint after a failed fsync copies lost frames over good pages. 0.5.0 made one on Bun as process 1. */
+/** A checkpoint after a failed fsync copies lost frames over good pages. Bun as process 1 is prone to make one. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import {

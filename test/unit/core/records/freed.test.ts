@@ -65,7 +65,7 @@ test("a freed record decodes, replaces its original, and resolves as that does b
   await fc.assert(property, { numRuns: 300, seed: 93 });
 });
 
-// Nodes of different versions must make the same tombstone. Version 0.3.0 decodes these bytes.
+// Nodes of different versions must make the same tombstone.
 test("a freed record keeps its bytes", () => {
   expect(bytesToHex(encodeHead(freed(recordOf(expiring(1)))))).toBe(
     "01020101010101010101010101010101010001010101010101010101010101010101010101010100018180f9c0c1c48203030280a0f1c2b134000000ef46db3751d8e999",
