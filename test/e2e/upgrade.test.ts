@@ -15,8 +15,8 @@ const STEPS: readonly Step[] = [
   { node: 2, by: "SIGTERM" },
   { node: 0, by: "SIGTERM" },
 ];
-/** The campaign's rate of atomic calls saturates two cores, and so slows each restart. */
-const SIZE: Size = { responsesBetween: 100, partitions: 16, slowdown: 32 };
+/** The campaign's load saturates two cores, and so slows each restart. */
+const SIZE: Size = { clients: 3, responsesBetween: 100, partitions: 16, slowdown: 32 };
 
 const released = takeReleased();
 afterAll(() => released?.remove());

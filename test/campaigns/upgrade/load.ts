@@ -2,7 +2,9 @@
 import { createHash } from "node:crypto";
 import { type Asked, ask, jsonOf, parallel, until } from "../../support/harness/requests.ts";
 
-const CLIENTS = 16;
+/** How many keys `verify` reads at once. */
+const READERS = 16;
+const FAULTS_SHOWN = 16;
 const VALUE_BYTES_MAX = 2_000;
 /** One key in this many has a large value, which a node stores in a file. */
 const LARGE_ONE_IN = 50;
@@ -61,7 +63,7 @@ export class UpgradeLoad {
   }
 
   /** All requests carry the access token, if one is given. */
-  async start(token?: string): Promise<void> {
+  async start(clients: number, token?: string): Promise<void> {
     if (token !== undefined) this.#headers = { authorization: `Bearer ${token}` };
     for (const key of [...LISTED, ...LARGE_KEYS]) {
       const request = { ...putOf(key), headers: this.#headers };
@@ -72,7 +74,7 @@ export class UpgradeLoad {
     for (const key of LARGE_KEYS) this.#kept.add(key);
     this.#lasting.push(...LARGE_KEYS);
     this.#running = true;
-    this.#clients = Array.from({ length: CLIENTS }, (_, client) => this.#client(client));
+    this.#clients = Array.from({ length: clients }, (_, client) => this.#client(client));
   }
 
   async stop(): Promise<void> {
@@ -86,7 +88,7 @@ export class UpgradeLoad {
     try {
       await until(`${count} more responses`, () => (this.answered >= enough ? true : undefined));
     } catch (cause) {
-      const last = this.faults.slice(-CLIENTS).join("\n");
+      const last = this.faults.slice(-FAULTS_SHOWN).join("\n");
       throw new Error(`The load stands still. The last of ${this.faults.length} faults:\n${last}`, {
         cause,
       });
@@ -106,8 +108,8 @@ export class UpgradeLoad {
   /** Reads every key at every node. REQUIRES: the load was stopped, and no node keeps a hint. */
   async verify(): Promise<void> {
     for (const [node] of this.#urls.entries()) {
-      await parallel([...this.#kept], CLIENTS, async (key) => await this.#get(node, key));
-      await parallel([...this.#deleted], CLIENTS, async (key) => await this.#get(node, key));
+      await parallel([...this.#kept], READERS, async (key) => await this.#get(node, key));
+      await parallel([...this.#deleted], READERS, async (key) => await this.#get(node, key));
       await this.#list(node);
     }
   }

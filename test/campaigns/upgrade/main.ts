@@ -46,6 +46,8 @@ const COPY_BYTES_PER_SECOND = 2 ** 30;
 const LONG_DEADLINE = ["--request-timeout-ms", "30000"];
 
 export interface Size {
+  /** Of the plain load. They never pause, so many of them slow everything else. */
+  readonly clients: number;
   /** Of the plain load, before and after each restart. */
   readonly responsesBetween: number;
   readonly partitions: number;
@@ -53,7 +55,7 @@ export interface Size {
   readonly slowdown: number;
 }
 
-const FULL_SIZE: Size = { responsesBetween: 500, partitions: 1024, slowdown: 8 };
+const FULL_SIZE: Size = { clients: 16, responsesBetween: 500, partitions: 1024, slowdown: 8 };
 
 export interface Step {
   readonly node: number;
@@ -147,7 +149,7 @@ class Upgrade {
     for (const url of urls) load.add(url);
     if (cores === undefined) await this.#startOtherLoads(urls);
     this.#transfers = await UpgradeTransfers.start(urls, releasedLibrary(released.root));
-    await load.start(await this.#tokens?.issue(0));
+    await load.start(this.#size.clients, await this.#tokens?.issue(0));
     for (const step of steps) await this.#step(step);
     this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
     if (grows === true) await this.#grow();
