@@ -12,7 +12,7 @@ export interface Change {
   apply(): Promise<void>;
 }
 
-export function step(text: string, apply: () => Promise<void>): Change {
+function step(text: string, apply: () => Promise<void>): Change {
   return { text, needsRestart: true, apply };
 }
 

@@ -1,4 +1,4 @@
-/** Refuses a machine on which the service would start without the data of the node that has run there. Changes nothing. */
+/** Refuses a machine on which the service would start without the data of the node that has run there. */
 import { CliError } from "../program/platform/errors.ts";
 import type { Machine } from "../program/platform/machine.ts";
 import type { CliFiles } from "../program/platform/platform.ts";
