@@ -8,7 +8,7 @@ import { isoTime } from "../../program/text/output.ts";
 import { nameOf } from "../kit/links.ts";
 import { groupByServer } from "../kit/machines.ts";
 import { outdatedNotes } from "../kit/outdated.ts";
-import { unfinishedUpgrade } from "../kit/upgrade.ts";
+import { clusterVersionText, unfinishedUpgrade } from "../kit/upgrade.ts";
 import { isBlocked, waitNote } from "../rebalance/render.ts";
 import { type Examined, type Finding, some } from "./finding.ts";
 
@@ -208,13 +208,23 @@ function encryption({ members }: Examined): Finding | null {
 }
 
 function versions({ cluster, commandLine }: Examined): Finding | null {
-  const problem = unfinishedUpgrade(cluster);
-  if (problem === null) return null;
+  const lagging = unfinishedUpgrade(cluster);
+  // The cluster version also waits for a member that is down, whatever it runs.
+  const waiting = cluster.clusterVersionWait === undefined ? null : clusterVersionText(cluster);
+  const finding = { check: "versions", severity: "warning" } as const;
+  if (lagging !== null) {
+    return {
+      ...finding,
+      problem: lagging,
+      advice: "Upgrade the rest one by one, as in docs/operations/upgrading.md. Before each:",
+      command: commandLine("cluster can-stop NODE --wait"),
+    };
+  }
+  if (waiting === null) return null;
   return {
-    check: "versions",
-    severity: "warning",
-    problem,
-    advice: "Upgrade the rest one by one, as in docs/operations/upgrading.md. Before each:",
-    command: commandLine("cluster can-stop NODE --wait"),
+    ...finding,
+    problem: waiting,
+    advice: "New features wait for it. It rises within seconds after all members are up. To check:",
+    command: commandLine("status --wait"),
   };
 }

@@ -1,13 +1,30 @@
 /** How far an upgrade has come, for `gyre status` and `gyre doctor`. */
-import { clusterVersionOf, PREVIOUS_CLUSTER_VERSION } from "../../core/layout/cluster-version.ts";
+import {
+  clusterVersionOf,
+  firstReleaseOf,
+  PREVIOUS_CLUSTER_VERSION,
+} from "../../core/layout/cluster-version.ts";
 import { idPrefix } from "../../core/text/node-names.ts";
 import { versionText } from "../../core/text/version-text.ts";
 import type { ClusterView, NodeView } from "../../program/remote/views.ts";
 
 /** Whether the cluster keeps the node out until it is upgraded. */
-export function isRefusedAsTooOld(_: ClusterView, { refused, version }: NodeView): boolean {
+export function isRefusedAsTooOld(
+  { clusterVersion = PREVIOUS_CLUSTER_VERSION }: ClusterView,
+  { refused, version }: NodeView,
+): boolean {
   if (refused === undefined || version === undefined) return false;
-  return clusterVersionOf(version ?? undefined) < PREVIOUS_CLUSTER_VERSION;
+  return clusterVersionOf(version ?? undefined) < clusterVersion;
+}
+
+/** Null from a node that reports none. */
+export function clusterVersionText({
+  clusterVersion,
+  clusterVersionWait,
+}: ClusterView): string | null {
+  if (clusterVersion === undefined) return null;
+  if (clusterVersionWait === undefined) return `Cluster version: ${clusterVersion}`;
+  return `Cluster version: still ${clusterVersion}, so a node can go back to ${firstReleaseOf(clusterVersion)}. ${clusterVersionWait}`;
 }
 
 /** Null unless members lag behind the newest one. A node that is refused as too old has a message of its own. */

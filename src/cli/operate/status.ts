@@ -19,7 +19,7 @@ import { JSON_ARG, OBSERVER_ARGS } from "../kit/flags.ts";
 import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
 import { countMachines, downMachines, groupByServer, pendingLabels } from "../kit/machines.ts";
 import { outdatedLines, outdatedNotes } from "../kit/outdated.ts";
-import { unfinishedUpgrade } from "../kit/upgrade.ts";
+import { clusterVersionText, unfinishedUpgrade } from "../kit/upgrade.ts";
 import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { policyText } from "./namespace-settings.ts";
 import { inTableOrder, nodeTable, stateText } from "./node-table.ts";
@@ -125,7 +125,6 @@ function render(
   const regions = new Set(nodes.map((node) => node.region)).size;
   const onMachines = showsMachines ? ` on ${machinesUpText(nodes)}` : "";
   const { version, state, formed } = cluster.layout;
-  const upgrade = unfinishedUpgrade(cluster);
   return [
     `Cluster ${cluster.clusterId ?? "(none yet)"} as ${url} sees it`,
     `${up} of ${counted(nodes.length, "node")} up${onMachines} in ${counted(regions, "region")}; layout version ${version}, ` +
@@ -134,7 +133,7 @@ function render(
     nodeTable(cluster, listsMembers),
     ...machineLines(cluster),
     ...nodes.flatMap(troubleLines),
-    ...(upgrade === null ? [] : [terminalName(upgrade)]),
+    ...upgradeLines(cluster),
     ...clusterVersionLines(cluster),
     ...linkLines(nodes),
     ...nodes.flatMap(unusableDiskLines),
@@ -171,6 +170,11 @@ function machineLines({ nodes, layout }: ClusterView): string[] {
     lines.push("New labels are taking effect: a write may still have its copies on one machine");
   }
   return [...lines, ...sharedHosts(nodes).map(sharedHostText)].map(terminalName);
+}
+
+function upgradeLines(cluster: ClusterView): string[] {
+  const lines = [unfinishedUpgrade(cluster), clusterVersionText(cluster)];
+  return lines.filter((line) => line !== null).map(terminalName);
 }
 
 function backupLine({ lastBackupMs: atMs, backupIntervalMs }: ClusterView): string {

@@ -80,7 +80,7 @@ test.each<[string, () => Response]>([
 });
 
 /** Gives the responding node today's release, and the other one these fields. */
-function withOtherMember(fields: object): void {
+function withOtherMember(fields: object, ofCluster: object = {}): void {
   const server = serverOf(world);
   platform.servers.set(ORIGIN, async (request) => {
     const response = await server(request);
@@ -91,7 +91,13 @@ function withOtherMember(fields: object): void {
       { ...self, version: "0.9.0" },
       { ...other, state: "up", ...fields },
     ];
-    return Response.json({ ...view, nodes });
+    return Response.json({
+      ...view,
+      clusterVersion: 8,
+      clusterVersionWait: undefined,
+      ...ofCluster,
+      nodes,
+    });
   });
 }
 
@@ -111,6 +117,19 @@ describe.each(["status", "doctor"])("gyre %s", (command) => {
     withOtherMember({ version: "0.9.0" });
     await platform.run(command);
     expect(platform.outText()).not.toContain("Upgrade");
+  });
+
+  test("says what the cluster version waits for", async () => {
+    withOtherMember({ state: "down" }, { clusterVersionWait: "Start these" });
+    await platform.run(command);
+    expect(platform.outText()).toContain("still 8, so a node can go back to 0.8.0. Start these");
+  });
+
+  test("takes the previous release for too old once the cluster version has risen", async () => {
+    withOtherMember({ version: "0.8.0", state: "down", refused: REASON }, { clusterVersion: 9 });
+    await platform.run(command);
+    expect(platform.outText()).toMatch(/^Cluster version: 9$|is refused, and counts in no quorum/m);
+    expect(platform.outText()).not.toContain("unfinished");
   });
 
   test.each([true, false])("says why a node is too old (a member: %j)", async (inLayout) => {
