@@ -28,4 +28,4 @@ export type MetaValues = ReadonlyMap<string, Uint8Array>;
  * Stored with the first layout that has this release's cluster version, and never removed. Storing it raises the
  * database to the newest format, so that the previous release refuses the file instead of taking it for damaged.
  */
-export const CLUSTER_VERSION_META = "cluster/version-9";
+export const CLUSTER_VERSION_META = "layout/cluster-version-9";

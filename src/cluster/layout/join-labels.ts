@@ -1,6 +1,6 @@
 /**
- * What becomes of a newcomer's machine label when the cluster admits it without an operator. The first labels move shards
- * and change how majorities are counted, so in a formed cluster only a plan sets them.
+ * What becomes of a newcomer's machine label when the cluster admits it without an operator. The first labels
+ * move shards and change how majorities are counted, so in a formed cluster only a plan sets them.
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";

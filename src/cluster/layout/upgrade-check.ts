@@ -23,7 +23,7 @@ import type { ClusterOptions } from "./cluster-options.ts";
 import type { LayoutStore } from "./layout-store.ts";
 
 /** The cluster version of the newest release that has passed the check with this database. */
-const SERVED = "cluster/served-version";
+const SERVED = "layout/served-version";
 /** How long a member that neither responds nor refuses the connection is asked again. It may just be slow. */
 const PATIENCE_MS = 10_000;
 

@@ -1,8 +1,8 @@
 /**
  * Keeps out nodes whose release is too old for this one, or for the cluster version.
  *
- * A node is judged only by the entry that it sends about itself, in `join` or `gossip`. A relayed or stored entry may be
- * that of a process which has since been upgraded. The verdict is kept in memory, and ends with the judged process.
+ * A node is judged only by the entry that it sends about itself, in `join` or `gossip`. A relayed or stored entry may
+ * be that of a process which has since been upgraded. The verdict is kept in memory, and ends with the judged process.
  *
  * Of two nodes the newer one judges, because only it knows which releases it runs beside. The older one responds as
  * usual, so that it can be judged, and reports the refusal that it then gets.

@@ -119,6 +119,17 @@ function adminSchemas({ text, int } = primitives()) {
   };
 }
 
+function clusterVersion({ text, int } = primitives()) {
+  return {
+    clusterVersion: int
+      .optional()
+      .describe(
+        "9 once all members run 0.9.0. Until then a node can go back. Absent without a layout.",
+      ),
+    clusterVersionWait: text.optional().describe("Why the cluster version has not risen yet."),
+  };
+}
+
 function clusterSchemas({ text, int, number, flag } = primitives()) {
   const placement = admin.placement().nullable();
   return {
@@ -127,12 +138,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
       self: text,
       version: text,
       runtime: text,
-      clusterVersion: int
-        .optional()
-        .describe(
-          "9 once all members run 0.9.0. Until then a node can go back. Absent without a layout.",
-        ),
-      clusterVersionWait: text.optional().describe("Why the cluster version has not risen yet."),
+      ...clusterVersion(),
       layout: z.object({
         version: int,
         state: z.enum(["stable", "changing"]),

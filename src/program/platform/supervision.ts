@@ -17,7 +17,7 @@ export type MemberReport =
   | { readonly kind: "failed"; readonly message: string; readonly isOwnData?: boolean }
   /** A long call blocks its event loop, and has made progress within the last second. */
   | { readonly kind: "working" }
-  /** It has found its cluster, so further members may start. `label` is the machine that the layout has for this one. */
+  /** It has found its cluster, so further members may start. `label` is its machine in the layout. */
   | { readonly kind: "stripes-allowed"; readonly label?: string | undefined }
   /** The cluster's release is too old for this one, and the member exits. */
   | { readonly kind: "cluster-too-old"; readonly reason: string }

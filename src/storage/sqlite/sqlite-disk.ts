@@ -8,6 +8,7 @@ import {
   type RestoredName,
   type SideRow,
 } from "../../env/disk.ts";
+import { CLUSTER_VERSION_META } from "../../env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { SqlitePages } from "../read-ahead/sqlite-pages.ts";
 import { isDamage, MalformedRows } from "../repair/malformed-rows.ts";
@@ -20,7 +21,6 @@ import { LargeBodies } from "../tables/large-bodies.ts";
 import { LogPages } from "../tables/log-pages.ts";
 import { RestoredTables } from "../tables/restored-tables.ts";
 import { bytesOf, countedBytesOf, numberOf, packHead, unpackHead } from "../tables/row-bytes.ts";
-import { CLUSTER_VERSION_META } from "../../env/meta-store.ts";
 import { raiseFormat, SCHEMA_VERSION } from "../tables/schema.ts";
 import { SqliteMeta, storedSumOfMeta } from "../tables/sqlite-meta.ts";
 import { namespaceAfter, scanKeys, scanMasked, scanPositions } from "../tables/sqlite-scan.ts";

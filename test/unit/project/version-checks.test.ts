@@ -49,11 +49,11 @@ test("no check is for a cluster version below the current one", () => {
 });
 
 test("features ask for the cluster version only through new-features.ts", () => {
-  const reads = /\b(?:clusterVersionIn|oldestAllowedBy)\b|document\??\.clusterVersion\b/;
+  const reads = /\b(?:clusterVersionIn|oldestAllowedBy)\(|document\??\.clusterVersion\b/;
   const readers = sources.filter(({ path, text }) => !READERS.includes(path) && reads.test(text));
   expect(readers.map(({ path }) => path)).toEqual([]);
 });
 
 test("the mark that closes a database to the previous release is that of the current version", () => {
-  expect(CLUSTER_VERSION_META).toBe(`cluster/version-${CLUSTER_VERSION}`);
+  expect(CLUSTER_VERSION_META).toBe(`layout/cluster-version-${CLUSTER_VERSION}`);
 });

@@ -31,7 +31,7 @@ function restartAs(world: ClusterWorld, node: TestNode, release: string): void {
 /** Starts the current release on a database that it has never served with. */
 function upgrade(world: ClusterWorld, node: TestNode): void {
   world.kill(node);
-  node.meta.delete("cluster/served-version");
+  node.meta.delete("layout/served-version");
   restartAs(world, node, VERSION);
 }
 

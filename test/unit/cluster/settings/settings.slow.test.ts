@@ -137,7 +137,13 @@ describe("namespace settings", () => {
     }
     await world.runFor(1_000);
     const lost = nodeAt(world, 1);
-    world.interfere = (_from, _to, kind) => (kind === "gossip" ? null : undefined);
+    // Gossip must not bring them. Only the question for a seed's release passes, whose response is not merged.
+    let isQuestion = false;
+    world.onMessage = (_from, _to, _kind, fields) => {
+      isQuestion = fields.length === 8 && Array.isArray(fields[3]) && fields[3].length === 0;
+    };
+    world.interfere = (_from, _to, kind, isResponse) =>
+      kind === "gossip" && !isResponse && !isQuestion ? null : undefined;
     world.restart(lost, true);
     await world.until(() => lost.cluster.layout() !== undefined, 30_000, "recovered");
     const isSet = (id: NamespaceId) => lost.cluster.settings.get(id).defaultTtlSeconds === 60;
