@@ -8,6 +8,7 @@
 import { type SpawnSyncReturns, spawnSync } from "node:child_process";
 import {
   cpSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -66,7 +67,14 @@ function copyProject(copy: string): void {
   for (const name of readdirSync(ROOT)) {
     if (!NOT_COPIED.has(name)) cpSync(join(ROOT, name), join(copy, name), options);
   }
-  symlinkSync(join(ROOT, "node_modules"), join(copy, "node_modules"));
+  mkdirSync(join(copy, "node_modules"));
+  for (const name of readdirSync(join(ROOT, "node_modules"))) {
+    const from = join(ROOT, "node_modules", name);
+    const to = join(copy, "node_modules", name);
+    // Biome reads no types behind a link that leaves the project, and one violation depends on these.
+    if (name === "fast-check") cpSync(from, to, { recursive: true });
+    else symlinkSync(from, to);
+  }
 }
 
 function printResult(rule: string, isCaught: boolean): boolean {

@@ -31,8 +31,8 @@ beforeAll(() => {
 
 afterAll(() => rmSync(copy, { recursive: true }));
 
-async function generate(): Promise<void> {
-  await promisify(execFile)(NODE, ["scripts/build/generate.mjs"], { cwd: copy });
+async function generate(env: NodeJS.ProcessEnv = {}): Promise<void> {
+  await promisify(execFile)(NODE, ["scripts/build/generate.mjs"], { cwd: copy, env });
 }
 
 function removeGenerated(): void {
@@ -73,12 +73,12 @@ test("runs at the same time write the files that the entry points look for, and 
   expect(askForVersion("node bin/gyre.mjs")).toMatchObject({ status: 0, stderr: "" });
 });
 
-test("a run replaces nothing if no input has changed", async () => {
+test("a run bundles and replaces nothing if no input has changed", async () => {
   await generate();
   const state = () => [...inodes(), statSync(join(copy, ".cache/generated.json")).mtimeMs];
   const before = state();
   appendFileSync(join(copy, "src/node.ts"), "// No generated file contains this module.\n");
-  await generate();
+  await generate({ ESBUILD_BINARY_PATH: "/bin/false" });
   expect(state()).toEqual(before);
 });
 
