@@ -41,8 +41,10 @@ export async function judgeCaches(world: World, workload: Workload): Promise<voi
 function isAsOnDisk(world: World, key: KeyState, owner: number, response: KeyResponse): boolean {
   const row = world.node(owner).rowOf(key);
   const record = row === undefined ? null : decodeRecord(row.head, row.body);
-  if (record === null || response.context === null)
-    return record === null && response.context === null;
+  if (response.context === null) return record === null;
+  // The 404 of a key without a row has an empty context.
+  if (record === null)
+    return response.context.length === 0 && response.live + response.deleted === 0;
   const shown = response.live + response.deleted;
   // A write that was executed twice is shown once.
   const writes = new Set(record.siblings.map((one) => world.ledger.opOf(one)));
