@@ -257,9 +257,9 @@ export class Joining {
   }
 
   async #ask(url: string, mayRepeat = this.#parts.hasFounders): Promise<Outcome> {
-    const { env, channel, own, layouts, isUnchecked, checkRelease } = this.#parts;
+    const { env, channel, own, layouts, isUnchecked } = this.#parts;
     try {
-      if (isUnchecked()) await checkRelease(url);
+      if (isUnchecked()) await this.#checkRelease(url);
       const entry = own(true);
       const response = await channel.sendTo(url, JOIN, JOIN.request.encode(entry), JOIN_TIMEOUT_MS);
       const welcome = JOIN.response.decode(response, entry);
@@ -296,6 +296,18 @@ export class Joining {
         else env.logger.info("join-unanswered", { url, code, reason: message });
       }
       return isFinal ? "refused" : "unanswered";
+    }
+  }
+
+  /** @throws PeerError if the node at `url` must not be sent `join` */
+  async #checkRelease(url: string): Promise<void> {
+    const { checkRelease, clusterId } = this.#parts;
+    try {
+      await checkRelease(url);
+    } catch (error) {
+      // A founder that has lost its disk refuses gossip. Only a member's `join` keeps it from creating a second cluster.
+      const isInNoCluster = error instanceof PeerError && error.code === "not_ready";
+      if (!isInNoCluster || clusterId() === undefined) throw error;
     }
   }
 

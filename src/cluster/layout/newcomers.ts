@@ -11,6 +11,8 @@ import type { Uses } from "./consensus-parts.ts";
 
 /** Why the node's release keeps it out, worded for its operator. A member of the previous one may relay its request. */
 export function versionObstacle(document: LayoutDocument, entry: MemberEntry): string | null {
+  // The entry may be from an address book.
+  if (entry.report === undefined) return "Its release is not known until it asks again";
   return whyTooOld(entry, oldestAllowedBy(document));
 }
 

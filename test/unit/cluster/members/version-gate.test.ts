@@ -9,7 +9,7 @@ import {
   firstReleaseOf,
   PREVIOUS_CLUSTER_VERSION,
 } from "../../../../src/core/layout/cluster-version.ts";
-import { type ClusterWorld, formedWorld, type TestNode } from "../../../support/cluster-world.ts";
+import { ClusterWorld, formedWorld, type TestNode } from "../../../support/cluster-world.ts";
 import { MESSAGES } from "../../../support/peer-messages.ts";
 
 const OLD = firstReleaseOf(PREVIOUS_CLUSTER_VERSION - 1);
@@ -134,6 +134,16 @@ describe("a node that is too old", () => {
   });
 });
 
+test("a waiting node that only the address book tells of is not called too old", async () => {
+  const world = await formedWorld(1);
+  const [member] = world.nodes as [TestNode];
+  const waiting = world.add({ autoJoin: false });
+  await world.runFor(10_000);
+  world.kill(waiting);
+  world.restart(member);
+  expect(seenBy(member, waiting)?.notAdmitted).toBe("Its release is not known until it asks again");
+});
+
 describe("the first start of a release", () => {
   test("beside a member that is too old is never ready, and ends with advice", async () => {
     const { world, a, b, c } = await threeNodes();
@@ -189,6 +199,23 @@ describe("the first start of a release", () => {
     const old = world.add();
     await world.until(() => seenBy(a, old)?.refused !== undefined, 5_000, "it is refused");
     await world.until(() => a.cluster.trouble() === null, 15_000, "it serves");
+  });
+
+  test("calls founders that have lost their disks, while it waits for a silent member", async () => {
+    const world = new ClusterWorld();
+    const founders = [0, 1, 2].map((index) => `http://node-${index}:7071`);
+    const config = { join: [], founders, bootstrapExpect: 5, holdsClusterVersion: true };
+    const nodes = Array.from({ length: 5 }, () => world.add(config));
+    const [survivor, silent] = nodes.slice(3) as [TestNode, TestNode];
+    await world.until(() => nodes.every((n) => !n.cluster.refusesWrites()), 60_000, "formed");
+    await world.runFor(2_000);
+    for (const node of nodes) world.kill(node);
+    world.interfere = (_from, to) => (to === silent.index ? null : undefined);
+    upgrade(world, survivor);
+    const successors = founders.map((peerUrl) => world.add({ ...config, peerUrl }));
+    await world.runFor(30_000);
+    expect(world.logged("cluster-created")).toHaveLength(1);
+    for (const { clusterId } of successors) expect(clusterId).toBe(survivor.clusterId);
   });
 
   test("in an empty directory tells an old cluster nothing of itself", async () => {
