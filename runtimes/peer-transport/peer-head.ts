@@ -1,6 +1,6 @@
 /** Parses the request and response heads that transport-net.ts and listen-peer.ts write. */
 
-/** Announces on a plain connection that the sender supports TLS. Older nodes ignore it. */
+/** Announces on a plain connection that the sender supports TLS. */
 export const TLS_HEADER = "gyre-tls: 1\r\n";
 /** Upgrade Required: the request was not processed, and should be sent again over TLS. */
 export const WANTS_TLS = 426;

@@ -251,8 +251,8 @@ function namespaceOf(fields: WireFields): NamespaceId {
  * A to B and back, A lacks what B acknowledged. So the test is whether any shard has moved since. A layout that was
  * never rebalanced does not record that, and the namespace may have been deleted.
  *
- * A namespace with transactions always needs the current version. The sender of an older one may be a member that was
- * downgraded just before they were enabled. It cannot read the newer layout, and must not get rows with intents.
+ * A namespace with transactions always needs the current version. The sender of an older one may not know that they
+ * were enabled, and must not get rows with intents.
  */
 function isSameRing(
   held: ActiveLayout,

@@ -203,9 +203,9 @@ export interface NamespaceOptions extends Omit<CallOptions, "namespace"> {
   readonly kind?: NamespaceKind | undefined;
   /** The length of a window. Creating a namespace of counters needs it, and it cannot change later. */
   readonly windowSeconds?: number | undefined;
-  /** Keeps keys with the same partition key on the same replicas. It cannot change later, and ends downgrades. */
+  /** Keeps keys with the same partition key on the same replicas. It cannot change later. */
   readonly partitionKey?: PartitionKeyRule | undefined;
-  /** Allows transactions in an atomic namespace. They cannot be switched off, and end downgrades. */
+  /** Allows transactions in an atomic namespace. They cannot be switched off. */
   readonly transactions?: boolean | undefined;
   /** A placement policy, by name or spelled out. */
   readonly policy?: string | Placement | undefined;

@@ -66,7 +66,7 @@ export class Ledger {
     this.#pools = parts === null ? emptyPools() : decodeLedger(parts.receipts);
     this.#nowMs = time.startMs;
     const { lent, dated, pinned } = this.#pools;
-    // An older node has dropped receipts without a trace, and last did so when it wrote.
+    // An early release dropped receipts without a trace, and last did so when it wrote this ledger.
     const writtenMs = dated.evictedAtMs === 0 ? lastWrittenMs(this.#pools) : 0;
     if (writtenMs > 0) this.assumeHorizon(writtenMs);
     const untilMs = time.passedMs - limits.lifeMs;
@@ -285,7 +285,7 @@ function dropUntil(pool: Pool, untilMs: number): void {
   pool.evictedAtMs = 0;
 }
 
-/** `evictedAtMs` says that there is a horizon. Older nodes forget the horizon a receipt's life after that time. */
+/** An `evictedAtMs` other than 0 says that there is a horizon. */
 function raiseHorizon(pool: Pool, issuedMs: number): void {
   pool.horizonMs = Math.max(pool.horizonMs, issuedMs);
   pool.evictedAtMs = Math.max(pool.evictedAtMs, 1);

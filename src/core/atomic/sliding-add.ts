@@ -26,7 +26,7 @@ export function windowMetadata(windowMs: number): string {
 }
 
 /**
- * The results are those of a plain add, so that nodes of 0.5.0 can read the receipts.
+ * The results are those of a plain add, so that both have the same receipts.
  *
  * @param stored the key's value, or null if it has none.
  * @param nowMs the writer's time, for an add that has none of its own.

@@ -28,7 +28,7 @@ export interface AtomicWrite {
   readonly retry: RetryId;
   /**
    * Unless 0, the value expires this long after the write is applied, however long it has waited. The change's
-   * `expiresAtMs`, which counts from its arrival, is then only for older nodes.
+   * `expiresAtMs`, which counts from its arrival, is then replaced.
    */
   readonly ttlMs: number;
 }

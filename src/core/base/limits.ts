@@ -256,7 +256,7 @@ export const TOKEN_ENTRIES_MAX = 256;
 export const TOKEN_BYTES_MAX = 8 * KIB;
 /**
  * Entries of a session. A key with siblings can take several. More: one is evicted, and gets of its key read wider.
- * With its three markers a token stays below the 64 entries that 0.5.0 accepts.
+ * With its three markers a token stays below the 64 entries that its format allows.
  */
 export const SESSION_ENTRIES_MAX = 60;
 /** Bytes of a decoded session: 8 KiB as text, half of what servers accept as headers. More: entries are evicted. */

@@ -1,6 +1,6 @@
 /**
  * The bytes of a ledger's traces (docs/internals/atomic-format.md). They precede the receipts, so a get need not decode
- * those, and a ledger without traces has the bytes that 0.5.0 reads.
+ * those, and a ledger without traces is just its receipts.
  */
 import { assert } from "../base/assert.ts";
 import { byteString } from "../base/bytes.ts";

@@ -3,11 +3,12 @@
  * docs/internals/protocol/tokens.md). Each actor is written once, because a session's keys mostly share a few
  * coordinators.
  *
- * Versions up to 0.5.0 refuse any byte after the entries, and know neither holders nor evictions. Both are therefore
- * written as entries, which those versions pass on unchanged. The entries are grouped by their holders, and each group
- * begins with a marker: an entry with a reserved hash, whose dots hold the group's filter of evicted keys. The order of
- * the groups suits what those versions do to a token. They add entries at the front, where an entry is not taken to be
- * on a majority. They evict from the end, and so drop only what a majority holds while that group's marker is left.
+ * The format has nothing after the entries, so holders and evictions are written as entries too. The entries are
+ * grouped by their holders, and each group begins with a marker: an entry with a reserved hash, whose dots hold the
+ * group's filter of evicted keys.
+ *
+ * A client may still hold a token that a release up to 0.5.0 has written. Those added entries at the front, where an
+ * entry is not taken to be on a majority, and evicted from the end without a trace.
  */
 
 import { byteString } from "../base/bytes.ts";
@@ -40,9 +41,9 @@ type Slot = Omit<SessionEntry, "holders">;
 const ACTOR_BYTES = 16;
 /** Replaces the issue time when the wall clock is unconfirmed. The session's idle time then cannot be measured. */
 const TIME_UNKNOWN = 0;
-/** Versions up to 0.5.0 refuse more. Only they fill the last one, so a token that has it may have lost entries. */
+/** Only releases up to 0.5.0 have filled the last one, so a token that has it may have lost entries. */
 const SLOTS_MAX = 64;
-/** The same for bytes: only those versions write more, up to SESSION_BYTES_MAX. */
+/** The same for bytes: only those releases have written more, up to SESSION_BYTES_MAX. */
 export const PAYLOAD_BYTES_MAX = SESSION_BYTES_MAX - 1024;
 
 /** The groups of a token, in order. The low half of a marker's hash is the index here. */
@@ -69,7 +70,6 @@ function slotsOf({ entries, evictions, moved }: Session, nowMs: number): Slot[] 
     if (group.length === 0 && evicted === undefined) continue;
     slots.push({
       hash: { hi: MARKER_HI, lo },
-      // Newer than all of its group, so that 0.5.0 does not let it expire before them.
       usedAtMs: nowMs,
       goneFromMs: holders === "owner" ? moved : null,
       dots: evicted === undefined ? [] : dotsOfFilter(evicted, nowMs),
@@ -142,7 +142,7 @@ export function decodeSession(bytes: Uint8Array, { nowMs, confirmedMs }: Session
   return withoutOld({ ...NEW_SESSION, newestStamp, ...groups }, nowMs - SESSION_LIFE_MS);
 }
 
-/** `cut`: the keys that an older version may have dropped from the end. */
+/** `cut`: the keys that an early release may have dropped from the end. */
 function readGroups(
   slots: readonly Slot[],
   cut: EvictedKeys | null,

@@ -1,6 +1,6 @@
 /** The reasons in `/readyz` of a node that asks to join. Commands recognise them. */
 
-/** Alone, it says nothing of the node's chances. `gyre setup` of 0.4.0 looks for exactly this text. */
+/** Alone, it says nothing of the node's chances. `gyre setup` looks for exactly this text. */
 export const NOT_IN_LAYOUT = "not in the layout yet";
 export const ADMISSION_DUE = `${NOT_IN_LAYOUT}: nothing blocks it, and the cluster waits up to two minutes for more nodes`;
 /** The cause and the remedy follow. */

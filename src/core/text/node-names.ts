@@ -70,7 +70,7 @@ export function idPrefix(id: string): string {
 
 interface Addresses {
   readonly url: string;
-  /** Older nodes leave it out of some responses. */
+  /** Absent if the caller does not know it. */
   readonly peerUrl?: string | undefined;
 }
 

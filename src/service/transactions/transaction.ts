@@ -152,7 +152,7 @@ async function findTransactionNamespace(
   }
   throw new Refusal(
     "transactions_disabled",
-    `The namespace "${name}" does not allow transactions. Enable them with \`gyre namespace set ${name} --transactions true\` or PUT /v1/namespaces/${name} {"transactions":true}. That cannot be undone, and ends downgrades`,
+    `The namespace "${name}" does not allow transactions. Enable them with \`gyre namespace set ${name} --transactions true\` or PUT /v1/namespaces/${name} {"transactions":true}. That cannot be undone`,
   );
 }
 
