@@ -8,4 +8,18 @@ export interface Removal {
   readonly reason: string;
 }
 
-export const REMOVALS: readonly Removal[] = [];
+export const REMOVALS: readonly Removal[] = [
+  {
+    names: /^export gyre\/keyv Keyv[56]Store\..*\.placeholder$/,
+    reason:
+      "An internal option, which stored content for adapters that could not read large values",
+  },
+  {
+    names: /^(?:json-type \$|schema Plan)\.endsDowngrades(?:\[\])?$/,
+    reason: "No plan ends downgrades: only the cluster version does. The field was optional",
+  },
+  {
+    names: /^(?:json-type|schema) \S+\.(?:missing\[\]\.reason|nodes\[\]\.status)=too-old$/,
+    reason: "Every member that is not refused reports its usage and traffic",
+  },
+];
