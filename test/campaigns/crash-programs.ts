@@ -7,6 +7,7 @@ import process from "node:process";
 import { gyreCommand, type Runtime } from "../support/harness/dev-cluster.ts";
 import { type ReleasedProgram, takeReleased } from "../support/harness/released-program.ts";
 import type { ServeCluster } from "../support/harness/serve-cluster.ts";
+import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
 
 /** The release opens what the first crash left, and then what one in this many did. It is prime to the other cycles. */
 const CRASHES_PER_RELEASED = 7;
@@ -27,8 +28,8 @@ export const PROGRAM_FLAGS = {
   executable: { type: "text", hint: "FILE", description: "Run this single executable" },
   build: { type: "flag", description: "Build the runtime's single executable, and run that" },
   released: {
-    type: "text",
-    hint: "VERSION",
+    type: "choice",
+    of: [PREVIOUS_RELEASE],
     description: "This release opens what some of the crashes leave",
   },
   "checkpoint-pages": {
@@ -38,7 +39,7 @@ export const PROGRAM_FLAGS = {
 } as const;
 
 export class CrashPrograms {
-  /** For the nodes. A variable, because a release would refuse the flag. */
+  /** For the nodes. Variables, because the release may not know the flags. */
   readonly environment: Readonly<Record<string, string>>;
   /** How often the release has opened what a crash left. */
   releasedStarts = 0;
@@ -51,8 +52,11 @@ export class CrashPrograms {
   /** @throws Error if the executable cannot be built, or the release is not in the git history. */
   constructor({ runtime = "node", executable, build, released, checkpointPages }: ProgramOptions) {
     this.#runtime = runtime;
-    this.environment =
-      checkpointPages === undefined ? {} : { GYRE_CHECKPOINT_PAGES: String(checkpointPages) };
+    this.environment = {
+      ...(checkpointPages !== undefined && { GYRE_CHECKPOINT_PAGES: String(checkpointPages) }),
+      // A node can go back only until the cluster version has risen.
+      ...(released !== undefined && { GYRE_HOLD_CLUSTER_VERSION: "true" }),
+    };
     try {
       if (build && executable !== undefined)
         throw new Error("Give --executable or --build, not both");

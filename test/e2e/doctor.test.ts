@@ -53,7 +53,8 @@ function untilMetric(url: string, line: RegExp): Promise<true> {
 test.skipIf(released === null)("a mixed cluster shows its versions and hosts", async () => {
   const program = (index: number) =>
     (index === 2 ? released?.command(E2E_RUNTIME) : undefined) ?? gyreCommand(E2E_RUNTIME);
-  await withCluster({ program, environment: { GYRE_HOST_NAME: "worker-1" } }, async (cluster) => {
+  const environment = { GYRE_HOST_NAME: "worker-1", GYRE_HOLD_CLUSTER_VERSION: "true" };
+  await withCluster({ program, environment }, async (cluster) => {
     const [now = "", , old = ""] = cluster.nodes.map(({ url }) => url);
     await untilMetric(
       now,

@@ -1,5 +1,6 @@
 /** A cluster of any release can be stopped, and started with today's program. test/unit/released opens more kinds of directories. */
 import { afterAll, expect, onTestFinished, setDefaultTimeout, test } from "bun:test";
+import { untilRisen } from "../campaigns/upgrade/cluster-version.ts";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { takeReleased } from "../support/harness/released-program.ts";
 import { askWhenReady } from "../support/harness/requests.ts";
@@ -60,6 +61,7 @@ for (const [version, commit] of Object.entries(COMMITS)) {
         const found = await read(node, paths, writer.token);
         for (const path of paths) expect(found[path], path).toMatchObject(responses[path] ?? {});
       }
+      await untilRisen(cluster);
       await new Writer(cluster.node(2).url).put("new", "taken by all");
     },
   );

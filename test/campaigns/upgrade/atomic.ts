@@ -10,7 +10,7 @@ import { Scene, type Workload } from "../chaos/atomic/scene.ts";
 import type { Violation } from "../chaos/checkers/violation.ts";
 
 /** The plain load runs beside this one, and each step of the upgrade waits for it. */
-const SLOWDOWN = 8;
+export const SLOWDOWN = 8;
 
 /** Besides `library`, these are options of `Scene`. */
 interface UpgradeAtomicOptions {

@@ -1,7 +1,8 @@
 /**
  * Upgrades a cluster of the previous release to today's program, node by node under load. No acknowledged write may be
  * lost, and requests may fail only at the node that is being restarted. Some nodes are killed instead of stopped, and one
- * goes back to the release for a while.
+ * goes back to the release for a while. The cluster version must rise only after the last step, and the release must then
+ * refuse a data directory without changing it.
  *
  * The release's client and today's use plain and atomic keys, counters, transactions and watches throughout. Access
  * tokens are created and revoked along the way, and partition keys and limits must hold at every node after each step.
@@ -28,7 +29,8 @@ import { ServeCluster } from "../../support/harness/serve-cluster.ts";
 import { PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
 import { releasedLibrary } from "../chaos/atomic/library.ts";
 import { checkRows } from "../chaos/checkers/convergence.ts";
-import { UpgradeAtomic } from "./atomic.ts";
+import { SLOWDOWN, UpgradeAtomic } from "./atomic.ts";
+import { checkCannotGoBack, checkNotRisen, untilRisen } from "./cluster-version.ts";
 import { checkKinds } from "./kinds.ts";
 import { UpgradeLoad } from "./load.ts";
 import { checkReads } from "./reads.ts";
@@ -51,11 +53,11 @@ export interface Size {
   /** Of the plain load, before and after each restart. */
   readonly responsesBetween: number;
   readonly partitions: number;
-  /** Multiplies the pauses of the atomic workers. Each step waits for the plain load, which gets what they leave. */
+  /** Multiplies the pauses of the other loads. Each step waits for the plain load, which gets what they leave. */
   readonly slowdown: number;
 }
 
-const FULL_SIZE: Size = { clients: 16, responsesBetween: 500, partitions: 1024, slowdown: 8 };
+const FULL_SIZE: Size = { clients: 16, responsesBetween: 500, partitions: 1024, slowdown: 1 };
 
 export interface Step {
   readonly node: number;
@@ -148,9 +150,15 @@ class Upgrade {
     const urls = cluster.nodes.map(({ url }) => url);
     for (const url of urls) load.add(url);
     if (cores === undefined) await this.#startOtherLoads(urls);
-    this.#transfers = await UpgradeTransfers.start(urls, releasedLibrary(released.root));
+    this.#transfers = await UpgradeTransfers.start(
+      urls,
+      releasedLibrary(released.root),
+      this.#size.slowdown,
+    );
     await load.start(this.#size.clients, await this.#tokens?.issue(0));
     for (const step of steps) await this.#step(step);
+    await untilRisen(cluster);
+    await this.#tryToGoBack(1);
     this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
     if (grows === true) await this.#grow();
     await Promise.all([
@@ -178,10 +186,10 @@ class Upgrade {
 
   async #startOtherLoads(urls: readonly string[]): Promise<void> {
     const { released, runtime } = this.#options;
-    this.#watch = await UpgradeWatch.start(urls);
+    this.#watch = await UpgradeWatch.start(urls, this.#size.slowdown);
     this.#atomic = await UpgradeAtomic.start(urls, {
       library: releasedLibrary(released.root),
-      slowdown: this.#size.slowdown,
+      slowdown: SLOWDOWN * this.#size.slowdown,
     });
     this.#tokens = await UpgradeTokens.create(released.command(runtime), this.#cluster);
     this.#settings = await UpgradeSettings.create(this.#cluster, this.#tokens?.admin);
@@ -196,17 +204,7 @@ class Upgrade {
     ]);
     if (goesBack) this.#upgraded.delete(node);
     else this.#upgraded.add(node);
-    const restart = async (): Promise<void> => {
-      await load.whileRestarting(node, async () => {
-        if (by === "SIGKILL") cluster.node(node).crash();
-        else cluster.node(node).signal(by);
-        await cluster.node(node).ended;
-        await this.#transfers?.untilCommitted();
-        await cluster.restart(node);
-      });
-      await cluster.untilAllUp();
-    };
-    await (this.#atomic?.whileRestarting(node, restart) ?? restart());
+    await this.#restart(node, by, () => this.#transfers?.untilCommitted());
     await this.#watch?.checkProgress();
     const [writer, reader] = [cluster.node((node + 1) % NODES), cluster.node(node)];
     // The members of a machine have a cache each.
@@ -217,10 +215,42 @@ class Upgrade {
     await this.#settings?.check();
     await this.#transfers?.check();
     await load.untilAnswered(this.#size.responsesBetween);
+    if (this.#upgraded.size < NODES) {
+      const urls = [...this.#upgraded].map((each) => cluster.node(each).url);
+      this.#faults.push(...(await checkNotRisen(urls)));
+    }
     this.#options.say?.(
       `node ${node} runs ${goesBack ? PREVIOUS_RELEASE : "today's program"} after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
         `being restarted so far, ${load.faults.length - faultsBefore} faults`,
     );
+  }
+
+  async #tryToGoBack(node: number): Promise<void> {
+    await this.#restart(node, "SIGTERM", async () => {
+      this.#upgraded.delete(node);
+      this.#faults.push(...(await checkCannotGoBack(this.#cluster, node)));
+      this.#upgraded.add(node);
+    });
+    this.#options.say?.(`the cluster version has risen, and node ${node} has tried to go back`);
+  }
+
+  async #restart(
+    node: number,
+    by: Step["by"],
+    whileDown: () => Promise<void> | undefined,
+  ): Promise<void> {
+    const cluster = this.#cluster;
+    const restart = async (): Promise<void> => {
+      await this.#load.whileRestarting(node, async () => {
+        if (by === "SIGKILL") cluster.node(node).crash();
+        else cluster.node(node).signal(by);
+        await cluster.node(node).ended;
+        await whileDown();
+        await cluster.restart(node);
+      });
+      await cluster.untilAllUp();
+    };
+    await (this.#atomic?.whileRestarting(node, restart) ?? restart());
   }
 
   async #grow(): Promise<void> {

@@ -30,24 +30,28 @@ export class UpgradeTransfers {
   #isRunning = true;
 
   /** Each node comes first for one client of the release and one of today. REQUIRES: every node runs the release. */
-  static async start(urls: readonly string[], released: Library): Promise<UpgradeTransfers> {
+  static async start(
+    urls: readonly string[],
+    released: Library,
+    slowdown: number,
+  ): Promise<UpgradeTransfers> {
     const request = { method: "PUT", body: JSON.stringify({ kind: "atomic", transactions: true }) };
     // Refused until gossip has shown that every member supports transactions.
     await until(`the namespace ${NAMESPACE}`, async () => {
       const { status } = await ask(`${urls[0]}/v1/namespaces/${NAMESPACE}`, request);
       return status < 300 || undefined;
     });
-    return new UpgradeTransfers(urls, [released, TODAYS_LIBRARY]);
+    return new UpgradeTransfers(urls, [released, TODAYS_LIBRARY], PAUSE_MS * slowdown);
   }
 
-  private constructor(urls: readonly string[], libraries: readonly Library[]) {
+  private constructor(urls: readonly string[], libraries: readonly Library[], pauseMs: number) {
     this.#urls = urls;
     this.#libraries = libraries;
     const clients = libraries.flatMap((library) =>
       urls.map((_, first) => clientOf(library, [...urls.slice(first), ...urls.slice(0, first)])),
     );
     this.#commits = clients.map(() => 0);
-    this.#running = Promise.all(clients.map((client, index) => this.#work(client, index)));
+    this.#running = Promise.all(clients.map((client, index) => this.#work(client, index, pauseMs)));
   }
 
   get committed(): number {
@@ -88,13 +92,13 @@ export class UpgradeTransfers {
     await this.#running;
   }
 
-  async #work(client: Client, index: number): Promise<void> {
+  async #work(client: Client, index: number, pauseMs: number): Promise<void> {
     try {
       for (let count = 1; this.#isRunning; count++) {
         await this.#transfer(client);
         this.#commits[index] = count;
         if (count % TRANSFERS_PER_AUDIT === 0) await this.#audit(client);
-        await new Promise((wake) => setTimeout(wake, PAUSE_MS));
+        await new Promise((wake) => setTimeout(wake, pauseMs));
       }
     } catch (error) {
       this.#faults.push(`client ${index} of the transfers has failed: ${String(error)}`);

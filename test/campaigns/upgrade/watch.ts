@@ -8,8 +8,9 @@ export class UpgradeWatch {
   readonly #watched: Watched;
   readonly #writing: Promise<unknown>;
 
-  static async start(urls: readonly string[]): Promise<UpgradeWatch> {
+  static async start(urls: readonly string[], slowdown: number): Promise<UpgradeWatch> {
     const scene = new Scene(urls, Math.random);
+    scene.slowdown = slowdown;
     await scene.createNamespaces({ plain: NAMESPACES.plain });
     return new UpgradeWatch(scene);
   }
