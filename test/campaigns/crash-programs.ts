@@ -28,9 +28,9 @@ export const PROGRAM_FLAGS = {
   executable: { type: "text", hint: "FILE", description: "Run this single executable" },
   build: { type: "flag", description: "Build the runtime's single executable, and run that" },
   released: {
-    type: "choice",
-    of: [PREVIOUS_RELEASE],
-    description: "This release opens what some of the crashes leave",
+    type: "text",
+    hint: PREVIOUS_RELEASE,
+    description: "The previous release, which opens what some of the crashes leave",
   },
   "checkpoint-pages": {
     type: "count",

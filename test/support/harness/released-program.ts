@@ -14,8 +14,6 @@ export const RELEASE_0_3 = COMMITS["0.3.0"];
 export const RELEASE_0_4 = COMMITS["0.4.0"];
 export const RELEASE_0_5 = COMMITS["0.5.0"];
 export const RELEASE_0_6 = COMMITS["0.6.0"];
-export const RELEASE_0_7 = COMMITS["0.7.0"];
-export const RELEASE_0_8 = COMMITS["0.8.0"];
 /** The commits of all releases, oldest first. */
 export const RELEASES = Object.values(COMMITS);
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
