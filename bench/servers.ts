@@ -214,8 +214,8 @@ export class Server {
 }
 
 /** A program of ours on one of the runtimes. */
-function onRuntime(runtime: Runtime, port: number, args: readonly string[], ready: string): Server {
-  const command = [`${ROOT}node_modules/.bin/${runtime}`, ...flags(runtime), ...args];
+function onRuntime(runtime: Runtime, port: number, args: readonly string[], ready: string, executable = `${ROOT}node_modules/.bin/${runtime}`): Server {
+  const command = [executable, ...flags(runtime), ...args];
   return new Server(port, command, `http://127.0.0.1:${port}${ready}`, PRELOAD[runtime]);
 }
 
@@ -233,6 +233,8 @@ export function runCommand(args: readonly string[]): ChildProcess {
 }
 
 interface NodeOverrides {
+  /** The runtime's executable. Default: the pinned one. */
+  readonly executable?: string;
   readonly logLevel?: string;
   /** Flags for `gyre serve`. */
   readonly flags?: readonly string[];
@@ -322,6 +324,6 @@ export class Workspace {
       ...["--listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${port + PEER_PORT}`],
       ...extra,
     ];
-    return onRuntime(runtime, port, args, "/readyz");
+    return onRuntime(runtime, port, args, "/readyz", overrides.executable);
   }
 }

@@ -49,6 +49,7 @@ export const BENCHMARKS = {
   disk: node("disks with a slow fsync", "bench/disk.ts"),
   cold: node("databases many times larger than the page cache", "bench/cold/main.ts"),
   large: node("small requests beside values of 25 MiB", "bench/large.ts"),
+  "value-costs": node("what large values cost, beside a release", "bench/value-costs.ts"),
   capacity: node("restart, repair and backup with ten million keys", "bench/capacity/main.ts"),
   storage: node("the storage layer alone", "bench/storage.ts"),
   backup: node("a node's backup, and the longest stall that it causes", "bench/backup.ts"),

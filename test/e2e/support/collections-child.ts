@@ -1,20 +1,14 @@
-/** Preloaded into a node. On SIGUSR2 it drops 2 GiB of buffers, as large values do, and prints the full collections. */
-import { Buffer } from "node:buffer";
+/** Preloaded into a node. On SIGUSR2 it prints how many full garbage collections it has run since the last signal. */
 import process from "node:process";
-import { GCProfiler, setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
+import { GCProfiler } from "node:v8";
+import { isMainThread } from "node:worker_threads";
 
-const BUFFERS = 2_048;
-const BUFFER_BYTES = 1 << 20;
-
-// V8 also collects for other reasons, and for as long as its helper thread takes. So the count begins just after a full
-// collection, and never yields to a timer.
-process.on("SIGUSR2", () => {
-  setFlagsFromString("--expose-gc");
-  runInNewContext("gc(); gc();");
+if (isMainThread) {
   const profiler = new GCProfiler();
   profiler.start();
-  for (let count = 0; count < BUFFERS; count++) Buffer.alloc(BUFFER_BYTES);
-  const full = profiler.stop().statistics.filter(({ gcType }) => gcType === "MarkSweepCompact");
-  process.stderr.write(`full collections: ${full.length}\n`);
-});
+  process.on("SIGUSR2", () => {
+    const full = profiler.stop().statistics.filter(({ gcType }) => gcType === "MarkSweepCompact");
+    profiler.start();
+    process.stderr.write(`full collections: ${full.length}\n`);
+  });
+}
