@@ -16,7 +16,7 @@ import type { Worker } from "../env/worker.ts";
 import { AntiEntropy } from "../replication/anti-entropy/anti-entropy.ts";
 import { scrubWorker } from "../replication/anti-entropy/scrub.ts";
 import { treeWorld } from "../replication/anti-entropy/tree-world.ts";
-import { GET } from "../replication/atomic/pass-message.ts";
+import { GET } from "../replication/atomic/forward-message.ts";
 import { backupHandlers } from "../replication/backup/read-changes.ts";
 import { type RunReader, runReader } from "../replication/backup/read-run.ts";
 import { Coordinator } from "../replication/coordinator.ts";

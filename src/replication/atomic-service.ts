@@ -14,8 +14,8 @@ import { RecentMap } from "../core/collections/recent-map.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { FOLDED_WRITE, type FoldedMessage, premiseFailed } from "./atomic/folded-message.ts";
 import { confirmsPremise } from "./atomic/folded-write.ts";
+import { FORWARD_JOB, type ForwardedJob } from "./atomic/forward-message.ts";
 import type { JobOutcome } from "./atomic/job.ts";
-import { PASS, type PassMessage } from "./atomic/pass-message.ts";
 import { castVote, durableVote, showRow, type Vote, type Voter } from "./atomic/vote.ts";
 import { encodeVote, VOTE, type VoteMessage } from "./atomic/vote-message.ts";
 import type { DataGuard } from "./data-guard.ts";
@@ -38,8 +38,8 @@ export class AtomicService {
   readonly #keys: AtomicKeys;
   readonly #transactions: Transactions;
   readonly #guard: DataGuard;
-  /** The ids of recent passes and delegations. */
-  readonly #passes = new RecentMap<true>(2 * FORWARDS_REMEMBERED_MAX);
+  /** The ids of recent forwards and delegations. */
+  readonly #forwards = new RecentMap<true>(2 * FORWARDS_REMEMBERED_MAX);
   #delegated = 0;
 
   constructor(r: Deps, { atomic, transactions }: Runners, guard: DataGuard) {
@@ -53,7 +53,7 @@ export class AtomicService {
     return [
       this.#guard.serveEncoded(VOTE, (message, context) => this.#vote(message, context)),
       this.#guard.serve(FOLDED_WRITE, (message, context) => this.#acceptFolded(message, context)),
-      this.#guard.serve(PASS, (message, context) => this.#pass(message, context)),
+      this.#guard.serve(FORWARD_JOB, (message, context) => this.#forward(message, context)),
       this.#guard.serve(DELEGATE, (message, context) => this.#arbitrate(message, context)),
     ];
   }
@@ -89,7 +89,7 @@ export class AtomicService {
     return durableVote(r, castVote(r, key, route, proposal));
   }
 
-  async #pass(message: PassMessage, context: MessageContext): Promise<JobOutcome> {
+  async #forward(message: ForwardedJob, context: MessageContext): Promise<JobOutcome> {
     const { layoutVersion, key, id, operation, isBulk, hops } = message;
     const deadlineMs = this.#accept(id, context);
     if (context.lateKeys !== undefined) throw diskBehind();
@@ -99,7 +99,7 @@ export class AtomicService {
     const { owners } = this.#guard.owner(key);
     if (!message.insists && !this.#keys.isFit) throw notReady("another owner should write");
     const timeoutMs = this.#timeoutMs(deadlineMs, context);
-    // An owner passes because another one is writing the key.
+    // An owner forwards because another one is writing the key.
     const isContended = owners.reads.includes(context.from);
     return await this.#keys.run({ key, operation, timeoutMs, isBulk, hops, isContended });
   }
@@ -131,10 +131,14 @@ export class AtomicService {
   /** Returns the monotonic deadline of work that another node has handed over. @throws PeerError */
   #accept(id: string, context: MessageContext): number {
     // Any other refusal of a second copy would tell the sender that the first had no effect.
-    if (this.#passes.get(id) !== undefined) {
-      throw new PeerError("refused", "duplicate", "This operation was already passed to this node");
+    if (this.#forwards.get(id) !== undefined) {
+      throw new PeerError(
+        "refused",
+        "duplicate",
+        "This operation was already forwarded to this node",
+      );
     }
-    this.#passes.set(id, true);
+    this.#forwards.set(id, true);
     const deadlineMs = deadlineOf(context, this.#r.env.clock.monotonicMs(), this.#r.lifeMs);
     if (deadlineMs === null) throw tooOld();
     return deadlineMs;

@@ -238,7 +238,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "node atomicPrepares": "term asked for",
       "node atomicFolded": "write folded with its promise",
       "node atomicRoundsLost": "round lost",
-      "node atomicPassed": "operation passed to another owner",
+      "node atomicForwarded": "operation passed to another owner",
       "atomic pass refused": "pass refused, so that owners compete",
       "atomic operation in a round": "answered while the key's shard moved",
       "atomic row deleted": "row reaped or discarded at an owner",

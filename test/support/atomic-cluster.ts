@@ -46,7 +46,7 @@ export class AtomicCluster extends ReplicationCluster {
 
   /** The rounds and passes of all nodes while `act` runs. */
   async costOf(act: () => Promise<unknown>): Promise<string> {
-    const names = ["Passed", "Reads", "Prepares", "Writes"] as const;
+    const names = ["Forwarded", "Reads", "Prepares", "Writes"] as const;
     const before = names.map((name) => this.total(`atomic${name}`));
     await act();
     await this.pass(10);

@@ -27,7 +27,7 @@ import {
   TREE_SUMS,
 } from "../../src/replication/anti-entropy/exchange-messages.ts";
 import { FOLDED_WRITE } from "../../src/replication/atomic/folded-message.ts";
-import { PASS } from "../../src/replication/atomic/pass-message.ts";
+import { FORWARD_JOB } from "../../src/replication/atomic/forward-message.ts";
 import { VOTE } from "../../src/replication/atomic/vote-message.ts";
 import { BACKUP_RUN, WINDOW } from "../../src/replication/backup/backup-messages.ts";
 import {
@@ -111,7 +111,7 @@ export const MESSAGES = kindsOnly({
   manyHeldRows: MANY_HELD_ROWS,
   vote: VOTE,
   foldedWrite: FOLDED_WRITE,
-  pass: PASS,
+  pass: FORWARD_JOB,
   delegate: DELEGATE,
   changes: CHANGES,
   confirm: CONFIRM,

@@ -46,7 +46,7 @@ export type AtomicResult = AtomicRead | WriteResult | StepResult;
 
 /**
  * `receipt-dropped`, `too-many-lanes`, `sequence-outdated` and `locked` leave no receipt, and so say nothing about
- * other attempts of the same write. A node that has made one (in a lost round, or by passing it on) must not report
+ * other attempts of the same write. A node that has made one (in a lost round, or by forwarding it) must not report
  * that nothing was stored.
  */
 export type WriteResult =

@@ -1,4 +1,4 @@
-/** Lanes that a node lends to writes without an `Idempotency-Key`, so that it can repeat them and pass them on. */
+/** Lanes that a node lends to writes without an `Idempotency-Key`, so that it can repeat them and forward them. */
 import type { RetryId } from "./operations.ts";
 
 /** Marks a lent lane. The node never sends two requests under one sequence, so there is nothing to compare. */

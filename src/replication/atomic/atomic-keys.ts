@@ -22,6 +22,7 @@ import type {
   PutOutcome,
   PutRequest,
 } from "../replica/requests.ts";
+import { GET } from "./forward-message.ts";
 import { contentionTimeout, IntentWait, indeterminate, readPastIntent } from "./intent-wait.ts";
 import { type Budget, Intents, type Read } from "./intents.ts";
 import {
@@ -33,7 +34,6 @@ import {
   lacksReceipt,
 } from "./job.ts";
 import { keptInReserve, keptReceipt, NO_RECEIPT } from "./kept-receipt.ts";
-import { GET } from "./pass-message.ts";
 import { readInOneRound } from "./read.ts";
 import { type AtomicDeps, Router } from "./router.ts";
 

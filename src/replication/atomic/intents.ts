@@ -10,8 +10,8 @@ import type { Attempt, Decision, Verdict } from "../../core/intents/attempt.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Needs } from "../replica/context.ts";
 import { setbackMs } from "./backoff.ts";
+import { GET } from "./forward-message.ts";
 import type { JobFailure, JobOutcome, JobRequest } from "./job.ts";
-import { GET } from "./pass-message.ts";
 
 export type IntentDeps = Needs<
   "counters" | "env" | "lifeMs" | "membership" | "peerTimes" | "self" | "deadlines"

@@ -24,9 +24,9 @@ export interface JobRequest {
   readonly operation: AtomicOperation;
   readonly timeoutMs: number;
   readonly isBulk: boolean;
-  /** How often it was passed on. */
+  /** How often it was forwarded. */
   readonly hops: number;
-  /** This node is about to write the key often, so it takes the term from another owner rather than pass. */
+  /** This node is about to write the key often, so it takes the term from another owner rather than forward. */
   readonly takesTerms?: boolean;
   /** Its request has already competed with others for a key. */
   readonly isContended?: boolean;
@@ -75,13 +75,13 @@ export class Job implements Waiting {
   /** The deadline, monotonic. */
   readonly dueMs: number;
   readonly outcome: Promise<JobOutcome>;
-  /** Attempts whose effect is unknown: rounds that are running or were lost, and passes without a clear response. */
+  /** Attempts whose effect is unknown: rounds that are running or were lost, and forwards without a clear response. */
   uncertainAttempts = 0;
   /** Attempts that reached too few owners. */
   setbacks = 0;
-  /** The owners that it was passed to. Each is tried once before any is tried again. */
+  /** The owners that it was forwarded to. Each is tried once before any is tried again. */
   tried: readonly NodeId[] = [];
-  /** A pass has taken too long. */
+  /** A forward has taken too long. */
   wasKeptWaiting = false;
   /** It has lost a round here to another owner. */
   wasOutvoted = false;
@@ -109,7 +109,7 @@ export class Job implements Waiting {
     return "retry" in this.request.operation;
   }
 
-  /** It has lost no round here, and has not run out of owners to pass to. */
+  /** It has lost no round here, and has not run out of owners to forward to. */
   get isUntroubled(): boolean {
     return this.acks === null && this.setbacks === 0;
   }

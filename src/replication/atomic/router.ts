@@ -8,8 +8,8 @@ import { otherHomeMember } from "../routing/home-member.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { setbackMs } from "./backoff.ts";
 import { isPrompt, seemsUp } from "./estimates.ts";
+import { Forwarder, HOPS_MAX } from "./forwarder.ts";
 import type { Job } from "./job.ts";
-import { HOPS_MAX, Passing } from "./passing.ts";
 import { KeyProposer, type ProposerHost } from "./proposer.ts";
 import type { RoundDeps } from "./round.ts";
 import { Terms } from "./terms.ts";
@@ -23,13 +23,15 @@ export class Router implements ProposerHost {
   readonly terms: Terms;
   /** By key id. */
   readonly #proposers = new Map<string, KeyProposer>();
-  readonly #passing: Passing;
+  readonly #forwarder: Forwarder;
 
   constructor(single: AtomicDeps, bulk: AtomicDeps) {
     this.single = single;
     this.bulk = bulk;
     this.terms = new Terms(single);
-    this.#passing = new Passing(single.env.random.bytes(8), this.terms, (job) => this.reroute(job));
+    this.#forwarder = new Forwarder(single.env.random.bytes(8), this.terms, (job) =>
+      this.reroute(job),
+    );
   }
 
   /** Clocks that are split make values expire late, and another owner may know which half is right. */
@@ -62,7 +64,7 @@ export class Router implements ProposerHost {
     const writer = this.#writerOf(job, route);
     if (writer === r.self) this.#proposerOf(job.request.key).add(job);
     else if (writer === undefined) void this.#startOver(job);
-    else this.#passing.pass(job.request.isBulk ? this.bulk : r, job, route, writer);
+    else this.#forwarder.forward(job.request.isBulk ? this.bulk : r, job, route, writer);
   }
 
   /** Undefined if every owner has been tried. */
@@ -72,11 +74,11 @@ export class Router implements ProposerHost {
     const { reads } = route.owners;
     const mayWrite = reads.includes(r.self) && r.may.showRows;
     if (hops >= HOPS_MAX && !mayWrite) return undefined;
-    // Owners that keep competing for a key delay the writes passed to them, which makes further owners propose too.
-    // A fit owner passes only to earlier ones, so the job cannot circle.
+    // Owners that keep competing for a key delay the writes forwarded to them, which makes further owners propose too.
+    // A fit owner forwards only to earlier ones, so the job cannot circle.
     if (hops >= HOPS_MAX && !wasOutvoted && !(this.isFit && terms.hasRival(key))) return r.self;
     if (mayWrite && this.isFit && this.#hasClaim(key)) return r.self;
-    // Once outvoted, it passes like any other owner, so that two of them do not fight for the term.
+    // Once outvoted, it forwards like any other owner, so that two of them do not fight for the term.
     if (mayWrite && this.isFit && takesTerms && !wasOutvoted && !terms.isContended(key))
       return r.self;
     const untried = reads.filter((owner) => owner !== r.self && !tried.includes(owner));
@@ -91,7 +93,7 @@ export class Router implements ProposerHost {
       owner === r.self ? this.isFit : untried.includes(owner) && isPrompt(r, owner);
     const first = reads.find((owner) => r.membership.liveness(owner) === "up");
     if (hops === 0 && first !== undefined && first !== r.self && !isPrompt(r, first)) {
-      // Other owners may still reach that owner, and pass their writes to it. A second writer would compete with it in
+      // Other owners may still reach that owner, and forward their writes to it. A second writer would compete with it in
       // every round.
       const relay = nearestFirst(r, route.layout, untried).find(isWilling);
       if (relay !== undefined) return relay;

@@ -13,7 +13,7 @@ export class Terms {
   readonly #ballots = new RecentMap<number>(ATOMIC_TERMS_MAX);
   /** By key id: when this node was last outvoted, monotonic. */
   readonly #outvotedMs = new RecentMap<number>(ATOMIC_TERMS_MAX);
-  /** By key id: when another owner last decided a job that this one had passed on, monotonic. */
+  /** By key id: when another owner last decided a job that this one had forwarded, monotonic. */
   readonly #servedMs = new RecentMap<number>(ATOMIC_TERMS_MAX);
 
   constructor(r: Needs<"clock" | "env">) {
@@ -50,7 +50,7 @@ export class Terms {
     this.#servedMs.set(key.id, this.#r.env.clock.monotonicMs());
   }
 
-  /** A lost round or a pass has lately shown that another owner writes, even if the stamps look old. */
+  /** A lost round or a forward has lately shown that another owner writes, even if the stamps look old. */
   hasRival(key: Key): boolean {
     return this.isContended(key) || this.#isRecent(this.#servedMs.get(key.id));
   }

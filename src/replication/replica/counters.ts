@@ -70,7 +70,7 @@ export const COUNTED = {
   atomicBatched: ["atomic_round_operations", "Operations in those write rounds."],
   atomicFolded: ["atomic_folded_rounds", "Write rounds that also asked for the key's term."],
   atomicRoundsLost: ["atomic_rounds_lost", "Rounds of any kind that did not reach a majority."],
-  atomicPassed: ["atomic_passes", "Operations on atomic keys passed to another owner."],
+  atomicForwarded: ["atomic_passes", "Operations on atomic keys forwarded to another owner."],
   transactions: ["transactions", "Transactions that this node has received."],
   transactionsCommitted: ["transactions_committed", "Of those, the ones reported as committed."],
   transactionTimeouts: [

@@ -21,9 +21,9 @@ import type { KeyOperation } from "../../core/atomic/steps.ts";
 import { type NamespaceId, parseNamespaceId } from "../../core/base/ids.ts";
 import { KEY_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/base/limits.ts";
 import type { Age } from "../../core/transactions/rules.ts";
-import { ADD_REFUSALS, LEDGER_REFUSALS, retry } from "../atomic/pass-fields.ts";
-import { onlyTrue, PASS_OUTCOME } from "../atomic/pass-message.ts";
-import { operation } from "../atomic/pass-steps.ts";
+import { ADD_REFUSALS, LEDGER_REFUSALS, retry } from "../atomic/forward-fields.ts";
+import { JOB_OUTCOME, onlyTrue } from "../atomic/forward-message.ts";
+import { operation } from "../atomic/forward-steps.ts";
 import { dataMessage } from "../messages/declaration.ts";
 import { ACKS } from "../messages/forward-message.ts";
 import type { OperationFailure } from "../replica/transaction-requests.ts";
@@ -60,7 +60,7 @@ const etag = text(128);
 const acks = nested(ACKS);
 
 const read = checked(
-  nested(PASS_OUTCOME),
+  nested(JOB_OUTCOME),
   (outcome) => outcome.status === "decided" && outcome.result.status === "read",
   "the result of a get",
 );

@@ -7,7 +7,7 @@ import { etagOfRevision } from "../../core/atomic/revision.ts";
 import { isLive, withoutValues } from "../../core/records/record.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import type { AtomicKeys } from "../atomic/atomic-keys.ts";
-import { GET } from "../atomic/pass-message.ts";
+import { GET } from "../atomic/forward-message.ts";
 import type { Needs } from "../replica/context.ts";
 import { CONFIRM_TIMEOUT_MS, type ConfirmRequest, shownOf } from "./confirmed-read.ts";
 import { isCovered, type KeyState } from "./key-state.ts";

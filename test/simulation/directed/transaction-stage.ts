@@ -5,7 +5,7 @@
  */
 import type { ReceiptLimits } from "../../../src/core/atomic/ledger.ts";
 import type { Step } from "../../../src/core/atomic/steps.ts";
-import { PASS, type PassMessage } from "../../../src/replication/atomic/pass-message.ts";
+import { FORWARD_JOB, type ForwardedJob } from "../../../src/replication/atomic/forward-message.ts";
 import { decodeAddress } from "../../../src/replication/messages/data-messages.ts";
 import type { KeyRequest } from "../../support/linearizability.ts";
 import type { KeyState } from "../key-state.ts";
@@ -207,8 +207,8 @@ export class TransactionStage {
     return "step" in operation && operation.step === step;
   }
 
-  #passOf({ fields, from }: Message): PassMessage {
+  #passOf({ fields, from }: Message): ForwardedJob {
     const { world } = this.stage;
-    return PASS.request.decode(fields, world.hasher, world.node(from).id);
+    return FORWARD_JOB.request.decode(fields, world.hasher, world.node(from).id);
   }
 }

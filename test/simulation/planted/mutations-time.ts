@@ -60,7 +60,7 @@ const BUGS: readonly Mutation[] = [
     name: "a write that is passed on loses its TTL's length",
     rule: "A TTL starts when its write is applied",
     schedule: "ttl-waits",
-    file: "src/replication/atomic/pass-message.ts",
+    file: "src/replication/atomic/forward-message.ts",
     find: "ttlMs: appended(count, 0),",
     replace: "ttlMs: { write: () => 0, read: () => 0 },",
   },

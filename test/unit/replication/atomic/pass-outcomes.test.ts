@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { PASS_OUTCOME } from "../../../../src/replication/atomic/pass-message.ts";
+import { JOB_OUTCOME } from "../../../../src/replication/atomic/forward-message.ts";
 
 test.each([false, true])(
   "a passed call's timeout tells of contention (indeterminate: %p)",
@@ -7,6 +7,6 @@ test.each([false, true])(
     const acks = { primary: 1, fallback: 0, of: 3 };
     const timeout = { status: "quorum-not-reached", acks, needed: 2, indeterminate } as const;
     for (const outcome of [timeout, { ...timeout, isContended: true } as const])
-      expect(PASS_OUTCOME.decode(PASS_OUTCOME.encode(outcome))).toEqual(outcome);
+      expect(JOB_OUTCOME.decode(JOB_OUTCOME.encode(outcome))).toEqual(outcome);
   },
 );

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { AtomicOperation } from "../../../../src/core/atomic/apply.ts";
 import type { Reject } from "../../../../src/core/atomic/steps.ts";
+import { JOB_OUTCOME } from "../../../../src/replication/atomic/forward-message.ts";
 import type { JobOutcome } from "../../../../src/replication/atomic/job.ts";
-import { PASS_OUTCOME } from "../../../../src/replication/atomic/pass-message.ts";
 import { AtomicCluster, KEY } from "../../../support/atomic-cluster.ts";
 import { addOf, GET, putOf, retryOf, writeOf } from "../../../support/atomic-key.ts";
 import {
@@ -61,7 +61,7 @@ test("every step has the same result when it is passed to an owner", async () =>
     for (const [operation, result] of script) {
       expect(await run(c, at, operation)).toMatchObject({ status: "decided", result });
     }
-    expect(c.total("atomicPassed")).toBe(place === 0 ? 0 : script.length);
+    expect(c.total("atomicForwarded")).toBe(place === 0 ? 0 : script.length);
     expect(await c.text(at)).toBe("new");
   }
 });
@@ -144,9 +144,9 @@ describe("a write that meets an intent", () => {
         acks: { primary: 2, fallback: 0, of: 3 },
         mayHaveApplied: true,
       };
-      for (const { handlers } of c.nodes) handlers.pass = () => PASS_OUTCOME.encode(outcome);
+      for (const { handlers } of c.nodes) handlers.pass = () => JOB_OUTCOME.encode(outcome);
       expect(await run(c, other, write)).toEqual(outcome);
-      expect(c.total("atomicPassed")).toBe(1);
+      expect(c.total("atomicForwarded")).toBe(1);
     },
   );
 });

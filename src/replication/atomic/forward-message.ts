@@ -23,7 +23,6 @@ import { KEY_BYTES_MAX } from "../../core/base/limits.ts";
 import { decodeAddress } from "../messages/data-messages.ts";
 import { dataMessage } from "../messages/declaration.ts";
 import { ACKS } from "../messages/forward-message.ts";
-import type { JobOutcome, JobRequest } from "./job.ts";
 import {
   ADD_REFUSALS,
   CHANGES,
@@ -33,12 +32,13 @@ import {
   LEDGER_REFUSALS,
   retry,
   signed,
-} from "./pass-fields.ts";
-import { pending, STEP_RESULTS, step } from "./pass-steps.ts";
+} from "./forward-fields.ts";
+import { pending, STEP_RESULTS, step } from "./forward-steps.ts";
+import type { JobOutcome, JobRequest } from "./job.ts";
 
-export interface PassMessage extends Omit<JobRequest, "timeoutMs"> {
+export interface ForwardedJob extends Omit<JobRequest, "timeoutMs"> {
   readonly layoutVersion: number;
-  /** Differs between all passes of the sender, so that the receiver notices a message that arrives twice. */
+  /** Differs between all forwards of the sender, so that the receiver notices a message that arrives twice. */
   readonly id: string;
   /** The sender has tried every owner, so one that would rather not write must do so. */
   readonly insists: boolean;
@@ -88,7 +88,7 @@ const MESSAGE = wireStruct({
   step: optional(step),
 });
 
-function encodePass(message: PassMessage): WireFields {
+function encodeJob(message: ForwardedJob): WireFields {
   const { layoutVersion, key, id, hops, insists, isBulk, operation } = message;
   return MESSAGE.encode({
     layoutVersion,
@@ -104,7 +104,7 @@ function encodePass(message: PassMessage): WireFields {
 }
 
 /** @throws PeerError refused `bad_message` */
-function decodePass(hasher: Hasher, fields: WireFields): PassMessage {
+function decodeJob(hasher: Hasher, fields: WireFields): ForwardedJob {
   const { layoutVersion, key } = decodeAddress(hasher, fields);
   const { id, hops, insists, isBulk, write, step } = MESSAGE.decode(fields);
   return { layoutVersion, key, id, hops, insists, isBulk, operation: step ?? write ?? GET };
@@ -173,10 +173,10 @@ const outcome = union<"status", JobOutcome>(
   FIELDS_MAX,
 );
 
-export const PASS_OUTCOME = single("outcome", outcome);
+export const JOB_OUTCOME = single("outcome", outcome);
 
 /** A full disk is an outcome of the operation. */
-export const PASS = dataMessage({
+export const FORWARD_JOB = dataMessage({
   id: 71,
   name: "pass",
   onDiskFull: "maybe-stored",
@@ -185,8 +185,8 @@ export const PASS = dataMessage({
   // A second copy of the message must be refused as `duplicate` before anything else is checked.
   layout: "in-handler",
   showsRows: true,
-  request: { encode: encodePass, decode: (fields, hasher) => decodePass(hasher, fields) },
-  response: PASS_OUTCOME,
+  request: { encode: encodeJob, decode: (fields, hasher) => decodeJob(hasher, fields) },
+  response: JOB_OUTCOME,
   keysIn: ({ key }) => [key],
   lateKeys: "in-handler",
 });

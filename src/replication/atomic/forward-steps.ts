@@ -27,7 +27,7 @@ import {
   CONDITIONS,
   LEDGER_REFUSALS,
   retry,
-} from "./pass-fields.ts";
+} from "./forward-fields.ts";
 
 const id = asByteString(exactBytes(ATTEMPT_ID_BYTES));
 const index = int(0, TRANSACTION_KEYS_MAX - 1);

@@ -1,4 +1,4 @@
-/** Passes a job to another owner. Its lane makes that safe to repeat, so a slow owner is simply overtaken. */
+/** Forwards a job to another owner. Its lane makes that safe to repeat, so a slow owner is simply overtaken. */
 import { PeerError, type WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
@@ -6,43 +6,43 @@ import { NO_POSITION } from "../../core/collections/roster.ts";
 import type { Route } from "../routing/route.ts";
 import { slowResponseMs } from "./backoff.ts";
 import { seemsUp, withMarginMs } from "./estimates.ts";
+import { FORWARD_JOB, JOB_OUTCOME } from "./forward-message.ts";
 import type { Job, JobOutcome } from "./job.ts";
-import { PASS, PASS_OUTCOME } from "./pass-message.ts";
 import type { RoundDeps } from "./round.ts";
 import type { Terms } from "./terms.ts";
 
 /** To an owner, and from there to the first owner. */
 export const HOPS_MAX = 2;
-/** The receiver may pass it on again, wait for a running round, take a term and write. */
+/** The receiver may forward it again, wait for a running round, take a term and write. */
 const PATIENCE_FACTOR = 4;
-/** How often a pass that takes long checks whether its receiver still responds to other messages. */
+/** How often a forward that takes long checks whether its receiver still responds to other messages. */
 const CHECK_EVERY_MS = 25;
 
-export class Passing {
+export class Forwarder {
   readonly #idPrefix: string;
   readonly #terms: Terms;
   readonly #reroute: (job: Job) => void;
-  #passes = 0;
+  #forwards = 0;
 
-  /** `reroute` is called at most once for each pass: when it has failed, or takes too long. */
+  /** `reroute` is called at most once for each forward: when it has failed, or takes too long. */
   constructor(randomBytes: Uint8Array, terms: Terms, reroute: (job: Job) => void) {
     this.#idPrefix = bytesToHex(randomBytes);
     this.#terms = terms;
     this.#reroute = reroute;
   }
 
-  pass(r: RoundDeps, job: Job, route: Route, node: NodeId): void {
+  forward(r: RoundDeps, job: Job, route: Route, node: NodeId): void {
     const { key, operation, isBulk, hops } = job.request;
     const distanceMs = r.peerTimes.distanceMs(node);
     const isOwner = route.owners.reads.includes(r.self);
-    // An owner passes because another one is writing the key.
+    // An owner forwards because another one is writing the key.
     job.isContended ||= isOwner;
     if (!job.hasTimeFor(distanceMs, withMarginMs(distanceMs))) return;
-    const fields = PASS.request.encode({
+    const fields = FORWARD_JOB.request.encode({
       layoutVersion: route.layout.version,
       key,
-      id: this.#idPrefix + (++this.#passes).toString(36),
-      // An owner has let this job wait, and the receiver would pass it to the same one.
+      id: this.#idPrefix + (++this.#forwards).toString(36),
+      // An owner has let this job wait, and the receiver would forward it to the same one.
       hops: job.wasKeptWaiting ? HOPS_MAX : Math.min(hops + 1, HOPS_MAX),
       insists: job.setbacks > 0,
       isBulk,
@@ -72,11 +72,11 @@ export class Passing {
       if (!job.isOver) this.#reroute(job);
     };
     r.deadlines.add(waiting);
-    r.counters.atomicPassed++;
+    r.counters.atomicForwarded++;
     job.uncertainAttempts++;
     job.tried = [...job.tried, node];
     const options = { timeoutMs, lane: "direct", group: groupOf(r, job, route) } as const;
-    r.channel.send(node, PASS, fields, options).then(
+    r.channel.send(node, FORWARD_JOB, fields, options).then(
       (response) => {
         const outcome = outcomeOf(response);
         if (isOwner && outcome?.status === "decided") this.#terms.served(key);
@@ -94,7 +94,7 @@ export class Passing {
 /** Null if it cannot be decoded. */
 function outcomeOf(response: WireFields): JobOutcome | null {
   try {
-    return PASS_OUTCOME.decode(response);
+    return JOB_OUTCOME.decode(response);
   } catch (error) {
     if (error instanceof PeerError) return null;
     throw error;
@@ -130,7 +130,7 @@ function failed(r: RoundDeps, job: Job, { layout }: Route, error: unknown): void
   if (r.membership.layout() !== layout) job.tried = [];
 }
 
-/** Passes share an HTTP request if they will take about equally long: their owners are up, and in the same regions. */
+/** Forwards share an HTTP request if they will take about equally long: their owners are up, and in the same regions. */
 function groupOf(r: RoundDeps, job: Job, { layout, owners }: Route): string | undefined {
   const areUp = owners.all.every((owner) => seemsUp(r, owner));
   if (job.request.isBulk) return areUp ? "atomic" : "atomic-degraded";
