@@ -16,8 +16,8 @@ import { maskedLogger } from "./auth/masked-logger.ts";
 import { createOriginGuard, parseCorsOrigin } from "./auth/origin-guard.ts";
 import { createBodies, releaseBody } from "./body/body.ts";
 import { isCloudflare, refuseCloudflare, serveCloudflare } from "./cloudflare/cloudflare-routes.ts";
-import { RequestPasser } from "./machine/pass-requests.ts";
-import { type RequestState, servePassedRequests } from "./machine/serve-passed.ts";
+import { RequestRelay } from "./machine/relay-requests.ts";
+import { type RequestState, serveRelayedRequests } from "./machine/serve-relayed.ts";
 import type { HttpDeps } from "./message/deps.ts";
 import { WireHeaderReader } from "./message/header-reader.ts";
 import {
@@ -99,13 +99,13 @@ export function createApp(given: HttpDeps): HttpApp {
   const { machine } = deps.service;
   if (machine === undefined) return app;
 
-  servePassedRequests(deps, machine, state, serve);
-  const passer = new RequestPasser(deps, machine, serve);
-  const fetchOrPass: HttpApp["fetch"] = (request, info) => {
+  serveRelayedRequests(deps, machine, state, serve);
+  const relay = new RequestRelay(deps, machine, serve);
+  const fetchOrRelay: HttpApp["fetch"] = (request, info) => {
     const req = openRequest(request, info);
-    return "requestId" in req ? passer.handle(req) : req;
+    return "requestId" in req ? relay.handle(req) : req;
   };
-  return { ...app, fetch: fetchOrPass };
+  return { ...app, fetch: fetchOrRelay };
 }
 
 function handlerOf(route: RoutedRoute, parts: HttpParts): OpenHandler {

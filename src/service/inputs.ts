@@ -9,7 +9,7 @@ import type { ConsistencyLevel } from "../core/layout/consistency.ts";
 import type { ConflictPolicy } from "../core/records/conflict.ts";
 import type { EntityTags } from "../replication/replica/requests.ts";
 import type { Client } from "./admission/tenant.ts";
-import type { AuditedClient, PassedClient, Sender } from "./operation.ts";
+import type { AuditedClient, RelayedClient, Sender } from "./operation.ts";
 import type { WriteId } from "./resent-adds.ts";
 import type { ReceivedValue, ValueIntake } from "./value-intake.ts";
 
@@ -33,7 +33,7 @@ export interface Arrival {
   mayPredatePause?(): boolean;
 }
 
-export interface KeyInput extends NamespaceInput, Arrival, PassedClient {
+export interface KeyInput extends NamespaceInput, Arrival, RelayedClient {
   readonly key: string;
   readonly options?: Options | null;
 }

@@ -10,9 +10,9 @@ export interface AuditedClient extends Client {
   remote?(): Remote;
 }
 
-export interface PassedClient {
+export interface RelayedClient {
   /** How long the request was under way between the members of this machine. Undefined if it was not. */
-  passingMs?(): number | undefined;
+  relayMs?(): number | undefined;
 }
 
 /** A client that sends a body. */
@@ -29,7 +29,7 @@ interface Described<Kind, Key> {
   readonly namespace: string;
   readonly key: Key;
   /** Asked only if the operation has to wait. */
-  readonly client: Patience & AuditedClient & PassedClient;
+  readonly client: Patience & AuditedClient & RelayedClient;
 }
 
 /**

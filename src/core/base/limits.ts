@@ -94,7 +94,7 @@ export const CLIENT_LONG_BODIES_BYTES_MAX = 192 * MIB;
 /** The least part of that for a member of a machine: what the largest body needs beyond the upload budget. */
 export const CLIENT_LONG_BODIES_BYTES_MIN = 32 * MIB;
 /** Short bodies that a member awaits, before any token is checked, to pass them on. It handles more itself. */
-export const PASSED_BODIES_ARRIVING_BYTES_MAX = 16 * MIB;
+export const RELAYED_BODIES_ARRIVING_BYTES_MAX = 16 * MIB;
 /**
  * Memory budget for large uploads and batches. Callers within their fair share of it may use as much again. Others
  * queue until their request times out. Then: 503 overloaded.

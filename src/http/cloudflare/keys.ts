@@ -67,7 +67,7 @@ export function keyInput(call: Call, staleSeconds: number | null = null): KeyInp
     isGone: () => isGone(req),
     timeoutMs: () => clientTimeoutMs(req),
     remote: () => remoteOf(req),
-    passingMs: () => req.passingMs,
+    relayMs: () => req.relayMs,
     mayPredatePause: () => mayPredatePause(req),
   };
 }

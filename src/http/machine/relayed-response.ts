@@ -1,8 +1,8 @@
-/** The response to a passed request, in the member that has the client's connection. */
+/** The response to a relayed request, in the member that has the client's connection. */
 import type { ChannelCallOptions } from "../../env/local-channel.ts";
 import { readSilenceMs, WRITE_SILENCE_MS } from "../../service/machine/machine-messages.ts";
 import { type HttpRequest, isGone, isRead, type Respond } from "../message/http-request.ts";
-import { PASSED_RESPONSE, type ResponseHead, STREAM_END } from "./passed-messages.ts";
+import { RELAYED_RESPONSE, type ResponseHead, STREAM_END } from "./relayed-messages.ts";
 
 /** A streamed body holds one chunk here: the home member sends the next only after the client has taken it. */
 export class RelayedResponse implements ChannelCallOptions {
@@ -37,7 +37,7 @@ export class RelayedResponse implements ChannelCallOptions {
     return new Promise((askForMore) => {
       if (this.#stream === null) {
         this.#askForMore = askForMore;
-        this.#begin(PASSED_RESPONSE.decode(bytes).head);
+        this.#begin(RELAYED_RESPONSE.decode(bytes).head);
       } else if (!this.#isCancelled) {
         this.#askForMore = askForMore;
         this.#stream.enqueue(bytes);
@@ -48,7 +48,7 @@ export class RelayedResponse implements ChannelCallOptions {
   /** Takes the response of the call. */
   end(bytes: Uint8Array): void {
     if (this.#stream === null) {
-      const { head, body } = PASSED_RESPONSE.decode(bytes);
+      const { head, body } = RELAYED_RESPONSE.decode(bytes);
       this.#respond(head, body);
     } else if (bytes[0] !== STREAM_END.whole[0]) this.breakOff();
     else if (!this.#isCancelled) this.#stream.close();

@@ -94,7 +94,7 @@ export interface HttpRequest {
   readonly requestId: string;
   readonly startedMs: number;
   /** How long it was under way between the members of this machine. Absent if it was not. */
-  readonly passingMs?: number;
+  readonly relayMs?: number;
   readonly isHost: boolean;
   readonly isHttps: boolean;
   readonly isOwnPort?: boolean;

@@ -57,8 +57,8 @@ export class HttpKeyInput implements KeyInput {
     return clientTimeoutMs(this.req);
   }
 
-  passingMs(): number | undefined {
-    return this.req.passingMs;
+  relayMs(): number | undefined {
+    return this.req.relayMs;
   }
 }
 

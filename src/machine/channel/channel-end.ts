@@ -128,7 +128,7 @@ export class ChannelEnd implements LocalChannel {
 
   /**
    * To be called when this member's own clients have their responses. The clients of another stopping member may still
-   * need this one, for passed requests or as a replica, so it first waits for those. Then it takes no more calls, and
+   * need this one, for relayed requests or as a replica, so it first waits for those. Then it takes no more calls, and
    * finishes those that it has. It waits for no hung member, and for at most `graceMs` in all.
    */
   async drain(graceMs: number): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * The part of a supervisor that speaks for its machine: readiness, metrics and node backups. Members that get such a
- * request on the shared address pass it on to here, so the response does not depend on who took the connection.
+ * request on the shared address relay it to here, so the response does not depend on who took the connection.
  */
 
 import { memberDirectory } from "../../config/config-members.ts";

@@ -1,4 +1,4 @@
-/** The calls by which the members of a machine pass work to each other (docs/internals/channel.md). */
+/** The calls by which the members of a machine relay work to each other (docs/internals/channel.md). */
 import { utf8Decode, utf8Encode, utf8Write } from "../../core/base/bytes.ts";
 import { bodyBytes } from "../../core/base/slab.ts";
 import type { JsonParts } from "../../core/encoding/json-data.ts";

@@ -1,4 +1,4 @@
-/** The messages by which a member passes an operation of a batch to its home member, and gets the outcome. */
+/** The messages by which a member relays an operation of a batch to its home member, and gets the outcome. */
 import type { NamespaceId } from "../../core/base/ids.ts";
 import { PIECE_BYTES } from "../../core/base/limits.ts";
 import { bytesOfValue, largeValueOf } from "../../core/records/large-value.ts";

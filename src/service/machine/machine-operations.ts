@@ -72,7 +72,7 @@ export class MachineOperations {
     router.localChannel.handle(CHANNEL_CALL.operation, (bytes, call) => this.#serve(bytes, call));
     this.parts = {
       ...own,
-      store: this.#passingStore(own.store),
+      store: this.#relayingStore(own.store),
       resentAdds: { change: (request, fields, quota) => this.#change(request, fields, quota) },
       staleCache: {
         get: (request, staleMs) => this.#getStale(request, staleMs),
@@ -81,7 +81,7 @@ export class MachineOperations {
     };
   }
 
-  #passingStore(store: ReplicatedStore): ReplicatedStore {
+  #relayingStore(store: ReplicatedStore): ReplicatedStore {
     return {
       get: (request) => this.#get(request),
       put: (request) => this.#put(request),
@@ -104,7 +104,7 @@ export class MachineOperations {
       order: { op: "get", staleMs: null },
       request: sentRequest(request),
     };
-    return this.#pass(request, head, NO_BYTES, {
+    return this.#relay(request, head, NO_BYTES, {
       read: (response) => decodeFound(response).found,
       here: (rest) => (rest === null ? OUT_OF_TIME : store.get(rest)),
     });
@@ -114,7 +114,7 @@ export class MachineOperations {
     const { staleCache } = this.#own;
     if (this.#router.isHome(request.key)) return staleCache.get(request, staleMs);
     const head: OperationHead = { order: { op: "get", staleMs }, request: sentRequest(request) };
-    return this.#pass(request, head, NO_BYTES, {
+    return this.#relay(request, head, NO_BYTES, {
       read: decodeFound,
       here: (rest) =>
         rest === null ? { found: OUT_OF_TIME, ageMs: null } : staleCache.get(rest, staleMs),
@@ -130,7 +130,7 @@ export class MachineOperations {
     }
     const sent = { ...sentRequest(request), content: { ...request.content, value: null } };
     const head: OperationHead = { order: { op: "put" }, request: sent };
-    return this.#pass<PutRequest, PutOutcome>(request, head, value, {
+    return this.#relay<PutRequest, PutOutcome>(request, head, value, {
       read: (response) => PUT_OUTCOME.decode(response).head,
       here: (rest) => (rest === null ? OUT_OF_TIME : store.put(rest)),
       unknown: UNKNOWN_OUTCOME,
@@ -147,7 +147,7 @@ export class MachineOperations {
     const writeId = request.namespace.kind === "counters" ? (fields.writeId ?? null) : null;
     const order: ChangeOrder = { op: "change", writeId, isOverQuota: quota !== null };
     const head = { order, request: sentRequest(request) };
-    return this.#pass<ChangeRequest, ChangeOutcome>(request, head, NO_BYTES, {
+    return this.#relay<ChangeRequest, ChangeOutcome>(request, head, NO_BYTES, {
       read: decodeChanged,
       here: (rest) => (rest === null ? OUT_OF_TIME : resentAdds.change(rest, fields, quota)),
       unknown: UNKNOWN_OUTCOME,
@@ -155,7 +155,7 @@ export class MachineOperations {
   }
 
   /** `here` gets the request with the time that is left, or null if none is. Only a write has `unknown`. */
-  async #pass<Request extends GetRequest, Outcome>(
+  async #relay<Request extends GetRequest, Outcome>(
     request: Request,
     head: OperationHead,
     value: Uint8Array,

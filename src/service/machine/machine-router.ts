@@ -1,4 +1,4 @@
-/** Decides which member of a machine handles a key, and counts what is passed between the members. */
+/** Decides which member of a machine handles a key, and counts what is relayed between the members. */
 import type { NamespaceId } from "../../core/base/ids.ts";
 import { type Key, partitionOf } from "../../core/base/key.ts";
 import { type CountTable, countMetrics, type Metric, zeros } from "../../core/base/metrics.ts";
@@ -6,7 +6,7 @@ import type { LocalChannel } from "../../env/local-channel.ts";
 import type { ServiceDeps } from "../deps.ts";
 
 const COUNTS = {
-  passed: ["sibling_requests_passed", "Requests for a key that another member has served."],
+  relayed: ["sibling_requests_passed", "Requests for a key that another member has served."],
   served: ["sibling_requests_served", "Requests for a key that were served for another member."],
   kept: [
     "sibling_requests_kept",
@@ -19,7 +19,7 @@ const COUNTS = {
   ],
   lost: [
     "sibling_writes_lost",
-    "Passed writes with an unknown outcome, because the home member died or hung.",
+    "Relayed writes with an unknown outcome, because the home member died or hung.",
   ],
 } as const satisfies CountTable;
 

@@ -29,7 +29,7 @@ export class MachineService {
   readonly layout: MachineLayout;
   /** A member that is not ready leaves its keys to those that are. */
   readonly isReady: () => boolean;
-  /** For single operations, which have been passed to their home member already, or cannot be. */
+  /** For single operations, which have been relayed to their home member already, or cannot be. */
   readonly parts: ServiceParts;
   /** For the operations of batches. */
   readonly batchParts: ServiceParts;
@@ -52,7 +52,7 @@ export class MachineService {
 }
 
 /**
- * Counts the time that a request has spent between members against its timeout. The member that passed a write tells
+ * Counts the time that a request has spent between members against its timeout. The member that relayed a write tells
  * the client at the deadline that its outcome is unknown. The client may then write again, and a write that started
  * later than that would hide the new one.
  */
@@ -70,10 +70,10 @@ class MemberEntry extends Entry {
     work: (running: Running<Op>) => Result,
   ): Result | Refusal | Promise<Awaited<Result> | Refusal> {
     const given: Operation = operation;
-    const passingMs = given.kind === "admin" ? undefined : given.client.passingMs?.();
-    if (passingMs === undefined) return super.run(operation, parent, work);
+    const relayMs = given.kind === "admin" ? undefined : given.client.relayMs?.();
+    if (relayMs === undefined) return super.run(operation, parent, work);
     return super.run(operation, parent, (running) => {
-      running.noteLookup(passingMs);
+      running.noteLookup(relayMs);
       if (running.leftMs(this.#timeoutMs) <= 0) throw NOT_ADMITTED;
       return work(running);
     });

@@ -4,7 +4,7 @@ import { ChannelEnd } from "../../../src/machine/channel/channel-end.ts";
 import { FRAME, FrameReader } from "../../../src/machine/channel/frames.ts";
 import type { GyreNode } from "../../../src/node.ts";
 import { CHANNEL_CALL } from "../../../src/service/machine/machine-messages.ts";
-import type { PassedWrites } from "../checkers/passed-writes.ts";
+import type { RelayedWrites } from "../checkers/relayed-writes.ts";
 import type { ChannelOptions } from "../options.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
@@ -29,7 +29,7 @@ const PASSING_CALLS = new Set<number>([CHANNEL_CALL.request, CHANNEL_CALL.operat
 
 export class LocalChannels {
   readonly homes: Homes;
-  readonly writes: PassedWrites;
+  readonly writes: RelayedWrites;
   /** Called at each step of a request that is passed, with the members that it concerns. */
   onStep: (step: PassingStep, members: readonly SimProcess[]) => void = () => undefined;
   readonly #world: World;

@@ -3,14 +3,14 @@ import { MESSAGES_PATH } from "../../../src/cluster/peers/auth/peer-auth.ts";
 import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { FORWARD } from "../../../src/replication/messages/forward-message.ts";
-import { PassedWrites } from "../checkers/passed-writes.ts";
+import { RelayedWrites } from "../checkers/relayed-writes.ts";
 import { isHintSideTable } from "../holdings.ts";
 import type { World } from "./channel-world.ts";
 import type { Homes } from "./homes.ts";
 
-export function watchWrites(world: World, homes: Homes): PassedWrites {
+export function watchWrites(world: World, homes: Homes): RelayedWrites {
   const { ledger, network, hasher } = world;
-  const writes = new PassedWrites({
+  const writes = new RelayedWrites({
     nowMs: () => world.nowMs,
     machineOf: (node) => world.node(node).machine.index,
     homeOf: (key, node) => homes.of(key, node),

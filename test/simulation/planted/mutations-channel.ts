@@ -25,7 +25,7 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
     checker: "counter-totals",
     seed: 29,
     profile: "channel",
-    file: "src/http/machine/pass-requests.ts",
+    file: "src/http/machine/relay-requests.ts",
     find: "else if (sent && !isRead(req)) resolve(this.#unknownOutcome(req));",
     replace: "",
   },

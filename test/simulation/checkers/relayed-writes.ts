@@ -12,7 +12,7 @@ import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Report } from "./report.ts";
 
-export interface PassingParts {
+export interface RelayParts {
   readonly nowMs: () => number;
   readonly machineOf: (node: number) => number;
   /** The key's home member on the machine of `node`. */
@@ -31,12 +31,12 @@ interface Trail {
   readonly coordinators: number[];
 }
 
-export class PassedWrites {
-  readonly #parts: PassingParts;
+export class RelayedWrites {
+  readonly #parts: RelayParts;
   /** By the id of the write. */
   readonly #trails = new Map<number, Trail>();
 
-  constructor(parts: PassingParts) {
+  constructor(parts: RelayParts) {
     this.#parts = parts;
   }
 

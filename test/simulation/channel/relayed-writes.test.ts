@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { PassedWrites } from "../checkers/passed-writes.ts";
+import { RelayedWrites } from "../checkers/relayed-writes.ts";
 import { newKeyState } from "../key-state.ts";
 
 /** Nodes 0 and 1 are the members of one machine, and 1 is the key's home member. Nodes 2 and 3 are machines of their own. */
@@ -9,7 +9,7 @@ function machine(owners: readonly number[] = [1, 2, 3]) {
   const report = (checker: string): void => void verdicts.push(checker);
   const key = newKeyState("key-0", { name: "default", isStrict: false }, report);
   key.owners = owners;
-  const writes = new PassedWrites({
+  const writes = new RelayedWrites({
     nowMs: () => 0,
     machineOf: (node) => Math.max(node, 1),
     homeOf: (_key, node) => Math.max(node, 1),

@@ -1,5 +1,5 @@
 /**
- * Passes each request for a key to the key's home member on this machine. The member that has the connection only finds
+ * Relays each request for a key to the key's home member on this machine. The member that has the connection only finds
  * the partition and relays the bytes. The home member does the rest, from authentication to the metrics.
  */
 import { utf8Encode } from "../../core/base/bytes.ts";
@@ -7,7 +7,7 @@ import { hashOf } from "../../core/base/key.ts";
 import {
   BODY_BYTES_UNTIMED,
   LARGE_VALUE_BYTES,
-  PASSED_BODIES_ARRIVING_BYTES_MAX,
+  RELAYED_BODIES_ARRIVING_BYTES_MAX,
 } from "../../core/base/limits.ts";
 import type { ChannelError } from "../../env/local-channel.ts";
 import { CHANNEL_CALL } from "../../service/machine/machine-messages.ts";
@@ -24,7 +24,7 @@ import {
   problemResponse,
   thrownResponse,
 } from "../message/http-request.ts";
-import { FLAG, PASSED_REQUEST, type RequestHead, STREAM_END } from "./passed-messages.ts";
+import { FLAG, RELAYED_REQUEST, type RequestHead, STREAM_END } from "./relayed-messages.ts";
 import { RelayedResponse } from "./relayed-response.ts";
 import { requestedKey, writeLabelOf } from "./requested-key.ts";
 
@@ -33,7 +33,7 @@ export type Serve = (req: HttpRequest) => Response | Promise<Response>;
 
 const NO_BODY = new Uint8Array(0);
 
-export class RequestPasser {
+export class RequestRelay {
   readonly #deps: KeyDeps;
   readonly #machine: MachineService;
   readonly #serve: Serve;
@@ -62,8 +62,8 @@ export class RequestPasser {
     }
     const isAtomic = entry.kind === "atomic";
     const body = arrivedBody(req);
-    if (body !== null) return this.#pass(req, home, body, isAtomic);
-    if (this.#mayAwaitBody(req)) return this.#passWhenArrived(req, home, isAtomic);
+    if (body !== null) return this.#relay(req, home, body, isAtomic);
+    if (this.#mayAwaitBody(req)) return this.#relayWhenArrived(req, home, isAtomic);
     // The channel carries whole requests. This member takes the upload, and replication forwards it to the home member.
     router.counts.kept++;
     return this.#serveHere(req);
@@ -84,11 +84,11 @@ export class RequestPasser {
   #mayAwaitBody(req: HttpRequest): boolean {
     const bytes = lengthOf(req);
     if (bytes === undefined || bytes > BODY_BYTES_UNTIMED) return false;
-    const hasSpace = this.#arrivingBytes + bytes <= PASSED_BODIES_ARRIVING_BYTES_MAX;
+    const hasSpace = this.#arrivingBytes + bytes <= RELAYED_BODIES_ARRIVING_BYTES_MAX;
     return hasSpace && req.headers.get("expect") === null;
   }
 
-  async #passWhenArrived(req: HttpRequest, home: number, isAtomic: boolean): Promise<Response> {
+  async #relayWhenArrived(req: HttpRequest, home: number, isAtomic: boolean): Promise<Response> {
     const bytes = lengthOf(req) ?? 0;
     this.#arrivingBytes += bytes;
     const buffer = await req.raw.arrayBuffer().catch(() => null);
@@ -96,19 +96,19 @@ export class RequestPasser {
     // The route cannot read the body either, and refuses the request as it would have.
     if (buffer?.byteLength !== bytes) return await this.#serveHere(req);
     const wireBody = new Uint8Array(buffer);
-    return await this.#pass({ ...req, wireBody }, home, wireBody, isAtomic);
+    return await this.#relay({ ...req, wireBody }, home, wireBody, isAtomic);
   }
 
-  #pass(req: HttpRequest, home: number, body: Uint8Array, isAtomic: boolean): Promise<Response> {
+  #relay(req: HttpRequest, home: number, body: Uint8Array, isAtomic: boolean): Promise<Response> {
     const { env, config } = this.#deps;
     const { localChannel, counts } = this.#machine.router;
-    const passedMs = env.clock.monotonicMs();
-    const message = PASSED_REQUEST.encode(this.#headOf(req, passedMs, isAtomic), body);
+    const relayedMs = env.clock.monotonicMs();
+    const message = RELAYED_REQUEST.encode(this.#headOf(req, relayedMs, isAtomic), body);
     return new Promise((resolve) => {
       const relayed = new RelayedResponse(req, config.requestTimeoutMs, resolve);
       const fallBack = (): void => {
         counts.fallbacks++;
-        resolve(this.#serveHere({ ...req, passingMs: env.clock.monotonicMs() - passedMs }));
+        resolve(this.#serveHere({ ...req, relayMs: env.clock.monotonicMs() - relayedMs }));
       };
       const fail = ({ sent }: Pick<ChannelError, "sent">): void => {
         if (relayed.hasBegun) relayed.breakOff();
@@ -122,7 +122,7 @@ export class RequestPasser {
           // The home member has given up a streamed response before its head, as it does if the client has hung up.
           const isStreamEnd = response.length === STREAM_END.broken.length;
           if (isStreamEnd && !relayed.hasBegun) return fail({ sent: true });
-          counts.passed++;
+          counts.relayed++;
           try {
             relayed.end(response);
           } catch (error) {

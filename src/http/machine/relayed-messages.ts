@@ -1,4 +1,4 @@
-/** The heads of a passed request and of its response (docs/internals/channel.md). */
+/** The heads of a relayed request and of its response (docs/internals/channel.md). */
 import { messageCodec } from "../../service/machine/machine-messages.ts";
 import type { WireHeaders } from "../message/header-reader.ts";
 import type { HeaderRecord } from "../message/http-request.ts";
@@ -12,7 +12,7 @@ export type RequestHead = readonly [
   requestId: string,
   address: string | null,
   responseHeaders: Readonly<HeaderRecord> | null,
-  /** Whole microseconds from the start of the request to its passing. */
+  /** Whole microseconds from the start of the request to its relaying. */
   elapsedUs: number,
   flags: number,
 ];
@@ -20,7 +20,7 @@ export type RequestHead = readonly [
 /** Where a RequestHead has its flags. */
 export const FLAGS_INDEX = 8;
 
-export const PASSED_REQUEST = messageCodec<RequestHead>();
+export const RELAYED_REQUEST = messageCodec<RequestHead>();
 
 export const FLAG = {
   isHttps: 1,
@@ -39,7 +39,7 @@ export type ResponseHead = readonly [
   reasonPhrase: string,
 ];
 
-export const PASSED_RESPONSE = messageCodec<ResponseHead>();
+export const RELAYED_RESPONSE = messageCodec<ResponseHead>();
 
 /** A streamed response travels in parts: its head, then its chunks. The call's response is one of these. */
 export const STREAM_END = { whole: Uint8Array.of(1), broken: Uint8Array.of(0) } as const;

@@ -1,4 +1,4 @@
-/** Serves the requests that other members have passed to this one. They arrive only through the local channel. */
+/** Serves the requests that other members have relayed to this one. They arrive only through the local channel. */
 import { isBytes, utf8Encode } from "../../core/base/bytes.ts";
 import { BODY_BYTES_UNTIMED } from "../../core/base/limits.ts";
 import type { ChannelCall } from "../../env/local-channel.ts";
@@ -8,16 +8,16 @@ import type { KeyDeps } from "../message/deps.ts";
 import { WireHeaderReader } from "../message/header-reader.ts";
 import type { Bodies, HeaderRecord, HttpRequest, Respond } from "../message/http-request.ts";
 import type { PauseBacklog } from "../message/pause-backlog.ts";
-import type { Serve } from "./pass-requests.ts";
+import type { Serve } from "./relay-requests.ts";
 import {
   FLAG,
   FLAGS_INDEX,
-  PASSED_REQUEST,
-  PASSED_RESPONSE,
+  RELAYED_REQUEST,
+  RELAYED_RESPONSE,
   type RequestHead,
   type ResponseHead,
   STREAM_END,
-} from "./passed-messages.ts";
+} from "./relayed-messages.ts";
 
 /** What this member's own requests share. */
 export interface RequestState {
@@ -39,8 +39,8 @@ const keepParts: Respond = (status, headers, body) => {
 
 const ALWAYS_OLD: HttpRequest["backlog"] = { includes: () => true };
 
-/** `serve` must handle a request in this member, so that none is passed twice. */
-export function servePassedRequests(
+/** `serve` must handle a request in this member, so that none is relayed twice. */
+export function serveRelayedRequests(
   deps: KeyDeps,
   machine: MachineService,
   state: RequestState,
@@ -48,7 +48,7 @@ export function servePassedRequests(
 ): void {
   const { localChannel, counts } = machine.router;
   localChannel.handle(CHANNEL_CALL.request, (bytes, call) => {
-    const { head, body } = PASSED_REQUEST.decode(bytes);
+    const { head, body } = RELAYED_REQUEST.decode(bytes);
     const isCallerReady = (head[FLAGS_INDEX] & FLAG.isCallerReady) !== 0;
     const isCallerBetter = isCallerReady && !machine.isReady();
     if (isCallerBetter || isOverdue(call.ageMs, deps.config.requestTimeoutMs)) return DECLINED;
@@ -85,7 +85,7 @@ function requestOf(
     query,
     requestId,
     startedMs: env.clock.monotonicMs() - call.ageMs - elapsedUs / 1000,
-    passingMs: call.ageMs,
+    relayMs: call.ageMs,
     isHost: (flags & FLAG.isHost) !== 0,
     isHttps: (flags & FLAG.isHttps) !== 0,
     backlog: (flags & FLAG.mayPredatePause) === 0 ? backlog : ALWAYS_OLD,
@@ -135,9 +135,9 @@ function send(
 ): Uint8Array | Promise<Uint8Array> {
   const { status, headers, body } = response as unknown as ResponseParts;
   const head: ResponseHead = [status, headers, body !== null, req.statusLine?.statusMessage ?? ""];
-  if (body === null) return PASSED_RESPONSE.encode(head);
-  if (typeof body === "string") return PASSED_RESPONSE.encode(head, utf8Encode(body));
-  return isBytes(body) ? PASSED_RESPONSE.encode(head, body) : sendStream(head, body, call);
+  if (body === null) return RELAYED_RESPONSE.encode(head);
+  if (typeof body === "string") return RELAYED_RESPONSE.encode(head, utf8Encode(body));
+  return isBytes(body) ? RELAYED_RESPONSE.encode(head, body) : sendStream(head, body, call);
 }
 
 async function sendStream(
@@ -149,7 +149,7 @@ async function sendStream(
   // The stream fails by itself if the client reads nothing for too long.
   const failed = new Promise<false>((resolve) => reader.closed.catch(() => resolve(false)));
   try {
-    let part = PASSED_RESPONSE.encode(head);
+    let part = RELAYED_RESPONSE.encode(head);
     while (await Promise.race([call.sendPart(part), failed])) {
       const next = await reader.read();
       if (next.done) return STREAM_END.whole;
