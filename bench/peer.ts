@@ -98,17 +98,17 @@ const client = new PeerClient({
   addressOf: () => listener.url,
 });
 
-async function sendUntil(endMs: number, lane: "batch" | "direct"): Promise<void> {
-  const options = { timeoutMs: 5_000, lane };
+async function sendUntil(endMs: number, queue: "batch" | "direct"): Promise<void> {
+  const options = { timeoutMs: 5_000, queue };
   while (performance.now() < endMs) await client.send(target, MESSAGES.write, write, options);
 }
 
-async function measure(lane: "batch" | "direct", forSeconds: number): Promise<void> {
+async function measure(queue: "batch" | "direct", forSeconds: number): Promise<void> {
   const startMs = performance.now();
   const cpu = process.cpuUsage();
   const before = { ...client.stats };
   const endMs = startMs + forSeconds * 1_000;
-  await Promise.all(Array.from({ length: OUTSTANDING }, () => sendUntil(endMs, lane)));
+  await Promise.all(Array.from({ length: OUTSTANDING }, () => sendUntil(endMs, queue)));
   const elapsed = (performance.now() - startMs) / 1_000;
   const { user, system } = process.cpuUsage(cpu);
   const messages = client.stats.messages - before.messages;
@@ -116,7 +116,7 @@ async function measure(lane: "batch" | "direct", forSeconds: number): Promise<vo
   if (forSeconds === WARM_UP_SECONDS) return;
   console.log(
     [
-      lane.padEnd(6),
+      queue.padEnd(6),
       `${Math.round(messages / elapsed)} messages/s`,
       `${(messages / requests).toFixed(1)} messages/request`,
       `${((user + system) / messages).toFixed(2)} us CPU/message`,

@@ -1,6 +1,6 @@
 /** Handles the peer messages for atomic keys. */
 
-import { wouldWait } from "../cluster/peers/lanes/read-bypass.ts";
+import { wouldWait } from "../cluster/peers/queues/read-bypass.ts";
 import {
   type MessageContext,
   type MessageHandlers,

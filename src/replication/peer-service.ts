@@ -1,6 +1,6 @@
 /** Handles the data messages of peers. The guard has made the checks that each message declares. */
 
-import { wouldWait } from "../cluster/peers/lanes/read-bypass.ts";
+import { wouldWait } from "../cluster/peers/queues/read-bypass.ts";
 import {
   type MessageContext,
   type MessageHandlers,

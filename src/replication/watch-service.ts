@@ -1,6 +1,6 @@
 /** Both ends of the peer messages of watch: asks sources and owners for this node's watchers, and responds to peers. */
 
-import { wouldWait } from "../cluster/peers/lanes/read-bypass.ts";
+import { wouldWait } from "../cluster/peers/queues/read-bypass.ts";
 import {
   type MessageContext,
   type MessageHandlers,
@@ -66,7 +66,7 @@ export class WatchService implements WatchSources {
   async changes(node: NodeId, question: ChangesQuestion): Promise<ChangesPage | null> {
     if (this.#isClosed) return null;
     if (node !== this.#r.self) {
-      const options = { timeoutMs: question.waitMs + CONFIRM_TIMEOUT_MS, lane: "direct" } as const;
+      const options = { timeoutMs: question.waitMs + CONFIRM_TIMEOUT_MS, queue: "direct" } as const;
       return ask(this.#r, node, CHANGES, question, options);
     }
     try {

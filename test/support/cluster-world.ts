@@ -374,7 +374,7 @@ export class ClusterWorld {
       const mayMeet = this.nodes[from]?.asksFirst === true && target?.running === true;
       if (kind !== "probe" && mayMeet && !met.has(target)) {
         const probe = (question: WireFields, timeoutMs: number): Promise<WireFields> =>
-          call(target, "probe", question, { timeoutMs, lane: "direct" });
+          call(target, "probe", question, { timeoutMs, queue: "direct" });
         await this.nodes[from]?.cluster.checkFirstContact(target.id, probe, target.config.peerUrl);
         met.add(target);
       }
@@ -398,7 +398,7 @@ export class ClusterWorld {
       },
       sendTo: (url, kind, fields, timeoutMs) => {
         const target = this.#at(url) ?? this.aliases.get(url);
-        return send(target, nameOf(kind), fields, { timeoutMs, lane: "direct" });
+        return send(target, nameOf(kind), fields, { timeoutMs, queue: "direct" });
       },
     };
   }

@@ -9,7 +9,7 @@ import { DECIDED } from "../../src/cluster/layout/layout-codec.ts";
 import { LAYOUT } from "../../src/cluster/layout/recovery.ts";
 import { GOSSIP } from "../../src/cluster/members/gossip.ts";
 import { PLATFORM } from "../../src/cluster/members/member-platforms.ts";
-import { NO_WAIT } from "../../src/cluster/peers/lanes/read-bypass.ts";
+import { NO_WAIT } from "../../src/cluster/peers/queues/read-bypass.ts";
 import type {
   MessageHandler,
   MessageHandlers,

@@ -17,7 +17,7 @@ export async function askMember<Request, Response extends object>(
 ): Promise<Response | Silence> {
   if (state === "down") return "unreachable";
   try {
-    const options = { timeoutMs: TRAFFIC_TIMEOUT_MS, lane: "direct" } as const;
+    const options = { timeoutMs: TRAFFIC_TIMEOUT_MS, queue: "direct" } as const;
     return await call(channel, id, message, request, options);
   } catch {
     return "unreachable";

@@ -83,7 +83,7 @@ export const TRAFFIC_ITEMS_MAX = 64;
 /** Larger encoded layouts are refused. 16 policies of 16,384 partitions fit easily. */
 export const LAYOUT_BYTES_MAX = 8 * 1024 * 1024;
 /** Long enough for a busy disk's fsync, short enough to proceed without a dead voter. */
-export const VOTER_REQUEST = { timeoutMs: 1_500, lane: "direct" } as const;
+export const VOTER_REQUEST = { timeoutMs: 1_500, queue: "direct" } as const;
 /** After losing to a higher ballot, a proposer waits a random time up to this. It doubles with each loss. */
 export const BALLOT_BACKOFF_MS = 100;
 /** The longest backoff; a decision has 8 s in all. */
@@ -130,7 +130,7 @@ export const FOUNDERS_LISTEN_MS = JOIN_TIMEOUT_MS + JOIN_RETRY_MAX_MS + 1_000;
 /** A node advises starting over only if the creator stays lost for this long. The others may finish without it. */
 export const FOUNDERS_ORPHANED_MS = 15_000;
 /** How long a storage member has to respond to a freeze. */
-export const FREEZE_REQUEST = { timeoutMs: 2_000, lane: "direct" } as const;
+export const FREEZE_REQUEST = { timeoutMs: 2_000, queue: "direct" } as const;
 /** How often a node checks for formation or recovery work. */
 export const MEMBERSHIP_TICK_MS = 250;
 /** The same for an idle member of a formed cluster. It bounds how late a joiner is noticed. */

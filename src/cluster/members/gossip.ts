@@ -289,7 +289,7 @@ export class Gossip {
   }
 
   #send(to: NodeId, message: GossipRequest): Promise<GossipResponse> {
-    const options = { timeoutMs: GOSSIP_TIMEOUT_MS, lane: "batch" } as const;
+    const options = { timeoutMs: GOSSIP_TIMEOUT_MS, queue: "batch" } as const;
     return call(this.#parts.channel, to, GOSSIP, message, options);
   }
 

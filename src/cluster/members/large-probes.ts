@@ -106,7 +106,7 @@ export class LargeProbes {
     const deadlineMs = env.clock.monotonicMs() + timeoutMs;
     const stallsBefore = stalls();
     try {
-      await channel.send(this.#node, PROBE, fields, { timeoutMs, lane: "direct" });
+      await channel.send(this.#node, PROBE, fields, { timeoutMs, queue: "direct" });
       return "arrived";
     } catch (error) {
       if (error instanceof PeerError && error.outcome === "refused") {

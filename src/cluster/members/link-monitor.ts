@@ -34,7 +34,7 @@ const DROPS_LARGE = {
     "between them, and stop no other node until then (docs/operations/troubleshooting.md)",
 };
 
-const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
+const REQUEST = { timeoutMs: REACH_PROBE_MS, queue: "direct" } as const;
 
 export interface LinkMonitorParts extends MemberParts, ProbeParts {
   /** Rises whenever a request to the member gets no response. */
@@ -91,7 +91,7 @@ export class LinkMonitor {
     };
   }
 
-  /** Records a gossip exchange. A response saves a probe. A failure only causes one: the batch lane may be full. */
+  /** Records a gossip exchange. A response saves a probe. A failure only causes one: the batch queue may be full. */
   note(member: Member, hasResponded: boolean): void {
     const link = this.#linkTo(member);
     if (link === undefined || link.state === "cut") return;

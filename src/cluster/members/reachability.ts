@@ -34,7 +34,7 @@ const MISMATCHES = new Set(["unauthorized", "wrong_option", "wrong_cluster"]);
 /** The codes of requests that were given up before any attempt to connect had ended. */
 const UNTRIED = new Set(["peer_failing", "expired"]);
 
-const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
+const REQUEST = { timeoutMs: REACH_PROBE_MS, queue: "direct" } as const;
 
 export class Reachability {
   readonly #parts: ReachabilityParts;

@@ -53,7 +53,7 @@ export class SuccessorCheck {
   async #misses(peer: NodeId, successor: Liveliness): Promise<boolean> {
     const { channel, self, identity } = this.#parts;
     try {
-      const options = { timeoutMs: CHECK_TIMEOUT_MS, lane: "direct" } as const;
+      const options = { timeoutMs: CHECK_TIMEOUT_MS, queue: "direct" } as const;
       const known = await call(channel, peer, PROBE, self, options);
       if (known.isReached) identity.foundTwin(known, peer);
       if (known.isReached || compareLiveliness(known, { ...successor, counter: 0 }) < 0)

@@ -176,7 +176,7 @@ export class Suspicion {
 
   async #ask(helper: NodeId, accused: MemberEntry): Promise<WitnessReport> {
     try {
-      const options = { timeoutMs: 2 * PROBE_TIMEOUT_MS, lane: "direct" } as const;
+      const options = { timeoutMs: 2 * PROBE_TIMEOUT_MS, queue: "direct" } as const;
       const response = await call(this.#parts.channel, helper, PROBE, accused.id, options);
       const higher = compareLiveliness(response, accused) > 0;
       return response.isReached || higher ? "alive" : "not-reached";
@@ -188,7 +188,7 @@ export class Suspicion {
 
   async #ping(node: NodeId): Promise<boolean> {
     try {
-      const options = { timeoutMs: PROBE_TIMEOUT_MS, lane: "direct" } as const;
+      const options = { timeoutMs: PROBE_TIMEOUT_MS, queue: "direct" } as const;
       await this.#parts.channel.send(node, PROBE, PROBE.request.encode(node), options);
       return true;
     } catch (error) {

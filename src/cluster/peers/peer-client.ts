@@ -7,12 +7,12 @@ import type { CallerIdentity } from "./auth/peer-sessions.ts";
 import { PeerCaller } from "./caller/peer-caller.ts";
 import { expired } from "./caller/peer-message.ts";
 import { newPeerStats, type PeerStats, peerMetrics } from "./caller/peer-stats.ts";
-import { BULK_LIMITS, DirectLane } from "./lanes/direct-lane.ts";
-import { LoadShedder } from "./lanes/load-shedder.ts";
-import type { PeerLag } from "./lanes/peer-lag.ts";
-import { PeerLane } from "./lanes/peer-lane.ts";
-import { Pinger } from "./lanes/pinger.ts";
-import { ReadBypass } from "./lanes/read-bypass.ts";
+import { BULK_LIMITS, DirectQueue } from "./queues/direct-queue.ts";
+import { LoadShedder } from "./queues/load-shedder.ts";
+import type { PeerLag } from "./queues/peer-lag.ts";
+import { PeerQueue } from "./queues/peer-queue.ts";
+import { Pinger } from "./queues/pinger.ts";
+import { ReadBypass } from "./queues/read-bypass.ts";
 import type { PeerServerOptions } from "./server/peer-server.ts";
 import type { MessageKind, PeerChannel, SendOptions, WireFields } from "./wire/peer-channel.ts";
 import { PROBE } from "./wire/probe-message.ts";
@@ -40,16 +40,16 @@ export type Probe = (fields: WireFields, timeoutMs: number) => Promise<WireField
 interface Peer {
   readonly caller: PeerCaller;
   readonly shedder: LoadShedder;
-  readonly lane: PeerLane;
-  readonly direct: DirectLane;
-  readonly heavy: PeerLane;
-  readonly cached: PeerLane;
-  /** The lane of ReadBypass. */
-  readonly copies: PeerLane;
+  readonly queue: PeerQueue;
+  readonly direct: DirectQueue;
+  readonly heavy: PeerQueue;
+  readonly cached: PeerQueue;
+  /** The queue of ReadBypass. */
+  readonly copies: PeerQueue;
   readonly pinger: Pinger;
-  /** A batch lane and a direct lane for the slices of batches. */
-  readonly bulk: PeerLane;
-  readonly bulkDirect: DirectLane;
+  /** A batch queue and a direct queue for the slices of batches. */
+  readonly bulk: PeerQueue;
+  readonly bulkDirect: DirectQueue;
 }
 
 /** The sending side of the peer protocol, shared by all modules of a node. */
@@ -58,7 +58,7 @@ export class PeerClient implements PeerChannel, PeerLag {
   readonly #options: PeerClientOptions;
   readonly #identity: CallerIdentity;
   readonly #peers = new Map<NodeId, Peer>();
-  readonly #byAddress = new BoundedMap<string, DirectLane>(ADDRESSES_MAX);
+  readonly #byAddress = new BoundedMap<string, DirectQueue>(ADDRESSES_MAX);
 
   #sessionLostMs = Number.NEGATIVE_INFINITY;
   readonly #onSessionLost = (): void => {
@@ -112,9 +112,9 @@ export class PeerClient implements PeerChannel, PeerLag {
     const peer = this.#peers.get(node) ?? this.#addPeer(node);
     const timeoutMs = Math.min(options.timeoutMs, this.#options.messageLifeMs);
     const isBulk = options.isBulk === true;
-    if (options.lane === "batch") {
-      // The peer's health is judged by the main lane, which therefore gets the message if it has no other.
-      const light = options.isCached === true && !peer.lane.isIdle ? peer.cached : peer.lane;
+    if (options.queue === "batch") {
+      // The peer's health is judged by the main queue, which therefore gets the message if it has no other.
+      const light = options.isCached === true && !peer.queue.isIdle ? peer.cached : peer.queue;
       const single = options.isHeavy === true ? peer.heavy : light;
       return (isBulk ? peer.bulk : single).send(kind, fields, timeoutMs, options.gather);
     }
@@ -127,27 +127,27 @@ export class PeerClient implements PeerChannel, PeerLag {
     fields: WireFields,
     timeoutMs: number,
   ): Promise<WireFields> {
-    const lane = this.#byAddress.get(url) ?? this.#addAddress(url);
-    const send = (leftMs: number): Promise<WireFields> => lane.send(kind, fields, leftMs);
+    const queue = this.#byAddress.get(url) ?? this.#addAddress(url);
+    const send = (leftMs: number): Promise<WireFields> => queue.send(kind, fields, leftMs);
     return kind.skipsBarrier === undefined ? this.#afterBarrier(timeoutMs, send) : send(timeoutMs);
   }
 
   /** A percentile of the node's recent response times, queueing included. 0 before the first response. */
   latencyMs(node: NodeId, percent: number): number {
-    return this.#peers.get(node)?.lane.latencyMs(percent) ?? 0;
+    return this.#peers.get(node)?.queue.latencyMs(percent) ?? 0;
   }
 
   waitedMs(node: NodeId): number {
     const peer = this.#peers.get(node);
-    if (peer === undefined || peer.lane.owedSinceMs === Number.POSITIVE_INFINITY) return 0;
+    if (peer === undefined || peer.queue.owedSinceMs === Number.POSITIVE_INFINITY) return 0;
     const nowMs = this.#options.env.clock.monotonicMs();
-    const waitedMs = peer.caller.resender.timer.awakeMs(peer.lane.owedSinceMs, nowMs);
+    const waitedMs = peer.caller.resender.timer.awakeMs(peer.queue.owedSinceMs, nowMs);
     if (waitedMs > AVOIDED_MS) peer.pinger.retry(nowMs);
     return waitedMs;
   }
 
   overdueMs(node: NodeId): number {
-    const medianMs = this.#peers.get(node)?.lane.medianMs ?? 0;
+    const medianMs = this.#peers.get(node)?.queue.medianMs ?? 0;
     return Math.max(FALLBACK_AFTER_MIN_MS, 1.5 * medianMs + FALLBACK_AFTER_MIN_MS / 3);
   }
 
@@ -157,7 +157,7 @@ export class PeerClient implements PeerChannel, PeerLag {
 
   /** The median of the node's recent response times, and at least its distance. */
   medianMs(node: NodeId): number {
-    return this.#peers.get(node)?.lane.medianMs ?? 0;
+    return this.#peers.get(node)?.queue.medianMs ?? 0;
   }
 
   /** The 99th percentile of the node's recent response times to heavy records. */
@@ -181,7 +181,7 @@ export class PeerClient implements PeerChannel, PeerLag {
     return this.#peers.get(node)?.caller.silentForMs() ?? 0;
   }
 
-  /** How many requests to the node have got no response, on any lane. It never falls. */
+  /** How many requests to the node have got no response, on any queue. It never falls. */
   lostRequests(node: NodeId): number {
     return this.#peers.get(node)?.caller.lostRequests ?? 0;
   }
@@ -203,13 +203,13 @@ export class PeerClient implements PeerChannel, PeerLag {
 
   /** The smoothed round-trip time; undefined before the first batch response. */
   roundTripMs(node: NodeId): number | undefined {
-    return this.#peers.get(node)?.lane.roundTripMs;
+    return this.#peers.get(node)?.queue.roundTripMs;
   }
 
   metrics(): readonly Metric[] {
     let queued = 0;
-    for (const { lane, heavy, cached, bulk } of this.#peers.values()) {
-      queued += lane.queued + heavy.queued + cached.queued + bulk.queued;
+    for (const { queue, heavy, cached, bulk } of this.#peers.values()) {
+      queued += queue.queued + heavy.queued + cached.queued + bulk.queued;
     }
     return peerMetrics(this.stats, queued);
   }
@@ -217,7 +217,7 @@ export class PeerClient implements PeerChannel, PeerLag {
   /** Cancels all timers and fails the queued messages. */
   close(): void {
     for (const peer of this.#peers.values()) {
-      peer.lane.close();
+      peer.queue.close();
       peer.heavy.close();
       peer.cached.close();
       peer.bulk.close();
@@ -227,9 +227,9 @@ export class PeerClient implements PeerChannel, PeerLag {
     }
   }
 
-  #newDirectLane(caller: PeerCaller): DirectLane {
+  #newDirectQueue(caller: PeerCaller): DirectQueue {
     const { env, clusterId } = this.#options;
-    return new DirectLane({ env, caller, clusterId, stats: this.stats });
+    return new DirectQueue({ env, caller, clusterId, stats: this.stats });
   }
 
   #addPeer(node: NodeId): Peer {
@@ -237,29 +237,29 @@ export class PeerClient implements PeerChannel, PeerLag {
     const shedder = new LoadShedder(env);
     const onSession = (): void => {
       shedder.open();
-      lane.noteResponse();
+      queue.noteResponse();
     };
     const ping = (): void => {
-      if (!lane.isIdle) return;
-      lane.send(PROBE, PROBE.request.encode(node), PING_TIMEOUT_MS).catch(() => undefined);
+      if (!queue.isIdle) return;
+      queue.send(PROBE, PROBE.request.encode(node), PING_TIMEOUT_MS).catch(() => undefined);
     };
     const caller = this.#newCaller(node, () => addressOf(node), onSession);
     const pinger = new Pinger({ clock: env.clock, caller, ping });
-    const laneOptions = { env, caller, clusterId, stats: this.stats, shedder, pinger };
-    const copies = new PeerLane({ ...laneOptions, shedder: new LoadShedder(env) });
+    const queueOptions = { env, caller, clusterId, stats: this.stats, shedder, pinger };
+    const copies = new PeerQueue({ ...queueOptions, shedder: new LoadShedder(env) });
     const bypass = new ReadBypass(env.clock, copies);
-    const lane = new PeerLane({ ...laneOptions, bypass, mayStream: true });
+    const queue = new PeerQueue({ ...queueOptions, bypass, mayStream: true });
     const peer: Peer = {
       caller,
       shedder,
       pinger,
-      lane,
-      direct: new DirectLane(laneOptions),
-      heavy: new PeerLane(laneOptions),
-      cached: new PeerLane({ ...laneOptions, bypass, mayStream: true }),
+      queue,
+      direct: new DirectQueue(queueOptions),
+      heavy: new PeerQueue(queueOptions),
+      cached: new PeerQueue({ ...queueOptions, bypass, mayStream: true }),
       copies,
-      bulk: new PeerLane({ ...laneOptions, bypass }),
-      bulkDirect: new DirectLane(laneOptions, BULK_LIMITS),
+      bulk: new PeerQueue({ ...queueOptions, bypass }),
+      bulkDirect: new DirectQueue(queueOptions, BULK_LIMITS),
     };
     this.#peers.set(node, peer);
     return peer;
@@ -282,9 +282,9 @@ export class PeerClient implements PeerChannel, PeerLag {
       ...(onRejected !== undefined && { onRejected }),
       ...(checkFirstContact !== undefined && {
         checkFirstContact: (peer, url) => {
-          // A separate lane: the regular one may be full of messages that wait for this check.
-          const lane = this.#newDirectLane(caller);
-          const probe: Probe = (fields, timeoutMs) => lane.send(PROBE, fields, timeoutMs);
+          // A separate queue: the regular one may be full of messages that wait for this check.
+          const queue = this.#newDirectQueue(caller);
+          const probe: Probe = (fields, timeoutMs) => queue.send(PROBE, fields, timeoutMs);
           return checkFirstContact(peer, probe, url);
         },
       }),
@@ -292,9 +292,9 @@ export class PeerClient implements PeerChannel, PeerLag {
     return caller;
   }
 
-  #addAddress(url: string): DirectLane {
-    const lane = this.#newDirectLane(this.#newCaller(null, () => url));
-    this.#byAddress.set(url, lane);
-    return lane;
+  #addAddress(url: string): DirectQueue {
+    const queue = this.#newDirectQueue(this.#newCaller(null, () => url));
+    this.#byAddress.set(url, queue);
+    return queue;
   }
 }

@@ -127,7 +127,7 @@ export class RebalanceDecisions {
     timeoutMs: number,
   ): Promise<OrderOutcome> {
     const { channel, layouts, adoptLayout } = this.#parts;
-    const options = { timeoutMs, lane: "direct" } as const;
+    const options = { timeoutMs, queue: "direct" } as const;
     const response = await channel.send(voter, RING, RING.request.encode(proposal), options);
     const { status, reason, layout } = VERDICT.decode(response);
     if (layout !== null) await adoptLayout(voter, layout);

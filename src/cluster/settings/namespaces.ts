@@ -184,7 +184,7 @@ export class Namespaces {
   async #forward(voter: NodeId, proposal: Proposal, timeoutMs: number): Promise<Outcome> {
     const { channel, adoptLayout } = this.#parts;
     // After a timeout the caller asks the next voter. That is safe, because proposals are idempotent.
-    const options = { timeoutMs, lane: "direct" } as const;
+    const options = { timeoutMs, queue: "direct" } as const;
     const { layout, ...outcome } = await call(channel, voter, PROPOSE, proposal, options);
     if (layout !== null) await adoptLayout(voter, layout);
     return outcome;

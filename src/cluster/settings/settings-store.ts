@@ -246,7 +246,7 @@ export class SettingsStore implements NamespaceSettingsStore {
     request: SettingsRequest,
     timeoutMs = SETTINGS_TIMEOUT_MS / 2,
   ): Promise<readonly SettingsRow[]> {
-    const options = { timeoutMs, lane: "batch" } as const;
+    const options = { timeoutMs, queue: "batch" } as const;
     return call(this.#parts.channel, node, SETTINGS, request, options);
   }
 

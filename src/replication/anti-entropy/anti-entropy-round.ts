@@ -370,7 +370,7 @@ export class AntiEntropyRound {
     const getsRecords = kind === TREE_PULL || kind === READ;
     const response = await r.channel.send(this.#peer, kind, fields, {
       timeoutMs: getsRecords ? REQUEST_TIMEOUT_MAX_MS : timeoutForBytes(sent),
-      lane: "direct",
+      queue: "direct",
     });
     const received = estimateWireBytes(response);
     figures.bytesReceived += received;

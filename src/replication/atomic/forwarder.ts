@@ -75,7 +75,7 @@ export class Forwarder {
     r.counters.atomicForwarded++;
     job.uncertainAttempts++;
     job.tried = [...job.tried, node];
-    const options = { timeoutMs, lane: "direct", group: groupOf(r, job, route) } as const;
+    const options = { timeoutMs, queue: "direct", group: groupOf(r, job, route) } as const;
     r.channel.send(node, FORWARD_JOB, fields, options).then(
       (response) => {
         const outcome = outcomeOf(response);

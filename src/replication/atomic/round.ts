@@ -205,7 +205,7 @@ class VoteRound implements Waiting {
   #ask(owners: readonly NodeId[]): void {
     const { channel, env, self } = this.#r;
     const { key, route, proposal, knownBallot, deadlineMs } = this.#question;
-    const options = { timeoutMs: deadlineMs - env.clock.monotonicMs(), lane: "batch" } as const;
+    const options = { timeoutMs: deadlineMs - env.clock.monotonicMs(), queue: "batch" } as const;
     // After a pause of the process the proposal could revive a key that was reaped meanwhile.
     if (options.timeoutMs <= 0) return;
     const { all } = route.owners;

@@ -170,7 +170,7 @@ async function statesAt(
     });
   }
   const request = { layoutVersion, namespace, keys: keys.map((key) => key.text) };
-  const options = { timeoutMs: BACKUP_WINDOW_TIMEOUT_MS, lane: "direct" } as const;
+  const options = { timeoutMs: BACKUP_WINDOW_TIMEOUT_MS, queue: "direct" } as const;
   const states = await ask(r, node, KEY_STATES, request, options);
   return states?.length === STATE_BYTES * keys.length ? states : null;
 }

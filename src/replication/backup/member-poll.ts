@@ -90,7 +90,7 @@ export class MemberPoll {
       if (node === r.self) return r.may.showRows ? await readHere(request) : "has just started";
       if (r.membership.liveness(node) === "down") return "is down";
       if (r.peerTimes.isSilent(node)) return "does not respond";
-      const options = { timeoutMs: BACKUP_WINDOW_TIMEOUT_MS, lane: "direct" } as const;
+      const options = { timeoutMs: BACKUP_WINDOW_TIMEOUT_MS, queue: "direct" } as const;
       return await exchange(r, node, message, request, options);
     } catch (error) {
       if (error instanceof SqliteError && error.kind !== "other") return "cannot read its disk";

@@ -1,6 +1,6 @@
 /**
  * The context of operations in slices. They follow the rules of single requests, with the same code and messages, but
- * travel in lanes of their own and give peers the time that a whole slice takes.
+ * travel in queues of their own and give peers the time that a whole slice takes.
  */
 
 import type { PeerChannel } from "../../cluster/peers/wire/peer-channel.ts";
@@ -24,9 +24,9 @@ export function bulkContexts(
 
 function bulkChannel(channel: PeerChannel, lagging: LaggingPeers): PeerChannel {
   return {
-    send: (node, kind, fields, { timeoutMs, lane, group }) => {
+    send: (node, kind, fields, { timeoutMs, queue, group }) => {
       lagging.track(node);
-      return channel.send(node, kind, fields, { timeoutMs, lane, group, isBulk: true });
+      return channel.send(node, kind, fields, { timeoutMs, queue, group, isBulk: true });
     },
     sendTo: (...message) => channel.sendTo(...message),
   };

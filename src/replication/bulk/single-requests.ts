@@ -49,7 +49,11 @@ export class SingleRequests {
   /** The question shares the request of a slice. False if the peer does not respond. */
   async ask(node: NodeId): Promise<boolean> {
     const { env, channel } = this.#r;
-    const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "batch", isBulk: true } as const;
+    const options = {
+      timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS,
+      queue: "batch",
+      isBulk: true,
+    } as const;
     try {
       const isServing = await call(channel, node, SINGLES, undefined, options);
       if (isServing) this.#serving.set(node, env.clock.monotonicMs());

@@ -57,7 +57,7 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
               r.env.hasher,
               await r.channel.send(node, READ, question, {
                 timeoutMs,
-                lane: "direct",
+                queue: "direct",
               }),
               node,
             );
@@ -122,7 +122,7 @@ async function hintsOf(
       if (at === r.self) return r.hints.targets(key).map((target) => ({ at, for: target }));
       if (r.membership.liveness(at) === "down") return [];
       try {
-        const targets = await exchange(r, at, HINTS, question, { timeoutMs, lane: "direct" });
+        const targets = await exchange(r, at, HINTS, question, { timeoutMs, queue: "direct" });
         return targets.map((target) => ({ at, for: target }));
       } catch (error) {
         if (!(error instanceof PeerError)) throw error;

@@ -77,7 +77,7 @@ async function fetchWhole(
   const leftMs = () => deadlineMs - r.env.clock.monotonicMs();
   if (leftMs() <= 0) return null;
   const ask: Ask = (kind, fields) =>
-    r.channel.send(node, kind, fields, { timeoutMs: leftMs(), lane: "batch" });
+    r.channel.send(node, kind, fields, { timeoutMs: leftMs(), queue: "batch" });
   try {
     if (node === r.self) {
       const own = await r.deadlines.until(deadlineMs, localRead(r, key, leftMs()));

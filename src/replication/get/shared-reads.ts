@@ -203,7 +203,7 @@ export class SharedReads {
     const { channel, env } = this.#r;
     const { layout, namespace, asked, gets } = group;
     const bodyBytesMax = node === asked[0] ? WHOLE : DIGEST_INLINE_BYTES;
-    const options = { timeoutMs, lane: "batch" } as const;
+    const options = { timeoutMs, queue: "batch" } as const;
     const [only] = gets;
     if (only !== undefined && gets.length === 1) {
       return channel

@@ -44,7 +44,7 @@ export async function withStrays(
   const straysAt = (node: NodeId): Strays | Promise<Strays | null> =>
     node === r.self
       ? ownReadOr(r, UNKNOWN, () => localStrays(r, key))
-      : ask(r, node, STRAYS, question, { timeoutMs, lane: "batch" });
+      : ask(r, node, STRAYS, question, { timeoutMs, queue: "batch" });
   let { minimum } = session;
   for (const strays of await Promise.all(others.map(({ id }) => straysAt(id)))) {
     if (strays?.isKnown !== true) return null;

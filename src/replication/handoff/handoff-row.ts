@@ -155,4 +155,4 @@ class HintRound {
   }
 }
 
-const OPTIONS = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "batch" } as const;
+const OPTIONS = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, queue: "batch" } as const;

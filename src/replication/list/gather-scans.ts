@@ -189,7 +189,7 @@ async function scanNode(
   }
   const timeoutMs = request.deadlineMs - r.env.clock.monotonicMs();
   if (timeoutMs <= 0) return null;
-  return ask(r, node, SCAN, request, { timeoutMs, lane: "direct" });
+  return ask(r, node, SCAN, request, { timeoutMs, queue: "direct" });
 }
 
 /** An unreadable page, or a local disk that is too slow, counts as a missing response, like a peer's failure. */

@@ -118,7 +118,7 @@ export async function forwardPut(
     try {
       const encode = () => encodeForward(requestId, layout.version, request, asFallback);
       const group = groupOfAttempt(r, request, route, attempt);
-      const options = { timeoutMs, lane: "direct", group } as const;
+      const options = { timeoutMs, queue: "direct", group } as const;
       const outcome = here
         ? await here({ ...request, timeoutMs })
         : outcomeOf(await r.channel.send(node, FORWARD, encode(), options), terms);

@@ -222,7 +222,7 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
     const { channel, env } = this.#r;
     const layoutVersion = this.#first.plan.route.layout.version;
     const { namespace } = this.#first.key;
-    const options = { timeoutMs: this.#lastDeadlineMs - this.#sentMs, lane: "batch" } as const;
+    const options = { timeoutMs: this.#lastDeadlineMs - this.#sentMs, queue: "batch" } as const;
     const [only] = members;
     if (only !== undefined && members.length === 1) {
       const fields = [layoutVersion, namespace, only.key.text, only.head, only.body];

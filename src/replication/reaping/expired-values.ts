@@ -163,7 +163,7 @@ export class ExpiredValues implements Worker {
   async #round(layout: ActiveLayout, namespace: NamespaceId, due: DueRow[]): Promise<void> {
     const { r, getAtomic } = this.#parts;
     const timeoutMs = Math.min(REQUEST_TIMEOUT_DEFAULT_MS, r.lifeMs / 2);
-    const options = { timeoutMs, lane: "direct" } as const;
+    const options = { timeoutMs, queue: "direct" } as const;
     const messageOf = <Row>(rows: Row[]) => ({ layoutVersion: layout.version, namespace, rows });
     const agreed = new Set(due.filter((row) => this.#agreed(layout, namespace, row) !== null));
     await Promise.all(

@@ -78,7 +78,7 @@ async function exchangeWith(
   for (let at = 0; at < shards.length; at += HORIZONS_MAX) {
     const part = shards.slice(at, at + HORIZONS_MAX);
     const request = { layoutVersion: layout.version, horizons: part };
-    const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
+    const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, queue: "direct" } as const;
     const response = await ask(r, owner, HORIZONS, request, options);
     if (response === null) return false;
     horizons.raise(shardsOf(layout, response.horizons));

@@ -106,7 +106,7 @@ export class Reaper implements Worker {
     this.#reaping = reaping;
     this.#removals = removals;
     const timeoutMs = Math.min(REQUEST_TIMEOUT_DEFAULT_MS, reaping.r.lifeMs / 2);
-    this.#send = { timeoutMs, lane: "direct" };
+    this.#send = { timeoutMs, queue: "direct" };
     const pauseMs = reaping.graceMs / WALKS_PER_GRACE;
     this.#walkPauseMs = Math.min(Math.max(pauseMs, WALK_PAUSE_MIN_MS), WALK_PAUSE_MAX_MS);
     this.#pollMs = Math.min(reaping.quiet.sampleMs, this.#walkPauseMs);

@@ -245,7 +245,7 @@ export class RestoredWorker implements Worker {
   ): Promise<readonly (OwnerReport | null)[]> {
     const question = { layoutVersion: layout.version, keys };
     const timeoutMs = Math.min(REQUEST_TIMEOUT_DEFAULT_MS, this.#r.lifeMs / 2);
-    return (await ask(this.#r, owner, RESTORED, question, { timeoutMs, lane: "direct" })) ?? [];
+    return (await ask(this.#r, owner, RESTORED, question, { timeoutMs, queue: "direct" })) ?? [];
   }
 
   /** Applies the row's fate. Returns the sequence that must be durable before the row leaves its side table, or 0. */

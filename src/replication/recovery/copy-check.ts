@@ -169,7 +169,7 @@ export class CopyCheck implements Worker {
         const report = { database: bytesFromByteString(databaseId), ...sent, incarnation };
         const seen = await ask(this.#r, node, ACTOR_SEEN, report, {
           timeoutMs: ASK_TIMEOUT_MS,
-          lane: "direct",
+          queue: "direct",
         });
         if (seen === null) return false;
         this.#met.add(node);

@@ -178,7 +178,7 @@ export class GapCheck implements Worker {
 
   /** @throws PeerError */
   #send<T>(node: NodeId, message: ControlMessage<void, T>): Promise<T> {
-    const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
+    const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, queue: "direct" } as const;
     return call(this.#r.channel, node, message, undefined, options);
   }
 

@@ -92,7 +92,7 @@ export async function introduce(
 ): Promise<ShardSet | null> {
   const { own } = r.actors;
   const request = { layoutVersion: layout.version, ...own };
-  const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
+  const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, queue: "direct" } as const;
   try {
     const { isNewest, shards, book } = await exchange(r, peer, INTRODUCE, request, options);
     for (const { node, ...known } of book) r.actors.learn(node, known);

@@ -49,7 +49,7 @@ export function readFrom(
   const askWithin =
     (timeoutMs: number): Ask =>
     (kind, fields) =>
-      r.channel.send(node, kind, fields, { timeoutMs, lane: "batch" });
+      r.channel.send(node, kind, fields, { timeoutMs, queue: "batch" });
   return underNewestLayout(r, node, async (version) => {
     let known = head;
     if (known === undefined) {
@@ -153,7 +153,7 @@ function scanPage(
   reverse: boolean,
 ): Promise<ScanResponse | null> {
   const asked = { ...range, reverse, limit: LIST_LIMIT_MAX };
-  const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
+  const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, queue: "direct" } as const;
   return underNewestLayout(r, peer, (layoutVersion) =>
     exchange(r, peer, SCAN, { layoutVersion, ...asked }, options),
   );

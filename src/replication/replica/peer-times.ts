@@ -1,4 +1,4 @@
-import type { PeerLag } from "../../cluster/peers/lanes/peer-lag.ts";
+import type { PeerLag } from "../../cluster/peers/queues/peer-lag.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 
 /**

@@ -1,5 +1,5 @@
-import type { PeerLag } from "../../cluster/peers/lanes/peer-lag.ts";
 import type { PeerClient } from "../../cluster/peers/peer-client.ts";
+import type { PeerLag } from "../../cluster/peers/queues/peer-lag.ts";
 import {
   FALLBACK_AFTER_MIN_MS,
   PEER_SILENT_MS,

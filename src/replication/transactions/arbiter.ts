@@ -96,7 +96,7 @@ export class Arbiter {
     const fields = DELEGATE.request.encode({ layoutVersion, namespace, id, keys: texts, work });
     let isAnswered = false;
     try {
-      const response = await r.channel.send(node, DELEGATE, fields, { timeoutMs, lane: "direct" });
+      const response = await r.channel.send(node, DELEGATE, fields, { timeoutMs, queue: "direct" });
       isAnswered = true;
       const { outcome, hasWaited } = DELEGATE.response.decode(response, null, r.env.hasher, node);
       if (hasWaited) this.noteContention(keys);

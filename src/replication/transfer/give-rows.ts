@@ -58,7 +58,7 @@ function peerOf(
     const isCheck = kind === MANY_HELD_ROWS;
     const timeoutMs = isCheck ? REQUEST_TIMEOUT_DEFAULT_MS : REQUEST_TIMEOUT_MAX_MS;
     try {
-      return await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
+      return await r.channel.send(node, kind, fields, { timeoutMs, queue: "direct" });
     } catch (error) {
       if (error instanceof PeerError) onFailure(error);
       throw error;

@@ -195,7 +195,7 @@ export function peerOf(parts: TransferParts, layout: ActiveLayout, node: NodeId)
     const timeoutMs = timeoutForBytes(
       ANTI_ENTROPY_MESSAGE_BYTES + SHARD_COPIES_AT_ONCE * fetchedBytes,
     );
-    const response = await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
+    const response = await r.channel.send(node, kind, fields, { timeoutMs, queue: "direct" });
     const bytes = estimateWireBytes(response);
     figures.bytesReceived += bytes;
     bytesThrottle.used(bytes);

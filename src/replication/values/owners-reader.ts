@@ -236,7 +236,7 @@ export class OwnersReader implements ValueReader {
     const timeoutMs = Math.max(1, this.#halfWay(endMs) - env.clock.monotonicMs());
     try {
       const question = encodeRead(version, this.#key, Number.MAX_SAFE_INTEGER);
-      const response = await channel.send(node, READ, question, { timeoutMs, lane: "direct" });
+      const response = await channel.send(node, READ, question, { timeoutMs, queue: "direct" });
       const { record } = decodeReadResponse(env.hasher, response, node);
       const same = record?.siblings.find(({ dot }) => equalDots(dot, this.#sibling.dot));
       return same?.value ?? null;

@@ -152,7 +152,7 @@ export async function sendInWindow(
   const { clock } = r.env;
   const sentMs = clock.monotonicMs();
   try {
-    return await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
+    return await r.channel.send(node, kind, fields, { timeoutMs, queue: "direct" });
   } finally {
     const { window } = r.underWay.linkTo(node);
     window.observe(sentMs, clock.monotonicMs(), r.membership.roundTripMs(node));

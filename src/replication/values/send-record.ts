@@ -26,13 +26,13 @@ export function sendRecord(
 ): Promise<WireFields> {
   if (!hasLargeValue(record)) {
     const isHeavy = (fields[BODY_AT] as Uint8Array).length > HEAVY_RECORD_BYTES;
-    return r.channel.send(node, kind, fields, { timeoutMs, lane: "batch", isHeavy });
+    return r.channel.send(node, kind, fields, { timeoutMs, queue: "batch", isHeavy });
   }
   const endMs = r.env.clock.monotonicMs() + timeoutMs;
   const message = isBackground ? [...fields, true] : [...fields];
   r.underWay.keep(record, endMs, message);
   // In a batch the other messages would wait while the receiver fetches the values.
-  const sent = r.channel.send(node, kind, message, { timeoutMs, lane: "direct" });
+  const sent = r.channel.send(node, kind, message, { timeoutMs, queue: "direct" });
   const unpin = (...holders: (WireFields | NodeId)[]): void => {
     for (const holder of holders) r.underWay.unpin(record, holder);
   };

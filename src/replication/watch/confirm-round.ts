@@ -108,7 +108,7 @@ class ConfirmRound {
       knownRecord: known,
       owners: route.owners.all.length,
     };
-    const row = await askOrError(r, node, CONFIRM, question, { timeoutMs, lane: "batch" });
+    const row = await askOrError(r, node, CONFIRM, question, { timeoutMs, queue: "batch" });
     if (!(row instanceof PeerError)) return row;
     if (row.code === "stale_layout") this.#finish(null);
     return null;

@@ -9,7 +9,7 @@ import type { NamedKey } from "./pass.ts";
 import { type PolledRow, PolledRows } from "./polled-rows.ts";
 import type { Subscriptions } from "./subscriptions.ts";
 
-/** Enough to hide the round trips between regions, and few enough to leave the peer lanes to requests. */
+/** Enough to hide the round trips between regions, and few enough to leave the peer queues to requests. */
 const READS_AT_ONCE = 128;
 /** How long a polled row waits for those of the other owners: about the spread of their commits. */
 const GATHER_MS = 5;

@@ -127,7 +127,7 @@ export const SYNC_SCHEDULES = [
     },
   },
   {
-    // Puts and gets of one key wait for B's disk, and fill A's lane. Gets of another key share their messages.
+    // Puts and gets of one key wait for B's disk, and fill A's queue. Gets of another key share their messages.
     name: "hung-fsync-of-neighbour",
     owners: [A, B],
     world: { nodes: 3, workload: { ...WORKLOAD, keys: 2 } },

@@ -1,6 +1,6 @@
 /** Rules that delay or drop the messages of a directed schedule. No message is changed or forged. */
 import { MESSAGES_PATH } from "../../../src/cluster/peers/auth/peer-auth.ts";
-import { NO_WAIT } from "../../../src/cluster/peers/lanes/read-bypass.ts";
+import { NO_WAIT } from "../../../src/cluster/peers/queues/read-bypass.ts";
 import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { MESSAGES, type MessageName } from "../../support/peer-messages.ts";

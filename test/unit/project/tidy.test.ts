@@ -70,8 +70,8 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     wire: [],
     auth: ["wire"],
     caller: ["wire", "auth"],
-    lanes: ["wire", "caller"],
-    server: ["wire", "auth", "lanes"],
+    queues: ["wire", "caller"],
+    server: ["wire", "auth", "queues"],
   },
   "src/client": {
     contract: [],

@@ -112,7 +112,7 @@ async function pair({ callerTls, listenerTls, wrap, through }: Setting = {}) {
   let echoes = 0;
   const echo = async (): Promise<void> => {
     const fields = [new Uint8Array((++echoes * 997) % 16_000).fill(echoes)];
-    const options = { timeoutMs: 30_000, lane: "batch" } as const;
+    const options = { timeoutMs: 30_000, queue: "batch" } as const;
     expect(await client.send(BOB, MESSAGES.write, fields, options)).toEqual(fields);
   };
   const echoUntil = async (isDone: () => boolean): Promise<void> => {

@@ -117,7 +117,7 @@ export class PeerCaller {
     this.#unanswered = 0;
   }
 
-  /** Call for a response that could not have travelled on a stream, in a lane that uses one. */
+  /** Call for a response that could not have travelled on a stream, in a queue that uses one. */
   noteLargeResponse(nowMs: number): void {
     this.#streams?.noteLargeResponse(nowMs);
   }

@@ -21,7 +21,7 @@ const RETRY_MAX_MS = 300_000;
 const IDLE_MS = 30_000;
 /** How long requests use HTTP after a response that was too large for a frame. Each costs a round trip. */
 const BYPASS_MS = 5_000;
-/** One request in this time uses HTTP, so that the other lanes find a pooled connection that is known to work. */
+/** One request in this time uses HTTP, so that the other queues find a pooled connection that is known to work. */
 const HTTP_EVERY_MS = 1_000;
 /**
  * While a request has waited this much longer than it would by HTTP, new ones use HTTP. On a congested link a stream

@@ -19,7 +19,7 @@ import type { Keyring } from "../auth/keyring.ts";
 import { LogLimiter } from "../auth/log-limiter.ts";
 import { EXPIRED_STATUS, HELLO_PATH, MESSAGES_PATH, STREAM_PATH } from "../auth/peer-auth.ts";
 import { type Origin, PeerAuthenticator, unsigned } from "../auth/peer-authenticator.ts";
-import { NO_WAIT, wouldWait } from "../lanes/read-bypass.ts";
+import { NO_WAIT, wouldWait } from "../queues/read-bypass.ts";
 import {
   type MessageContext,
   type MessageHandler,

@@ -14,7 +14,7 @@ import type { Crypto } from "../../../env/crypto.ts";
 
 const HEAD_BYTES = 8;
 const MAC_BYTES = 32;
-/** A frame delays all later ones, so it is no larger than a record of the ordinary lane. Larger bodies use HTTP. */
+/** A frame delays all later ones, so it is no larger than a record of the ordinary queue. Larger bodies use HTTP. */
 export const FRAME_BODY_BYTES_MAX = HEAVY_RECORD_BYTES - HEAD_BYTES - MAC_BYTES;
 
 export const REQUEST_STATUS = 0;

@@ -25,15 +25,15 @@ export interface MessageKind<Name extends string = string> {
    */
   readonly isRepeatable?: true;
   /**
-   * Whether the request is repeatable and writes no row, so that it may overtake a blocked batch lane (read-bypass.ts).
+   * Whether the request is repeatable and writes no row, so that it may overtake a blocked batch queue (read-bypass.ts).
    * REQUIRES: its handler obeys `mustNotWait`.
    */
   readonly isRead?: (fields: WireFields) => boolean;
-  /** A client waits for it in the direct lane, so its peer is pinged if it takes unusually long. */
+  /** A client waits for it in the direct queue, so its peer is pinged if it takes unusually long. */
   readonly isAwaited?: true;
   /** A client waits for the response, which may hold values of any size. To a distant peer it avoids the stream. */
   readonly asksForValues?: (fields: WireFields) => boolean;
-  /** How many reads or writes a request of this node stands for, in the limits of the batch lane. Otherwise one. */
+  /** How many reads or writes a request of this node stands for, in the limits of the batch queue. Otherwise one. */
   readonly operationsIn?: (fields: WireFields) => number;
 }
 
@@ -89,23 +89,23 @@ export interface SendOptions {
    * `batch`: shares a request with all messages queued for this peer; for those served at once from memory or disk.
    * `direct`: its own request; for messages that wait on other nodes (forward, propose) or must not queue (probe).
    */
-  readonly lane: "batch" | "direct";
+  readonly queue: "batch" | "direct";
   /**
-   * How long an idle batch lane collects messages. `jobs` (the default): until the pending promise jobs have run, which
+   * How long an idle batch queue collects messages. `jobs` (the default): until the pending promise jobs have run, which
    * start all fan-outs of one commit. `turn`: until the end of the event-loop turn, for messages that are sent from
    * separate callbacks as requests arrive.
    */
   readonly gather?: "jobs" | "turn";
   /**
-   * In the direct lane, messages with the same group in one event-loop turn share a request. The response waits for the
+   * In the direct queue, messages with the same group in one event-loop turn share a request. The response waits for the
    * slowest of them, so they should depend on the same things.
    */
   readonly group?: string | undefined;
-  /** Part of a slice of a batch. It travels in a second lane of the same kind, so that it delays no single request. */
+  /** Part of a slice of a batch. It travels in a second queue of the same kind, so that it delays no single request. */
   readonly isBulk?: boolean;
-  /** In the batch lane: a record above HEAVY_RECORD_BYTES. It travels in a third lane, unless `isBulk` is set. */
+  /** In the batch queue: a record above HEAVY_RECORD_BYTES. It travels in a third queue, unless `isBulk` is set. */
   readonly isHeavy?: boolean;
-  /** In the batch lane: its keys are cached, while others come from a slow disk. It avoids the requests of those. */
+  /** In the batch queue: its keys are cached, while others come from a slow disk. It avoids the requests of those. */
   readonly isCached?: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** The peer message `probe`. The lanes send probes themselves, and members/suspicion.ts handles them. */
+/** The peer message `probe`. The queues send probes themselves, and members/suspicion.ts handles them. */
 
 import { controlMessage } from "./control-message.ts";
 import { boolean, count, int, nodeId, optional, single, text, wireStruct } from "./wire-struct.ts";

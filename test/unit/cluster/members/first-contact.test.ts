@@ -14,8 +14,8 @@ import { healthyProbeBudget } from "../../../support/probe-budget.ts";
 import { VirtualClock } from "../../../support/virtual-clock.ts";
 import { ALICE, BOB, makeNode, TestWire, urlOf } from "../peers/peer-harness.ts";
 
-const DIRECT: SendOptions = { timeoutMs: 1_000, lane: "direct" };
-const BATCH: SendOptions = { timeoutMs: 1_000, lane: "batch" };
+const DIRECT: SendOptions = { timeoutMs: 1_000, queue: "direct" };
+const BATCH: SendOptions = { timeoutMs: 1_000, queue: "batch" };
 
 /** Alice, and a Bob who responds to everything. Records the kinds of the messages that reach him, in order. */
 function pair(checkFirstContact: (peer: NodeId, probe: Probe) => Promise<void>) {
@@ -34,7 +34,7 @@ function pair(checkFirstContact: (peer: NodeId, probe: Probe) => Promise<void>) 
   return { client, wire, sent };
 }
 
-test("the first-contact check precedes any message, on every lane", async () => {
+test("the first-contact check precedes any message, on every queue", async () => {
   const question = async (_peer: NodeId, probe: Probe) => void (await probe(["who?"], 1_000));
   for (const way of ["direct", "batch", "address"] as const) {
     const { client, sent } = pair(question);
@@ -55,8 +55,8 @@ test("a failed check sends nothing, and is repeated for the next message", async
   const { client, sent } = pair(async () => {
     if (++asked < 3) throw new PeerError("timeout", "timeout", "No answer");
   });
-  for (const lane of [DIRECT, BATCH]) {
-    await expect(client.send(BOB, MESSAGES.write, [1], lane)).rejects.toThrow("No answer");
+  for (const queue of [DIRECT, BATCH]) {
+    await expect(client.send(BOB, MESSAGES.write, [1], queue)).rejects.toThrow("No answer");
   }
   expect(sent()).toEqual([]);
   await client.send(BOB, MESSAGES.probe, [1], DIRECT);

@@ -61,7 +61,7 @@ test.each([
     // The message `read` stands for one with a large value.
     world.interfere = (from, to, kind, _isResponse, bytes) =>
       from === 0 && to === 1 && (bytes > TUNNEL_BYTES || kind === "read") ? null : undefined;
-    const options = { timeoutMs: 1_000, lane: "batch" } as const;
+    const options = { timeoutMs: 1_000, queue: "batch" } as const;
     const { channel } = nodeAt(world, sender);
     await world.runFor(3_000);
     expect(world.logged("gossip-failed")).toEqual([]);

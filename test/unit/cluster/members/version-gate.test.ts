@@ -14,7 +14,7 @@ import { MESSAGES } from "../../../support/peer-messages.ts";
 
 const OLD = firstReleaseOf(PREVIOUS_CLUSTER_VERSION - 1);
 const PREVIOUS = firstReleaseOf(PREVIOUS_CLUSTER_VERSION);
-const REQUEST = { timeoutMs: 1_000, lane: "direct" } as const;
+const REQUEST = { timeoutMs: 1_000, queue: "direct" } as const;
 
 async function threeNodes() {
   const world = await formedWorld(3, 1, { holdsClusterVersion: true });

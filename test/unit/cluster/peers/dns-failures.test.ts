@@ -16,7 +16,7 @@ function write(other: Partial<Parameters<typeof makeNode>[0]>, through: TestWire
   wire.wire = through;
   const { client } = makeNode({ id: ALICE, clock, wire });
   return client
-    .send(BOB, MESSAGES.write, [0], { timeoutMs: 1_000, lane: "direct" })
+    .send(BOB, MESSAGES.write, [0], { timeoutMs: 1_000, queue: "direct" })
     .catch(({ outcome, code, message }) => ({ outcome, code, message }));
 }
 

@@ -8,7 +8,7 @@ import { MESSAGES } from "../../../support/peer-messages.ts";
 import { VirtualClock } from "../../../support/virtual-clock.ts";
 import { ALICE, BOB, makeNode, TestWire, urlOf } from "./peer-harness.ts";
 
-const SEND = { timeoutMs: 30_000, lane: "direct" } as const;
+const SEND = { timeoutMs: 30_000, queue: "direct" } as const;
 
 /** The same clock with another origin: no two machines count from the same moment. */
 function countingFrom(clock: VirtualClock, aheadMs: () => number): Clock {
@@ -109,7 +109,7 @@ describe("the age of a message", () => {
     };
     // A process that was stopped may be given what waits at its sockets before its timers.
     const sent = failure(
-      alice.client.send(BOB, MESSAGES.read, [1], { timeoutMs: 100, lane: "direct" }),
+      alice.client.send(BOB, MESSAGES.read, [1], { timeoutMs: 100, queue: "direct" }),
     );
     await later(clock, 101);
     responses.open();
@@ -136,7 +136,7 @@ describe("the age of a message", () => {
     };
     const sent = alice.client.send(BOB, MESSAGES.write, ["waited"], {
       timeoutMs: 1e9,
-      lane: "batch",
+      queue: "batch",
     });
     await later(clock, 2_500);
     hello.open();
@@ -150,7 +150,7 @@ describe("the age of a message", () => {
     const { clock, wire, alice } = pair();
     holding(wire);
     const sent = failure(
-      alice.client.send(BOB, MESSAGES.write, ["x"], { timeoutMs: 1e9, lane: "batch" }),
+      alice.client.send(BOB, MESSAGES.write, ["x"], { timeoutMs: 1e9, queue: "batch" }),
     );
     let over = false;
     void sent.then(() => {

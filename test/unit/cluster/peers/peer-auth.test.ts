@@ -21,7 +21,7 @@ import {
   urlOf,
 } from "./peer-harness.ts";
 
-const BATCH = { timeoutMs: 1_000, lane: "batch" } as const;
+const BATCH = { timeoutMs: 1_000, queue: "batch" } as const;
 
 /** Alice, who calls, and Bob, who counts what he executes and returns it doubled. */
 function pair(options: { readonly bobsSecrets?: readonly Uint8Array[] } = {}): {
@@ -83,7 +83,7 @@ describe("peer authentication", () => {
 
   test("says hello once for all messages that wait for it", async () => {
     const { alice, wire } = pair();
-    const direct = { timeoutMs: 1_000, lane: "direct" } as const;
+    const direct = { timeoutMs: 1_000, queue: "direct" } as const;
     await Promise.all([
       alice.client.send(BOB, MESSAGES.write, [1], BATCH),
       alice.client.send(BOB, MESSAGES.write, [2], direct),
@@ -167,7 +167,7 @@ describe("peer authentication", () => {
         return request.path.endsWith("hello") ? response : { ...response, ...change(response) };
       };
       const error = await failure(
-        alice.client.send(BOB, MESSAGES.write, [5], { timeoutMs: 1_000, lane: "direct" }),
+        alice.client.send(BOB, MESSAGES.write, [5], { timeoutMs: 1_000, queue: "direct" }),
       );
       expect([error.outcome, error.code]).toEqual(["timeout", "unauthenticated_answer"]);
     }
@@ -317,7 +317,7 @@ describe("peer authentication", () => {
     };
     const responses = Array.from({ length: 400 }, (_, i) =>
       failure(
-        alice.client.send(BOB, MESSAGES.write, [i + 1], { timeoutMs: 5_000, lane: "direct" }),
+        alice.client.send(BOB, MESSAGES.write, [i + 1], { timeoutMs: 5_000, queue: "direct" }),
       ),
     );
     await clock.run(0);

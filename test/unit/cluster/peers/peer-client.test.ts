@@ -24,7 +24,7 @@ import { VirtualClock } from "../../../support/virtual-clock.ts";
 import { ALICE, BOB, delayed, makeNode, type TestNode, TestWire, urlOf } from "./peer-harness.ts";
 
 const MIB = 1 << 20;
-const BATCH: SendOptions = { timeoutMs: 1_000, lane: "batch" };
+const BATCH: SendOptions = { timeoutMs: 1_000, queue: "batch" };
 
 interface World {
   readonly clock: VirtualClock;
@@ -42,7 +42,7 @@ async function world(): Promise<World> {
   const wire = new TestWire();
   startBob(clock, wire);
   const alice = makeNode({ id: ALICE, clock, wire });
-  await alice.client.send(BOB, MESSAGES.write, [0], { timeoutMs: 1_000, lane: "direct" });
+  await alice.client.send(BOB, MESSAGES.write, [0], { timeoutMs: 1_000, queue: "direct" });
   wire.requests.length = 0;
   return { clock, wire, alice };
 }
@@ -76,7 +76,7 @@ function stuck(world: World): void {
   world.wire.wire = () => new Promise<PeerResponse>(() => undefined);
 }
 
-describe("the batch lane", () => {
+describe("the batch queue", () => {
   test("carries all messages of one turn in one request, also those of promise jobs a little later", async () => {
     const { alice, clock, wire } = await world();
     const commit = Promise.resolve();
@@ -185,7 +185,7 @@ describe("the batch lane", () => {
     expect(wire.requests.length - alice.client.stats.resent).toBe(PEER_INFLIGHT_MAX);
     const startMs = clock.monotonicMs();
     let endedMs = 0;
-    const late = alice.client.send(BOB, MESSAGES.write, [777], { timeoutMs: 50, lane: "batch" });
+    const late = alice.client.send(BOB, MESSAGES.write, [777], { timeoutMs: 50, queue: "batch" });
     const outcome = outcomeOf(late).finally(() => {
       endedMs = clock.monotonicMs();
     });
@@ -215,7 +215,7 @@ describe("the batch lane", () => {
     await alice.client.send(BOB, MESSAGES.write, [0], BATCH);
     wire.requests.length = 0;
     const message = outcomeOf(
-      alice.client.send(BOB, MESSAGES.write, [1], { timeoutMs: 50, lane: "batch" }),
+      alice.client.send(BOB, MESSAGES.write, [1], { timeoutMs: 50, queue: "batch" }),
     );
     stalledMs = 60;
     expect([await message, wire.requests.length]).toEqual(["unreachable expired", 0]);
@@ -225,7 +225,7 @@ describe("the batch lane", () => {
     const { alice, clock, wire } = await world();
     wire.wire = delayed(clock, 100);
     const responses = [30, 60, 1_000].map((timeoutMs) =>
-      outcomeOf(alice.client.send(BOB, MESSAGES.write, [timeoutMs], { timeoutMs, lane: "batch" })),
+      outcomeOf(alice.client.send(BOB, MESSAGES.write, [timeoutMs], { timeoutMs, queue: "batch" })),
     );
     await clock.run(1_000);
     expect(await Promise.all(responses)).toEqual([
@@ -302,8 +302,8 @@ describe("the batch lane", () => {
     const { alice, wire } = await world();
     const huge = new Uint8Array(PEER_BODY_BYTES_MAX);
     const strange = (() => 1) as unknown as WireValue;
-    for (const lane of ["batch", "direct"] as const) {
-      const options = { timeoutMs: 1_000, lane };
+    for (const queue of ["batch", "direct"] as const) {
+      const options = { timeoutMs: 1_000, queue };
       const tooLarge = await failure(alice.client.send(BOB, MESSAGES.write, [huge], options));
       expect([tooLarge.outcome, tooLarge.code]).toEqual(["refused", "too_large"]);
       expect(
@@ -367,7 +367,7 @@ describe("the batch lane", () => {
       wire.wire = working;
       startBob(clock, wire);
       if (sign === "gossip") alice.client.noteRestart(BOB);
-      else await alice.client.send(BOB, MESSAGES.write, [1], { timeoutMs: 1_000, lane: "direct" });
+      else await alice.client.send(BOB, MESSAGES.write, [1], { timeoutMs: 1_000, queue: "direct" });
       expect(alice.client.silentForMs(BOB)).toBe(0);
       expect(await outcomeOf(alice.client.send(BOB, MESSAGES.write, [1], BATCH))).toBe("answered");
     }
@@ -401,7 +401,7 @@ describe("the batch lane", () => {
         clock.after(request.timeoutMs, () => reject(new TransportError("late", { sent: true })));
         far(request, deliver).then(resolve, reject);
       });
-    const hurried = { timeoutMs: 25, lane: "batch" } as const;
+    const hurried = { timeoutMs: 25, queue: "batch" } as const;
     for (const isMeasured of [false, true]) {
       expect(alice.client.roundTripMs(BOB) !== undefined).toBe(isMeasured);
       for (let i = 0; i < 4; i++) {
@@ -421,7 +421,7 @@ describe("the batch lane", () => {
     const value = new Uint8Array(8 * MIB);
     makeNode({ id: BOB, clock, wire, handlers: { write: () => [1], read: () => [value] } });
     const alice = makeNode({ id: ALICE, clock, wire });
-    await alice.client.send(BOB, MESSAGES.write, [0], { timeoutMs: 1_000, lane: "direct" });
+    await alice.client.send(BOB, MESSAGES.write, [0], { timeoutMs: 1_000, queue: "direct" });
     const bytesPerMs = 12_500;
     let freeMs = 0;
     wire.wire = async (request, deliver) => {
@@ -433,7 +433,7 @@ describe("the batch lane", () => {
       });
       return response;
     };
-    const options = { timeoutMs: 10_000, lane: "batch" } as const;
+    const options = { timeoutMs: 10_000, queue: "batch" } as const;
     const reads = Array.from({ length: 40 }, () =>
       alice.client.send(BOB, MESSAGES.read, [], options),
     );
@@ -453,11 +453,11 @@ describe("the batch lane", () => {
     const value = new Uint8Array(8 * MIB);
     makeNode({ id: BOB, clock, wire, handlers: { write: () => [1], read: () => [value] } });
     const alice = makeNode({ id: ALICE, clock, wire });
-    await alice.client.send(BOB, MESSAGES.write, [0], { timeoutMs: 1_000, lane: "direct" });
+    await alice.client.send(BOB, MESSAGES.write, [0], { timeoutMs: 1_000, queue: "direct" });
     let calls = 0;
     wire.wire = (request, deliver) =>
       calls++ === 0 ? deliver(request) : new Promise<PeerResponse>(() => undefined);
-    const options = { timeoutMs: 10_000, lane: "batch" } as const;
+    const options = { timeoutMs: 10_000, queue: "batch" } as const;
     for (let i = 0; i < 40; i++)
       alice.client.send(BOB, MESSAGES.read, [], options).catch(() => undefined);
     let outcome = "waiting";
@@ -476,7 +476,7 @@ describe("the batch lane", () => {
     expect(alice.client.silentForMs(ALICE)).toBe(0);
     const fails = async (): Promise<void> => {
       await outcomeOf(
-        alice.client.send(BOB, MESSAGES.probe, [], { timeoutMs: 1_000, lane: "direct" }),
+        alice.client.send(BOB, MESSAGES.probe, [], { timeoutMs: 1_000, queue: "direct" }),
       );
       await clock.run(clock.monotonicMs() + 500);
     };
@@ -488,7 +488,7 @@ describe("the batch lane", () => {
     expect(alice.client.silentForMs(BOB)).toBe(1_500);
     wire.wire = working;
     await outcomeOf(
-      alice.client.send(BOB, MESSAGES.write, [1], { timeoutMs: 1_000, lane: "direct" }),
+      alice.client.send(BOB, MESSAGES.write, [1], { timeoutMs: 1_000, queue: "direct" }),
     );
     expect(alice.client.silentForMs(BOB)).toBe(0);
     expect([alice.client.lostRequests(BOB), alice.client.lostRequests(ALICE)]).toEqual([3, 0]);
@@ -513,7 +513,7 @@ describe("the batch lane", () => {
   });
 });
 
-describe("the direct lane", () => {
+describe("the direct queue", () => {
   test("does not wait for batches, and expires at its own deadline", async () => {
     const w = await world();
     stuck(w);
@@ -523,7 +523,7 @@ describe("the direct lane", () => {
     await clock.run(1);
     wire.wire = delayed(clock, 5);
     const direct = outcomeOf(
-      alice.client.send(BOB, MESSAGES.write, [2], { timeoutMs: 100, lane: "direct" }),
+      alice.client.send(BOB, MESSAGES.write, [2], { timeoutMs: 100, queue: "direct" }),
     );
     await clock.run(12);
     expect(await direct).toBe("answered");
@@ -537,7 +537,7 @@ describe("the direct lane", () => {
     wire.wire = () => new Promise<PeerResponse>(() => undefined);
     let endedMs = 0;
     const probe = outcomeOf(
-      alice.client.send(BOB, MESSAGES.probe, [], { timeoutMs: 70, lane: "direct" }),
+      alice.client.send(BOB, MESSAGES.probe, [], { timeoutMs: 70, queue: "direct" }),
     ).finally(() => {
       endedMs = clock.monotonicMs();
     });
@@ -561,7 +561,7 @@ describe("a session that the peer has lost", () => {
     wire.wire = (request, deliver) =>
       request.path.endsWith("/hello") ? new Promise(() => undefined) : deliver(request);
     const outcome = outcomeOf(
-      alice.client.send(BOB, MESSAGES.write, [1], { timeoutMs: 500, lane: "direct" }),
+      alice.client.send(BOB, MESSAGES.write, [1], { timeoutMs: 500, queue: "direct" }),
     );
     const first = await Promise.race([outcome, clock.run(501).then(() => "not in time")]);
     expect(first).toBe("unreachable expired");

@@ -143,7 +143,7 @@ describe("peer server", () => {
     });
     const alice = makeNode({ id: ALICE, clock, wire });
     const outcome = async (kind: "read" | "write"): Promise<unknown> => {
-      const sent = alice.client.send(BOB, MESSAGES[kind], [], { timeoutMs: 100, lane: "batch" });
+      const sent = alice.client.send(BOB, MESSAGES[kind], [], { timeoutMs: 100, queue: "batch" });
       const error = await sent.catch((reason: unknown) => reason);
       return error instanceof PeerError ? [error.outcome, error.code, error.detail] : error;
     };
@@ -211,7 +211,7 @@ describe("peer server", () => {
     const alice = makeNode({ id: ALICE, clock, wire });
     const responses = [1, 2].map(() =>
       alice.client
-        .send(BOB, MESSAGES.write, [], { timeoutMs: 100, lane: "batch" })
+        .send(BOB, MESSAGES.write, [], { timeoutMs: 100, queue: "batch" })
         .catch((error: unknown) => (error instanceof PeerError ? error.code : error)),
     );
     expect(await Promise.all(responses)).toEqual(["wrong_cluster", "wrong_cluster"]);
@@ -288,7 +288,7 @@ describe("the head of a request whose body is on its way", () => {
     const bob = makeNode({ id: BOB, clock, wire, handlers: { write: () => [] } });
     const alice = makeNode({ id: ALICE, clock, wire });
     const send = (value: WireValue) =>
-      alice.client.send(BOB, MESSAGES.write, [value], { timeoutMs: 1_000, lane: "direct" });
+      alice.client.send(BOB, MESSAGES.write, [value], { timeoutMs: 1_000, queue: "direct" });
     await send("first");
     return { bob, wire, send };
   }

@@ -30,7 +30,7 @@ import {
 } from "./peer-harness.ts";
 
 const ONE_WAY_MS = 5;
-const BATCH: SendOptions = { timeoutMs: 5_000, lane: "batch" };
+const BATCH: SendOptions = { timeoutMs: 5_000, queue: "batch" };
 
 interface Outcome {
   /** "pending", and then how the request ended and after how many milliseconds. */
@@ -155,7 +155,7 @@ describe("a stream", () => {
     expect(wire.upgrades).toBe(0);
   });
 
-  test("carries nothing that is large, in another lane or not repeatable", async () => {
+  test("carries nothing that is large, in another queue or not repeatable", async () => {
     const { stats, load } = await streaming();
     const outcomes = [
       ...(await load(1, 20, [0, 0, new Uint8Array(FRAME_BODY_BYTES_MAX)])),

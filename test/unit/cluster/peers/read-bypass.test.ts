@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { systemCrypto } from "../../../../runtimes/system/system-crypto.ts";
 import { GOSSIP, Gossip } from "../../../../src/cluster/members/gossip.ts";
-import { NO_WAIT, wouldWait } from "../../../../src/cluster/peers/lanes/read-bypass.ts";
+import { NO_WAIT, wouldWait } from "../../../../src/cluster/peers/queues/read-bypass.ts";
 import {
   type MessageHandler,
   type MessageKind,
@@ -58,7 +58,7 @@ async function world(isBulk = false) {
   const pass = (ms: number) => clock.run(clock.monotonicMs() + ms);
   const send = (kind: MessageKind, ...fields: WireFields) => {
     const sent = { state: "waiting" };
-    client.send(BOB, kind, fields, { timeoutMs: 5_000, lane: "batch", isBulk }).then(
+    client.send(BOB, kind, fields, { timeoutMs: 5_000, queue: "batch", isBulk }).then(
       () => Object.assign(sent, { state: "answered" }),
       (error: PeerError) => Object.assign(sent, { state: error.code }),
     );
@@ -92,7 +92,7 @@ test.each([false, true])(
 );
 
 test.each([READ, WRITE])(
-  "a lane that is full of $name messages delays only the first read",
+  "a queue that is full of $name messages delays only the first read",
   async (kind) => {
     const { fill, stateAfter } = await world();
     await fill(kind);
@@ -129,7 +129,7 @@ test("a peer with too many waiting messages still serves durable rows", async ()
   expect(await stateAfter(11, READ, "hot")).toBe("overloaded");
   expect(await stateAfter(11, READ, "old")).toBe("answered");
   const direct = [MESSAGES.scan, MESSAGES.piece, WRITE].map((kind) =>
-    client.send(BOB, kind, [], { timeoutMs: 100, lane: "direct" }).catch(({ code }) => code),
+    client.send(BOB, kind, [], { timeoutMs: 100, queue: "direct" }).catch(({ code }) => code),
   );
   await pass(200);
   expect(await Promise.all(direct)).toEqual([[], [], "overloaded"]);
@@ -161,7 +161,7 @@ test("noWait executes nothing but reads", async () => {
   expect(await stateAfter(11, NO_WAIT, READ.id)).toBe("bad_message");
 });
 
-test("gossip passes a blocked lane, in rounds and outside them", async () => {
+test("gossip passes a blocked queue, in rounds and outside them", async () => {
   const { clock, client, fill, pass } = await world();
   await fill(WRITE);
   const samples: number[] = [];

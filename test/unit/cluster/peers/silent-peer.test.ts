@@ -13,8 +13,8 @@ import { MESSAGES } from "../../../support/peer-messages.ts";
 import { VirtualClock } from "../../../support/virtual-clock.ts";
 import { ALICE, BOB, delayed, makeNode, TestWire } from "./peer-harness.ts";
 
-const BATCH: SendOptions = { timeoutMs: 5_000, lane: "batch" };
-const DIRECT: SendOptions = { timeoutMs: 5_000, lane: "direct" };
+const BATCH: SendOptions = { timeoutMs: 5_000, queue: "batch" };
+const DIRECT: SendOptions = { timeoutMs: 5_000, queue: "direct" };
 const NEVER = new Promise<never>(() => undefined);
 
 /** Alice has an open session with Bob, 10 ms away. His forwards take `forwardMs` more. */

@@ -254,7 +254,7 @@ describe("a round of anti-entropy", () => {
         record: recordOf(env.hasher, ++counter, "v"),
       }));
       const fields = encodePush({ layoutVersion, keyId: cluster.digestKeyId }, records);
-      const options = { timeoutMs: 1_000, lane: "batch" } as const;
+      const options = { timeoutMs: 1_000, queue: "batch" } as const;
       return cluster.settle(channel.send(full.id, MESSAGES.treePush, fields, options));
     };
     expect(await push("a", "b", "c")).toEqual([2]);

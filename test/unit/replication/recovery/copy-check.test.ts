@@ -497,7 +497,7 @@ describe("a node that has just started", () => {
       limit: 10,
     });
     const channel = c.node(1).replication.channel;
-    const options = { timeoutMs: 1_000, lane: "direct" } as const;
+    const options = { timeoutMs: 1_000, queue: "direct" } as const;
     const reading = channel.send(node.id, MESSAGES.read, read, options);
     expect(await c.failure(reading)).toMatchObject({ code: "not_ready" });
     const scanning = channel.send(node.id, MESSAGES.scan, scan, options);

@@ -66,7 +66,7 @@ test("the arbiter refuses a second copy of a message, and a transaction without 
   const { c, arbiter, sender } = await contended();
   const { fields = [] } = c.node(sender).sent.find(({ kind }) => kind === "delegate") ?? {};
   const { channel } = c.node(sender).replication;
-  const options = { timeoutMs: 1_000, lane: "direct" } as const;
+  const options = { timeoutMs: 1_000, queue: "direct" } as const;
   const send = (sent: typeof fields) =>
     c.failure(channel.send(c.node(arbiter).id, DELEGATE, sent, options));
   expect(await send(fields)).toMatchObject({ code: "duplicate" });

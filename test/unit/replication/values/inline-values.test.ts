@@ -29,7 +29,7 @@ test("a write of a large value that the row already holds inline is acknowledged
     return sideRowsOf(name);
   };
   const fields = encodeWrite(membership.layout()?.version ?? 0, key, record, encodeHead(record));
-  const options = { timeoutMs: 5_000, lane: "batch" } as const;
+  const options = { timeoutMs: 5_000, queue: "batch" } as const;
   await world.settle(sender.replication.channel.send(self, WRITE, fields, options));
   expect(owner.replication.counters.replicaWrites).toBe(1);
   expect(lookups).toBeGreaterThan(0);

@@ -22,7 +22,7 @@ async function sendAll(all: readonly Sent[]) {
   makeNode({ id: BOB, clock, wire, handlers: { forward } });
   const { client } = makeNode({ id: ALICE, clock, wire });
   const send = ([field, group, timeoutMs = 1_000]: Sent): Promise<unknown> =>
-    client.send(BOB, MESSAGES.forward, [field], { timeoutMs, lane: "direct", group }).then(
+    client.send(BOB, MESSAGES.forward, [field], { timeoutMs, queue: "direct", group }).then(
       ([response]) => response,
       (error: PeerError) => error.code,
     );

@@ -1,4 +1,4 @@
-/** The direct lane to one peer. Its requests never wait for earlier ones, and carry one message or one group. */
+/** The direct queue to one peer. Its requests never wait for earlier ones, and carry one message or one group. */
 
 import {
   PEER_QUEUE_ITEMS_MAX,
@@ -23,11 +23,11 @@ import {
 } from "../wire/peer-channel.ts";
 import { encodeRequest, estimateWireBytes, PEER_MESSAGE_BYTES_MAX } from "../wire/peer-codec.ts";
 import { PROBE } from "../wire/probe-message.ts";
-import type { AloneLaneOptions } from "./alone-lane.ts";
+import type { AloneQueueOptions } from "./alone-queue.ts";
 import { LatencyRing } from "./latency-ring.ts";
 import type { Pinger } from "./pinger.ts";
 
-/** More messages or requests in flight are refused. The requests of both lanes fit the receiver's replay window. */
+/** More messages or requests in flight are refused. The requests of both queues fit the receiver's replay window. */
 export interface DirectLimits {
   readonly messagesMax: number;
   readonly requestsMax: number;
@@ -62,12 +62,12 @@ interface Group extends Listed {
   readonly messages: Messages;
 }
 
-export interface DirectLaneOptions extends AloneLaneOptions {
+export interface DirectQueueOptions extends AloneQueueOptions {
   readonly pinger?: Pinger;
 }
 
-export class DirectLane {
-  readonly #options: DirectLaneOptions;
+export class DirectQueue {
+  readonly #options: DirectQueueOptions;
   /** Sent at the end of this event-loop turn. */
   readonly #groups = new Roster<Group>();
   readonly #limits: DirectLimits;
@@ -76,7 +76,7 @@ export class DirectLane {
   #inFlight = 0;
   #requests = 0;
 
-  constructor(options: DirectLaneOptions, limits: DirectLimits = SINGLE_LIMITS) {
+  constructor(options: DirectQueueOptions, limits: DirectLimits = SINGLE_LIMITS) {
     this.#limits = limits;
     this.#options = options;
   }

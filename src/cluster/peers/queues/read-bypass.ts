@@ -1,6 +1,6 @@
 /**
  * Lets reads overtake messages that wait for the peer's disk. A request is answered only when all its messages are, and
- * a lane has few requests in flight. So a blocked lane also sends a copy of each read here, which the peer answers or
+ * a queue has few requests in flight. So a blocked queue also sends a copy of each read here, which the peer answers or
  * refuses without waiting. The original keeps its place, and serves a read whose own row is not durable yet.
  */
 import type { Clock } from "../../../env/clock.ts";
@@ -10,7 +10,7 @@ import { type MessageKind, PeerError, type WireFields } from "../wire/peer-chann
 import { readArray } from "../wire/wire-read.ts";
 import { count, plain, wireStruct } from "../wire/wire-struct.ts";
 
-/** A request blocks its lane when it is unanswered for this long beyond two round trips. Most fsyncs take less. */
+/** A request blocks its queue when it is unanswered for this long beyond two round trips. Most fsyncs take less. */
 export const BLOCKED_AFTER_MS = 100;
 /** A slow response to a copy is forgotten over this many times its duration. */
 const MEMORY_FACTOR = 10;
@@ -39,21 +39,21 @@ export function wouldWait(): PeerError {
   return new PeerError("refused", "overloaded", "This read cannot be answered without waiting");
 }
 
-interface Lane {
+interface Queue {
   send(kind: MessageKind, fields: WireFields, timeoutMs: number): Promise<WireFields>;
 }
 
 export class ReadBypass {
   readonly #clock: Clock;
-  readonly #lane: Lane;
+  readonly #queue: Queue;
   /** How long the latest answered copy took, and when it ended. */
   #tripMs = 0;
   #answeredMs = 0;
 
-  /** REQUIRES: `lane` carries nothing else, and is not shed for the failures of other lanes. */
-  constructor(clock: Clock, lane: Lane) {
+  /** REQUIRES: `queue` carries nothing else, and is not shed for the failures of other queues. */
+  constructor(clock: Clock, queue: Queue) {
     this.#clock = clock;
-    this.#lane = lane;
+    this.#queue = queue;
   }
 
   /** Slow copies show an overloaded peer or link, which more copies would only harm. */
@@ -68,7 +68,7 @@ export class ReadBypass {
     const wrapper = { ...NO_WAIT, operationsIn: () => kind.operationsIn?.(fields) ?? 1 };
     const request = NO_WAIT.request.encode({ kind: kind.id, fields });
     try {
-      const response = await this.#lane.send(wrapper, request, timeoutMs);
+      const response = await this.#queue.send(wrapper, request, timeoutMs);
       this.#noteAnswer(sentMs);
       return response;
     } catch (error) {

@@ -1,5 +1,5 @@
 /**
- * The batch lane to one peer: all queued messages go in one request. A message is sent at once if nothing is in flight.
+ * The batch queue to one peer: all queued messages go in one request. A message is sent at once if nothing is in flight.
  * Otherwise it waits for the next response, but at most an eighth of the round trip. That keeps one or two large
  * requests in flight within a data centre, and eight evenly spaced ones between regions.
  */
@@ -35,7 +35,7 @@ import {
   PEER_BATCH_MESSAGES_MAX,
   PEER_MESSAGE_BYTES_MAX,
 } from "../wire/peer-codec.ts";
-import { AloneLane, type AloneLaneOptions } from "./alone-lane.ts";
+import { AloneQueue, type AloneQueueOptions } from "./alone-queue.ts";
 import { LatencyRing } from "./latency-ring.ts";
 import type { LoadShedder } from "./load-shedder.ts";
 import { BLOCKED_AFTER_MS, type ReadBypass } from "./read-bypass.ts";
@@ -52,7 +52,7 @@ const CONCLUSIVE_MS = 1_000;
 const STALL_MS = 400;
 /** A response that is too large for a frame costs a second round trip, which only a peer this near may risk. */
 const NEAR_MS = 5;
-/** How often a lane with unanswered reads checks whether it is blocked. */
+/** How often a queue with unanswered reads checks whether it is blocked. */
 const BLOCKED_CHECK_MS = 50;
 const MESSAGE_OVERHEAD_BYTES = 8;
 
@@ -83,14 +83,14 @@ async function responseOr(error: PeerError, copy: Promise<WireFields | null>): P
   return response;
 }
 
-export interface PeerLaneOptions extends AloneLaneOptions {
+export interface PeerQueueOptions extends AloneQueueOptions {
   readonly shedder: LoadShedder;
   /** Its small repeatable requests may travel on the peer's stream. */
   readonly mayStream?: true;
   readonly bypass?: ReadBypass;
 }
 
-export class PeerLane {
+export class PeerQueue {
   /**
    * Since when the peer has owed a response; Infinity if it owes none. Only a response clears it, never a timeout. A
    * request that is older than an answered one does not count, or one dead connection would condemn the peer.
@@ -98,20 +98,20 @@ export class PeerLane {
   owedSinceMs = Number.POSITIVE_INFINITY;
   /** The median of `latencyMs` without stalls, and at least the peer's distance. */
   medianMs = 0;
-  readonly #options: PeerLaneOptions;
+  readonly #options: PeerQueueOptions;
   readonly #latencies = new LatencyRing();
-  /** A lane that is otherwise quiet may carry most of its requests during a stall. */
+  /** A queue that is otherwise quiet may carry most of its requests during a stall. */
   readonly #usualLatencies = new LatencyRing();
   readonly #batches = new Roster<Batch>();
   readonly #shedder: LoadShedder;
-  readonly #alone: AloneLane;
+  readonly #alone: AloneQueue;
   readonly #deadlines: DeadlineTimer;
   #queue: PendingMessage[] = [];
   #queuedBytes = 0;
   #queuedOperations = 0;
   #flushing = false;
   #greeting = false;
-  /** The latest check found the lane blocked, so each new read checks too. */
+  /** The latest check found the queue blocked, so each new read checks too. */
   #wasBlocked = false;
   #paceTimer: Timer | null = null;
   #lastSentMs = Number.NEGATIVE_INFINITY;
@@ -123,10 +123,10 @@ export class PeerLane {
   #silenceEndMs = Number.NEGATIVE_INFINITY;
   #stallEndMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: PeerLaneOptions) {
+  constructor(options: PeerQueueOptions) {
     this.#options = options;
     this.#shedder = options.shedder;
-    this.#alone = new AloneLane(options);
+    this.#alone = new AloneQueue(options);
     this.#deadlines = new DeadlineTimer(options.env.clock, (nowMs) => this.#onDeadline(nowMs));
   }
 
@@ -220,7 +220,7 @@ export class PeerLane {
     return this.#wasBlocked;
   }
 
-  /** Copies the unanswered reads if the lane is blocked. Returns the time of the next check. */
+  /** Copies the unanswered reads if the queue is blocked. Returns the time of the next check. */
   #bypassReads(bypass: ReadBypass, nowMs: number): number {
     const isBlocked = this.#isBlocked(bypass, nowMs);
     for (const { messages } of [...this.#batches.items, { messages: this.#queue }]) {

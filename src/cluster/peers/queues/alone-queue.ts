@@ -14,7 +14,7 @@ import { encodeRequest } from "../wire/peer-codec.ts";
 /** Large responses in flight: few enough to bound memory, enough to hide a round trip between regions. */
 const IN_FLIGHT_MAX = 32;
 
-export interface AloneLaneOptions {
+export interface AloneQueueOptions {
   readonly env: DeadlineEnv;
   readonly caller: PeerCaller;
   readonly clusterId: () => string | undefined;
@@ -25,12 +25,12 @@ export interface AloneLaneOptions {
  * Resends each message whose response was too large for a batch in its own request, where it delays no others. Such
  * messages are reads or were refused, so resending is safe.
  */
-export class AloneLane {
-  readonly #options: AloneLaneOptions;
+export class AloneQueue {
+  readonly #options: AloneQueueOptions;
   #waiting: PendingMessage[] = [];
   #inFlight = 0;
 
-  constructor(options: AloneLaneOptions) {
+  constructor(options: AloneQueueOptions) {
     this.#options = options;
   }
 

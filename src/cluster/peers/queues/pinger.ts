@@ -1,5 +1,5 @@
 /**
- * Makes a silent peer owe a response in the batch lane, where its lag is measured. A direct message waits for other
+ * Makes a silent peer owe a response in the batch queue, where its lag is measured. A direct message waits for other
  * nodes too, so its own delay proves nothing, and two nodes may exchange no other message than an occasional gossip.
  */
 import { type Listed, NO_POSITION, Roster } from "../../../core/collections/roster.ts";
@@ -16,7 +16,7 @@ const RETRY_EVERY_MS = 1_000;
 export interface PingerParts {
   readonly clock: Clock;
   readonly caller: { readonly distanceMs: number; readonly heardMs: number };
-  /** Sends a ping, unless the batch lane has a request queued or in flight. */
+  /** Sends a ping, unless the batch queue has a request queued or in flight. */
   readonly ping: () => void;
 }
 
