@@ -14,8 +14,8 @@ import {
 import type { HttpsStatus } from "../env/https-status.ts";
 import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 import type { Replication } from "../replication/replica/context.ts";
-import { COUNTED, type Counters } from "../replication/replica/counters.ts";
 import { hintUsage } from "../replication/replica/hint-rows.ts";
+import { COUNTED, type Counters } from "../replication/replica/metrics.ts";
 import type { RebuildState } from "../replication/replica/rebuild-state.ts";
 import type { Store } from "../storage/store.ts";
 import type { FsyncTimes } from "./fsync-times.ts";

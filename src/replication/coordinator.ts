@@ -14,9 +14,9 @@ import { withGaps, withOutdated } from "./get/gap-failure.ts";
 import { readHere } from "./get/read-here.ts";
 import { listKeys } from "./list/list.ts";
 import { ConditionalForwards } from "./put/conditional-forwards.ts";
-import { delegatePut } from "./put/delegate.ts";
 import { withEvictedWrites } from "./put/evicted-condition.ts";
 import { forwardPut } from "./put/forward.ts";
+import { giveWay } from "./put/give-way.ts";
 import type { Replication } from "./replica/context.ts";
 import { isConditional } from "./replica/precondition.ts";
 import type { ReplicatedStore } from "./replica/replicated-store.ts";
@@ -207,7 +207,7 @@ export class Coordinator implements ReplicatedStore {
       // The owners may have changed during the read.
       return prepared.then((put) => ("status" in put ? put : this.#routePut(put)));
     }
-    if (isOwner) return delegatePut({ r, putPath }, request, plan, this.#conditionals);
+    if (isOwner) return giveWay({ r, putPath }, request, plan, this.#conditionals);
     this.#r.counters.forwards++;
     return forwardPut(r, request, plan, this.#conditionals, (put) => putPath.coordinate(put, true));
   }

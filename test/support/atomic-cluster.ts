@@ -1,6 +1,6 @@
 /** A ReplicationCluster whose namespace is atomic. */
 import type { Change } from "../../src/core/atomic/operations.ts";
-import type { Counters } from "../../src/replication/replica/counters.ts";
+import type { Counters } from "../../src/replication/replica/metrics.ts";
 import type { ChangeOutcome, ChangeRequest } from "../../src/replication/replica/requests.ts";
 import { routeOf } from "../../src/replication/routing/route.ts";
 import { ReplicationCluster } from "./replication-cluster.ts";

@@ -52,9 +52,9 @@ import {
 } from "../../src/replication/rebalance/shard-transfer.ts";
 import { ActorBook } from "../../src/replication/replica/actor-book.ts";
 import type { Replication } from "../../src/replication/replica/context.ts";
-import { newCounters, requestsOf } from "../../src/replication/replica/counters.ts";
 import { Deadlines } from "../../src/replication/replica/deadlines.ts";
 import { Hints } from "../../src/replication/replica/hints.ts";
+import { newCounters, requestsOf } from "../../src/replication/replica/metrics.ts";
 import { NewShards } from "../../src/replication/replica/new-shards.ts";
 import { Permissions } from "../../src/replication/replica/permissions.ts";
 import { RebuildState } from "../../src/replication/replica/rebuild-state.ts";

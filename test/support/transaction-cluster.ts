@@ -3,7 +3,7 @@ import type { AtomicOperation } from "../../src/core/atomic/apply.ts";
 import type { RetryId } from "../../src/core/atomic/operations.ts";
 import type { Pending } from "../../src/core/intents/attempt.ts";
 import type { JobOutcome } from "../../src/replication/atomic/job.ts";
-import type { Counters } from "../../src/replication/replica/counters.ts";
+import type { Counters } from "../../src/replication/replica/metrics.ts";
 import type { GetFound } from "../../src/replication/replica/requests.ts";
 import type {
   TransactionOperation,

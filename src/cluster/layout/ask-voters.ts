@@ -12,7 +12,7 @@ interface Proposing<T> {
 }
 
 /**
- * A voter decides itself. Any other node delegates to a voter, because fewer proposers conflict less. It tries the
+ * A voter decides itself. Any other node asks a voter, because fewer proposers conflict less. It tries the
  * nearest voter first, and moves on while the outcome is `unavailable`.
  */
 export async function askVoters<T extends { readonly status: string }>(

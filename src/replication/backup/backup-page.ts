@@ -86,7 +86,7 @@ async function runPage(
     const common = { ...gathered.limits, layoutVersion: layout.version, pass: Number(id), after };
     const readHere = (request: RunRequest) => own(layout, request);
     const ask = (owned: boolean, senders = poll.sound) =>
-      poll.pass(BACKUP_RUN, () => ({ ...common, owned, senders, start }), readHere);
+      poll.ask(BACKUP_RUN, () => ({ ...common, owned, senders, start }), readHere);
     // Hints and orphaned rows come first, as in gather-page.ts.
     const others = await ask(false);
     const owners = await ask(true);

@@ -90,7 +90,7 @@ export async function gatherPage(
   const readHere = (request: WindowRequest) => readWindow(r, layout, request);
   const pass = async (rest: Pick<WindowRequest, "to" | "owned" | "senders">): Promise<void> => {
     const request = { layoutVersion: layout.version, after, start, ...gathered.limits, ...rest };
-    gathered.add(await poll.pass(WINDOW, () => request, readHere));
+    gathered.add(await poll.ask(WINDOW, () => request, readHere));
   };
   await pass({ to, owned: false, senders: [] });
   const until = gathered.end === null ? to : Math.min(to, gathered.end.position + 1);

@@ -55,7 +55,7 @@ export async function backupPositions(r: Deps): Promise<BackupPositions | null> 
   const fromMs = Math.floor(r.clock.nowForExpiryMs());
   const poll = new MemberPoll(r, layout);
   const readHere = () => readPosition(r);
-  const responses = await poll.pass(POSITION, () => undefined, readHere);
+  const responses = await poll.ask(POSITION, () => undefined, readHere);
   const members = poll.storage.toSorted().map((node) => {
     const response = responses.get(node);
     return [node, response ? { database: response.database, sequence: response.sequence } : null];
@@ -130,7 +130,7 @@ async function nameKeys(
       rowsMax,
       start,
     };
-    const responses = await poll.pass(
+    const responses = await poll.ask(
       CHANGED_KEYS,
       (node: NodeId) => ({ ...request, since: since[node] ?? null }),
       (own) => readChangedKeys(r, layout, own),
@@ -159,7 +159,7 @@ async function readKeys(
   for (const owned of READING_PASSES) {
     const request = { ...limits, layoutVersion: layout.version, owned, names, senders: poll.sound };
     const readHere = () => readKeyRows(r, layout, request);
-    const responses = await poll.pass(KEY_ROWS, () => request, readHere);
+    const responses = await poll.ask(KEY_ROWS, () => request, readHere);
     gathered.add(responses);
   }
 }

@@ -50,7 +50,7 @@ export class MemberPoll {
   }
 
   /** Asks each member that has responded to all earlier passes. `readHere` is this node's handler of the message. */
-  async pass<Request, Response extends object>(
+  async ask<Request, Response extends object>(
     message: DataMessage<Request, Response>,
     requestFor: (node: NodeId) => NoInfer<Request>,
     readHere: (request: Request) => Promise<NoInfer<Response>>,

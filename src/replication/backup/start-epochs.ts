@@ -56,7 +56,7 @@ async function completed(
     return actor === undefined || !start.epochs.has(actor);
   });
   const readHere = () => readPosition(r);
-  const positions = await poll.pass(POSITION, () => undefined, readHere, missing);
+  const positions = await poll.ask(POSITION, () => undefined, readHere, missing);
   const epochs = new Map(start.epochs);
   for (const { start: hex, epoch } of positions.values()) {
     const actor = actorIdFromBytes(hexToBytes(hex));

@@ -14,7 +14,7 @@ interface Race {
   /** The coordinator of the latest one. */
   node: NodeId;
   untilMs: number;
-  /** The deadline of the put that this node last took back, after it had failed to delegate it. */
+  /** The deadline of the put that this node last took back, after it had failed to forward it. */
   takenBackUntilMs: number;
   underWay: number;
   /** How many have ended with an outcome that may have stored the put. */
@@ -72,7 +72,7 @@ export class ConditionalForwards {
     return nextEndOf(race);
   }
 
-  /** Whether this owner coordinates the rivals of this put itself, although it would rather delegate them. */
+  /** Whether this owner coordinates the rivals of this put itself, although it would rather give way. */
   areTakenBack(request: PutRequest): boolean {
     const race = this.#raceOf(request);
     if (race?.node !== this.#self) return false;
@@ -80,7 +80,7 @@ export class ConditionalForwards {
   }
 
   /**
-   * Runs a put that this owner does not delegate after all, and makes its rivals follow. Those do not prolong that
+   * Runs a put that this owner does not forward after all, and makes its rivals follow. Those do not prolong that
    * state, or a key that is renewed often would stay with a wrong clock for good.
    */
   async takeBack(

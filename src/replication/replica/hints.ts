@@ -10,9 +10,9 @@ import { mintedAfterReplication } from "../../core/records/mint.ts";
 import { hasTombstone, mergeRecords, newestStamp, recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
-import type { Counters } from "./counters.ts";
 import { decodeHintNote } from "./hint-note.ts";
 import { type HintUsage, hintFor, hintTargets, hintUsage, writeHint } from "./hint-rows.ts";
+import type { Counters } from "./metrics.ts";
 
 /** The hint budget in bytes for a disk of this size. `diskBytes` is 0 when the size is unknown. */
 export function hintBudget(diskBytes: number): number {

@@ -18,7 +18,7 @@ import { ValueLostError, type ValueReader } from "../replica/requests.ts";
 import { nearestFirst, routeOf } from "../routing/route.ts";
 import { valueHere } from "./own-values.ts";
 import { askPiece, windowOf } from "./piece-messages.ts";
-import { ReadAhead } from "./read-ahead.ts";
+import { PiecePrefetch } from "./piece-prefetch.ts";
 
 type Deps = RecordSend & Needs<"peerTimes" | "region" | "self">;
 
@@ -38,7 +38,7 @@ export class OwnersReader implements ValueReader {
   readonly #sibling: Sibling;
   readonly #pieceTimeoutMs: number;
   readonly #isBackground: boolean;
-  readonly #ahead: ReadAhead;
+  readonly #ahead: PiecePrefetch;
   /** When the last read was finished, or else when the value was opened. */
   #readMs: number;
   /** A read that is under way may outlast `close`, and must not hold anything then. */
@@ -61,7 +61,7 @@ export class OwnersReader implements ValueReader {
     this.#sibling = sibling;
     this.#pieceTimeoutMs = pieceTimeoutMs;
     this.#isBackground = isBackground;
-    this.#ahead = new ReadAhead(r.underWay.budget.lease(isBackground));
+    this.#ahead = new PiecePrefetch(r.underWay.budget.lease(isBackground));
     this.#askedMs = r.env.clock.monotonicMs();
     this.#readMs = this.#askedMs;
     const { value } = sibling;
@@ -97,7 +97,7 @@ export class OwnersReader implements ValueReader {
     const ahead = this.#ahead.take(at, length);
     const source = this.#source;
     const piece = ahead === null ? this.#piece(at, length, endMs) : null;
-    if (source !== null) this.#readAhead(source, at + length, end, endMs);
+    if (source !== null) this.#prefetch(source, at + length, end, endMs);
     // A piece that failed to arrive is read again, which finds another owner if necessary.
     const bytes = (await (ahead ?? piece)) ?? (await this.#piece(at, length, endMs));
     this.#readMs = this.#r.env.clock.monotonicMs();
@@ -105,7 +105,7 @@ export class OwnersReader implements ValueReader {
   }
 
   /** A client that is slower than the link gains nothing from a window, and would only hold its memory. */
-  #readAhead(source: Source, from: number, end: number, endMs: number): void {
+  #prefetch(source: Source, from: number, end: number, endMs: number): void {
     if (this.#isClosed || isBytes(source) || source.node === null) return;
     const { env, membership } = this.#r;
     if (env.clock.monotonicMs() - this.#readMs > membership.roundTripMs(source.node)) return;

@@ -10,7 +10,7 @@ import type { ConditionalForwards } from "./conditional-forwards.ts";
 import { forwardPut } from "./forward.ts";
 import type { PutPath } from "./put-path.ts";
 
-export async function delegatePut(
+export async function giveWay(
   { r, putPath }: { readonly r: Replication; readonly putPath: PutPath },
   request: PutRequest,
   plan: PutPlan,

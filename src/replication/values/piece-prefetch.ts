@@ -9,7 +9,7 @@ interface Ahead {
 }
 
 /** The pieces that were requested ahead of a sequential reader. They count against the node's budget until taken. */
-export class ReadAhead {
+export class PiecePrefetch {
   readonly #lease: PieceLease;
   /** In ascending order. */
   #pieces: Ahead[] = [];
