@@ -305,7 +305,8 @@ export class Joining {
     try {
       await checkRelease(url);
     } catch (error) {
-      // A founder that has lost its disk refuses gossip. Only a member's `join` keeps it from creating a second cluster.
+      // A founder that has lost its disk refuses gossip. Only a member's `join` keeps it from creating a second
+      // cluster.
       const isInNoCluster = error instanceof PeerError && error.code === "not_ready";
       if (!isInNoCluster || clusterId() === undefined) throw error;
     }

@@ -339,7 +339,9 @@ export const RESEND_AFTER_MIN_MS = 100;
 export const RESEND_TRIAL_EVERY_MS = 1_000;
 /** The slowest link between peers that is planned for: 1 Mbit/s. On a slower one, large requests are resent in vain. */
 export const THIN_LINK_BYTES_PER_MS = 125;
-/** A larger record has a queue of its own to each peer, since on such a link it would delay its batch by over 130 ms. */
+/**
+ * A larger record has a queue of its own to each peer, since on such a link it would delay its batch by over 130 ms.
+ */
 export const HEAVY_RECORD_BYTES = 16 * KIB;
 /**
  * Bytes of hints that a node stores for absent owners, or a tenth of its disk if that is less. At the limit it keeps

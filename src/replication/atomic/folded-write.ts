@@ -26,7 +26,8 @@ type FoldDeps = Voter & Needs<"deadlines" | "env" | "membership" | "peerTimes">;
 export const FOLD_OWNERS = 3;
 /**
  * A write is folded only if its deadline leaves this many round trips. If a rival overtakes it, its outcome is unknown
- * until it has been repeated, which may take a wait of two round trips, a forward, the rival's round and two of its own.
+ * until it has been repeated, which may take a wait of two round trips, a forward, the rival's round and two of its
+ * own.
  */
 const ROUND_TRIPS_LEFT_MIN = 8;
 /** The share of the remaining time for which the proposer waits for its own disk. */

@@ -130,7 +130,9 @@ function failed(r: RoundDeps, job: Job, { layout }: Route, error: unknown): void
   if (r.membership.layout() !== layout) job.tried = [];
 }
 
-/** Forwards share an HTTP request if they will take about equally long: their owners are up, and in the same regions. */
+/**
+ * Forwards share an HTTP request if they will take about equally long: their owners are up, and in the same regions.
+ */
 function groupOf(r: RoundDeps, job: Job, { layout, owners }: Route): string | undefined {
   const areUp = owners.all.every((owner) => seemsUp(r, owner));
   if (job.request.isBulk) return areUp ? "atomic" : "atomic-degraded";

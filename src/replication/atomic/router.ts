@@ -93,8 +93,8 @@ export class Router implements ProposerHost {
       owner === r.self ? this.isFit : untried.includes(owner) && isPrompt(r, owner);
     const first = reads.find((owner) => r.membership.liveness(owner) === "up");
     if (hops === 0 && first !== undefined && first !== r.self && !isPrompt(r, first)) {
-      // Other owners may still reach that owner, and forward their writes to it. A second writer would compete with it in
-      // every round.
+      // Other owners may still reach that owner, and forward their writes to it. A second writer would compete with it
+      // in every round.
       const relay = nearestFirst(r, route.layout, untried).find(isWilling);
       if (relay !== undefined) return relay;
     }

@@ -1,7 +1,7 @@
 /**
- * The batch queue to one peer: all queued messages go in one request. A message is sent at once if nothing is in flight.
- * Otherwise it waits for the next response, but at most an eighth of the round trip. That keeps one or two large
- * requests in flight within a data centre, and eight evenly spaced ones between regions.
+ * The batch queue to one peer: all queued messages go in one request. A message is sent at once if nothing is in
+ * flight. Otherwise it waits for the next response, but at most an eighth of the round trip. That keeps one or two
+ * large requests in flight within a data centre, and eight evenly spaced ones between regions.
  */
 
 import {

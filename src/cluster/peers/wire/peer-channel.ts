@@ -25,7 +25,8 @@ export interface MessageKind<Name extends string = string> {
    */
   readonly isRepeatable?: true;
   /**
-   * Whether the request is repeatable and writes no row, so that it may overtake a blocked batch queue (read-bypass.ts).
+   * Whether the request is repeatable and writes no row, so that it may overtake a blocked batch queue
+   * (read-bypass.ts).
    * REQUIRES: its handler obeys `mustNotWait`.
    */
   readonly isRead?: (fields: WireFields) => boolean;
@@ -91,14 +92,14 @@ export interface SendOptions {
    */
   readonly queue: "batch" | "direct";
   /**
-   * How long an idle batch queue collects messages. `jobs` (the default): until the pending promise jobs have run, which
-   * start all fan-outs of one commit. `turn`: until the end of the event-loop turn, for messages that are sent from
-   * separate callbacks as requests arrive.
+   * How long an idle batch queue collects messages. `jobs` (the default): until the pending promise jobs have run,
+   * which start all fan-outs of one commit. `turn`: until the end of the event-loop turn, for messages that are sent
+   * from separate callbacks as requests arrive.
    */
   readonly gather?: "jobs" | "turn";
   /**
-   * In the direct queue, messages with the same group in one event-loop turn share a request. The response waits for the
-   * slowest of them, so they should depend on the same things.
+   * In the direct queue, messages with the same group in one event-loop turn share a request. The response waits for
+   * the slowest of them, so they should depend on the same things.
    */
   readonly group?: string | undefined;
   /** Part of a slice of a batch. It travels in a second queue of the same kind, so that it delays no single request. */
