@@ -214,7 +214,13 @@ export class Server {
 }
 
 /** A program of ours on one of the runtimes. */
-function onRuntime(runtime: Runtime, port: number, args: readonly string[], ready: string, executable = `${ROOT}node_modules/.bin/${runtime}`): Server {
+function onRuntime(
+  runtime: Runtime,
+  port: number,
+  args: readonly string[],
+  ready: string,
+  executable = `${ROOT}node_modules/.bin/${runtime}`,
+): Server {
   const command = [executable, ...flags(runtime), ...args];
   return new Server(port, command, `http://127.0.0.1:${port}${ready}`, PRELOAD[runtime]);
 }

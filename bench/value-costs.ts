@@ -94,7 +94,14 @@ const ofRelease = { entry: bundleOf("node", released.root), executable: values["
 released.remove();
 
 const workspace = new Workspace();
-row("request", "nodes", "processor time", "relative to the release", "peak memory", "of the release");
+row(
+  "request",
+  "nodes",
+  "processor time",
+  "relative to the release",
+  "peak memory",
+  "of the release",
+);
 row("---", "---", "---", "---", "---", "---");
 for (const nodes of values.nodes) {
   for (const [size, bodyBytes] of Object.entries(SIZES)) {

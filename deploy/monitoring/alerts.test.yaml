@@ -1034,10 +1034,7 @@ tests:
     interval: 1m
     input_series:
       - { series: 'gyre_member_versions{job="gyre",instance="a",version="0.9.0"}', values: 2x1600 }
-      - {
-          series: 'gyre_member_versions{job="gyre",instance="a",version="0.8.0"}',
-          values: 1x1600,
-        }
+      - { series: 'gyre_member_versions{job="gyre",instance="a",version="0.8.0"}', values: 1x1600 }
       - {
           series: 'gyre_member_versions{job="gyre-new",instance="a",version="0.9.0"}',
           values: 2x1600,

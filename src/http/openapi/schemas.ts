@@ -131,7 +131,6 @@ function clusterVersion({ text, int } = primitives()) {
 }
 
 function clusterSchemas({ text, int, number, flag } = primitives()) {
-  const placement = admin.placement().nullable();
   return {
     Cluster: z.object({
       clusterId: text.nullable(),
@@ -198,16 +197,21 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         links: links().optional(),
       }),
     }),
-    Ring: z.object({
-      version: int,
-      partitions: int,
-      nodes: z.array(text),
-      voters: z.array(int).describe("Indexes into `nodes`."),
-      policies: z.record(text, z.object({ placement, owners: z.array(z.array(int)) })),
-    }),
+    Ring: ring(),
     Traffic: traffic(),
     Explanation: explanation(),
   };
+}
+
+function ring({ text, int } = primitives()) {
+  const placement = admin.placement().nullable();
+  return z.object({
+    version: int,
+    partitions: int,
+    nodes: z.array(text),
+    voters: z.array(int).describe("Indexes into `nodes`."),
+    policies: z.record(text, z.object({ placement, owners: z.array(z.array(int)) })),
+  });
 }
 
 function traffic({ text, int, number } = primitives()) {
