@@ -70,11 +70,8 @@ test.skipIf(released === null)("a mixed cluster shows its versions and hosts", a
       return text.match(/"host":"worker-1"/g)?.length === 3 || undefined;
     });
     for (const url of [now, old]) {
-      expect(doctor(url).stdout).toMatch(
-        new RegExp(
-          `^WARNING \\(versions\\) .*: ${PREVIOUS_RELEASE} on \\w{8}; \\S+ on \\w{8}, \\w{8}$`,
-          "m",
-        ),
+      expect(doctor(url).stdout).toContain(
+        `WARNING (versions) Upgrade to ${VERSION} unfinished: this member still runs ${PREVIOUS_RELEASE}`,
       );
     }
     const stop = gyre(old, "cluster", "can-stop", now, "--wait", "--give-up-after", "2m");

@@ -66,6 +66,7 @@ describe.skipIf(previous === null).each(Object.entries(NAMES))("beside %s", (ver
     await cluster.node(0).stop();
     programs[0] = today;
     const node = await cluster.restartFor(0, 0);
+    await until("the node to exit", () => node.hasEnded || undefined);
 
     expect(await node.ended, node.output).toBe(EXIT_USAGE);
     const [, named] = node.output.match(/Cannot run beside node \w+ \((\S+)\)/) ?? [];
