@@ -44,7 +44,7 @@ export class AtomicCluster extends ReplicationCluster {
     return this.nodes.reduce((sum, { replication }) => sum + replication.counters[name], 0);
   }
 
-  /** The rounds and passes of all nodes while `act` runs. */
+  /** The rounds and forwards of all nodes while `act` runs. */
   async costOf(act: () => Promise<unknown>): Promise<string> {
     const names = ["Forwarded", "Reads", "Prepares", "Writes"] as const;
     const before = names.map((name) => this.total(`atomic${name}`));

@@ -34,8 +34,8 @@ describe("the cost of an operation", () => {
     const c = new AtomicCluster();
     const [, second, third] = c.order;
     await c.change(second);
-    expect(await c.costOf(() => c.change(third))).toBe("1 passed, 1 prepares, 1 writes");
-    expect(await c.costOf(() => c.change(second))).toBe("1 passed, 1 writes");
+    expect(await c.costOf(() => c.change(third))).toBe("1 forwarded, 1 prepares, 1 writes");
+    expect(await c.costOf(() => c.change(second))).toBe("1 forwarded, 1 writes");
     await c.pass(ATOMIC_COLD_MS + 1);
     expect(await c.costOf(() => c.change(third))).toBe("1 prepares, 1 writes");
     expect(await c.text(second)).toBe("4");
@@ -95,6 +95,6 @@ test("a node that owns nothing gets the same results as an owner", async () => {
     expiresAtMs,
   });
   await c.pass(60_000);
-  expect(await c.costOf(() => c.text(other))).toBe("1 passed, 1 reads, 1 writes");
+  expect(await c.costOf(() => c.text(other))).toBe("1 forwarded, 1 reads, 1 writes");
   expect(await c.text(other)).toBeNull();
 });

@@ -31,7 +31,7 @@ function read(c: AtomicCluster, at: number): Promise<JobOutcome> {
   return c.settle(c.node(at).coordinator.atomic.intents.read(c.key(KEY), budget));
 }
 
-test("every step has the same result when it is passed to an owner", async () => {
+test("every step has the same result when it is forwarded to an owner", async () => {
   const commit = commitOf(A, ADD, { index: 2, keys: ["x", "é"], revision: 2 ** 52 });
   const decision = { id: A.id, revision: 2 ** 52, keys: ["x", "é"] };
   const failure = { status: "out-of-range", value: -1, expiresAtMs: 5 } as const;
@@ -134,7 +134,7 @@ describe("a write that meets an intent", () => {
   });
 
   test.each(WRITES)(
-    "%s stays uncertain if the owner that it was passed to says so",
+    "%s stays uncertain if the owner that it was forwarded to says so",
     async (_name, write) => {
       const c = new AtomicCluster(4);
       const [, , , other = 0] = c.order;
