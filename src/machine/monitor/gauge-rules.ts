@@ -25,6 +25,7 @@ export const GAUGE_RULES: Readonly<Record<string, GaugeRule>> = {
   gyre_member_versions: "view",
   gyre_member_down: "view",
   gyre_member_down_info: "view",
+  gyre_cluster_version: "view",
   gyre_machines: "view",
   gyre_machine_down: "view",
   gyre_shared_host_machines: "view",
