@@ -156,7 +156,8 @@ describe("a campaign", () => {
     const scripts = ["commands", "run-command"].map((name) => `scripts/check/${name}.mjs`);
     for (const path of [program, ...scripts]) cpSync(join(ROOT, path), join(clone, path));
     writeFileSync(join(clone, program), PROGRAM);
-    mkdirSync(join(clone, "scripts/packages"));
+    for (const folder of ["build", "packages"]) mkdirSync(join(clone, "scripts", folder));
+    writeFileSync(join(clone, "scripts/build/generate.mjs"), "export function generate() {}");
     const installed = JSON.stringify({ root: clone, bin: dirname(NODE), node: NODE });
     writeFileSync(
       join(clone, "scripts/packages/ensure.mjs"),
