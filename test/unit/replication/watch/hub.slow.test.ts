@@ -137,7 +137,7 @@ describe("the state", () => {
     units = 0;
     expect(await newsAfter(reader, 3_000)).toEqual(["reset"]);
     expect(reader.of("sync")).toEqual([]);
-    expect(await c.metric('admission_waiting\\{queue="scan"\\}')).toBe(1);
+    expect(await c.metric('admission_waiting\\{lane="scan"\\}')).toBe(1);
     units = 64;
     expect(await newsAfter(reader)).toEqual(["put a"]);
     units = 0;
