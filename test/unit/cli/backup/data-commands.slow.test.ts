@@ -287,6 +287,7 @@ describe("gyre backup and gyre restore", () => {
 
   test("ask a running node, which says where it put the backup", async () => {
     platform.servers.set("http://127.0.0.1:7070", ({ method, target }) => {
+      if (target === "/openapi.json") return Promise.resolve(new Response(null, { status: 404 }));
       expect(`${method} ${target}`).toBe("POST /v1/backups");
       const body = { path: "/there", nodeId: "a".repeat(32), rows: 7, files: [{ bytes: 1024 }] };
       return Promise.resolve(Response.json(body, { status: 201 }));
