@@ -28,7 +28,7 @@ import {
 } from "./listener.ts";
 import { sendLiveBody } from "./live-body-node.ts";
 import { pauseWhenFull, timeHeads } from "./node-http-bun.ts";
-import { FAILED, MALFORMED, problemResponse } from "./refusals.ts";
+import { FAILED, MALFORMED, problemResponse, REWRITTEN } from "./refusals.ts";
 import { closeAfterResponse, handleRefusals, refuse } from "./refuse-node.ts";
 import { refusalOf, refusalOfCoding } from "./request-head.ts";
 import { oneAtATime } from "./serial-requests.ts";
@@ -249,6 +249,8 @@ function respondWithLength(
 
 function respondWithError(error: unknown): Response {
   if (!(error instanceof RequestError)) return problemResponse(FAILED);
+  // The adapter refuses some of these paths before the application can say how to pass such a key.
+  if (/backslash|dot segment/i.test(error.message)) return problemResponse(REWRITTEN);
   const detail = `Cannot read the request target: ${error.message}`;
   return problemResponse({ ...MALFORMED, detail });
 }

@@ -31,6 +31,12 @@ export const MALFORMED: Refusal = {
   code: "bad_request",
   title: "The request is not valid HTTP",
 };
+export const REWRITTEN: Refusal = {
+  ...MALFORMED,
+  title: "The path would be rewritten",
+  detail:
+    "A path cannot have a backslash or a segment . or .., which URL parsers rewrite: pass such a key in ?key=",
+};
 export const NOT_ENCRYPTED: Refusal = {
   ...MALFORMED,
   title: "The request is not encrypted",

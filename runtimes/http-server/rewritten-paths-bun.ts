@@ -4,17 +4,10 @@
  * reveal them, up to the first empty one, which no parameter matches.
  */
 import { asLast } from "./drain-bun.ts";
-import { MALFORMED, problemResponse, type Refusal } from "./refusals.ts";
+import { problemResponse, REWRITTEN } from "./refusals.ts";
 
 /** Later segments are not checked. Each takes two routes, and the time to register them grows with its square. */
 const SEGMENTS_MAX = 32;
-
-const REWRITTEN: Refusal = {
-  ...MALFORMED,
-  title: "The path would be rewritten",
-  detail:
-    "A path cannot have a backslash or a segment . or .., which URL parsers rewrite: pass such a key in ?key=",
-};
 
 type Handler = (request: Request) => Promise<Response> | Response;
 

@@ -616,9 +616,18 @@ describe(`client listener on ${runtime}`, () => {
         targets.push(rawTarget);
         return new Response(null, { status: 204 });
       });
-      await raw(url, "GET /v1/kv/a/%2e%2e/b HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-      expect(targets).toEqual(["/v1/kv/a/%2e%2e/b"]);
+      await raw(url, "GET /v1/kv/a/../b HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
+      expect(targets).toEqual(["/v1/kv/a/../b"]);
     });
+
+    test.each(["%2e%2e", "a\\b"])(
+      "refuses the segment %s, and says how to pass such a key",
+      async (segment) => {
+        const { url } = await client(() => new Response(null, { status: 204 }));
+        const head = `GET /v1/kv/a/${segment}/b HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n`;
+        expect(await raw(url, head)).toMatch(/^HTTP\/1.1 400 .*\?key=/s);
+      },
+    );
 
     test("a request target that no URL can hold is the client's mistake", async () => {
       const { url } = await client(() => new Response("reached"));
