@@ -469,7 +469,8 @@ test("all programs type-check", () => {
     exactOptionalPropertyTypes: true,
     target: "es2024",
     module: "preserve",
-    lib: ["ES2024", "DOM", "DOM.Iterable"],
+    // The entry points are sources here. package.test.ts checks the published types with an older library.
+    lib: ["ESNext", "DOM", "DOM.Iterable"],
     types: ["bun", "node"],
     paths: Object.fromEntries(Object.entries(ENTRY_POINTS).map(([name, path]) => [name, [path]])),
   };
