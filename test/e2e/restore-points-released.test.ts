@@ -15,7 +15,7 @@ import {
 } from "../support/harness/released-program.ts";
 import { askWhenReady, jsonOf, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-import { COMMITS } from "../support/harness/versions.ts";
+import { COMMITS, PREVIOUS_RELEASE } from "../support/harness/versions.ts";
 
 setDefaultTimeout(180_000);
 
@@ -34,28 +34,31 @@ for (const [version, commit] of Object.entries(COMMITS)) {
   afterAll(() => released?.remove());
 
   withHistory(`a single backup of ${version} is verified, and restored into today's node`, () =>
-    withNode(old, (source) =>
-      withNode(today, (target) =>
-        restoreSingle(old, source, target, WITH_TRANSACTIONS.includes(commit)),
-      ),
+    withNode(
+      () => old,
+      (source) =>
+        withNode(
+          () => today,
+          (target) => restoreSingle(old, source, target, WITH_TRANSACTIONS.includes(commit)),
+        ),
     ),
   );
 
   if (WITH_POINTS.includes(commit))
     withHistory(`a repository of ${version} is verified, continued, pruned and restored`, () =>
-      withNode(old, (cluster) => takeOverRepository(old, cluster)),
+      takeOverRepository(old, version === PREVIOUS_RELEASE),
     );
 }
 
 async function withNode(
-  program: Program,
+  program: () => Program,
   use: (cluster: ServeCluster) => Promise<void>,
 ): Promise<void> {
   const cluster = new ServeCluster({
     nodes: 1,
     regions: ["a"],
     flags: ["--partitions", "16"],
-    program: () => program,
+    program,
   });
   try {
     await cluster.start();
@@ -108,7 +111,25 @@ async function restoreSingle(
   expect(settings.transactions === true).toBe(transactions);
 }
 
-async function takeOverRepository(old: Program, cluster: ServeCluster): Promise<void> {
+/** Today's command works with a node of the previous release. An older node is upgraded first. */
+function takeOverRepository(old: Program, isPrevious: boolean): Promise<void> {
+  let program = old;
+  const upgrade = async (cluster: ServeCluster): Promise<void> => {
+    await cluster.node(0).stop();
+    program = today;
+    await cluster.restart(0);
+  };
+  return withNode(
+    () => program,
+    (cluster) => continueRepository(old, cluster, isPrevious ? null : upgrade),
+  );
+}
+
+async function continueRepository(
+  old: Program,
+  cluster: ServeCluster,
+  upgrade: ((cluster: ServeCluster) => Promise<void>) | null,
+): Promise<void> {
   const at = (path: string): string => `${cluster.node(0).url}/v1/kv/${path}`;
   const run = runnerIn(cluster);
   const put = (body: string) => askWhenReady(at(`default/${body}`), { method: "PUT", body });
@@ -124,18 +145,27 @@ async function takeOverRepository(old: Program, cluster: ServeCluster): Promise<
   const increment = await run(old, ...backup);
   expect(await run(today, "verify", ...withKey)).toMatchObject({ sound: true, points: 3 });
 
+  await upgrade?.(cluster);
   await put("c");
-  expect(await run(today, ...backup)).toMatchObject({ parent: increment.id, keys: 1 });
-  await until("the first generation to be pruned", async () => {
-    const { generations } = await run(today, "prune", "points", "--keep", "1s");
-    return (generations[0].generation === first.id && !generations[0].isKept) || undefined;
-  });
-  expect(readdirSync(join(cluster.directory, "points/parts"))).toEqual([full.id]);
-
+  const next = await run(today, ...backup);
+  // A new generation begins once all nodes have restarted.
+  expect(next).toMatchObject(
+    upgrade ? { parent: null, keys: 3 } : { parent: increment.id, keys: 1 },
+  );
   const into = (name: string): string[] => ["restore", ...withKey, "-n", "default", "--into", name];
   expect(await run(today, ...into("then"), "--point", increment.id)).toMatchObject({ keys: 2 });
+
+  const kept = upgrade ? next : full;
+  const generations = (): string[] => readdirSync(join(cluster.directory, "points/parts"));
+  expect(generations()).toContain(first.id);
+  await until("the older generations to be pruned", async () => {
+    await run(today, "prune", "points", "--keep", "1s");
+    return generations().length === 1 || undefined;
+  });
+  expect(generations()).toEqual([kept.id]);
+
   expect(await run(today, ...into("now"))).toMatchObject({ keys: 3 });
-  expect(await run(old, ...into("back"))).toMatchObject({ keys: 3 });
+  if (!upgrade) expect(await run(old, ...into("back"))).toMatchObject({ keys: 3 });
   for (const key of ["a", "b", "c"]) {
     expect(Buffer.from((await askWhenReady(at(`now/${key}`), {})).body).toString()).toBe(key);
   }
