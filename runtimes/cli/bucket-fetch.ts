@@ -22,39 +22,18 @@ const UNTRUSTED = /SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|CERT_UNTRUSTED
 const agents = new Map<string, Agent>();
 
 export async function fetchBucket(url: string, request: BucketRequest): Promise<Response> {
-  const { stallMs, isStopped, body } = request;
+  const { stallMs, isStopped } = request;
   const abort = new AbortController();
   const giveUp = (kind: BucketFetchError["kind"], message: string): void =>
     abort.abort(new BucketFetchError(kind, message));
   const stall = setTimeout(() => giveUp("stalled", `stalled for ${stallMs} ms`), stallMs);
   const poll = setInterval(() => isStopped() && giveUp("stopped", "stopped"), STOP_POLL_MS);
-  const onProgress = (): void => void stall.refresh();
   try {
-    return await new Promise<Response>((resolve, reject) => {
-      const call = begin(new URL(url), request);
-      abort.signal.addEventListener("abort", () => {
-        reject(abort.signal.reason);
-        call.destroy();
-      });
-      call.on("error", reject);
-      // The agent would pass a refusal on as the bucket's response.
-      call.on("proxyConnect", ({ statusCode: status }: { readonly statusCode: number }) => {
-        if (status === 200) return;
-        const message = `the proxy has responded with the status ${status}`;
-        if (isTransient(status)) abort.abort(new Error(message));
-        else giveUp("proxy-refused", message);
-      });
-      call.on("response", (response) => {
-        onProgress();
-        wholeResponse(response).then((whole) => {
-          resolve(whole);
-          // A server may refuse a put without reading it.
-          if (body !== undefined && !call.writableEnded) call.destroy();
-        }, reject);
-        response.on("data", onProgress);
-      });
-      upload(call, body ?? new Uint8Array(0), onProgress);
-    });
+    for (;;) {
+      const response = await exchange(new URL(url), request, abort, () => void stall.refresh());
+      if (response !== null) return response;
+      abort.signal.throwIfAborted();
+    }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     throw UNTRUSTED.test(code ?? "") ? new BucketFetchError("untrusted", message) : error;
@@ -62,6 +41,50 @@ export async function fetchBucket(url: string, request: BucketRequest): Promise<
     clearTimeout(stall);
     clearInterval(poll);
   }
+}
+
+/**
+ * Resolves with null if Node has discarded the connection before it sent anything. It does so with a connection that
+ * has unread bytes, and in a new tunnel those can be the bucket's part of the TLS handshake.
+ */
+function exchange(
+  url: URL,
+  request: BucketRequest,
+  abort: AbortController,
+  onProgress: () => void,
+): Promise<Response | null> {
+  const { body } = request;
+  return new Promise((resolve, reject) => {
+    const call = begin(url, request);
+    const onAbort = (): void => {
+      reject(abort.signal.reason);
+      call.destroy();
+    };
+    abort.signal.addEventListener("abort", onAbort);
+    call.on("error", (error) => {
+      abort.signal.removeEventListener("abort", onAbort);
+      if (call.socket === null && error.message === "socket hang up") resolve(null);
+      else reject(error);
+    });
+    // The agent would pass a refusal on as the bucket's response.
+    call.on("proxyConnect", ({ statusCode: status }: { readonly statusCode: number }) => {
+      if (status === 200) return;
+      const message = `the proxy has responded with the status ${status}`;
+      abort.abort(
+        isTransient(status) ? new Error(message) : new BucketFetchError("proxy-refused", message),
+      );
+    });
+    call.on("response", (response) => {
+      onProgress();
+      wholeResponse(response).then((whole) => {
+        resolve(whole);
+        // A server may refuse a put without reading it.
+        if (body !== undefined && !call.writableEnded) call.destroy();
+      }, reject);
+      response.on("data", onProgress);
+    });
+    upload(call, body ?? new Uint8Array(0), onProgress);
+  });
 }
 
 function begin(target: URL, request: BucketRequest): ClientRequest {

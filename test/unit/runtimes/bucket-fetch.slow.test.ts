@@ -1,6 +1,7 @@
 import { afterAll, afterEach, expect, test } from "bun:test";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { createServer, type RequestListener } from "node:http";
+import { type ClientRequest, createServer, type RequestListener } from "node:http";
 import { createServer as createSecureServer } from "node:https";
 import type { Server, Socket } from "node:net";
 import { type AddressInfo, connect, createServer as createTcpServer } from "node:net";
@@ -47,10 +48,12 @@ const echo: RequestListener = async (request, response) => {
 /** Tunnels every CONNECT to one port of this machine, whatever it names. */
 async function startProxy(port: number, { status = 200, isSecure = false, delayMs = 0 } = {}) {
   const heads: string[] = [];
+  const sockets: Socket[] = [];
   const serve = (socket: Socket): void => {
     socket.on("error", () => undefined);
     socket.once("data", async (head) => {
       heads.push(String(head));
+      sockets.push(socket);
       await new Promise((resolve) => setTimeout(resolve, delayMs));
       socket.write(`HTTP/1.1 ${status} Status\r\n\r\n`);
       if (status !== 200) return;
@@ -61,7 +64,7 @@ async function startProxy(port: number, { status = 200, isSecure = false, delayM
   };
   const server = isSecure ? createTlsServer(keysOf("local"), serve) : createTcpServer(serve);
   const scheme = isSecure ? "https" : "http";
-  return { heads, proxy: `${scheme}://me:p%40ss@127.0.0.1:${await listen(server)}` };
+  return { heads, sockets, proxy: `${scheme}://me:p%40ss@127.0.0.1:${await listen(server)}` };
 }
 
 async function ask(url: string, request: Partial<BucketRequest> = {}): Promise<string> {
@@ -102,6 +105,25 @@ test.each([false, true])(
     expect(heads).toHaveLength(1);
     expect(heads[0]).toContain("CONNECT bucket.test:443 HTTP/1.1");
     expect(heads[0]).toContain(`Basic ${btoa("me:p@ss")}`);
+  },
+);
+
+// A near bucket's part of the TLS handshake arrived that early, and the request failed with "socket hang up".
+test.skipIf("Bun" in globalThis || "Deno" in globalThis)(
+  "a new tunnel that Node discards for its unread bytes is replaced",
+  async () => {
+    const port = await listen(createSecureServer(keysOf("bucket"), echo));
+    const { heads, sockets, proxy } = await startProxy(port);
+    const onFirstRequest = (message: unknown): void => {
+      unsubscribe("http.client.request.created", onFirstRequest);
+      const { request } = message as { readonly request: ClientRequest };
+      request.once("proxyConnect", () => sockets[0]?.write("early"));
+    };
+    subscribe("http.client.request.created", onFirstRequest);
+    expect(await ask("https://bucket.test/a", { proxy, authorities })).toContain(
+      "GET bucket.test /a",
+    );
+    expect(heads).toHaveLength(2);
   },
 );
 
