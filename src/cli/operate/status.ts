@@ -134,7 +134,6 @@ function render(
     ...machineLines(cluster),
     ...nodes.flatMap(troubleLines),
     ...upgradeLines(cluster),
-    ...clusterVersionLines(cluster),
     ...linkLines(nodes),
     ...nodes.flatMap(unusableDiskLines),
     ...nodes.flatMap(diskLines),
@@ -180,13 +179,6 @@ function upgradeLines(cluster: ClusterView): string[] {
 function backupLine({ lastBackupMs: atMs, backupIntervalMs }: ClusterView): string {
   const due = backupIntervalMs === null ? "" : `, due every ${formatDuration(backupIntervalMs)}`;
   return `Last cluster backup: ${atMs === null ? "none reported" : isoTime(atMs)}${due}`;
-}
-
-/** A node of 0.8.0 reports no cluster version. */
-function clusterVersionLines({ clusterVersion, clusterVersionWait }: ClusterView): string[] {
-  if (clusterVersion === undefined) return [];
-  const wait = clusterVersionWait === undefined ? "" : `. ${clusterVersionWait}`;
-  return [terminalName(`Cluster version: ${clusterVersion}${wait}`)];
 }
 
 function troubleLines({

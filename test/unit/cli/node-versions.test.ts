@@ -123,6 +123,7 @@ describe.each(["status", "doctor"])("gyre %s", (command) => {
     withOtherMember({ state: "down" }, { clusterVersionWait: "Start these" });
     await platform.run(command);
     expect(platform.outText()).toContain("still 8, so a node can go back to 0.8.0. Start these");
+    expect(platform.outText().match(/Start these/g)).toHaveLength(1);
   });
 
   test("takes the previous release for too old once the cluster version has risen", async () => {
