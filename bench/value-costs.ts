@@ -30,7 +30,7 @@ const values = await readCommandLine({
     },
     nodes: { type: "choices", of: ["1", "3"], default: "1,3", description: "Sizes of the cluster" },
     rounds: { type: "count", default: 5, description: "Measurements of each request" },
-    seconds: { type: "count", default: 4, description: "Length of a measurement" },
+    seconds: { type: "count", default: 8, description: "Length of a measurement" },
     port: { type: "count", default: 7500, description: "First of the 200 ports used" },
   },
 });
