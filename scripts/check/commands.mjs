@@ -35,6 +35,10 @@ export const BENCHMARKS = {
   client: node("the client's own processor time, beside bare fetch", "bench/client/main.ts"),
   watch: node("watches and mirrors", "bench/watch/main.ts"),
   regions: node("round trips between regions for each request", "bench/regions/main.ts"),
+  updates: node(
+    "round trips of writes, and updates of one key, beside the previous release",
+    "bench/updates/main.ts",
+  ),
   scale: node("larger clusters, and more cores", "bench/scale/main.ts"),
   start: node("throughput right after a start", "bench/start.ts"),
   "test-store": node("the start of a test store, and its advance of time", "bench/test-store.ts"),

@@ -219,9 +219,11 @@ export class ServeCluster {
   }
 
   #wanFlags(): string[] {
-    const { wanDelayMs } = this.#options;
+    const { wanDelayMs, cores = 1, coresMax = cores } = this.#options;
     if (wanDelayMs === undefined) return [];
-    const map = this.#setups.map(({ region }, index) => `${this.peerUrlOf(index)}=${region}`);
+    const map = this.#setups.flatMap(({ region }, index) =>
+      Array.from({ length: coresMax }, (_, stripe) => `${this.peerUrlOf(index, stripe)}=${region}`),
+    );
     return ["--wan-delay-ms", String(wanDelayMs), "--wan-map", map.join()];
   }
 
