@@ -4,9 +4,9 @@ import { createRequester } from "./calls/requester.ts";
 import type { CoalescingOptions } from "./coalesce/requester.ts";
 import { BATCHING, type Batching } from "./contract/batching.ts";
 import { checkTimeout, checkType, wrongType } from "./contract/checks.ts";
+import { refuseUnknown } from "./contract/known-options.ts";
 import { CLIENT_OPTIONS } from "./contract/option-names.ts";
 import type { ClientOptions, GyreClient } from "./contract/types.ts";
-import { warnOfUnknown } from "./contract/warnings.ts";
 import { withInherited } from "./encoding/inherited.ts";
 import { DEFAULT_TIMEOUT_MS } from "./encoding/writes.ts";
 import { splitEndpoints } from "./endpoints/endpoint-list.ts";
@@ -121,6 +121,6 @@ function checkOptions(options: ClientOptions): void {
     throw wrongType("writeFailover", writeFailover, '"probe" or "strict"');
   if (connections !== undefined && !(connections >= 1 && Math.floor(connections) === connections))
     throw wrongType("connections", connections, "a whole number from 1, or Infinity");
-  warnOfUnknown("createClient", options, CLIENT_OPTIONS);
+  refuseUnknown("createClient", options, CLIENT_OPTIONS);
   checkType("fetch", options.fetch, "function");
 }

@@ -92,13 +92,14 @@ function randomCall(pick: Pick, namespace: string, key: string): Call {
     put: (client, at, _seen, more) => client.put(at, value, { ...put, ...more }),
     putPlainly: (client, at, _seen, more) => client.put(at, value, { namespace, ...more }),
     putBlob: (client, at, _seen, more) => client.put(at, new Blob(["blob"]), { ...put, ...more }),
-    putAfter: (client, at, { context }, more) =>
+    putAfter: (client, at, { context = null }, more) =>
       client.put(at, value, { context, ...put, ...more }),
-    putSibling: (client, at, { oldContext }, more) =>
+    putSibling: (client, at, { oldContext = null }, more) =>
       client.put(at, value, { namespace, context: oldContext, ...more }),
-    putIfSame: (client, at, { context, etag }, more) =>
-      client.put(at, value, { context, ifMatch: etag, ...put, ...more }),
-    delete: (client, at, { context }, more) => client.delete(at, { context, ...write, ...more }),
+    putIfSame: (client, at, { context = null, etag }, more) =>
+      client.put(at, value, { context, ...(etag && { ifMatch: etag }), ...put, ...more }),
+    delete: (client, at, { context = null }, more) =>
+      client.delete(at, { context, ...write, ...more }),
     batch: (client, at, _seen, more) =>
       client.batch([{ op: "put", key: at, text: "in a batch" }], { namespace, ...more }),
     update: (client, at, _seen, more) =>

@@ -120,7 +120,7 @@ export class Keyspace {
   /** `condition` is for subclasses of the Keyv stores. The value must then fit one key. */
   async set(entry: Entry, { ifMatch }: { readonly ifMatch?: string } = {}): Promise<void> {
     const write = ifMatch === undefined ? undefined : writeOf(await this.nameOf(entry.key), entry);
-    if (write === undefined) {
+    if (ifMatch === undefined || write === undefined) {
       await this.write(entry, false);
       return;
     }

@@ -79,7 +79,7 @@ export class Workload {
     const reads = name === "read" || name === "read-modify-write";
     const got = reads ? await client.get(key, { consistency }) : undefined;
     if (name !== "read")
-      await client.put(key, this.value(), { consistency, context: got?.context });
+      await client.put(key, this.value(), { consistency, context: got?.context ?? null });
     if (name === "insert") this.#inserted.push(record);
     return got?.status !== "missing";
   }

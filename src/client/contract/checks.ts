@@ -1,21 +1,4 @@
-/** Checks the arguments of untyped callers, and of those who expect another store's client. All throw TypeError. */
-
-/** Options of Upstash, Redis, Workers KV and Deno KV, and what does the same here. */
-type Foreign = readonly (readonly [name: RegExp, instead: string])[];
-
-const EXPIRY: Foreign = [
-  [/^(ex|px|expirationttl|expirein)$/i, "ttl, in seconds"],
-  [/^[ep]xat$/i, "expires, in Unix seconds"],
-  [/^expiration$/i, "expires, in Unix seconds, or ttl"],
-  [/^keepttl$/i, "update or updateJson, which keep the expiry, or pass the expires that was read"],
-];
-const CONDITION: Foreign = [
-  [/^nx$/i, 'ifNoneMatch: "*"'],
-  [/^xx$/i, 'ifMatch: "*"'],
-  [/^ifeq$/i, "ifMatch with an ETag"],
-  [/^condition$/i, "ifNoneMatch or ifMatch"],
-];
-const FILTER: Foreign = [[/^(match|pattern)$/i, "prefix, or start and end"]];
+/** Checks the arguments of untyped callers. All throw TypeError. */
 
 export function isObject(value: unknown): value is object {
   return typeof value === "object" && value !== null;
@@ -70,43 +53,32 @@ export function checkCall(options: {
     throw wrongType("signal", signal, "an AbortSignal");
 }
 
-/** Other unknown options only cause a warning. */
+/**
+ * A condition that is present must have a value. Otherwise `ifMatch: got.etag` would be unconditional after a miss.
+ * Null is a valid context, because responses return it.
+ */
 export function checkWrite(options: unknown): void {
   const given = fieldsOf(options, "{ ttl: 60 }");
-  if (given["ttl"] === undefined && given["expires"] === undefined) {
-    // A listed key, which programs spread into the options for its metadata, has an `expiration` too.
-    const isListedKey = "name" in given && "size" in given;
-    refuse(isListedKey ? { ...given, expiration: undefined } : given, EXPIRY);
+  for (const name of ["ifMatch", "ifNoneMatch", "context"]) {
+    if (!(name in given)) continue;
+    const value = given[name];
+    if (value && typeof value === "string") continue;
+    if (name !== "context")
+      throw wrongType(name, value, 'an ETag or "*". For a missing key, use ifNoneMatch: "*"');
+    if (value !== null) throw wrongType(name, value, "that of a response, or null for none");
   }
-  if (!(given["ifMatch"] || given["ifNoneMatch"] || given["ifUnchanged"])) refuse(given, CONDITION);
-}
-
-/** An expiry means nothing to a delete. A number is the index that `forEach` passes. */
-export function checkDelete(options: unknown): void {
-  if (typeof options === "string")
-    throw wrongType("options", options, "an object. To delete several keys, use batch");
 }
 
 export function checkList(options: unknown): void {
   const given = fieldsOf(options, '{ prefix: "cache:" }');
   for (const name of ["prefix", "start", "end"])
     if (typeof given[name] === "object") checkString(name, given[name]);
-  if (given["prefix"] === undefined) refuse(given, FILTER, "*");
 }
 
 export function fieldsOf(options: unknown, example: string): Readonly<Record<string, unknown>> {
   if (!isObject(options) || Array.isArray(options))
     throw wrongType("options", options, `an object such as ${example}`);
   return options as Record<string, unknown>;
-}
-
-/** `harmless`: a value that asks for nothing. */
-function refuse(given: object, foreign: Foreign, harmless?: string): void {
-  for (const [name, value] of Object.entries(given)) {
-    const instead = foreign.find(([pattern]) => pattern.test(name))?.[1];
-    if (instead && value && value !== harmless)
-      throw new TypeError(`Gyre has no option ${name}: use ${instead}`);
-  }
 }
 
 /** `named` is the namespace that one operation of a transaction or a batch names, if any. */

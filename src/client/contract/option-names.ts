@@ -1,4 +1,6 @@
-/** The names of each call's options, for the warnings about all others. */
+/** The names of each call's options. All others are refused. */
+
+import type { Known } from "./known-options.ts";
 import type {
   CommitOptions,
   TransactionAddOptions,
@@ -21,7 +23,6 @@ import type {
   UpdateOptions,
   WriteOptions,
 } from "./types.ts";
-import type { Known } from "./warnings.ts";
 import type { MirrorOptions, WatchOptions } from "./watch-types.ts";
 
 export const CLIENT_OPTIONS: Known<ClientOptions> = {
@@ -90,9 +91,6 @@ export const WRITE_OPTIONS: Known<WriteOptions> = {
 };
 
 export const TOUCH_OPTIONS: Known<TouchOptions> = { ...WRITE_OPTIONS, ttl: true, expires: true };
-
-/** An expiry is not ignored: the server refuses it. */
-export const DELETE_OPTIONS: Known<TouchOptions> = { ...WRITE_OPTIONS, ttl: false, expires: false };
 
 export const ADD_OPTIONS: Known<AddOptions> = {
   ...TOUCH_OPTIONS,

@@ -284,10 +284,12 @@ export interface WriteOptions extends CallOptions {
   readonly sloppy?: boolean | undefined;
   /** The conflict policy for evaluating `ifMatch`. Use that of the get that returned the ETag. */
   readonly conflict?: ConflictName | undefined;
-  /** The causal context from an earlier response. If absent or null, the write is blind. */
-  readonly context?: string | null | undefined;
-  readonly ifMatch?: string | undefined;
-  readonly ifNoneMatch?: string | undefined;
+  /** The causal context from an earlier response. If absent or null, the write is blind. Undefined is a TypeError. */
+  readonly context?: string | null;
+  /** An ETag, or "*" for any value. Undefined and null are a TypeError, as they would make the write unconditional. */
+  readonly ifMatch?: string;
+  /** Usually "*": the key must be missing. Undefined and null are a TypeError. */
+  readonly ifNoneMatch?: string;
   /** Up to 64 bytes. Lets the client retry the write after a lost response, until another write has replaced it. */
   readonly idempotencyKey?: string | undefined;
   /** For atomic keys: numbers the writes that share an `idempotencyKey`, which must be sent one after another. */

@@ -1,11 +1,11 @@
 /** The entry point of gyre/client/lock: locks with a lease and a fencing token (decision 75). */
 
-import { checkCall, checkFunction } from "../contract/checks.ts";
+import { checkCall, checkFunction, checkType } from "../contract/checks.ts";
 import { brand } from "../contract/copies.ts";
 import { GyreError, retryAfterMs } from "../contract/errors.ts";
+import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import { CALL_OPTIONS } from "../contract/option-names.ts";
 import type { CallOptions, GyreClient } from "../contract/types.ts";
-import { type Known, warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import { ignoreOwn, isOwnError } from "../operations/own-errors.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import { worldOf } from "./algorithm.ts";
@@ -91,7 +91,7 @@ export async function tryLock(
   key: string,
   options: TryLockOptions = {},
 ): Promise<Lock | undefined> {
-  warnOfUnknown("tryLock", options, TRY_OPTIONS);
+  refuseUnknown("tryLock", options, TRY_OPTIONS);
   const contender = contenderOf(client, key, options);
   return await orGiveUp(contender, contender.attempt(undefined, false));
 }
@@ -105,7 +105,7 @@ export async function acquireLock(
   key: string,
   options: LockOptions = {},
 ): Promise<Lock> {
-  warnOfUnknown("acquireLock", options, WAIT_OPTIONS);
+  refuseUnknown("acquireLock", options, WAIT_OPTIONS);
   return await acquire(client, key, options);
 }
 
@@ -120,7 +120,7 @@ export async function withLock<T>(
   options: LockOptions = {},
 ): Promise<T> {
   checkFunction("the work", work);
-  warnOfUnknown("withLock", options, WAIT_OPTIONS);
+  refuseUnknown("withLock", options, WAIT_OPTIONS);
   const lease = await acquire(client, key, options);
   try {
     const result = await work(lease);
@@ -137,7 +137,7 @@ export async function getLockHolder(
   key: string,
   options: CallOptions = {},
 ): Promise<LockHolder | undefined> {
-  warnOfUnknown("getLockHolder", options, CALL_OPTIONS);
+  refuseUnknown("getLockHolder", options, CALL_OPTIONS);
   const { namespace, timeoutMs, signal } = options;
   const call = { namespace, timeoutMs, signal };
   const got = await read(client, key, call).catch((error) =>
@@ -148,29 +148,29 @@ export async function getLockHolder(
 }
 
 function contenderOf(client: GyreClient, key: string, options: TryLockOptions): Contender {
-  const { namespace, leaseMs = leaseMsOf(options.ttl), clock = clockOf(client) } = options;
+  const ttlMs = leaseMsOf(options.ttl);
+  const { namespace, owner, leaseMs = ttlMs, clock = clockOf(client) } = options;
   checkWhole("leaseMs", leaseMs, LEASE_MS_MIN, TIMER_MS_MAX);
   checkCall(options);
+  checkOwner(owner);
   const renews = options.renew ?? true;
-  const owner = ownerOf(options.owner);
   return new Contender({ client, clock, namespace, key, leaseMs, renews, owner }, options.signal);
 }
 
-function leaseMsOf(ttl: unknown): number {
-  const leaseMs = typeof ttl === "number" ? Math.round(ttl * 1000) : 0;
+function leaseMsOf(ttl: number | undefined): number {
+  if (ttl === undefined) return DEFAULT_LEASE_MS;
+  checkType("ttl", ttl, "number");
+  const leaseMs = Math.round(ttl * 1000);
   if (leaseMs >= LEASE_MS_MIN && leaseMs <= TIMER_MS_MAX) return leaseMs;
-  if (ttl !== undefined)
-    warnOnce("A lock ignores the option ttl unless it is a number of seconds from 0.1 to 2147483");
-  return DEFAULT_LEASE_MS;
+  throw new RangeError(`Cannot use ${ttl} as ttl: want a number of seconds from 0.1 to 2147483`);
 }
 
-function ownerOf(owner: unknown): string | undefined {
-  if (typeof owner === "string" && owner.length <= OWNER_LENGTH_MAX) return owner;
-  if (owner !== undefined)
-    warnOnce(
-      `A lock ignores the option owner unless it is a string of up to ${OWNER_LENGTH_MAX} characters`,
+function checkOwner(owner: string | undefined): void {
+  checkType("owner", owner, "string");
+  if (owner !== undefined && owner.length > OWNER_LENGTH_MAX)
+    throw new RangeError(
+      `Cannot use an owner of ${owner.length} characters: want up to ${OWNER_LENGTH_MAX}`,
     );
-  return undefined;
 }
 
 function acquire(client: GyreClient, key: string, options: LockOptions): Promise<Held> {

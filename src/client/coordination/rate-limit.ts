@@ -2,8 +2,8 @@
 
 import { type Decision, WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
 import { checkCall, wrongType } from "../contract/checks.ts";
+import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import type { GyreClient } from "../contract/types.ts";
-import { type Known, warnOfUnknown } from "../contract/warnings.ts";
 import { isServerRuntime } from "../transport/runtime.ts";
 import { wallMsOf } from "../transport/system-world.ts";
 import { type Algorithm, callFor, worldOf } from "./algorithm.ts";
@@ -90,7 +90,7 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
   const clock = typeof nowMs === "function" ? (nowMs as () => number) : undefined;
   const algorithm = algorithmOf(client, options, clock ?? (() => wallMsOf(worldOf(client))));
   const timeoutMs = options.timeoutMs ?? client.timeoutMs;
-  warnOfUnknown("createRateLimiter", options, OPTIONS);
+  refuseUnknown("createRateLimiter", options, OPTIONS);
   const run = async <Method extends keyof Algorithm>(
     method: Method,
     key: string,
@@ -103,7 +103,7 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
     checkWhole("cost", cost, 1, limit);
     checkCall(given);
     const known = method === "reset" ? { signal: true } : CALL_OPTIONS;
-    warnOfUnknown(`A rate limiter's ${method}`, given, known);
+    refuseUnknown(`A rate limiter's ${method}`, given, known);
     const call = callFor(
       { namespace, signal },
       timeoutMs,

@@ -72,8 +72,8 @@ export class Reservation {
     await urgently(async (urgency) => {
       const call = { namespace, timeoutMs: TTL_SECONDS * 1000, ...urgency };
       await this.isTaken(call);
-      if (this.#isOurs && this.#key !== undefined)
-        await client.delete(this.#key, { ...call, ifMatch: this.#seen?.etag });
+      if (this.#isOurs && this.#key !== undefined && this.#seen)
+        await client.delete(this.#key, { ...call, ifMatch: this.#seen.etag });
     });
   }
 

@@ -1,5 +1,5 @@
+import type { Known } from "../contract/known-options.ts";
 import type { CallOptions } from "../contract/types.ts";
-import type { Known } from "../contract/warnings.ts";
 import type { Outgoing } from "../transport/request.ts";
 
 type Limits = Pick<CallOptions, "timeoutMs" | "signal"> & Pick<Outgoing, "urgent">;
@@ -27,12 +27,17 @@ export function pick<T, Name extends keyof T>(options: T, ...names: Name[]): Pic
   return picked;
 }
 
-/** For a call that makes another, which would warn of the same unknown options again. */
+/** For a call that makes another with fewer options. Undefined ones are left out, as a condition must be. */
 export function pickKnown<T, Names extends Known>(
   options: T,
   known: Names,
 ): Pick<T, keyof T & keyof Names> {
-  return pick(options, ...(Object.keys(known) as (keyof T & keyof Names)[]));
+  const picked = {} as Pick<T, keyof T & keyof Names>;
+  for (const name of Object.keys(known) as (keyof T & keyof Names)[]) {
+    const value = options[name];
+    if (value !== undefined) picked[name] = value;
+  }
+  return picked;
 }
 
 /** The options that say how long a request may go on. */

@@ -2,9 +2,9 @@
 
 import { checkNamespace, wrongType } from "../contract/checks.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { BATCH_OPTIONS } from "../contract/option-names.ts";
 import type { BatchOperation, BatchOptions, BatchResult } from "../contract/types.ts";
-import { warnOfUnknown } from "../contract/warnings.ts";
 import { CONTENT_TYPE, JSON_TYPE, namespacePath, withQuery } from "../contract/wire.ts";
 import { limitsOf, pick } from "../encoding/inherited.ts";
 import { readBatch, resultOf } from "../encoding/responses.ts";
@@ -26,7 +26,7 @@ export async function runBatch(
   options: BatchOptions,
 ): Promise<readonly BatchResult[]> {
   if (!Array.isArray(given as unknown)) throw wrongType("operations", given, "an array");
-  warnOfUnknown("batch", options, BATCH_OPTIONS);
+  refuseUnknown("batch", options, BATCH_OPTIONS);
   // Encoded once, because the caller may reuse its buffers.
   const operations = given.map((operation) => {
     const { namespace: _, ...encoded } = wireOperation(operation) as BatchOptions;

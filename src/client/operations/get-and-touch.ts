@@ -1,6 +1,7 @@
 /** Implements GyreClient.getAndTouch. Nodes have no such operation, but a batch runs those of one key in order. */
 
 import { checkCall, checkWrite } from "../contract/checks.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { CALL_OPTIONS, TOUCH_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
 import type {
   BatchOperation,
@@ -10,7 +11,6 @@ import type {
   TouchedValue,
   TouchOptions,
 } from "../contract/types.ts";
-import { warnOfUnknown } from "../contract/warnings.ts";
 import { keyPath } from "../contract/wire.ts";
 import { pick, pickKnown } from "../encoding/inherited.ts";
 import { readSibling } from "../encoding/responses.ts";
@@ -26,7 +26,7 @@ export async function getAndTouch(
 ): Promise<TouchedValue | undefined> {
   checkWrite(options);
   checkCall(options);
-  warnOfUnknown("getAndTouch", options, TOUCH_OPTIONS);
+  refuseUnknown("getAndTouch", options, TOUCH_OPTIONS);
   // JSON would carry a key that a touch refuses.
   keyPath("", key);
   const leftMs = pacer.countdown(options.timeoutMs);

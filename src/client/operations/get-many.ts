@@ -1,8 +1,8 @@
 /** Implements GyreClient.getMany: batches of gets, and a single get wherever a batch cannot say the same. */
 import { checkCall, checkFunction, wrongType } from "../contract/checks.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { READ_OPTIONS } from "../contract/option-names.ts";
 import type { GetResult, GyreClient, ReadOptions } from "../contract/types.ts";
-import { warnOfUnknown } from "../contract/warnings.ts";
 import { keyPath, withQuery } from "../contract/wire.ts";
 import { itemsOf, responseOf } from "../encoding/batch-items.ts";
 import { limitsOf, pickKnown } from "../encoding/inherited.ts";
@@ -34,7 +34,7 @@ export async function getMany(
   options: ReadOptions,
 ): Promise<GetResult[]> {
   if (!Array.isArray(given as unknown)) throw wrongType("keys", given, "an array");
-  warnOfUnknown("getMany", options, READ_OPTIONS);
+  refuseUnknown("getMany", options, READ_OPTIONS);
   checkCall(options);
   if (options.resolve) checkFunction("resolve", options.resolve);
   const namespace = options.namespace ?? defaults.namespace;

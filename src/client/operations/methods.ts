@@ -1,23 +1,17 @@
 /** The methods of a client and of a session: each checks its arguments, sends a request and reads the response. */
 
-import {
-  cannotUse,
-  checkDelete,
-  checkFunction,
-  checkList,
-  checkWrite,
-  wrongType,
-} from "../contract/checks.ts";
+import { cannotUse, checkFunction, checkList, checkWrite, wrongType } from "../contract/checks.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
+import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import {
   ADD_OPTIONS,
   CALL_OPTIONS,
-  DELETE_OPTIONS,
   GET_OPTIONS,
   PAGE_OPTIONS,
   PUT_OPTIONS,
   READ_OPTIONS,
   TOUCH_OPTIONS,
+  WRITE_OPTIONS,
 } from "../contract/option-names.ts";
 import type {
   Entries,
@@ -62,7 +56,6 @@ import type {
   WriteOptions,
   WriteResult,
 } from "../contract/types.ts";
-import { type Known, warnOfUnknown } from "../contract/warnings.ts";
 import type {
   MirrorOptions,
   OpenMirror,
@@ -159,10 +152,15 @@ export class Client implements GyreClient {
   }
 
   send(request: Outgoing): Promise<HttpResponse> {
-    warnOfUnknown("send", request, REQUEST_FIELDS);
-    const { kind, body } = request;
-    if (kind !== undefined || !ArrayBuffer.isView(body)) return this.#requester.send(request);
-    return this.#requester.send({ ...withInherited(request), body: ownBytes(body) });
+    // Only the requests of the other methods have a kind.
+    return request?.kind === undefined ? this.#sendRaw(request) : this.#requester.send(request);
+  }
+
+  async #sendRaw(request: Outgoing): Promise<HttpResponse> {
+    refuseUnknown("send", request, REQUEST_FIELDS);
+    const { body } = request;
+    if (!ArrayBuffer.isView(body)) return await this.#requester.send(request);
+    return await this.#requester.send({ ...withInherited(request), body: ownBytes(body) });
   }
 
   session(token?: string): GyreSession {
@@ -183,18 +181,18 @@ export class Client implements GyreClient {
     key: string,
     options: Partial<ConditionalReadOptions> = {},
   ): Promise<GetResult | Unchanged> {
-    warnOfUnknown("get", options, GET_OPTIONS);
+    refuseUnknown("get", options, GET_OPTIONS);
     const response = await this.#get(key, options, { ifNoneMatch: options.ifNoneMatch });
     return response.status === 304 ? readUnchanged(response) : this.#parse(response, key, options);
   }
 
   async getText(key: string, options: ReadOptions = {}): Promise<string | undefined> {
-    warnOfUnknown("getText", options, READ_OPTIONS);
+    refuseUnknown("getText", options, READ_OPTIONS);
     return liveValues(this.#parse(await this.#get(key, options), key, options))[0]?.text();
   }
 
   async getJson<T>(key: string, options: ReadOptions = {}): Promise<T | undefined> {
-    warnOfUnknown("getJson", options, READ_OPTIONS);
+    refuseUnknown("getJson", options, READ_OPTIONS);
     return liveValues(this.#parse(await this.#get(key, options), key, options))[0]?.json();
   }
 
@@ -206,7 +204,7 @@ export class Client implements GyreClient {
   }
 
   async getStream(key: string, options: ReadOptions = {}): Promise<GyreStream | undefined> {
-    warnOfUnknown("getStream", options, READ_OPTIONS);
+    refuseUnknown("getStream", options, READ_OPTIONS);
     const response = await this.#get(key, options, { streamed: true });
     return readStream(response, () => this.#parse(response, key, options));
   }
@@ -278,7 +276,7 @@ export class Client implements GyreClient {
     options: PutOptions = {},
   ): Promise<WriteResult> {
     checkWrite(options);
-    warnOfUnknown("put", options, PUT_OPTIONS);
+    refuseUnknown("put", options, PUT_OPTIONS);
     const headers = writeHeaders(options);
     if (typeof options.contentType === "string") headers[CONTENT_TYPE] = options.contentType;
     if (options.metadata !== undefined) headers["gyre-metadata"] = encodeMetadata(options.metadata);
@@ -296,7 +294,7 @@ export class Client implements GyreClient {
 
   async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<WriteResult> {
     checkWrite(options);
-    warnOfUnknown("putJson", options, PUT_OPTIONS);
+    refuseUnknown("putJson", options, PUT_OPTIONS);
     const contentType = options.contentType ?? JSON_TYPE;
     return await this.put(key, JSON.stringify(value), {
       ...pickKnown(options, PUT_OPTIONS),
@@ -305,8 +303,10 @@ export class Client implements GyreClient {
   }
 
   async delete(key: string, options: WriteOptions = {}): Promise<WriteResult> {
-    checkDelete(options);
-    if (typeof options !== "number") warnOfUnknown("delete", options, DELETE_OPTIONS);
+    if (typeof options === "string")
+      throw wrongType("options", options, "an object. To delete several keys, use batch");
+    checkWrite(options);
+    refuseUnknown("delete", options, WRITE_OPTIONS);
     return await this.#write(key, options, writeHeaders(options));
   }
 
@@ -332,14 +332,14 @@ export class Client implements GyreClient {
   async add(key: string, by = 1, options: AddOptions = {}): Promise<AddResult> {
     if (typeof by !== "number") throw wrongType("the amount", by, "a number");
     checkWrite(options);
-    warnOfUnknown("add", options, ADD_OPTIONS);
+    refuseUnknown("add", options, ADD_OPTIONS);
     const change = { add: by, ...pick(options, "min", "max", "windowMs", "atMs") };
     return readSuccess(await this.#change(key, change, options), readSum);
   }
 
   async touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {
     if (options !== undefined) checkWrite(options);
-    warnOfUnknown("touch", options, TOUCH_OPTIONS);
+    refuseUnknown("touch", options, TOUCH_OPTIONS);
     const response = await this.#change(key, { touch: true }, options);
     return readSuccess(response, () => readTouched(response, key));
   }
@@ -350,7 +350,7 @@ export class Client implements GyreClient {
 
   async take(key: string, options: WriteOptions = {}): Promise<TakenValue | undefined> {
     checkWrite(options);
-    warnOfUnknown("take", options, DELETE_OPTIONS);
+    refuseUnknown("take", options, WRITE_OPTIONS);
     const response = await this.#change(key, { take: true }, options);
     return readSuccess(response, () => readTaken(response, this.#defaults.numbers, key));
   }
@@ -369,7 +369,7 @@ export class Client implements GyreClient {
   listPage(options?: ListOptions): Promise<ListPage>;
   async listPage(given: ListOptions = {}): Promise<ListPage> {
     checkList(given);
-    warnOfUnknown("listPage", given, PAGE_OPTIONS);
+    refuseUnknown("listPage", given, PAGE_OPTIONS);
     const options = withPageSize(given);
     const fetchPage = (wanted: ListOptions): Promise<ListPage> => this.#fetchPage(wanted);
     return await (options.values ? valuePage(this, options, fetchPage) : fetchPage(options));
@@ -431,7 +431,7 @@ export class Client implements GyreClient {
     keys: Keys,
     options: CallOptions = {},
   ): Promise<Entries<Keys>> {
-    warnOfUnknown("getTogether", options, CALL_OPTIONS);
+    refuseUnknown("getTogether", options, CALL_OPTIONS);
     return (await readTogether(this.#defaults, this, keys, options)) as Entries<Keys>;
   }
 

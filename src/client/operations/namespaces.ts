@@ -9,6 +9,7 @@ import {
   ownError,
 } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { NAMESPACE_OPTIONS } from "../contract/option-names.ts";
 import type {
   CallOptions,
@@ -16,7 +17,6 @@ import type {
   NamespaceOptions,
   PartitionKeyRule,
 } from "../contract/types.ts";
-import { warnOfUnknown } from "../contract/warnings.ts";
 import { CONTENT_TYPE, fromUtf8, JSON_TYPE, namespacePath } from "../contract/wire.ts";
 import { limitsOf, withInherited } from "../encoding/inherited.ts";
 import { readSuccess } from "../encoding/responses.ts";
@@ -126,7 +126,7 @@ export async function makeNamespace(
   const { endpoint, ...namespace } = found;
   // A creation sends every option, and the server refuses an unknown one. It has settings that the type lacks.
   const settable = Object.fromEntries(Object.keys(namespace).map((setting) => [setting, false]));
-  if (mayExist) warnOfUnknown("ensureNamespace", options, { ...settable, ...NAMESPACE_OPTIONS });
+  if (mayExist) refuseUnknown("ensureNamespace", options, { ...settable, ...NAMESPACE_OPTIONS });
   const refusal = (code: string, detail: string): GyreError =>
     ownError(409, endpoint, {
       code,

@@ -1,9 +1,10 @@
 /** Lists: the request for a page, and the iteration over all pages. */
 
 import { cannotUse, checkList, checkType } from "../contract/checks.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { LIST_OPTIONS, PAGE_OPTIONS } from "../contract/option-names.ts";
 import type { ListedKey, ListOptions, ListPage } from "../contract/types.ts";
-import { warnOfUnknown, warnOnce } from "../contract/warnings.ts";
+import { warnOnce } from "../contract/warnings.ts";
 import { namespacePath, withQuery } from "../contract/wire.ts";
 import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
 import type { Outgoing } from "../transport/request.ts";
@@ -18,7 +19,7 @@ export async function* listKeys(
   fetchPage: (options: ListOptions) => Promise<ListPage>,
 ): AsyncGenerator<ListedKey, void, void> {
   checkList(options);
-  warnOfUnknown("list", options, LIST_OPTIONS);
+  refuseUnknown("list", options, LIST_OPTIONS);
   const { limit } = options;
   const maxKeys = options.maxKeys ?? undefined;
   checkCount("maxKeys", maxKeys, 0);

@@ -1,6 +1,7 @@
 /** Implements GyreClient.count and deleteAll. Each holds one page of keys at a time. */
 
 import { cannotUse, checkCall, checkFunction, checkList, checkType } from "../contract/checks.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { COUNT_OPTIONS, DELETE_ALL_OPTIONS, RANGE_OPTIONS } from "../contract/option-names.ts";
 import type {
   BatchOperation,
@@ -10,7 +11,7 @@ import type {
   GyreClient,
   ListOptions,
 } from "../contract/types.ts";
-import { warnOfUnknown, warnOnce } from "../contract/warnings.ts";
+import { warnOnce } from "../contract/warnings.ts";
 import { limitsOf, pick, pickKnown } from "../encoding/inherited.ts";
 import { mayBeExecuted } from "../transport/failures.ts";
 import { unlessAborted } from "../transport/signals.ts";
@@ -27,7 +28,7 @@ export async function countKeys(
   options: CountOptions,
 ): Promise<number> {
   const { range, listPage } = startJob(defaults, client, options);
-  warnOfUnknown("count", options, COUNT_OPTIONS);
+  refuseUnknown("count", options, COUNT_OPTIONS);
   warnOfBounds("count", range);
   let count = 0;
   for await (const { keys } of pagesOf(range, listPage)) {
@@ -49,7 +50,7 @@ export async function deleteRange(
       throw cannotUse(`${name} with deleteAll: select the keys by prefix, start and end`);
   }
   // The getters of a class are left.
-  warnOfUnknown("deleteAll", options, DELETE_ALL_OPTIONS);
+  refuseUnknown("deleteAll", options, DELETE_ALL_OPTIONS);
   checkType("prefix", range.prefix, "string");
   if (!range.prefix && options.all !== true)
     throw cannotUse("deleteAll without a prefix: pass all: true if every key may be deleted");

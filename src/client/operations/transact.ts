@@ -2,6 +2,7 @@
 
 import { cannotUse, checkFunction } from "../contract/checks.ts";
 import { GyreConnectionError, GyreError } from "../contract/errors.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { CALL_OPTIONS } from "../contract/option-names.ts";
 import type {
   Entries,
@@ -9,7 +10,6 @@ import type {
   TransactionResult,
 } from "../contract/transaction-types.ts";
 import type { CallOptions } from "../contract/types.ts";
-import { warnOfUnknown } from "../contract/warnings.ts";
 import { pickKnown } from "../encoding/inherited.ts";
 import type { Requester } from "../transport/request.ts";
 import { Attempts } from "./attempts.ts";
@@ -30,7 +30,7 @@ export async function transact<Keys extends readonly string[]>(
   options: CallOptions,
 ): Promise<TransactionResult | undefined> {
   checkFunction("the transaction's function", change);
-  warnOfUnknown("transact", options, CALL_OPTIONS);
+  refuseUnknown("transact", options, CALL_OPTIONS);
   const namespace = options.namespace ?? defaults.namespace;
   const attempts = new Attempts(defaults, options, READS_PER_COMMIT);
   const partOf = { hasWaited: false };

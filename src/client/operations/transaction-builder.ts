@@ -1,11 +1,6 @@
 /** Collects the operations of a transaction, in their wire form. */
-import {
-  cannotUse,
-  checkNamespace,
-  checkString,
-  checkWrite,
-  wrongType,
-} from "../contract/checks.ts";
+import { cannotUse, checkNamespace, checkString, fieldsOf, wrongType } from "../contract/checks.ts";
+import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import { TRANSACTION_ADD_OPTIONS, TRANSACTION_PUT_OPTIONS } from "../contract/option-names.ts";
 import type {
   CommitOptions,
@@ -15,7 +10,7 @@ import type {
   TransactionResult,
 } from "../contract/transaction-types.ts";
 import type { PutValue } from "../contract/value.ts";
-import { type Known, warnOfUnknown, warnOnce } from "../contract/warnings.ts";
+import { warnOnce } from "../contract/warnings.ts";
 import { JSON_TYPE, toBase64, toBytes } from "../contract/wire.ts";
 import { pickKnown } from "../encoding/inherited.ts";
 
@@ -131,10 +126,13 @@ function usedTwice(what: string, key: string): TypeError {
 
 /** The conditions of a single write are refused, because ignoring one would overwrite what the caller meant to keep. */
 function optionFields(method: string, options: object, known: Known): object {
-  checkWrite(options);
-  for (const name of ["ifMatch", "ifNoneMatch", "context"])
-    if (name in options) throw cannotUse(`${name} in a transaction: use check(key, etag)`);
-  warnOfUnknown(`a transaction's ${method}`, options, { ...known, namespace: false });
+  fieldsOf(options, "{ ttl: 60 }");
+  for (const name of ["ifMatch", "ifNoneMatch", "context", "nx", "xx"])
+    if (name in options)
+      throw cannotUse(
+        `${name} in a transaction: use check(key, etag), with null for a missing key`,
+      );
+  refuseUnknown(`a transaction's ${method}`, options, { ...known, namespace: false });
   const fields: TransactionPutOptions = pickKnown(options, known);
   // A value that never expires is read with null, which nodes refuse. Without any expiry, a default TTL would apply.
   const isForever = fields.expires === null && fields.ttl === undefined;

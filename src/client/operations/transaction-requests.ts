@@ -4,10 +4,10 @@ import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
 import { checkCall, checkString, fieldsOf, wrongType } from "../contract/checks.ts";
 import { adviseKind, reword } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { COMMIT_OPTIONS } from "../contract/option-names.ts";
 import type { CommitOptions, Entry, TransactionResult } from "../contract/transaction-types.ts";
 import type { BatchResult, CallOptions } from "../contract/types.ts";
-import { warnOfUnknown } from "../contract/warnings.ts";
 import { CONTENT_TYPE, JSON_TYPE, namespacePath } from "../contract/wire.ts";
 import { limitsOf, pickKnown } from "../encoding/inherited.ts";
 import { readJson, readSibling, unreadableError } from "../encoding/responses.ts";
@@ -32,7 +32,7 @@ export async function commit(
   options: CommitOptions,
 ): Promise<TransactionResult> {
   fieldsOf(options, "{ timeoutMs: 5000 }");
-  warnOfUnknown("commit", options, COMMIT_OPTIONS);
+  refuseUnknown("commit", options, COMMIT_OPTIONS);
   const { namespace = usual, idempotencyKey, issuedMs } = options;
   for (const { op, key } of operations) if (op !== "check") written.add(namespace, key);
   const retryHeaders = writeHeaders(pickKnown(options, COMMIT_OPTIONS));

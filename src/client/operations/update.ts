@@ -3,6 +3,7 @@
 import { checkCall, checkFunction, checkWrite } from "../contract/checks.ts";
 import { ownError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { PUT_OPTIONS, UPDATE_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
 import type {
   Changed,
@@ -14,7 +15,6 @@ import type {
   UpdateOptions,
   UpdateResult,
 } from "../contract/types.ts";
-import { warnOfUnknown } from "../contract/warnings.ts";
 import { JSON_TYPE } from "../contract/wire.ts";
 import { pickKnown, withInherited } from "../encoding/inherited.ts";
 import { liveValues, readGetResponse } from "../encoding/responses.ts";
@@ -67,7 +67,7 @@ export async function updateKey<Given, Next>(
   checkFunction("the update function", change);
   checkWrite(options);
   checkCall(options);
-  warnOfUnknown(format.method, options, UPDATE_OPTIONS);
+  refuseUnknown(format.method, options, UPDATE_OPTIONS);
   const attempts = new Attempts(updater.defaults, options, READS_PER_WRITE);
   try {
     return await repeatUpdate(updater, attempts, format, key, change, options);

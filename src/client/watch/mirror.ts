@@ -10,9 +10,9 @@ import {
 } from "../contract/checks.ts";
 import { disposable } from "../contract/disposal.ts";
 import { GyreMirrorError } from "../contract/errors.ts";
+import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import { MIRROR_OPTIONS } from "../contract/option-names.ts";
 import type { GyreValue } from "../contract/types.ts";
-import { type Known, warnOfUnknown } from "../contract/warnings.ts";
 import type {
   GyreMirror,
   MirrorOptions,
@@ -65,7 +65,7 @@ export async function openMirror(
     if (!((options[name] ?? 1) > 0))
       throw cannotUse(`${options[name]} as ${name}: want a number above 0`);
   }
-  warnOfUnknown("mirror", options, MIRROR_OPTIONS);
+  refuseUnknown("mirror", options, MIRROR_OPTIONS);
   const mirror = new Mirror(context, subject, options);
   try {
     await mirror.reaches(NEVER);
@@ -186,7 +186,7 @@ class Mirror implements GyreMirror {
 
   async synced(options: SyncedOptions = {}): Promise<void> {
     checkCall(options);
-    warnOfUnknown("synced", options, SYNCED_OPTIONS);
+    refuseUnknown("synced", options, SYNCED_OPTIONS);
     this.#wantedMs = this.#world.nowMs();
     this.#renewal.renew?.(this.#wantedMs);
     await this.reaches(this.#wantedMs, options.signal);

@@ -1,8 +1,15 @@
 /** Implements GyreClient.watch: checks the options, and follows a prefix, a key or several keys until it is stopped. */
-import { checkCall, checkFunction, checkList, checkType, fieldsOf } from "../contract/checks.ts";
+import {
+  cannotUse,
+  checkCall,
+  checkFunction,
+  checkList,
+  checkType,
+  fieldsOf,
+} from "../contract/checks.ts";
 import { disposable } from "../contract/disposal.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import { WATCH_OPTIONS } from "../contract/option-names.ts";
-import { warnOfUnknown, warnOnce } from "../contract/warnings.ts";
 import type { WatchOptions } from "../contract/watch-types.ts";
 import { withInherited } from "../encoding/inherited.ts";
 import { onAbort } from "../transport/signals.ts";
@@ -34,7 +41,7 @@ async function* untilStopped(
   checkType("lastEventId", options.lastEventId, "string");
   checkType("retries", options.retries, "number");
   if (options.onRetry) checkFunction("onRetry", options.onRetry);
-  warnOfUnknown("watch", options, WATCH_OPTIONS);
+  refuseUnknown("watch", options, WATCH_OPTIONS);
   const stopSignal = onAbort(options.signal, () => stop.abort());
   try {
     for await (const event of follow(context, options, stop.signal, renewal)) {
@@ -57,15 +64,9 @@ function follow(
   const { keys, key, prefix } = options;
   const watchOne = reconnecting.bind(undefined, context);
   if (keys !== undefined && keys !== null) {
-    if (!(key || prefix))
-      return watchKeys(
-        parseKeys(keys),
-        { ...withInherited(options), prefix: undefined },
-        watchOne,
-        signal,
-        renewal,
-      );
-    warnOnce("watch ignores the option keys together with key or prefix. Pass only one of them");
+    if (key || prefix) throw cannotUse("keys together with key or prefix: pass only one of them");
+    const others = { ...withInherited(options), prefix: undefined };
+    return watchKeys(parseKeys(keys), others, watchOne, signal, renewal);
   }
   const lastEventId = partOfId(options.lastEventId, 0);
   const isOfSeveral = lastEventId !== options.lastEventId;

@@ -82,8 +82,8 @@ const CONTENTS: readonly PutOptions[] = [
 ];
 const CONDITIONS = {
   none: () => ({}),
-  context: ({ context }) => ({ context }),
-  ifMatch: ({ etag }) => ({ ifMatch: etag }),
+  context: ({ context = null }) => ({ context }),
+  ifMatch: ({ etag }) => (etag ? { ifMatch: etag } : {}),
   ifPresent: () => ({ ifMatch: "*" }),
   ifAbsent: () => ({ ifNoneMatch: "*" }),
   idempotencyKey: () => ({ idempotencyKey: "once" }),
@@ -327,7 +327,7 @@ const CROWDS: readonly Maker[] = [
       "puts of one key",
       "plain",
       "number",
-      (client, { name, context }, member, more) =>
+      (client, { name, context = null }, member, more) =>
         client.put(name, `member ${member}`, { context, ...more }),
       (values, member) => values.filter((value) => value === `member ${member}`).length,
     ),

@@ -60,9 +60,10 @@ export const EVERYDAY_CASES = {
     const expires = Math.floor(Date.now() / 1000) + 86_400;
     const touched = await gyre.getAndTouch(key, { namespace, expires });
     same([touched?.json(), touched?.metadata, touched?.expires], [{ a: 1 }, "m", expires]);
-    const forever = await gyre.getAndTouch(key, { namespace, ttl: 0, ifMatch: touched?.etag });
+    const ifMatch = String(touched?.etag);
+    const forever = await gyre.getAndTouch(key, { namespace, ttl: 0, ifMatch });
     same([forever?.json(), forever?.expires], [{ a: 1 }, null]);
-    const stale = gyre.getAndTouch(key, { namespace, ttl: 60, ifMatch: touched?.etag });
+    const stale = gyre.getAndTouch(key, { namespace, ttl: 60, ifMatch });
     same(Object(await errorOf(stale)).code, "precondition_failed");
     same(Object(await errorOf(gyre.getAndTouch(key, { ttl: 60 }))).code, "method_not_allowed");
   },

@@ -56,17 +56,6 @@ describe("another store's option", () => {
     await expectRefused(client.putJson("k", 1, 60_000), "ttl");
     await expectRefused(client.delete("a", "b"), "batch");
   });
-
-  test("is harmless where ignoring it loses nothing", async () => {
-    await client.put("k", "1", { ex: 60, ttl: 60, nx: false, type: "json", metadata: "m" });
-    expect(await client.getJson("k", { type: "json", cacheTtl: 60 })).toBe(1);
-    expect(await client.getText("k", "text")).toBe("1");
-    const listed = (await firstOfList({ match: "*", count: 10 })).value;
-    expect(listed).toHaveProperty("expiration");
-    await client.put("copy", "1", { ...listed });
-    expect(await client.get("copy")).toMatchObject({ value: { metadata: "m" } });
-    await client.delete("k", { ...listed });
-  });
 });
 
 describe("an argument of the wrong type", () => {

@@ -57,7 +57,7 @@ claim("the ETags of an atomic key work behind a proxy that weakens them", async 
   const added = await client.add("gzip", 1, { ifMatch: put.etag ?? "" });
   const touched = await client.touch("gzip", { ttl: 60, ifMatch: added.etag ?? "" });
   expect(await client.get("gzip")).toMatchObject({ etag: `"${touched?.revision}"` });
-  expect((await client.take("gzip", { ifMatch: touched?.etag }))?.text()).toBe("2");
+  expect((await client.take("gzip", { ifMatch: touched?.etag ?? "" }))?.text()).toBe("2");
 });
 
 claim("a new client adds to either kind with one request", async () => {

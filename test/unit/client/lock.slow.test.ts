@@ -12,7 +12,6 @@ import {
 import { ClientCluster } from "../../support/client-cluster.ts";
 import { broken } from "../../support/client-net.ts";
 import { reasonOf } from "../../support/client-world.ts";
-import { warningsOf } from "../../support/warnings.ts";
 
 let cluster: ClientCluster;
 beforeAll(async () => {
@@ -285,22 +284,24 @@ claim("await using releases a lock, and throws if it was lost", async () => {
   expect(await reasonOf(use(() => client.delete("using")))).toBeInstanceOf(LockLostError);
 });
 
-claim("leaseMs wins over ttl, and an ignored option is named once", async () => {
+claim("leaseMs wins over ttl, and a wrong option is refused", async () => {
   const client = cluster.client();
   const leaseOf = async (options: object) => {
     const inherited = Object.create({ ...options, clock: cluster.lockClock });
     const expiresMs = await withLock(client, "ttl", ({ holder }) => holder.expiresMs, inherited);
     return Math.round((expiresMs - cluster.nodes.clock.wallMs()) / 1000);
   };
-  const warnings = await warningsOf(async () => {
-    expect([await leaseOf({ ttl: 3600 }), await leaseOf({ ttl: 9, leaseMs: 2_000 })]).toEqual([
-      3600, 2,
-    ]);
-    for (const _ of [1, 2]) expect(await leaseOf({ ttl: "1h", retryCount: 3, owner: {} })).toBe(15);
-  });
-  expect(warnings.map((text) => /option (\w+)/.exec(text)?.[1])).toEqual([
-    "retryCount",
-    "ttl",
-    "owner",
-  ]);
+  expect(await leaseOf({ ttl: 3600 })).toBe(3600);
+  expect(await leaseOf({ ttl: 9, leaseMs: 2_000 })).toBe(2);
+  client.sent.length = 0;
+  for (const wrong of [
+    { ttl: "1h" },
+    { ttl: 0 },
+    { ttl: 3_600_000, leaseMs: 2_000 },
+    { retryCount: 3 },
+    { owner: {} },
+    { owner: "o".repeat(151) },
+  ])
+    expect(String(await reasonOf(leaseOf(wrong)))).toContain(String(Object.keys(wrong)[0]));
+  expect(client.sent).toEqual([]);
 });

@@ -16,8 +16,15 @@ async function names(options: ListOptions): Promise<string[]> {
   return all;
 }
 
+async function refusalOf(call: Promise<unknown>): Promise<string> {
+  const error = await reasonOf(call);
+  expect(error).toBeInstanceOf(TypeError);
+  expect(scene.sent).toEqual([]);
+  return (error as TypeError).message;
+}
+
 describe("an unknown option", () => {
-  test("is named once by each call, and not by the calls that it makes", async () => {
+  test("is refused by each call, before anything is sent", async () => {
     const { client } = scene;
     const options: object = { colour: "red" };
     const raw = {
@@ -27,8 +34,7 @@ describe("an unknown option", () => {
       accept: [200, 404],
     } as const;
     const calls = {
-      createClient: () => createClient({ endpoints: "http://node", ...options }),
-      ensureNamespace: () => client.ensureNamespace("default", options),
+      createClient: async () => createClient({ endpoints: "http://node", ...options }),
       put: () => client.put("k", "1", options),
       putJson: () => client.putJson("k", 1, options),
       get: () => client.session().get("k", options),
@@ -43,17 +49,22 @@ describe("an unknown option", () => {
       updateJson: () => client.updateJson("k", () => null, { ...options, ttl: 5, metadata: 1 }),
       delete: () => client.delete("k", options),
       send: () => client.send({ ...raw, ...options }),
-      // The namespace is plain.
-      add: () => reasonOf(client.add("k", 1, options)),
-      touch: () => reasonOf(client.touch("k", { ...options, ttl: 5 })),
-      take: () => reasonOf(client.take("k", options)),
+      add: () => client.add("k", 1, options),
+      touch: () => client.touch("k", { ...options, ttl: 5 }),
+      take: () => client.take("k", options),
+      getAndTouch: () => client.getAndTouch("k", { ...options, ttl: 5 }),
+      getMany: () => client.getMany(["k"], options),
+      getTogether: () => client.getTogether(["k"], options),
+      transact: () => client.transact(["k"], String, options),
+      commit: () => client.transaction().delete("k").commit(options),
+      "a transaction's put": async () => client.transaction().put("k", "1", options),
+      "a transaction's putJson": async () => client.transaction().putJson("k", 1, options),
+      "a transaction's add": async () => client.transaction().add("k", 1, options),
+      watch: () => client.watch(options).next(),
+      mirror: () => client.mirror("", options),
     };
-    for (const [method, call] of Object.entries(calls)) {
-      const lines = await firstWarningsOf(async () => [await call(), await call()]);
-      expect(lines).toEqual([
-        expect.stringContaining(`gyre: ${method} ignores the option colour.`),
-      ]);
-    }
+    for (const [method, call] of Object.entries(calls))
+      expect(await refusalOf(call())).toStartWith(`${method} has no option colour.`);
   });
 
   test.each([
@@ -79,9 +90,9 @@ describe("an unknown option", () => {
       list: () => names(options),
       listPage: () => client.listPage(options),
     };
-    expect(await firstWarningsOf(calls[method])).toEqual([
-      `gyre: ${method} ignores the option ${name}. Did you mean ${meant}?`,
-    ]);
+    expect(await refusalOf(calls[method]())).toBe(
+      `${method} has no option ${name}. Did you mean ${meant}?`,
+    );
   });
 
   test("may be inherited or a getter, which is not called", async () => {
@@ -95,8 +106,10 @@ describe("an unknown option", () => {
       }
     }
     const options = Object.create(Object.assign(new Options(), { inherited: 1 }));
-    const lines = await firstWarningsOf(() => scene.client.get("k", options));
-    expect(lines.map((line) => /option (\w+)/.exec(line)?.[1])).toEqual(["inherited", "broken"]);
+    expect(await refusalOf(scene.client.get("k", options))).toContain("option inherited");
+    expect(await refusalOf(scene.client.get("k", new Options() as object))).toContain(
+      "option broken",
+    );
   });
 
   test("is refused by the node in an operation of a batch, or in a new namespace", async () => {
@@ -112,19 +125,16 @@ describe("an unknown option", () => {
     );
   });
 
-  test("is not the index of forEach, the urgency of a lock, or a setting that only the node knows", async () => {
+  test("is not one that is undefined, the urgency of a lock, or a setting that only the node knows", async () => {
     const settings: object = {
       bytesMax: 1,
       requestsPerSecondPerNode: 1,
       protected: true,
       auditWrites: true,
     };
-    const lines = await firstWarningsOf(async () => {
-      await scene.client.delete("k", 1 as never);
-      await scene.client.get("k", { urgent: true } as object);
-      await scene.client.ensureNamespace("default", settings);
-    });
-    expect(lines).toEqual([]);
+    await scene.client.put("k", "1", { ttlMs: undefined } as object);
+    expect(await scene.client.getText("k", { urgent: true } as object)).toBe("1");
+    await scene.client.ensureNamespace("default", settings);
   });
 });
 

@@ -74,7 +74,7 @@ async function prepare(client: GyreClient, key: string, wanted: State): Promise<
     await client.put(key, "v", { ttl: 0.05 });
     return wanted;
   }
-  const { context } = (await write(client, key)) as { context?: string };
+  const { context = null } = (await write(client, key)) as { context?: string };
   if (wanted === "deleted") await client.delete(key);
   else if (!isPlain) return "live";
   if (wanted === "large") await client.put(key, new Uint8Array(300_000));

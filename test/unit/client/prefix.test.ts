@@ -199,10 +199,10 @@ describe("deleteAll", () => {
 });
 
 describe("count", () => {
-  test("reports each page, and ignores the paging options of a list", async () => {
+  test("reports each page", async () => {
     const { client, node } = open(2_500);
     const progress: number[] = [];
-    const options = { limit: 5, cursor: "7", onProgress: (n: number) => progress.push(n) };
+    const options = { onProgress: (n: number) => progress.push(n) };
     expect(await client.count(options)).toBe(2_500);
     expect(progress).toEqual([1_000, 2_000, 2_500]);
     expect(node.sent).toEqual(["keys", "keys", "keys"]);

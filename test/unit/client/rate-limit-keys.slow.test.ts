@@ -209,17 +209,12 @@ claim("a missing namespace is reported with the kind that is needed", async () =
   expect(await messageOf(local.limit("k"))).toContain("missing --kind counters");
 });
 
-claim("inherited options count, and an ignored one is named once", async () => {
-  const options = { algorithm: "fixed", limit: 2, windowSeconds: 9, prefix: "p:", blockSeconds: 5 };
-  const warnings = await warningsOf(async () => {
-    for (const _ of [1, 2])
-      await createRateLimiter(cluster.client(), Object.create(options)).limit("k", {
-        points: 2,
-      } as never);
-  });
-  expect(warnings.map((text) => /option (\w+)/.exec(text)?.[1])).toEqual([
-    "blockSeconds",
-    "points",
-  ]);
+claim("inherited options count, and an unknown one is refused", async () => {
+  const options = { algorithm: "fixed", limit: 2, windowSeconds: 9, prefix: "p:" };
+  const create = (given: object) => createRateLimiter(cluster.client(), Object.create(given));
+  expect(() => create({ ...options, blockSeconds: 5 })).toThrow("no option blockSeconds");
+  for (const _ of [1, 2]) await create(options).limit("k");
+  const call = create(options).refund("k", { points: 2 } as object);
+  expect(String(await reasonOf(call))).toContain("no option points");
   expect(await cluster.client().getText("p:k")).toBe("2");
 });

@@ -20,7 +20,7 @@ test("a conditional get is unchanged until the key is written or deleted", async
   });
   expect(await client.get("k", { ifNoneMatch: undefined })).toMatchObject({ status: "found" });
   // It has no way to say "unchanged", and undefined would mean that the key is gone.
-  expect(await client.getText("k", options as object)).toBe("one");
+  await expect(client.getText("k", options as object)).rejects.toThrow("no option ifNoneMatch");
   await other.put("k", "two");
   expect(await client.get("k", options)).toMatchObject({ status: "found" });
   await other.delete("k");
@@ -78,13 +78,12 @@ test("a Next.js that is not recognized is told not to keep a value, and its way 
   expect(inits).toMatchObject([{ next: { revalidate: 0 } }]);
 });
 
-test("stale is sent by gets, but never by a fresh one or an update", async () => {
+test("stale is sent by gets, but never by a fresh one", async () => {
   const { client, sent } = scene;
-  const options = { stale: 5, ttl: 0 };
+  const options = { stale: 5 };
   await client.getJson("k", options);
   await client.get("k", { ...options, fresh: true });
-  await client.update("k", () => "1", options);
-  await client.updateJson("k", () => 2, options);
+  await expect(client.update("k", () => "1", options as object)).rejects.toThrow("no option stale");
   const isStale = sent.map(({ target }) => target.includes("stale=5"));
-  expect(isStale).toEqual([true, false, false, false, false, false]);
+  expect(isStale).toEqual([true, false]);
 });

@@ -209,22 +209,6 @@ claim("an operation of a batch may name only the batch's namespace", async () =>
   expect(await client.batch([{ ...deletion, ...other }], other)).toMatchObject([{ status: 204 }]);
 });
 
-claim("each call warns once of an unknown option", async () => {
-  const client = connect();
-  const options: object = { colour: "red" };
-  const lines = await firstWarningsOf(async () => {
-    await client.transaction().putJson("c:1", 1, options).commit(options);
-    await client.getTogether(["c:1"], options);
-    await client.transact(["c:1"], (_, transaction) => transaction.delete("c:1"), options);
-  });
-  expect(lines.map((line) => /(\w+) ignores/.exec(line)?.[1])).toEqual([
-    "putJson",
-    "commit",
-    "getTogether",
-    "transact",
-  ]);
-});
-
 claim("a namespace without transactions, or a missing one, names the command", async () => {
   const codes = { atomic: "transactions_disabled", nowhere: "namespace_not_found" };
   for (const [namespace, code] of Object.entries(codes)) {

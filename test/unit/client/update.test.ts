@@ -57,7 +57,7 @@ test("concurrent first updates of a key keep each other's items", async () => {
 test("the context of a missing key in a batch keeps a value that was written since", async () => {
   const [missing] = await client.batch([{ op: "get", key: "cart" }]);
   await client.putJson("cart", ["eggs"]);
-  await client.putJson("cart", ["milk"], { context: missing?.context });
+  await client.putJson("cart", ["milk"], { context: missing?.context ?? null });
   expect(await client.getJson("cart", { resolve: union })).toEqual(["eggs", "milk"]);
 });
 

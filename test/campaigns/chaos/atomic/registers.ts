@@ -118,10 +118,10 @@ export class Registers implements Workload {
     ttl: number,
   ): Promise<KeyResult> {
     const condition = request.op === "get" ? undefined : request.condition;
-    const options = {
-      ifNoneMatch: condition === "absent" ? "*" : undefined,
-      ifMatch: condition === undefined || condition === "absent" ? undefined : (seen?.etag ?? "*"),
-    };
+    const options =
+      condition === "absent"
+        ? { ifNoneMatch: "*" }
+        : { ...(condition && { ifMatch: seen?.etag ?? "*" }) };
     switch (request.op) {
       case "get": {
         const got = await client.get(key);

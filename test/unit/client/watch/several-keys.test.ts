@@ -2,7 +2,6 @@ import { afterEach, expect, setSystemTime, test } from "bun:test";
 import type { WatchEvent, WatchOptions } from "../../../../src/client/client.ts";
 import { ClientCluster } from "../../../support/client-cluster.ts";
 import { reasonOf } from "../../../support/client-world.ts";
-import { firstWarningsOf } from "../../../support/warnings.ts";
 import { frame, problem, put, RESET, Script, Stream, settle, sync } from "./scripted-stream.ts";
 
 afterEach(() => void setSystemTime());
@@ -122,18 +121,16 @@ test("wrong keys are refused before any request", async () => {
   expect(script.requests).toEqual([]);
 });
 
-test("a watch and a mirror warn of the options that they ignore", async () => {
-  const options: object = { colour: "red" };
-  const lines = await firstWarningsOf(async () => {
-    await open(streams(), { ...options, prefix: "p" });
-    const script = new Script([new Stream(RESET, sync("1"))]);
-    const mirror = await script.client.mirror(["a"], options);
-    mirror.close();
-    await reasonOf(mirror.synced(options));
-  });
-  expect(lines.map((line) => /(\w+) ignores the option (\w+)/.exec(line)?.slice(1).join())).toEqual(
-    ["watch,colour", "watch,keys", "mirror,colour", "synced,colour"],
-  );
+test("a watch refuses keys beside a prefix or a key, and synced an unknown option", async () => {
+  const script = new Script([new Stream(RESET, sync("1"))]);
+  for (const other of [{ prefix: "p" }, { key: "k" }]) {
+    const error = await reasonOf(script.client.watch({ keys: ["a"], ...other }).next());
+    expect(String(error)).toContain("TypeError: Cannot use keys together with key or prefix");
+  }
+  expect(script.requests).toEqual([]);
+  await using mirror = await script.client.mirror(["a"]);
+  const error = await reasonOf(mirror.synced({ colour: "red" } as object));
+  expect(String(error)).toContain("TypeError: synced has no option colour");
 });
 
 async function openMirror() {
