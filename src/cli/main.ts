@@ -1,6 +1,6 @@
 /** The `gyre` program: finds and runs a command, and turns its errors into a message and an exit code. */
 import { hideTokens } from "../core/access/access-token.ts";
-import { CliError, EXIT, type ExitCode } from "../program/platform/errors.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../program/platform/errors.ts";
 import type { Platform } from "../program/platform/platform.ts";
 import { explainClientError, missesDefaultNode } from "../program/remote/client-errors.ts";
 import { findCall, loadAll } from "./catalog.ts";
@@ -29,6 +29,7 @@ export async function runCli(argv: readonly string[], system: Platform): Promise
   try {
     const [first, ...others] = argv;
     if (first !== undefined && VERSION.has(first)) {
+      if (others.length > 0) throw usageError(`${first} takes no arguments`);
       await platform.stdout.write(`${platform.version}\n`);
       return EXIT.done;
     }

@@ -191,7 +191,16 @@ try {
     [],
   );
 
-  const some = ["--namespace", "default", "--prefix", "key-99", "--into", "some", "--json"];
+  const some = [
+    "--namespace",
+    "default",
+    "--prefix",
+    "key-99",
+    "--allow-partial-prefix",
+    "--into",
+    "some",
+    "--json",
+  ];
   const names = Array.from({ length: keys }, (_, at) => at).filter((at) => at % 1_000 !== 0);
   assert.equal(
     JSON.parse((await gyre([...restore, "key.txt", ...some])).stdout).keys,

@@ -3,6 +3,7 @@
 import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { explainClientError } from "../../program/remote/client-errors.ts";
+import { givenUrl } from "../../program/remote/connection.ts";
 import { parseDuration } from "../../program/text/duration.ts";
 import { inSession, type SessionFlags } from "../cluster/backup-session.ts";
 import { readPositions } from "../cluster/complete-reads.ts";
@@ -94,7 +95,7 @@ async function askCluster(
   owner: string,
   flags: SessionFlags,
 ): Promise<number | undefined> {
-  if (flags.url === undefined && !platform.environment["GYRE_URL"]) return undefined;
+  if (givenUrl(platform, flags) === undefined) return undefined;
   return await inSession(platform, flags, "Nothing was deleted", async (session) => {
     const ask = async (): Promise<number | undefined> => {
       refuseOtherCluster(repository, owner, (await session.catalog()).clusterId);

@@ -27,9 +27,6 @@ export function checkScope({
   if (prefix !== undefined && namespace === undefined) {
     throw usageError("--prefix needs --namespace: it restores some keys of one namespace");
   }
-  if (prefix === "") {
-    throw usageError("Cannot use an empty --prefix. To restore the whole namespace, leave it out");
-  }
   if (isKeyTooLong(prefix ?? "")) {
     throw usageError(`Cannot use a --prefix that is longer than a key, ${KEY_BYTES_MAX} bytes`);
   }

@@ -35,7 +35,7 @@ const POINT_ARGS = {
     "Delete the restore points that no time within this period needs, as in 30d",
   ),
   "encrypt-to": valueFlag(
-    "KEYS",
+    "KEY,...",
     "Encrypt restore points to these public age keys, separated by commas",
   ),
 } as const;
@@ -144,6 +144,11 @@ async function backupNode(platform: Platform, args: Flags): Promise<ExitCode> {
     throw usageError("--with-secret needs --data: a running node never reveals its secret");
   }
   if (data !== undefined) {
+    refuseFlags(
+      args,
+      Object.keys(SERVER_ARGS),
+      "is for a running node, and --data for a stopped one",
+    );
     await checkPath(platform, "--data", data);
     await refuseClusterDirectory(platform, data);
   }

@@ -4,9 +4,10 @@ import { counted } from "../../core/base/counted.ts";
 import { EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkPath } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
+import { givenUrl } from "../../program/remote/connection.ts";
 import { humanBytes, isoTime, printJson, table } from "../../program/text/output.ts";
 import type { ParsedArgs } from "../kit/arguments.ts";
-import { booleanFlag, valueFlag } from "../kit/arguments.ts";
+import { booleanFlag, refuseFlags, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, RETRY_ARG, SERVER_ARGS } from "../kit/flags.ts";
 
@@ -46,6 +47,8 @@ export function pruneCommand(platform: Platform): Command {
 async function prune(platform: Platform, place: string, flags: Flags): Promise<ExitCode> {
   const keepMs = parseKeep(flags.keep);
   if (keepMs === undefined) throw usageError("Missing --keep: the period to keep, as in 30d");
+  if (givenUrl(platform, flags) === undefined)
+    refuseFlags(flags, ["token-file", "ca-file"], "is for the cluster: name one with --url");
   if (!isS3(place)) await checkPath(platform, "REPOSITORY", place);
   const report = await pruneRepository(platform, place, keepMs, flags);
   if (flags.json === true) await printJson(platform, report);

@@ -15,6 +15,7 @@ import { isoTime, printJson, terminalName } from "../../program/text/output.ts";
 import { booleanFlag, refuseFlags, valueFlag } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
+import { PARTIAL_PREFIX_ARG, refusePartialPrefix } from "../kit/partial-prefix.ts";
 import { CHOICE_ARGS, refuseChoice, SESSION_ARGS } from "./backup-flags.ts";
 import { holdingsNote, isOfMachine } from "./holdings-note.ts";
 import { summarize, summarizeTokens } from "./restore-summary.ts";
@@ -38,10 +39,14 @@ const CLUSTER_ARGS = {
     valueHint: "NAME",
     description: "Restore only this namespace",
   },
-  prefix: valueFlag(
-    "TEXT",
-    "With --namespace: restore only the keys with this prefix, of which it must hold none",
-  ),
+  prefix: {
+    ...valueFlag(
+      "TEXT",
+      "With --namespace: restore only the keys with this prefix, of which it must hold none",
+    ),
+    ifEmpty: "For the whole namespace, leave the flag out",
+  },
+  ...PARTIAL_PREFIX_ARG,
   into: valueFlag("NAME", "With --namespace: its name in the cluster"),
   "map-policy": valueFlag(
     "OLD:NEW",
@@ -90,6 +95,7 @@ export function restoreCommand(platform: Platform): Command {
       "new-cluster": {
         type: "string",
         valueHint: "NAME",
+        ifEmpty: "Give any word, as in --new-cluster drill",
         description:
           "For a drill beside the running cluster: restore into a separate cluster, which the original one rejects. " +
           "With --whole-cluster, nodes restored under the same NAME form one cluster",
@@ -97,6 +103,7 @@ export function restoreCommand(platform: Platform): Command {
       ...JSON_ARG,
     },
     run: async (args) => {
+      refusePartialPrefix(args);
       if (!isS3(args.backup)) await checkPath(platform, "BACKUP", args.backup);
       const hasPoints = await isRepository(platform, args.backup);
       if (!hasPoints) refuseChoice(args, args.backup);
@@ -156,11 +163,6 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
   await checkPath(platform, "--data", args.data);
   const wholeCluster = args["whole-cluster"] === true;
   const { backup, data, "new-cluster": newCluster } = args;
-  if (newCluster === "") {
-    throw usageError(
-      "Cannot make a new cluster without a name: give any word, such as --new-cluster drill",
-    );
-  }
   const world = await platform.openDataWorld(data);
   const request = { backup, data, wholeCluster, newCluster };
   const ofMachine = readMachineBackup(world, backup);

@@ -4,9 +4,9 @@ import type { BulkFormat } from "../../import/formats/bulk-item.ts";
 import { EXIT, type ExitCode } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { humanBytes, printJson } from "../../program/text/output.ts";
-import { booleanFlag, optionalOperand, valueFlag } from "../kit/arguments.ts";
+import { booleanFlag, optionalOperand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { CONNECTION_ARGS, CONSISTENCY_ARG, RETRY_ARG } from "../kit/flags.ts";
+import { CONNECTION_ARGS, CONSISTENCY_ARG, PREFIX_ARG, RETRY_ARG } from "../kit/flags.ts";
 import { ignoringClosedPipe } from "../kit/guarded-output.ts";
 
 const ARGS = {
@@ -16,7 +16,7 @@ const ARGS = {
     options: ["ndjson", "wrangler"] as BulkFormat[],
     description: "ndjson keeps everything, wrangler is for wrangler kv bulk put (default: ndjson)",
   },
-  prefix: valueFlag("TEXT", "Only keys with this prefix"),
+  ...PREFIX_ARG,
   conflict: {
     type: "enum",
     options: ["majority", "latest"] as ("majority" | "latest")[],

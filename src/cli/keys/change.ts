@@ -27,7 +27,10 @@ const { consistency: _consistency, w: _w, ...ATOMIC_ARGS } = CHANGE_ARGS;
 
 function expiryArgs(when: string) {
   return {
-    ttl: valueFlag("DURATION", `Expire after this time${when}: ${TTL_FORMS}; 0 for never`),
+    ttl: {
+      ...valueFlag("DURATION", `Expire after this time${when}: ${TTL_FORMS}; 0 for never`),
+      excludes: ["expires"],
+    },
     expires: valueFlag(
       "TIME",
       "Instead of --ttl: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",
@@ -128,8 +131,6 @@ async function expiryOf(
 ): Promise<{ readonly ttl: number } | { readonly expires: number } | null> {
   const ttl = parseTtl(flags.ttl);
   const expiry = parseExpires(flags.expires);
-  if (ttl !== undefined && expiry !== undefined)
-    throw usageError("Give --ttl or --expires, not both");
   if (expiry?.note !== undefined) await platform.stderr.write(expiry.note);
   if (expiry !== undefined) return { expires: expiry.unixSeconds };
   return ttl === undefined ? null : { ttl };

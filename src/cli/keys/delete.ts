@@ -6,11 +6,12 @@ import { CliError, EXIT, type ExitCode, usageError } from "../../program/platfor
 import type { Platform } from "../../program/platform/platform.ts";
 import { boundedPagesOf } from "../../program/remote/bounded-pages.ts";
 import { findTargetAndLimit } from "../../program/remote/bulk-target.ts";
-import { connect, namespaceOf, timeOf } from "../../program/remote/connection.ts";
+import { connect, namespaceOf, timeOf, timeoutMsOf } from "../../program/remote/connection.ts";
 import { guardAndPace, type PacedGuard } from "../../program/remote/target-guard.ts";
 import { printJson } from "../../program/text/output.ts";
 import { booleanFlag, type ParsedArgs, valueFlag, variadicOperand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
+import { PARTIAL_PREFIX_ARG, refusePartialPrefix } from "../kit/partial-prefix.ts";
 import { withSession } from "../kit/session.ts";
 import { isIndeterminate, siblingsNote, WRITE_ARGS, type WriteFlags, write } from "./write.ts";
 
@@ -23,7 +24,11 @@ const ONE_KEY_FLAGS = ["w", "context", "if-match", "if-none-match", "idempotency
 
 const ARGS = {
   key: variadicOperand("the keys, such as cart:7"),
-  prefix: valueFlag("TEXT", "Delete all keys with this prefix"),
+  prefix: {
+    ...valueFlag("TEXT", "Delete all keys with this prefix, which ends with a separator"),
+    ifEmpty: "For all keys of the namespace, use --all",
+  },
+  ...PARTIAL_PREFIX_ARG,
   all: booleanFlag("Delete all keys of the namespace"),
   yes: booleanFlag("Do not ask for confirmation"),
   ...WRITE_ARGS,
@@ -71,6 +76,7 @@ async function deleteMany(
     guard: guardAndPace(platform, client, found, "No further keys were deleted"),
     retry: retryOn(timeOf(platform.clock)),
     consistency: flags.consistency,
+    batchTimeoutMs: timeoutMsOf(flags) ?? BATCH_TIMEOUT_MS,
     isConfirmed: flags.yes === true,
   };
   const { deleted, failed } = await withSession(
@@ -101,6 +107,7 @@ function prefixOf(flags: DeleteFlags): string | undefined {
   const all = flags.all === true;
   if ([key.length > 0, prefix !== undefined, all].filter(Boolean).length > 1)
     throw usageError("Give one of KEY, --prefix TEXT and --all, not several");
+  refusePartialPrefix(flags);
   return all ? "" : prefix;
 }
 
@@ -118,6 +125,7 @@ interface Job {
   readonly guard: PacedGuard;
   readonly retry: ReturnType<typeof retryOn>;
   readonly consistency: ConsistencyName | undefined;
+  readonly batchTimeoutMs: number;
   readonly isConfirmed: boolean;
 }
 
@@ -125,10 +133,10 @@ type Pages = AsyncIterable<string[]> | string[][];
 
 async function* listPrefix(
   client: GyreClient,
-  { guard, retry }: Job,
+  { guard, retry, consistency }: Job,
   prefix: string,
 ): AsyncGenerator<string[], void, void> {
-  const pages = boundedPagesOf({ prefix, limit: 1000 }, (page) =>
+  const pages = boundedPagesOf({ prefix, consistency, limit: 1000 }, (page) =>
     withRetry(retry, () => guard.pace.turn(1).then(() => client.listPage(page))),
   );
   for await (const { keys } of pages) yield keys.map(({ name }) => name);
@@ -138,7 +146,7 @@ async function* listPrefix(
 async function deletePages(
   platform: Platform,
   client: GyreClient,
-  { guard, retry, consistency }: Job,
+  { guard, retry, consistency, batchTimeoutMs }: Job,
   pages: Pages,
 ): Promise<{ readonly deleted: number; readonly failed: number }> {
   const { pace } = guard;
@@ -155,7 +163,7 @@ async function deletePages(
         const results = await client
           .batch(operations, {
             consistency,
-            timeoutMs: BATCH_TIMEOUT_MS,
+            timeoutMs: batchTimeoutMs,
           })
           .catch((error: unknown) => {
             if (isIndeterminate(error)) for (const { key } of operations) uncertain.add(key);

@@ -21,8 +21,14 @@ export const getCommand = makeCommand({
     key: operand("the key, such as cart:7"),
     ...CONNECTION_ARGS,
     ...CONSISTENCY_ARG,
-    r: valueFlag("N", "Replicas that must respond, instead of --consistency"),
-    stale: valueFlag("SECONDS", "Accept a result from the node's cache, up to this old"),
+    r: {
+      ...valueFlag("N", "Replicas that must respond, instead of --consistency"),
+      excludes: ["consistency"],
+    },
+    stale: {
+      ...valueFlag("SECONDS", "Accept a result from the node's cache, up to this old"),
+      excludes: ["session"],
+    },
     ...CONFLICT_ARG,
     ...SESSION_ARG,
     json: booleanFlag("Write value, metadata, context and siblings as JSON"),

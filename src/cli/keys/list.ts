@@ -1,6 +1,7 @@
 import type { GyreClient } from "../../client/client.ts";
 import type { ListedKey, ListedValue, ListOptions } from "../../client/contract/types.ts";
 import { pagesOf } from "../../client/operations/pages.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { findTargetAndLimit } from "../../program/remote/bulk-target.ts";
@@ -8,7 +9,7 @@ import { connect, namespaceOf, parseCount } from "../../program/remote/connectio
 import { guardAndPace } from "../../program/remote/target-guard.ts";
 import { booleanFlag, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { CONFLICT_ARG, CONNECTION_ARGS, CONSISTENCY_ARG } from "../kit/flags.ts";
+import { CONFLICT_ARG, CONNECTION_ARGS, CONSISTENCY_ARG, PREFIX_ARG } from "../kit/flags.ts";
 import { type ListFormat, listFormat } from "./list-lines.ts";
 
 const PAGE_KEYS = 1000;
@@ -19,14 +20,14 @@ export const listCommand = makeCommand({
   name: "list",
   description: "List keys in byte order, one per line",
   args: {
-    prefix: valueFlag("TEXT", "Only keys with this prefix"),
+    ...PREFIX_ARG,
     start: valueFlag("KEY", "Start at this key (inclusive)"),
     end: valueFlag("KEY", "Stop before this key"),
     reverse: booleanFlag("List in descending order"),
     limit: valueFlag("N", "Maximum number of keys (default: all)"),
     long: { ...booleanFlag("Print each key's size and expiry before its name"), alias: "l" },
     values: booleanFlag("Print each key's value too, after a tab"),
-    count: booleanFlag("Print only the number of keys"),
+    count: { ...booleanFlag("Print only the number of keys"), excludes: ["values", "long"] },
     ...CONNECTION_ARGS,
     consistency: {
       ...CONSISTENCY_ARG.consistency,
@@ -42,10 +43,8 @@ export const listCommand = makeCommand({
     "gyre list --prefix user/ --count",
   ],
   run: async (args, platform) => {
-    if (args.count === true && args.values === true)
-      throw usageError("Give --count or --values, not both");
-    if (args.count === true && args.long === true)
-      throw usageError("Give --count or --long, not both");
+    checkBound("--start", args.start, args.prefix);
+    checkBound("--end", args.end, args.prefix);
     const client = await connect(platform, args);
     const limit =
       parseCount("--limit", args.limit, 1, Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY;
@@ -69,6 +68,15 @@ export const listCommand = makeCommand({
     return EXIT.done;
   },
 });
+
+/** A bound outside the prefix would select all of its keys, or none. @throws CliError (usage) */
+function checkBound(flag: string, bound: string | undefined, prefix = ""): void {
+  if (bound === undefined || bound.startsWith(prefix)) return;
+  throw usageError(
+    `Cannot use ${flag} ${shellWord(bound)} with --prefix ${shellWord(prefix)}: ` +
+      `want a whole key that begins with the prefix, as in ${flag} ${shellWord(prefix + bound)}`,
+  );
+}
 
 /** Returns the number of keys. */
 async function printKeys(

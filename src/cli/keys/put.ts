@@ -13,9 +13,12 @@ export const putCommand = makeCommand({
   description: "Store a value from the command line, a file or stdin",
   args: {
     key: operand("the key, such as cart:7"),
-    value: optionalOperand("the value; - reads it from stdin"),
+    value: { ...optionalOperand("the value; - reads it from stdin"), mayBeEmpty: true },
     file: valueFlag("FILE", "Read the value from a file"),
-    ttl: valueFlag("DURATION", `Expire after this time: ${TTL_FORMS}; 0 for never`),
+    ttl: {
+      ...valueFlag("DURATION", `Expire after this time: ${TTL_FORMS}; 0 for never`),
+      excludes: ["expires"],
+    },
     expires: valueFlag(
       "TIME",
       "Expire at this time: 2030-01-31, 2030-01-31T18:00+01:00 or unix seconds",

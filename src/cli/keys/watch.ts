@@ -16,7 +16,7 @@ import {
   variadicOperand,
 } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
-import { CONNECTION_ARGS } from "../kit/flags.ts";
+import { CONNECTION_ARGS, PREFIX_ARG } from "../kit/flags.ts";
 import { jsonLine, textLine } from "./watch-lines.ts";
 import { WatchNotes } from "./watch-notes.ts";
 
@@ -27,8 +27,11 @@ import { WatchNotes } from "./watch-notes.ts";
 const ID_FORM = /^[\w-]{1,10000}(?:\.[\w-]{1,10000})*$/;
 
 const ARGS = {
-  key: variadicOperand(`Up to ${WATCH_KEYS_MAX} keys (default: all keys)`),
-  prefix: valueFlag("TEXT", "Watch all keys with this prefix"),
+  key: {
+    ...variadicOperand(`Up to ${WATCH_KEYS_MAX} keys (default: all keys)`),
+    ifEmpty: "For all keys, leave it out",
+  },
+  prefix: { ...PREFIX_ARG.prefix, description: "Watch all keys with this prefix" },
   state: booleanFlag("Begin with the current state of every key"),
   values: booleanFlag("Include values of up to 256 KiB"),
   resume: valueFlag("FILE", "Keep the position in this file, and continue from it"),
@@ -71,7 +74,6 @@ export const watchCommand = makeCommand({
 });
 
 function checkFlags(args: Args): void {
-  if (args.key.includes("")) throw usageError("The KEY is empty: omit it to watch all keys");
   if (args.key.length > WATCH_KEYS_MAX)
     throw usageError(
       `Cannot watch ${counted(args.key.length, "key")}: name up to ${WATCH_KEYS_MAX}, or use --prefix`,

@@ -16,9 +16,15 @@ import { SESSION_ARG, withSession } from "../kit/session.ts";
 export const WRITE_ARGS = {
   ...CONNECTION_ARGS,
   ...CONSISTENCY_ARG,
-  w: valueFlag("N", "Replicas that must acknowledge, instead of --consistency"),
+  w: {
+    ...valueFlag("N", "Replicas that must acknowledge, instead of --consistency"),
+    excludes: ["consistency"],
+  },
   context: valueFlag("TOKEN", "Causal context from get --json: replace the values that it covers"),
-  "if-match": valueFlag("ETAG", "Only if the value has this ETag"),
+  "if-match": {
+    ...valueFlag("ETAG", "Only if the value has this ETag"),
+    ifEmpty: "For a key that must not exist, use --if-none-match '*'",
+  },
   "if-none-match": valueFlag(
     "ETAG",
     "Only if the value does not have this ETag; * if there is no value",

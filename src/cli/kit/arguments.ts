@@ -16,6 +16,12 @@ export interface ArgDef {
   readonly required?: boolean;
   /** Only for the last operand, which then takes all remaining ones as a list. */
   readonly isVariadic?: boolean;
+  /** An empty value is otherwise refused: in a script it comes from an unset variable. */
+  readonly mayBeEmpty?: boolean;
+  /** A sentence for that refusal, which says how to ask for what an empty value might mean. */
+  readonly ifEmpty?: string;
+  /** The flags that contradict this one. */
+  readonly excludes?: readonly string[];
 }
 
 export type ArgsDef = Readonly<Record<string, ArgDef>>;
@@ -67,7 +73,8 @@ export function operandName(name: string, { isVariadic }: ArgDef): string {
 
 /**
  * Returns the values by name. A boolean flag that is not given is undefined.
- * @throws CliError (usage) for an unknown, repeated, missing or incomplete flag and for a wrong number of operands.
+ * @throws CliError (usage) for an unknown, repeated, missing or incomplete flag, for flags that exclude each other,
+ * for an empty value, and for a wrong number of operands.
  */
 export function parseArguments<const Args extends ArgsDef>(
   rawArgs: readonly string[],
@@ -87,10 +94,10 @@ export function parseArguments<const Args extends ArgsDef>(
       continue;
     }
     const [name, definition] = findFlag(arg, args, hiddenFlags);
-    if (flags.has(name))
-      throw usageError(
-        `--${name} is given twice: give it once, and separate several values with commas`,
-      );
+    if (flags.has(name)) {
+      const list = definition.valueHint?.endsWith(",...") ? ", with commas between its values" : "";
+      throw usageError(`--${name} is given twice: give it once${list}`);
+    }
     const equals = arg.indexOf("=");
     if (definition.type === "boolean") {
       if (equals !== -1) throw usageError(`--${name} takes no value: ${arg}`);
@@ -100,11 +107,14 @@ export function parseArguments<const Args extends ArgsDef>(
     if (equals === -1) i += 1;
     const value = equals === -1 ? rawArgs[i] : arg.slice(equals + 1);
     if (value === undefined) throw usageError(`--${name} needs a value`);
+    if (equals === -1) refuseFlagAsValue(name, value, args);
+    refuseEmpty(`--${name}`, value, definition);
     checkChoice(name, value, definition);
     flags.set(name, value);
   }
   checkOperands(operands, args);
   checkRequired(flags, args);
+  checkExclusions(flags, args);
   const values = Object.entries(args).map(([name, definition]) => {
     if (definition.isVariadic === true) return [name, operands];
     const given = definition.type === "positional" ? operands.shift() : flags.get(name);
@@ -135,17 +145,36 @@ function findFlag(
   hiddenFlags: readonly string[],
 ): readonly [string, ArgDef] {
   const given = arg.split("=", 1)[0] ?? arg;
-  for (const [name, definition] of Object.entries(args)) {
-    if (definition.type === "positional") continue;
-    if (given === `--${name}`) return [name, definition];
-    if (definition.alias !== undefined && given === `-${definition.alias}`)
-      return [name, definition];
-  }
+  const found = flagNamed(given, args);
+  if (found !== undefined) return found;
   const shown = Object.keys(args).filter(
     (name) => args[name]?.type !== "positional" && !hiddenFlags.includes(name),
   );
   const hint = didYouMean(given.replace(/^-+/, ""), shown, (name) => `--${name}`);
   throw usageError(`Unknown flag ${given}${hint || dashHint(arg, args)}`);
+}
+
+function flagNamed(word: string, args: ArgsDef): readonly [string, ArgDef] | undefined {
+  return Object.entries(args).find(
+    ([name, { type, alias }]) =>
+      type !== "positional" &&
+      (word === `--${name}` || (alias !== undefined && word === `-${alias}`)),
+  );
+}
+
+/** With an unset variable, `--resume $FILE --dry-run` would name the file `--dry-run`, and run in earnest. */
+function refuseFlagAsValue(name: string, value: string, args: ArgsDef): void {
+  if (flagNamed(value.split("=", 1)[0] ?? value, args) === undefined) return;
+  throw usageError(
+    `--${name} needs a value, but is followed by a flag. Is a shell variable unset? ` +
+      `To give a value that looks like a flag, write --${name}=VALUE`,
+  );
+}
+
+function refuseEmpty(shown: string, value: string, { mayBeEmpty, ifEmpty }: ArgDef): void {
+  if (value !== "" || mayBeEmpty === true) return;
+  const advice = ifEmpty === undefined ? "" : ` ${ifEmpty}`;
+  throw usageError(`Cannot use an empty ${shown}. Is a shell variable unset?${advice}`);
 }
 
 /** For a negative number, or a key that starts with a dash. */
@@ -175,7 +204,13 @@ function checkOperands(given: readonly string[], args: ArgsDef): void {
     .find(([, definition]) => definition.required !== false);
   if (missing !== undefined)
     throw usageError(`Missing ${missing[0].toUpperCase()}: ${missing[1].description ?? ""}`);
-  if (given.length <= wanted.length || wanted.at(-1)?.[1].isVariadic === true) return;
+  if (given.length <= wanted.length || wanted.at(-1)?.[1].isVariadic === true) {
+    for (const [index, [name, definition]] of wanted.entries()) {
+      for (const value of given.slice(index, definition.isVariadic ? undefined : index + 1))
+        refuseEmpty(name.toUpperCase(), value, definition);
+    }
+    return;
+  }
   const [first = ""] = given;
   // `gyre list user` and `gyre keys 'user*'`
   const hint =
@@ -190,5 +225,12 @@ function checkRequired(given: ReadonlyMap<string, unknown>, args: ArgsDef): void
     if (definition.type === "positional" || definition.required !== true || given.has(name))
       continue;
     throw usageError(`Missing --${name}: ${definition.description ?? ""}`);
+  }
+}
+
+function checkExclusions(given: ReadonlyMap<string, unknown>, args: ArgsDef): void {
+  for (const name of given.keys()) {
+    const other = args[name]?.excludes?.find((excluded) => given.has(excluded));
+    if (other !== undefined) throw usageError(`Give --${name} or --${other}, not both`);
   }
 }

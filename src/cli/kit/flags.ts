@@ -35,16 +35,27 @@ export const CONFLICT_ARG = {
   },
 } as const;
 
+/** For the commands that only read. */
+export const PREFIX_ARG = {
+  prefix: {
+    ...valueFlag("TEXT", "Only keys with this prefix"),
+    ifEmpty: "For all keys, leave the flag out",
+  },
+} as const;
+
 export const JSON_ARG = {
   json: booleanFlag("Write the output as JSON"),
 } as const;
 
 export const ADMIN_ARGS = {
   ...SERVER_ARGS,
-  data: valueFlag(
-    "DIR",
-    "Without an admin token: authenticate with the secret in this data directory of a local node or of gyre dev (default: gyre-data)",
-  ),
+  data: {
+    ...valueFlag(
+      "DIR",
+      "Without an admin token: authenticate with the secret in this data directory of a local node or of gyre dev (default: gyre-data)",
+    ),
+    excludes: ["cluster-secret-file"],
+  },
   "cluster-secret-file": valueFlag(
     "FILE",
     "Without an admin token: authenticate with this cluster secret (GYRE_CLUSTER_SECRET_FILE)",

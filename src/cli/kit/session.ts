@@ -1,6 +1,5 @@
 /** `--session FILE`: keeps one session across several commands. */
 import type { GyreClient } from "../../client/client.ts";
-import { usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { type ConnectionFlags, connect } from "../../program/remote/connection.ts";
 import { type FlagsOf, valueFlag } from "./arguments.ts";
@@ -20,8 +19,6 @@ export async function withSession<T>(
   act: (client: GyreClient) => Promise<T>,
 ): Promise<T> {
   if (path === undefined) return await act(client);
-  // Other odd names are harmless: the same command finds the same file again.
-  if (path === "") throw usageError('Cannot use --session "", want a path');
   const before = (await platform.files.readText(path))?.trim();
   const session = client.session(before === "" ? undefined : before);
   try {

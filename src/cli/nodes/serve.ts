@@ -71,7 +71,7 @@ interface ConfigFile {
 async function readConfigFile(platform: Platform, flag: unknown): Promise<ConfigFile | null> {
   const isFlag = typeof flag === "string";
   const path = isFlag ? flag : platform.environment["GYRE_CONFIG"];
-  // Empty means none: systemd units and scripts pass an unset variable that way.
+  // An empty GYRE_CONFIG means none, as for every variable of a node.
   if (path === undefined || path === "") return null;
   const slip = findPathSlip(path);
   const from = isFlag ? "--config" : "GYRE_CONFIG";

@@ -1,6 +1,7 @@
 /** `gyre token create | list | revoke`, on top of `/v1/tokens`. */
 
 import { CLUSTER_RIGHTS } from "../../core/access/permit.ts";
+import { isPartialPrefix } from "../../core/base/partial-prefix.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { connectAsAdmin } from "../../program/remote/admin-key.ts";
@@ -93,7 +94,7 @@ function grantsOf(
 }
 
 function prefixNote(prefix: string | undefined): string {
-  if (prefix === undefined || !/[\p{L}\p{N}]$/u.test(prefix)) return "";
+  if (prefix === undefined || !isPartialPrefix(prefix)) return "";
   return `The prefix ${prefix} also matches ${prefix}0: to avoid that, end it with a separator, such as ${prefix}/\n`;
 }
 

@@ -8,7 +8,7 @@ import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG } from "../kit/flags.ts";
 import { confirmed } from "../rebalance/submit.ts";
 import type { MemberQuarantine } from "./member-quarantine.ts";
-import { demandChoice, SELECTION_ARGS, type Selection, select } from "./selection.ts";
+import { CHOICE_ARGS, demandChoice, type Selection, select } from "./selection.ts";
 
 /** The matching rows of one member at the time of the question. */
 interface Counted {
@@ -22,14 +22,13 @@ export const quarantineDropCommand = makeCommand({
   description: "Remove quarantined rows for good",
   details: "It does not change the values that the cluster serves.",
   args: {
-    ...SELECTION_ARGS,
-    all: booleanFlag("All rows, or all of --namespace and --node"),
+    ...CHOICE_ARGS,
     yes: booleanFlag("Do not ask for confirmation"),
     ...JSON_ARG,
   },
   examples: ["gyre quarantine drop cart:7", "gyre quarantine drop --all --namespace sessions"],
   run: async (args, platform) => {
-    demandChoice(args, args.all);
+    demandChoice(platform, args);
     const selection = await select(platform, args);
     const counts = await countRows(selection);
     const total = [...counts.values()].reduce((sum, { rows }) => sum + rows, 0);

@@ -7,13 +7,7 @@ import { makeCommand } from "../kit/command.ts";
 import { forEachConcurrently } from "../kit/reach-members.ts";
 import { confirmed } from "../rebalance/submit.ts";
 import type { MemberQuarantine, Row } from "./member-quarantine.ts";
-import {
-  demandChoice,
-  namespaceName,
-  SELECTION_ARGS,
-  type Selection,
-  select,
-} from "./selection.ts";
+import { CHOICE_ARGS, demandChoice, namespaceName, type Selection, select } from "./selection.ts";
 import { type Outcome, writeBack } from "./write-back.ts";
 
 type Totals = Record<Outcome["outcome"], number>;
@@ -27,15 +21,14 @@ export const quarantineRestoreCommand = makeCommand({
   details:
     "A row stays in the quarantine if its key has another value or a delete. All owners of the key must respond.",
   args: {
-    ...SELECTION_ARGS,
-    all: booleanFlag("All rows, or all of --namespace and --node"),
+    ...CHOICE_ARGS,
     overwrite: booleanFlag("Replace the key's present value or delete, even if it is newer"),
     yes: booleanFlag("With --overwrite: do not ask for confirmation"),
     json: booleanFlag("One JSON object per row and line, with its outcome"),
   },
   examples: ["gyre quarantine restore --all", "gyre quarantine restore --prefix user/ -n default"],
   run: async (args, platform) => {
-    demandChoice(args, args.all);
+    demandChoice(platform, args);
     const selection = await select(platform, args);
     const mayOverwrite = args.overwrite === true;
     if (mayOverwrite) await confirmed(platform, args, OVERWRITE_QUESTION);

@@ -6,11 +6,12 @@ import { checkKeyText } from "../../core/base/key-rules.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { explainClientError } from "../../program/remote/client-errors.ts";
-import { connect, getJson, namespaceOf } from "../../program/remote/connection.ts";
+import { connect, getJson, givenNamespace, namespaceOf } from "../../program/remote/connection.ts";
 import { readCluster } from "../../program/remote/node-version.ts";
 import type { ClusterView, NamespaceView, NodeView } from "../../program/remote/views.ts";
-import { optionalOperand, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
+import { booleanFlag, optionalOperand, type ParsedArgs, valueFlag } from "../kit/arguments.ts";
 import { SERVER_ARGS } from "../kit/flags.ts";
+import { PARTIAL_PREFIX_ARG, refusePartialPrefix } from "../kit/partial-prefix.ts";
 import { reachMembers } from "../kit/reach-members.ts";
 import { type Filter, MemberQuarantine, type Row } from "./member-quarantine.ts";
 
@@ -33,6 +34,13 @@ export const SELECTION_ARGS = {
     "MS",
     `Timeout per request (default: 10000, ${PAGE_TIMEOUT_MS} for a page of rows)`,
   ),
+} as const;
+
+/** For the commands that change rows. */
+export const CHOICE_ARGS = {
+  ...SELECTION_ARGS,
+  ...PARTIAL_PREFIX_ARG,
+  all: booleanFlag("All rows, or all of --namespace and --node"),
 } as const;
 
 export type SelectionArgs = ParsedArgs<typeof SELECTION_ARGS>;
@@ -94,10 +102,21 @@ export async function select(platform: Platform, args: SelectionArgs): Promise<S
   };
 }
 
-/** A command that changes rows must not take all of them because an argument was forgotten. @throws CliError (usage) */
-export function demandChoice({ key, prefix }: SelectionArgs, all: boolean | undefined): void {
+/** A command that changes rows must not take more of them because an argument was forgotten. @throws CliError (usage) */
+export function demandChoice(platform: Platform, args: ParsedArgs<typeof CHOICE_ARGS>): void {
+  const { key, prefix, all } = args;
   const choices = [key, prefix, all || undefined].filter((choice) => choice !== undefined);
   if (choices.length !== 1) throw usageError("Give exactly one of a key, --prefix and --all");
+  refusePartialPrefix(args);
+  if (
+    all === true &&
+    args.namespace === undefined &&
+    givenNamespace(platform, args) !== undefined
+  ) {
+    throw usageError(
+      "--all takes the rows of every namespace, although GYRE_NAMESPACE names one. Give --namespace, or unset the variable",
+    );
+  }
 }
 
 /** A deleted namespace is `#` and its id, which `--namespace` accepts too. */
@@ -108,7 +127,6 @@ export function namespaceName({ namespaces }: Selection, { namespaceId }: Row): 
 function checkKeys({ key, prefix }: SelectionArgs): void {
   if (key !== undefined && prefix !== undefined)
     throw usageError("Give a key or --prefix, not both");
-  if (prefix === "") throw usageError('Cannot use --prefix "", want the beginning of a key');
   const text = key ?? prefix;
   const fault = text === undefined ? null : checkKeyText(text);
   if (fault !== null) throw usageError(fault);
@@ -132,7 +150,7 @@ function namespaceIdOf(
 function nodesOf({ nodes }: ClusterView, wanted: string | undefined): NodeView[] {
   const storing = nodes.filter(({ role, inLayout }) => role === "storage" && inLayout !== false);
   if (wanted === undefined) return storing;
-  const found = nodes.filter(({ id }) => wanted !== "" && id.startsWith(wanted));
+  const found = nodes.filter(({ id }) => id.startsWith(wanted));
   if (found.length === 1) return found;
   throw usageError(
     `Cannot use --node ${JSON.stringify(wanted)}: it matches ${counted(found.length, "node")}, want the id of one, as \`gyre status\` shows it`,

@@ -30,10 +30,8 @@ async function isMeant(platform: HasFiles, path: string): Promise<boolean> {
   return false;
 }
 
-/** For commands without a log: warns on stderr. @throws CliError (usage) also for an empty path. */
+/** For commands without a log: warns on stderr. @throws CliError (usage) */
 export async function checkPath(platform: Platform, option: string, path: string): Promise<void> {
-  // An empty directory in front of a file name would resolve to the file system root.
-  if (path === "") throw usageError(`Cannot use ${option} "", want a path`);
   const slip = findPathSlip(path);
   if (slip === null) return;
   const given = `${option} ${JSON.stringify(path)}`;

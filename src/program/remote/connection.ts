@@ -28,9 +28,26 @@ interface ConnectOptions {
   readonly token?: string;
 }
 
-/** @throws CliError (usage) if the name has stray characters from an environment file. */
+/** The default in place of an empty variable would be another cluster or namespace. @throws CliError (usage) */
+function targetVariable(platform: Platform, name: string, flag: string): string | undefined {
+  const value = platform.environment[name];
+  if (value !== "") return value;
+  throw usageError(`${name} is set, but empty. Give it a value, unset it, or use ${flag}`);
+}
+
+/** From `--namespace` or GYRE_NAMESPACE, if any. @throws CliError (usage) */
+export function givenNamespace(platform: Platform, flags: ConnectionFlags): string | undefined {
+  return flags.namespace ?? targetVariable(platform, "GYRE_NAMESPACE", "--namespace");
+}
+
+/** From `--url` or GYRE_URL, if any. @throws CliError (usage) */
+export function givenUrl(platform: Platform, flags: ConnectionFlags): string | undefined {
+  return flags.url ?? targetVariable(platform, "GYRE_URL", "--url");
+}
+
+/** @throws CliError (usage) if the name is empty, or has stray characters from an environment file. */
 export function namespaceOf(platform: Platform, flags: ConnectionFlags): string {
-  const name = flags.namespace ?? (platform.environment["GYRE_NAMESPACE"] || "default");
+  const name = givenNamespace(platform, flags) ?? "default";
   const slip = findSlip(name);
   if (slip === null) return name;
   const from = flags.namespace === undefined ? " (from GYRE_NAMESPACE)" : "";
@@ -39,8 +56,7 @@ export function namespaceOf(platform: Platform, flags: ConnectionFlags): string 
 
 /** The servers' base addresses, for messages. */
 export function urlsOf(platform: Platform, flags: ConnectionFlags): readonly string[] {
-  const given = flags.url ?? (platform.environment["GYRE_URL"] || DEFAULT_URL);
-  return given.split(",");
+  return (givenUrl(platform, flags) ?? DEFAULT_URL).split(",");
 }
 
 /** With a base URL below a key route, every request would address a key, and a put would store the wrong one. */
@@ -103,7 +119,8 @@ export async function connect(
       // Each command limits its own concurrency, and `gyre bench` must send what it reports.
       connections: Number.POSITIVE_INFINITY,
       endpoints,
-      namespace: namespaceOf(platform, flags),
+      // GYRE_NAMESPACE does not concern a command without --namespace.
+      ...("namespace" in flags && { namespace: namespaceOf(platform, flags) }),
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
       ...(retries === undefined ? {} : { retries }),
       ...(token === undefined ? {} : { token }),

@@ -57,8 +57,8 @@ describe("the command line", () => {
     [["keys", "user*"], "--prefix user\n"],
     [["restore", "there"], "Cannot restore there: there is no such directory"],
     [["restore", "there", "--url", "u"], "Cannot restore there: there is no such directory"],
-    [["put", "a", "--file", ""], 'Cannot use --file "", want a path'],
-    [["put", "a", "v", "--session", ""], 'Cannot use --session "", want a path'],
+    [["put", "a", "--file", ""], "Cannot use an empty --file"],
+    [["put", "a", "v", "--session", ""], "Cannot use an empty --session"],
     [["get"], "Missing KEY"],
     [["get", "a", "b"], "Too many operands"],
     [["get", "a", "--jsn"], "Unknown flag --jsn"],
@@ -298,19 +298,21 @@ describe("data commands", () => {
   test("delete of one key asks nothing; of a prefix without a terminal it wants --yes", async () => {
     for (const key of ["a1", "a2", "b1"]) await platform.run("put", key, "v");
     expect(await platform.run("delete", "b1")).toBe(0);
-    expect(await platform.run("delete", "--prefix", "a")).toBe(2);
+    expect(await platform.run("delete", "--prefix", "a", "--allow-partial-prefix")).toBe(2);
     expect(platform.errText()).toContain(
       'Would delete 2 keys of the namespace default that begin with "a"',
     );
     expect(await platform.run("list")).toBe(0);
     expect(platform.outText()).toBe("a1\na2\n");
-    expect(await platform.run("delete", "--prefix", "a", "--yes")).toBe(0);
+    expect(await platform.run("delete", "--prefix", "a", "--allow-partial-prefix", "--yes")).toBe(
+      0,
+    );
     expect(platform.errText()).toMatch(/deleted 2 of 2 keys\n$/);
   });
 
-  test("delete --all, or of an empty prefix, deletes all keys when that is confirmed", async () => {
+  test("delete --all deletes all keys when that is confirmed", async () => {
     for (const key of ["a", "b"]) await platform.run("put", key, "v");
-    expect(await platform.run("delete", "--prefix", "")).toBe(2);
+    expect(await platform.run("delete", "--prefix", "", "--yes")).toBe(2);
     expect(await platform.run("delete", "--all", "--prefix", "a", "--yes")).toBe(2);
     expect(await platform.run("delete", "a", "--all", "--yes")).toBe(2);
     expect(await platform.run("delete", "--all")).toBe(2);
@@ -319,14 +321,11 @@ describe("data commands", () => {
     expect(platform.outText()).toBe("a\nb\n");
     expect(await platform.run("delete", "--all", "--yes")).toBe(0);
     expect(platform.errText()).toMatch(/deleted 2 of 2 keys\n$/);
-    await platform.run("put", "c", "v");
-    expect(await platform.run("delete", "--prefix", "", "--yes")).toBe(0);
-    expect(platform.errText()).toMatch(/deleted 1 of 1 key\n$/);
   });
 
   test("delete of a prefix honours --consistency and --json, and rejects single-key flags", async () => {
     for (const key of ["a1", "a2"]) await platform.run("put", key, "v");
-    const prefix = ["delete", "--prefix", "a", "--yes", "--json"];
+    const prefix = ["delete", "--prefix", "a", "--allow-partial-prefix", "--yes", "--json"];
     for (const flag of ["w", "context", "if-match", "if-none-match", "idempotency-key"]) {
       expect(await platform.run(...prefix, `--${flag}`, "1")).toBe(2);
       expect(platform.errText()).toContain(`Cannot use --${flag} with --prefix or --all`);
@@ -356,9 +355,9 @@ describe("data commands", () => {
   test("on a terminal the question decides", async () => {
     await platform.run("put", "a1", "v");
     platform.stdinIsTerminal = true;
-    expect(await platform.run("delete", "--prefix", "a")).toBe(1);
+    expect(await platform.run("delete", "--prefix", "a", "--allow-partial-prefix")).toBe(1);
     platform.confirms = true;
-    expect(await platform.run("delete", "--prefix", "a")).toBe(0);
+    expect(await platform.run("delete", "--prefix", "a", "--allow-partial-prefix")).toBe(0);
     expect(await platform.run("get", "a1")).toBe(1);
   });
 

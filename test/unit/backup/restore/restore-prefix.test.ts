@@ -89,8 +89,8 @@ describe.each(["points", "single"])("a prefix of the backup %s", (place) => {
   });
 
   test("that it does not have is refused before a namespace is created", async () => {
-    const argv = [...restore("plain").with(5, "nobody"), "--into", "never"];
-    await refused(1, 'has no keys that begin with "nobody"', argv);
+    const argv = [...restore("plain").with(5, "nobody:"), "--into", "never"];
+    await refused(1, 'has no keys that begin with "nobody:"', argv);
     expect((await cluster.fetch("/v1/namespaces/never")).status).toBe(404);
   });
 
@@ -117,9 +117,10 @@ describe.each(["points", "single"])("a prefix of the backup %s", (place) => {
 });
 
 test.each([
-  [["--prefix", "a"], "--prefix needs --namespace"],
+  [["--prefix", "a:"], "--prefix needs --namespace"],
   [["-n", "plain", "--prefix", ""], "--prefix"],
-  [["-n", "plain", "--prefix", "k".repeat(5_000)], "longer than a key"],
+  [["-n", "plain", "--prefix", "é:1"], "--allow-partial-prefix"],
+  [["-n", "plain", "--prefix", "k:".repeat(2_500)], "longer than a key"],
 ])("wrong flags are refused: %#", (flags, text) =>
   refused(2, text, ["restore", "single", ...flags]),
 );

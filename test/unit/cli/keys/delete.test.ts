@@ -24,14 +24,18 @@ function startOnly(count: number): void {
 
 test("delete --prefix sends again what a slow node did not start", async () => {
   startOnly(2);
-  expect(await platform.run("delete", "--prefix", "k", "--yes", "--json")).toBe(0);
+  expect(
+    await platform.run("delete", "--prefix", "k", "--allow-partial-prefix", "--yes", "--json"),
+  ).toBe(0);
   expect(JSON.parse(platform.outText())).toEqual({ deleted: 5, failed: 0 });
   expect((await world.call("GET", "/v1/kv/default/k4")).status).toBe(404);
 });
 
 test("delete --prefix gives up on a node that starts nothing, and names the keys", async () => {
   startOnly(0);
-  expect(await platform.run("delete", "--prefix", "k", "--yes", "--json")).toBe(1);
+  expect(
+    await platform.run("delete", "--prefix", "k", "--allow-partial-prefix", "--yes", "--json"),
+  ).toBe(1);
   expect(JSON.parse(platform.outText())).toEqual({ deleted: 0, failed: 5 });
   expect(platform.errText()).toContain('not deleted: "k4"');
 });
@@ -42,7 +46,7 @@ test("delete --prefix --yes deletes each page before it lists the next", async (
     order.push(/^\/v1\/(keys|batch)\//.exec(request.target)?.[1] ?? "");
     return serverOf(world)({ ...request, target: request.target.replace("limit=1000", "limit=3") });
   });
-  expect(await platform.run("delete", "--prefix", "k", "--yes")).toBe(0);
+  expect(await platform.run("delete", "--prefix", "k", "--allow-partial-prefix", "--yes")).toBe(0);
   // The second list asks for the last key.
   expect(order.filter(Boolean)).toEqual(["keys", "batch", "keys", "keys", "batch"]);
   expect(platform.errText()).toBe("deleted 5 of 5 keys\n");
@@ -52,7 +56,7 @@ test("delete --prefix spares a key that is written during its question", async (
   platform.servers.set(ORIGIN, serverOf(world));
   platform.stdinIsTerminal = true;
   platform.confirm = async () => (await world.call("PUT", "/v1/kv/default/k9", { body: "v" })).ok;
-  expect(await platform.run("delete", "--prefix", "k")).toBe(0);
+  expect(await platform.run("delete", "--prefix", "k", "--allow-partial-prefix")).toBe(0);
   expect(platform.errText()).toBe("deleted 5 of 5 keys\n");
   expect((await world.call("GET", "/v1/kv/default/k9")).status).toBe(200);
 });
@@ -72,9 +76,10 @@ test("delete of several keys deletes each once, without a question", async () =>
 
 test("delete of several keys names the one that is refused, and deletes the others", async () => {
   platform.servers.set(ORIGIN, serverOf(world));
-  expect(await platform.run("delete", "k0", "", "k1", "--json")).toBe(1);
+  const tooLong = "k".repeat(513);
+  expect(await platform.run("delete", "k0", tooLong, "k1", "--json")).toBe(1);
   expect(JSON.parse(platform.outText())).toEqual({ deleted: 2, failed: 1 });
-  expect(platform.errText()).toContain('not deleted: ""');
+  expect(platform.errText()).toContain(`not deleted: "${tooLong}"`);
   expect(await keysLeft()).toEqual(["k2", "k3", "k4"]);
 });
 

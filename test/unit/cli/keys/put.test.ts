@@ -118,7 +118,7 @@ describe("--expires", () => {
     ["2030-13-01", "want a date such as 2030-01-31"],
     ["2030-01-31T25:00", "want a date such as 2030-01-31"],
     ["tomorrow", "want a date such as 2030-01-31"],
-    ["", "want a date such as 2030-01-31"],
+    ["", "an empty --expires"],
   ])("refuses %j and suggests what it takes", async (given, suggestion) => {
     expect(await platform.run("put", "k", "v", "--expires", given)).toBe(2);
     expect(platform.errText()).toContain(suggestion);

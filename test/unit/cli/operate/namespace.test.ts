@@ -42,7 +42,7 @@ describe("gyre namespace", () => {
     [["namespace", "create"], "Missing NAME"],
     [["namespace", "create", "Shop"], 'Cannot use the name "Shop"'],
     [["namespace", "create", ".."], 'Cannot use the name ".."'],
-    [["namespace", "delete", "", "--yes"], 'Cannot use the name ""'],
+    [["namespace", "delete", "", "--yes"], "an empty NAME"],
     [["namespace", "create", "a", "--policy", "n=x"], "want a number of copies such as n=3"],
     [["namespace", "create", "a", "--policy", "eu=1,eu=2"], "or copies by region"],
     [["namespace", "create", "a", "--partition-key-delimiter", ":"], "Give both"],

@@ -160,13 +160,10 @@ describe("a node starts with a warning", () => {
     }
   });
 
-  test("and without one where --config is empty", async () => {
+  test("and without one where GYRE_CONFIG is empty", async () => {
     Object.assign(platform.environment, { GYRE_CONFIG: "" });
-    for (const args of [["--config", ""], ["--config="], []]) {
-      started = undefined;
-      expect(await platform.run("serve", ...args)).toBe(1);
-      expect(started).toMatchObject({ dataDirectory: "gyre-data", warnings: [] });
-    }
+    expect(await platform.run("serve")).toBe(1);
+    expect(started).toMatchObject({ dataDirectory: "gyre-data", warnings: [] });
   });
 });
 

@@ -41,7 +41,7 @@ async function open() {
 }
 
 test.each([
-  [["delete", "--prefix", "k", "--yes"], { deleted: KEYS }],
+  [["delete", "--prefix", "k", "--allow-partial-prefix", "--yes"], { deleted: KEYS }],
   [["import", "in"], { imported: KEYS }],
   [["export", "out", "--prefix", "k"], { items: KEYS }],
 ])("%p leaves the application half of a rate limit", async (words, summary) => {
@@ -78,7 +78,7 @@ test("a command follows a limit that is lifted while it runs", async () => {
     if (request.method === "POST" && ++batches === 1) world.settings.clear();
     return server(request);
   });
-  expect(await platform.run("delete", "--prefix", "k", "--yes")).toBe(0);
+  expect(await platform.run("delete", "--prefix", "k", "--allow-partial-prefix", "--yes")).toBe(0);
   expect(batches).toBe(2);
   expect(platform.errText()).toContain("this takes at least 10 s");
 });

@@ -99,7 +99,17 @@ test.each([
 test("delete --prefix does not report that there are no such keys in a successor", async () => {
   await world.call("PUT", "/v1/kv/shop/old", { body: "v" });
   changeAt("/v1/keys/", current, recreateNamespace);
-  expect(await platform.run("delete", "--prefix", "old", "--yes", "-n", "shop")).toBe(1);
+  expect(
+    await platform.run(
+      "delete",
+      "--prefix",
+      "old",
+      "--allow-partial-prefix",
+      "--yes",
+      "-n",
+      "shop",
+    ),
+  ).toBe(1);
 });
 
 test("namespace delete spares a namespace that was created again during its question", async () => {

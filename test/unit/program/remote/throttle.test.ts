@@ -93,6 +93,8 @@ test("delete --prefix waits out batches that are refused as a whole", async () =
       ? refusal(503, "overloaded", {}, { "retry-after": "1" })()
       : serverOf(world)(request),
   );
-  expect(await platform.run("delete", "--prefix", "k", "--yes", "--json")).toBe(0);
+  expect(
+    await platform.run("delete", "--prefix", "k", "--allow-partial-prefix", "--yes", "--json"),
+  ).toBe(0);
   expect(JSON.parse(platform.outText())).toEqual({ deleted: 1, failed: 0 });
 });
