@@ -1,11 +1,14 @@
-/** The quorum reads before a put that has a condition or an idempotency key. They decide what the put may write. */
+/** The reads before a delete, or a put that has a condition or an idempotency key. They decide what it may write. */
 import type { Key } from "../../core/base/key.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
-import { covers, descends } from "../../core/records/context.ts";
+import { covers, descends, mergeContexts } from "../../core/records/context.ts";
 import { EMPTY_RECORD, newestStamp } from "../../core/records/record.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import { lacksValue } from "../get/fetch-values.ts";
+import { mayHaveHints, OwnerPoll, type PollDeps } from "../get/owner-poll.ts";
+import type { Asked } from "../get/read-round.ts";
 import type { Reader } from "../get/reader.ts";
+import { searchOf } from "../get/session-reads.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import { sideRowsIfHints, withHints } from "../replica/hint-rows.ts";
 import {
@@ -17,12 +20,14 @@ import {
   type Shown,
   shownWith,
 } from "../replica/precondition.ts";
-import type { Failure, PutRequest } from "../replica/requests.ts";
+import type { Failure, GetRequest, PutRequest } from "../replica/requests.ts";
+import { planOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
 import { ownCopy } from "../values/merge-shown.ts";
 import { hasForeignValue } from "../values/own-values.ts";
+import { isBelowQuorum, isOnlyHolder, isReadingDelete, readBeforeDelete } from "./delete-read.ts";
 
-type Deps = RecordMerge & Needs<"clock">;
+type Deps = RecordMerge & PollDeps & Needs<"clock">;
 
 const NOTHING_SEEN: NonNullable<PutRequest["context"]> = { entries: [], newestStamp: 0 };
 /** An earlier attempt is searched with a quorum: the put's own consistency only says where its own copies go. */
@@ -35,10 +40,14 @@ export type CheckedPut = PutRequest & {
   readonly elsewhere?: CausalRecord;
   /** The record against which the condition was evaluated. */
   readonly judged?: CausalRecord;
+  /** What the read before a delete has found. `confirm` makes its context of that and the local row. */
+  readonly found?: CausalRecord;
 };
 
-export function needsCheck(request: PutRequest): boolean {
-  return isConditional(request) || request.content.idempotencyKey !== "";
+export function needsCheck(r: Needs<"self">, request: PutRequest, route: Route): boolean {
+  const { deleted, idempotencyKey } = request.content;
+  if (isConditional(request) || idempotencyKey !== "") return true;
+  return deleted && isReadingDelete(request) && !isOnlyHolder(r, route);
 }
 
 export class PutCheck {
@@ -52,18 +61,41 @@ export class PutCheck {
 
   /** Reads the key, recognizes a retry by its idempotency key, and otherwise evaluates the condition. */
   async read(request: PutRequest, route: Route, deadlineMs: number): Promise<CheckedPut | Failure> {
-    const known = isConditional(request) ? undefined : await this.#earlierAttempt(request);
-    if (!isConditional(request) && known === undefined) return request;
+    if (isConditional(request)) return await this.#readWhole(request, route, deadlineMs);
+    if (isReadingDelete(request)) {
+      const { found, hasQuorum } = await readBeforeDelete(this.#r, request, deadlineMs);
+      // While owners are away, only fallbacks may have the first attempt.
+      const known =
+        hasQuorum || request.content.idempotencyKey === ""
+          ? firstAttempt(request.content, found)
+          : await this.#earlierAttempt(request);
+      if (known === undefined) return { ...request, found };
+      return await this.#readWhole(request, route, deadlineMs, known);
+    }
+    const known = await this.#earlierAttempt(request);
+    return known === undefined ? request : await this.#readWhole(request, route, deadlineMs, known);
+  }
+
+  /** The read for a condition, or for a retry whose first attempt `known` a search has just found. */
+  async #readWhole(
+    request: PutRequest,
+    route: Route,
+    deadlineMs: number,
+    known?: Sibling,
+  ): Promise<CheckedPut | Failure> {
+    const get: GetRequest = {
+      ...request,
+      ...(known === undefined
+        ? { consistency: readConsistency(request.consistency, route.owners.reads.length) }
+        : ANY_QUORUM),
+      timeoutMs: Math.max(1, deadlineMs - this.#r.env.clock.monotonicMs()),
+    };
+    const isPolled = !isBelowQuorum(request.consistency) && mayHaveHints(route);
     const found = await this.#reader.get(
-      {
-        ...request,
-        ...(known === undefined
-          ? { consistency: readConsistency(request.consistency, route.owners.reads.length) }
-          : ANY_QUORUM),
-        timeoutMs: Math.max(1, deadlineMs - this.#r.env.clock.monotonicMs()),
-      },
+      get,
       (record) =>
         firstAttempt(request.content, record) !== undefined && record.siblings.some(lacksValue),
+      isPolled ? await this.#poll(get) : undefined,
     );
     // An earlier attempt may be stored at an owner that did not respond.
     if (request.content.idempotencyKey !== "" && found.status === "quorum-not-reached") {
@@ -85,6 +117,24 @@ export class PutCheck {
       : indeterminate(found.acks);
   }
 
+  /** Asks all owners ahead of the get, whose quorum alone could miss a write that fallbacks helped to acknowledge. */
+  async #poll(get: GetRequest): Promise<Asked | undefined> {
+    const plan = planOf(this.#r, get);
+    // Such a session reads all owners anyway, and must ask the other nodes before them.
+    if ("status" in plan || searchOf(get.session, plan.route) === "any") return undefined;
+    const nowMs = this.#r.env.clock.monotonicMs();
+    const poll = new OwnerPoll(this.#r, {
+      key: get.key,
+      plan,
+      untilMs: nowMs + get.timeoutMs / 2,
+      deadlineMs: nowMs + get.timeoutMs,
+      wantsAll: true,
+      isContinued: true,
+    });
+    await poll.run();
+    return poll.asked();
+  }
+
   /**
    * Evaluates the condition again if the key was written here after sequence `before` and `read` missed that write.
    * Returns null when it no longer holds: another read must decide. Reading again after every write would starve a put
@@ -96,7 +146,8 @@ export class PutCheck {
     before: number,
     { owners: { reads } }: Route,
   ): CheckedPut | null {
-    const { judged } = checked;
+    const { judged, found } = checked;
+    if (found !== undefined) return this.#replacing(request, found);
     if (judged === undefined) return checked;
     // The write of a delete may roll the open batch back, and the condition must not rest on a row of that batch.
     if (request.content.deleted) this.#r.store.settle();
@@ -113,6 +164,15 @@ export class PutCheck {
     const stored = store.read(key);
     const record = stored.state === "record" ? stored.record : null;
     return withHints(record, stored.sequence, sideRowsIfHints(store, key));
+  }
+
+  /** The delete replaces all that was read, and like a blind one all that this node holds by now. */
+  #replacing(request: PutRequest, found: CausalRecord): CheckedPut {
+    // The write may roll the open batch back, and the context must not cover a row of that batch.
+    this.#r.store.settle();
+    const own = this.local(request.key).record ?? EMPTY_RECORD;
+    const entries = mergeContexts(found.context, own.context);
+    return { ...request, context: { entries, newestStamp: newestStamp(found) } };
   }
 
   #evaluate(request: PutRequest, found: Shown): CheckedPut | Failure {

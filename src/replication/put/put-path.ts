@@ -11,6 +11,7 @@ import type { Add } from "../../core/records/counter.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { Logger } from "../../env/logger.ts";
+import type { PollDeps } from "../get/owner-poll.ts";
 import type { Reader } from "../get/reader.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import { LATE } from "../replica/deadlines.ts";
@@ -24,10 +25,7 @@ import { type DiskFull, diskFull, noAcks, putDone } from "./put-outcomes.ts";
 import { SharedWrites, type WrittenPut } from "./shared-writes.ts";
 import { ALONE, isAlone, type Spreading, spread, type Written } from "./spread.ts";
 
-type Deps = RecordMerge &
-  Needs<
-    "actors" | "adoptRefusal" | "clock" | "hints" | "may" | "peerTimes" | "region" | "deadlines"
-  >;
+type Deps = RecordMerge & PollDeps & Needs<"actors" | "clock" | "hints">;
 
 interface Attempt {
   readonly request: PutRequest;
@@ -83,7 +81,7 @@ export class PutPath {
     if ("status" in planned) return Promise.resolve(planned);
     const deadlineMs = this.#r.env.clock.monotonicMs() + request.timeoutMs;
     const attempt = { request, asFallback, deadlineMs, isRetry };
-    if (needsCheck(request)) return this.#checkFirst(attempt, planned);
+    if (needsCheck(this.#r, request, planned.route)) return this.#checkFirst(attempt, planned);
     try {
       return this.#writeAndSend(attempt, planned, request);
     } catch (error) {

@@ -13,6 +13,7 @@ export const COUNTED = {
   counterShares: ["counter_shares", "Of those adds, the ones that began a new share."],
   counterDeletes: ["counter_deletes", "Deletes of counters that found something to delete."],
   putsIndeterminate: ["puts_indeterminate", "Puts that did not reach their quorum in time."],
+  blindDeletes: ["blind_deletes", "Deletes that went ahead although their read reached no quorum."],
   getsWithoutQuorum: ["gets_without_quorum", "Gets that did not reach their quorum in time."],
   hedgedReads: ["hedged_reads", "Owners asked in addition because one was slow."],
   sessionReads: ["session_reads", "Owners asked in addition because a session has seen more."],

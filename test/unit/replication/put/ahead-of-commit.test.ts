@@ -55,7 +55,7 @@ describe("a put", () => {
       cluster.putRequest("k", "", { deleted: true, contentType: "" }),
     );
     await soon();
-    expect(coordinator.sent).toEqual([]);
+    expect(coordinator.sent.map(({ kind }) => kind)).toEqual(["read", "read"]);
     coordinator.store.commit();
     expect(await cluster.settle(pending)).toMatchObject({ status: "ok" });
   });
