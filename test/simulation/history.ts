@@ -45,6 +45,12 @@ export interface Op {
   repeats: number;
 }
 
+/** A delete without a context reads the owners first, unless its client has chosen not to wait for a quorum. */
+export function readsFirst({ kind, seen, terms }: Op): boolean {
+  const isBelowQuorum = /(^|&)(consistency=(one|local-quorum)|w=1)(&|$)/.test(terms);
+  return kind === "delete" && seen === null && !isBelowQuorum;
+}
+
 /**
  * A value contains the id of its write, so that checkers can identify it: `v<id>:` and padding. A large value repeats
  * `v<id>/<bytes>:`, which exposes a missing or misplaced piece.

@@ -14,7 +14,7 @@ import type { DiskRow, SideRow } from "../../src/env/disk.ts";
 import { isFreed, type Mint, writtenDotOf } from "./checkers/dot-reuse.ts";
 import type { Report } from "./checkers/report.ts";
 import { Excused } from "./excuses.ts";
-import { idOfValue, type Op } from "./history.ts";
+import { idOfValue, type Op, readsFirst } from "./history.ts";
 import { isHintSideTable, OWN_ROWS } from "./holdings.ts";
 import { type KeyState, newKeyState, type Space } from "./key-state.ts";
 import type { DiskObserver } from "./observed-disk.ts";
@@ -410,20 +410,24 @@ export class Ledger {
     before: CausalRecord | null,
   ): ReadonlySet<number> {
     if (op.seen !== null) return op.seen;
-    if (op.condition === "none" && before !== null) {
-      const past = new Set<number>();
-      // An owner may still have hints from before it became one. A blind write replaces all that its node holds.
-      const hinted = this.#hintsAt(mint.node, key).flatMap(({ siblings }) => siblings);
-      for (const sibling of [...before.siblings, ...hinted]) {
-        // A retry whose first attempt was replaced has seen nothing, and becomes a sibling of what it finds.
-        if (op.repeats > 0 && holds(record, sibling)) continue;
-        const earlier = key.dots.of(writtenDotOf(sibling));
-        for (const id of earlier === undefined ? [] : [earlier.op, ...earlier.past]) past.add(id);
-      }
-      return past;
+    if (op.condition !== "none" || before === null) return this.#coveredBy(key, mint, record);
+    const past = readsFirst(op) ? this.#coveredBy(key, mint, record) : new Set<number>();
+    // An owner may still have hints from before it became one. A blind write replaces all that its node holds.
+    const hinted = this.#hintsAt(mint.node, key).flatMap(({ siblings }) => siblings);
+    for (const sibling of [...before.siblings, ...hinted]) {
+      // A retry whose first attempt was replaced has seen nothing, and becomes a sibling of what it finds.
+      if (op.repeats > 0 && holds(record, sibling)) continue;
+      const earlier = key.dots.of(writtenDotOf(sibling));
+      for (const id of earlier === undefined ? [] : [earlier.op, ...earlier.past]) past.add(id);
     }
-    // The coordinator read on the client's behalf, or had a cached copy of a corrupt row. The write replaces everything
-    // that its context covers, except its siblings.
+    return past;
+  }
+
+  /**
+   * The past of a write whose coordinator read on the client's behalf, or had a cached copy of a corrupt row: all that
+   * its context covers, except its siblings.
+   */
+  #coveredBy(key: KeyState, mint: Mint, record: CausalRecord): Set<number> {
     const past = new Set<number>();
     for (const covered of key.dots.covered(record.context)) {
       for (const id of [covered.op, ...covered.past]) past.add(id);
