@@ -93,6 +93,10 @@ export const CAMPAIGNS = {
     "watches and mirrors under faults (needs root)",
     "test/campaigns/chaos/watch/main.ts",
   ),
+  applications: node(
+    "default clients and all adapters beside rolling restarts, an upgrade and reaping",
+    "test/campaigns/applications/main.ts",
+  ),
   kill: node("kill -9 under many writers", "test/campaigns/kill-loop.ts"),
   power: node("power cuts under load", "test/campaigns/power-cuts-main.ts"),
   corrupt: node("damaged files on one of three replicas", "test/campaigns/corruptions.ts"),

@@ -402,6 +402,28 @@ function operationSteps(size: Size): Step[] {
       runs: [bundled(campaign("node", "cores --runtime node"))],
       figures: [WRITES],
     },
+    {
+      name: "applications",
+      what: "default clients and all adapters beside rolling restarts: on Node and Bun, with --cores, during an upgrade, and with reaping",
+      minutes: 15,
+      needs: ["history"],
+      sharesMachine: true,
+      runs: seeded(
+        "applications",
+        size(
+          [
+            "--runtime node",
+            "--runtime bun",
+            "--runtime node --nodes 3 --cores 2",
+            "--runtime bun --nodes 3 --cores 2",
+            "--upgrade --restarts 1",
+            "--nodes 4 --stories 4 --restarts 1 --reaping",
+          ],
+          ["--nodes 3 --restarts 1 --calls 100"],
+        ),
+      ),
+      figures: [WRITES],
+    },
     step("backup", "a backup during a rebalance, restored and compared", 3.5, keys),
     step("import", "an import from a real Redis, compared key by key", 3, keys, ["redis-server"]),
     step("partition-keys", "one large partition key is repaired, moved and restored", 6, keys),

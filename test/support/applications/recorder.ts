@@ -91,7 +91,7 @@ export class Recorder {
     shows: "all" | "final" = "all",
   ): Promise<readonly Items[] | undefined> {
     const consistency = shows === "final" ? "all" : undefined;
-    return this.#read({ key, via: "get of siblings", shows }, async () =>
+    return this.read({ key, via: "get of siblings", shows }, async () =>
       itemsOf(valuesOf(await client.get(key, { conflict: "siblings", consistency }))),
     );
   }
@@ -102,7 +102,7 @@ export class Recorder {
     key: string,
   ): Promise<{ readonly items: Items; readonly etag: string } | undefined> {
     let etag: string | undefined;
-    const values = await this.#read({ key, via: "get", shows: "one" }, async () => {
+    const values = await this.read({ key, via: "get", shows: "one" }, async () => {
       const got = await client.get(key);
       if (got.status === "found" && got.siblings === 1) etag = got.etag;
       return itemsOf(valuesOf(got));
@@ -112,13 +112,14 @@ export class Recorder {
   }
 
   async readThrough(store: Store, key: string): Promise<void> {
-    await this.#read({ key: store.prefix + key, via: store.name, shows: "one" }, async () => {
+    await this.read({ key: store.prefix + key, via: store.name, shows: "one" }, async () => {
       const text = await store.get(key);
       return typeof text === "string" ? [itemsIn(text)] : [];
     });
   }
 
-  async #read(
+  /** Undefined if `send` fails. */
+  async read(
     call: Pick<Read, "key" | "via" | "shows">,
     send: () => Promise<readonly Items[]>,
   ): Promise<readonly Items[] | undefined> {

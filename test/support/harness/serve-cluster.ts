@@ -194,6 +194,11 @@ export class ServeCluster {
     }
   }
 
+  /** An address for each member. */
+  get memberUrls(): string[] {
+    return this.#nodes.flatMap((node) => this.#memberUrlsOf(node));
+  }
+
   /** A machine's shared address reaches only one of its members. */
   #memberUrlsOf(node: ServeNode): string[] {
     const index = this.#nodes.indexOf(node);
