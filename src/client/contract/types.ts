@@ -367,7 +367,8 @@ export interface UpdateOptions extends PutOptions {
   readonly resolve?: Resolver | undefined;
   /**
    * Writes only if the key has not changed since it was read, and otherwise calls `change` again, until the timeout.
-   * Programs that update a key through the same server then lose no updates. Needs a quorum. It is not a counter.
+   * Default: true, unless there is a `resolve`, or the consistency is `one`, `local-quorum` or `w: 1`. Without it,
+   * concurrent updates become siblings.
    */
   readonly ifUnchanged?: boolean | undefined;
 }

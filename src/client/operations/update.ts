@@ -1,7 +1,7 @@
 /** Read-modify-write: implements GyreClient.update and updateJson. */
 
 import { checkCall, checkFunction, checkWrite } from "../contract/checks.ts";
-import { ownError } from "../contract/errors.ts";
+import { type GyreError, ownError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { refuseUnknown } from "../contract/known-options.ts";
 import { PUT_OPTIONS, UPDATE_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
@@ -21,6 +21,7 @@ import { liveValues, readGetResponse } from "../encoding/responses.ts";
 import { Attempts } from "./attempts.ts";
 import type { Defaults } from "./defaults.ts";
 import { isOwnGyreError } from "./own-errors.ts";
+import { conditionOf } from "./update-condition.ts";
 
 /** Each takes one round trip between replicas. */
 const READS_PER_WRITE = 1;
@@ -39,7 +40,8 @@ interface Format<Given, Next> {
   readonly conflict?: "siblings";
   /** Of a value that has no predecessor. */
   readonly contentType?: string;
-  decode(values: readonly GyreValue[]): Given;
+  /** @throws GyreError if the function cannot be given all of them. */
+  decode(values: readonly GyreValue[], key: string, endpoint: string): Given;
   encode(next: Next): PutValue;
 }
 
@@ -53,7 +55,10 @@ export const BYTES: Format<readonly GyreValue[], PutValue> = {
 export const JSON_FORMAT = {
   method: "updateJson",
   contentType: JSON_TYPE,
-  decode: <T>([value]: readonly GyreValue[]) => value?.json<T>(),
+  decode: <T>(values: readonly GyreValue[], key: string, endpoint: string) => {
+    if (values.length > 1) throw severalValues(key, values.length, endpoint);
+    return values[0]?.json<T>();
+  },
   encode: (next: unknown) => JSON.stringify(next),
 };
 
@@ -84,14 +89,16 @@ async function repeatUpdate<Given, Next>(
   change: (given: Given) => Changed<Next>,
   options: UpdateOptions,
 ): Promise<UpdateResult<Next> | undefined> {
-  const { namespace, signal, consistency, resolve, ifUnchanged } = withInherited(options);
+  const given = withInherited(options);
+  const { namespace, signal, consistency, resolve } = given;
   const write = pickKnown(options, PUT_OPTIONS);
   const conflict = format.conflict ?? (resolve ? "siblings" : options.conflict);
   const call = () => ({ namespace, signal, consistency, timeoutMs: attempts.leftMs() });
-  // On an atomic key the context is a condition. The caller's own condition would fail again, and the
-  // caller's idempotency key is used up by a refusal.
-  const mayLose =
-    ifUnchanged || (write.ifMatch ?? write.ifNoneMatch ?? write.idempotencyKey) === undefined;
+  const isAtomic = (): boolean => defaults.ids.atomic.has(namespace ?? client.namespace);
+  // An atomic key remembers a refusal under the caller's idempotency key, so that cannot be used again.
+  const isKeyUsedUp = (): boolean => write.idempotencyKey !== undefined && isAtomic();
+  /** The latest conflict. Only the read after it may tell that the key is atomic. */
+  let lost: GyreError | undefined;
   /** A refusal of the write that may only mean that the value which was read has expired since. */
   let refused: { readonly etag: string; readonly error: unknown } | undefined;
   for (;;) {
@@ -101,16 +108,17 @@ async function repeatUpdate<Given, Next>(
     const got = readGetResponse(response, defaults.numbers, key, resolve);
     const etag = got.status === "missing" ? undefined : got.etag;
     if (refused && refused.etag === etag) throw refused.error;
+    if (lost && isKeyUsedUp()) throw lost;
     const values = liveValues(got);
-    const value = await change(format.decode(values));
+    const value = await change(format.decode(values, key, response.endpoint));
     if (value === undefined) return undefined;
-    // Elsewhere the write becomes a sibling, and is never refused.
-    const isConditional = ifUnchanged || defaults.ids.atomic.has(namespace ?? client.namespace);
-    if (!(await attempts.mayWrite(mayLose && isConditional ? [key] : []))) continue;
-    const condition = etag === undefined ? { ifNoneMatch: "*" } : { ifMatch: etag };
+    const condition = conditionOf(given, response, etag, isAtomic());
+    // An atomic key without a value cannot be told from a plain one, and refuses an outdated context too.
+    const mayLose = (condition?.mayLose ?? true) && !isKeyUsedUp();
+    if (!(await attempts.mayWrite(mayLose && condition ? [key] : []))) continue;
     const wanted = {
       ...write,
-      ...(ifUnchanged && { ...condition, conflict }),
+      ...(condition && { ...condition.fields, conflict }),
       context: got.context,
     };
     const encoded = value === null ? null : format.encode(value);
@@ -136,13 +144,25 @@ async function repeatUpdate<Given, Next>(
     } catch (error) {
       // After an attempt that may be stored, calling `change` again could apply it twice.
       if (!isOwnGyreError(error, { signal }) || error.indeterminate) throw error;
-      if (error.status === 400 && expires && etag !== undefined && attempts.leftMs() > 0)
+      if (error.status === 400 && expires && etag !== undefined && attempts.leftMs() > 0) {
         refused = { etag, error };
-      else if (mayLose && error.code === "precondition_failed")
-        await attempts.afterConflict({ ...error.problem, key }, key);
-      else throw error;
+        continue;
+      }
+      if (!mayLose || error.code !== "precondition_failed") throw error;
+      lost = error;
+      await attempts.afterConflict({ ...error.problem, key }, key);
     }
   }
+}
+
+/** The write would replace values that the function has not seen. */
+function severalValues(key: string, count: number, endpoint: string): GyreError {
+  return ownError(412, endpoint, {
+    code: "precondition_failed",
+    reason: "several_values",
+    key,
+    detail: `Cannot update ${JSON.stringify(key)}: it has ${count} concurrent values, and the function takes one. Pass resolve to merge them, or use update, which gets all. Nothing was written`,
+  });
 }
 
 /**

@@ -58,7 +58,7 @@ test("each conditional attempt has a key of its own, and the caller's key is kep
 
 test("plain writes and unconditional updates have no key, which would cost a round trip", async () => {
   await scene.client.put("n", "1", { ttl: 60 });
-  await scene.client.updateJson<number>("n", addOne);
+  await scene.client.updateJson<number>("n", addOne, { ifUnchanged: false });
   await scene.client.delete("n");
   await scene.client.batch([{ op: "put", key: "n", text: "1" }]);
   expect(keysSent()).toEqual([null, null, null, null, null]);

@@ -224,7 +224,7 @@ claim("an update that would make a sibling waits for no turn", async () => {
     void client.update("k", loseThenHang, { ifUnchanged: true });
   });
   const startMs = nowMs();
-  await client.update("k", () => "3");
+  await client.update("k", () => "3", { ifUnchanged: false });
   expect(nowMs() - startMs).toBeLessThan(5 * DELAY_MS);
 });
 

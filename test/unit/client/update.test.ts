@@ -107,7 +107,7 @@ test("two interleaved updates both take effect with ifUnchanged", async () => {
     expect(await client.getJson<number>("n")).toBe(Number(start ?? 0) + 2);
   }
   meanwhile = () => count();
-  const result = await count();
+  const result = await count({ ifUnchanged: false });
   expect(result).toMatchObject({ siblings: 2 });
 });
 
