@@ -214,7 +214,11 @@ export function createNode(options: NodeOptions): GyreNode {
       background = workers.map((worker) => startWorker(env.clock, env.logger, worker, 0));
     },
     keysWhileWaiting: () => keysWhileWaiting(cluster),
-    announceStop: () => cluster.announceStop(),
+    announceStop: async () => {
+      // Other owners begin to judge this node's keys as soon as they hear of the stop.
+      await plane.coordinator.judge.leave();
+      return await cluster.announceStop();
+    },
     endWatches: () => plane.hub.stop(),
     stop: async () => {
       stopping = true;

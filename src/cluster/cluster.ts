@@ -284,6 +284,11 @@ export class Cluster implements Membership {
     this.#fetches.delete(holder);
   }
 
+  /** One exchange outside the rounds, after which each of the two sees the other up. @throws PeerError */
+  async gossipWith(node: NodeId): Promise<void> {
+    await this.#parts.gossip.ask(node);
+  }
+
   /** See `syncAll` in catch-up.ts. */
   syncAll(): Promise<readonly NodeId[]> {
     return syncAll(this, this.#parts);

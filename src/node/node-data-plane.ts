@@ -22,6 +22,7 @@ import { type RunReader, runReader } from "../replication/backup/read-run.ts";
 import { Coordinator } from "../replication/coordinator.ts";
 import { DataGuard } from "../replication/data-guard.ts";
 import { handoffWorker } from "../replication/handoff/handoff.ts";
+import { JudgeReturn } from "../replication/judge/judge-return.ts";
 import { PeerService } from "../replication/peer-service.ts";
 import { ExpiredValues } from "../replication/reaping/expired-values.ts";
 import type { Horizons } from "../replication/reaping/horizons.ts";
@@ -91,6 +92,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const { syncHorizons } = reaping;
   const coordinator = new Coordinator(r);
   const guard = new DataGuard(r, () => cluster.encodedLayout());
+  const judgeReturn = new JudgeReturn(r, coordinator.judge, (node) => cluster.gossipWith(node));
   const { atomic } = coordinator;
   const expired = createExpiredValues(parts, r, coordinator);
   const intentSweeper = new IntentSweeper({ r, intents: atomic.intents, isStopping });
@@ -98,14 +100,13 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const { key, keyId } = parts.keyring.active("row-digest");
   const trees = createTrees(r, key);
   const antiEntropy = new AntiEntropy({ r, trees, keyId, ...antiEntropyPace(config) });
-  const { figures } = antiEntropy;
-  const scrub = scrubWorker({ r, trees, figures, intervalMs: config.scrubIntervalMs });
   const copying = { isStopping, bytesPerSecond: config.copyBytesPerSecond, cores, syncHorizons };
   const transfer = createShardTransfer({ r, trees, keyId, ...copying });
   const gapCheck = new GapCheck(r, transfer.mayHaveOrphans);
   const backupRuns = runReader(r, trees);
   const handlers = [
     ...new PeerService(r, coordinator, guard).handlers(),
+    ...judgeReturn.handlers(),
     ...watchSources.handlers(),
     ...reaping.handlers(guard),
     ...expired.handlers(guard),
@@ -115,7 +116,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...transfer.handlers(guard),
     ...backupHandlers(r, backupRuns, guard),
   ];
-  const repairWorkers = [trees.cursor, antiEntropy.worker(), scrub];
+  const repairWorkers = createRepairWorkers(parts, r, trees, antiEntropy);
   const workers = (): Worker[] => [
     introductions(r),
     recoveryWorker(r, isStopping, syncHorizons, (peer) => antiEntropy.pullAll(peer)),
@@ -124,6 +125,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     expired,
     ...intentSweeper.workers,
     copyCheck,
+    judgeReturn,
     ...storageWorkers(parts),
     ...repairWorkers,
     ...transfer.workers,
@@ -147,6 +149,17 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     handlers,
     workers,
   };
+}
+
+function createRepairWorkers(
+  { config }: DataPlaneParts,
+  r: Replication,
+  trees: Trees,
+  antiEntropy: AntiEntropy,
+): Worker[] {
+  const { figures } = antiEntropy;
+  const scrub = scrubWorker({ r, trees, figures, intervalMs: config.scrubIntervalMs });
+  return [trees.cursor, antiEntropy.worker(), scrub];
 }
 
 function antiEntropyPace(config: DataPlaneParts["config"]) {

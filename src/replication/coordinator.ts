@@ -1,5 +1,6 @@
 /** The entry point of replication. This node coordinates each client request, or forwards it to an owner. */
 
+import type { NodeId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { Sibling } from "../core/records/version.ts";
@@ -12,6 +13,7 @@ import { addToCounter, counterReader, deleteCounter } from "./counters/counter-r
 import { explainKey } from "./get/explain.ts";
 import { withGaps, withOutdated } from "./get/gap-failure.ts";
 import { readHere } from "./get/read-here.ts";
+import { Judge, type JudgedPut } from "./judge/judge.ts";
 import { listKeys } from "./list/list.ts";
 import { ConditionalForwards } from "./put/conditional-forwards.ts";
 import { withEvictedWrites } from "./put/evicted-condition.ts";
@@ -43,6 +45,7 @@ import type {
 import { bulkPath, cachedPath, type RequestPath, singlePath } from "./request-path.ts";
 import { type Operation, RequestRunner } from "./request-runner.ts";
 import { otherHomeMember } from "./routing/home-member.ts";
+import type { PutPlan } from "./routing/plan.ts";
 import { Transactions } from "./transactions/transactions.ts";
 import { OwnersReader } from "./values/owners-reader.ts";
 import { beginUpload } from "./values/pushing-writer.ts";
@@ -59,6 +62,7 @@ export class Coordinator implements ReplicatedStore {
   readonly #bulk: RequestPath;
   readonly #slices: SliceScheduler;
   readonly #conditionals: ConditionalForwards;
+  readonly judge: Judge;
   readonly singles: SingleRequests;
   readonly atomic: AtomicKeys;
   readonly transactions: Transactions;
@@ -123,6 +127,7 @@ export class Coordinator implements ReplicatedStore {
     this.#r = r;
     this.#runner = new RequestRunner(r);
     this.#conditionals = new ConditionalForwards(r.env.clock, r.self);
+    this.judge = new Judge(r);
     this.singles = new SingleRequests(r);
     this.#single = singlePath(r);
     this.#cached = cachedPath(r);
@@ -195,6 +200,7 @@ export class Coordinator implements ReplicatedStore {
     const { r, putPath, reader } = this.#pathOf(request);
     const plan = putPath.plan(request);
     if ("status" in plan) return plan;
+    if (this.judge.takes(request)) return this.#routeToJudge(request, plan);
     const { reads } = plan.route.owners;
     // Owners share a machine until its labels have taken effect. Then only the home member acts as one.
     const isOwner = reads.includes(this.#r.self) && otherHomeMember(r, plan.route) === null;
@@ -210,6 +216,35 @@ export class Coordinator implements ReplicatedStore {
     if (isOwner) return giveWay({ r, putPath }, request, plan, this.#conditionals);
     this.#r.counters.forwards++;
     return forwardPut(r, request, plan, this.#conditionals, (put) => putPath.coordinate(put, true));
+  }
+
+  async #routeToJudge(request: PutRequest, plan: PutPlan): Promise<PutOutcome> {
+    const { r, putPath, reader } = this.#pathOf(request);
+    if (request.session?.evicted !== undefined) {
+      const put = await withEvictedWrites(r, reader, plan, request, request.session);
+      return "status" in put ? put : await this.#routePut(put);
+    }
+    const deadlineMs = r.env.clock.monotonicMs() + request.timeoutMs;
+    const outcome = await this.judge.put({ r, putPath, request });
+    if (outcome !== null) return outcome;
+    // No owner is reachable, but a fallback may be.
+    const rest = { ...request, timeoutMs: deadlineMs - r.env.clock.monotonicMs() };
+    return await forwardPut(r, rest, plan, this.#conditionals, (put) =>
+      putPath.coordinate(put, true),
+    );
+  }
+
+  /** Runs a conditional put that a peer has sent to this owner. @throws PeerError its `refusal` */
+  async judgeForwarded(
+    request: PutRequest,
+    from: NodeId,
+    refusal: JudgedPut["refusal"],
+  ): Promise<PutOutcome> {
+    this.#r.counters.puts++;
+    const { r, putPath } = this.#pathOf(request);
+    const outcome = await this.judge.put({ r, putPath, request, refusal }, from);
+    // Null means that the shard has moved away.
+    return outcome ?? { status: "not-formed" };
   }
 
   /** Runs a forwarded put, which is never forwarded again. REQUIRES: see PutPath.coordinate. */

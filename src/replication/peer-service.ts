@@ -43,6 +43,7 @@ import {
   hintsFull,
   namespaceNotFound,
   notFormed,
+  notReady,
   outdatedDatabase,
   tooOld,
 } from "./messages/refusals.ts";
@@ -74,6 +75,8 @@ interface ForwardTerms {
   readonly timeoutMs: number;
   /** The sender is on this machine, and leaves the choice of the coordinator to this member. */
   readonly isHomeMember: boolean;
+  /** A conditional put at an owner, which passes it on if it cannot coordinate it. See judge/judge.ts. */
+  readonly isJudged: boolean;
 }
 
 export class PeerService {
@@ -218,17 +221,16 @@ export class PeerService {
     if (admitted !== null) await admitted;
     const terms = this.#termsOf(message, context.from, deadlineMs);
     this.#remember(message.requestId, context.from);
-    if (context.lateKeys !== undefined) throw diskBehind();
-    if (isForeignGiven(message.request.content.value)) {
-      return this.#forwardLarge(message, context.from, deadlineMs);
-    }
-    return encodeOutcome(await this.#coordinate(message, terms));
+    const isLarge = isForeignGiven(message.request.content.value);
+    if (context.lateKeys !== undefined && (isLarge || !terms.isJudged)) throw diskBehind();
+    if (isLarge) return this.#forwardLarge(message, context, deadlineMs);
+    return encodeOutcome(await this.#coordinate(message, context, terms));
   }
 
   /** Fetches the large value, then coordinates the put. */
   async #forwardLarge(
     message: ForwardMessage,
-    from: NodeId,
+    context: MessageContext,
     deadlineMs: number,
   ): Promise<WireFields> {
     const { key, content } = message.request;
@@ -240,9 +242,9 @@ export class PeerService {
       return encodeOutcome(diskFull(this.#r.self, error));
     }
     try {
-      const terms = this.#termsOf(message, from, deadlineMs);
+      const terms = this.#termsOf(message, context.from, deadlineMs);
       const request = { ...message.request, content: { ...content, value: taken } };
-      return encodeOutcome(await this.#coordinate({ ...message, request }, terms));
+      return encodeOutcome(await this.#coordinate({ ...message, request }, context, terms));
     } finally {
       taken.release();
     }
@@ -250,9 +252,14 @@ export class PeerService {
 
   #coordinate(
     message: ForwardMessage,
-    { namespace, timeoutMs, isHomeMember }: ForwardTerms,
+    { from, lateKeys }: MessageContext,
+    { namespace, timeoutMs, isHomeMember, isJudged }: ForwardTerms,
   ): Promise<PutOutcome> {
     const request = { ...message.request, namespace, timeoutMs: timeoutMs * HOP_SHARE };
+    if (isJudged) {
+      const refusal = (): PeerError | null => (lateKeys ? diskBehind() : this.#refusal());
+      return this.#coordinator.judgeForwarded(request, from, refusal);
+    }
     if (isHomeMember) return this.#coordinator.putAsHomeMember(request);
     return this.#coordinator.coordinateForwarded(request, message.asFallback);
   }
@@ -271,9 +278,18 @@ export class PeerService {
     const namespace = this.#r.membership.layout()?.namespaceById(request.key.namespace);
     if (namespace === undefined) throw namespaceNotFound();
     if (this.#r.membership.refusesWrites()) throw notFormed();
-    this.#guard.refuseIfCopy();
-    if (this.#r.store.isFlooded) throw diskStalled();
-    return { namespace, timeoutMs, isHomeMember };
+    const isJudged =
+      this.#coordinator.judge.takes(request) &&
+      this.#guard.route(request.key).owners.reads.includes(this.#r.self);
+    const refusal = isJudged ? null : this.#refusal();
+    if (refusal !== null) throw refusal;
+    return { namespace, timeoutMs, isHomeMember, isJudged };
+  }
+
+  /** Why this node coordinates no put of a peer now. */
+  #refusal(): PeerError | null {
+    if (!this.#r.may.coordinate) return notReady("this node has just started");
+    return this.#r.store.isFlooded ? diskStalled() : null;
   }
 
   #remember(requestId: Uint8Array, from: NodeId): void {

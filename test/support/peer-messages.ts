@@ -39,6 +39,7 @@ import { KEY_STATES } from "../../src/replication/backup/key-states.ts";
 import { SINGLES } from "../../src/replication/bulk/single-requests.ts";
 import { READ_SLICE } from "../../src/replication/get/read-slice-message.ts";
 import { HELD } from "../../src/replication/handoff/held.ts";
+import { JUDGE_RETURNS } from "../../src/replication/judge/judge-return.ts";
 import { READ, SCAN, WRITE } from "../../src/replication/messages/data-messages.ts";
 import { FORWARD } from "../../src/replication/messages/forward-message.ts";
 import { HINT, HINTS } from "../../src/replication/messages/hint-messages.ts";
@@ -113,6 +114,7 @@ export const MESSAGES = kindsOnly({
   foldedWrite: FOLDED_WRITE,
   pass: FORWARD_JOB,
   delegate: DELEGATE,
+  judgeReturns: JUDGE_RETURNS,
   changes: CHANGES,
   confirm: CONFIRM,
   platform: PLATFORM,

@@ -28,6 +28,7 @@ import {
   MESSAGE_LIFE_MS,
 } from "../../src/core/base/limits.ts";
 import { compileLayout } from "../../src/core/layout/active-layout.ts";
+import { CLUSTER_VERSION } from "../../src/core/layout/cluster-version.ts";
 import type {
   LayoutMember,
   NamespaceEntry,
@@ -179,7 +180,12 @@ export class ReplicationCluster {
       const machine = options.machines?.[at];
       return machine === undefined ? member : { ...member, machine: parseMachineId(machine) };
     });
-    const layout = compileLayout({ ...document, members: labelled, namespaces: [this.namespace] });
+    const layout = compileLayout({
+      ...document,
+      clusterVersion: CLUSTER_VERSION,
+      members: labelled,
+      namespaces: [this.namespace],
+    });
     for (const member of members) this.nodes.push(this.#makeNode(member, layout));
   }
 

@@ -55,6 +55,12 @@ export interface RequirementArgs {
   readonly regionRank: (region: RegionId) => number;
 }
 
+/** The levels whose writers have chosen not to wait for other regions. */
+export function isBelowQuorum(consistency: Consistency): boolean {
+  if ("count" in consistency) return consistency.count === 1;
+  return consistency.level === "one" || consistency.level === "local-quorum";
+}
+
 /** Any two majorities intersect. */
 export function majorityOf(n: number): number {
   return Math.floor(n / 2) + 1;

@@ -1,6 +1,9 @@
 /**
  * Remembers where a node has forwarded each key's latest conditional put. Only puts with the same coordinator exclude
  * each other, and the nearest owner changes from moment to moment: one that owes a response seems farther away.
+ *
+ * This serves the puts that have no judge (judge/judge.ts): those below `quorum`, and those that no owner
+ * has taken.
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import { COORDINATED_MAX } from "../../core/base/limits.ts";

@@ -2,7 +2,7 @@
  * The read before a delete without a context. A blind delete replaces only what its coordinator holds, so a value that
  * was acknowledged elsewhere would survive as a sibling of the tombstone.
  */
-import type { Consistency } from "../../core/layout/consistency.ts";
+import { isBelowQuorum } from "../../core/layout/consistency.ts";
 import { EMPTY_RECORD, mergeRecords } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { mayHaveHints, OwnerPoll, type PollDeps } from "../get/owner-poll.ts";
@@ -18,12 +18,6 @@ type Deps = PollDeps & Needs<"counters">;
 const QUORUM = { level: "quorum" } as const;
 /** A rebalance round that moves little data makes three layouts in a second. */
 const LAYOUT_ROUNDS_MAX = 5;
-
-/** The levels whose writers have chosen not to wait for other regions. */
-export function isBelowQuorum(consistency: Consistency): boolean {
-  if ("count" in consistency) return consistency.count === 1;
-  return consistency.level === "one" || consistency.level === "local-quorum";
-}
 
 /** A delete with a context replaces what its client has seen, and one with a condition what that was judged by. */
 export function isReadingDelete(request: PutRequest): boolean {

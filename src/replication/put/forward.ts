@@ -19,6 +19,7 @@ import type { PutPlan } from "../routing/plan.ts";
 import { isResponsive, nearestFirst, type Route, routeOf } from "../routing/route.ts";
 import { VALUE_NOT_FETCHED } from "../values/own-values.ts";
 import type { ConditionalForward, ConditionalForwards } from "./conditional-forwards.ts";
+import { isReadingDelete } from "./delete-read.ts";
 
 type Deps = RecordSend &
   Needs<"adoptRefusal" | "hints" | "localChannel" | "may" | "peerTimes" | "region" | "self">;
@@ -47,7 +48,7 @@ function groupOf(r: Deps, request: PutRequest, route: Route): string | undefined
   const isPlain = isBytes(content.value) && !isConditional(request);
   if (!isPlain || !route.owners.all.every((owner) => isResponsive(r, owner))) return undefined;
   const regions = route.owners.all.map((owner) => route.layout.regionOf(owner)).sort();
-  const readsFirst = content.idempotencyKey !== "";
+  const readsFirst = content.idempotencyKey !== "" || isReadingDelete(request);
   return JSON.stringify([consistency, sloppy, readsFirst, regions]);
 }
 
@@ -55,7 +56,11 @@ function groupOf(r: Deps, request: PutRequest, route: Route): string | undefined
  * The puts of a slice always share requests, since their batch waits for the slowest anyway. Those with an unresponsive
  * owner are kept apart, so that the others leave the window in time.
  */
-function bulkGroupOf(r: Deps, { content }: PutRequest, { owners }: Route): string | undefined {
+export function bulkGroupOf(
+  r: Deps,
+  { content }: PutRequest,
+  { owners }: Route,
+): string | undefined {
   if (!isBytes(content.value)) return undefined;
   return owners.all.every((owner) => isResponsive(r, owner)) ? "bulk" : "bulk-degraded";
 }
@@ -91,7 +96,7 @@ export async function forwardPut(
   let overloaded = false;
   /** The nodes whose disks are full, each with its message. */
   const full = new Map<NodeId, string>();
-  const terms: Terms = { owners: plan.route.owners.all.length, needed: plan.needed };
+  const terms = termsOf(plan);
   let conditional: ConditionalForward | null = null;
   // Bounded: every pass either returns or marks one more node as tried.
   for (let attempt = 0; attempt < MEMBERS_MAX; attempt++) {
@@ -207,8 +212,12 @@ interface Terms {
   readonly needed: number;
 }
 
+export function termsOf({ route, needed }: PutPlan): Terms {
+  return { owners: route.owners.all.length, needed };
+}
+
 /** A node that responds has executed the put. If the response cannot be decoded, the put is indeterminate. */
-function outcomeOf(response: WireFields, terms: Terms): PutOutcome {
+export function outcomeOf(response: WireFields, terms: Terms): PutOutcome {
   try {
     return decodeOutcome(response);
   } catch (error) {
@@ -226,11 +235,11 @@ function notReached({ owners, needed }: Terms, indeterminate: boolean): PutOutco
   };
 }
 
-function mayTryAnother({ outcome, code }: PeerError): boolean {
+export function mayTryAnother({ outcome, code }: PeerError): boolean {
   return outcome === "refused" ? TRY_ANOTHER.has(code) : outcome !== "timeout";
 }
 
-function failureOf(error: PeerError, terms: Terms): PutOutcome {
+export function failureOf(error: PeerError, terms: Terms): PutOutcome {
   if (error.outcome === "timeout") return notReached(terms, true);
   if (error.code === "not_formed") return { status: "not-formed" };
   // "duplicate" and "internal" do not say whether the first attempt took effect.

@@ -1,5 +1,6 @@
 /** The reads before a delete, or a put that has a condition or an idempotency key. They decide what it may write. */
 import type { Key } from "../../core/base/key.ts";
+import { isBelowQuorum } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { covers, descends, mergeContexts } from "../../core/records/context.ts";
 import { EMPTY_RECORD, newestStamp } from "../../core/records/record.ts";
@@ -25,7 +26,7 @@ import { planOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
 import { ownCopy } from "../values/merge-shown.ts";
 import { hasForeignValue } from "../values/own-values.ts";
-import { isBelowQuorum, isOnlyHolder, isReadingDelete, readBeforeDelete } from "./delete-read.ts";
+import { isOnlyHolder, isReadingDelete, readBeforeDelete } from "./delete-read.ts";
 
 type Deps = RecordMerge & PollDeps & Needs<"clock">;
 
@@ -180,8 +181,10 @@ export class PutCheck {
     if (!preconditionHolds(request, found, etag)) return { status: "precondition-failed", etag };
     // After a read that found nothing the context is empty, not null: a blind put would replace later writes.
     const judged = found.record ?? EMPTY_RECORD;
-    const context = { entries: judged.context, newestStamp: newestStamp(judged) };
-    return { ...request, context: request.context ?? context, judged };
+    const entries = request.context?.entries ?? judged.context;
+    // The winner must be the value that gets show, also beside a tombstone that its client has not seen.
+    const stamp = Math.max(request.context?.newestStamp ?? 0, newestStamp(judged));
+    return { ...request, context: { entries, newestStamp: stamp }, judged };
   }
 
   /** The sibling that was written under the same idempotency key. Without a quorum the put counts as a new one. */

@@ -95,8 +95,9 @@ export class PutPath {
     let step: Step | Failure = { plan: planned, put: null };
     while (step.put === null) {
       const { sequence } = this.#check.local(request.key);
-      // The read may miss a row that is not durable yet, because the other owners can respond before this one.
-      const before = store.isDurable(sequence) ? sequence : -1;
+      // The read may miss a row that is not durable yet, because the other owners can respond before this one. While
+      // they respond, it also misses the hints of a fallback.
+      const before = store.isDurable(sequence) && !attempt.asFallback ? sequence : -1;
       const read = await this.#check.read(request, step.plan.route, deadlineMs);
       step = "status" in read ? read : this.#confirm(attempt, read, before);
       if ("status" in step) return step;

@@ -11,7 +11,10 @@ import type { EntityTags, GetFound, PutContent, PutRequest } from "./requests.ts
 /** The state against which a condition is evaluated. */
 export type Shown = Pick<GetFound, "record" | "chosen" | "liveSiblings">;
 
-export function isConditional({ ifMatch, ifNoneMatch }: PutRequest): boolean {
+export function isConditional({
+  ifMatch,
+  ifNoneMatch,
+}: Pick<PutRequest, "ifMatch" | "ifNoneMatch">): boolean {
   return ifMatch !== null || ifNoneMatch !== null;
 }
 

@@ -552,16 +552,33 @@ describe("conditional writes", () => {
     });
   });
 
-  test("two nodes that both saw nothing leave two siblings: neither replaces what it has not seen", async () => {
+  test("two owners that cannot reach each other leave two siblings: neither replaces what it has not seen", async () => {
     const cluster = new ReplicationCluster(THREE);
     const third = cluster.node(2).id;
-    cluster.drop = (_from, to, kind) => (kind === "read" && to !== third ? "refuse" : "deliver");
+    cluster.drop = (_from, to, kind) =>
+      kind === "forward" || (kind === "read" && to !== third) ? "refuse" : "deliver";
     const create = { ifNoneMatch: { any: true } } as const;
     const puts = ["a", "b"].map((value, i) =>
       cluster.node(i).coordinator.put(cluster.putRequest("k", value, create)),
     );
     for (const put of puts) done(await cluster.settle(put));
     expect(texts(await cluster.get(1, "k", { conflict: "siblings" }))).toEqual(["a", "b"]);
+  });
+
+  test("the winner is newer than a tombstone that only its read has seen", async () => {
+    const cluster = new ReplicationCluster(THREE);
+    const [judge, other] = [cluster.node(0), cluster.node(1)];
+    cluster.drop = (_from, to, kind) => (kind !== "read" && to === judge.id ? "refuse" : "deliver");
+    const ahead = { entries: [], newestStamp: (cluster.clock.wallMs() + 500) * 1000 };
+    const deletion = { deleted: true, contentType: "", context: ahead };
+    const tombstone = done(await cluster.put(cluster.nodes.indexOf(other), "k", "", deletion));
+    const create = {
+      ifNoneMatch: { any: true },
+      context: { entries: [], newestStamp: 0 },
+    } as const;
+    const put = judge.coordinator.coordinateForwarded(cluster.putRequest("k", "v", create), false);
+    expect(done(await cluster.settle(put)).stamp).toBeGreaterThan(tombstone.stamp);
+    expect(texts(await cluster.get(1, "k"))).toEqual(["v"]);
   });
 
   test("a node that is no owner any more when the condition has been read writes nothing", async () => {

@@ -86,7 +86,8 @@ describe("a conditional put", () => {
     expect(cluster.nodes.filter(({ store }) => store.rows.size > 0)).toEqual([coordinator]);
     coordinator.store.rollback();
     coordinator.store.autoCommit = true;
-    expect(await cluster.settle(first)).toMatchObject({ status: "disk-full" });
+    // The judge offers it to the next owner, which finds the rival.
+    expect(await cluster.settle(first)).toMatchObject({ status: "precondition-failed" });
     expect(await cluster.settle(second)).toMatchObject({ status: "ok" });
   });
 

@@ -3,7 +3,12 @@ import { DiskFullError } from "../../../../src/env/disk.ts";
 import { HintCluster } from "../../../support/hint-cluster.ts";
 import { type FakeNode, fillDisk } from "../../../support/replication-cluster.ts";
 
-const CREATE = { ifNoneMatch: { any: true }, timeoutMs: 1_000 } as const;
+/** At a stronger level it would go to the key's judge. */
+const CREATE = {
+  ifNoneMatch: { any: true },
+  consistency: { level: "one" },
+  timeoutMs: 1_000,
+} as const;
 
 // Racing puts went to different owners when the round trips changed between them, and both could win.
 test("a conditional put follows an earlier one until its deadline, though another owner is nearer", async () => {
@@ -39,9 +44,8 @@ async function race(prepare: (nearest: FakeNode) => void): Promise<string[]> {
   // The other owners hear of a put at `nearest` too late for a read to find it.
   world.also = (from, _to, kind) =>
     from === nearest.id && kind === "write" ? "refuse" : "deliver";
-  const terms = { ...CREATE, consistency: { level: "one" } } as const;
   const puts = ["a", "b", "c"].map((value) =>
-    sender.coordinator.put(world.putRequest("k", value, terms)),
+    sender.coordinator.put(world.putRequest("k", value, CREATE)),
   );
   return (await world.settle(Promise.all(puts))).map(({ status }) => status).sort();
 }
@@ -74,9 +78,8 @@ function delegating() {
     kind === "forward" || ([from, to].includes(second.id) && kind !== "write")
       ? "deliver"
       : "refuse";
-  const terms = { ...CREATE, consistency: { level: "one" } } as const;
   const create = async (): Promise<string> =>
-    (await sender.coordinator.put(world.putRequest("k", "v", terms))).status;
+    (await sender.coordinator.put(world.putRequest("k", "v", CREATE))).status;
   const forwards = (): number => sender.sent.filter(({ kind }) => kind === "forward").length;
   return { world, sender, first, second, create, forwards };
 }

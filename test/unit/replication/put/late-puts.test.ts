@@ -41,8 +41,10 @@ describe("a process that is stopped while it asks others about a put does not ca
   for (const [name, options] of Object.entries(puts)) {
     test(`one with ${name}`, async () => {
       const c = stoppedWhileItAsks("deliver");
-      const outcome = await c.put(0, "k", "late", options);
-      expect(outcome).toMatchObject({ status: "quorum-not-reached", needed: 2 });
+      const put = c
+        .node(0)
+        .coordinator.coordinateForwarded(c.putRequest("k", "late", options), false);
+      expect(await c.settle(put)).toMatchObject({ status: "quorum-not-reached", needed: 2 });
       expect(c.nodes.map(({ store }) => store.rows.size)).toEqual([0, 0, 0]);
     });
   }

@@ -27,7 +27,7 @@ function cluster() {
 describe("a conditional put that is repeated at a node that missed its first attempt", () => {
   test("replaces nothing that was written since", async () => {
     const { world, a, b, cutOff, heal } = cluster();
-    world.also = (_from, _to, kind) => (kind === "write" ? "refuse" : "deliver");
+    world.also = (_from, _to, kind) => (kind === "read" ? "deliver" : "refuse");
     const first = await world.putAt(b, "k", LARGE, { ...CREATE, ...ID });
     expect(first).toMatchObject({ status: "quorum-not-reached", indeterminate: true });
     cutOff(b);
@@ -41,7 +41,7 @@ describe("a conditional put that is repeated at a node that missed its first att
 
   test("is not minted again: it would win reads over what was acknowledged since", async () => {
     const { world, a, b, c, cutOff, heal } = cluster();
-    world.also = (_from, _to, kind) => (kind === "write" ? "refuse" : "deliver");
+    world.also = (_from, _to, kind) => (kind === "read" ? "deliver" : "refuse");
     await world.putAt(b, "k", LARGE, { ...CREATE, ...ID });
     cutOff(b);
     await world.clock.run(world.clock.monotonicMs() + 2_000);
