@@ -1,8 +1,23 @@
 /** The entry point of gyre/better-auth: secondary storage for sessions, one-time tokens and rate limits. */
-import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
+import { checkString } from "../client/contract/checks.ts";
+import { worldOf } from "../client/coordination/algorithm.ts";
+import { type Read, Reads } from "./better-auth/reads.ts";
+import {
+  fieldsIn,
+  isSameVerification,
+  LIST_PREFIX,
+  listIn,
+  REVOCATION_PREFIX,
+  sessionIn,
+  VERIFICATION_PREFIX,
+} from "./better-auth/records.ts";
+import { Sessions, textIn } from "./better-auth/sessions.ts";
+import { AtomicKeyspace, type Change } from "./keyspace/atomic-keyspace.ts";
 import { ignore, isAboveQuota } from "./keyspace/failures.ts";
 import type { KeyspaceOptions } from "./keyspace/keyspace.ts";
+import { mergeFields } from "./keyspace/merge.ts";
 import { ttlMsOfSeconds } from "./keyspace/ttl.ts";
+import type { Stored } from "./keyspace/values.ts";
 
 export type SecondaryStorageOptions = KeyspaceOptions;
 
@@ -13,18 +28,16 @@ export interface SecondaryStorage {
   getAndDelete(key: string): Promise<string | null>;
   /** Returns the new count. The TTL applies only if this creates the counter. */
   increment(key: string, ttl: number): Promise<number>;
+  /** A session, a list of sessions, a revocation or a changed one-time token is merged with what is stored. */
   set(key: string, value: string, ttl?: number): Promise<void>;
+  /** A deleted session cannot be written again. A user's list keeps its live sessions. */
   delete(key: string): Promise<void>;
 }
 
-/** better-auth's keys for a user: the list of sessions, and the time before which all sessions are revoked. */
-const LIST_PREFIX = "active-sessions-";
-const REVOCATION_PREFIX = "revoked-sessions-before-";
-
-/** An entry of a user's list. */
-interface ListedSession {
-  readonly token: string;
-  readonly expiresAt: number;
+interface TextEntry {
+  readonly key: string;
+  readonly value: string;
+  readonly ttlMs: number | undefined;
 }
 
 /** Needs an atomic namespace. The default prefix is `auth:`. @throws TypeError for wrong options. */
@@ -34,55 +47,65 @@ export function createSecondaryStorage(options: SecondaryStorageOptions): Second
     defaultPrefix: "auth:",
     contents: "better-auth's data",
   });
+  const sessions = new Sessions(keys);
+  const reads = new Reads(worldOf(keys.connection.client));
+  const write = (entry: TextEntry, base: Read | undefined): Promise<void> => {
+    const { key, value } = entry;
+    const list = key.startsWith(LIST_PREFIX) && listIn(value);
+    if (list) return sessions.changeList(key, list);
+    if (key.startsWith(REVOCATION_PREFIX)) return revoke(keys, sessions, entry);
+    if (key.startsWith(VERIFICATION_PREFIX)) return saveVerification(keys, entry, base);
+    const session = sessionIn(key, value);
+    return session ? sessions.save(entry, session, base) : keys.set(entry);
+  };
+  const remove = async (key: string): Promise<void> => {
+    if (key.startsWith(LIST_PREFIX)) await sessions.changeList(key, []);
+    else if (key.startsWith(VERIFICATION_PREFIX)) await keys.delete(key);
+    else await sessions.delete(key);
+  };
   return {
-    get: async (key) => (await keys.getText(key)) ?? null,
-    getAndDelete: async (key) => (await keys.take(key)) ?? null,
+    get: async (key) => (await reads.read(key, () => sessions.read(key))).text ?? null,
+    getAndDelete: async (key) => textIn(await reads.write(key, () => keys.take(key))) ?? null,
     increment: async (key, ttl) => (await keys.increment(await keys.nameOf(key), ttl * 1000)).value,
     set: async (key, value, ttl) => {
-      await keys.set({ key, value, ttlMs: ttlMsOfSeconds(ttl) }).catch(async (error) => {
-        // better-auth only logs a failure to update the user in a session, which would then keep its old role.
-        if (isSession(value)) await keys.discard(key);
-        else if (isAboveQuota(error)) {
-          // A sign-out shortens the list first, and would stop at an error. Entries without a session do no harm.
-          if (await onlyShortensList(keys, key, value).catch(ignore)) return;
-          // better-auth stops here too, before it deletes a session. The error stays: the list may be incomplete.
-          if (key.startsWith(REVOCATION_PREFIX))
-            await discardSessions(keys, key.slice(REVOCATION_PREFIX.length)).catch(ignore);
-        }
-        throw error;
-      });
+      checkString("a key", key);
+      checkString("a value", value);
+      await reads.write(key, (base) => write({ key, value, ttlMs: ttlMsOfSeconds(ttl) }, base));
     },
     delete: async (key) => {
-      await keys.delete(key);
+      checkString("a key", key);
+      await reads.write(key, () => remove(key));
     },
   };
 }
 
-async function onlyShortensList(
-  keys: AtomicKeyspace,
-  key: string,
-  value: string,
-): Promise<boolean> {
-  if (!key.startsWith(LIST_PREFIX)) return false;
-  const stored = new Map((await listAt(keys, key)).map((each) => [each.token, each.expiresAt]));
-  const wanted: readonly ListedSession[] = JSON.parse(value);
-  return wanted.every(({ token, expiresAt }) => (stored.get(token) ?? 0) >= expiresAt);
-}
-
-async function discardSessions(keys: AtomicKeyspace, userId: string): Promise<void> {
-  for (const { token } of await listAt(keys, LIST_PREFIX + userId)) await keys.discard(token);
-}
-
-async function listAt(keys: AtomicKeyspace, key: string): Promise<readonly ListedSession[]> {
-  return JSON.parse((await keys.getText(key)) ?? "[]");
-}
-
-/** Only a session is safe to lose. Other values record revocations, or are the only copy, such as of an API key. */
-function isSession(value: string): boolean {
+/** The time of a revocation never goes back, or a slow one would bring back what a later one has revoked. */
+async function revoke(keys: AtomicKeyspace, sessions: Sessions, entry: TextEntry): Promise<void> {
+  const { key, value } = entry;
   try {
-    const { session, user } = JSON.parse(value);
-    return Boolean(session && user);
-  } catch {
-    return false;
+    await keys.update(key, (stored) =>
+      Number(textIn(stored)) > Number(value) ? undefined : entry,
+    );
+  } catch (error) {
+    // better-auth stops here, before it deletes a session. The error stays: the list may be incomplete.
+    if (isAboveQuota(error))
+      await sessions.discardAll(key.slice(REVOCATION_PREFIX.length)).catch(ignore);
+    throw error;
   }
+}
+
+/** A new one-time token replaces the old one. A change of one must not bring it back after it has been used. */
+async function saveVerification(
+  keys: AtomicKeyspace,
+  entry: TextEntry,
+  read: Read | undefined,
+): Promise<void> {
+  const [base, mine] = [fieldsIn(read?.text), fieldsIn(entry.value)];
+  if (!(base && mine && isSameVerification(base, mine))) return await keys.set(entry);
+  const change = (stored: Stored | undefined): Change => {
+    const current = fieldsIn(textIn(stored));
+    if (!(current && isSameVerification(base, current))) return undefined;
+    return { value: JSON.stringify(mergeFields(base, mine, current)), ttlMs: entry.ttlMs };
+  };
+  await keys.update(entry.key, change, read?.snapshot);
 }

@@ -5,13 +5,7 @@ import type { ByteStream, Bytes } from "../client/contract/wire.ts";
 import { worldOf } from "../client/coordination/algorithm.ts";
 import { wallMsOf } from "../client/transport/system-world.ts";
 import { isStream } from "../client/transport/upload.ts";
-import {
-  ENTRY_POINT,
-  parseKey,
-  parsePut,
-  parseValue,
-  type Refusal,
-} from "./cloudflare/arguments.ts";
+import { parseKey, parsePut, parseValue, type Refusal } from "./cloudflare/arguments.ts";
 import { readMany, readOne, readPage } from "./cloudflare/reads.ts";
 import type { GyreKVNamespace } from "./cloudflare/types.ts";
 import { type ConnectionOptions, connect } from "./keyspace/connection.ts";
@@ -29,7 +23,7 @@ const NATIVE_STATUSES: ReadonlySet<unknown> = new Set([404, 409, 422]);
  * @throws TypeError for wrong options.
  */
 export function createKVNamespace(options: KVNamespaceOptions): GyreKVNamespace {
-  const connection = connect(options, ENTRY_POINT);
+  const connection = connect(options, "gyre/cloudflare");
   const { client, namespace } = connection;
   return {
     async get(key: unknown, as?: unknown) {

@@ -1,15 +1,12 @@
 /** The entry point of gyre/express-session. */
 
-import { checkType, isObject, wrongType } from "../client/contract/checks.ts";
-import type { GyreClient } from "../client/contract/types.ts";
-import { fromUtf8 } from "../client/contract/wire.ts";
+import { checkType, wrongType } from "../client/contract/checks.ts";
+import type { SessionRequest } from "./express-session/logouts.ts";
+import type { SessionData } from "./express-session/saves.ts";
+import { Sessions } from "./express-session/sessions.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
-import { isAboveQuota, isTooLarge } from "./keyspace/failures.ts";
-import { hostDateOf } from "./keyspace/host-time.ts";
 import type { KeyspaceOptions, OwnOptions } from "./keyspace/keyspace.ts";
-import { Logouts, type SessionRequest } from "./keyspace/logouts.ts";
-import type { Stored } from "./keyspace/values.ts";
-import { logError } from "./keyspace/warnings.ts";
+import { logError } from "./keyspace/log.ts";
 
 export type SessionStoreOptions = KeyspaceOptions & {
   /**
@@ -28,9 +25,7 @@ interface TtlOf {
   ttl(session: SessionData): number;
 }
 
-export interface SessionData {
-  readonly cookie: { readonly expires?: Date | string | null | undefined };
-}
+export type { SessionData };
 
 type Callback<Result = void> = (error: unknown, result?: Result) => void;
 
@@ -38,9 +33,12 @@ type Callback<Result = void> = (error: unknown, result?: Result) => void;
 export interface SessionStore {
   /** The type Data is not checked. */
   get<Data = SessionData>(id: string, callback: Callback<Data | null>): void;
-  /** Does nothing if the session was loaded or saved before, and has been destroyed or has expired since. */
+  /**
+   * Of a session that was loaded or saved before, this writes only what has changed since, and nothing if the session
+   * has been destroyed or has expired.
+   */
   set(id: string, session: SessionData, callback?: Callback): void;
-  /** Renews the expiry, if the session still exists. */
+  /** Renews the expiry, and writes what has changed in the cookie, if the session still exists. */
   touch(id: string, session: SessionData, callback?: Callback): void;
   destroy(id: string, callback?: Callback): void;
   all<Data = SessionData>(callback: Callback<Record<string, Data>>): void;
@@ -79,47 +77,26 @@ export function createSessionStore<Base extends BaseStore>(
     options: OPTIONS,
     contents: "sessions",
   });
-  const { client } = keys.connection;
   const ttlMsOf = lifetimeOf(options);
   const isTouched = !(options.disableTouch || options.disableTTL);
   const followsCookie = typeof options.ttl !== "function";
   const store = new (host.Store as new () => Base)();
-  const logouts = new Logouts(keys);
-  observe(store, logouts);
+  const sessions = new Sessions(keys, { ttlMsOf, followsCookie });
+  observe(store, sessions);
   const run = <Result>(act: () => Promise<Result>, given: Callback<Result> | undefined) => {
     const callback: Callback<Result> =
       typeof given === "function" ? given : (error) => error && report(store, error);
     act().then((result) => callback(null, result), callback);
   };
-  const loaded = <Data>(id: string, data: Data): Data => {
-    if (isObject(data)) logouts.noteLoaded(id, data);
-    return data;
-  };
   const methods: SessionStore = {
     get: <Data>(id: string, callback: Callback<Data | null>) =>
-      run(
-        async () => loaded(id, parseSession<Data>(await keys.get(id), client, followsCookie)),
-        callback,
-      ),
-    set: (id, session, callback) =>
-      run(async () => {
-        const entry = { key: id, value: JSON.stringify(session), ttlMs: ttlMsOf(session) };
-        await logouts.save(session, entry).catch(async (error) => {
-          // The response has usually been sent, and no later save could bring the stored session up to date either.
-          if (isTooLarge(error) || isAboveQuota(error)) await keys.discard(id);
-          throw error;
-        });
-      }, callback),
+      run(() => sessions.get<Data>(id), callback),
+    set: (id, session, callback) => run(() => sessions.set(id, session), callback),
     touch: (id, session, callback) =>
-      run(async () => (isTouched ? await keys.touch(id, ttlMsOf(session)) : undefined), callback),
-    destroy: (id, callback) => run(() => logouts.destroy(id), callback),
-    all: (callback) =>
-      run(async () => {
-        const sessions = [];
-        for await (const [id, text] of keys.entries())
-          sessions.push([id, loaded(id, JSON.parse(text))]);
-        return Object.fromEntries(sessions);
-      }, callback),
+      run(async () => (isTouched ? await sessions.touch(id, session) : undefined), callback),
+    destroy: (id, callback) => run(() => sessions.logouts.destroy(id), callback),
+    all: <Data>(callback: Callback<Record<string, Data>>) =>
+      run(() => sessions.all<Data>(), callback),
     length: (callback) =>
       run(async () => {
         let count = 0;
@@ -159,25 +136,12 @@ function report(store: BaseStore, error: unknown): void {
   logError(ENTRY_POINT, "a call without a callback failed", error);
 }
 
-function parseSession<Data>(
-  stored: Stored | undefined,
-  client: GyreClient,
-  followsCookie: boolean,
-): Data | null {
-  if (stored === undefined) return null;
-  const session = JSON.parse(fromUtf8(stored.bytes));
-  // A touch renews only the key. With the cookie's old expiry, `req.session.save()` would end a live session.
-  if (followsCookie && session.cookie?.expires && stored.expires !== null)
-    session.cookie.expires = hostDateOf(client, stored.expires).toISOString();
-  return session;
-}
-
-/** Tells `logouts` of each session that express-session builds from stored data, or generates. */
-function observe(store: BaseStore, logouts: Logouts): void {
+/** Tells `sessions` of each one that express-session builds from stored data, or generates. */
+function observe(store: BaseStore, sessions: Sessions): void {
   const createSession = store.createSession.bind(store);
   store.createSession = (request, data) => {
     const session = createSession(request, data);
-    logouts.noteLoaded(request.sessionID, session);
+    sessions.noteBuilt(request.sessionID, session, data);
     return session;
   };
   // The middleware assigns `generate` when it is given the store.
@@ -187,7 +151,8 @@ function observe(store: BaseStore, logouts: Logouts): void {
     enumerable: true,
     get: () => observed,
     set: (generate: (request: SessionRequest) => void) => {
-      observed = (request) => logouts.noteGenerated(request, () => generate.call(store, request));
+      observed = (request) =>
+        sessions.logouts.noteGenerated(request, () => generate.call(store, request));
     },
   });
 }

@@ -4,7 +4,6 @@
  */
 import { wrongType } from "../client/contract/checks.ts";
 import { type Entry, Keyspace, type KeyspaceOptions } from "./keyspace/keyspace.ts";
-import { warnOnce } from "./keyspace/warnings.ts";
 
 export type KeyvStoreOptions = KeyspaceOptions;
 export type { Keyv5Store, Keyv6Store };
@@ -19,8 +18,6 @@ export function createKeyv5Store(options: KeyvStoreOptions): Keyv5Store {
   return new Keyv5Store(options);
 }
 
-const ENTRY_POINT = "gyre/keyv";
-
 abstract class Store {
   protected readonly keys: Keyspace;
   protected readonly errorListeners: ((error: unknown) => void)[] = [];
@@ -29,7 +26,7 @@ abstract class Store {
   readonly #named = new Set<number>();
 
   constructor(options: KeyvStoreOptions) {
-    this.keys = new Keyspace(options, { entryPoint: ENTRY_POINT, defaultPrefix: "keyv:" });
+    this.keys = new Keyspace(options, { entryPoint: "gyre/keyv", defaultPrefix: "keyv:" });
   }
 
   /** Keyv's namespace, which Keyv sets. It becomes part of each key, and is unrelated to Gyre's namespace. */
@@ -37,10 +34,15 @@ abstract class Store {
     return this.#namespace;
   }
 
+  /** @throws TypeError if another instance uses the store under another namespace. */
   set namespace(namespace: string | undefined) {
     const instance = this.errorListeners.length;
     const isOfAnother = this.#named.size > 0 && !this.#named.has(instance);
-    if (isOfAnother && namespace !== this.#namespace) warnOfSharing(this.#namespace, namespace);
+    if (isOfAnother && namespace !== this.#namespace) {
+      // The refused instance is gone, and the others go on.
+      this.errorListeners.pop();
+      throw sharingError(this.#namespace, namespace);
+    }
     if (instance > 0) this.#named.add(instance);
     this.#namespace = namespace;
   }
@@ -73,22 +75,22 @@ abstract class Store {
 
   /** Deletes only the keys of this Keyv namespace. */
   async clear(): Promise<void> {
-    await this.keys.clear(this.#scope());
+    await this.keys.clear(this.scope());
   }
 
   async *iterator(): AsyncGenerator<[key: string, value: string], void, unknown> {
-    const scope = this.#scope();
+    const scope = this.scope();
     for await (const [key, text] of this.keys.entries(scope))
       yield [this.restored(key.slice(scope.length)), text];
   }
 
   /** Colons are escaped, so that the namespace "a" does not contain "a:b". */
-  #scope(): string {
+  protected scope(): string {
     return `${(this.namespace ?? "").replaceAll(/[%:]/g, encodeURIComponent)}:`;
   }
 
   protected scoped(key: string): string {
-    return this.#scope() + key;
+    return this.scope() + key;
   }
 
   /** The key that Keyv gave, from what follows the scope. */
@@ -113,12 +115,11 @@ abstract class Store {
   }
 }
 
-/** A call does not say which instance made it, so the store cannot keep them apart. With distinct keys they work. */
-function warnOfSharing(one: string | undefined, other: string | undefined): void {
+/** A call does not say which instance made it, so the store cannot keep them apart. */
+function sharingError(one: string | undefined, other: string | undefined): TypeError {
   const [first, second] = [one, other].map((namespace) => JSON.stringify(namespace ?? ""));
-  warnOnce(
-    ENTRY_POINT,
-    `one store serves the namespaces ${first} and ${second}, which therefore share their entries: give each Keyv its own store`,
+  return new TypeError(
+    `Cannot use one store for the namespaces ${first} and ${second}: they would share their entries. Give each Keyv its own store`,
   );
 }
 
@@ -176,9 +177,10 @@ class Keyv6Store extends Store {
     return await this.deleteEach(keys);
   }
 
-  protected override scoped(key: string): string {
-    if (this.hasUnnamedInstance) warnOfSharing(this.namespace, undefined);
-    return super.scoped(key);
+  /** Keyv 6 tells the store nothing of a missing namespace, so that can be refused only in a call. */
+  protected override scope(): string {
+    if (this.hasUnnamedInstance) throw sharingError(this.namespace, undefined);
+    return super.scope();
   }
 }
 

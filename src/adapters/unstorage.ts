@@ -13,16 +13,10 @@ import {
   type OwnOptions,
   TEXT_TYPE,
 } from "./keyspace/keyspace.ts";
+import { logError } from "./keyspace/log.ts";
 import { ttlMsOfSeconds } from "./keyspace/ttl.ts";
 import type { Stored } from "./keyspace/values.ts";
-import { logError } from "./keyspace/warnings.ts";
-import {
-  checkOptions,
-  ENTRY_POINT,
-  metadataOf,
-  type SetOptions,
-  ttlMsOf,
-} from "./unstorage/options.ts";
+import { checkOptions, metadataOf, type SetOptions, ttlMsOf } from "./unstorage/options.ts";
 
 export type DriverOptions = KeyspaceOptions & {
   /** In seconds, for writes that give none. 0 means never. Default: the namespace's. */
@@ -67,6 +61,7 @@ export interface Driver {
   dispose(): void;
 }
 
+const ENTRY_POINT = "gyre/unstorage";
 /** Nitro passes the driver's name along with its options, and `base` is refused. */
 const OPTIONS: OwnOptions<DriverOptions & { driver: string; base: string }> = {
   ttl: true,

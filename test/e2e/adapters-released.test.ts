@@ -59,19 +59,55 @@ async function shareValues(options: Options): Promise<void> {
   expect(await driver.getMeta("k")).toEqual({ size: 5 });
 }
 
-async function shareCounts(options: Options): Promise<void> {
+async function countApart(options: Options): Promise<void> {
   const stores = [
     load("rate-limit-store").createRateLimitStore(options),
     createRateLimitStore(options),
   ];
-  for (const [index, store] of stores.entries()) {
+  for (const store of stores) {
     store.init({ windowMs: 600_000 });
-    expect((await store.increment("k")).totalHits).toBe(index + 1);
+    expect((await store.increment("k")).totalHits).toBe(1);
   }
 }
 
+async function mergeSessions(options: Options): Promise<void> {
+  const now = sessionsOf(options);
+  const old = sessionsOf(options, load("express-session").createSessionStore);
+  const change = async ({ get, set }: typeof now, changes: object) => {
+    const session = Object.assign((await get("both")) ?? { cookie: {} }, changes);
+    return () => set("both", session);
+  };
+  await (await change(old, { user: "ann" }))();
+  const slow = await change(now, { page: 1 });
+  await (await change(old, { user: undefined, cart: ["tea"] }))();
+  await slow();
+  expect<unknown>(await old.get("both")).toEqual({ cookie: {}, cart: ["tea"], page: 1 });
+}
+
+async function shareSignIns(options: Options): Promise<void> {
+  const now = createSecondaryStorage(options);
+  const old: typeof now = load("better-auth").createSecondaryStorage(options);
+  const expiresAt = Date.now() + 600_000;
+  const listOf = (tokens: string) =>
+    JSON.stringify([...tokens].map((token) => ({ token, expiresAt })));
+  const sessionOf = (token: string) =>
+    JSON.stringify({ session: { token, userId: "7" }, user: { id: "7" } });
+  for (const [token, storage] of [
+    ["a", old],
+    ["b", now],
+  ] as const) {
+    await storage.set("active-sessions-7", listOf(token), 600);
+    await storage.set(token, sessionOf(token), 600);
+  }
+  expect(await old.get("active-sessions-7")).toBe(listOf("ab"));
+  expect([await now.get("a"), await old.get("b")]).toEqual([sessionOf("a"), sessionOf("b")]);
+  await now.delete("a");
+  // better-auth takes an empty text for a missing session.
+  expect([await old.get("a"), await old.get("active-sessions-7")]).toEqual(["", listOf("b")]);
+}
+
 test.skipIf(released === null)(
-  "old and new adapters share sessions, values and counts",
+  "old and new adapters share sessions and values, and count apart",
   async () => {
     const cluster = new ServeCluster({
       nodes: 1,
@@ -83,7 +119,7 @@ test.skipIf(released === null)(
       await cluster.start();
       const { url } = cluster.node(0);
       await fetch(`${url}/v1/namespaces/web`, { method: "PUT", body: '{"kind":"atomic"}' });
-      for (const share of [shareSessions, shareValues, shareCounts])
+      for (const share of [shareSessions, mergeSessions, shareSignIns, shareValues, countApart])
         await share({ endpoints: url, namespace: "web" });
     } finally {
       await cluster.close();

@@ -3,13 +3,11 @@
  * Programs match on the texts of refusals, so these are part of the interface.
  */
 import { wrongType } from "../../client/contract/checks.ts";
+import { type Known, refuseUnknown } from "../../client/contract/known-options.ts";
 import type { PutOptions } from "../../client/contract/types.ts";
-import { type Known, warnOfUnknown } from "../../client/contract/warnings.ts";
 import { type ByteStream, type Bytes, hasTag, toBytes } from "../../client/contract/wire.ts";
 import { isStream } from "../../client/transport/upload.ts";
 import type { KVListOptions, KVPutOptions, KVReadAs } from "./types.ts";
-
-export const ENTRY_POINT = "gyre/cloudflare";
 
 const READ_OPTIONS: Known<Exclude<KVReadAs<"text">, string>> = { type: true, cacheTtl: true };
 const PUT_OPTIONS: Known<KVPutOptions> = { expirationTtl: true, expiration: true, metadata: true };
@@ -105,7 +103,9 @@ export function parsePut(given: unknown, nowMs: number): PutOptions {
   if (expires !== undefined && expires < Math.floor(nowMs / 1000) + TTL_SECONDS_MIN)
     throw invalid("expiration", expires, `It must be at least ${TTL_SECONDS_MIN} s from now.`);
   if (metadata === undefined || metadata === null) return { ttl, expires };
-  const json: string | undefined = JSON.stringify(metadata);
+  const json: string | undefined = hasTag(metadata, "Promise")
+    ? undefined
+    : JSON.stringify(metadata);
   if (json === undefined) throw wrongType("metadata", metadata, "a JSON value");
   checkLength("Metadata", toBytes(json).length, METADATA_BYTES_MAX);
   return { ttl, expires, metadata };
@@ -139,7 +139,7 @@ function fieldsOf(
 ): Readonly<Record<string, unknown>> {
   if (options !== undefined && typeof options !== "object")
     throw wrongType("options", options, "an object");
-  warnOfUnknown(method, options, known, ENTRY_POINT);
+  refuseUnknown(`KV ${method}`, options, known);
   return Object(options);
 }
 

@@ -2,12 +2,11 @@
 
 import { type ClientOptions, createClient, type GyreClient } from "../../client/client.ts";
 import { checkType, wrongType } from "../../client/contract/checks.ts";
+import { type Known, refuseUnknown } from "../../client/contract/known-options.ts";
 import { CLIENT_OPTIONS } from "../../client/contract/option-names.ts";
-import { type Known, warnOfUnknown } from "../../client/contract/warnings.ts";
 import { worldOf } from "../../client/coordination/algorithm.ts";
 import { pickKnown } from "../../client/encoding/inherited.ts";
 import { RateLimitCache } from "../../client/operations/rate-limit-cache.ts";
-import { warnOnce } from "./warnings.ts";
 
 /** The options of a new client, or a client to share. */
 export type ConnectionOptions =
@@ -27,30 +26,20 @@ export interface Connection {
 }
 
 const WANT = "{ endpoints: url } or { client }";
-/** With a shared client these are refused, and its other options only warned of, as programs may already pass them. */
-const REFUSED_WITH_CLIENT = ["endpoints", "token", "headers", "timeoutMs", "retries", "coalesce"];
 
-/**
- * Sends no request. Warns of each option that neither the connection nor the adapter reads.
- * @throws TypeError for wrong options.
- */
+/** Sends no request. @throws TypeError for wrong options, and for one that neither it nor the adapter reads. */
 export function connect(
   options: ConnectionOptions,
   entryPoint: string,
   adapterOptions: Known = {},
 ): Connection {
+  if (typeof options !== "object" || options === null) throw wrongType("options", options, WANT);
+  refuseUnknown(entryPoint, options, { ...adapterOptions, client: true, ...CLIENT_OPTIONS });
   const { client, namespace } = connectionOf(options);
-  const known = { ...adapterOptions, client: true, ...CLIENT_OPTIONS };
-  warnOfUnknown("the adapter", options, known, entryPoint);
-  for (const name of options.client === undefined ? [] : Object.keys(CLIENT_OPTIONS)) {
-    if (name !== "namespace" && Reflect.get(options, name) !== undefined)
-      warnOnce(entryPoint, `the option ${name} has no effect with client: pass it to createClient`);
-  }
   return { client, namespace, rateLimit: new RateLimitCache(client, namespace, worldOf(client)) };
 }
 
 function connectionOf(options: ConnectionOptions): Omit<Connection, "rateLimit"> {
-  if (typeof options !== "object" || options === null) throw wrongType("options", options, WANT);
   checkType("namespace", options.namespace, "string");
   if (options.client === undefined) {
     if (options.endpoints === undefined)
@@ -61,8 +50,8 @@ function connectionOf(options: ConnectionOptions): Omit<Connection, "rateLimit">
   const { client } = options;
   if (typeof client?.listPage !== "function")
     throw wrongType("client", client, "the result of createClient");
-  for (const [name, value] of Object.entries(options)) {
-    if (value !== undefined && REFUSED_WITH_CLIENT.includes(name))
+  for (const name of Object.keys(CLIENT_OPTIONS)) {
+    if (name !== "namespace" && Reflect.get(options, name) !== undefined)
       throw new TypeError(`Cannot use ${name} together with client: pass it to createClient`);
   }
   return { client, namespace: options.namespace ?? client.namespace };

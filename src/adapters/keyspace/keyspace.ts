@@ -1,7 +1,7 @@
 /** The keys of one adapter: those with its prefix, in a plain or an atomic namespace. */
 
+import type { Known } from "../../client/contract/known-options.ts";
 import type { BatchOperation, ListedKey, PutValue } from "../../client/contract/types.ts";
-import type { Known } from "../../client/contract/warnings.ts";
 import { fromBase64, fromUtf8, toBytes } from "../../client/contract/wire.ts";
 import { deleteKeys } from "../../client/operations/deletion.ts";
 import { BULK_SHARE, type Pace } from "../../client/operations/pace.ts";
@@ -28,7 +28,7 @@ import { type Stored, Values, type Write } from "./values.ts";
 export const TEXT_TYPE = "text/plain; charset=utf-8";
 
 export interface Adapter {
-  /** Such as "gyre/keyv", for warnings. */
+  /** Such as "gyre/keyv", for error messages. */
   readonly entryPoint: string;
   readonly defaultPrefix: string;
   /** The options that the adapter reads itself. */
@@ -119,22 +119,14 @@ export class Keyspace {
 
   /** `condition` is for subclasses of the Keyv stores. The value must then fit one key. */
   async set(entry: Entry, { ifMatch }: { readonly ifMatch?: string } = {}): Promise<void> {
-    const write = ifMatch === undefined ? undefined : writeOf(await this.nameOf(entry.key), entry);
-    if (ifMatch === undefined || write === undefined) {
-      await this.write(entry, false);
-      return;
-    }
-    const { name, key, content, options } = write;
-    const { client, namespace } = await this.open();
-    await client.put(name, wrap(name, key, content), { ...options, ifMatch, namespace });
-  }
-
-  /** Returns false if `onlyIfPresent` prevented the write. */
-  protected async write(entry: Entry, onlyIfPresent: boolean): Promise<boolean> {
     const write = writeOf(await this.nameOf(entry.key), entry);
-    if (write !== undefined) return await this.values.write({ ...write, onlyIfPresent });
-    await this.delete(entry.key);
-    return true;
+    if (write === undefined) await this.delete(entry.key);
+    else if (ifMatch === undefined) await this.values.write(write);
+    else {
+      const { name, key, content, options } = write;
+      const { client, namespace } = this.connection;
+      await client.put(name, wrap(name, key, content), { ...options, ifMatch, namespace });
+    }
   }
 
   /** Of several entries with one key the last counts. */
@@ -252,7 +244,7 @@ export class Keyspace {
 }
 
 /** Undefined if the entry deletes its key. */
-function writeOf(name: string, entry: Entry): Write | undefined {
+export function writeOf(name: string, entry: Entry): Write | undefined {
   const { key, value, ttlMs, metadata } = entry;
   if (isOver(ttlMs)) return undefined;
   const contentType = typeof value === "string" ? TEXT_TYPE : entry.contentType;

@@ -37,8 +37,6 @@ export interface Write {
     readonly contentType?: string;
     readonly metadata?: unknown;
   };
-  /** A missing key stays missing. */
-  readonly onlyIfPresent?: boolean;
 }
 
 /** A key's state as this process last saw it. */
@@ -48,6 +46,14 @@ interface Seen {
   /** The manifest and those that it has replaced, newest first. */
   readonly writes: readonly Manifest[];
 }
+
+/** A key at one moment. A value that has lost a chunk has a version, but is not `stored`. */
+export interface Snapshot {
+  readonly version: Seen | undefined;
+  readonly stored: Stored | undefined;
+}
+
+export const MISSING: Snapshot = { version: undefined, stored: undefined };
 
 /** What is stored under the name itself. */
 type Head = Seen & { readonly value: GyreValue };
@@ -59,7 +65,7 @@ const MARGIN_SECONDS = 60;
  * reader has to start again only if one more than this complete while it fetches the chunks.
  */
 const REPLACED_MAX = 3;
-/** Beyond this the oldest is forgotten, which costs a touch two more requests, or leaves chunks to expire. */
+/** Beyond this the oldest is forgotten, which leaves chunks to expire. */
 const SEEN_MAX = 1_000;
 /** Pages of dead keys that one write waits for. The next write continues from there. */
 const SWEEP_PAGES_MAX = 8;
@@ -90,15 +96,21 @@ export class Values {
     return { ...seen, value: got.value };
   }
 
-  /** A value that has lost a chunk counts as missing. An error would last until the key expired. */
   async read(name: string): Promise<Stored | undefined> {
+    return (await this.snapshot(name)).stored;
+  }
+
+  /** A value that has lost a chunk counts as missing. An error would last until the key expired. */
+  async snapshot(name: string): Promise<Snapshot> {
     let incomplete: string | undefined;
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const head = await this.head(name);
-      if (head === undefined) return undefined;
-      if (incomplete !== undefined && head.manifest?.id === incomplete) return undefined;
-      const stored = await this.#assemble(name, head.value);
-      if (stored !== undefined) return stored;
+      if (head === undefined) return MISSING;
+      const { value, ...version } = head;
+      if (incomplete !== undefined && head.manifest?.id === incomplete)
+        return { version, stored: undefined };
+      const stored = await this.#assemble(name, value);
+      if (stored !== undefined) return { version, stored };
       incomplete = head.manifest?.id;
     }
     throw new Error(`Cannot read a large value: it was replaced ${ROUNDS_MAX} times meanwhile`);
@@ -119,23 +131,39 @@ export class Values {
     return this.#isAtomic;
   }
 
-  /** Returns false if `onlyIfPresent` prevented the write. @throws RangeError for a value above the limit. */
-  async write(write: Write): Promise<boolean> {
-    const { name, key, content, options, onlyIfPresent } = write;
+  /** @throws RangeError for a value above the limit. */
+  async write(write: Write): Promise<void> {
+    const { name, key, content, options } = write;
     const value = wrap(name, key, content);
-    if (await this.needsChunks(value)) return await this.#writeChunked(write);
-    const seen = this.#seen.get(name);
-    // The write's condition proves that no `take` has received the manifest. A reader that misses a chunk starts again,
-    // and finds the small value.
-    if (seen?.manifest && (await this.#put(name, value, { ...options, ifMatch: seen.etag }))) {
-      await this.#deleteChunks(name, seen.writes);
-      return true;
+    if (await this.needsChunks(value)) {
+      await this.#writeChunked(write, (manifest, ttl) => this.#switch(write, manifest, ttl));
+      return;
     }
-    const condition = onlyIfPresent ? { ifMatch: "*" } : {};
-    return await this.replacing([name], () => this.#put(name, value, { ...options, ...condition }));
+    const seen = this.#seen.get(name);
+    if (seen?.manifest && (await this.swap(write, seen))) return;
+    await this.replacing([name], () => this.#put(name, value, options));
   }
 
-  async #writeChunked(write: Write): Promise<boolean> {
+  /** Like `write`, but returns false unless the key has this version, or is missing if that is undefined. */
+  async swap(write: Write, version: Seen | undefined): Promise<boolean> {
+    const { name, key, content, options } = write;
+    const value = wrap(name, key, content);
+    if (await this.needsChunks(value))
+      return await this.#writeChunked(write, (manifest, ttl) =>
+        this.#switchFrom(version, write, manifest, ttl),
+      );
+    if (!(await this.#put(name, value, { ...options, ...conditionOf(version) }))) return false;
+    // The write's condition proves that no `take` has received the manifest. A reader that misses a chunk starts again,
+    // and finds the small value.
+    await this.#deleteChunks(name, version?.writes ?? []);
+    return true;
+  }
+
+  /** `commit` puts the manifest, and returns whether it has. */
+  async #writeChunked(
+    write: Write,
+    commit: (manifest: Manifest, ttl: number) => Promise<boolean>,
+  ): Promise<boolean> {
     const { client, namespace } = this.#connection;
     const { name, content, options } = write;
     if (content.length > CHUNKED_BYTES_MAX)
@@ -152,7 +180,7 @@ export class Values {
       if (statusOf(error) !== undefined) await chunks.delete().catch(ignore);
       throw error;
     }
-    const isWritten = await this.#switch(write, manifest, ttl).catch(async (error) => {
+    const isWritten = await commit(manifest, ttl).catch(async (error) => {
       // After anything but a refusal, the manifest may still take effect.
       if (!isUncertain(error) && (statusOf(error) ?? 500) < 500)
         await chunks.delete().catch(ignore);
@@ -165,27 +193,10 @@ export class Values {
 
   /** Conditional on what it has read, so that each of several concurrent writers knows which chunks it replaced. */
   async #switch(write: Write, manifest: Manifest, ttl: number): Promise<boolean> {
-    const { name, key, onlyIfPresent } = write;
-    const value = wrap(name, key, new Uint8Array(0));
-    const put = (condition: PutOptions, replaced: readonly Manifest[]) => {
-      const options = {
-        ...write.options,
-        ...condition,
-        ttl,
-        metadata: metadataOf(manifest, replaced, write.options.metadata),
-      };
-      return this.replacing([name], () => this.#put(name, value, options));
-    };
-    for (let round = 0; round < ROUNDS_MAX; round++) {
-      const head = await this.head(name);
-      if (head === undefined && onlyIfPresent) return false;
-      const writes = head?.writes ?? [];
-      const condition = head ? { ifMatch: head.etag } : { ifNoneMatch: "*" };
-      if (!(await put(condition, writes.slice(0, REPLACED_MAX)))) continue;
-      await this.#deleteChunks(name, writes.slice(REPLACED_MAX));
-      return true;
-    }
-    if (!(await put(onlyIfPresent ? { ifMatch: "*" } : {}, []))) return false;
+    const { name } = write;
+    for (let round = 0; round < ROUNDS_MAX; round++)
+      if (await this.#switchFrom(await this.head(name), write, manifest, ttl)) return true;
+    await this.#putManifest(write, manifest, [], { ttl });
     // Other writers have stopped checking too, and one may have replaced this write without knowing of it.
     const isCurrent = await this.head(name).then(
       (head) => head?.manifest?.id === manifest.id,
@@ -193,6 +204,31 @@ export class Values {
     );
     if (isCurrent === false) await this.#retire(name, manifest);
     return true;
+  }
+
+  async #switchFrom(
+    version: Seen | undefined,
+    write: Write,
+    manifest: Manifest,
+    ttl: number,
+  ): Promise<boolean> {
+    const writes = version?.writes ?? [];
+    const options = { ttl, ...conditionOf(version) };
+    if (!(await this.#putManifest(write, manifest, writes.slice(0, REPLACED_MAX), options)))
+      return false;
+    await this.#deleteChunks(write.name, writes.slice(REPLACED_MAX));
+    return true;
+  }
+
+  #putManifest(
+    { name, key, options: own }: Write,
+    manifest: Manifest,
+    replaced: readonly Manifest[],
+    options: PutOptions,
+  ): Promise<boolean> {
+    const value = wrap(name, key, new Uint8Array(0));
+    const metadata = metadataOf(manifest, replaced, own.metadata);
+    return this.replacing([name], () => this.#put(name, value, { ...own, ...options, metadata }));
   }
 
   async #put(name: string, value: Bytes, options: PutOptions): Promise<boolean> {
@@ -242,6 +278,14 @@ export class Values {
     return undefined;
   }
 
+  /** Returns false unless the key has this version. */
+  async deleteVersion(name: string, { etag, writes }: Seen): Promise<boolean> {
+    const { client, namespace } = this.#connection;
+    if (!(await client.delete(name, { namespace, ifMatch: etag }).catch(allowUnmet))) return false;
+    await this.#deleteChunks(name, writes);
+    return true;
+  }
+
   take(name: string): Promise<Stored | undefined> {
     return this.#take(name, (value) => this.#assemble(name, value));
   }
@@ -257,17 +301,13 @@ export class Values {
     return result;
   }
 
-  /** One request if the value is small, and unchanged since this process saw it. `ttl` as in the client. */
-  async touch(name: string, ttl: number): Promise<void> {
+  /** Returns false unless the key has this version. `ttl` as in the client. */
+  async touch(name: string, ttl: number, { etag, manifest }: Seen): Promise<boolean> {
     const { client, namespace } = this.#connection;
-    const seen = this.#seen.get(name);
-    if (seen !== undefined && seen.manifest === undefined) {
-      const options = { namespace, ttl, ifMatch: seen.etag };
-      const touched = await client.touch(name, options).catch(allowUnmet);
-      if (touched) return this.#remember(name, { ...seen, etag: touched.etag });
-    }
-    if (await client.touch(name, { namespace, ttl }))
-      await this.#touchChunks(name).catch(failAfterWrite);
+    if (!(await client.touch(name, { namespace, ttl, ifMatch: etag }).catch(allowUnmet)))
+      return false;
+    if (manifest) await this.#touchChunks(name).catch(failAfterWrite);
+    return true;
   }
 
   /** Reads the manifest again at the end, because a concurrent touch may have given it a later expiry than ours. */
@@ -316,6 +356,10 @@ export class Values {
     const [oldest = name] = this.#seen.keys();
     if (this.#seen.size > SEEN_MAX) this.#seen.delete(oldest);
   }
+}
+
+function conditionOf(version: Seen | undefined): PutOptions {
+  return version ? { ifMatch: version.etag } : { ifNoneMatch: "*" };
 }
 
 function seenOf(etag: string, metadata: unknown): Seen {

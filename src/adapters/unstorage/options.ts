@@ -1,11 +1,9 @@
-/** The options of the driver's calls. One that cannot be honoured causes a warning, and the call goes on without it. */
-import { type Known, warnOfUnknown } from "../../client/contract/warnings.ts";
-import { toBytes } from "../../client/contract/wire.ts";
+/** The options of the driver's calls. One that cannot be honoured is refused with a TypeError or a RangeError. */
+import { wrongType } from "../../client/contract/checks.ts";
+import { type Known, refuseUnknown } from "../../client/contract/known-options.ts";
+import { hasTag, toBytes } from "../../client/contract/wire.ts";
 import { CHUNKED_METADATA_BYTES_MAX, isReserved } from "../keyspace/chunks.ts";
 import { ttlMsOfSeconds } from "../keyspace/ttl.ts";
-import { warnOnce } from "../keyspace/warnings.ts";
-
-export const ENTRY_POINT = "gyre/unstorage";
 
 /** All but `ttl` are those of unstorage's drivers for Cloudflare. Of several expiries the first counts. */
 export interface SetOptions {
@@ -29,10 +27,10 @@ const SET: Known<SetOptions> = { ttl: true, expirationTtl: true, expiration: tru
 /** unstorage itself acts on all options but those of a write, and passes them on. */
 const OPTIONS = {
   hasItem: {},
-  // `getMeta` reads an item with its own options.
-  getItem: { nativeOnly: false },
-  getItemRaw: {},
-  getItems: {},
+  // `getMeta` reads an item with its own options. `type` is unstorage 2's, which converts the value itself.
+  getItem: { type: true, nativeOnly: false },
+  getItemRaw: { type: true },
+  getItems: { type: true },
   getMeta: { nativeOnly: true },
   getKeys: { maxDepth: true },
   setItem: SET,
@@ -50,10 +48,10 @@ const OPTIONS = {
 export function checkOptions(method: keyof typeof OPTIONS, given: unknown): void {
   // The index that `map` passes.
   if (typeof given === "number" && !method.startsWith("set")) return;
-  warnOfUnknown(method, given, OPTIONS[method], ENTRY_POINT);
+  refuseUnknown(method, given, OPTIONS[method]);
 }
 
-/** As `Entry.ttlMs`. @throws TypeError for a wrong `ttl`. */
+/** As `Entry.ttlMs`. */
 export function ttlMsOf(given: SetOptions | undefined): number | undefined {
   const ttlMs = ttlMsOfSeconds(given?.ttl ?? secondsOf("expirationTtl", given?.expirationTtl));
   if (ttlMs !== undefined) return ttlMs;
@@ -61,7 +59,9 @@ export function ttlMsOf(given: SetOptions | undefined): number | undefined {
   // Programs write 0 for no expiry, which must not remove the item.
   if (!expiration) return undefined;
   if (expiration < EXPIRATION_MAX) return expiration * 1000 - Date.now();
-  return ignore("expiration", "in Unix seconds, not milliseconds");
+  throw new RangeError(
+    `Cannot use ${expiration} as expiration: want Unix seconds, not milliseconds. Divide it by 1000, or use ttl`,
+  );
 }
 
 /** A binding takes digits too, as from an environment variable. */
@@ -69,7 +69,7 @@ function secondsOf(name: string, given: unknown): number | undefined {
   if (given === undefined || given === null) return undefined;
   const seconds = typeof given === "string" && given.trim() ? Number(given) : given;
   if (typeof seconds === "number" && !Number.isNaN(seconds)) return seconds;
-  return ignore(name, "a number of seconds");
+  throw wrongType(name, given, "a number of seconds");
 }
 
 /** Undefined if there is none to store. A chunked value shares its metadata with its manifest. */
@@ -77,21 +77,13 @@ export function metadataOf(given: SetOptions | undefined, isChunked: boolean): u
   const metadata = given?.metadata;
   if (metadata === undefined || metadata === null) return undefined;
   const bytesMax = isChunked ? CHUNKED_METADATA_BYTES_MAX : METADATA_BYTES_MAX;
-  const json = jsonOf(metadata);
-  if (json === undefined || toBytes(json).length > bytesMax)
-    return ignore("metadata", `JSON of up to ${bytesMax} bytes`);
-  if (isReserved(metadata)) return ignore("metadata", "free of fields that begin with gyre-chunk");
+  const json = hasTag(metadata, "Promise") ? undefined : JSON.stringify(metadata);
+  if (json === undefined) throw wrongType("metadata", metadata, "a JSON value");
+  if (toBytes(json).length > bytesMax)
+    throw new RangeError(
+      `Cannot store this metadata: want JSON of up to ${bytesMax} bytes. Put more into the value, or use setMeta`,
+    );
+  if (isReserved(metadata))
+    throw new TypeError("Cannot store this metadata: want no field that begins with gyre-chunk");
   return metadata;
-}
-
-function jsonOf(value: unknown): string | undefined {
-  try {
-    return JSON.stringify(value);
-  } catch {
-    return undefined;
-  }
-}
-
-function ignore(name: string, want: string): undefined {
-  warnOnce(ENTRY_POINT, `a write ignores the option ${name} unless it is ${want}`);
 }

@@ -184,7 +184,7 @@ export const CALLS: Readonly<Record<string, Call>> = {
     kind: "repeatable",
     options: ATOMIC,
     run: async ({ connection }, key) => {
-      const store = createRateLimitStore(connection());
+      const store = createRateLimitStore({ ...connection(), prefix: "hits:" });
       store.init({ windowMs: 600_000 });
       same((await store.increment(key)).totalHits, 1);
     },

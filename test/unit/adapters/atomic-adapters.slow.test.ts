@@ -2,10 +2,9 @@ import { describe, expect } from "bun:test";
 import { once } from "node:events";
 import { promisify } from "node:util";
 import { createSecondaryStorage } from "../../../src/adapters/better-auth.ts";
-import { sideName } from "../../../src/adapters/keyspace/names.ts";
 import { createRateLimitStore } from "../../../src/adapters/rate-limit-store.ts";
 import { reasonOf } from "../../support/client-world.ts";
-import { withCluster } from "./cluster.ts";
+import { inTime, withCluster } from "./cluster.ts";
 import { logged, sessionsOf } from "./hosts.ts";
 
 const claim = withCluster();
@@ -29,7 +28,7 @@ describe("better-auth's storage", () => {
 
 describe("the rate-limit store", () => {
   claim("takes nothing back below zero, or after the window's end", async (cluster) => {
-    const store = createRateLimitStore({ client: cluster.client() });
+    const store = createRateLimitStore({ client: cluster.client(), prefix: "back:" });
     store.init({ windowMs: 900 });
     const { resetTime } = await store.increment("k");
     await store.decrement("k");
@@ -59,55 +58,37 @@ describe("the rate-limit store", () => {
     const client = cluster.client();
     const store = createRateLimitStore({ client, prefix: "endless:" });
     store.init({ windowMs: 900 });
-    await client.add("endless:k", 5);
+    await client.add("endless:900ms:k", 5);
     expect((await store.increment("k")).totalHits).toBe(6);
     await cluster.sleep(1_000);
     expect((await store.increment("k")).totalHits).toBe(1);
   });
 
   claim(
-    "counts each window of one key apart, and keeps the names of other keys",
+    "is not lifted by another service with the defaults and a shorter window",
     async (cluster) => {
-      const client = cluster.client();
-      const storeOf = (windowMs: number) => {
-        const store = createRateLimitStore({ client, prefix: "two:" });
+      const storeOf = (windowMs: number, prefix?: string) => {
+        const store = createRateLimitStore({ client: cluster.client(), prefix });
         store.init({ windowMs });
         return store;
       };
-      const [short, long, twin] = [storeOf(900), storeOf(600_000), storeOf(600_000)];
+      const [short, long, twin] = [storeOf(800), storeOf(600_000), storeOf(600_000, "rate-limit:")];
       for (const count of [1, 2, 3]) {
         expect((await short.increment("k")).totalHits).toBe(1);
         expect((await (count === 2 ? twin : long).increment("k")).totalHits).toBe(count);
         await cluster.sleep(1_000);
       }
-      const claimed = await client.get(await sideName("two:k", "window"));
-      const { resetTime } = (await long.get("k")) ?? {};
-      expect(claimed.status === "found" && claimed.value.expires).toBeGreaterThan(
-        Number(resetTime) / 1000,
-      );
-      await short.increment("k");
-      await long.decrement("k");
+      await short.decrement("k");
       await short.resetKey("k");
-      expect([await short.get("k"), (await long.get("k"))?.totalHits]).toEqual([undefined, 2]);
-      await client.add("two:own", 7, { ttl: 600 });
-      await long.increment("own");
-      expect(await client.getText("two:own")).toBe("8");
+      await short.resetAll();
+      expect(await cluster.client().getText("rate-limit:600000ms:k")).toBe("3");
     },
   );
 
-  claim("warns of a counter that another program's longer window made", async (cluster) => {
-    const client = cluster.client();
-    const store = createRateLimitStore({ client, prefix: "foreign:" });
-    store.init({ windowMs: 900 });
-    await client.add("foreign:k", 1, { expires: Math.ceil(Date.now() / 1000) + 3_600 });
-    expect(await logged("warn", () => store.increment("k"))).toEqual([
-      expect.stringContaining("foreign:"),
-    ]);
-  });
-
   claim("needs one positive window", async (cluster) => {
     const store = createRateLimitStore({ client: cluster.client() });
-    expect(await reasonOf(store.increment("k"))).toBeInstanceOf(TypeError);
+    for (const call of [store.increment, store.get, store.resetKey, store.resetAll])
+      expect(await reasonOf(call("k"))).toBeInstanceOf(TypeError);
     store.init({ windowMs: 0 });
     expect(await reasonOf(store.increment("k"))).toBeInstanceOf(RangeError);
     expect(() => store.init({ windowMs: 1 })).toThrow(TypeError);
@@ -118,7 +99,7 @@ const SESSION = { cookie: {} };
 
 describe("the session store", () => {
   claim("keeps a session while it is touched", async (cluster) => {
-    const { get, set, touch } = sessionsOf({ client: cluster.client(), ttl: 1 });
+    const { get, set, touch } = sessionsOf({ client: inTime(cluster, cluster.client()), ttl: 1 });
     await set("used", SESSION);
     await cluster.sleep(600);
     await touch("used", SESSION);
@@ -129,14 +110,14 @@ describe("the session store", () => {
   });
 
   claim("returns the cookie's expiry as of the last touch", async (cluster) => {
-    const { get, set, touch } = sessionsOf({ client: cluster.client() });
+    const { get, set, touch } = sessionsOf({ client: inTime(cluster, cluster.client()) });
     const lasting = (hours: number) => ({
       cookie: { expires: new Date(Date.now() + hours * 3_600_000) },
     });
     await set("rolling", lasting(1));
     await touch("rolling", lasting(5));
     const expiresMs = Date.parse(String((await get("rolling"))?.cookie.expires));
-    expect(Math.round((expiresMs - cluster.nodes.clock.wallMs()) / 3_600_000)).toBe(5);
+    expect(Math.round((expiresMs - Date.now()) / 3_600_000)).toBe(5);
     await touch("rolling", lasting(-1));
     expect(await get("rolling")).toBeNull();
   });
@@ -162,7 +143,7 @@ describe("the session store", () => {
   });
 
   claim("honours disableTouch, disableTTL and a function as ttl", async (cluster) => {
-    const client = cluster.client();
+    const client = inTime(cluster, cluster.client());
     const stores = [{ disableTouch: true }, { disableTTL: true }, { ttl: () => 0.3 }].map(
       (options, index) => sessionsOf({ client, prefix: `option${index}:`, ttl: 1, ...options }),
     );
@@ -200,7 +181,7 @@ claim(
   async (cluster) => {
     const client = cluster.client();
     for (const namespace of ["default", "counters"]) {
-      const limits = createRateLimitStore({ client, namespace });
+      const limits = createRateLimitStore({ client, namespace, prefix: "kind:" });
       limits.init({ windowMs: 1_000 });
       const calls = [
         limits.increment("k"),

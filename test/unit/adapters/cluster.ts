@@ -1,5 +1,7 @@
 import { afterAll, beforeAll, spyOn, test } from "bun:test";
 import { createHash } from "node:crypto";
+import type { GyreClient } from "../../../src/client/client.ts";
+import { worldOf } from "../../../src/client/coordination/algorithm.ts";
 import { ClientCluster } from "../../support/client-cluster.ts";
 import { withoutClientWarnings } from "../../support/warnings.ts";
 
@@ -25,4 +27,10 @@ export function withCluster() {
   });
   return (name: string, body: (cluster: ClientCluster) => Promise<void>) =>
     test(name, () => withoutClientWarnings(() => cluster.run(() => body(cluster))));
+}
+
+/** Gives a client the nodes' virtual time of day, with which the session store compares a key's expiry. */
+export function inTime<Client extends GyreClient>(cluster: ClientCluster, client: Client): Client {
+  Object.assign(worldOf(client), { wallMs: () => cluster.nodes.clock.wallMs() });
+  return client;
 }

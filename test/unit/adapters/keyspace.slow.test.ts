@@ -167,5 +167,7 @@ test("wrong options are refused at once", () => {
   ];
   for (const prefix of ["app", 1, "\ud800:", ":".repeat(257)]) wrong.push({ endpoints, prefix });
   for (const options of wrong)
-    expect(() => new Keyspace(options as KeyspaceOptions, adapter(""))).toThrow(/^Cannot use|want/);
+    expect(() => new Keyspace(options as KeyspaceOptions, adapter(""))).toThrow(
+      /^Cannot use|want|has no option/,
+    );
 });

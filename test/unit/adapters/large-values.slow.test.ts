@@ -1,4 +1,5 @@
 import { describe, expect, spyOn } from "bun:test";
+import { textIn } from "../../../src/adapters/better-auth/sessions.ts";
 import { createSecondaryStorage } from "../../../src/adapters/better-auth.ts";
 import { AtomicKeyspace } from "../../../src/adapters/keyspace/atomic-keyspace.ts";
 import { CHUNKED_BYTES_MAX } from "../../../src/adapters/keyspace/chunks.ts";
@@ -93,11 +94,13 @@ describe("a large value", () => {
     expect(await reader.keys.getText("k")).toBeUndefined();
   });
 
-  claim("is missing once it has lost a chunk", async (cluster) => {
+  claim("is missing once it has lost a chunk, and can be written again", async (cluster) => {
     const { client, keys, listed } = open(cluster, "lost:");
     await keys.set(entry(large("a")));
     await client.delete((await listed())[2]?.name ?? "");
     expect(await keys.getText("k")).toBeUndefined();
+    await keys.update("k", () => entry("new"));
+    expect(await keys.getText("k")).toBe("new");
   });
 
   claim("leaves the chunks of concurrent and earlier writes a minute", async (cluster) => {
@@ -155,32 +158,33 @@ describe("a large value", () => {
     await other.keys.set(entry(large("a")));
     interject(taker.client, /batch/, async () => {
       await other.keys.set(entry("next"));
-      expect(await other.keys.take("k")).toBe("next");
+      expect(textIn(await other.keys.take("k"))).toBe("next");
     });
-    expect(await taker.keys.take("k")).toBe(large("a"));
+    expect(textIn(await taker.keys.take("k"))).toBe(large("a"));
     expect(await taker.listed()).toEqual([]);
   });
 
   claim("does not replace a key that is deleted during the write", async (cluster) => {
     const { client, keys, listed } = open(cluster, "replace:");
     await keys.set(entry("small"));
-    expect(await keys.replace(entry(large("a")))).toBe(true);
+    const replace = (value: string) => keys.update("k", (stored) => stored && entry(value));
+    await replace(large("a"));
+    expect(await keys.getText("k")).toBe(large("a"));
     interject(client, /^PUT/, () => open(cluster, "replace:").keys.delete("k"));
-    expect(await keys.replace(entry(large("b")))).toBe(false);
+    await replace(large("b"));
     expect(await listed()).toEqual([]);
   });
 
   claim("is touched with its chunks, also by a process that knew it as small", async (cluster) => {
     const [one, other] = [open(cluster, "touch:"), open(cluster, "touch:")];
     await one.keys.set(entry("small"));
-    one.client.sent.length = 0;
-    for (const ttlMs of [60_000, 120_000]) await one.keys.touch("k", ttlMs);
-    expect(one.client.sent).toHaveLength(2);
+    const small = await one.keys.snapshot("k");
     await other.keys.set(entry(large("a"), 60_000));
-    await one.keys.touch("k", 600_000);
+    await one.keys.update("k", () => ({ ttlMs: 600_000 }), small);
     expect(await one.minutesLeft()).toEqual([10, 11, 11]);
-    interject(one.client, /batch/, () => other.keys.touch("k", 3_600_000));
-    await one.keys.touch("k", 120_000);
+    const known = await one.keys.snapshot("k");
+    interject(one.client, /batch/, () => other.keys.update("k", () => ({ ttlMs: 3_600_000 })));
+    await one.keys.update("k", () => ({ ttlMs: 120_000 }), known);
     expect(await one.minutesLeft()).toEqual([60, 61, 61]);
   });
 
@@ -237,19 +241,20 @@ describe("a failed write", () => {
     const sessionOf = (image: string) => JSON.stringify({ session: {}, user: { image } });
     const values = {
       session: sessionOf(""),
-      "active-sessions-1": '[{"token":"session"}]',
+      "active-sessions-1": JSON.stringify([{ token: "session", expiresAt: Date.now() + 600_000 }]),
       "revoked-sessions-before-1": "1700000000000",
       "api-key:1": '{"id":"1"}',
       text: "no JSON",
     };
     for (const [key, value] of Object.entries(values)) {
-      await storage.set(key, "old", 60);
+      await client.put(`auth:${key}`, "old");
       interject(client, /^PUT/, crash);
       await reasonOf(storage.set(key, value, 60));
       expect([key, await storage.get(key)]).toEqual([key, key === "session" ? null : "old"]);
     }
     await storage.set("refused", sessionOf(""), 60);
-    const refusal = await reasonOf(storage.set("refused", sessionOf(TOO_LARGE), 60));
+    const grown = JSON.stringify({ session: { TOO_LARGE }, user: {} });
+    const refusal = await reasonOf(storage.set("refused", grown, 60));
     expect(refusal).toBeInstanceOf(RangeError);
     expect(await storage.get("refused")).toBeNull();
   });

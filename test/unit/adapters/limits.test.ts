@@ -29,19 +29,22 @@ claim("express-session ends a session that the quota keeps from being saved", as
 claim("better-auth can sign out and revoke above the quota, but not sign in", async (cluster) => {
   const client = cluster.client();
   const storage = createSecondaryStorage({ client });
-  const setList = (tokens: string, expiresAt = 5) =>
+  const soonMs = Date.now() + 600_000;
+  const setList = (tokens: string, expiresAt = soonMs) =>
     storage.set(
       "active-sessions-7",
       JSON.stringify([...tokens].map((token) => ({ token, expiresAt }))),
       60,
     );
-  for (const token of "abc") await storage.set(token, '{"session":{},"user":{}}', 60);
+  for (const token of "abcd") await storage.set(token, '{"session":{},"user":{}}', 60);
   await setList("ab");
   refusePuts(client);
   await setList("b");
   expect(await reasonOf(setList("c"))).toMatchObject(ABOVE_QUOTA);
-  expect(await reasonOf(setList("b", 6))).toMatchObject(ABOVE_QUOTA);
+  expect(await reasonOf(setList("b", soonMs + 1))).toMatchObject(ABOVE_QUOTA);
   expect(await reasonOf(storage.set("other", "[]", 60))).toMatchObject(ABOVE_QUOTA);
+  await storage.delete("d");
+  expect(await storage.get("d")).toBeNull();
   expect(await storage.get("a")).not.toBeNull();
   const revocation = storage.set("revoked-sessions-before-7", "1", 60);
   expect(await reasonOf(revocation)).toMatchObject(ABOVE_QUOTA);

@@ -1,28 +1,22 @@
 import { expect } from "bun:test";
 import { createSecondaryStorage } from "../../../src/adapters/better-auth.ts";
 import { createKVNamespace } from "../../../src/adapters/cloudflare.ts";
-import { createKeyv5Store, createKeyvStore } from "../../../src/adapters/keyv.ts";
+import {
+  createKeyv5Store,
+  createKeyvStore,
+  type Keyv5Store,
+  type Keyv6Store,
+} from "../../../src/adapters/keyv.ts";
 import { createRateLimitStore } from "../../../src/adapters/rate-limit-store.ts";
 import { createDriver } from "../../../src/adapters/unstorage.ts";
-import { firstWarningsOf } from "../../support/warnings.ts";
+import { reasonOf } from "../../support/client-world.ts";
 import { withCluster } from "./cluster.ts";
-import { logged, sessionsOf } from "./hosts.ts";
+import { sessionsOf } from "./hosts.ts";
 
 const claim = withCluster();
 
-claim("each adapter warns once of each option that it ignores, by name", async (cluster) => {
-  class Options {
-    readonly client = cluster.client();
-    readonly namespace = "atomic";
-    readonly unset = undefined;
-    readonly scanCount = 100;
-    get serializer(): object {
-      return JSON;
-    }
-    method(): void {
-      // Not an option.
-    }
-  }
+claim("each adapter refuses an option that it would ignore, by name", async (cluster) => {
+  const client = cluster.client();
   const creators = [
     createSecondaryStorage,
     createKVNamespace,
@@ -32,20 +26,18 @@ claim("each adapter warns once of each option that it ignores, by name", async (
     sessionsOf,
   ];
   for (const create of creators) {
-    const options = Object.create(Object.assign(new Options(), { token: "t" }));
-    const lines = await logged("warn", () => [create(options), create(options)]);
-    expect(lines.map((line) => /option (\w+)/.exec(line)?.[1])).toEqual([
-      "scanCount",
-      "serializer",
-      "token",
-    ]);
+    const refusalOf = (given: object) => () =>
+      create(Object.assign(Object.create(given), { client }));
+    expect(refusalOf({ unset: undefined })).not.toThrow();
+    expect(refusalOf({ nameSpace: "web" })).toThrow("no option nameSpace. Did you mean namespace?");
+    for (const name of ["token", "connections"])
+      expect(refusalOf({ [name]: "all" })).toThrow(`Cannot use ${name} together with client`);
   }
 });
 
-claim("options that are honoured cause no warning", async () => {
+claim("options that are honoured pass", async () => {
   const shared = { endpoints: "http://node", prefix: "p:", atomic: true, timeoutMs: 1, ttl: 1 };
-  const create = () => [sessionsOf({ ...shared, disableTouch: true }), createDriver(shared)];
-  expect(await logged("warn", create)).toEqual([]);
+  expect(() => [sessionsOf({ ...shared, disableTouch: true }), createDriver(shared)]).not.toThrow();
 });
 
 claim("a KV call reads inherited options and getters", async (cluster) => {
@@ -58,24 +50,28 @@ claim("a KV call reads inherited options and getters", async (cluster) => {
   expect<unknown>(await kv.get("a", Object.create({ type: "json" }))).toBe(1);
 });
 
-claim("a KV call warns of an unknown option, but not of unstorage's ttl", async (cluster) => {
-  const kv = createKVNamespace({ client: cluster.client(), namespace: "default" });
-  const asUnstorage = { expirationTtl: 60, ttl: 5 };
-  expect(await firstWarningsOf(() => kv.put("k", "1", asUnstorage))).toEqual([]);
-  const lines = await firstWarningsOf(async () => {
-    await kv.put("k", "1", { ttl: 60 } as object);
-    await kv.getWithMetadata("k", { cacheTTL: 60 } as object);
-    await kv.list({ reverse: true } as object);
-  });
-  expect(lines).toEqual([
-    "gyre/cloudflare: put ignores the option ttl. Did you mean expirationTtl (in seconds)?",
-    "gyre/cloudflare: get ignores the option cacheTTL. Did you mean cacheTtl (in seconds)?",
-    "gyre/cloudflare: list ignores the option reverse. Its options are prefix, limit, cursor",
+claim("a KV call refuses an unknown option, but not unstorage's ttl", async (cluster) => {
+  const client = cluster.client();
+  const kv = createKVNamespace({ client, namespace: "default" });
+  const calls = [
+    kv.put("k", "1", { ttl: 60 } as object),
+    kv.getWithMetadata("k", { cacheTTL: 60 } as object),
+    kv.list({ reverse: true } as object),
+    kv.put("k", "1", { metadata: Promise.resolve(1) }),
+  ];
+  expect((await Promise.all(calls.map(reasonOf))).map(String)).toEqual([
+    "TypeError: KV put has no option ttl. Did you mean expirationTtl (in seconds)?",
+    "TypeError: KV get has no option cacheTTL. Did you mean cacheTtl (in seconds)?",
+    "TypeError: KV list has no option reverse. Its options are prefix, limit, cursor",
+    "TypeError: Cannot use a value of type Promise as metadata: want a JSON value",
   ]);
+  expect(client.sent).toEqual([]);
+  await kv.put("k", "1", { expirationTtl: 60, ttl: 5 } as object);
 });
 
-claim("each call of the unstorage driver warns of an unknown option", async (cluster) => {
-  const driver = createDriver({ client: cluster.client(), prefix: "unknown:" });
+claim("each call of the unstorage driver refuses an unknown option", async (cluster) => {
+  const client = cluster.client();
+  const driver = createDriver({ client, prefix: "unknown:" });
   const options: object = { colour: 1 };
   const calls = {
     setItem: () => driver.setItem("k", "1", options),
@@ -92,26 +88,46 @@ claim("each call of the unstorage driver warns of an unknown option", async (clu
     "removeItem",
     "clear",
   ] as const;
-  const lines = await firstWarningsOf(async () => {
-    for (const call of Object.values(calls)) await call();
-    for (const method of others) await driver[method]("k", options);
-  });
-  expect(lines.map((line) => /: (\w+) ignores the option colour/.exec(line)?.[1])).toEqual([
-    ...Object.keys(calls),
-    ...others,
-  ]);
+  const all = [
+    ...Object.values(calls),
+    ...others.map((method) => () => driver[method]("k", options)),
+  ];
+  const errors = await Promise.all(all.map((call) => reasonOf(call())));
+  expect(
+    errors.map((error) => /^TypeError: (\w+) has no option colour/.exec(String(error))?.[1]),
+  ).toEqual([...Object.keys(calls), ...others]);
+  expect(client.sent).toEqual([]);
 });
 
-claim("what unstorage itself passes to its driver causes no warning", async (cluster) => {
+claim("what unstorage itself passes to its driver is allowed", async (cluster) => {
   const driver = createDriver({ client: cluster.client(), driver: "gyre" } as never);
-  const lines = await firstWarningsOf(async () => {
-    await driver.getMeta("k", { nativeOnly: false });
-    await driver.getItem("k$", { nativeOnly: false });
-    await driver.getKeys("", { maxDepth: 1 });
-    await driver.removeItem("k", { removeMeta: true, ttl: 5 });
-    await Promise.all(["a", "b"].map(driver.getItem));
-  });
-  expect(lines).toEqual([]);
+  await driver.getMeta("k", { nativeOnly: false });
+  await driver.getItem("k$", { nativeOnly: false });
+  await driver.getItem("k", { type: "json" });
+  await driver.getItemRaw("k", { type: "bytes" });
+  await driver.getItems([{ key: "k" }], { type: "text" });
+  await driver.getKeys("", { maxDepth: 1 });
+  await driver.removeItem("k", { removeMeta: true, ttl: 5 });
+  expect(await Promise.all(["a", "b"].map(driver.getItem))).toEqual([null, null]);
+});
+
+claim("no adapter stores a promise", async (cluster) => {
+  const client = cluster.client();
+  const promise = Promise.resolve("1") as never;
+  const limits = createRateLimitStore({ client, prefix: "promise:" });
+  limits.init({ windowMs: 1_000 });
+  const calls = [
+    createDriver({ client }).setItem("k", promise),
+    createDriver({ client }).setItemRaw("k", promise),
+    createKeyvStore({ client }).set("k", promise),
+    createKVNamespace({ client }).put("k", promise),
+    createSecondaryStorage({ client }).set("k", promise),
+    sessionsOf({ client }).set("k", promise),
+    limits.increment(promise),
+  ];
+  for (const error of await Promise.all(calls.map(reasonOf)))
+    expect(String(error)).toMatch(/^TypeError: .*Promise/);
+  expect(client.sent).toEqual([]);
 });
 
 claim("unstorage honours the expiries of Cloudflare's drivers", async (cluster) => {
@@ -128,7 +144,7 @@ claim("unstorage honours the expiries of Cloudflare's drivers", async (cluster) 
   expect(await ttlOf({ expiration })).toBeCloseTo(1e6, -4);
   expect(await ttlOf({ expiration: 0 })).toBe(7);
   for (const wrong of [{ expirationTtl: "soon" }, { expiration: Date.now() }])
-    expect(await firstWarningsOf(async () => expect(await ttlOf(wrong)).toBe(7))).toHaveLength(1);
+    expect(String(await reasonOf(ttlOf(wrong)))).toMatch(/as expiration\w*: want .*seconds/);
   await driver.setItems([{ key: "k", value: "1" }], { expiration: 1 });
   expect(await driver.hasItem("k")).toBe(false);
 });
@@ -154,41 +170,53 @@ claim("unstorage stores metadata, also with a hashed key or a large value", asyn
   for (const [value, wrong] of [
     ["1", "m".repeat(1023)],
     [large, "m".repeat(511)],
-    ["1", 1n],
+    ["1", Promise.resolve(1)],
     ["1", manifest],
   ] as const) {
-    const lines = await firstWarningsOf(() => driver.setItem("k", value, { metadata: wrong }));
-    expect(lines).toEqual([expect.stringContaining("ignores the option metadata")]);
-    expect(await driver.getMeta("k")).toEqual({ size: value.length });
+    const refusal = await reasonOf(driver.setItem("k", value, { metadata: wrong }));
+    expect(String(refusal)).toMatch(/metadata: want/);
+    expect(await driver.hasItem("k")).toBe(false);
   }
 });
 
-claim("a Keyv store warns if two instances give it different namespaces", async (cluster) => {
-  const warningsOf = (
-    create: typeof createKeyvStore | typeof createKeyv5Store,
-    namespaces: (string | undefined)[],
-  ) =>
-    logged("warn", async () => {
-      const store = create({ client: cluster.client() });
-      for (const namespace of namespaces) {
-        store.on("error", () => undefined);
-        if (namespace !== undefined) store.namespace = namespace;
-      }
-      await store.get("k");
-    });
-  expect(await warningsOf(createKeyvStore, ["a", "a"])).toEqual([]);
+claim("a Keyv store refuses two instances with different namespaces", async (cluster) => {
+  const attach = (store: Keyv5Store | Keyv6Store, namespaces: (string | undefined)[]) => {
+    for (const namespace of namespaces) {
+      store.on("error", () => undefined);
+      if (namespace !== undefined) store.namespace = namespace;
+    }
+    return store;
+  };
+  const client = cluster.client();
   // The first subscriber is the program itself: Keyv 5 always sets a namespace.
-  expect(await warningsOf(createKeyv5Store, [undefined, "a"])).toEqual([]);
-  expect(await warningsOf(createKeyv5Store, ["a", "b"])).toEqual([
-    expect.stringContaining('"a" and "b"'),
-  ]);
+  expect(await attach(createKeyv5Store({ client }), [undefined, "a"]).has("k")).toBe(false);
+  for (const store of [createKeyvStore({ client }), createKeyv5Store({ client })]) {
+    expect(() => attach(store, ["a", "a", "b"])).toThrow('"a" and "b"');
+    expect([store.namespace, await store.has("k")]).toEqual(["a", false]);
+  }
   for (const namespaces of [
-    ["c", "d"],
     ["e", undefined],
     [undefined, "f"],
-  ])
-    expect(await warningsOf(createKeyvStore, namespaces)).toHaveLength(1);
+  ]) {
+    const store = attach(createKeyvStore({ client }), namespaces);
+    for (const error of await Promise.all([store.get("k"), store.clear()].map(reasonOf)))
+      expect(String(error)).toContain("its own store");
+  }
 });
+
+claim(
+  "a second rate-limit store with the default prefix and window counts nothing",
+  async (cluster) => {
+    const client = cluster.client();
+    const [first, second] = [createRateLimitStore({ client }), createRateLimitStore({ client })];
+    for (const store of [first, first]) store.init({ windowMs: 77_000 });
+    expect(() => second.init({ windowMs: 77_000 })).toThrow("its own prefix");
+    // express-rate-limit only logs that error.
+    expect(String(await reasonOf(second.increment("k")))).toContain("its own prefix");
+    expect((await first.increment("k")).totalHits).toBe(1);
+    createRateLimitStore({ client, namespace: "other" }).init({ windowMs: 77_000 });
+  },
+);
 
 claim(
   "a rate limit store counts through a wrapper that has only the client's public members",
@@ -199,7 +227,7 @@ claim(
         return typeof member === "function" ? member.bind(target) : member;
       },
     });
-    const store = createRateLimitStore({ client, namespace: "atomic" });
+    const store = createRateLimitStore({ client, namespace: "atomic", prefix: "wrapped:" });
     store.init({ windowMs: 60_000 });
     expect((await store.increment("k")).totalHits).toBe(1);
   },

@@ -36,25 +36,9 @@ function storeOf(client: WatchedClient, prefix: string, windowMs: number) {
   return store;
 }
 
-claim("a hit that is counted, but whose claim is not renewed", async () => {
-  const client = cluster.client();
-  const [short, long] = [storeOf(client, "two:", 1_000), storeOf(client, "two:", 600_000)];
-  await short.increment("k");
-  refuse(client, /touch/);
-  expect(await reasonOf(long.increment("k"))).toMatchObject(UNKNOWN);
-  client.intercept = ({ target }, deliver) => {
-    if (!target.includes("touch")) return deliver();
-    refuse(client, /GET/);
-    return refusal(412, "precondition_failed")();
-  };
-  expect(await reasonOf(long.increment("k"))).toMatchObject(UNKNOWN);
-  expect(await reasonOf(long.increment("k"))).toMatchObject(CLEAR);
-  expect(await storeOf(cluster.client(), "two:", 600_000).get("k")).toMatchObject({ totalHits: 2 });
-});
-
 claim("a hit that is counted, but whose counter gets no expiry", async () => {
   const client = cluster.client();
-  await client.add("one:k", 1);
+  await client.add("one:1000ms:k", 1);
   refuse(client, /touch/);
   expect(await reasonOf(storeOf(client, "one:", 1_000).increment("k"))).toMatchObject(UNKNOWN);
 });
@@ -110,8 +94,10 @@ claim("a large session that is touched without its chunks", async () => {
   const sessions = sessionsOf({ client });
   const session = { cookie: {}, text: LARGE };
   await sessions.set("large", session);
-  refuse(client, /batch/);
-  expect(await reasonOf(sessions.touch("large", session))).toMatchObject(UNKNOWN);
+  // The first batch reads the chunks.
+  refuse(client, /batch/, 1);
+  const lasting = { cookie: { expires: new Date(Date.now() + 1e12) } };
+  expect(await reasonOf(sessions.touch("large", lasting))).toMatchObject(UNKNOWN);
 });
 
 claim("a first save or a logout that fails after its write", async () => {

@@ -167,7 +167,7 @@ test("a burst far above the key's room for receipts is counted exactly", async (
         return 99 - (await limiter.limit(algorithm)).remaining;
       }),
     );
-    const store = createRateLimitStore({ client: small.client() });
+    const store = createRateLimitStore({ client: small.client(), prefix: "small:" });
     store.init({ windowMs: 60_000 });
     counted.push(times(40, async () => (await store.increment("store")).totalHits));
     return await Promise.all(counted);

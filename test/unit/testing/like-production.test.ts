@@ -243,6 +243,14 @@ describe.each([24, -24 * 365])("with the store's clock %d hours from Date", (hou
     expect(hoursUntil((await hits.get("k"))?.resetTime)).toBe(3);
   });
 
+  test("each test store may have a rate limit with the default prefix", async () => {
+    for (const store of [await openAway(), await openAway()]) {
+      const hits = createRateLimitStore({ client: store.client(), namespace: "site" });
+      hits.init({ windowMs: HOUR_MS });
+      expect((await hits.increment("k")).totalHits).toBe(1);
+    }
+  });
+
   test("unstorage's expiration is a time of Date", async () => {
     const store = await openAway();
     const driver = createDriver({ client: store.client() });

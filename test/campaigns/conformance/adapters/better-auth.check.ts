@@ -65,6 +65,53 @@ await check(
   },
 );
 
+await check("six sign-ins at once are all listed, and all revoked", async () => {
+  const body = { ...user, email: "racing@example.com" };
+  const own = cookieOf(await apps[0].api.signUpEmail({ body, asResponse: true }));
+  const responses = await Promise.all(
+    [...apps, ...apps].map(({ api }) => api.signInEmail({ body, asResponse: true })),
+  );
+  assert.equal((await apps[1].api.listSessions(own)).length, 7);
+  await apps[1].api.revokeOtherSessions(own);
+  for (const response of responses)
+    assert.equal(await apps[2].api.getSession(cookieOf(response)), null);
+  assert.equal((await apps[2].api.listSessions(own)).length, 1);
+});
+
+/** A process whose first write of a session waits for `meanwhile`. */
+function slowAuth(meanwhile: () => Promise<unknown>) {
+  let waited: Promise<unknown> | undefined;
+  const slowFetch = async (url: string, init: RequestInit): Promise<Response> => {
+    if (init.method === "PUT" && !url.includes("active-sessions-")) {
+      waited ??= meanwhile();
+      await waited;
+    }
+    return await fetch(url, init);
+  };
+  return authOf({ ...on(0), fetch: slowFetch });
+}
+
+await check(
+  "a change of the user and a sign-out hold against a renewal and a sign-in",
+  async () => {
+    const body = { ...user, email: "slow@example.com" };
+    const own = cookieOf(await apps[0].api.signUpEmail({ body, asResponse: true }));
+    const rename = (name: string) => () => apps[1].api.updateUser({ ...own, body: { name } });
+    const nameAt = async (cookie: typeof own) => (await apps[2].api.getSession(cookie))?.user.name;
+    const token = (await apps[0].api.getSession(own))?.session.token ?? "";
+    const renewBeside = async (meanwhile: () => Promise<unknown>) => {
+      const { internalAdapter } = await slowAuth(meanwhile).$context;
+      await internalAdapter.updateSession(token, { expiresAt: new Date(Date.now() + 1e9) });
+    };
+    await renewBeside(rename("Second"));
+    assert.equal(await nameAt(own), "Second");
+    const signedIn = await slowAuth(rename("Third")).api.signInEmail({ body, asResponse: true });
+    assert.equal(await nameAt(cookieOf(signedIn)), "Third");
+    await renewBeside(() => apps[1].api.signOut(own));
+    assert.equal(await nameAt(own), undefined);
+  },
+);
+
 await check("a reset token works for one of three concurrent requests", async () => {
   await apps[0].api.requestPasswordReset({ body: { email: user.email } });
   const body = { token: await resetToken.promise, newPassword: "battery staple" };

@@ -13,6 +13,9 @@ import { check } from "../harness.ts";
 type Step = (context: { expect: typeof expect }) => unknown;
 type CreateStore = (prefix: string) => unknown;
 
+/** This test gives one store two namespaces, which is refused: the `clear` of one would delete the other's entries. */
+const SHARES_A_STORE = "iterator() doesn't yield values from other namespaces";
+
 /** Each test has its own prefix: some do not await their last set or delete, which would race with the next test. */
 let testNumber = 0;
 
@@ -29,7 +32,8 @@ async function checkPart(declare: typeof keyvApiTests, createStore: CreateStore)
   const runner = {
     beforeEach: (step: Step) => before.push(step),
     afterEach: (step: Step) => after.push(step),
-    it: (name: string, body: Step) => tests.push([name, body]),
+    it: (name: string, body: Step) =>
+      tests.push([name, name === SHARES_A_STORE ? refused(body) : body]),
   };
   // The suite's declarations resolve to the Keyv 6 of this workspace.
   declare(runner as never, Keyv as never, () => createStore(`suite-${testNumber}:`));
@@ -42,4 +46,8 @@ async function checkPart(declare: typeof keyvApiTests, createStore: CreateStore)
       assert.equal(assertionCalls, expectedAssertionsNumber ?? assertionCalls);
     });
   }
+}
+
+function refused(body: Step): Step {
+  return (context) => assert.rejects(async () => await body(context), /its own store/);
 }

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { mock } from "node:test";
 import type { Cache } from "cache-manager";
 import { Keyv, type KeyvStorageAdapter } from "keyv";
 import { Keyv as Keyv5, type KeyvStoreAdapter } from "keyv5";
@@ -52,16 +51,14 @@ for (const [version, create] of Object.entries(VERSIONS)) {
     assert.deepEqual(hours.map(Math.round), [1, 1]);
   });
 
-  await check(`Keyv ${version} is warned of one store for two namespaces`, async () => {
-    const warn = mock.method(console, "warn", () => undefined);
+  await check(`Keyv ${version} cannot use one store for two namespaces`, async () => {
     const Host = (version === "5" ? Keyv5 : Keyv) as typeof Keyv;
     const store = (version === "5" ? createKeyv5Store : createKeyvStore)({ client });
     new Host({ store, namespace: "old" }).namespace = `users${version}`;
-    await new Host({ store, namespace: `users${version}` }).get("k");
-    assert.equal(warn.mock.callCount(), 0);
-    await new Host({ store, namespace: "pages" }).get("k");
-    assert.match(warn.mock.calls.map((call) => call.arguments).join(), /"users\d" and "pages"/);
-    warn.mock.restore();
+    const users = new Host({ store, namespace: `users${version}` });
+    await users.set("k", "ann");
+    assert.throws(() => new Host({ store, namespace: "pages" }), /"users\d" and "pages"/);
+    assert.equal(await users.get("k"), "ann");
   });
 
   await check(`Keyv ${version} emits an error in an outage`, async () => {

@@ -22,6 +22,7 @@ import { burst, cookieOf, HOUR_MS, NODES, namespaceOf, outage, serve } from "./s
 declare module "express-session" {
   interface SessionData {
     user: string;
+    cart: string[];
   }
 }
 
@@ -100,9 +101,23 @@ await check("a limiter fails in an outage, and in a plain namespace", async () =
     WrongKindError: { ...on(0), namespace: "default" },
   };
   for (const [name, options] of Object.entries(cases)) {
-    const url = await serveBehind(rateLimit({ store: createRateLimitStore(options) }));
+    const url = await serveBehind(
+      rateLimit({ store: createRateLimitStore({ ...options, prefix: "fails:" }) }),
+    );
     assert.equal(await textAt(url), name);
   }
+});
+
+await check("a second limiter with the default prefix and window lets nothing pass", async () => {
+  const options = {
+    windowMs: 2 * HOUR_MS,
+    logger: { error: () => undefined, warn: () => undefined },
+  };
+  const limited = () => serveBehind(rateLimit({ ...options, store: createRateLimitStore(on(0)) }));
+  assert.deepEqual(
+    [await textAt(await limited()), await textAt(await limited())],
+    ["nobody", "TypeError"],
+  );
 });
 
 await check("a session continues on each of three Express apps", async () => {
@@ -156,6 +171,55 @@ for (const [act, user] of Object.entries({ touches: "ann", saves: "changed" })) 
     assert.equal(await textAt(whoami, cookie), "nobody");
   });
 }
+
+type Change = (session: express.Request["session"]) => unknown;
+
+/** Runs `quick` after `slow` has loaded the session, and before it ends. Returns what a later request leaves. */
+async function overlap(slow: Change, quick: Change) {
+  const serveChange = (node: number, change: Change) =>
+    serveSessions(on(node), async (request, response) => {
+      await change(request.session);
+      response.json(request.sessionID);
+    });
+  const start = await serveChange(0, (data) => {
+    Object.assign(data, { user: "ann", cart: ["tea"] }).cookie.maxAge = HOUR_MS;
+  });
+  const cookie = cookieOf(await finished(start));
+  const [quickUrl, idleUrl] = [await serveChange(1, quick), await serveChange(2, () => undefined)];
+  await finished(
+    await serveChange(0, (data) => finished(quickUrl, cookie).then(() => slow(data))),
+    cookie,
+  );
+  const got = await createClient(on(0)).get(`session:${JSON.parse(await textAt(idleUrl, cookie))}`);
+  assert(got.status === "found");
+  const { user, cart } = got.value.json<Partial<session.SessionData>>();
+  return {
+    user,
+    cart,
+    hours: Math.round((Number(got.value.expires) * 1000 - Date.now()) / HOUR_MS),
+  };
+}
+
+await check("a slow request keeps another's item, logout and lifetime", async () => {
+  const buy =
+    (item: string): Change =>
+    (data) =>
+      data.cart?.push(item);
+  const remember: Change = (data) => Object.assign(data.cookie, { maxAge: 720 * HOUR_MS });
+  const leave: Change = (data) => delete data.user;
+  const usual = { user: "ann", cart: ["tea", "jam"], hours: 1 };
+  assert.deepEqual(await overlap(buy("jam"), buy("egg")), {
+    ...usual,
+    cart: ["tea", "egg", "jam"],
+  });
+  assert.deepEqual(await overlap(buy("jam"), leave), { ...usual, user: undefined });
+  assert.deepEqual(await overlap(buy("jam"), remember), { ...usual, hours: 720 });
+  assert.deepEqual(await overlap(() => undefined, remember), {
+    ...usual,
+    cart: ["tea"],
+    hours: 720,
+  });
+});
 
 for (const savesFirst of [true, false]) {
   const when = savesFirst ? "has saved" : "has not yet saved";

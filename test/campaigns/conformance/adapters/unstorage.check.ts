@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import type { RequestListener } from "node:http";
 import { H3, toNodeHandler } from "h3/node";
 import { createStorage, type Driver, type Storage } from "unstorage";
+import { createStorage as createStorage2 } from "unstorage2";
 import { createDriver } from "../../../../src/adapters/unstorage.ts";
 import { createClient } from "../../../../src/client/client.ts";
 import { check, finish } from "../harness.ts";
@@ -26,6 +27,17 @@ await check("h3 apps on three nodes share a page cache, also for a long URL", as
     assert.deepEqual(await (await fetch(`${url}/${LONG}`)).json(), { render: 2 });
   }
 });
+
+await check(
+  "unstorage 2 may pass its own options on, but a misspelled one is refused",
+  async () => {
+    const storage = createStorage2({ driver: createDriver({ ...on(2), prefix: "two:" }) });
+    await storage.setItem("k", "12");
+    assert.equal(await storage.getItem("k", { type: "text" }), "12");
+    assert.deepEqual(await storage.getItem("k", { type: "bytes" }), Uint8Array.of(49, 50));
+    await assert.rejects(storage.setItem("k", "1", { ttlSeconds: 60 }), /Did you mean ttl/);
+  },
+);
 
 await check("items, bytes and metadata come back as they were set", async () => {
   const storage = storageOf("values:");

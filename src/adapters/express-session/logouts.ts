@@ -1,15 +1,13 @@
 /**
  * Makes a logout final for express-session, which sends a new session's cookie before it saves the session.
  *
- * A session that has been loaded or saved is only ever replaced. For one that has not been saved yet, a logout leaves a
+ * A session that has been loaded or saved is never created again. For one that is not saved yet, a logout leaves a
  * mark under the side name "logout". The logout writes the mark and then deletes the session, and the first save writes
  * the session and then reads the mark, so one of the two sees the other.
  */
-import { isObject } from "../../client/contract/checks.ts";
-import type { AtomicKeyspace } from "./atomic-keyspace.ts";
-import { failAfterWrite, ignore, inSteps, isAboveQuota, isUncertain } from "./failures.ts";
-import type { Entry } from "./keyspace.ts";
-import { sideName } from "./names.ts";
+import type { AtomicKeyspace } from "../keyspace/atomic-keyspace.ts";
+import { failAfterWrite, ignore, inSteps, isAboveQuota } from "../keyspace/failures.ts";
+import { sideName } from "../keyspace/names.ts";
 
 /** What this module uses of express-session's request. */
 export interface SessionRequest {
@@ -27,10 +25,6 @@ const MARK_TTL_SECONDS = 86_400;
 
 export class Logouts {
   readonly #keys: AtomicKeyspace;
-  /** Sessions that are or were in the store. `failure` is the error of a first save that may have taken effect. */
-  readonly #stored = new WeakMap<object, { readonly id: string; readonly failure?: unknown }>();
-  /** The ids of those sessions, by their cookie objects. A copy such as `{ ...session }` still has the same one. */
-  readonly #cookies = new WeakMap<object, string>();
   /** By id, the first saves that are under way. They never reject. */
   readonly #creating = new Map<string, Promise<void>>();
   /** By id, the sessions that running requests have generated. `cookieId` is the id that the store did not have. */
@@ -43,12 +37,6 @@ export class Logouts {
     this.#keys = keys;
   }
 
-  noteLoaded(id: string, session: object): void {
-    this.#stored.set(session, { id });
-    const { cookie } = session as { readonly cookie: object };
-    if (isObject(cookie)) this.#cookies.set(cookie, id);
-  }
-
   /** Calls `generate`, which gives the request a new session. */
   noteGenerated(request: SessionRequest, generate: () => void): void {
     const cookieId = request.session === undefined ? request.sessionID : undefined;
@@ -59,39 +47,20 @@ export class Logouts {
     res.once("close", () => this.#generated.delete(id));
   }
 
-  async save(session: object, entry: Entry): Promise<void> {
-    const id = entry.key;
+  /** Runs `save`, the first of a request's session, unless the session has been logged out already. */
+  async create(id: string, request: SessionRequest, save: () => Promise<void>): Promise<void> {
     while (this.#creating.has(id)) await this.#creating.get(id);
-    const stored = this.#stored.get(session);
-    if (stored?.id === id) {
-      if (await this.#keys.replace(entry)) this.noteLoaded(id, session);
-      // Either a logout, or the first save was lost. Only the first would be a success.
-      else if (stored.failure !== undefined) throw stored.failure;
-      return;
-    }
-    // Data that a program passes to the store by itself belongs to no request.
-    const { req, cookie } = session as { readonly req?: SessionRequest; readonly cookie: object };
-    if (req === undefined) {
-      if (this.#cookies.get(cookie) === id) await this.#keys.replace(entry);
-      else await this.#keys.set(entry);
-      return;
-    }
-    const created = this.#create(session, req, entry);
+    const created = this.#create(id, request, save);
     const settled = created.catch(ignore).then(() => void this.#creating.delete(id));
     this.#creating.set(id, settled);
     await created;
   }
 
-  async #create(session: object, { res }: SessionRequest, entry: Entry): Promise<void> {
-    const id = entry.key;
+  async #create(id: string, { res }: SessionRequest, save: () => Promise<void>): Promise<void> {
     // Nobody can log out before the cookie has been sent.
     const isLoggedOut = async () => res?.headersSent === true && (await this.#isMarked(id));
-    if (await isLoggedOut()) return this.noteLoaded(id, session);
-    await this.#keys.set(entry).catch((error) => {
-      if (isUncertain(error)) this.#stored.set(session, { id, failure: error });
-      throw error;
-    });
-    this.noteLoaded(id, session);
+    if (await isLoggedOut()) return;
+    await save();
     if (await isLoggedOut().catch(failAfterWrite))
       await this.#keys.delete(id).catch(failAfterWrite);
   }
