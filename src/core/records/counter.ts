@@ -40,6 +40,17 @@ function liveShares({ siblings }: CausalRecord, nowMs: number): readonly Sibling
   return siblings.filter((sibling) => !isReversal(sibling) && isLive(sibling, nowMs));
 }
 
+/**
+ * The siblings without each share that a delete has reversed in full, and its reversal. The record may be of any kind
+ * of namespace, because only a counter has two siblings with such dots.
+ */
+export function withoutReversed(record: CausalRecord): readonly Sibling[] {
+  if (!record.siblings.some(isReversal)) return record.siblings;
+  return record.siblings.filter(
+    ({ dot }) => siblingIn(record, reversalDot(dot))?.dot.counter !== dot.counter,
+  );
+}
+
 /** The sum of the live shares and their reversals. Null if the key is absent: every share is expired or reversed. */
 export function sumOf(record: CausalRecord, nowMs: number): CounterSum | null {
   let total = 0n;

@@ -1,7 +1,8 @@
-/** Counts live keys. A deleted key keeps a row (a tombstone) until it is reaped. */
+/** Counts live keys. A deleted key keeps a row until it is reaped: a tombstone, or a counter's reversed shares. */
 
 import type { Key } from "../../core/base/key.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
+import { withoutReversed } from "../../core/records/counter.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { Disk } from "../../env/disk.ts";
 import { type RowWalk, WalkCursor } from "../contract/row-walk.ts";
@@ -47,5 +48,8 @@ export class LiveCount {
 }
 
 function isDead(record: CausalRecord | null): boolean {
-  return record !== null && dataOf(record).siblings.every(({ deleted }) => deleted);
+  if (record === null) return false;
+  const data = dataOf(record);
+  const siblings = data.siblings.length > 1 ? withoutReversed(data) : data.siblings;
+  return siblings.every(({ deleted }) => deleted);
 }

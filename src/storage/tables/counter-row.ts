@@ -20,6 +20,12 @@ const FIELD_BYTES = 8;
 /** The gap to leave if the highest sequence is unknown: the rows written last may have been deleted. */
 const SEQUENCES_SKIPPED = 1_000_000;
 
+/**
+ * Names the rule by which rows are dead, so that a count made by another rule is not continued: it would drift as
+ * those rows are reaped. Up to 0.8.0 a deleted counter was not dead, and the checksum had no such field.
+ */
+const DEAD_RULE = 2;
+
 export class CounterRow {
   /** False if the row failed its checksum, so that it must be recounted. */
   readonly isWhole: boolean;
@@ -139,10 +145,10 @@ function doubles(numbers: readonly number[]): Uint8Array {
   return bytes;
 }
 
-/** The count, and a checksum that ties it to this commit. It is absent or stale if 0.1.0 made the last commit. */
+/** The count, and a checksum that ties it to this commit and to DEAD_RULE. */
 function encodeDead(hasher: Hasher, dead: number, { rows, bytes, commits }: Counters): Uint8Array {
   const encoded = doubles([dead, 0]);
-  encoded.set(sumOf(hasher, doubles([dead, rows, bytes, commits])), FIELD_BYTES);
+  encoded.set(sumOf(hasher, doubles([dead, rows, bytes, commits, DEAD_RULE])), FIELD_BYTES);
   return encoded;
 }
 

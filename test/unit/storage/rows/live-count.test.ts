@@ -2,12 +2,14 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { promiseRecord } from "../../../../src/core/atomic/columns.ts";
+import { shareOf, withReversals } from "../../../../src/core/records/counter.ts";
 import { bytesOfValue } from "../../../../src/core/records/large-value.ts";
 import { mergeRecords } from "../../../../src/core/records/record.ts";
 import type { CausalRecord } from "../../../../src/core/records/version.ts";
 import { DiskFullError } from "../../../../src/env/disk.ts";
 import { openSqliteDisk } from "../../../../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../../../../src/storage/sqlite/sqlite-disk.ts";
+import { sumOf } from "../../../../src/storage/tables/sqlite-meta.ts";
 import { dotOf, siblingOf, tombstoneOf } from "../../../support/arbitraries.ts";
 import { AtomicKey, putOf, writeOf } from "../../../support/atomic-key.ts";
 import { createTestHasher } from "../../../support/hasher.ts";
@@ -136,4 +138,35 @@ test("an atomic key counts by its value, whatever its ledger and promise", () =>
   expect(countWith(key.row)).toBe(1);
   key.run(writeOf({ op: "delete" }));
   expect(countWith(key.row)).toBe(0);
+});
+
+test("a deleted counter is no key, until an add follows or turns out to have been concurrent", () => {
+  const share = (actor: number, counter: number) => {
+    const dot = dotOf(actor, 1, counter);
+    const sum = { total: BigInt(counter), expiresAtMs: 2e12 };
+    return { context: [dot], siblings: [shareOf(hasher, dot, 1, sum)] };
+  };
+  const countWith = (row: CausalRecord) => {
+    bench.store.write(bench.key("a"), row, null);
+    bench.clock.endTurn();
+    return countAll();
+  };
+  const deleted = withReversals(mergeRecords(share(1, 1), share(2, 1)), 0);
+  const rows = [deleted, mergeRecords(deleted, share(1, 2)), mergeRecords(deleted, share(3, 1))];
+  expect(rows.map(countWith)).toEqual([0, 1, 1]);
+});
+
+test("a count of 0.8.0, in which deleted counters are keys, is not continued", () => {
+  write("a", true);
+  bench.store.close();
+  const database = driver.open(path());
+  const row = database.prepare("SELECT rows, bytes, commits FROM counter").get() ?? {};
+  const fields = new DataView(new ArrayBuffer(32));
+  for (const [index, name] of ["rows", "bytes", "commits"].entries())
+    fields.setFloat64(8 + 8 * index, Number(row[name]));
+  const noneDead = [...new Uint8Array(8), ...sumOf(hasher, new Uint8Array(fields.buffer))];
+  database.prepare("UPDATE counter SET dead = ?").run(Uint8Array.from(noneDead));
+  database.close();
+  open();
+  expect(countAll()).toBe(0);
 });
