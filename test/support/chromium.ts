@@ -45,6 +45,8 @@ export interface BrowserPage {
   goto(url: string): Promise<void>;
   /** Presses a key, named as in `KeyboardEvent.key`. */
   press(key: string): Promise<void>;
+  /** Presses and releases the mouse at a point of the window, so that it hits whatever is on top there. */
+  tap(x: number, y: number): Promise<void>;
   setColourScheme(scheme: "light" | "dark"): Promise<void>;
   /** Shows another tab, and so hides this one, while `act` runs. */
   whileHidden(act: () => Promise<unknown>): Promise<void>;
@@ -133,6 +135,12 @@ export async function openPage(url: string): Promise<BrowserPage> {
     );
     await connection.send("Input.dispatchKeyEvent", { type: "keyUp", key }, session);
   };
+  const tap = async (x: number, y: number): Promise<void> => {
+    for (const type of ["mousePressed", "mouseReleased"]) {
+      const event = { type, x, y, button: "left", clickCount: 1 };
+      await connection.send("Input.dispatchMouseEvent", event, session);
+    }
+  };
   const setColourScheme = async (value: string): Promise<void> => {
     const features = [{ name: "prefers-color-scheme", value }];
     await connection.send("Emulation.setEmulatedMedia", { features }, session);
@@ -195,6 +203,7 @@ export async function openPage(url: string): Promise<BrowserPage> {
     reload: load,
     goto: load,
     press,
+    tap,
     setColourScheme,
     whileHidden,
     resize,

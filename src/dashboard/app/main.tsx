@@ -1,5 +1,6 @@
 /** The entry point of the dashboard's script. */
 import { render } from "preact";
+import { useLayoutEffect } from "preact/hooks";
 import { hasRight, KEY_RIGHTS } from "../../core/access/permit.ts";
 import { ClusterView } from "./cluster/cluster-view.tsx";
 import { loadCluster } from "./cluster/members.ts";
@@ -8,12 +9,12 @@ import { KeysView } from "./keys/keys-view.tsx";
 import { accessToken, statusOf } from "./kit/api.ts";
 import { currentRoute } from "./kit/browser.ts";
 import { loadCatalog } from "./kit/catalog.ts";
-import { currentDialog, notice } from "./kit/dialog.tsx";
+import { Dialogs, notice, openDialogs } from "./kit/dialog.tsx";
+import { Login, tokenRefusal } from "./kit/login.tsx";
 import { Failure } from "./kit/parts.tsx";
 import { useResource } from "./kit/resource.ts";
 import { useStore } from "./kit/store.ts";
 import { POLL_MS, SLOW_POLL_MS } from "./model/limits.ts";
-import { Login } from "./tokens/login.tsx";
 import { TokensView } from "./tokens/tokens-view.tsx";
 import { UsageView } from "./usage/usage-view.tsx";
 
@@ -25,13 +26,15 @@ function Console() {
     catalog === undefined || KEY_RIGHTS.some((right) => hasRight(catalog.permit, right));
   const view = route.view ?? (opensKeys ? "data" : "cluster");
   const refusal = [cluster.error, error].find((each) => statusOf(each) === 401);
+  useLayoutEffect(() => tokenRefusal.set(refusal), [refusal]);
+  const hasDialog = useStore(openDialogs).length > 0;
   const outage = statusOf(cluster.error) === 403 ? undefined : cluster.error;
   return (
     <>
       <Header route={{ ...route, view }} cluster={cluster} />
       <main>
         <Notice />
-        {refusal === undefined ? (
+        {refusal === undefined && (
           <>
             <Failure error={outage ?? error} />
             {view === "data" && catalog && (
@@ -41,7 +44,8 @@ function Console() {
             {view === "usage" && catalog && <UsageView catalog={catalog} reloadCatalog={reload} />}
             {view === "tokens" && catalog && <TokensView namespaces={catalog.namespaces} />}
           </>
-        ) : (
+        )}
+        {refusal !== undefined && !hasDialog && (
           <Login error={refusal}>
             This cluster requires one. Create it with <code>gyre token create</code>.
           </Login>
@@ -69,7 +73,7 @@ function App() {
   return (
     <>
       <Console key={useStore(accessToken)} />
-      {useStore(currentDialog)}
+      <Dialogs />
     </>
   );
 }

@@ -6,7 +6,7 @@ import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { dotOf, siblingOf } from "../../support/arbitraries.ts";
 import { type BrowserPage, CHROMIUM, openPage, patiently } from "../../support/chromium.ts";
 import { createHttpWorld, type HttpWorld } from "../../support/http-world.ts";
-import { userOf } from "../../support/page-user.ts";
+import { one, userOf } from "../../support/page-user.ts";
 
 // The listener is Node's; a browser is the same whoever serves it.
 export const lacksBrowser = CHROMIUM === undefined || "Bun" in globalThis || "Deno" in globalThis;
@@ -115,6 +115,51 @@ export class Site {
     await this.page.run(
       "release(); new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))",
     );
+  }
+
+  /** Hits the middle of an element as a finger would. Fails if it is off the screen, covered, or below `sizeMin` px. */
+  async tap(selector: string, sizeMin = 24): Promise<void> {
+    await this.user.see(selector);
+    const { x, y, ...found } = (await this.page.run(`((it) => {
+      const { left, top, right, bottom, width, height } = it.getBoundingClientRect();
+      const [x, y] = [left + width / 2, top + height / 2];
+      const isOnScreen = left >= 0 && top >= 0 && right <= innerWidth && bottom <= innerHeight;
+      return { x, y, isOnScreen, isOnTop: it.contains(document.elementFromPoint(x, y)), isLarge: Math.min(width, height) >= ${sizeMin} };
+    })(${one(selector)})`)) as { x: number; y: number };
+    expect([selector, found]).toEqual([
+      selector,
+      { isOnScreen: true, isOnTop: true, isLarge: true },
+    ]);
+    await this.page.tap(x, y);
+  }
+
+  /** Tries each way out of the open dialog, and expects `selector` to stay in it. The last way leaves the page. */
+  async expectQuestions(selector: string, keep: string): Promise<void> {
+    const { page, user } = this;
+    const prompts = page.prompts.length;
+    for (const leave of [
+      () => user.click(".dialog-foot [type=button]"),
+      () => page.press("Escape"),
+    ]) {
+      await leave();
+      await user.button(keep);
+      await user.gone("#discard");
+    }
+    await page.tap(1, 1);
+    await user.go("#/cluster");
+    await user.see("#regions");
+    await user.see(`dialog[open] ${selector}`);
+    await this.open("/livez");
+    expect(page.prompts.slice(prompts)).toEqual(["beforeunload"]);
+  }
+
+  /** Lets `timeOut()` in the page end the timeouts that have begun so far. */
+  async holdTimeouts(): Promise<void> {
+    await this.page.run(`{
+      let timer = new AbortController();
+      AbortSignal.timeout = () => timer.signal;
+      window.timeOut = () => { timer.abort(); timer = new AbortController(); };
+    }`);
   }
 
   async requested(part: string, times = 1): Promise<void> {

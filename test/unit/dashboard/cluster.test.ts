@@ -134,6 +134,18 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     },
   );
 
+  // Regression: the card of the node that served the page stayed green after its death.
+  test("shows no node as up while the page's own node does not respond", async () => {
+    await site.open("/#/cluster");
+    await user.see(".node.up", "this node");
+    const restore = site.intercept("/v1/cluster", () => new Response("", { status: 502 }));
+    await user.see(".node.down", "this node");
+    expect(await user.texts(".node .badge")).toEqual(["unknown, was down", "not responding"]);
+    expect(await user.texts("#regions h3")).toEqual(["us ", "eu "]);
+    restore();
+    await user.see(".node.up", "this node");
+  });
+
   test("says when the last backup succeeded", async () => {
     await site.open("/#/cluster");
     await user.see("#last-backup", "No cluster backup has been reported");
@@ -231,7 +243,7 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     await site.late(
       "&ttl=",
       () => user.submit("dialog", { key: "k" }),
-      () => user.button("Close"),
+      () => user.button("Close").then(() => user.button("Close anyway")),
     );
     await user.run(
       "window.realFetch = fetch; window.fetch = () => Promise.reject(new TypeError())",

@@ -155,6 +155,72 @@ describe.skipIf(lacksBrowser)("the data view in Chromium", () => {
     expect([site.page.prompts.slice(prompts), site.count("PUT")]).toEqual([["beforeunload"], 0]);
   });
 
+  test("keeps a draft when a save gets no response, or its metadata is too long", async () => {
+    await site.open();
+    await user.button("New key");
+    await user.submit("dialog", { key: "k", value: "draft", metadata: `"${"m".repeat(20_000)}"` });
+    await user.see("dialog .error", "metadata is longer than 1024 bytes");
+    // The HTTP server refuses these headers itself.
+    await user.submit("dialog", { metadata: "", type: "t".repeat(20_000) });
+    await user.see("dialog .error", "The headers are larger than 16 KiB (headers_too_large)");
+    await site.holdTimeouts();
+    site.intercept("&ttl=", () => new Promise(() => undefined));
+    await user.submit("dialog", { type: "text/plain" });
+    await site.requested("&ttl=");
+    await user.run("timeOut()");
+    await user.see("dialog .error", "may or may not have been made");
+    await site.expectQuestions("textarea", "Keep editing");
+  });
+
+  test("asks before it replaces or deletes the end of a value that it has not shown", async () => {
+    const body = "a".repeat(2 * 1024 * 1024);
+    await site.world.call("PUT", "/v1/kv/default/long", { body });
+    await openKey("long");
+    await user.button("Delete");
+    await user.see("#unseen", "deletes the end of the value");
+    await user.button("Cancel");
+    await user.button("Edit");
+    await user.submit("dialog", { value: "short" });
+    await user.see("dialog .error", "more than is shown");
+    expect(site.count("PUT")).toBe(0);
+    await user.see("#unseen", "2.0 MiB");
+    await user.click("#unseen input");
+    await user.submit("dialog");
+    await user.see("#detail pre", "short");
+  });
+
+  test("says that a search without a result matches prefixes", async () => {
+    site.store("cart:<b>ann");
+    await site.open();
+    await user.submit("#find", { "#prefix": "<b>ann" });
+    await user.see(".tree", "No keys begin with “<b>ann”. A search matches only the start");
+  });
+
+  test("selects and deletes keys by touch on a phone, and shows what a closed folder has selected", async () => {
+    const others = Array.from({ length: 90 }, (_, index) => `n${100 + index}`);
+    for (const key of ["a/1", "a/2", ...others, "z"]) site.store(key);
+    const tick = (name: string) => site.tap(`.tick:has([aria-label="Select ${name}"])`, 44);
+    await site.page.resize(390, 700);
+    await site.open();
+    await user.choose("a/");
+    await tick("a/1");
+    await site.tap(".folder", 44);
+    await user.see(".entry:has(:indeterminate)", "a/1 selected");
+    await user.see("#selection", "1 key selected");
+    await site.tap("#selection button", 44);
+    await user.gone("#selection");
+    await tick("all of a/");
+    await user.run("scrollTo(0, document.documentElement.scrollHeight)");
+    await tick("z");
+    await user.see("#selection", "1 folder, 1 key selected");
+    await user.run("scrollTo(0, 1500)");
+    await site.tap("#selection .main", 44);
+    await user.see("dialog [type=submit]", "Delete 3 keys");
+    await site.tap("dialog [type=submit]", 44);
+    await user.seeRows(others);
+    await site.page.resize(1280, 800);
+  });
+
   test("formats JSON, and keeps the input when it is invalid or the new key exists", async () => {
     site.store("taken", "{", { contentType: "application/json" });
     await openKey("taken");
@@ -233,7 +299,7 @@ describe.skipIf(lacksBrowser)("the data view in Chromium", () => {
     await press("ArrowUp", "ArrowRight");
     await user.seeRows(["a/", "a/1", "a/2", "b"]);
     await press("ArrowRight", "ArrowDown", "x");
-    expect(await user.texts(":checked + .name")).toEqual(["2"]);
+    expect(await user.texts(".tick:has(:checked) + .name")).toEqual(["2"]);
     await press("ArrowLeft", "ArrowLeft");
     await user.seeRows(["a/", "b"]);
     await press("End", "Enter");
@@ -311,6 +377,7 @@ describe.skipIf(lacksBrowser)("the data view in Chromium", () => {
         () => user.submit("dialog", { key: "c", value: "first", type: "text/first" }),
         async () => {
           await user.button("Close");
+          await user.button("Close anyway");
           await user.fill({ "#namespace": "other" });
           await user.button("New key");
         },
@@ -334,6 +401,7 @@ describe.skipIf(lacksBrowser)("the data view in Chromium", () => {
         () => user.submit("dialog", { name: "?" }),
         async () => {
           await user.button("Cancel");
+          await user.button("Discard");
           await user.fill({ "#namespace": "other" });
           await user.see("#detail", "Choose a key");
         },

@@ -83,7 +83,11 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.button("Delete selected");
     await user.button("Delete 231 keys");
     await user.see("dialog .error", "to confirm");
-    expect(site.count("/v1/batch/")).toBe(0);
+    // Those that have read the versions.
+    expect(site.count("/v1/batch/")).toBe(2);
+    await user.button("Show 131 more");
+    await user.until(`${all(".doomed .mono")}.length === 231`);
+    site.requests = [];
     await put("b/later");
     site.intercept("/v1/batch/", async (pass) => {
       const batch = site.count("/v1/batch/");
@@ -115,7 +119,8 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.button("Delete selected");
     await user.button("Delete 11 keys");
     await user.gone("dialog");
-    expect(site.count("/v1/batch/")).toBe(2);
+    // Two read the versions.
+    expect(site.count("/v1/batch/")).toBe(4);
     await cluster.fetch("/v1/namespaces/paced", { method: "DELETE" });
   });
 
@@ -124,17 +129,15 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await put("r/1");
     await site.open("/#/data/default?prefix=r");
     await user.click('[aria-label="Select all of r/"]');
-    await user.run(`{
-      let timer = new AbortController();
-      AbortSignal.timeout = () => timer.signal;
-      window.timeOut = () => { timer.abort(); timer = new AbortController(); };
-    }`);
+    await site.holdTimeouts();
+    await user.button("Delete selected");
+    await user.see(".doomed", "r/1");
+    site.requests = [];
     const failures = [
       new Promise<Response>(() => undefined),
       Response.json({ results: [{ status: 503 }] }),
     ];
     site.intercept("/v1/batch/", (pass) => failures.shift() ?? pass());
-    await user.button("Delete selected");
     await user.button("Delete 1 key");
     await site.requested("/v1/batch/");
     await site.late(
@@ -148,13 +151,14 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
 
   // Regression: the page showed an ordinary value while gets returned 404.
   test("warns of a value that is concurrent with a delete, until it is saved", async () => {
-    await put("raced", "first");
+    const context = (await put("raced", "first")).headers.get("gyre-context") ?? "";
     await site.open("/#/data/default?key=raced");
-    await user.button("Delete");
     await put("raced", "second");
-    await user.submit("dialog");
+    await cluster.fetch("/v1/kv/default/raced", {
+      method: "DELETE",
+      headers: { "gyre-context": context },
+    });
     await user.see("#detail .warning", "concurrent");
-    await user.gone("dialog");
     expect((await cluster.fetch("/v1/kv/default/raced")).status).toBe(404);
     await site.open("/#/data/default?prefix=raced");
     await user.choose("raced");
@@ -226,6 +230,7 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.submit("dialog", { value: "lost" });
     await user.see("dialog .error", "has changed");
     await user.button("Cancel");
+    await user.button("Discard");
     for (const [button, fields, selector, text] of [
       ["Edit", { value: "70" }, "pre", "70"],
       ["Add", { amount: "-2" }, "pre", "68"],
@@ -238,6 +243,8 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
       await user.see(selector, text);
     }
     await user.see("#detail", "no value");
+    await user.see("dialog", "The value that you took");
+    await site.expectQuestions("pre", "Keep it open");
   });
 
   test("creates a namespace of counters, which can be added to and not edited", async () => {
@@ -246,6 +253,7 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.submit("dialog", { name: "default", ttl: "1" });
     await user.see("dialog .error", "exists");
     await user.button("Cancel");
+    await user.button("Discard");
     await createNamespace(
       { name: "hits", kind: "counters", window: "31622400", copies: "eu=1" },
       "hits (counters",
@@ -256,6 +264,15 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     expect(await user.texts("#actions button")).toEqual(["Add", "Delete", "Where does it live?"]);
     await user.button("Where does it live?");
     await user.see("#owners", "1200 @");
+    // Regression: a deleted counter still counted as a key.
+    await cluster.fetch("/v1/kv/hits/other?add=1", { method: "POST" });
+    await user.button("Delete");
+    await user.submit("dialog");
+    await user.gone("dialog");
+    await user.go("#/usage");
+    await user.until(
+      `${all("#usage tr")}.some(({ cells }) => cells[0].textContent === "hits" && cells[1].textContent === "1")`,
+    );
   });
 
   test("creates a namespace with transactions", async () => {

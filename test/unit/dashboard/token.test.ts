@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { Grant } from "../../../src/core/access/permit.ts";
 import { addToken, bearer } from "../../support/access-tokens.ts";
-import { lacksBrowser, Site } from "./browser.ts";
+import { one } from "../../support/page-user.ts";
+import { lacksBrowser, problem, Site } from "./browser.ts";
 
 const ADMIN = { allow: ["admin"], namespace: null, prefix: "" } as const;
 
@@ -74,6 +75,73 @@ describe.skipIf(lacksBrowser)("the dashboard of a closed cluster", () => {
     expect(await user.texts(".error, .main, .danger, [type=checkbox]")).toEqual([]);
   });
 
+  test("asks before a token's secret is lost in any way, and takes 0 days for never", async () => {
+    await openClosed("/#/tokens");
+    await enter(tokenFor(ADMIN));
+    await user.button("New token");
+    await user.click("[name=read0]");
+    await user.submit("dialog", { name: "lasting", days: "0" });
+    await user.see("#secret");
+    await user.until(
+      `[...document.querySelectorAll("#tokens tr")].some((it) => /lasting.*neveractive/.test(it.textContent))`,
+    );
+    await site.expectQuestions("#secret", "Keep it open");
+  });
+
+  test("shows the secret of a late token above another dialog, whose draft stays", async () => {
+    await openClosed("/#/tokens");
+    await enter(tokenFor(ADMIN));
+    await user.button("New token");
+    await user.click("[name=read0]");
+    const { promise: released, resolve: release } = Promise.withResolvers<void>();
+    site.intercept("/v1/tokens", (pass) => released.then(pass));
+    await user.submit("dialog");
+    await user.button("Close");
+    await user.see("#discard", "Still sending");
+    await user.button("Close anyway");
+    await user.go("#/data");
+    await user.button("New key");
+    await user.fill({ value: "draft" });
+    release();
+    await user.see("dialog[open] #secret");
+    await user.button("Close");
+    await user.button("Close anyway");
+    await user.gone("#secret");
+    expect(await user.run(`${one("dialog[open] textarea")}.value`)).toBe("draft");
+  });
+
+  // Regression: the form appeared behind the dialog, where it could not be used.
+  test("asks for a new token within an open dialog, and then saves its draft", async () => {
+    await openClosed("/#/data/default?key=greeting");
+    await enter(tokenFor(ADMIN));
+    await user.button("Edit");
+    await user.fill({ value: "draft" });
+    const restore = site.intercept("/v1/", () => problem(401, "unauthorized", "It has expired"));
+    await user.submit("dialog");
+    await user.see("dialog #login", "It has expired");
+    expect(await user.texts("main #login")).toEqual([]);
+    restore();
+    await user.fill({ token: tokenFor(ADMIN) });
+    await site.tap("#login [type=submit]");
+    await user.gone("#login");
+    await user.submit("dialog");
+    await user.gone("dialog");
+    const saved = await site.world.call("GET", "/v1/kv/default/greeting", {
+      headers: bearer(tokenFor(ADMIN)),
+    });
+    expect(await saved.text()).toBe("draft");
+  });
+
+  test("says that a token without read deletes keys whether or not they change", async () => {
+    await openClosed();
+    await enter(tokenFor({ allow: ["list", "write"], namespace: "default", prefix: "" }));
+    await user.click('[aria-label="Select greeting"]');
+    await user.button("Delete selected");
+    await user.see("#unseen", "may not read 1 of them");
+    await user.button("Delete 1 key");
+    await user.seeRows(["cart:"]);
+  });
+
   test("creates a token with the chosen grants, and revokes it", async () => {
     await openClosed("/#/tokens");
     await enter(tokenFor(ADMIN));
@@ -86,6 +154,7 @@ describe.skipIf(lacksBrowser)("the dashboard of a closed cluster", () => {
       (await site.world.call("GET", `/v1/kv/default/${key}`, { headers })).status;
     expect([await statusOf("cart:7"), await statusOf("greeting")]).toEqual([200, 403]);
     await user.button("Close");
+    await user.button("Close anyway");
     await user.see("#tokens", "read in default, prefix cart:");
     await user.see("#tokens", "in 30 days");
     await user.click("[aria-label='Revoke <b>web']");

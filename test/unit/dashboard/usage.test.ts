@@ -34,6 +34,35 @@ describe.skipIf(lacksBrowser)("the usage view in Chromium", () => {
     await user.see("#usage .quota.within", "0% of 1.5 GiB");
   });
 
+  test("sets a limit on a phone, and reopens it as it was typed", async () => {
+    await site.page.resize(390, 700);
+    await site.open("/#/usage");
+    await site.tap("#usage td button");
+    await user.submit("dialog", { quota: "0.1", unit: String(2 ** 30) });
+    await user.see("#usage .quota", "102.4 MiB");
+    await site.tap("#usage td button");
+    await user.see("dialog");
+    const shown = [
+      await user.run(`${one("[name=quota]")}.value`),
+      await user.texts("option:checked"),
+    ];
+    expect(shown).toEqual(["0.1", ["GiB"]]);
+    await site.page.resize(1280, 800);
+  });
+
+  test("asks before it replaces a limit that somebody else has set meanwhile", async () => {
+    const headers = { "content-type": "application/json" };
+    await site.open("/#/usage");
+    await user.button("Set limits");
+    await site.world.call("PUT", "/v1/namespaces/default", { headers, body: '{"bytesMax":2048}' });
+    await user.submit("dialog", { quota: "2" });
+    await user.see("#conflict", "quota2.0 KiB");
+    expect(site.count("PUT")).toBe(0);
+    await user.click("#conflict input");
+    await user.submit("dialog");
+    await user.see("#usage .quota", "of 2.0 MiB");
+  });
+
   test("shows a tenant its own usage, and its keys once the rate limit lets it", async () => {
     const token = addToken(site.world.access, [
       { allow: ["read", "list"], namespace: "default", prefix: "" },

@@ -128,7 +128,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     "app/keys": ["app/model", "app/kit"],
     "app/cluster": ["app/model", "app/kit"],
     "app/tokens": ["app/model", "app/kit"],
-    "app/usage": ["app/model", "app/kit", "app/tokens"],
+    "app/usage": ["app/model", "app/kit"],
     app: ["app/model", "app/kit", "app/keys", "app/cluster", "app/tokens", "app/usage"],
   },
   "src/program": { platform: [], text: ["platform"], remote: ["platform", "text"] },

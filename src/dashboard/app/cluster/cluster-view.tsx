@@ -1,5 +1,5 @@
 import { sharedHosts, sharedHostText } from "../../../core/layout/shared-hosts.ts";
-import { statusOf } from "../kit/api.ts";
+import { codeOf, statusOf } from "../kit/api.ts";
 import { NodeName } from "../kit/node-name.tsx";
 import { Facts } from "../kit/parts.tsx";
 import type { Resource } from "../kit/resource.ts";
@@ -8,6 +8,15 @@ import { type Cluster, countUp, isUp, type Member, machinesOf, regionsOf } from 
 import { Rebalance } from "./rebalance.tsx";
 import { Ring } from "./ring.tsx";
 import { Traffic } from "./traffic.tsx";
+
+/** What the cards show in place of the states of the last response, while there is no newer one. */
+type Outage = "silent" | "failing" | undefined;
+
+function outageOf(error: unknown): Outage {
+  if (error === undefined) return undefined;
+  // An error without a code is not the node's own: it is a proxy's, or there was no response.
+  return codeOf(error) === undefined ? "silent" : "failing";
+}
 
 export function ClusterView({
   cluster: { value, error },
@@ -23,6 +32,7 @@ export function ClusterView({
   if (value === undefined) return null;
   if (value.nodes.length === 0)
     return <p class="card empty">This node has not joined a cluster yet. Its log says why.</p>;
+  const outage = outageOf(error);
   return (
     <div class="stack sections">
       <section class="stack">
@@ -36,10 +46,16 @@ export function ClusterView({
           {regionsOf(value.nodes).map(([region, nodes]) => (
             <section key={region} class="stack">
               <h3>
-                {region} <UpCount nodes={nodes} />
+                {region} {!outage && <UpCount nodes={nodes} />}
               </h3>
               {machinesOf(nodes).map(([label, members]) => (
-                <Machine key={label} label={label} nodes={members} self={value.self} />
+                <Machine
+                  key={label}
+                  label={label}
+                  nodes={members}
+                  self={value.self}
+                  outage={outage}
+                />
               ))}
             </section>
           ))}
@@ -61,17 +77,18 @@ function Machine(props: {
   readonly label: string;
   readonly nodes: readonly Member[];
   readonly self: string;
+  readonly outage: Outage;
 }) {
-  const { label, nodes, self } = props;
+  const { label, nodes, self, outage } = props;
   const cards = nodes.map((node) => (
-    <NodeCard key={node.id} node={node} isSelf={node.id === self} />
+    <NodeCard key={node.id} node={node} isSelf={node.id === self} outage={outage} />
   ));
   if (label === "") return <>{cards}</>;
   const [first] = nodes;
   return (
     <fieldset class="machine stack">
       <legend>
-        machine {label} <UpCount nodes={nodes} />
+        machine {label} {!outage && <UpCount nodes={nodes} />}
       </legend>
       {first?.cores === undefined ? (
         cards
@@ -85,7 +102,9 @@ function Machine(props: {
               keys: `${number(sum(nodes, "keys"))}, ${bytes(sum(nodes, "bytes"))}`,
             }}
           />
-          <details open={nodes.some(needsAttention)}>
+          <details
+            open={nodes.some((node) => needsAttention(node) || (outage && node.id === self))}
+          >
             <summary>{counted(nodes.length, "member")}</summary>
             <div class="stack">{cards}</div>
           </details>
@@ -123,8 +142,25 @@ function LastBackup({ atMs }: { readonly atMs: number | null }) {
   );
 }
 
-function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: boolean }) {
-  const { hints, state, links, cores } = node;
+interface CardProps {
+  readonly node: Member;
+  readonly isSelf: boolean;
+  readonly outage: Outage;
+}
+
+function badgeOf({ node, isSelf, outage }: CardProps): {
+  readonly state: string;
+  readonly text: string;
+} {
+  if (outage === "silent" && isSelf) return { state: "down", text: "not responding" };
+  if (outage !== undefined) return { state: "unknown", text: `unknown, was ${node.state}` };
+  return { state: node.state, text: node.inLayout ? node.state : `${node.state}, joining` };
+}
+
+function NodeCard(props: CardProps) {
+  const { node, isSelf } = props;
+  const { hints, links, cores } = node;
+  const { state, text } = badgeOf(props);
   const url = node.ownUrl ?? node.url;
   return (
     <article class={`card stack node ${state}`}>
@@ -132,7 +168,7 @@ function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: bo
         <h4 class="grow">
           <NodeName id={node.id} /> {isSelf && <span class="soft">this node</span>}
         </h4>
-        <span class={`badge ${state}`}>{node.inLayout ? state : `${state}, joining`}</span>
+        <span class={`badge ${state}`}>{text}</span>
       </div>
       <Facts
         rows={{
@@ -151,7 +187,7 @@ function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: bo
           hints: hints.count > 0 && `${number(hints.count)}, ${bytes(hints.bytes)}`,
           fsync: <Fsync disk={node.disk} />,
           started: counted(node.incarnation, "time"),
-          "round trip": isSelf || state === "down" ? "–" : `${node.roundTripMs} ms`,
+          "round trip": isSelf || node.state === "down" ? "–" : `${node.roundTripMs} ms`,
         }}
       />
     </article>

@@ -1,52 +1,22 @@
-/** Lists the selected keys first, so that it deletes exactly the keys that the user has confirmed. */
+/** Lists the selected keys first, so that it deletes exactly the keys and versions that the user has confirmed. */
 
 import { useMemo, useState } from "preact/hooks";
-import { BULK_SHARE, Pace } from "../../../client/operations/pace.ts";
-import { LIST_LIMIT_MAX } from "../../../core/base/limits.ts";
-import type { Api } from "../../../http/openapi/api.ts";
-import { isTransient, messageOf, sendJson } from "../kit/api.ts";
+import { isTransient, messageOf } from "../kit/api.ts";
 import { sleep } from "../kit/browser.ts";
 import { Dialog, type Fields } from "../kit/dialog.tsx";
-import { Failure, Name } from "../kit/parts.tsx";
+import { Consent, Failure, Name, useReveal } from "../kit/parts.tsx";
 import { useResource } from "../kit/resource.ts";
 import { deleteAll } from "../model/bulk-deletion.ts";
-import type { Entry, KeyPage } from "../model/folder-scan.ts";
-import { counted, number } from "../model/format.ts";
-import { BULK_KEYS_MAX, BULK_UNTYPED_MAX, POLL_MS } from "../model/limits.ts";
+import { bytes, counted, number, relative } from "../model/format.ts";
+import { BULK_ROWS, BULK_UNTYPED_MAX, POLL_MS } from "../model/limits.ts";
+import type { Choice } from "../model/selection.ts";
+import { type DoomedKey, deleteDoomed, findDoomed, paceOf } from "./doomed-keys.ts";
 import type { Scope } from "./scope.ts";
-import { listKeys } from "./values.ts";
-
-const NAMES_SHOWN = 6;
 
 interface Props {
   readonly scope: Scope;
-  readonly choices: readonly Pick<Entry, "name" | "isFolder">[];
+  readonly choices: readonly Choice[];
   readonly onDone: () => void;
-}
-
-function paceOf({ namespace }: Scope): Pace {
-  const time = { nowMs: () => performance.now(), sleep };
-  return new Pace(time, BULK_SHARE, () => namespace.requestsPerSecondPerNode ?? null);
-}
-
-/** Stops once it has more than BULK_KEYS_MAX. */
-async function keysOf({ scope, choices }: Props, signal: AbortSignal): Promise<string[]> {
-  const keys = choices.filter(({ isFolder }) => !isFolder).map(({ name }) => name);
-  const pace = paceOf(scope);
-  for (const { name: prefix } of choices.filter(({ isFolder }) => isFolder)) {
-    let cursor: string | undefined = "";
-    while (cursor !== undefined && keys.length <= BULK_KEYS_MAX) {
-      await pace.turn(1);
-      const page: KeyPage = await listKeys(
-        scope.namespace.name,
-        { prefix, cursor, limit: String(LIST_LIMIT_MAX) },
-        signal,
-      );
-      keys.push(...page.keys.map(({ name }) => name));
-      cursor = page.cursor;
-    }
-  }
-  return keys;
 }
 
 interface Progress {
@@ -71,42 +41,128 @@ function ProgressBar(progress: Progress) {
   );
 }
 
-export function BulkDelete(props: Props) {
-  const {
-    namespace: { name },
-    live,
-  } = props.scope;
-  const { value: found, error } = useResource((signal) => keysOf(props, signal));
-  const keys = found?.slice(0, BULK_KEYS_MAX) ?? [];
-  const left = useMemo(() => new Set(keys), [found]);
+function summaryOf({ total, size, siblingCount = 1, expiration, metadata }: DoomedKey): string {
+  const parts = [
+    total === undefined ? bytes(size) : `total ${number(Number(total))}`,
+    siblingCount > 1 && counted(siblingCount, "sibling"),
+    metadata !== undefined && "with metadata",
+    expiration !== undefined && `expires ${relative(expiration, Date.now())}`,
+  ];
+  return parts.filter(Boolean).join(", ");
+}
+
+function KeyRows({
+  keys,
+  isBare,
+}: {
+  readonly keys: readonly DoomedKey[];
+  readonly isBare?: boolean;
+}) {
+  const [rowsMax, setRowsMax] = useState(BULK_ROWS);
+  if (keys.length === 0) return null;
+  return (
+    <ul class="sample doomed">
+      {keys.slice(0, rowsMax).map((key) => (
+        <li key={key.name}>
+          <span class="mono">
+            <Name text={key.name} />
+          </span>
+          {!isBare && <span class="soft small">{summaryOf(key)}</span>}
+        </li>
+      ))}
+      {keys.length > rowsMax && (
+        <li>
+          <button type="button" onClick={() => setRowsMax(keys.length)}>
+            Show {number(keys.length - rowsMax)} more
+          </button>
+        </li>
+      )}
+    </ul>
+  );
+}
+
+function ChangedKeys(props: {
+  readonly keys: readonly DoomedKey[];
+  readonly isGiven: boolean;
+  readonly onChange: (isGiven: boolean) => void;
+}) {
+  const { keys, ...consent } = props;
+  return (
+    <div id="conflict" ref={useReveal()} class="warning stack">
+      <b role="alert">Changed meanwhile, and therefore kept: {counted(keys.length, "key")}.</b>
+      <KeyRows keys={keys} isBare />
+      <Consent {...consent}>Delete these too, whatever they hold</Consent>
+    </div>
+  );
+}
+
+/** The state of a deletion, which goes on with the keys that are left each time that it is `run`. */
+function useDeletion(scope: Scope, keys: readonly DoomedKey[]) {
+  const byName = useMemo(() => new Map(keys.map((key) => [key.name, key])), [keys]);
+  const left = useMemo(() => new Set(byName.keys()), [byName]);
   const [progress, setProgress] = useState<Progress | null>(null);
-  const mustType = keys.length > BULK_UNTYPED_MAX;
-  const submit = async (field: Fields, closed: AbortSignal): Promise<void> => {
-    if (mustType && field("confirmation") !== name) throw new Error(`Type “${name}” to confirm.`);
+  const [changed, setChanged] = useState<ReadonlySet<string>>(new Set());
+  /** The changed keys that the user has agreed to delete in any version. */
+  const [released, release] = useState<ReadonlySet<string>>(new Set());
+  const run = async (closed: AbortSignal): Promise<void> => {
     const counts = () => ({ deleted: keys.length - left.size, total: keys.length });
+    const pace = paceOf(scope);
+    const refused = new Set(changed);
+    const send = async (operations: readonly { readonly key: string }[]) => {
+      const batch = operations.map(({ key: name }) =>
+        released.has(name) ? { name, size: 0 } : (byName.get(name) as DoomedKey),
+      );
+      const outcomes = await deleteDoomed(scope, batch, pace);
+      for (const [index, { name }] of batch.entries())
+        if (outcomes[index]?.status === 412) refused.add(name);
+      return outcomes;
+    };
     setProgress(counts());
     try {
       await deleteAll(left, {
-        pace: paceOf(props.scope),
-        send: async (ops) =>
-          (await sendJson<Api<"BatchAnswer">>("POST", `/v1/batch/${name}`, { ops })).results,
+        pace,
+        send,
         isTransient,
         pause: () => sleep(POLL_MS),
         isStopped: () => closed.aborted,
         onProgress: (isWaiting) => setProgress({ ...counts(), isWaiting }),
       });
-      props.onDone();
     } catch (cause) {
+      setChanged(refused);
       throw new Error(`${progressText(counts())} ${messageOf(cause)}`, { cause });
     } finally {
       setProgress(null);
-      live.reload();
+      scope.live.reload();
     }
+  };
+  const remaining = keys.filter(({ name }) => left.has(name));
+  const kept = remaining.filter(({ name }) => changed.has(name));
+  const others = remaining.filter(({ name }) => !changed.has(name));
+  const consent = {
+    isGiven: kept.every(({ name }) => released.has(name)),
+    onChange: (isGiven: boolean) => release(isGiven ? changed : new Set()),
+  };
+  return { run, progress, remaining, kept, others, consent };
+}
+
+const NO_KEYS: readonly DoomedKey[] = [];
+
+export function BulkDelete({ scope, choices, onDone }: Props) {
+  const { name } = scope.namespace;
+  const { value: found, error } = useResource((signal) => findDoomed(scope, choices, signal));
+  const keys = found?.keys ?? NO_KEYS;
+  const { run, progress, remaining, kept, others, consent } = useDeletion(scope, keys);
+  const unread = others.filter(({ version }) => version === undefined).length;
+  const mustType = keys.length > BULK_UNTYPED_MAX;
+  const submit = async (field: Fields, closed: AbortSignal): Promise<void> => {
+    if (mustType && field("confirmation") !== name) throw new Error(`Type “${name}” to confirm.`);
+    await run(closed);
+    onDone();
   };
   return (
     <Dialog
       title="Delete keys"
-      action={found ? `Delete ${counted(keys.length, "key")}` : "Counting…"}
+      action={found ? `Delete ${counted(remaining.length, "key")}` : "Counting…"}
       isDangerous
       isDisabled={keys.length === 0}
       onSubmit={submit}
@@ -114,20 +170,16 @@ export function BulkDelete(props: Props) {
       <p>
         These keys of <b>{name}</b> will be deleted in every region. This cannot be undone.
       </p>
-      <ul class="sample mono">
-        {keys.slice(0, NAMES_SHOWN).map((key) => (
-          <li key={key}>
-            <Name text={key} />
-          </li>
-        ))}
-        {keys.length > NAMES_SHOWN && (
-          <li class="soft">and {number(keys.length - NAMES_SHOWN)} more</li>
-        )}
-      </ul>
-      {found && found.length > keys.length && (
+      <KeyRows keys={others} />
+      {found?.hasMore && (
         <p class="caution">
           More keys are selected, and only these will be deleted. Repeat this for the rest, or use{" "}
           <code>gyre delete --prefix</code>.
+        </p>
+      )}
+      {unread > 0 && (
+        <p id="unseen" class="warning">
+          This token may not read {number(unread)} of them, so a change to those is not noticed.
         </p>
       )}
       {mustType && (
@@ -136,6 +188,7 @@ export function BulkDelete(props: Props) {
           <input name="confirmation" class="mono" />
         </label>
       )}
+      {kept.length > 0 && <ChangedKeys keys={kept} {...consent} />}
       {progress && <ProgressBar {...progress} />}
       <Failure error={error} />
     </Dialog>

@@ -1,22 +1,25 @@
 /** Creates or edits a key. Whatever the user leaves alone is saved exactly as it was read. */
-import { useState } from "preact/hooks";
-import { request } from "../kit/api.ts";
+import { useMemo, useState } from "preact/hooks";
 import { navigate } from "../kit/browser.ts";
 import { Dialog } from "../kit/dialog.tsx";
-import { Name, Time } from "../kit/parts.tsx";
+import { Consent, Name, Time } from "../kit/parts.tsx";
+import { bytes, counted } from "../model/format.ts";
 import { formatJson, isJsonType, jsonError } from "../model/json.ts";
-import { restoreLineEnds, withLineFeeds } from "../model/line-ends.ts";
-import { EditConflict, isSameVersion } from "./edit-conflict.tsx";
-import type { Scope } from "./scope.ts";
 import {
-  headersOfSeen,
-  keyTarget,
-  readKey,
-  type Sibling,
-  type StoredKey,
-  textOf,
-  wholeValue,
-} from "./values.ts";
+  type Base,
+  baseOf,
+  type Draft,
+  editableText,
+  faultOf,
+  keepsValue,
+  putDraft,
+  type TextField,
+} from "./draft.ts";
+import { KeyChange } from "./key-change.tsx";
+import { useKeyGuard } from "./key-guard.ts";
+import type { Scope } from "./scope.ts";
+import { isShownWhole } from "./value-view.tsx";
+import { isSameVersion, missingKey, type Sibling, type StoredKey } from "./values.ts";
 
 interface Props {
   readonly scope: Scope;
@@ -26,114 +29,104 @@ interface Props {
   readonly sibling?: Sibling | undefined;
 }
 
-type TextField = "key" | "type" | "value" | "ttl" | "metadata";
-type Draft = Readonly<Record<TextField, string>> & { readonly file?: File | undefined };
-
-const editableText = (sibling: Sibling) =>
-  sibling.value.length === sibling.size ? textOf(sibling) : null;
-
-function draftOf({ scope, stored, sibling }: Props): Draft {
-  const key = stored?.name ?? scope.route.prefix;
-  if (sibling === undefined)
-    return {
-      key,
-      type: "text/plain",
-      value: "",
-      ttl: String(scope.namespace.defaultTtlSeconds),
-      metadata: "",
-    };
-  const { expires, contentType, metadata } = sibling;
-  // At least 1, because 0 means never and this clock may be ahead of the node's.
-  const ttl = expires === null ? 0 : Math.max(1, Math.round(expires - Date.now() / 1000));
-  const value = withLineFeeds(editableText(sibling) ?? "");
-  return { key, type: contentType, value, ttl: String(ttl), metadata };
+/** The fields that the user has changed. The others follow the version that the user accepts. */
+function editsOf(fields: Draft, old: Partial<Draft>, part: Partial<Draft>): Partial<Draft> {
+  const edits = { ...old, ...part };
+  for (const name of Object.keys(part) as (keyof Draft)[])
+    if (edits[name] === fields[name]) delete edits[name];
+  return edits;
 }
 
-/** Reads the key again. @throws Error unless it is as the user has `accepted` it, or missing for a new key. */
-async function readUnchanged(
-  scope: Scope,
-  key: string,
-  accepted: StoredKey | undefined,
-): Promise<StoredKey | undefined> {
-  if (!scope.may("read", key)) return accepted;
-  const seen = await readKey(scope.namespace.name, key);
-  if (accepted === undefined && seen.siblings.length > 0)
-    throw new Error("This key already has a value: review it, then edit it.");
-  if (accepted !== undefined && !isSameVersion(seen, accepted))
-    throw new Error("Not saved: the key has changed. To save anyway, tick the box above.");
-  return seen;
+/** The values that saving would replace, although neither the page nor the editor shows them to their end. */
+function unseenOf(base: Base, draft: Draft): readonly Sibling[] {
+  const isSafe = (each: Sibling) =>
+    each === base.sibling && (keepsValue(base, draft) || editableText(each) !== null);
+  return base.stored.siblings.filter((each) => !isShownWhole(each) && !isSafe(each));
 }
 
-async function save(
-  { scope, stored, sibling }: Props,
-  before: Draft,
-  draft: Draft,
-  accepted: StoredKey | undefined,
-): Promise<void> {
-  const { key, file, value, metadata } = draft;
-  const isKept = stored !== undefined && sibling !== undefined && value === before.value;
-  const isChecked =
-    !file && isJsonType(draft.type) && !(isKept && (draft.type === before.type || value === ""));
-  const fault = isChecked && jsonError(value);
-  if (fault) throw new Error("Not saved: correct the JSON, or change the content type.");
-  const seen = await readUnchanged(scope, key, accepted);
-  const headers = {
-    "content-type": draft.type || "application/octet-stream",
-    ...(seen ? headersOfSeen(seen) : { "if-none-match": "*" }),
-    ...(metadata && { "gyre-metadata": encodeURIComponent(metadata) }),
-  };
-  const lifetime =
-    sibling?.expires && draft.ttl === before.ttl
-      ? `expires=${sibling.expires}`
-      : new URLSearchParams({ ttl: draft.ttl.trim() || "0" });
-  const original = (sibling && editableText(sibling)) ?? "";
-  const body =
-    file ?? (isKept ? await wholeValue(stored, sibling) : restoreLineEnds(original, value));
-  await request(`${keyTarget(scope.namespace.name, key)}&${lifetime}`, {
-    method: "PUT",
-    headers,
-    body,
-    // No timeout: an upload takes as long as the link needs.
-    signal: null,
-  });
-}
-
-export function Editor(given: Props) {
-  const { scope, stored, sibling = stored?.siblings[0] } = given;
-  const props = { ...given, sibling };
-  const [before] = useState(() => draftOf(props));
-  const [draft, setDraft] = useState(before);
-  const [accepted, accept] = useState(stored);
-  const [isSaving, setSaving] = useState(false);
-  const change = (part: Partial<Draft>) => setDraft((old) => ({ ...old, ...part }));
+export function Editor({ scope, stored, sibling = stored?.siblings[0] }: Props) {
+  const { namespace, route } = scope;
+  const [name, setName] = useState(stored?.name ?? route.prefix);
+  const opened = useMemo(() => stored ?? missingKey(namespace.name, name), [stored, name]);
+  const guard = useKeyGuard(scope, opened, stored === undefined);
+  const { accepted } = guard;
+  const base = useMemo(() => baseOf(accepted, sibling, namespace.defaultTtlSeconds), [accepted]);
+  const [edits, setEdits] = useState<Partial<Draft>>({});
+  // The user's value keeps the content type that it was written for.
+  const ownType = edits.value !== undefined && sibling && { type: sibling.contentType };
+  const fields = { ...base.fields, ...ownType };
+  const draft = { ...fields, ...edits };
+  const change = (part: Partial<Draft>) => setEdits((old) => editsOf(fields, old, part));
+  // For a later version, the question about the change says what is not shown.
+  const unseen = isSameVersion(accepted, opened) ? unseenOf(base, draft) : [];
+  const [mayReplaceUnseen, allowUnseen] = useState(false);
   const submit = async (_: unknown, closed: AbortSignal): Promise<void> => {
-    setSaving(true);
-    await save(props, before, draft, accepted).finally(() => {
-      setSaving(false);
-      scope.live.reload();
-    });
-    if (!closed.aborted && stored === undefined && scope.may("read", draft.key))
-      navigate({ ...scope.route, key: draft.key });
+    const fault = faultOf(base, draft);
+    if (fault !== null) throw new Error(`Not saved. ${fault}.`);
+    if (unseen.length > 0 && !mayReplaceUnseen)
+      throw new Error("Not saved: this replaces more than is shown. To go on, tick the box.");
+    await guard.write("Not saved", (conditions) => putDraft(base, draft, conditions));
+    if (!closed.aborted && stored === undefined && scope.may("read", name))
+      navigate({ ...route, key: name });
   };
   return (
     <Dialog title={stored ? "Edit" : "New key"} action="Save" guardsDraft onSubmit={submit}>
-      <Fields stored={stored} before={before} draft={draft} change={change} />
-      {sibling && <Notes sibling={sibling} />}
-      {stored && (
-        <EditConflict scope={scope} stored={stored} isHidden={isSaving} onAccept={accept} />
+      <KeyField name={name} onChange={stored ? undefined : setName} />
+      <Fields before={base.fields} draft={draft} change={change} />
+      <Notes base={base} />
+      {unseen.length > 0 && (
+        <div id="unseen" class="warning">
+          <Consent isGiven={mayReplaceUnseen} onChange={allowUnseen}>
+            Replace {bytes(unseen.reduce((sum, { size }) => sum + size, 0))} of which only the start
+            was shown
+          </Consent>
+        </div>
       )}
+      <KeyChange
+        scope={scope}
+        guard={guard}
+        consent={
+          sibling ? "Save the fields that I changed over this version" : "Replace this when I save"
+        }
+        consentIfGone={sibling ? "Create it again when I save" : "Create it when I save"}
+      />
     </Dialog>
   );
 }
 
+function KeyField(props: {
+  readonly name: string;
+  /** Undefined if the name is fixed. */
+  readonly onChange: ((name: string) => void) | undefined;
+}) {
+  const { name, onChange } = props;
+  if (onChange === undefined)
+    return (
+      <p class="mono">
+        <Name text={name} />
+      </p>
+    );
+  return (
+    <label>
+      Key
+      <input
+        name="key"
+        class="mono"
+        value={name}
+        onInput={(event) => onChange(event.currentTarget.value)}
+        required
+      />
+    </label>
+  );
+}
+
 interface FieldsProps {
-  readonly stored: StoredKey | undefined;
   readonly before: Draft;
   readonly draft: Draft;
   readonly change: (part: Partial<Draft>) => void;
 }
 
-function Fields({ stored, before, draft, change }: FieldsProps) {
+function Fields({ before, draft, change }: FieldsProps) {
   const bind = (name: TextField) => ({
     name,
     class: "mono",
@@ -143,16 +136,6 @@ function Fields({ stored, before, draft, change }: FieldsProps) {
   const choose = (file: File | undefined) => change({ file, type: file?.type ?? before.type });
   return (
     <>
-      {stored ? (
-        <p class="mono">
-          <Name text={stored.name} />
-        </p>
-      ) : (
-        <label>
-          Key
-          <input {...bind("key")} required />
-        </label>
-      )}
       <label>
         Value
         <textarea {...bind("value")} disabled={draft.file !== undefined} />
@@ -210,13 +193,16 @@ function JsonCheck({
   );
 }
 
-function Notes({ sibling }: { readonly sibling: Sibling }) {
+function Notes({ base: { stored, sibling, isGone } }: { readonly base: Base }) {
+  if (sibling === undefined) return null;
   const reason = sibling.value.length < sibling.size ? "too long to edit here" : "not text";
+  const others = stored.siblings.length - 1;
   return (
     <p id="edit-note" class="soft small">
       {editableText(sibling) === null &&
         `The value is ${reason}: saving without typing keeps its bytes. `}
-      {sibling.expires !== null && (
+      {others > 0 && `Saving also replaces ${counted(others, "other sibling")}. `}
+      {sibling.expires !== null && !isGone && (
         <>
           It expires <Time seconds={sibling.expires} />, also after saving, unless you change the
           seconds.

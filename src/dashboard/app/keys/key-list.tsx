@@ -4,9 +4,10 @@ import { openDialog } from "../kit/dialog.tsx";
 import { Failure, Name, Time } from "../kit/parts.tsx";
 import { useStore } from "../kit/store.ts";
 import type { Entry } from "../model/folder-scan.ts";
-import { bytes, counted } from "../model/format.ts";
+import { bytes, number } from "../model/format.ts";
 import type { Folder } from "../model/key-tree.ts";
 import { hashOf } from "../model/route.ts";
+import { type Choice, countText, covers, isSameChoice } from "../model/selection.ts";
 import { BulkDelete } from "./bulk-delete.tsx";
 import type { Liveness } from "./follow.ts";
 import type { Scope } from "./scope.ts";
@@ -19,17 +20,11 @@ const LIVENESS: Readonly<Record<Liveness, string>> = {
   crowded: "Polling to save connections",
 };
 
-type Choice = Pick<Entry, "name" | "isFolder">;
-
 interface Shared {
   readonly scope: Scope;
   readonly selected: readonly Choice[];
   readonly select: (choices: readonly Choice[]) => void;
 }
-
-const isSame = (a: Choice, b: Choice) => a.name === b.name && a.isFolder === b.isFolder;
-const covers = (outer: Choice, inner: Choice) =>
-  outer.isFolder ? inner.name.startsWith(outer.name) : isSame(outer, inner);
 
 export function KeyList({ scope }: { readonly scope: Scope }) {
   const { live } = scope;
@@ -38,20 +33,14 @@ export function KeyList({ scope }: { readonly scope: Scope }) {
   const [selected, select] = useState<readonly Choice[]>([]);
   const shared = { scope, selected, select };
   const { root } = live.tree;
-  const remove = () =>
-    openDialog(<BulkDelete scope={scope} choices={selected} onDone={() => select([])} />);
   return (
     <>
       <div class="list-head">
         <Checkbox {...shared} choice={{ name: root.prefix, isFolder: true }} />
-        <span class="soft" hidden={selected.length > 0}>
-          {summary(root)}
+        <span class="soft">
+          {countText(root.entries)}
+          {root.end !== undefined && " so far"}
         </span>
-        {selected.length > 0 && (
-          <button type="button" onClick={remove}>
-            Delete selected
-          </button>
-        )}
         <span id="liveness" class={liveness === "live" ? "badge up" : "badge"} role="status">
           {LIVENESS[liveness]}
         </span>
@@ -59,16 +48,44 @@ export function KeyList({ scope }: { readonly scope: Scope }) {
       <ul class="tree" onKeyDown={moveFocus}>
         <Children {...shared} folder={root} />
       </ul>
+      {selected.length > 0 && <SelectionBar {...shared} />}
     </>
   );
 }
 
-function summary({ entries, end }: Folder): string {
-  const folders = entries.filter(({ isFolder }) => isFolder).length;
-  const keys = entries.length - folders;
-  const parts = [folders > 0 && counted(folders, "folder"), keys > 0 && counted(keys, "key")];
-  return parts.filter(Boolean).join(", ") + (end === undefined ? "" : " so far");
+/** Below the rows, so that none moves under the finger when it appears. */
+function SelectionBar({ scope, selected, select }: Shared) {
+  const isAll = selected.some(({ name, isFolder }) => isFolder && name === scope.route.prefix);
+  const remove = () =>
+    openDialog(<BulkDelete scope={scope} choices={selected} onDone={() => select([])} />);
+  return (
+    <div id="selection" class="row">
+      <b class="grow" role="status">
+        {isAll ? "All keys" : countText(selected)} selected
+      </b>
+      <button type="button" onClick={() => select([])}>
+        Clear
+      </button>
+      <button type="button" class="main destructive" onClick={remove}>
+        Delete selected
+      </button>
+    </div>
+  );
 }
+
+function NoKeys({ prefix }: { readonly prefix: string }) {
+  if (prefix === "") return <>No keys here.</>;
+  return (
+    <>
+      No keys begin with “<Name text={prefix} />
+      ”. A search matches only the start of a name.
+    </>
+  );
+}
+
+/** The choices below a folder that is not selected as a whole. */
+const choicesIn = (folder: Choice, selected: readonly Choice[]): number =>
+  selected.filter((each) => covers(folder, each) && !isSameChoice(folder, each)).length;
 
 function Children({ folder, ...shared }: Shared & { readonly folder: Folder }) {
   const { entries, end, error } = folder;
@@ -91,7 +108,13 @@ function Children({ folder, ...shared }: Shared & { readonly folder: Folder }) {
         </li>
       )}
       {error === undefined && end === undefined && entries.length === 0 && (
-        <li class="note soft">{folder.scans === 0 ? "Loading…" : "No keys here."}</li>
+        <li class="note soft">
+          {folder.scans === 0 ? (
+            "Loading…"
+          ) : (
+            <NoKeys prefix={folder === tree.root ? folder.prefix : ""} />
+          )}
+        </li>
       )}
       {end !== undefined && (
         <li key="" class="note">
@@ -114,11 +137,13 @@ function Row({
     live: { tree },
   } = shared.scope;
   const { name, key, isFolder } = entry;
+  const choice: Choice = isFolder ? { name, isFolder } : { name, isFolder, key };
+  const inside = choicesIn(choice, shared.selected);
   const folder = isFolder ? tree.folder(name) : undefined;
   return (
     <li>
       <div class="entry">
-        <Checkbox {...shared} choice={entry} />
+        <Checkbox {...shared} choice={choice} />
         {isFolder ? (
           <button
             type="button"
@@ -147,6 +172,7 @@ function Row({
             <span class="aside size">{bytes(key.size)}</span>
           </>
         )}
+        {inside > 0 && <span class="badge up">{number(inside)} selected</span>}
       </div>
       {folder && (
         <ul>
@@ -164,14 +190,17 @@ function Checkbox({ scope, selected, select, choice }: Shared & { readonly choic
     select([...selected.filter((each) => !covers(choice, each)), ...(by ? [] : [choice])]);
   const label = `Select ${choice.isFolder ? "all of " : ""}${choice.name || scope.namespace.name}`;
   return (
-    <input
-      type="checkbox"
-      name="selected"
-      aria-label={label}
-      checked={by !== undefined}
-      disabled={by !== undefined && !isSame(by, choice)}
-      onChange={toggle}
-    />
+    <label class="tick">
+      <input
+        type="checkbox"
+        name="selected"
+        aria-label={label}
+        checked={by !== undefined}
+        indeterminate={choicesIn(choice, selected) > 0}
+        disabled={by !== undefined && !isSameChoice(by, choice)}
+        onChange={toggle}
+      />
+    </label>
   );
 }
 

@@ -2,7 +2,7 @@
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { navigate } from "../kit/browser.ts";
-import { currentDialog, openDialog } from "../kit/dialog.tsx";
+import { openDialog, openDialogs } from "../kit/dialog.tsx";
 import { CopyButton, Failure, Name } from "../kit/parts.tsx";
 import { type Resource, useResource } from "../kit/resource.ts";
 import { counted } from "../model/format.ts";
@@ -53,7 +53,7 @@ export function KeyPanel({ scope, name }: { readonly scope: Scope; readonly name
   return (
     <article
       class="stack"
-      onKeyDown={(event) => event.key === "Escape" && currentDialog.value === null && close()}
+      onKeyDown={(event) => event.key === "Escape" && openDialogs.value.length === 0 && close()}
     >
       <div class="key-head">
         <h2 ref={title} class="mono grow" tabIndex={-1}>

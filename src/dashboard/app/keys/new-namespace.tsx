@@ -4,7 +4,7 @@ import {
   PARTITION_KEY_DELIMITERS,
   PARTITION_KEY_DEPTH_MAX,
 } from "../../../core/base/partition-key.ts";
-import { request, sendJson } from "../kit/api.ts";
+import { createJson, statusOf } from "../kit/api.ts";
 import { Dialog, type Fields } from "../kit/dialog.tsx";
 
 /** "3", "eu=2,us=1", or the name of a policy. */
@@ -18,11 +18,7 @@ function policyOf(text: string): unknown {
 async function create(field: Fields): Promise<void> {
   const parsed = parseNamespaceName(field("name"));
   if (!parsed.ok) throw new Error(parsed.reason);
-  const target = `/v1/namespaces/${field("name")}`;
-  // The same PUT would change the settings of an existing one.
-  if ((await request(target, {}, [404])).status !== 404)
-    throw new Error("This namespace exists already.");
-  await sendJson("PUT", target, {
+  await createJson(`/v1/namespaces/${field("name")}`, {
     kind: field("kind"),
     ...(field("transactions") && { transactions: true }),
     ...(field("conflict") && { conflict: field("conflict") }),
@@ -32,6 +28,8 @@ async function create(field: Fields): Promise<void> {
     }),
     ...(field("ttl") && { defaultTtlSeconds: Number(field("ttl")) }),
     ...(field("copies") && { policy: policyOf(field("copies").trim()) }),
+  }).catch((cause: unknown) => {
+    throw statusOf(cause) === 412 ? new Error("This namespace exists already.", { cause }) : cause;
   });
 }
 

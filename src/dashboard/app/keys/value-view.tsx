@@ -7,18 +7,56 @@ import { useResource } from "../kit/resource.ts";
 import { acksText, bytes, number } from "../model/format.ts";
 import { isJsonType, jsonError, jsonTokens } from "../model/json.ts";
 import { HEX_BYTES_MAX, TEXT_BYTES_MAX } from "../model/limits.ts";
+import type { Scope } from "./scope.ts";
 import { type Sibling, type StoredKey, textOf, wholeValue } from "./values.ts";
 
 interface Props {
   readonly stored: StoredKey;
   readonly sibling: Sibling;
+  /** Leaves out the version and the replicas. */
+  readonly isBrief?: boolean;
+}
+
+const imageTypeOf = ({ contentType }: Sibling): string | undefined =>
+  /^image\/[\w.+-]+/i.exec(contentType)?.[0];
+
+const shownBytesOf = (text: string | null): number =>
+  text === null ? HEX_BYTES_MAX : TEXT_BYTES_MAX;
+
+/** Whether a ValueView shows the value to its end. */
+export const isShownWhole = (sibling: Sibling): boolean =>
+  imageTypeOf(sibling) !== undefined ||
+  sibling.size <= shownBytesOf(textOf(sibling, TEXT_BYTES_MAX));
+
+export function Expiry({ sibling: { expires } }: Pick<Props, "sibling">) {
+  return expires === null ? <>never</> : <Time seconds={expires} />;
+}
+
+/** For a dialog: all that a write to the key would replace. */
+export function BriefValues({
+  scope,
+  stored,
+}: {
+  readonly scope: Scope;
+  readonly stored: StoredKey;
+}) {
+  const View = scope.namespace.kind === "counters" ? CounterView : ValueView;
+  return (
+    <>
+      {stored.siblings.map((sibling) => (
+        <div key={sibling.dot} class="brief stack">
+          <View stored={stored} sibling={sibling} isBrief />
+        </div>
+      ))}
+    </>
+  );
 }
 
 export function ValueView(props: Props) {
-  const { sibling } = props;
-  const { contentType, size, modified, expires, metadata, revision, etag, dot, acks } = sibling;
+  const { sibling, isBrief } = props;
+  const { contentType, size, modified, metadata, revision, etag, dot, acks } = sibling;
   const [isRaw, setRaw] = useState(false);
-  const imageType = /^image\/[\w.+-]+/i.exec(contentType)?.[0];
+  const imageType = imageTypeOf(sibling);
   const { isJson, fault } = useMemo(() => checkJson(sibling), [sibling]);
   const text = useMemo(
     () => <Text sibling={sibling} isJson={isJson && !isRaw} />,
@@ -49,26 +87,28 @@ export function ValueView(props: Props) {
       <Facts
         rows={{
           modified: modified && <Time seconds={Date.parse(modified) / 1000} />,
-          expires: expires === null ? "never" : <Time seconds={expires} />,
+          expires: <Expiry sibling={sibling} />,
           metadata: metadata && <code class="metadata">{metadata}</code>,
-          revision,
-          etag: etag && <code>{etag}</code>,
-          dot,
-          "answered by": acks && acksText(acks),
+          ...(!isBrief && {
+            revision,
+            etag: etag && <code>{etag}</code>,
+            dot,
+            "answered by": acks && acksText(acks),
+          }),
         }}
       />
     </>
   );
 }
 
-export function CounterView({ sibling }: { readonly sibling: Sibling }) {
+export function CounterView({ sibling, isBrief }: Omit<Props, "stored">) {
   const { expires, acks } = sibling;
   return (
     <Facts
       rows={{
         total: <b class="total">{number(Number(textOf(sibling)))}</b>,
         "window ends": expires && <Time seconds={expires} />,
-        "answered by": acks && acksText(acks),
+        "answered by": !isBrief && acks && acksText(acks),
       }}
     />
   );
@@ -85,7 +125,7 @@ function checkJson(sibling: Sibling): { readonly isJson: boolean; readonly fault
 
 function Text({ sibling, isJson }: { readonly sibling: Sibling; readonly isJson: boolean }) {
   const text = textOf(sibling, TEXT_BYTES_MAX);
-  const shownBytes = text === null ? HEX_BYTES_MAX : TEXT_BYTES_MAX;
+  const shownBytes = shownBytesOf(text);
   const hex = () =>
     Array.from(sibling.value.subarray(0, shownBytes), (byte) =>
       byte.toString(16).padStart(2, "0"),

@@ -1,6 +1,6 @@
 /** Reads and writes keys exactly as they are stored. */
 import { decodeEtag } from "../../../client/contract/wire.ts";
-import { getJson, request, withTimeout } from "../kit/api.ts";
+import { getJson, request, transferTimeout, withTimeout } from "../kit/api.ts";
 import type { KeyPage, ListQuery } from "../model/folder-scan.ts";
 import { FETCHED_BYTES_MAX } from "../model/limits.ts";
 
@@ -12,6 +12,8 @@ export interface StoredKey {
   /** Path and query. */
   readonly target: string;
   readonly context: string | null;
+  /** Of its value, or of all its siblings together. Null if the key is missing. */
+  readonly etag: string | null;
   /** Empty if the key is missing. */
   readonly siblings: readonly Sibling[];
   /** Whether it also has deleted or expired siblings, which the conflict policy may prefer. */
@@ -21,6 +23,19 @@ export interface StoredKey {
 /** The key goes in the query, because browsers normalize ".." in a path and nginx rejects %00 there. */
 export const keyTarget = (namespace: string, key: string): string =>
   `/v1/kv/${namespace}?${new URLSearchParams({ key })}`;
+
+/** A key that is taken to be missing, without a read. */
+export function missingKey(namespace: string, name: string): StoredKey {
+  const target = keyTarget(namespace, name);
+  return { name, target, context: null, etag: null, siblings: [], hasDeletedSiblings: false };
+}
+
+/** The conflict policy is that of `readKey`, so that a condition is judged by the same siblings. */
+export const writeTarget = ({ target }: StoredKey): string => `${target}&conflict=siblings`;
+
+/** An ETag changes with the value, the content type, the metadata and the expiry. */
+export const isSameVersion = (a: StoredKey, b: StoredKey): boolean =>
+  a.etag === b.etag && (a.etag === null || a.hasDeletedSiblings === b.hasDeletedSiblings);
 
 /** Includes the keys whose value a concurrent delete hides under the namespace's conflict policy. */
 export function listKeys(
@@ -47,6 +62,7 @@ export async function readKey(
     name,
     target,
     context: headers.get("gyre-context"),
+    etag: status === 404 ? null : (decodeEtag(headers.get("etag")) ?? ""),
     hasDeletedSiblings: headers.has("gyre-deleted-siblings"),
   };
   if (status === 404) return { ...key, siblings: [] };
@@ -99,18 +115,19 @@ function siblingsIn(body: Bytes): Sibling[] {
 export async function wholeValue(
   { target }: StoredKey,
   { value, size, etag }: Sibling,
-  signal: AbortSignal | null = null,
+  stop = new AbortController().signal,
 ): Promise<Bytes> {
   if (value.length === size) return value;
+  const signal = AbortSignal.any([stop, transferTimeout(size)]);
   return (await request(`${target}&conflict=siblings`, { headers: { "if-match": etag }, signal }))
     .body;
 }
 
-/** A write with these replaces what was shown. To an atomic key that has changed since, it gets 412. */
-export function headersOfSeen({ context, siblings: [first] }: StoredKey): Record<string, string> {
+/** A write to `writeTarget` with these replaces what was shown. If the key has changed since, it gets 412. */
+export function headersOfSeen({ context, etag }: StoredKey): Record<string, string> {
   return {
     ...(context !== null && { "gyre-context": context }),
-    ...(first?.revision && { "if-match": first.etag }),
+    ...(etag === null ? { "if-none-match": "*" } : { "if-match": etag }),
   };
 }
 

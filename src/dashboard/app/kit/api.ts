@@ -1,5 +1,5 @@
 /** Requests to the node, with the tab's access token. */
-import { REQUEST_TIMEOUT_MS } from "../model/limits.ts";
+import { REQUEST_TIMEOUT_MS, TRANSFER_BYTES_PER_SECOND_MIN } from "../model/limits.ts";
 import { BASE_URL, withStorage } from "./browser.ts";
 import { Store } from "./store.ts";
 
@@ -60,16 +60,17 @@ interface Reply {
 }
 
 /**
- * Times out, unless `init` has its own signal or null.
+ * Times out, unless `init` has its own signal. A request with a method counts as a change, unless it `isRead`.
  * @throws ApiError unless the status is 2xx or in `accepted`.
  */
 export async function request(
   target: string,
-  init: RequestInit,
+  init: RequestInit & { readonly signal?: AbortSignal; readonly isRead?: boolean },
   accepted: readonly number[] = [],
 ): Promise<Reply> {
   const noResponse = (cause: unknown): never => {
-    const outcome = init.method === undefined ? "" : ". The change may or may not have been made";
+    const { isRead = init.method === undefined } = init;
+    const outcome = isRead ? "" : ". The change may or may not have been made";
     throw new ApiError(`This node is not responding${outcome}`, { status: 0, cause });
   };
   const { signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS) } = init;
@@ -90,9 +91,15 @@ function errorOf(reply: Reply): ApiError {
   const { status } = reply;
   if (!reply.headers.get("content-type")?.startsWith("application/problem+json"))
     return new ApiError(`The node answered ${status}`, { status });
-  const { detail, code, requestId } = jsonOf<Record<string, string>>(reply);
-  return new ApiError(`${detail} (${code}, ${requestId})`, { status, code });
+  // An error of the HTTP server, such as that for long headers, has no request id and may have only a title.
+  const { title, detail = title, code, requestId } = jsonOf<Record<string, string>>(reply);
+  const reference = requestId === undefined ? code : `${code}, ${requestId}`;
+  return new ApiError(`${detail} (${reference})`, { status, code });
 }
+
+/** The timeout of a request that sends or fetches a value of this size. */
+export const transferTimeout = (bytes: number): AbortSignal =>
+  AbortSignal.timeout(REQUEST_TIMEOUT_MS + Math.ceil(bytes / TRANSFER_BYTES_PER_SECOND_MIN) * 1000);
 
 export const withTimeout = (signal: AbortSignal): AbortSignal =>
   AbortSignal.any([signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
@@ -101,9 +108,26 @@ export async function getJson<T>(target: string, signal: AbortSignal): Promise<T
   return jsonOf(await request(target, { signal: withTimeout(signal) }));
 }
 
+const jsonInit = (body: object) => ({
+  headers: { "content-type": "application/json" },
+  body: JSON.stringify(body),
+});
+
+/** A POST that only reads. */
+export async function queryJson<T>(target: string, body: object): Promise<T> {
+  return jsonOf(await request(target, { method: "POST", isRead: true, ...jsonInit(body) }));
+}
+
 export async function sendJson<T>(method: string, target: string, body?: object): Promise<T> {
-  const headers = { "content-type": "application/json" };
-  return jsonOf(
-    await request(target, { method, ...(body && { headers, body: JSON.stringify(body) }) }),
-  );
+  return jsonOf(await request(target, { method, ...(body && jsonInit(body)) }));
+}
+
+/** A PUT that gets 412 if its target exists. */
+export async function createJson(target: string, body: object): Promise<void> {
+  const init = jsonInit(body);
+  await request(target, {
+    method: "PUT",
+    ...init,
+    headers: { ...init.headers, "if-none-match": "*" },
+  });
 }

@@ -1,6 +1,6 @@
 /** Small components that all views use. */
-import { type ComponentChildren, Fragment } from "preact";
-import { useState } from "preact/hooks";
+import { type ComponentChildren, Fragment, type RefObject } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { dateTime, relative } from "../model/format.ts";
 import { isTransient, messageOf } from "./api.ts";
 import { Store, useStore } from "./store.ts";
@@ -70,6 +70,31 @@ export function Table(props: {
       </table>
     </div>
   );
+}
+
+/** A box to tick before something is replaced. It has no name, so it is no part of a draft. */
+export function Consent(props: {
+  readonly isGiven: boolean;
+  readonly onChange: (isGiven: boolean) => void;
+  readonly children: ComponentChildren;
+}) {
+  return (
+    <label class="consent">
+      <input
+        type="checkbox"
+        checked={props.isGiven}
+        onChange={(event) => props.onChange(event.currentTarget.checked)}
+      />
+      {props.children}
+    </label>
+  );
+}
+
+/** Scrolls an element into view when it appears. It leaves the focus alone, because the user may be typing. */
+export function useReveal(): RefObject<HTMLDivElement | null> {
+  const element = useRef<HTMLDivElement>(null);
+  useEffect(() => element.current?.scrollIntoView({ block: "nearest" }), []);
+  return element;
 }
 
 /** The error of a read, if there is one. */

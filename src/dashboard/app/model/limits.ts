@@ -4,6 +4,8 @@ export const POLL_MS = 2_000;
 export const SLOW_POLL_MS = 5_000;
 /** A request that takes longer counts as no response. Above the node's own timeout, whose error says more. */
 export const REQUEST_TIMEOUT_MS = 30_000;
+/** A value gets more time, for a link this slow. Nodes refuse slower uploads. */
+export const TRANSFER_BYTES_PER_SECOND_MIN = 64 * 1024;
 /** Rows that a folder loads at a time. "Load more" gets the next ones. */
 export const FOLDER_ROWS = 100;
 /** List requests for those rows. Each large subfolder costs one, so fewer rows may be shown. */
@@ -30,11 +32,19 @@ export const BULK_KEYS_MAX = 10_000;
 export const BULK_UNTYPED_MAX = 100;
 /** Deletes in one batch: few enough to finish within a request's timeout. */
 export const BULK_BATCH_KEYS = 200;
+/** A bulk delete reads values up to this size in batches, to learn their versions. Each larger one costs a HEAD. */
+export const BULK_VALUE_BYTES_MAX = 8 * 1024;
+/** Those requests at a time, which leaves connections for the rest of the page. */
+export const BULK_HEADS_MAX = 4;
+/** Keys that the dialog of a bulk delete lists, until the user asks for all. */
+export const BULK_ROWS = 100;
 /** Retries in a row that delete nothing. Then the user must confirm again, since the keys may be in use by now. */
 export const BULK_RETRIES_MAX = 30;
 /** Charts drop older samples. */
 export const CHART_SPAN_MS = 300_000;
-/** Of a value that has changed under the editor, this much is shown there. */
-export const PREVIEW_BYTES_MAX = 2048;
+/** Of the changed part of a value, this much is shown: its start and its end. */
+export const DIFFERENCE_CHARS_MAX = 400;
+/** The equal text that is shown before and after that part. */
+export const DIFFERENCE_CONTEXT_CHARS = 30;
 /** Namespaces whose usage a token without the right `metrics` is shown. Each poll of one costs it a list. */
 export const OWN_USAGES_MAX = 10;

@@ -30,12 +30,12 @@ function grantsOf(field: Fields, rows: readonly number[]): GrantJson[] {
 export function NewToken({ namespaces, reload }: Props) {
   const [rows, setRows] = useState([0]);
   const submit = async (field: Fields): Promise<void> => {
-    const expires =
-      field("days") === "" ? null : Math.round(Date.now() / 1000 + Number(field("days")) * 86_400);
+    const days = Number(field("days"));
+    const expires = days === 0 ? null : Math.ceil(Date.now() / 1000 + days * 86_400);
     const body = { name: field("name"), grants: grantsOf(field, rows), expires };
     const created = await sendJson<Api<"CreatedToken">>("POST", "/v1/tokens", body).finally(reload);
     openDialog(
-      <Dialog title="The new token">
+      <Dialog title="The new token" onlyCopyOf="the token">
         <p>Copy it now. The cluster keeps only its hash, so it cannot be shown again.</p>
         <code id="secret" class="sample">
           {created.token}
@@ -53,7 +53,7 @@ export function NewToken({ namespaces, reload }: Props) {
           <input name="name" autocomplete="off" />
         </label>
         <label>
-          Days until it expires
+          Days until it expires, 0 for never
           <input name="days" type="number" min="0" step="any" placeholder="never" />
         </label>
       </div>

@@ -2,10 +2,10 @@ import type { Api } from "../../../http/openapi/api.ts";
 import { accessToken, getJson, sendJson, statusOf } from "../kit/api.ts";
 import type { GrantJson, Namespace } from "../kit/catalog.ts";
 import { Dialog, openDialog } from "../kit/dialog.tsx";
+import { Login } from "../kit/login.tsx";
 import { Failure, Name, Table, Time } from "../kit/parts.tsx";
 import { useResource } from "../kit/resource.ts";
 import { SLOW_POLL_MS } from "../model/limits.ts";
-import { Login } from "./login.tsx";
 import { NewToken } from "./new-token.tsx";
 import { reachWarnings } from "./reach.tsx";
 

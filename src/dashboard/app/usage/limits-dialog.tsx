@@ -1,44 +1,105 @@
-import { sendJson } from "../kit/api.ts";
+import { useState } from "preact/hooks";
+import { getJson, sendJson } from "../kit/api.ts";
 import type { Namespace } from "../kit/catalog.ts";
 import { Dialog, type Fields } from "../kit/dialog.tsx";
+import { Consent, Facts, useReveal } from "../kit/parts.tsx";
+import { bytes, number } from "../model/format.ts";
+import { amountOf, bytesOf, UNITS } from "../model/quota.ts";
 
 interface Props {
   readonly namespace: Namespace;
   readonly onChanged: () => void;
 }
 
-const UNITS = { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 } as const;
+const LABELS = {
+  bytesMax: "quota",
+  requestsPerSecondPerNode: "requests per second and node",
+  protected: "protected from deletion",
+  auditWrites: "log of writes",
+} as const;
 
-/** The bytes of the largest unit in which the quota is a short, exact number. */
-function unitOf(bytesMax: number | null): number {
-  if (bytesMax === null) return UNITS.MiB;
-  return (
-    Object.values(UNITS).findLast((unit) => bytesMax >= unit && bytesMax % (unit / 4) === 0) ?? 1
-  );
+type Setting = keyof typeof LABELS;
+type Limits = Pick<Namespace, Setting>;
+
+const SETTINGS = Object.keys(LABELS) as readonly Setting[];
+
+function limitsOf(field: Fields): Limits {
+  const quota = { text: field("quota"), unit: Number(field("unit")) };
+  return {
+    bytesMax: quota.text === "" ? null : bytesOf(quota),
+    requestsPerSecondPerNode: field("rate") === "" ? null : Number(field("rate")),
+    protected: field("protected") !== "",
+    auditWrites: field("audit") !== "",
+  };
+}
+
+function settingText(limits: Limits, setting: Setting): string {
+  const value = limits[setting];
+  if (value === null) return "none";
+  if (typeof value === "boolean") return value ? "on" : "off";
+  return setting === "bytesMax" ? bytes(value) : number(value);
+}
+
+/** The settings that both the user and somebody else have changed. */
+interface Clash {
+  readonly current: Limits;
+  readonly settings: readonly Setting[];
 }
 
 export function LimitsDialog({ namespace, onChanged }: Props) {
-  const { name, bytesMax, requestsPerSecondPerNode: perSecond } = namespace;
-  const unit = unitOf(bytesMax);
+  const target = `/v1/namespaces/${namespace.name}`;
+  const [clash, setClash] = useState<Clash | null>(null);
+  const [accepted, accept] = useState<Limits>(namespace);
   const submit = async (field: Fields): Promise<void> => {
-    const given = {
-      bytesMax:
-        field("quota") === "" ? null : Math.round(Number(field("quota")) * Number(field("unit"))),
-      requestsPerSecondPerNode: field("rate") === "" ? null : Number(field("rate")),
-      protected: field("protected") !== "",
-      auditWrites: field("audit") !== "",
-    };
+    const given = limitsOf(field);
     // Somebody else may have changed the others since this dialog was opened.
-    const changed = Object.entries(given).filter(
-      ([setting, value]) => value !== namespace[setting as keyof typeof given],
-    );
+    const changed = SETTINGS.filter((setting) => given[setting] !== namespace[setting]);
     if (changed.length === 0) return;
-    // The same PUT would create the namespace again if it has been deleted.
-    await sendJson("GET", `/v1/namespaces/${name}`);
-    await sendJson("PUT", `/v1/namespaces/${name}`, Object.fromEntries(changed)).finally(onChanged);
+    // This also fails for a deleted namespace, which the PUT would create again.
+    const current = await getJson<Namespace>(target, new AbortController().signal);
+    const settings = changed.filter(
+      (each) => current[each] !== namespace[each] && current[each] !== given[each],
+    );
+    if (settings.some((setting) => current[setting] !== accepted[setting])) {
+      setClash({ current, settings });
+      throw new Error("Not saved: the limits have changed. Review them first.");
+    }
+    const patch = Object.fromEntries(changed.map((setting) => [setting, given[setting]]));
+    await sendJson("PUT", target, patch).finally(onChanged);
   };
   return (
-    <Dialog title={`Limits of ${name}`} action="Save" guardsDraft onSubmit={submit}>
+    <Dialog title={`Limits of ${namespace.name}`} action="Save" guardsDraft onSubmit={submit}>
+      <LimitFields namespace={namespace} />
+      {clash && (
+        <ClashBox
+          {...clash}
+          isGiven={accepted === clash.current}
+          onChange={(isGiven) => accept(isGiven ? clash.current : namespace)}
+        />
+      )}
+    </Dialog>
+  );
+}
+
+function ClashBox({
+  current,
+  settings,
+  ...consent
+}: Clash & { readonly isGiven: boolean; readonly onChange: (isGiven: boolean) => void }) {
+  const rows = settings.map((setting) => [LABELS[setting], settingText(current, setting)]);
+  return (
+    <div id="conflict" ref={useReveal()} class="warning stack">
+      <b role="alert">Somebody else has set this meanwhile:</b>
+      <Facts rows={Object.fromEntries(rows)} />
+      <Consent {...consent}>Replace this when I save</Consent>
+    </div>
+  );
+}
+
+function LimitFields({ namespace }: Pick<Props, "namespace">) {
+  const quota = amountOf(namespace.bytesMax);
+  return (
+    <>
       <div class="columns">
         <div class="amount">
           <label>
@@ -49,14 +110,14 @@ export function LimitsDialog({ namespace, onChanged }: Props) {
               min="0"
               step="any"
               placeholder="none"
-              defaultValue={bytesMax === null ? "" : String(bytesMax / unit)}
+              defaultValue={quota.text}
             />
           </label>
           <label>
             Unit
             <select name="unit">
-              {Object.entries(UNITS).map(([text, bytes]) => (
-                <option key={text} value={bytes} selected={bytes === unit}>
+              {Object.entries(UNITS).map(([text, unit]) => (
+                <option key={text} value={unit} selected={unit === quota.unit}>
                   {text}
                 </option>
               ))}
@@ -70,7 +131,7 @@ export function LimitsDialog({ namespace, onChanged }: Props) {
             type="number"
             min="1"
             placeholder="none"
-            defaultValue={String(perSecond ?? "")}
+            defaultValue={String(namespace.requestsPerSecondPerNode ?? "")}
           />
         </label>
       </div>
@@ -86,6 +147,6 @@ export function LimitsDialog({ namespace, onChanged }: Props) {
         </label>
       </fieldset>
       <p class="soft small">Keys can be secrets. Those who read the log will see them.</p>
-    </Dialog>
+    </>
   );
 }

@@ -6,6 +6,7 @@ import type { Api } from "../../../http/openapi/api.ts";
 import { getJson, statusOf } from "../kit/api.ts";
 import type { Catalog, Namespace } from "../kit/catalog.ts";
 import { openDialog } from "../kit/dialog.tsx";
+import { Login } from "../kit/login.tsx";
 import { Failure, Table } from "../kit/parts.tsx";
 import { useResource } from "../kit/resource.ts";
 import { bytes, number, rounded } from "../model/format.ts";
@@ -18,7 +19,6 @@ import {
   type Usage,
   type UsageRow,
 } from "../model/usage-order.ts";
-import { Login } from "../tokens/login.tsx";
 import { Busiest, missingText } from "./busiest.tsx";
 import { LimitsDialog } from "./limits-dialog.tsx";
 
@@ -135,14 +135,17 @@ function Row({ usage, namespace, onChanged }: RowProps) {
   return (
     <tr>
       <td class="mono">{name}</td>
-      <td>{atLeast + number(usage.keys)}</td>
-      <td>{atLeast + bytes(usage.bytes)}</td>
-      <td title="Expired values that are still on the disks. They are not part of the size.">
+      <td data-label="keys">{atLeast + number(usage.keys)}</td>
+      <td data-label="size">{atLeast + bytes(usage.bytes)}</td>
+      <td
+        data-label="expired"
+        title="Expired values that are still on the disks. They are not part of the size."
+      >
         {atLeast + bytes(expiredBytes)}
       </td>
       <td>{usage.bytesMax !== null && <Quota used={usage.bytes} bytesMax={usage.bytesMax} />}</td>
-      <Rates rates={requests} />
-      <Rates rates={reasons} isTrouble={totalOf(refusals) > 0} />
+      <Rates label="requests/s" rates={requests} />
+      <Rates label="refused/s" rates={reasons} isTrouble={totalOf(refusals) > 0} />
       <td>
         <div class="row">
           {badges.map((text) => (
@@ -182,12 +185,13 @@ function Quota({ used, bytesMax }: { readonly used: number; readonly bytesMax: n
 
 /** A sum, and below it the parts that are not 0. */
 function Rates(props: {
+  readonly label: string;
   readonly rates: Readonly<Record<string, number>>;
   readonly isTrouble?: boolean;
 }) {
   const parts = Object.entries(props.rates).filter(([, rate]) => rate > 0);
   return (
-    <td class={props.isTrouble ? "trouble" : ""}>
+    <td data-label={props.label} class={props.isTrouble ? "trouble" : ""}>
       {rounded(totalOf(props.rates))}
       {parts.map(([name, rate]) => (
         <div key={name} class="soft small">

@@ -1,6 +1,10 @@
 import type { ComponentChildren } from "preact";
-import { accessToken, setAccessToken } from "../kit/api.ts";
-import { Failure } from "../kit/parts.tsx";
+import { accessToken, setAccessToken } from "./api.ts";
+import { Failure, useReveal } from "./parts.tsx";
+import { Store, useStore } from "./store.ts";
+
+/** The error with which the node refuses the tab's token, while it does. */
+export const tokenRefusal = new Store<unknown>(undefined);
 
 function submit(event: Event): void {
   event.preventDefault();
@@ -33,5 +37,19 @@ export function Login({
       </button>
       {accessToken.value !== "" && <Failure error={error} />}
     </form>
+  );
+}
+
+/** For a dialog, which makes the page behind it inert. */
+export function LoginAgain() {
+  const error = useStore(tokenRefusal);
+  return error === undefined ? null : <RevealedLogin error={error} />;
+}
+
+function RevealedLogin({ error }: { readonly error: unknown }) {
+  return (
+    <div ref={useReveal()}>
+      <Login error={error}>The cluster needs one to go on. Your input above is kept.</Login>
+    </div>
   );
 }
