@@ -13,10 +13,12 @@ import { QuorumTally } from "../../core/layout/quorum.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { ReadResponse } from "../messages/data-messages.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
+import { isUnsynced } from "../replica/rows.ts";
 import type { Plan } from "../routing/plan.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { localRead, ownReadOr } from "./local-read.ts";
 import { mergeResponses } from "./merge-responses.ts";
+import type { PollSlices } from "./poll-slices.ts";
 import { type Asked, remoteRead } from "./read-round.ts";
 
 export type PollDeps = LocalRead &
@@ -50,8 +52,13 @@ export interface PollTerms {
   readonly deadlineMs: number;
   /** Awaits the remaining owners even if a quorum intersects all others. */
   readonly wantsAll: boolean;
-  /** A get goes on from `asked`. It completes the quorum itself, and may need this node's large values. */
+  /**
+   * A get goes on from `asked`. It completes the quorum itself, and may need this node's large values. Otherwise the
+   * caller must add this node's row to the result.
+   */
   readonly isContinued: boolean;
+  /** Only for a write of a batch. */
+  readonly slices: PollSlices | null;
 }
 
 export class OwnerPoll {
@@ -159,14 +166,24 @@ export class OwnerPoll {
 
   #read(node: NodeId): ReadResponse | Promise<ReadResponse> {
     const r = this.#r;
-    const { key, plan, deadlineMs, isContinued } = this.#terms;
-    if (node === r.self) {
-      const keptMs = isContinued ? deadlineMs - this.#beganMs : 0;
-      return ownReadOr(r, UNREADABLE, () => localRead(r, key, keptMs));
-    }
+    if (node === r.self) return ownReadOr(r, UNREADABLE, () => this.#readOwn());
+    const { key, plan, deadlineMs, slices } = this.#terms;
     const known = this.#responses.get(r.self)?.record ?? null;
     const { version } = plan.route.layout;
-    return remoteRead(r, node, { version, key, bodyBytesMax: 0, known, deadlineMs });
+    const read = { version, key, bodyBytesMax: 0, known, deadlineMs };
+    const isSliced = slices !== null && this.#tally.has(node);
+    return isSliced ? slices.read(node, read) : remoteRead(r, node, read);
+  }
+
+  #readOwn(): ReadResponse | Promise<ReadResponse> {
+    const r = this.#r;
+    const { key, plan, deadlineMs, isContinued } = this.#terms;
+    if (isContinued) return localRead(r, key, deadlineMs - this.#beganMs);
+    if (!isUnsynced(r, key)) return localRead(r, key);
+    // The write takes in this node's row anyway, so it need not wait here for the fsync that would let it show that row.
+    const isReadable = r.may.showRows && r.replica.read(key).state !== "unknown";
+    const counts = isReadable && r.may.countForRow(key) && r.may.countForShard(plan.route);
+    return { record: null, counts };
   }
 
   #count(node: NodeId, response: ReadResponse): void {

@@ -6,6 +6,7 @@ import { isBelowQuorum } from "../../core/layout/consistency.ts";
 import { EMPTY_RECORD, mergeRecords } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { mayHaveHints, OwnerPoll, type PollDeps } from "../get/owner-poll.ts";
+import type { PollSlices } from "../get/poll-slices.ts";
 import type { Needs } from "../replica/context.ts";
 import { isConditional } from "../replica/precondition.ts";
 import type { PutRequest } from "../replica/requests.ts";
@@ -45,6 +46,7 @@ export async function readBeforeDelete(
   r: Deps,
   { key, session }: PutRequest,
   deadlineMs: number,
+  slices: PollSlices | null,
 ): Promise<DeleteRead> {
   const { clock } = r.env;
   const untilMs = (clock.monotonicMs() + deadlineMs) / 2;
@@ -54,7 +56,8 @@ export async function readBeforeDelete(
   for (let round = 0; round < LAYOUT_ROUNDS_MAX; round++) {
     const plan = planOf(r, { key, consistency: QUORUM, sloppy: false });
     if ("status" in plan || clock.monotonicMs() + quorumDistanceMs(r, plan) >= untilMs) break;
-    const poll = new OwnerPoll(r, { key, plan, untilMs, deadlineMs, wantsAll, isContinued: false });
+    const terms = { key, plan, untilMs, deadlineMs, wantsAll, isContinued: false, slices };
+    const poll = new OwnerPoll(r, terms);
     await poll.run();
     found = mergeRecords(found, poll.record ?? EMPTY_RECORD);
     if (poll.isStale) continue;

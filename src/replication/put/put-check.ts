@@ -7,6 +7,7 @@ import { EMPTY_RECORD, newestStamp } from "../../core/records/record.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import { lacksValue } from "../get/fetch-values.ts";
 import { mayHaveHints, OwnerPoll, type PollDeps } from "../get/owner-poll.ts";
+import { PollSlices } from "../get/poll-slices.ts";
 import type { Asked } from "../get/read-round.ts";
 import type { Reader } from "../get/reader.ts";
 import { searchOf } from "../get/session-reads.ts";
@@ -54,17 +55,20 @@ export function needsCheck(r: Needs<"self">, request: PutRequest, route: Route):
 export class PutCheck {
   readonly #r: Deps;
   readonly #reader: Reader;
+  readonly #slices: PollSlices;
 
   constructor(r: Deps, reader: Reader) {
     this.#r = r;
     this.#reader = reader;
+    this.#slices = new PollSlices(r);
   }
 
   /** Reads the key, recognizes a retry by its idempotency key, and otherwise evaluates the condition. */
   async read(request: PutRequest, route: Route, deadlineMs: number): Promise<CheckedPut | Failure> {
     if (isConditional(request)) return await this.#readWhole(request, route, deadlineMs);
     if (isReadingDelete(request)) {
-      const { found, hasQuorum } = await readBeforeDelete(this.#r, request, deadlineMs);
+      const slices = request.isBulk === true ? this.#slices : null;
+      const { found, hasQuorum } = await readBeforeDelete(this.#r, request, deadlineMs, slices);
       // While owners are away, only fallbacks may have the first attempt.
       const known =
         hasQuorum || request.content.idempotencyKey === ""
@@ -131,6 +135,7 @@ export class PutCheck {
       deadlineMs: nowMs + get.timeoutMs,
       wantsAll: true,
       isContinued: true,
+      slices: get.isBulk === true ? this.#slices : null,
     });
     await poll.run();
     return poll.asked();

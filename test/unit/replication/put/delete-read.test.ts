@@ -254,6 +254,52 @@ describe("the read of a delete", () => {
     expect(world.c.sent.slice(0, 2).map(({ fields }) => fields[3])).toEqual([0, 0]);
   });
 
+  test("shares one message to each owner with the other deletes of a batch", async () => {
+    const world = new World(THREE);
+    const keys = Array.from({ length: 50 }, (_, i) => `k${i}`);
+    world.leave(world.c);
+    for (const key of keys) done(await world.putAt(world.a, key, "v"));
+    world.comeBack(world.c);
+    const options = { deleted: true, contentType: "", isBulk: true };
+    const deletes = keys.map((key) => world.c.coordinator.put(world.putRequest(key, "", options)));
+    for (const outcome of await world.settle(Promise.all(deletes))) done(outcome);
+    const reads = kindsSent(world.c).filter((kind) => kind.startsWith("read"));
+    expect(reads).toEqual(["readSlice", "readSlice"]);
+    for (const key of keys)
+      expect(texts(await world.getAt(world.a, key, { conflict: "siblings" }))).toEqual([]);
+  });
+
+  test("asks again for a key that an owner has left out of a shared response", async () => {
+    const world = new World(THREE);
+    await world.putPast(world.a, [world.c], "v");
+    for (const { handlers } of [world.a, world.b]) handlers.readSlice = () => [null];
+    await world.deleteAt(world.c, { isBulk: true });
+    expect(await world.left()).toEqual([]);
+  });
+
+  test("does not wait for the fsync of its coordinator's own row", async () => {
+    const world = new World(THREE);
+    world.leave(world.c);
+    world.a.store.autoCommit = false;
+    const put = world.a.coordinator.put(world.putRequest("k", "v"));
+    const pending = world.startDelete(world.a);
+    await world.pass(10);
+    expect(world.row(world.a).siblings.map(({ deleted }) => deleted)).toEqual([true]);
+    world.a.store.commit();
+    await world.settle(Promise.all([put, pending]));
+    expect(world.a.replication.counters.blindDeletes).toBe(0);
+  });
+
+  test("does not count an owner that is rebuilding", async () => {
+    const world = new World(THREE, { rebuilding: [1] });
+    await world.putPast(world.c, [world.a], "v");
+    world.b.store.rows.clear();
+    world.slowReads(world.c, 600);
+    await world.deleteAt(world.a);
+    await world.pass(10);
+    expect(world.row(world.c).siblings.map(({ deleted }) => deleted)).toEqual([true]);
+  });
+
   test("ends with its quorum where no node can be a fallback", async () => {
     const world = new World(THREE);
     world.slowReads(world.c, 600);
