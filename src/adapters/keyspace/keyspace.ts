@@ -186,7 +186,8 @@ export class Keyspace {
       (isHashed(name) ? headOfName(name) : name).startsWith(this.prefix + start);
     const { client, namespace, rateLimit } = this.connection;
     const pace = rateLimit.pace(BULK_SHARE);
-    for await (const page of this.#list(start)) {
+    // A key that reads as deleted may still have a value beside its tombstone.
+    for await (const page of this.#list(start, "siblings")) {
       // By name where possible, because chunks, and counters with a hashed name, do not hold their key.
       const names = page.filter(isWithin).map(({ name }) => name);
       await deleteKeys(names, {
@@ -224,9 +225,9 @@ export class Keyspace {
     return keys;
   }
 
-  async *#list(start: string): AsyncGenerator<readonly ListedKey[], void, void> {
+  async *#list(start: string, conflict: "latest" | "siblings" = "latest"): AsyncGenerator<readonly ListedKey[], void, void> {
     const { client, namespace } = await this.open();
-    const options = { namespace, prefix: headOf(this.prefix + start), conflict: "latest" } as const;
+    const options = { namespace, prefix: headOf(this.prefix + start), conflict };
     for await (const { keys } of pagesOf(options, (wanted) => client.listPage(wanted))) yield keys;
   }
 

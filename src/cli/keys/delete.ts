@@ -136,7 +136,9 @@ async function* listPrefix(
   { guard, retry, consistency }: Job,
   prefix: string,
 ): AsyncGenerator<string[], void, void> {
-  const pages = boundedPagesOf({ prefix, consistency, limit: 1000 }, (page) =>
+  // A key whose policy shows a tombstone may still have a value beside it.
+  const range = { prefix, consistency, conflict: "siblings", limit: 1000 } as const;
+  const pages = boundedPagesOf(range, (page) =>
     withRetry(retry, () => guard.pace.turn(1).then(() => client.listPage(page))),
   );
   for await (const { keys } of pages) yield keys.map(({ name }) => name);
