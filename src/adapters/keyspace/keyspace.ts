@@ -225,7 +225,10 @@ export class Keyspace {
     return keys;
   }
 
-  async *#list(start: string, conflict: "latest" | "siblings" = "latest"): AsyncGenerator<readonly ListedKey[], void, void> {
+  async *#list(
+    start: string,
+    conflict: "latest" | "siblings" = "latest",
+  ): AsyncGenerator<readonly ListedKey[], void, void> {
     const { client, namespace } = await this.open();
     const options = { namespace, prefix: headOf(this.prefix + start), conflict };
     for await (const { keys } of pagesOf(options, (wanted) => client.listPage(wanted))) yield keys;

@@ -31,6 +31,12 @@ test("delete --prefix sends again what a slow node did not start", async () => {
   expect((await world.call("GET", "/v1/kv/default/k4")).status).toBe(404);
 });
 
+test("delete --prefix also lists the keys whose values a tombstone hides", async () => {
+  platform.servers.set(ORIGIN, serverOf(world));
+  expect(await platform.run("delete", "--prefix", "k", "--allow-partial-prefix", "--yes")).toBe(0);
+  expect(new Set(world.store.lists.map(({ conflict }) => conflict))).toEqual(new Set(["siblings"]));
+});
+
 test("delete --prefix gives up on a node that starts nothing, and names the keys", async () => {
   startOnly(0);
   expect(
