@@ -3,7 +3,8 @@
 import "./embedded/check-node.cts";
 import "./embedded/check-globals.cts";
 import { createClient } from "../src/client/client.ts";
-import { withInherited } from "../src/client/encoding/inherited.ts";
+import { cannotUse } from "../src/client/contract/checks.ts";
+import { withInheritedData } from "../src/client/encoding/inherited.ts";
 import type { ServeConfig } from "../src/config/config.ts";
 import { urlOf } from "../src/config/config-values.ts";
 import { nameOptions, resolveEmbeddedConfig } from "../src/config/embedded-config.ts";
@@ -42,24 +43,29 @@ const GONE = { status: 410, code: "node_closed", title: "The embedded node has e
  * options, as after a hot reload, returns that node. Rejects with a readable message if an option is invalid (before
  * opening anything), or if the directory, its lock or an address is unavailable.
  */
-export async function createNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
-  const node = isInMemory({ ...options })
-    ? await startInMemory(options)
-    : await startOnDisk(options);
+export async function createNode(given: NodeOptions = {}): Promise<EmbeddedNode> {
+  const options = withInheritedData(given);
+  const node = isInMemory(options) ? await startInMemory(options) : await startOnDisk(options);
   const { id, urls, fetch, failed, removed, close } = node;
   return {
     id,
     urls,
     fetch: (request, context) => fetch(request, infoOf(context)),
     // Not shared, so that the client throws the error classes of the caller's copy of the modules.
-    client: (clientOptions) =>
-      createClient({
+    client: (clientOptions) => {
+      const options = withInheritedData(clientOptions ?? {});
+      for (const name of ["endpoints", "fetch", "world"]) {
+        if (Reflect.get(options, name) !== undefined)
+          throw cannotUse(`the option ${name} with a node's client: use createClient for that`);
+      }
+      return createClient({
         // A call within the process needs no connection.
         connections: Number.POSITIVE_INFINITY,
-        ...withInherited(clientOptions ?? {}),
+        ...options,
         endpoints: HERE,
         world: { ...realClientTime, fetch: fetchHere(node) },
-      }),
+      });
+    },
     ready: (timeoutMs = READY_TIMEOUT_MS) => untilReady(node, timeoutMs),
     failed,
     removed,

@@ -2,7 +2,7 @@
 import { createClient, type GyreClient } from "../../src/client/client.ts";
 import { cannotUse, wrongType } from "../../src/client/contract/checks.ts";
 import { disposable } from "../../src/client/contract/disposal.ts";
-import { withInherited } from "../../src/client/encoding/inherited.ts";
+import { withInheritedData } from "../../src/client/encoding/inherited.ts";
 import { localRequest } from "../embedded/local-request.ts";
 import type { ClientFetch, Listener } from "../http-server/listener.ts";
 import { problemResponse } from "../http-server/refusals.ts";
@@ -202,7 +202,7 @@ function clientOf(fetch: TestStore["fetch"], options: object): GyreClient {
   }
   // A call within the process needs no connection.
   const connections = Number.POSITIVE_INFINITY;
-  return createClient({ connections, ...withInherited(options), endpoints: STORE_URL, fetch });
+  return createClient({ connections, ...withInheritedData(options), endpoints: STORE_URL, fetch });
 }
 
 async function createNamespaces(

@@ -3,7 +3,7 @@
 import { createRequester } from "./calls/requester.ts";
 import type { CoalescingOptions } from "./coalesce/requester.ts";
 import { BATCHING, type Batching } from "./contract/batching.ts";
-import { checkTimeout, checkType, wrongType } from "./contract/checks.ts";
+import { checkHeaders, checkTimeout, checkType, wrongType } from "./contract/checks.ts";
 import { refuseUnknown } from "./contract/known-options.ts";
 import { CLIENT_OPTIONS } from "./contract/option-names.ts";
 import type { ClientOptions, GyreClient } from "./contract/types.ts";
@@ -123,4 +123,7 @@ function checkOptions(options: ClientOptions): void {
     throw wrongType("connections", connections, "a whole number from 1, or Infinity");
   refuseUnknown("createClient", options, CLIENT_OPTIONS);
   checkType("fetch", options.fetch, "function");
+  checkHeaders(options.headers);
+  if (!["value", "notation"].includes(options.numbers ?? "value"))
+    throw wrongType("numbers", options.numbers, '"value" or "notation"');
 }

@@ -128,7 +128,7 @@ export class Sealer {
     if (nowMs !== null && cursor.expiresAtMs !== END_UNKNOWN && cursor.expiresAtMs <= nowMs) {
       throw new Refusal(
         "invalid_cursor",
-        "The cursor is older than an hour: continue with start= and the last key that you received",
+        `The cursor is older than an hour: continue with ${range.reverse ? "end" : "start"}= and the last key that you received`,
       );
     }
     return cursor.lastKey;

@@ -101,7 +101,13 @@ async function visit(clients: readonly GyreClient[]): Promise<void> {
   const client = clients[visits.begun++ % clients.length] as GyreClient;
   const id = crypto.randomUUID();
   const atomic = { namespace: "atomic" };
-  const options = { ...atomic, algorithm: "fixed", limit: 5, windowSeconds: TTL_SECONDS } as const;
+  const options = {
+    ...atomic,
+    algorithm: "fixed",
+    prefix: "limit:",
+    limit: 5,
+    windowSeconds: TTL_SECONDS,
+  } as const;
   const limiter = limiters.get(client) ?? createRateLimiter(client, options);
   limiters.set(client, limiter);
   const outcomes = await Promise.allSettled([

@@ -9,7 +9,6 @@ import {
 import { takeReleased } from "../support/harness/released-program.ts";
 import { until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-import { warningsOf } from "../support/warnings.ts";
 
 const released = takeReleased();
 afterAll(() => released?.remove());
@@ -70,8 +69,8 @@ for (const age of ["released", "today's"]) {
       async (algorithm) => {
         const options =
           algorithm === "local"
-            ? { algorithm, limit: 5, namespace: "hits" }
-            : { algorithm, limit: 5, windowSeconds: 3600 };
+            ? { algorithm, prefix: "limit:", limit: 5, namespace: "hits" }
+            : { algorithm, prefix: "limit:", limit: 5, windowSeconds: 3600 };
         const limiterOf = (library: Library) =>
           library.createRateLimiter(clientOf(library), options);
         const [before, after] = [limiterOf(old), limiterOf(today)];
@@ -97,14 +96,22 @@ for (const age of ["released", "today's"]) {
       "a new %s window leaves an old, longer one alone",
       async (algorithm) => {
         const [hourly, burst] = [
-          old.createRateLimiter(clientOf(old), { algorithm, limit: 5, windowSeconds: 3600 }),
-          today.createRateLimiter(clientOf(today), { algorithm, limit: 5, windowSeconds: 600 }),
+          old.createRateLimiter(clientOf(old), {
+            algorithm,
+            prefix: "limit:",
+            limit: 5,
+            windowSeconds: 3600,
+          }),
+          today.createRateLimiter(clientOf(today), {
+            algorithm,
+            prefix: "limit:",
+            limit: 5,
+            windowSeconds: 600,
+          }),
         ];
         const left: number[] = [];
-        await warningsOf(async () => {
-          for (const each of [hourly, burst, hourly, burst])
-            left.push((await each.limit(algorithm)).remaining);
-        });
+        for (const each of [hourly, burst, hourly, burst])
+          left.push((await each.limit(algorithm)).remaining);
         expect(left).toEqual([4, 4, 3, 3]);
       },
     );

@@ -9,11 +9,20 @@ import { seededRandom } from "./cluster-world.ts";
 import { DistantCluster } from "./distant-cluster.ts";
 
 type Deliver = () => Promise<Response>;
-export type Intercept = (request: Omit<Sent, "cache">, deliver: Deliver) => Promise<Response>;
+/** A batch of gets is a read too. */
+type Watched = Omit<Sent, "cache"> & { readonly isRead: boolean };
+export type Intercept = (request: Watched, deliver: Deliver) => Promise<Response>;
 
 const NODES = 3;
 const ROUND_TRIP_MS = 10;
 const plainly: Intercept = (_request, deliver) => deliver();
+
+function isBatchOfGets(target: string, headers: Headers, body: ArrayBuffer | null): boolean {
+  if (!target.startsWith("/v1/batch/") || headers.get("content-type") !== "application/json")
+    return false;
+  const { ops } = JSON.parse(new TextDecoder().decode(body ?? undefined));
+  return ops.every(({ op }: { readonly op: string }) => op === "get");
+}
 
 export class ClientCluster {
   readonly nodes: DistantCluster;
@@ -75,9 +84,10 @@ export class ClientCluster {
           { method, headers, body: body?.byteLength ? body : null },
           Number(port) - 1,
         );
-      client.sent.push({ method, target, headers });
+      const isRead = method === "GET" || isBatchOfGets(target, headers, body);
+      client.sent.push({ method, target, headers, isRead });
       return await unlessAborted(
-        client.intercept({ method, target, headers }, deliver),
+        client.intercept({ method, target, headers, isRead }, deliver),
         init.signal ?? undefined,
       );
     };
@@ -106,8 +116,8 @@ export class ClientCluster {
       sent: [],
       intercept: plainly,
       onNextWrite: (act: (deliver: Deliver) => Promise<Response>) => {
-        client.intercept = ({ method }, deliver) => {
-          if (method === "GET") return deliver();
+        client.intercept = ({ isRead }, deliver) => {
+          if (isRead) return deliver();
           client.intercept = plainly;
           return act(deliver);
         };
@@ -122,9 +132,9 @@ export class ClientCluster {
 }
 
 export interface WatchedClient extends GyreClient {
-  readonly sent: Omit<Sent, "cache">[];
+  readonly sent: Watched[];
   /** Replaces the delivery of each request. `deliver` may be called any number of times. */
   intercept: Intercept;
-  /** Intercepts only the next request that is not a GET. */
+  /** Intercepts only the next request that is not a read. */
   onNextWrite(act: (deliver: Deliver) => Promise<Response>): void;
 }

@@ -21,7 +21,12 @@ interface Link {
 }
 
 const SESSION_SECONDS = 8 * 3600;
-const LOGIN_LIMIT = { algorithm: "sliding", limit: 10, windowSeconds: 600 } as const;
+const LOGIN_LIMIT = {
+  algorithm: "sliding",
+  limit: 10,
+  windowSeconds: 600,
+  prefix: "login:",
+} as const;
 const SESSION_ID = /^[0-9a-f]{32}$/;
 
 function randomHex(bytes: number): string {

@@ -67,6 +67,18 @@ export function checkWrite(options: unknown): void {
       throw wrongType(name, value, 'an ETag or "*". For a missing key, use ifNoneMatch: "*"');
     if (value !== null) throw wrongType(name, value, "that of a response, or null for none");
   }
+  // A node takes a bound of null in JSON for none.
+  for (const name of ["min", "max"]) if (given[name] === null) checkType(name, null, "number");
+  // As the text "null" or "[object Object]", one key would make different writes count as repeats.
+  const { idempotencyKey } = given;
+  if (typeof idempotencyKey === "object") checkString("idempotencyKey", idempotencyKey);
+  checkType("contentType", given["contentType"] ?? undefined, "string");
+}
+
+/** The entries of a Headers object, a Map or an array would not be sent. */
+export function checkHeaders(headers: unknown): void {
+  if (headers && tagOf(headers) !== "Object")
+    throw wrongType("headers", headers, "a plain object, as from Object.fromEntries(headers)");
 }
 
 export function checkList(options: unknown): void {

@@ -8,6 +8,7 @@ import type {
 } from "./transaction-types.ts";
 import type {
   AddOptions,
+  BatchOperation,
   BatchOptions,
   CallOptions,
   ClientOptions,
@@ -106,10 +107,37 @@ export const PUT_OPTIONS: Known<PutOptions> = {
   metadata: true,
 };
 
+/** An update writes with the context of its own read. */
+const { context: _, ...WITHOUT_CONTEXT } = PUT_OPTIONS;
+
 export const UPDATE_OPTIONS: Known<UpdateOptions> = {
-  ...PUT_OPTIONS,
+  ...WITHOUT_CONTEXT,
   resolve: true,
   ifUnchanged: true,
+};
+
+/** An operation may repeat the namespace of its batch. */
+const GET_FIELDS = { op: true, key: true, namespace: false };
+const WRITE_FIELDS = {
+  ...GET_FIELDS,
+  context: true,
+  ifMatch: true,
+  ifNoneMatch: true,
+  idempotencyKey: true,
+  sequence: true,
+  issuedMs: true,
+};
+const TOUCH_FIELDS = { ...WRITE_FIELDS, ttl: true, expires: true };
+
+export const OPERATION_FIELDS: {
+  readonly [Operation in BatchOperation as Operation["op"]]: Known<Operation>;
+} = {
+  get: GET_FIELDS,
+  put: { ...TOUCH_FIELDS, text: true, json: true, value: true, contentType: true, metadata: true },
+  delete: WRITE_FIELDS,
+  take: WRITE_FIELDS,
+  touch: TOUCH_FIELDS,
+  add: { ...TOUCH_FIELDS, by: true, min: true, max: true },
 };
 
 export const TRANSACTION_PUT_OPTIONS: Known<TransactionPutOptions> = {

@@ -50,7 +50,8 @@ export interface Transaction extends TransactionOperations {
   /**
    * Applies all writes or none, and needs at least one. The client's own retries take effect once, but a second call
    * is a second transaction, unless it has the same `idempotencyKey`. After an error with `indeterminate` or
-   * `maybeSent`, the transaction may have been committed, or still may be.
+   * `maybeSent`, the transaction may have been committed, or still may be. Adding an operation after this call throws
+   * TypeError.
    */
   commit(options?: CommitOptions): Promise<TransactionResult>;
 }

@@ -108,7 +108,10 @@ export interface GyreClient extends TransactionMethods {
   getStream(key: string, options?: ReadOptions): Promise<GyreStream | undefined>;
   /** A Blob, a ReadableStream or an async iterable is streamed. If the stream fails, nothing is stored. */
   put(key: string, value: PutValue | Blob | ByteStream, options?: PutOptions): Promise<WriteResult>;
-  /** Stores the value as JSON. The content type defaults to application/json. */
+  /**
+   * Stores the value as JSON. The content type defaults to application/json. A part that JSON would lose, such as a
+   * promise, a Map or NaN, is a TypeError.
+   */
   putJson(key: string, value: unknown, options?: PutOptions): Promise<WriteResult>;
   delete(key: string, options?: WriteOptions): Promise<WriteResult>;
   /**
@@ -362,7 +365,7 @@ export interface PutOptions extends WriteOptions {
 /** The new value of a key. Null deletes the key; undefined leaves it unchanged. */
 export type Changed<T> = T | null | undefined | Promise<T | null | undefined>;
 
-export interface UpdateOptions extends PutOptions {
+export interface UpdateOptions extends Omit<PutOptions, "context"> {
   /** Merges siblings first, so that `change` gets at most one value. */
   readonly resolve?: Resolver | undefined;
   /**
@@ -487,7 +490,7 @@ export interface DeleteAllOptions extends CountOptions {
 
 /** As in WriteOptions. */
 interface BatchConditions {
-  readonly context?: string;
+  readonly context?: string | null;
   readonly ifMatch?: string;
   readonly ifNoneMatch?: string;
   readonly idempotencyKey?: string;

@@ -1,7 +1,7 @@
 /** The entry point of gyre/client/rate-limit: exact limits on atomic keys, and local ones on counters. */
 
 import { type Decision, WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
-import { checkCall, wrongType } from "../contract/checks.ts";
+import { cannotUse, checkCall, checkType, wrongType } from "../contract/checks.ts";
 import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import type { GyreClient } from "../contract/types.ts";
 import { isServerRuntime } from "../transport/runtime.ts";
@@ -21,8 +21,11 @@ interface CommonOptions {
   readonly limit: number;
   /** Default: the client's. */
   readonly namespace?: string | undefined;
-  /** Put before each key. Limiters with the same prefix and window share their counts. */
-  readonly prefix?: string | undefined;
+  /**
+   * Put before each key, such as "logins:". It must not be empty, or a visitor who chooses a key could change any other
+   * in the namespace. Limiters with the same prefix and window share their counts.
+   */
+  readonly prefix: string;
   /** For a whole call, however many requests it takes. Default: the client's. */
   readonly timeoutMs?: number | undefined;
 }
@@ -82,15 +85,23 @@ const CALL_OPTIONS: Known<RateLimitOptions> = { cost: true, signal: true };
 /** @throws TypeError or RangeError for a wrong option. */
 export function createRateLimiter(client: GyreClient, options: RateLimiterOptions): RateLimiter {
   if (typeof options !== "object" || options === null)
-    throw wrongType("options", options, '{ algorithm: "fixed", limit: 20, windowSeconds: 60 }');
-  const { algorithm: name, limit, namespace, prefix = "" } = options;
+    throw wrongType(
+      "options",
+      options,
+      '{ algorithm: "fixed", limit: 20, windowSeconds: 60, prefix: "logins:" }',
+    );
+  refuseUnknown("createRateLimiter", options, OPTIONS);
+  const { algorithm: name, limit, namespace, prefix } = options;
+  if (!prefix || typeof prefix !== "string")
+    throw cannotUse(
+      'a rate limiter without a prefix: pass one such as "logins:", so that its keys cannot be those of other data',
+    );
   checkWhole("limit", limit, 1, LIMIT_MAX);
   checkCall(options);
-  const { nowMs } = options as { readonly nowMs?: unknown };
-  const clock = typeof nowMs === "function" ? (nowMs as () => number) : undefined;
+  const { nowMs: clock } = options as { readonly nowMs?: () => number };
+  checkType("nowMs", clock, "function");
   const algorithm = algorithmOf(client, options, clock ?? (() => wallMsOf(worldOf(client))));
   const timeoutMs = options.timeoutMs ?? client.timeoutMs;
-  refuseUnknown("createRateLimiter", options, OPTIONS);
   const run = async <Method extends keyof Algorithm>(
     method: Method,
     key: string,

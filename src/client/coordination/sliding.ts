@@ -4,14 +4,14 @@
  */
 import { type Decision, WindowLog } from "../../core/atomic/window-log.ts";
 import { type GyreError, ownError } from "../contract/errors.ts";
-import type { GyreClient, GyreValue } from "../contract/types.ts";
+import type { GyreClient } from "../contract/types.ts";
 import { reserveMs } from "../operations/attempts.ts";
 import { onAbort } from "../transport/signals.ts";
 import { after } from "../transport/system-world.ts";
 import { type Algorithm, type Call, worldOf } from "./algorithm.ts";
 import { TIMER_MS_MAX } from "./numbers.ts";
 import { decideByAdds, needsSwap, refuseIfLate, type Waiter } from "./sliding-adds.ts";
-import { type Window, WindowKeys } from "./window-keys.ts";
+import { type Stored, type Window, WindowKeys } from "./window-keys.ts";
 
 interface Queued extends Waiter {
   /** Makes the call time out by itself, because the update that takes it up may have the deadline of a later one. */
@@ -126,7 +126,7 @@ export class SlidingWindow implements Algorithm {
     const latest = served.at(-1) as Queued;
     let attempts = 0;
     let finish: (at: string) => unknown = () => undefined;
-    const change = (stored: GyreValue | undefined): string | null | undefined => {
+    const change = (stored: Stored | undefined): string | null | undefined => {
       const log = new WindowLog(stored?.json(), windowMs, Math.floor(nowMs()));
       const isFirst = attempts++ === 0;
       // The node takes only a log that bears this window's name, which a swap gives it.
@@ -158,7 +158,12 @@ export class SlidingWindow implements Algorithm {
       if (!log.isChanged) return undefined;
       return log.isEmpty ? null : JSON.stringify(log);
     };
-    const at = await this.#keys.update(key, change, call);
+    const found = swapsFirst ? undefined : await this.#keys.find(key, call);
+    // Only an atomic namespace accepts the add of a `limit`.
+    if (found && !found.value && !served.some(({ method }) => method === "limit"))
+      await this.#keys.checkKind(call);
+    if (found) change(found.value);
+    const at = found ? key : await this.#keys.update(key, change, call);
     if (at === key) this.#keys.remember(key, nowMs() + windowMs);
     try {
       await finish(at);

@@ -4,7 +4,6 @@
  */
 import { LOG_SLACK_MS } from "../../core/atomic/window-log.ts";
 import type { GyreClient, GyreValue } from "../contract/types.ts";
-import { warnOnce } from "../contract/warnings.ts";
 import type { Call } from "./algorithm.ts";
 import { outlastCrowd } from "./crowd.ts";
 import { msOf, read, sideKeyOf } from "./keys.ts";
@@ -16,6 +15,9 @@ export interface Window {
   readonly windowMs: number;
   readonly nowMs: () => number;
 }
+
+/** A value, or the result of a get in a batch. */
+export type Stored = Pick<GyreValue, "json"> & { readonly metadata?: unknown };
 
 /** Returns the new value, null to delete the key, or undefined to leave it. It may be called again. */
 type Change = (value: GyreValue | undefined) => string | null | undefined;
@@ -62,6 +64,25 @@ export class WindowKeys {
   }
 
   /**
+   * Reads the key with one request, also for a limiter that is made for each call. Undefined unless the key is this
+   * window's or free: `update` handles all other cases, and retries a get that has failed.
+   * A missing key does not show that the namespace is atomic.
+   */
+  async find(key: string, call: Call): Promise<{ readonly value?: Stored } | undefined> {
+    if (this.wasDisplaced) return undefined;
+    if (this.recall(key) !== undefined) {
+      const got = await read(this.#client, key, call());
+      if (got) return this.owns(got.value) ? got : undefined;
+    }
+    const keys = [key, sideKeyOf(key, this.#name) ?? []].flat();
+    const gets = keys.map((each) => ({ op: "get", key: each }) as const);
+    const results = await this.#client.batch(gets, call());
+    if (results.every(({ error }) => error?.["code"] === "not_found")) return {};
+    const [value] = results;
+    return value?.revision !== undefined && this.owns(value) ? { value } : undefined;
+  }
+
+  /**
    * Changes this window's value by compare-and-swap. A write begins a new lifetime. Returns the key that has it.
    * `proof` is a request under way that only an atomic namespace accepts, which saves looking up the kind.
    */
@@ -69,7 +90,7 @@ export class WindowKeys {
     const sideKey = sideKeyOf(key, this.#name);
     const readSide = () => read(this.#client, sideKey, call());
     // These run beside the first get.
-    const checked = proof ?? this.#checkKind(call);
+    const checked = proof ?? this.checkKind(call);
     let early = this.recall(key) === undefined ? readSide() : undefined;
     for (const promise of [checked, early]) promise?.catch(() => undefined);
     let isDisplaced = false;
@@ -78,10 +99,11 @@ export class WindowKeys {
       const side = early;
       early = undefined;
       const use = this.#useOf(value);
-      if (use === "other")
-        warnOnce("Rate limiters with different windows share a key. Give each its own prefix");
-      isDisplaced =
-        use === "other" ? sideKey !== undefined : use === "open" && !!(await (side ?? readSide()));
+      if (use === "other" && sideKey === undefined)
+        throw new RangeError(
+          "Cannot use a key this long for two different windows. Give each rate limiter its own prefix",
+        );
+      isDisplaced = use === "other" || (use === "open" && !!(await (side ?? readSide())));
       return isDisplaced ? undefined : change(value);
     };
     await this.#update(key, changeUnlessDisplaced, call);
@@ -93,7 +115,7 @@ export class WindowKeys {
   }
 
   /** Whether the value bears this window's name. */
-  owns(value: GyreValue): boolean {
+  owns(value: Stored): boolean {
     return windowNameOf(value) === this.#name;
   }
 
@@ -125,13 +147,13 @@ export class WindowKeys {
   }
 
   /** A plain namespace would take the writes, and let too many requests pass. */
-  async #checkKind(call: Call): Promise<void> {
+  async checkKind(call: Call): Promise<void> {
     if (this.#isAtomic) return;
     await checkKind(this.#client, "atomic", `a ${this.#window.algorithm} window`, call());
     this.#isAtomic = true;
   }
 }
 
-function windowNameOf(value: GyreValue | undefined): unknown {
+function windowNameOf(value: Stored | undefined): unknown {
   return (value?.metadata as { readonly window?: unknown } | undefined)?.window;
 }

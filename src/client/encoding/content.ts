@@ -1,3 +1,4 @@
+import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { GyreError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import type { BatchResult, GyreValue, Resolver } from "../contract/types.ts";
@@ -19,14 +20,22 @@ abstract class Content<Full> {
   }
 
   json<T>(): T {
+    return parseValue(this.text(), this.#key, JSON.parse) as T;
+  }
+}
+
+/** Like `json()`, for a value that will be written back: a number that JavaScript would round keeps its digits. */
+export function exactJson<T>(value: GyreValue, key: string): T {
+  return parseValue(value.text(), key, (text) => parseJson(text, "value")) as T;
+}
+
+function parseValue(text: string, key: string | undefined, parse: (text: string) => unknown): unknown {
+  try {
     // A JSON parser may ignore a byte order mark (RFC 8259, section 8.1), which editors on Windows write.
-    const text = this.text().replace(/^\uFEFF/, "");
-    try {
-      return JSON.parse(text) as T;
-    } catch (cause) {
-      const what = `Cannot read the value of ${JSON.stringify(this.#key)} as JSON`;
-      throw new SyntaxError(`${what}: ${(cause as Error).message}`, { cause });
-    }
+    return parse(text.replace(/^\uFEFF/, ""));
+  } catch (cause) {
+    const what = `Cannot read the value of ${JSON.stringify(key)} as JSON`;
+    throw new SyntaxError(`${what}: ${(cause as Error).message}`, { cause });
   }
 }
 

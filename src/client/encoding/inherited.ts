@@ -20,6 +20,18 @@ export function withInherited<T extends object>(options: T, names?: string): T {
   return copy;
 }
 
+/** Like `withInherited`, for options that are checked later, where a class's methods would be unknown ones. */
+export function withInheritedData<T extends object>(options: T): T {
+  const copy = { ...options };
+  for (let owner = options; owner; owner = Object.getPrototypeOf(owner))
+    for (const [name, { get, enumerable }] of Object.entries(
+      Object.getOwnPropertyDescriptors(owner),
+    ))
+      if ((get || enumerable) && !(name in copy))
+        Reflect.set(copy, name, Reflect.get(options, name));
+  return copy;
+}
+
 /** These options, also if they are inherited. Absent ones are undefined. */
 export function pick<T, Name extends keyof T>(options: T, ...names: Name[]): Pick<T, Name> {
   const picked = {} as Pick<T, Name>;

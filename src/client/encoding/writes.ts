@@ -1,12 +1,15 @@
 /** Encodes the options of writes, for single requests and for batches. */
 
-import { cannotUse, isObject, wrongType } from "../contract/checks.ts";
+import { cannotUse, checkWrite, isObject, wrongType } from "../contract/checks.ts";
+import { toJson } from "../contract/json.ts";
+import { type Known, refuseUnknown } from "../contract/known-options.ts";
+import { OPERATION_FIELDS } from "../contract/option-names.ts";
 import type { AddOptions, BatchOperation, PutValue, WriteOptions } from "../contract/types.ts";
 import { ISSUED, JSON_TYPE, randomId, toBase64, toBytes } from "../contract/wire.ts";
 import type { Outgoing } from "../transport/request.ts";
 import { sizeOf } from "../transport/timeouts.ts";
 import { Upload } from "../transport/upload.ts";
-import { withInherited } from "./inherited.ts";
+import { pickKnown } from "./inherited.ts";
 
 export const DEFAULT_TIMEOUT_MS = 10_000;
 /**
@@ -17,10 +20,6 @@ const UPLOAD_TIMEOUT_MS = 300_000;
 const SHORT_BODY_BYTES = 256 * 1024;
 /** Whole milliseconds from 2001 to 2286, which rules out seconds and microseconds. */
 const ISSUED_MS = /^\d{13}$/;
-
-/** A class of operations may have other members, which the server would refuse. */
-const WRITE_FIELDS =
-  "op key value text by min max context ifMatch ifNoneMatch idempotencyKey sequence issuedMs ttl expires contentType metadata";
 
 export type ChangeQuery =
   | ({ readonly add: number } & Pick<AddOptions, "min" | "max" | "windowMs" | "atMs">)
@@ -67,21 +66,37 @@ export function writeHeaders(options: WriteOptions): Record<string, string> {
   return headers;
 }
 
-/** The JSON form of an operation. The server refuses one that is malformed, and says which. */
+/**
+ * The JSON form of an operation. The server refuses one whose fields have wrong values, and says which.
+ * @throws TypeError for what the server would ignore, or could not see.
+ */
 export function wireOperation(given: BatchOperation): object {
   if (!isObject(given))
     throw wrongType("an operation", given, 'an object such as { op: "get", key }');
-  if (given.op === "get") return withInherited(given, "op key");
-  const operation = withInherited(given, WRITE_FIELDS);
-  const { issuedMs, ...fields } = operation;
-  const keyed = { issued: issuedMs, ...fields, idempotencyKey: idempotencyKeyOf(operation) };
-  if (keyed.op !== "put" || typeof keyed.value === "string") return keyed;
+  if (!Object.hasOwn(OPERATION_FIELDS, given.op))
+    throw wrongType("op", given.op, `one of ${Object.keys(OPERATION_FIELDS).join(", ")}`);
+  const known: Known = OPERATION_FIELDS[given.op];
+  refuseUnknown(`a batch's ${given.op}`, given, known);
+  if (given.op === "get") return { op: given.op, key: given.key };
+  checkWrite(given);
+  const all: Readonly<Record<string, unknown>> = pickKnown(given, known);
+  const { namespace: _, issuedMs, text, value, json, ...fields } = all;
+  const operation = {
+    ...fields,
+    context: given.context ?? undefined,
+    issued: issuedMs,
+    idempotencyKey: idempotencyKeyOf(given),
+  };
+  // NaN as a bound or an expiry would travel as null, which means none.
+  toJson("an operation", operation);
+  if (given.op !== "put") return operation;
+  // An operation of a class may well have a method of this name.
+  const isJson = json !== undefined && typeof json !== "function";
+  if (Number(isJson) + Number(text !== undefined) + Number(value !== undefined) !== 1)
+    throw cannotUse("a put in a batch without exactly one of text, json and value");
+  if (typeof value === "string") return { ...operation, value };
   // JSON cannot hold bytes.
-  const { text, value, ...rest } = keyed;
-  // Only in place of other content, because an operation of a class may well have a method of this name.
-  if (text === undefined && value === undefined && "json" in given) {
-    const encoded = toBase64(toBytes(JSON.stringify(given.json)));
-    return { ...rest, json: undefined, contentType: rest.contentType ?? JSON_TYPE, value: encoded };
-  }
-  return { ...rest, value: toBase64(toBytes((text ?? value) as PutValue)) };
+  const content = isJson ? toJson("json", json) : (text ?? value);
+  const contentType = given.contentType ?? (isJson ? JSON_TYPE : undefined);
+  return { ...operation, contentType, value: toBase64(toBytes(content as PutValue)) };
 }

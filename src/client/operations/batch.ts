@@ -29,7 +29,7 @@ export async function runBatch(
   refuseUnknown("batch", options, BATCH_OPTIONS);
   // Encoded once, because the caller may reuse its buffers.
   const operations = given.map((operation) => {
-    const { namespace: _, ...encoded } = wireOperation(operation) as BatchOptions;
+    const encoded = wireOperation(operation);
     checkNamespace((operation as BatchOptions).namespace, options.namespace ?? defaults.namespace);
     return encoded as BatchOperation;
   });

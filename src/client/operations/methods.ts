@@ -1,7 +1,16 @@
 /** The methods of a client and of a session: each checks its arguments, sends a request and reads the response. */
 
-import { cannotUse, checkFunction, checkList, checkWrite, wrongType } from "../contract/checks.ts";
+import {
+  cannotUse,
+  checkFunction,
+  checkHeaders,
+  checkList,
+  checkWrite,
+  isObject,
+  wrongType,
+} from "../contract/checks.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
+import { toJson } from "../contract/json.ts";
 import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import {
   ADD_OPTIONS,
@@ -158,9 +167,12 @@ export class Client implements GyreClient {
 
   async #sendRaw(request: Outgoing): Promise<HttpResponse> {
     refuseUnknown("send", request, REQUEST_FIELDS);
+    checkHeaders(request.headers);
     const { body } = request;
-    if (!ArrayBuffer.isView(body)) return await this.#requester.send(request);
-    return await this.#requester.send({ ...withInherited(request), body: ownBytes(body) });
+    if (!isObject(body) || isBlob(body)) return await this.#requester.send(request);
+    if (!(ArrayBuffer.isView(body) || hasTag(body, "ArrayBuffer")))
+      throw wrongType("body", body, "text, bytes or a Blob. For JSON, pass JSON.stringify(body)");
+    return await this.#requester.send({ ...withInherited(request), body: ownBytes(body as Bytes) });
   }
 
   session(token?: string): GyreSession {
@@ -280,10 +292,8 @@ export class Client implements GyreClient {
     const headers = writeHeaders(options);
     if (typeof options.contentType === "string") headers[CONTENT_TYPE] = options.contentType;
     if (options.metadata !== undefined) headers["gyre-metadata"] = encodeMetadata(options.metadata);
-    if (!isStream(value)) {
-      const isBlob = value instanceof Blob || hasTag(value, "Blob") || hasTag(value, "File");
-      return await this.#write(key, options, headers, isBlob ? (value as Blob) : ownBytes(value));
-    }
+    if (!isStream(value))
+      return await this.#write(key, options, headers, isBlob(value) ? value : ownBytes(value));
     const upload = new Upload(value);
     try {
       return await this.#write(key, options, headers, upload);
@@ -296,7 +306,7 @@ export class Client implements GyreClient {
     checkWrite(options);
     refuseUnknown("putJson", options, PUT_OPTIONS);
     const contentType = options.contentType ?? JSON_TYPE;
-    return await this.put(key, JSON.stringify(value), {
+    return await this.put(key, toJson("a value", value), {
       ...pickKnown(options, PUT_OPTIONS),
       contentType,
     });
@@ -466,6 +476,10 @@ export class Client implements GyreClient {
       read: (key, options) => this.#get(key, options, { forUpdate: true }),
     };
   }
+}
+
+function isBlob(value: unknown): value is Blob {
+  return value instanceof Blob || hasTag(value, "Blob") || hasTag(value, "File");
 }
 
 class Session extends Client implements GyreSession {

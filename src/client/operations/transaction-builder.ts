@@ -1,5 +1,13 @@
 /** Collects the operations of a transaction, in their wire form. */
-import { cannotUse, checkNamespace, checkString, fieldsOf, wrongType } from "../contract/checks.ts";
+import {
+  cannotUse,
+  checkNamespace,
+  checkString,
+  checkWrite,
+  fieldsOf,
+  wrongType,
+} from "../contract/checks.ts";
+import { toJson } from "../contract/json.ts";
 import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import { TRANSACTION_ADD_OPTIONS, TRANSACTION_PUT_OPTIONS } from "../contract/option-names.ts";
 import type {
@@ -10,7 +18,6 @@ import type {
   TransactionResult,
 } from "../contract/transaction-types.ts";
 import type { PutValue } from "../contract/value.ts";
-import { warnOnce } from "../contract/warnings.ts";
 import { JSON_TYPE, toBase64, toBytes } from "../contract/wire.ts";
 import { pickKnown } from "../encoding/inherited.ts";
 
@@ -41,7 +48,7 @@ export class TransactionBuilder implements Transaction {
   readonly #operations: Draft["operations"];
   /** The namespaces that the options of operations have named. */
   readonly #named = new Set<unknown>();
-  #commitsInFlight = 0;
+  #isCommitted = false;
 
   constructor(commit: Commit, draft: Draft) {
     this.#commit = commit;
@@ -50,6 +57,7 @@ export class TransactionBuilder implements Transaction {
   }
 
   check(key: string, etag: string | null, options?: unknown): this {
+    refuseUnknown("a transaction's check", options, { namespace: false });
     this.#admit(key, options);
     // Undefined is usually an accident, and must not turn into "missing" or into no check.
     if (etag !== null && typeof etag !== "string")
@@ -70,7 +78,7 @@ export class TransactionBuilder implements Transaction {
   putJson(key: string, value: unknown, options: TransactionPutOptions = {}): this {
     const fields = optionFields("putJson", options, TRANSACTION_PUT_OPTIONS);
     const contentType = options.contentType ?? JSON_TYPE;
-    const encoded = toBase64(toBytes(JSON.stringify(value)));
+    const encoded = toBase64(toBytes(toJson("a value", value)));
     return this.#write("put", key, options, { ...fields, contentType, value: encoded });
   }
 
@@ -87,12 +95,8 @@ export class TransactionBuilder implements Transaction {
   async commit(options: CommitOptions = {}): Promise<TransactionResult> {
     for (const named of this.#named)
       checkNamespace(named, options?.namespace ?? this.#draft.namespace);
-    this.#commitsInFlight++;
-    try {
-      return await this.#commit([...this.#operations.values()], options);
-    } finally {
-      this.#commitsInFlight--;
-    }
+    this.#isCommitted = true;
+    return await this.#commit([...this.#operations.values()], options);
   }
 
   /** @throws TypeError for an operation that would be lost, or would act on another key than its caller means. */
@@ -103,9 +107,10 @@ export class TransactionBuilder implements Transaction {
       throw cannotUse(
         `${JSON.stringify(key)} after the function of transact has finished: await all that adds operations`,
       );
-    // Not an error, because a builder may be committed again.
-    if (this.#commitsInFlight > 0)
-      warnOnce("An operation that is added after commit() is not part of that commit");
+    if (this.#isCommitted)
+      throw cannotUse(
+        `${JSON.stringify(key)} after commit(): add it first, or begin a new transaction`,
+      );
     const named = (options as CommitOptions | undefined)?.namespace;
     if (mayMove) this.#named.add(named);
     else checkNamespace(named, namespace);
@@ -113,6 +118,8 @@ export class TransactionBuilder implements Transaction {
 
   #write(op: WireOperation["op"], key: string, options: object, fields: object): this {
     this.#admit(key, options);
+    // NaN as a bound or an expiry would travel as null, which means none.
+    toJson("an operation", { ...fields, value: undefined });
     const earlier = this.#operations.get(key);
     if (earlier && earlier.op !== "check") throw usedTwice("writes", key);
     this.#operations.set(key, { ...earlier, op, key, ...fields });
@@ -132,6 +139,7 @@ function optionFields(method: string, options: object, known: Known): object {
       throw cannotUse(
         `${name} in a transaction: use check(key, etag), with null for a missing key`,
       );
+  checkWrite(options);
   refuseUnknown(`a transaction's ${method}`, options, { ...known, namespace: false });
   const fields: TransactionPutOptions = pickKnown(options, known);
   // A value that never expires is read with null, which nodes refuse. Without any expiry, a default TTL would apply.

@@ -1,7 +1,7 @@
 /** The two requests of /v1/transaction: a commit, and a read of several keys. */
 
 import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
-import { checkCall, checkString, fieldsOf, wrongType } from "../contract/checks.ts";
+import { checkCall, checkString, checkWrite, fieldsOf, wrongType } from "../contract/checks.ts";
 import { adviseKind, reword } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { refuseUnknown } from "../contract/known-options.ts";
@@ -33,6 +33,7 @@ export async function commit(
 ): Promise<TransactionResult> {
   fieldsOf(options, "{ timeoutMs: 5000 }");
   refuseUnknown("commit", options, COMMIT_OPTIONS);
+  checkWrite(options);
   const { namespace = usual, idempotencyKey, issuedMs } = options;
   for (const { op, key } of operations) if (op !== "check") written.add(namespace, key);
   const retryHeaders = writeHeaders(pickKnown(options, COMMIT_OPTIONS));

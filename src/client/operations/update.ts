@@ -1,8 +1,9 @@
 /** Read-modify-write: implements GyreClient.update and updateJson. */
 
-import { checkCall, checkFunction, checkWrite } from "../contract/checks.ts";
+import { cannotUse, checkCall, checkFunction, checkWrite } from "../contract/checks.ts";
 import { type GyreError, ownError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import { toJson } from "../contract/json.ts";
 import { refuseUnknown } from "../contract/known-options.ts";
 import { PUT_OPTIONS, UPDATE_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
 import type {
@@ -16,6 +17,7 @@ import type {
   UpdateResult,
 } from "../contract/types.ts";
 import { JSON_TYPE } from "../contract/wire.ts";
+import { exactJson } from "../encoding/content.ts";
 import { pickKnown, withInherited } from "../encoding/inherited.ts";
 import { liveValues, readGetResponse } from "../encoding/responses.ts";
 import { Attempts } from "./attempts.ts";
@@ -57,9 +59,9 @@ export const JSON_FORMAT = {
   contentType: JSON_TYPE,
   decode: <T>(values: readonly GyreValue[], key: string, endpoint: string) => {
     if (values.length > 1) throw severalValues(key, values.length, endpoint);
-    return values[0]?.json<T>();
+    return values[0] && exactJson<T>(values[0], key);
   },
-  encode: (next: unknown) => JSON.stringify(next),
+  encode: (next: unknown) => toJson("a value", next),
 };
 
 export async function updateKey<Given, Next>(
@@ -73,6 +75,8 @@ export async function updateKey<Given, Next>(
   checkWrite(options);
   checkCall(options);
   refuseUnknown(format.method, options, UPDATE_OPTIONS);
+  if (options.ifUnchanged && (options.ifMatch ?? options.ifNoneMatch))
+    throw cannotUse("ifUnchanged together with ifMatch or ifNoneMatch: pass only one of them");
   const attempts = new Attempts(updater.defaults, options, READS_PER_WRITE);
   try {
     return await repeatUpdate(updater, attempts, format, key, change, options);

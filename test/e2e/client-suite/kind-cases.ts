@@ -61,6 +61,7 @@ export const KIND_CASES: Cases = {
     const limiter = createRateLimiter(gyre, {
       namespace,
       algorithm: "sliding",
+      prefix: "limit:",
       limit: 2,
       windowSeconds: 600,
     });

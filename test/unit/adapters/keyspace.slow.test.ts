@@ -115,11 +115,15 @@ describe("a bulk call", () => {
       const client = cluster.client();
       const keys = new Keyspace({ client }, adapter("busy:"));
       await keys.setMany([entry("a"), entry("b")]);
-      const failLast = (code: string) =>
-        client.onNextWrite(async (deliver) => {
+      const { intercept } = client;
+      const failLast = (code: string): void => {
+        client.intercept = async ({ method }, deliver) => {
+          if (method === "GET") return await deliver();
+          client.intercept = intercept;
           const { results } = await (await deliver()).json();
           return Response.json({ results: results.with(-1, { status: 503, error: { code } }) });
-        });
+        };
+      };
       failLast("overloaded");
       expect(await keys.getTexts(["a", "b"])).toEqual(["v", "v"]);
       failLast("overloaded");

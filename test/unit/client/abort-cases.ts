@@ -185,8 +185,8 @@ function limiterCases(algorithm: RateLimiterOptions["algorithm"]): [string, Abor
     createRateLimiter(
       client,
       algorithm === "local"
-        ? { algorithm, limit: 3, namespace: "counters" }
-        : { algorithm, limit: 3, windowSeconds: 60, nowMs },
+        ? { algorithm, prefix: "limit:", limit: 3, namespace: "counters" }
+        : { algorithm, prefix: "limit:", limit: 3, windowSeconds: 60, nowMs },
     );
   const prepare = (scene: Scene) => limiterOf(scene.other, scene).limit(scene.key, { cost: 2 });
   const limit = (scene: Scene) =>

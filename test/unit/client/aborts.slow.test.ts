@@ -85,8 +85,8 @@ async function abortAt(
   if (!controller.signal.aborted) return undefined;
   await cluster.sleep(AFTERMATH_MS);
   const faults = await faultsOf(called, reason);
-  for (const { method, target } of client.sent.slice(sentBefore))
-    if (method !== "GET" && method !== undoesBy) faults.push(`sent ${method} ${target}`);
+  for (const { method, target, isRead } of client.sent.slice(sentBefore))
+    if (!isRead && method !== undoesBy) faults.push(`sent ${method} ${target}`);
   if (failuresOf(client) > failuresBefore) faults.push("blamed an endpoint");
   return faults.map((each) => `step ${step}, ${each}`);
 }

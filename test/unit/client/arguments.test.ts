@@ -34,6 +34,8 @@ describe("another store's option", () => {
     ["expireIn", 60_000, "ttl"],
     ["keepTtl", true, "update"],
     ["nx", true, "ifNoneMatch"],
+    ["nx", true, "atomic namespace"],
+    ["ifNotExists", true, "ifNoneMatch"],
     ["XX", true, "ifMatch"],
     ["condition", "NX", "ifNoneMatch"],
   ])("%s is refused by every write, which names Gyre's", async (name, value, instead) => {
@@ -55,6 +57,116 @@ describe("another store's option", () => {
     await expectRefused(client.put("k", "v", "EX", 60), "ttl");
     await expectRefused(client.putJson("k", 1, 60_000), "ttl");
     await expectRefused(client.delete("a", "b"), "batch");
+  });
+});
+
+describe("a condition without a value", () => {
+  const CONDITIONS = ["ifMatch", "ifNoneMatch"].flatMap((name) =>
+    [undefined, null, ""].map((value): [string, unknown] => [name, value]),
+  );
+
+  test.each<[string, unknown]>([
+    ...CONDITIONS,
+    ["context", undefined],
+    ["context", Promise.resolve("")],
+    ["idempotencyKey", null],
+  ])("(%s: %p) is refused by every write", async (name, value) => {
+    for (const options of [{ [name]: value }, Object.create({ [name]: value })]) {
+      await expectRefused(client.put("k", "v", options), name);
+      await expectRefused(client.putJson("k", 1, options), name);
+      await expectRefused(client.delete("k", options), name);
+      await expectRefused(client.take("k", options), name);
+      await expectRefused(client.add("k", 1, options), name);
+      await expectRefused(client.touch("k", options), name);
+      await expectRefused(client.getAndTouch("k", options), name);
+      await expectRefused(client.update("k", String, options), name);
+      await expectRefused(client.updateJson("k", String, options), name);
+      const operation = Object.assign(Object.create(options), { op: "delete", key: "k" });
+      await expectRefused(client.batch([operation]), name);
+      expect(() => scene.client.transaction().put("k", "v", options)).toThrow(name);
+    }
+  });
+
+  test("is one that an update would replace with its own", async () => {
+    await expectRefused(client.update("k", String, { ifUnchanged: true, ifMatch: "*" }), "ifMatch");
+    await expectRefused(client.updateJson("k", String, { context: "seen" }), "context");
+  });
+
+  test("is not a context of null, which responses return", async () => {
+    await scene.client.put("a", "1", { context: null });
+    const put = { op: "put", key: "b", text: "1", context: null } as const;
+    expect(await scene.client.batch([put])).toMatchObject([{ status: 204 }]);
+  });
+
+  test("is a bound or an expiry that JSON would turn into none", async () => {
+    for (const fields of [{ min: null }, { min: Number.NaN }, { ttl: Number.NaN }]) {
+      const [name = ""] = Object.keys(fields);
+      await expectRefused(client.batch([{ op: "add", key: "k", by: -1, ...fields }]), name);
+      expect(() => scene.client.transaction().add("k", -1, fields as object)).toThrow(name);
+    }
+  });
+});
+
+describe("a value that would be stored as something else", () => {
+  test.each<[string, unknown]>([
+    ["a promise", Promise.resolve(1)],
+    ["type Map", new Map([[1, 2]])],
+    ["type Set", new Set([1])],
+    ["type Response", new Response("1")],
+    ["type Error", Object.assign(new Error("lost"), { code: 1 })],
+    ["type Uint8Array", Uint8Array.of(1)],
+    ["NaN", Number.NaN],
+    ["Infinity", Number.POSITIVE_INFINITY],
+    ["an invalid Date", new Date("soon")],
+    ["a function", String],
+    ["type Map", { toJSON: () => new Map([[1, 2]]) }],
+  ])("(%s) is refused at any depth of JSON", async (what, part) => {
+    const nested = { items: [0, part] };
+    for (const value of [part, nested]) {
+      await expectRefused(client.putJson("k", value), what);
+      await expectRefused(client.put("k", "v", { metadata: value }), what);
+      await expectRefused(client.batch([{ op: "put", key: "k", json: [value] }]), what);
+      await expectRefused(
+        client.batch([{ op: "put", key: "k", text: "", metadata: [value] }]),
+        what,
+      );
+      expect(() => scene.client.transaction().putJson("k", value)).toThrow(what);
+      expect(() => scene.client.transaction().put("k", "", { metadata: [value] })).toThrow(what);
+    }
+    await expectRefused(client.putJson("k", nested), "at items.1 in a value");
+  });
+
+  test("is not what JSON represents, or is known to leave out", async () => {
+    class Point {
+      readonly x = 1;
+      readonly move = String;
+    }
+    const value = {
+      unset: undefined,
+      list: [undefined, null, {}, []],
+      point: new Point(),
+      date: new Date(0),
+      url: new URL("http://a/"),
+      buffer: Buffer.of(1),
+      foreign: runInNewContext("({ empty: {} })"),
+      itself: {
+        toJSON() {
+          return this;
+        },
+      },
+    };
+    await scene.client.putJson("k", value);
+    expect(await scene.client.getText("k")).toBe(JSON.stringify(value));
+  });
+
+  test("is refused by put, send and a batch", async () => {
+    await expectRefused(client.put("k", Promise.resolve("v")), "await it");
+    await expectRefused(client.put("k", "v", { contentType: 7 }), "contentType");
+    await expectRefused(client.putJson("k", undefined), "undefined");
+    const request = { method: "PUT", target: "/v1/kv/default/k", repeatable: false, accept: [204] };
+    await expectRefused(client.send({ ...request, body: { a: 1 } }), "JSON.stringify");
+    await expectRefused(client.send({ ...request, headers: new Headers({ a: "1" }) }), "headers");
+    await expectRefused(client.batch([{ op: "put", key: "k", text: "a", json: 1 }]), "exactly one");
   });
 });
 
@@ -84,6 +196,8 @@ describe("an argument of the wrong type", () => {
     expect(create("http://eu:1")).toThrow("endpoints");
     expect(create({ endpoints: "http://eu:1", timeoutMs: "5000" })).toThrow("timeoutMs");
     expect(create({ endpoints: "http://eu:1", retries: "many" })).toThrow("retries");
+    expect(create({ endpoints: "http://eu:1", headers: new Headers() })).toThrow("headers");
+    expect(create({ endpoints: "http://eu:1", numbers: "exact" })).toThrow("numbers");
   });
 });
 

@@ -88,7 +88,14 @@ claim("a reservation that gets no response does not hide who holds the lock", as
 
 for (const algorithm of ["fixed", "sliding"] as const) {
   const limiterOf = (client: GyreClient) =>
-    createRateLimiter(client, { algorithm, limit: 9, windowSeconds: 60, timeoutMs: 1_000, nowMs });
+    createRateLimiter(client, {
+      algorithm,
+      prefix: "limit:",
+      limit: 9,
+      windowSeconds: 60,
+      timeoutMs: 1_000,
+      nowMs,
+    });
 
   claim(`a ${algorithm} limiter sends no repeat that its timeout would cut off`, async () => {
     const client = cluster.client();
@@ -96,8 +103,8 @@ for (const algorithm of ["fixed", "sliding"] as const) {
     await times(2, () => limiter.limit(`${algorithm}:crowd`));
     await limiter.limit(`${algorithm}:crowd`);
     const crowded = refusal(409, "receipt_dropped", { horizonMs: nowMs() });
-    client.intercept = ({ method }, deliver) =>
-      method === "GET" ? deliver() : cluster.sleep(130).then(crowded);
+    client.intercept = ({ isRead }, deliver) =>
+      isRead ? deliver() : cluster.sleep(130).then(crowded);
     expect(await reasonOf(limiter.limit(`${algorithm}:crowd`))).toMatchObject(CLEAR);
   });
 
@@ -108,8 +115,8 @@ for (const algorithm of ["fixed", "sliding"] as const) {
       const key = `${algorithm}:late`;
       await limiterOf(cluster.client()).limit(key);
       const startMs = nowMs();
-      client.intercept = ({ method }, deliver) =>
-        deliver().finally(() => cluster.sleep(method === "GET" ? startMs + 990 - nowMs() : 50));
+      client.intercept = ({ isRead }, deliver) =>
+        deliver().finally(() => cluster.sleep(isRead ? startMs + 990 - nowMs() : 50));
       expect(await reasonOf(limiterOf(client).refund(key))).toMatchObject(CLEAR);
       expect(await limiterOf(cluster.client()).peek(key)).toMatchObject({ remaining: 8 });
     },
@@ -119,7 +126,13 @@ for (const algorithm of ["fixed", "sliding"] as const) {
 const UNKNOWN = { indeterminate: true, contended: false };
 /** Its timeout runs by the client's clock. */
 const slidingOf = (client: GyreClient, limit = 9) =>
-  createRateLimiter(client, { algorithm: "sliding", limit, windowSeconds: 60, timeoutMs: 1_000 });
+  createRateLimiter(client, {
+    algorithm: "sliding",
+    prefix: "limit:",
+    limit,
+    windowSeconds: 60,
+    timeoutMs: 1_000,
+  });
 const later = <T>(delayMs: number, act: () => Promise<T>) => cluster.sleep(delayMs).then(act);
 
 claim("a sliding call that times out before any write of its own is contended", async () => {
@@ -129,7 +142,7 @@ claim("a sliding call that times out before any write of its own is contended", 
   const first = limiter.limit("waits");
   // The second waits for the write of the first. Then it shares a slow read with the third.
   await cluster.sleep(500);
-  client.intercept = ({ method }, deliver) => later(method === "GET" ? 700 : 0, deliver);
+  client.intercept = ({ isRead }, deliver) => later(isRead ? 700 : 0, deliver);
   const startMs = nowMs();
   const third = later(290, () => limiter.limit("waits"));
   expect(await reasonOf(limiter.limit("waits"))).toMatchObject(CLEAR);
@@ -144,8 +157,7 @@ for (const write of ["add", "swap"]) {
     if (write === "swap") client.onNextWrite(refusal(409, "members_too_old"));
     await limiter.limit("warm");
     const delay = (readMs: number, writeMs: number): void => {
-      client.intercept = ({ method }, deliver) =>
-        later(method === "GET" ? readMs : writeMs, deliver);
+      client.intercept = ({ isRead }, deliver) => later(isRead ? readMs : writeMs, deliver);
     };
     return { limiter, delay };
   };
@@ -182,8 +194,7 @@ claim("each part of a sliding limiter's group gets the error of its own write", 
     contended,
     refusal(403, "forbidden", { indeterminate: true }),
   ];
-  client.intercept = ({ method }, deliver) =>
-    (method === "GET" ? deliver : (responses.shift() ?? deliver))();
+  client.intercept = ({ isRead }, deliver) => (isRead ? deliver : (responses.shift() ?? deliver))();
   const errors = await times(3, () => reasonOf(limiter.limit("parts")));
   expect(errors.slice(0, 2)).toMatchObject([CLEAR, UNKNOWN]);
 });
@@ -198,8 +209,8 @@ claim("a sliding call that is nearly out of time is left out of the parts", asyn
   });
   const endMs = nowMs() + 1_000;
   let writes = 0;
-  client.intercept = ({ method }, deliver) => {
-    if (method === "GET") return later(300, deliver);
+  client.intercept = ({ isRead }, deliver) => {
+    if (isRead) return later(300, deliver);
     return writes++ === 0 ? later(endMs - 20 - nowMs(), full) : later(50, deliver);
   };
   const early = reasonOf(limiter.limit("late-part"));
@@ -209,12 +220,18 @@ claim("a sliding call that is nearly out of time is left out of the parts", asyn
 
 claim("a fixed limiter whose read fails beside its add says that it may have counted", async () => {
   // No other test uses this window, because the process remembers each one that has met another on a key.
-  const options = { algorithm: "fixed", limit: 9, windowSeconds: 67, nowMs } as const;
+  const options = {
+    algorithm: "fixed",
+    prefix: "limit:",
+    limit: 9,
+    windowSeconds: 67,
+    nowMs,
+  } as const;
   await createRateLimiter(cluster.client(), options).limit("beside");
   const client = cluster.client(0, { retries: 0 });
-  client.intercept = ({ method }, deliver) => (method === "GET" ? contended() : deliver());
+  client.intercept = ({ isRead }, deliver) => (isRead ? contended() : deliver());
   const error = await reasonOf(createRateLimiter(client, options).limit("beside"));
-  expect([error, await cluster.client().getText("beside")]).toMatchObject([
+  expect([error, await cluster.client().getText("limit:beside")]).toMatchObject([
     { indeterminate: true },
     "2",
   ]);

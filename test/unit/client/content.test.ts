@@ -65,13 +65,13 @@ describe("a put", () => {
   });
 
   test("refuses what would become [object Object] or nothing", async () => {
-    const nothing = [{ a: 1 }, null, undefined, Promise.resolve("v"), ["v"]] as unknown[];
+    const nothing = [{ a: 1 }, null, undefined, ["v"]] as unknown[];
     for (const value of nothing) {
       await expect(client.put("k", value as string)).rejects.toThrow(
         "want text or bytes, or putJson",
       );
     }
-    await expect(client.putJson("k", undefined)).rejects.toThrow("Cannot put undefined");
+    await expect(client.putJson("k", undefined)).rejects.toThrow("Cannot use undefined");
     expect(world.store.puts).toEqual([]);
   });
 

@@ -23,8 +23,8 @@ class Put extends Expiring {
     return "batch";
   }
 
-  get label(): string {
-    return "not a field of an operation";
+  json(): string {
+    return "a method, and not a field of an operation";
   }
 }
 

@@ -64,7 +64,7 @@ describe("an unknown option", () => {
       mirror: () => client.mirror("", options),
     };
     for (const [method, call] of Object.entries(calls))
-      expect(await refusalOf(call())).toStartWith(`${method} has no option colour.`);
+      expect(await refusalOf(call())).toContain(`${method} has no option colour.`);
   });
 
   test.each([
@@ -75,6 +75,11 @@ describe("an unknown option", () => {
     ["put", "content_type", "contentType"],
     ["put", "metdata", "metadata"],
     ["put", "etag", "ifMatch"],
+    ["put", "ifUnchanged", "ifMatch"],
+    ["put", "ttlMs", "ttl (in seconds)"],
+    ["put", "maxAge", "ttl (in seconds)"],
+    ["put", "nameSpace", "namespace"],
+    ["list", "startsWith", "prefix"],
     ["get", "timeout", "timeoutMs"],
     ["get", "consistnecy", "consistency"],
     ["get", "cacheTtl", "stale (in seconds)"],
@@ -112,17 +117,21 @@ describe("an unknown option", () => {
     );
   });
 
-  test("is refused by the node in an operation of a batch, or in a new namespace", async () => {
-    const options: object = { colour: "red" };
-    for (const op of ["get", "delete"] as const) {
-      const outcome = await scene.client
-        .batch([{ op, key: "k", ...options }])
-        .then(JSON.stringify, String);
-      expect(outcome).toContain("colour");
+  test("is refused in an operation of a batch", async () => {
+    for (const op of ["get", "put", "delete", "add", "touch", "take"]) {
+      const operations = [
+        { op: "delete", key: "a" },
+        Object.create({ op, key: "k", colour: "red" }),
+      ];
+      expect(await refusalOf(scene.client.batch(operations))).toContain(
+        `a batch's ${op} has no option colour.`,
+      );
     }
-    expect(String(await reasonOf(scene.client.ensureNamespace("new", options)))).toContain(
-      "colour",
-    );
+  });
+
+  test("is refused in a new namespace", async () => {
+    const created = scene.client.ensureNamespace("new", { colour: "red" } as object);
+    expect(String(await reasonOf(created))).toContain("colour");
   });
 
   test("is not one that is undefined, the urgency of a lock, or a setting that only the node knows", async () => {

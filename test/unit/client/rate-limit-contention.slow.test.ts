@@ -4,7 +4,6 @@ import { createRateLimitStore } from "../../../src/adapters/rate-limit-store.ts"
 import { createRateLimiter } from "../../../src/client/coordination/rate-limit.ts";
 import { ClientCluster, type WatchedClient } from "../../support/client-cluster.ts";
 import { reasonOf } from "../../support/client-world.ts";
-import { warningsOf } from "../../support/warnings.ts";
 
 let cluster: ClientCluster;
 beforeAll(async () => {
@@ -21,10 +20,10 @@ const limiterOf = (
   limit: number,
   client = cluster.client(),
   windowSeconds = 60,
-) => createRateLimiter(client, { algorithm, limit, windowSeconds, nowMs });
+) => createRateLimiter(client, { algorithm, prefix: "limit:", limit, windowSeconds, nowMs });
 const used = async (key: string) => 1000 - (await limiterOf("sliding", 1000).peek(key)).remaining;
 const writesOf = ({ sent }: WatchedClient) =>
-  sent.flatMap(({ method }) => (method === "GET" ? [] : [method]));
+  sent.flatMap(({ method, isRead }) => (isRead ? [] : [method]));
 
 /** Its requests take 400 ms, so a call has time for 25 of them. */
 function distant(node: number): WatchedClient {
@@ -36,8 +35,8 @@ function distant(node: number): WatchedClient {
 /** A client before each of whose writes `rival` has its turn. */
 function outrun(rival: () => Promise<unknown>): WatchedClient {
   const client = cluster.client();
-  client.intercept = async ({ method }, deliver) => {
-    if (method !== "GET") await rival();
+  client.intercept = async ({ isRead }, deliver) => {
+    if (!isRead) await rival();
     return await deliver();
   };
   return client;
@@ -81,10 +80,8 @@ claim("calls that share a write are decided although a rival precedes each write
 
 claim("two sliding windows that begin on one key in a burst both count all", async () => {
   const limiter = (i: number) => limiterOf("sliding", 50, distant(i), i % 2 === 0 ? 61 : 62);
-  await warningsOf(async () => {
-    await times(60, (i) => limiter(i).limit("two"));
-    expect(await times(2, async (i) => (await limiter(i).peek("two")).remaining)).toEqual([20, 20]);
-  });
+  await times(60, (i) => limiter(i).limit("two"));
+  expect(await times(2, async (i) => (await limiter(i).peek("two")).remaining)).toEqual([20, 20]);
 });
 
 claim("an add whose response is lost counts once", async () => {
@@ -148,19 +145,24 @@ claim("a burst is decided in a fixed window that is shorter than a round trip", 
 
 claim("a busy fixed window is reset, and gets back a lost expiry", async () => {
   const plain = cluster.client();
-  await plain.add("busy", 1);
-  const busy = outrun(() => plain.add("busy", 1));
+  await plain.add("limit:busy", 1);
+  const busy = outrun(() => plain.add("limit:busy", 1));
   const limiter = limiterOf("fixed", 1000, busy);
   expect((await limiter.limit("busy")).allowed).toBe(true);
-  expect(await plain.get("busy")).toMatchObject({ value: { expires: expect.any(Number) } });
+  expect(await plain.get("limit:busy")).toMatchObject({ value: { expires: expect.any(Number) } });
   await limiter.reset("busy");
-  expect(await plain.getText("busy")).toBeUndefined();
+  expect(await plain.getText("limit:busy")).toBeUndefined();
 });
 
 test("a burst far above the key's room for receipts is counted exactly", async () => {
   const small = await ClientCluster.start({ receipts: { lifeMs: 120_000, max: 2 } });
   const counts = async () => {
-    const options = { limit: 99, windowSeconds: 60, nowMs: () => small.nodes.clock.wallMs() };
+    const options = {
+      prefix: "limit:",
+      limit: 99,
+      windowSeconds: 60,
+      nowMs: () => small.nodes.clock.wallMs(),
+    };
     const counted = (["fixed", "sliding"] as const).map((algorithm) =>
       times(40, async () => {
         const limiter = createRateLimiter(small.client(), { algorithm, ...options });

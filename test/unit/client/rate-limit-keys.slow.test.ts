@@ -7,7 +7,6 @@ import {
 } from "../../../src/client/coordination/rate-limit.ts";
 import { ClientCluster } from "../../support/client-cluster.ts";
 import { reasonOf } from "../../support/client-world.ts";
-import { warningsOf } from "../../support/warnings.ts";
 
 let cluster: ClientCluster;
 beforeAll(async () => {
@@ -23,7 +22,7 @@ const exact = (
   limit: number,
   windowSeconds: number,
   client = cluster.client(),
-) => createRateLimiter(client, { algorithm, limit, windowSeconds, nowMs });
+) => createRateLimiter(client, { algorithm, prefix: "limit:", limit, windowSeconds, nowMs });
 const left = async (limiter: RateLimiter, key: string) => (await limiter.peek(key)).remaining;
 
 for (const algorithm of [...EXACT, "local"] as const) {
@@ -31,7 +30,7 @@ for (const algorithm of [...EXACT, "local"] as const) {
     const namespace = algorithm === "local" ? "counters" : "atomic";
     const make = () =>
       algorithm === "local"
-        ? createRateLimiter(cluster.client(), { algorithm, limit: 5, namespace })
+        ? createRateLimiter(cluster.client(), { algorithm, prefix: "limit:", limit: 5, namespace })
         : exact(algorithm, 5, 10);
 
     claim("peeks without counting, refunds and resets", async () => {
@@ -49,7 +48,7 @@ for (const algorithm of [...EXACT, "local"] as const) {
     claim("refunds no more than was used, and creates no key", async () => {
       const [limiter, key] = [make(), `${algorithm}-refund`];
       for (const method of ["peek", "refund", "reset"] as const) await limiter[method](key);
-      expect(await cluster.client().getText(key, { namespace })).toBeUndefined();
+      expect(await cluster.client().getText(`limit:${key}`, { namespace })).toBeUndefined();
       await limiter.limit(key, { cost: 3 });
       await Promise.all([1, 2, 3].map(() => make().refund(key, { cost: 2 })));
       expect(await limiter.limit(key)).toMatchObject({ remaining: 4, resetMs: expect.any(Number) });
@@ -63,7 +62,7 @@ claim("a refund that arrives after its window creates no key", async () => {
   await limiter.limit("late");
   client.onNextWrite((deliver) => cluster.sleep(600).then(deliver));
   await limiter.refund("late");
-  expect(await client.getText("late")).toBeUndefined();
+  expect(await client.getText("limit:late")).toBeUndefined();
 });
 
 claim("a count that has lost its expiry gets one again", async () => {
@@ -71,18 +70,18 @@ claim("a count that has lost its expiry gets one again", async () => {
   for (const method of ["limit", "peek"] as const) {
     const [limiter, key] = [exact("fixed", 2, 1), `stuck-${method}`];
     await limiter.limit(key, { cost: 2 });
-    await client.touch(key, { ttl: 0 });
+    await client.touch(`limit:${key}`, { ttl: 0 });
     const { allowed, resetMs } = await limiter[method](key);
     expect([allowed, resetMs <= nowMs() + 1_000]).toEqual([false, true]);
     await cluster.sleep(1_100);
     expect(await left(limiter, key)).toBe(2);
   }
-  await client.add("negative", -1);
+  await client.add("limit:negative", -1);
   expect((await exact("fixed", 2, 1).limit("negative")).remaining).toBe(1);
-  await client.add("unseen", 1);
+  await client.add("limit:unseen", 1);
   expect(await exact("fixed", 3, 1).limit("unseen")).toMatchObject({ remaining: 1 });
   await cluster.sleep(1_100);
-  expect(await client.getText("unseen")).toBeUndefined();
+  expect(await client.getText("limit:unseen")).toBeUndefined();
 });
 
 for (const short of EXACT) {
@@ -93,15 +92,13 @@ for (const short of EXACT) {
         const [burst, hourly] = [exact(short, 1, 0.5), exact(long, 3, 3600)];
         const results: boolean[][] = [];
         // After the longer pauses the short window's key has expired.
-        await warningsOf(async () => {
-          for (const pauseMs of [600, 6_000, 600, 6_000, 0]) {
-            const first = await (isShortFirst ? burst : hourly).limit(key);
-            const second = await (isShortFirst ? hourly : burst).limit(key);
-            const pair = [first.allowed, second.allowed];
-            results.push(isShortFirst ? pair : pair.reverse());
-            await cluster.sleep(pauseMs);
-          }
-        });
+        for (const pauseMs of [600, 6_000, 600, 6_000, 0]) {
+          const first = await (isShortFirst ? burst : hourly).limit(key);
+          const second = await (isShortFirst ? hourly : burst).limit(key);
+          const pair = [first.allowed, second.allowed];
+          results.push(isShortFirst ? pair : pair.reverse());
+          await cluster.sleep(pauseMs);
+        }
         expect(results).toEqual([true, true, true, false, false].map((each) => [true, each]));
         await cluster.sleep(6_000);
         expect(await left(exact(long, 3, 3600), key)).toBe(0);
@@ -115,7 +112,7 @@ for (const short of EXACT) {
 claim("an add that meets another window's count is taken back", async () => {
   const [minute, hour] = [exact("fixed", 5, 60), exact("fixed", 5, 3600)];
   await minute.limit("replaced");
-  await cluster.client().delete("replaced");
+  await cluster.client().delete("limit:replaced");
   await hour.limit("replaced");
   await minute.limit("replaced", { cost: 2 });
   expect([await left(minute, "replaced"), await left(hour, "replaced")]).toEqual([3, 4]);
@@ -123,11 +120,37 @@ claim("an add that meets another window's count is taken back", async () => {
 
 claim("limiters with one window share a key, whatever their limits and its length", async () => {
   for (const algorithm of EXACT) {
-    const key = algorithm.padEnd(512, "k");
+    const key = algorithm.padEnd(512 - "limit:".length, "k");
     await exact(algorithm, 5, 10).limit(key);
     expect((await exact(algorithm, 9, 10).limit(key)).remaining).toBe(7);
-    expect(await cluster.client().getText(key)).toBeDefined();
+    expect(await cluster.client().getText(`limit:${key}`)).toBeDefined();
   }
+});
+
+claim("a key without room for a side key is not taken from another window", async () => {
+  const key = "long".padEnd(512 - "limit:".length, "k");
+  await exact("sliding", 5, 3602).limit(key);
+  expect(await reasonOf(exact("sliding", 5, 13).limit(key))).toBeInstanceOf(RangeError);
+  expect(await left(exact("sliding", 5, 3602), key)).toBe(4);
+});
+
+claim("a sliding limiter that is made for each request sends a read and an add", async () => {
+  const counts: number[] = [];
+  for (const allowed of [true, true, false]) {
+    const client = cluster.client();
+    expect(await exact("sliding", 2, 14, client).limit("made")).toMatchObject({ allowed });
+    counts.push(client.sent.length);
+  }
+  expect(counts).toEqual([2, 2, 1]);
+});
+
+claim("a new sliding limiter finds the side key of an earlier process", async () => {
+  const options = { ttl: 15, metadata: { window: "sliding-15000" } };
+  await exact("sliding", 5, 15).limit("model", { cost: 3 });
+  const client = cluster.client();
+  const log = String(await client.getText("limit:model"));
+  await client.put("limit:moved#sliding-15000", log, options);
+  expect((await exact("sliding", 5, 15).limit("moved")).remaining).toBe(1);
 });
 
 claim("a fixed window takes one add for each request after the first", async () => {
@@ -157,19 +180,17 @@ claim("a new limiter decides in one round trip while the window lasts", async ()
 claim("new limiters add to another window's count only once, and take that back", async () => {
   await exact("fixed", 5, 3601).limit("guessed");
   const client = cluster.client();
-  await warningsOf(async () => {
-    for (const remaining of [3, 1])
-      expect(await exact("fixed", 5, 61, client).limit("guessed", { cost: 2 })).toMatchObject({
-        remaining,
-      });
-  });
+  for (const remaining of [3, 1])
+    expect(await exact("fixed", 5, 61, client).limit("guessed", { cost: 2 })).toMatchObject({
+      remaining,
+    });
   const adds = client.sent.flatMap(({ target }) => /guessed\?add=(-?\d)/.exec(target)?.[1] ?? []);
-  expect([adds, await client.getText("guessed")]).toEqual([["2", "-2"], "1"]);
+  expect([adds, await client.getText("limit:guessed")]).toEqual([["2", "-2"], "1"]);
 });
 
 claim("a fixed window shares a stored count that has no name", async () => {
   const client = cluster.client();
-  const addUnnamed = () => client.add("mixed", 1, { max: 4, ttl: 12 });
+  const addUnnamed = () => client.add("limit:mixed", 1, { max: 4, ttl: 12 });
   const { expires } = await addUnnamed();
   const resetMs = Math.round(Number(expires) * 1000);
   expect(await exact("fixed", 4, 12).limit("mixed")).toMatchObject({ remaining: 2, resetMs });
@@ -190,7 +211,13 @@ test("a call that queues behind one that hangs keeps its timeout, or the client'
       send: ({ timeoutMs = 0 }) =>
         new Promise(() => timeouts.add(Math.max(1, Math.ceil(timeoutMs)))),
     });
-    const options = { algorithm: "sliding", limit: 5, windowSeconds: 1, timeoutMs: own } as const;
+    const options = {
+      algorithm: "sliding",
+      prefix: "limit:",
+      limit: 5,
+      windowSeconds: 1,
+      timeoutMs: own,
+    } as const;
     const limiter = createRateLimiter(client, options);
     void limiter.limit("k");
     expect(await reasonOf(limiter.limit("k"))).toMatchObject({ contended: true });
@@ -205,7 +232,7 @@ claim("a missing namespace is reported with the kind that is needed", async () =
     expect(await messageOf(exact(algorithm, 1, 1, client).limit("k"))).toContain(
       "missing --kind atomic",
     );
-  const local = createRateLimiter(client, { algorithm: "local", limit: 1 });
+  const local = createRateLimiter(client, { algorithm: "local", prefix: "limit:", limit: 1 });
   expect(await messageOf(local.limit("k"))).toContain("missing --kind counters");
 });
 

@@ -68,13 +68,14 @@ claim("the concurrent calls of one sliding limiter share their writes", async ()
   const client = cluster.client();
   const limiter = createRateLimiter(client, {
     algorithm: "sliding",
+    prefix: "limit:",
     limit: 100,
     windowSeconds: 10,
     nowMs,
   });
   const results = await Promise.all(Array.from({ length: 120 }, () => limiter.limit("shared")));
   expect(results.filter(({ allowed }) => allowed)).toHaveLength(100);
-  expect(client.sent.map(({ method }) => method)).toEqual(["GET", "GET", "GET", "POST"]);
+  expect(client.sent.map(({ isRead }) => isRead)).toEqual([true, false]);
 });
 
 claim(
@@ -82,6 +83,7 @@ claim(
   async () => {
     const limiter = createRateLimiter(cluster.client(), {
       algorithm: "local",
+      prefix: "limit:",
       limit: 10,
       namespace: "counters",
     });
@@ -98,13 +100,14 @@ claim(
 );
 
 claim("another kind of namespace is refused, and nothing is written", async () => {
-  const exact = { limit: 5, windowSeconds: 1 };
+  const exact = { prefix: "limit:", limit: 5, windowSeconds: 1 };
   const wrong: RateLimiterOptions[] = [
     ...["default", "counters"].flatMap((namespace) => [
       { ...exact, algorithm: "fixed" as const, namespace },
       { ...exact, algorithm: "sliding" as const, namespace },
     ]),
     ...["default", "atomic"].map((namespace) => ({
+      prefix: "limit:",
       limit: 5,
       algorithm: "local" as const,
       namespace,
@@ -116,14 +119,17 @@ claim("another kind of namespace is refused, and nothing is written", async () =
       expect(await reasonOf(createRateLimiter(client, options)[method]("kind"))).toBeInstanceOf(
         WrongKindError,
       );
-    expect(await client.getText("kind", { namespace: options.namespace })).toBeUndefined();
+    expect(await client.getText("limit:kind", { namespace: options.namespace })).toBeUndefined();
   }
 });
 
 claim("wrong options, costs and values are refused", async () => {
   const client = cluster.client();
-  const good = { algorithm: "fixed", limit: 5, windowSeconds: 1 };
+  const good = { algorithm: "fixed", prefix: "limit:", limit: 5, windowSeconds: 1 };
   for (const wrong of [
+    { prefix: undefined },
+    { prefix: "" },
+    { nowMs: 5 },
     { limit: 0 },
     { windowSeconds: "1m" },
     { algorithm: "leaky" },

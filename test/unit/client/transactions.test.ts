@@ -9,7 +9,6 @@ import { coalesce } from "../../../src/client/coalesce/coalesce.ts";
 import { ClientCluster, type WatchedClient } from "../../support/client-cluster.ts";
 import { broken, createNet, EU, refusal } from "../../support/client-net.ts";
 import { reasonOf } from "../../support/client-world.ts";
-import { firstWarningsOf } from "../../support/warnings.ts";
 
 let cluster: ClientCluster;
 beforeAll(async () => {
@@ -118,16 +117,12 @@ claim("an error that concerns one operation names its key", async () => {
 });
 
 // The advice was only to omit the amount, which adds 1.
-claim("the error for an amount of NaN says where its null comes from", async () => {
-  const error = await reasonOf(connect().transaction().add("nan", Number.NaN).commit());
-  expect(String(error)).toContain('"by": it is null, which is also how JSON writes NaN');
-});
-
 claim("a mistake that would lose a write, a check or an expiry is a TypeError", async () => {
   const client = connect();
   const begin = () => client.transaction().check("k", null).put("k", "v");
   const mistakes = [
     () => begin().delete("k"),
+    () => begin().add("j", Number.NaN),
     () => begin().check("k", "*"),
     () => begin().check("j", undefined as never),
     () => begin().check({ key: "j" } as never, null),
@@ -160,20 +155,14 @@ claim("an operation that is added after transact's function has finished throws"
       expect(() => add(open, "late:2", {})).toThrow(/after the function of transact/);
 });
 
-claim("a builder takes operations for its next commit, and warns if one is under way", async () => {
+claim("a builder takes no operation after its commit, which may be repeated", async () => {
   const transaction = connect().transaction().add("reuse:1");
-  const quiet = await firstWarningsOf(async () => {
-    await transaction.commit();
-    transaction.add("reuse:2");
-  });
-  const warned = await firstWarningsOf(async () => {
-    const committed = transaction.commit();
-    transaction.add("reuse:3");
-    await committed;
-  });
+  const committed = transaction.commit();
+  expect(() => transaction.add("reuse:2")).toThrow("after commit()");
+  await committed;
+  expect(() => transaction.check("reuse:2", null)).toThrow("after commit()");
   await transaction.commit();
-  expect([quiet, warned]).toEqual([[], [expect.stringContaining("not part of that commit")]]);
-  expect(await textsOf("reuse:1", "reuse:2", "reuse:3")).toEqual(["3", "2", "1"]);
+  expect(await textsOf("reuse:1", "reuse:2")).toEqual(["2", undefined]);
 });
 
 for (const [name, add] of Object.entries(OPERATIONS))
@@ -189,11 +178,8 @@ for (const [name, add] of Object.entries(OPERATIONS))
     }
     expect(await reasonOf(build(app).commit())).toBeInstanceOf(TypeError);
     expect(client.sent.filter(({ headers }) => headers.has("gyre-write-id"))).toEqual([]);
-    const lines = await firstWarningsOf(async () => {
-      expect(await build(app).commit(app)).toMatchObject({ ok: true });
-      await client.transact(["named:n"], (_, open) => add(open.add("named:n"), key, app), app);
-    });
-    expect(lines).toEqual([]);
+    expect(await build(app).commit(app)).toMatchObject({ ok: true });
+    await client.transact(["named:n"], (_, open) => add(open.add("named:n"), key, app), app);
   });
 
 claim("an operation of a batch may name only the batch's namespace", async () => {

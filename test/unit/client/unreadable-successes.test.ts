@@ -66,10 +66,21 @@ const WITH_BODY: Record<string, Write> = {
   createNamespace: (client, key) => client.createNamespace(key),
   ensureNamespace: (client, key) => client.ensureNamespace(key),
   "a local limiter": (client, key) =>
-    createRateLimiter(client, { algorithm: "local", limit: 5, namespace: "counters" }).limit(key),
+    createRateLimiter(client, {
+      algorithm: "local",
+      prefix: "limit:",
+      limit: 5,
+      namespace: "counters",
+    }).limit(key),
   "a sliding limiter": (client, key) => {
     const nowMs = () => cluster.nodes.clock.wallMs();
-    const options = { algorithm: "sliding", limit: 5, windowSeconds: 60, nowMs } as const;
+    const options = {
+      algorithm: "sliding",
+      prefix: "limit:",
+      limit: 5,
+      windowSeconds: 60,
+      nowMs,
+    } as const;
     return createRateLimiter(client, options).limit(`${key}-log`);
   },
   "setMany of Keyv": (client, key) =>

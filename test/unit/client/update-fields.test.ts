@@ -157,3 +157,27 @@ describe("when a delete is the newest sibling", () => {
     expect(seen).toEqual([1, 1, 1]);
   });
 });
+
+describe("updateJson", () => {
+  type Order = { ids: number[]; price: number; state: string };
+  const stored = (ids: string, state: string): string =>
+    `{"ids":[${ids}],"price":0.123456789012345678901,"state":"${state}"}`;
+
+  beforeEach(() => scene.client.put("k", stored("9007199254740993,9007199254740992,1", "new")));
+
+  test("keeps the digits of numbers that JavaScript would round, wherever they move", async () => {
+    await scene.client.updateJson<Order>(
+      "k",
+      (old) => old && { ...old, ids: old.ids.toReversed(), state: "paid" },
+    );
+    const text = await scene.other.getText("k");
+    expect(text).toBe(stored("1,9007199254740992,9007199254740993", "paid"));
+  });
+
+  test("writes nothing if a part of the result would be lost", async () => {
+    const before = await scene.other.getText("k");
+    for (const change of [structuredClone, () => ({ state: Promise.resolve("paid") })])
+      expect(await reasonOf(scene.client.updateJson("k", change))).toBeInstanceOf(TypeError);
+    expect(await scene.other.getText("k")).toBe(before);
+  });
+});

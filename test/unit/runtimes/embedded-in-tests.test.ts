@@ -77,3 +77,23 @@ test("port 0 is refused with an advertised peer address, which could not name it
   const options = { peerListen: ANY, advertisePeer: "http://127.0.0.1:7071" };
   await expect(withFreePorts(options, async () => undefined)).rejects.toThrow("advertisePeer");
 });
+
+test("a node and its client take inherited options, and refuse those that they would ignore", async () => {
+  await expect(createNode(Object.create({ data: ":memory:", dta: "x" }))).rejects.toThrow("dta");
+  class Options {
+    get namespace(): string {
+      return "site";
+    }
+    method(): void {
+      // Not an option.
+    }
+  }
+  const node = await createNode(Object.create({ data: ":memory:" }));
+  try {
+    expect(node.client(new Options()).namespace).toBe("site");
+    for (const name of ["endpoints", "fetch", "world", "nameSpace"])
+      expect(() => node.client({ [name]: "other" })).toThrow(`option ${name}`);
+  } finally {
+    await node.close();
+  }
+}, 60_000);

@@ -221,6 +221,17 @@ describe("a cursor", () => {
     expect(codeOf(() => sealer.readCursor(range, context))).toBe("invalid_cursor");
   });
 
+  test("that has expired names the bound from which its list goes on", () => {
+    for (const [reverse, bound] of [
+      [false, "start="],
+      [true, "end="],
+    ] as const) {
+      const token = sealer.ofCursor({ ...range, reverse }, last);
+      advance(3_600_000);
+      expect(() => sealer.readCursor({ ...range, reverse }, token)).toThrow(bound);
+    }
+  });
+
   test("lives for an hour", () => {
     const token = sealer.ofCursor(range, last);
     advance(3_599_000);

@@ -200,7 +200,12 @@ describe("after a reset", () => {
   test.each(["fixed", "sliding"] as const)("a %s limiter counts anew", async (algorithm) => {
     const store = await open();
     const client = store.client({ namespace: "site" });
-    const limiter = createRateLimiter(client, { algorithm, limit: 1, windowSeconds: 600 });
+    const limiter = createRateLimiter(client, {
+      algorithm,
+      prefix: "limit:",
+      limit: 1,
+      windowSeconds: 600,
+    });
     const isAllowed = async (): Promise<boolean> => (await limiter.limit("k")).allowed;
     for (let round = 0; round < 2; round++) {
       expect([await isAllowed(), await isAllowed()]).toEqual([true, false]);

@@ -137,7 +137,12 @@ describe.each([3_600_000, YEAR_MS])("an advance of %d ms", (ms) => {
     const store = await open({ now: START_MS });
     const client = store.client({ namespace: algorithm === "local" ? "hits" : "site" });
     const window = algorithm === "local" ? {} : { windowSeconds: 600 };
-    const limiter = createRateLimiter(client, { algorithm, limit: 1, ...window } as never);
+    const limiter = createRateLimiter(client, {
+      algorithm,
+      prefix: "limit:",
+      limit: 1,
+      ...window,
+    } as never);
     const isAllowed = async () => (await limiter.limit("k")).allowed;
     expect([await isAllowed(), await isAllowed()]).toEqual([true, false]);
     await store.advance(2 * ms);

@@ -53,6 +53,7 @@ export class Limits implements Workload {
       const first = Math.floor((node * this.#scene.urls.length) / NODES);
       return library.createRateLimiter(this.#scene.client(first, ATOMIC, library), {
         algorithm,
+        prefix: "limit:",
         limit: LIMIT,
         windowSeconds: 600,
         timeoutMs: 20_000,

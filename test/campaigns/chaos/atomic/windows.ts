@@ -46,7 +46,12 @@ export class Windows implements Workload {
     const key = `${this.#algorithm}-${Math.floor(number / REQUESTS_PER_KEY)}`;
     const library = scene.library(number);
     const client = scene.client(scene.below(scene.urls.length), ATOMIC, library);
-    const options = { algorithm: this.#algorithm, limit: LIMIT, windowSeconds: WINDOW_MS / 1000 };
+    const options = {
+      algorithm: this.#algorithm,
+      prefix: "limit:",
+      limit: LIMIT,
+      windowSeconds: WINDOW_MS / 1000,
+    };
     const began = performance.now();
     const allowed = await library
       .createRateLimiter(client, options)

@@ -60,7 +60,7 @@ async function deploy(cacheComponents: boolean, pages: Files) {
       const options = ${JSON.stringify(options)};
       export const gyre = createClient(options);
       export const coalesced = createClient({ ...options, coalesce });
-      export const limiter = createRateLimiter(gyre, { limit: 100, algorithm: "sliding", windowSeconds: 60 });`,
+      export const limiter = createRateLimiter(gyre, { prefix: "limit:", limit: 100, algorithm: "sliding", windowSeconds: 60 });`,
     "app/layout.js": `import { Suspense } from "react";
       export default ({ children }) => <html><body><Suspense>{children}</Suspense></body></html>;`,
     "app/profiles/[id]/route.js": stripTypeScriptTypes(route).replace(

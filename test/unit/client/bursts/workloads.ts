@@ -106,7 +106,13 @@ function locks(key: string, { lockClock, sleep }: Surroundings): KeyLoad {
 /** A denial is a success too: the limiter has decided. */
 function limits(algorithm: "fixed" | "sliding"): Workload["on"] {
   return (key, { nowMs }) => {
-    const options = { algorithm, limit: RATE_LIMIT, windowSeconds: WINDOW_SECONDS, nowMs };
+    const options = {
+      algorithm,
+      prefix: "limit:",
+      limit: RATE_LIMIT,
+      windowSeconds: WINDOW_SECONDS,
+      nowMs,
+    };
     const limiters = new Map<GyreClient, ReturnType<typeof createRateLimiter>>();
     const limiterOf = (client: GyreClient) => {
       const limiter = limiters.get(client) ?? createRateLimiter(client, options);
