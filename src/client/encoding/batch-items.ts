@@ -5,6 +5,7 @@ import type { BatchResult } from "../contract/types.ts";
 import type { Readable } from "../contract/value.ts";
 import {
   type Bytes,
+  DEFAULT_CONSISTENCY,
   encodeMetadata,
   fromBase64,
   fromUtf8,
@@ -87,6 +88,8 @@ export function responseOf(
   if (metadata !== undefined) headers.set("gyre-metadata", encodeMetadata(metadata));
   if (expires !== undefined) headers.set("gyre-expires", String(expires));
   if (item.revision !== undefined) headers.set("gyre-revision", String(item.revision));
+  const level = batch.headers.get(DEFAULT_CONSISTENCY);
+  if (level !== null) headers.set(DEFAULT_CONSISTENCY, level);
   let body: Bytes = item.value === undefined ? NOTHING : fromBase64(item.value);
   if (error !== undefined) {
     const { code } = error;

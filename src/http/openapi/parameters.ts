@@ -228,6 +228,7 @@ export const HEADERS: Json = {
   "Gyre-Acks": text("The replicas that responded, such as primary=2 fallback=1 of=3."),
   "Gyre-Metadata": text("JSON, percent-encoded."),
   "Gyre-Expires": text("Unix seconds, if the value expires."),
+  "Gyre-Default-Consistency": text("The namespace's default level, if it is one or local-quorum."),
   "Gyre-Default-TTL": text(
     "With an expiry or siblings: the namespace's default TTL in seconds, or 0.",
   ),

@@ -14,6 +14,7 @@ import { addRead } from "../batch/read-result.ts";
 import { feedBody } from "../body/feed-body.ts";
 import {
   auditRefusal,
+  type HeaderRecord,
   type HttpRequest,
   mayPredatePause,
   plainHeaders,
@@ -31,6 +32,7 @@ import { QueryOptions } from "../request/options.ts";
 import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { WRITE_ID_HEADER } from "../request/write-id.ts";
+import { addDefaultConsistency } from "../response/default-consistency.ts";
 import { servedContentType } from "../response/representation.ts";
 import type { KeyParts, Route } from "./route.ts";
 
@@ -69,6 +71,7 @@ export const BATCH_ROUTE: Route = {
     body: jsonOrMsgpack("BatchRequest"),
     responses: {
       200: response("A result for each operation, in order.", jsonOrMsgpack("BatchAnswer"), [
+        "Gyre-Default-Consistency",
         "Gyre-Rate-Limit",
         "Gyre-Session",
         "Gyre-Layout",
@@ -108,16 +111,20 @@ async function batch(parts: KeyParts, req: HttpRequest, permit: Permit): Promise
   });
   if (done.kind === "refused") return problemResponse(req, done);
   const form = formOf();
-  const plain = plainHeaders(req, form.contentType);
-  const limit = rateLimitOf(parts, namespace);
-  const headers = limit === null ? plain : { ...plain, "gyre-rate-limit": `${limit}` };
+  const headers = { ...plainHeaders(req, form.contentType), ...settingsHeaders(parts, namespace) };
   const body = form.encode({ results: done.results });
   return await segmentsResponse(withSession(req, service, done.session), 200, headers, body);
 }
 
-function rateLimitOf({ deps }: KeyParts, namespace: string): number | null {
+function settingsHeaders({ deps }: KeyParts, namespace: string): HeaderRecord {
+  const headers: HeaderRecord = {};
   const entry = deps.membership.layout()?.namespaceByName(namespace);
-  return entry === undefined ? null : deps.settings.get(entry.id).requestsPerSecondPerNode;
+  if (entry === undefined) return headers;
+  const settings = deps.settings.get(entry.id);
+  const limit = settings.requestsPerSecondPerNode;
+  if (limit !== null) headers["gyre-rate-limit"] = String(limit);
+  addDefaultConsistency(headers, settings);
+  return headers;
 }
 
 async function readOperations(req: HttpRequest, caller: Caller, form: BatchForm) {

@@ -21,6 +21,7 @@ import { HttpProblem } from "../message/problem.ts";
 import { quality } from "../request/accept.ts";
 import { isNotModified } from "../request/conditions.ts";
 import { withSession } from "../request/session.ts";
+import { addDefaultConsistency } from "../response/default-consistency.ts";
 import { contentRange, rangeOf } from "../response/range.ts";
 import {
   acksText,
@@ -83,6 +84,7 @@ export class GetResponses {
     if (target.entry.kind === "atomic") headers["gyre-revision"] = String(sibling.stamp);
     if (found.deletedSiblings > 0) headers["gyre-deleted-siblings"] = String(found.deletedSiblings);
     addAge(headers, read);
+    addDefaultConsistency(headers, target.settings);
     if (head.metadata !== null) headers["gyre-metadata"] = head.metadata;
     if (head.expires !== null) {
       headers["gyre-expires"] = head.expires;
@@ -144,6 +146,7 @@ export class GetResponses {
     const context = this.#service.contextAfter(read);
     if (context !== null) headers["gyre-context"] = context;
     addAge(headers, read);
+    addDefaultConsistency(headers, read.target.settings);
     return headers;
   }
 

@@ -73,6 +73,7 @@ const VALUE_HEADERS = [
   "Gyre-Metadata",
   "Gyre-Expires",
   "Gyre-Default-TTL",
+  "Gyre-Default-Consistency",
   "Gyre-Revision",
   "Last-Modified",
   "Age",
@@ -170,7 +171,13 @@ function getOperation(id: string, summary: string, body: Json | null): Operation
         body === null
           ? null
           : { "multipart/mixed": { schema: { type: "string" } }, ...json("Siblings") },
-        [...VALUE_HEADERS.slice(0, 7), "Gyre-Default-TTL", "Age", "Content-Security-Policy"],
+        [
+          ...VALUE_HEADERS.slice(0, 7),
+          "Gyre-Default-TTL",
+          "Gyre-Default-Consistency",
+          "Age",
+          "Content-Security-Policy",
+        ],
       ),
       304: response("It still has one of the ETags in If-None-Match.", null, headers),
     },
