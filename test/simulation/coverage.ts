@@ -12,6 +12,20 @@ export interface StateGroup {
 /** Below this share of seeds a state counts as not covered. */
 export const COVERED_SHARE = 0.01;
 
+/** As test/support/applications/workload.ts names them. */
+const APPLICATION_SCENES = [
+  ...["updateJson of", "updateJson with resolve of", "race for"].flatMap((calls) =>
+    ["new", "present", "deleted", "expired", "due for reaping"].map(
+      (state) => `${calls} a key that is ${state}`,
+    ),
+  ),
+  "update that has seen a delete",
+  "updates beside deletes",
+  ...["client", "batch", "deleteAll", "keyv", "keyv 5", "unstorage", "Workers KV"].map(
+    (store) => `delete through ${store}`,
+  ),
+];
+
 export const STATE_GROUPS: readonly StateGroup[] = [
   {
     title: "faults",
@@ -411,6 +425,18 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "log sibling-silent": "member taken for hung",
       "write checked at its home": "write at another member checked against its home member",
       rivals: "two conditional puts at one machine at once",
+    },
+  },
+  {
+    title: "applications",
+    states: {
+      "applications beside none": "calm cluster",
+      "orderly restart": "orderly restart",
+      "machine killed beside applications": "machine killed",
+      "machine cut off beside applications": "machine cut off",
+      "call failed beside faults": "call failed beside such a fault",
+      "several winners beside faults": "race with several winners beside such a fault",
+      ...Object.fromEntries(APPLICATION_SCENES.map((scene) => [scene, scene])),
     },
   },
   {

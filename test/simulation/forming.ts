@@ -31,7 +31,7 @@ export async function formCluster(world: World): Promise<void> {
   await learnOwners(world);
 }
 
-export async function untilReady(world: World, limitMs: number): Promise<void> {
+export async function untilReady(world: World, limitMs: number, pollMs = 250): Promise<void> {
   const endMs = world.nowMs + limitMs;
   for (;;) {
     const responses = await Promise.all(
@@ -45,7 +45,7 @@ export async function untilReady(world: World, limitMs: number): Promise<void> {
       throw new Error(`nodes ${late.join(" ")} were not ready in time`);
     }
     redirectStranded(world);
-    await world.clock.run(world.nowMs + 250);
+    await world.clock.run(world.nowMs + pollMs);
   }
 }
 

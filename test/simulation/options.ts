@@ -275,6 +275,14 @@ export interface FullDiskOptions {
   readonly isCalm: boolean;
 }
 
+/** Default clients take the place of the workload and its faults (applications/). */
+export interface ApplicationOptions {
+  /** `restarts` are orderly, one machine after another. `faults` are kills and partitions. */
+  readonly events: "none" | "restarts" | "faults";
+  /** How many keys are in use at a time. */
+  readonly stories: number;
+}
+
 export interface SimOptions {
   readonly seed: number;
   /** Storage members; gateways come after them. */
@@ -300,6 +308,7 @@ export interface SimOptions {
   readonly outrun?: "backup" | "rebalance" | "rebuild";
   /** An operator adds restore points from start to end. */
   readonly hasChain?: true;
+  readonly applications?: ApplicationOptions;
   readonly kinds?: KindOptions;
   readonly watch?: WatchOptions;
   readonly late?: LateOptions;

@@ -8,7 +8,9 @@
  * `channel` has small machines whose members pass requests to each other.
  * `transactions` has worlds like those of `atomic`, whose clients also change and read several keys at once.
  * `full-disks` has small worlds of each kind of key, in which many commits fail.
+ * `applications` has default clients, and judges only what they were told.
  */
+import { drawApplications } from "./applications/draw-applications.ts";
 import { drawChannel } from "./channel/draw-channel.ts";
 import { withWrongClocks } from "./clocks/draw-clocks.ts";
 import { drawExpiry } from "./draw-expiry.ts";
@@ -40,7 +42,8 @@ export type Profile =
   | "machines"
   | "channel"
   | "transactions"
-  | "full-disks";
+  | "full-disks"
+  | "applications";
 
 export const PROFILES = [
   "full",
@@ -57,6 +60,7 @@ export const PROFILES = [
   "channel",
   "transactions",
   "full-disks",
+  "applications",
 ] as const satisfies readonly Profile[];
 
 const BACKUPS = 24;
@@ -83,6 +87,7 @@ export function flagsOf({ profile, partitionKeys, machines }: Variant): string[]
 }
 
 export function drawWorld(seed: number, { profile, partitionKeys, machines }: Variant): SimOptions {
+  if (profile === "applications") return drawApplications(seed);
   if (profile === "channel")
     return withPartitionKeys(withOverload(drawChannel(seed)), partitionKeys);
   const drawn = withOverload(withWrongClocks(withAppends(drawProfile(seed, profile), profile)));

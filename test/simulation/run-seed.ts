@@ -2,6 +2,7 @@
 import type { Hasher } from "../../src/core/base/hasher.ts";
 import { QUOTA_POLL_MS } from "../../src/core/base/limits.ts";
 import { acceptLossOfOutdatedShards } from "./accept-gaps.ts";
+import { ApplicationRun } from "./applications/run-applications.ts";
 import { judgeCaches } from "./checkers/caches.ts";
 import { judgeStrayRows } from "./checkers/convergence.ts";
 import { judgeFinalState } from "./checkers/final-state.ts";
@@ -54,16 +55,16 @@ export async function runSeed(
   keepTrace = false,
 ): Promise<SeedResult> {
   const drawn = drawWorld(seed, variant);
-  const options = keptCalm(withGrayFaults(withCheckpointWorkers(withSyncs(withLateness(drawn)))));
-  const world = new World(options, hasher, keepTrace);
+  const world = new World(drawn.applications ? drawn : withMoreFaults(drawn), hasher, keepTrace);
+  const applications = drawn.applications && new ApplicationRun(world, drawn.applications);
   try {
-    await run(world);
+    await (applications?.run() ?? run(world));
   } catch (error) {
     // Without the stack, whose form differs between runtimes.
     world.violate("run", String(error));
   }
   for (const node of world.nodes) if (node.alive) world.countStates(node.index);
-  const others = world.kinds.totals;
+  const others = applications?.totals ?? world.kinds.totals;
   return {
     seed,
     options: world.options,
@@ -79,6 +80,10 @@ export async function runSeed(
     violations: world.violations,
     trace: world.trace.lines ?? [],
   };
+}
+
+function withMoreFaults(drawn: SimOptions): SimOptions {
+  return keptCalm(withGrayFaults(withCheckpointWorkers(withSyncs(withLateness(drawn)))));
 }
 
 async function run(world: World): Promise<void> {

@@ -76,6 +76,8 @@ const SALTS = {
   "options of full disks": 0xa2bfe8a1,
   "failing commits": 0xa81a664b,
   contests: 0xc24b8b71,
+  "options of applications": 0xc76c51a3,
+  applications: 0xd192e819,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

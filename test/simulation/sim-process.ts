@@ -36,6 +36,8 @@ export class SimProcess {
   readonly index: number;
   readonly clock: NodeClock;
   alive = true;
+  /** False once an orderly stop has closed its port. */
+  acceptsPeers = true;
   node: GyreNode | null = null;
   onStall: () => void = () => undefined;
   readonly #parts: ProcessParts;

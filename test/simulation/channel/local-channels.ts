@@ -75,6 +75,11 @@ export class LocalChannels {
     return end;
   }
 
+  /** Undefined unless the node runs, and has other members on its machine. */
+  endOf({ index }: SimNode): ChannelEnd | undefined {
+    return this.#members.get(index)?.end;
+  }
+
   crashed({ index }: SimNode): void {
     const member = this.#members.get(index);
     if (member === undefined) return;

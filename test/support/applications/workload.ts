@@ -22,6 +22,8 @@ export interface Surroundings {
   readonly prefix: string;
   /** The longest round trip between nodes. Racing calls start within it. */
   readonly roundTripMs: number;
+  /** The longest pause after a story. By default a round trip. */
+  readonly pauseMs?: number;
   /** About how long a tombstone stays. Stories wait for up to twice that. 0 if nothing is reaped. */
   readonly reapMs: number;
   /** Kills or partitions leave siblings, of which `updateJson` shows one. So it then always gets a `resolve`. */
@@ -54,14 +56,15 @@ export class Workload {
 
   /** Plays `stories` at a time, and begins new ones until `isOver`. */
   async run(stories: number, isOver: () => boolean): Promise<void> {
+    const { sleep, roundTripMs, pauseMs = roundTripMs } = this.#around;
     const play = async (): Promise<void> => {
       while (!isOver()) {
         try {
           await this.#story(`${this.#around.prefix}${++this.#stories}/key`, isOver);
         } catch (error) {
           if (!(error instanceof Unsure)) throw error;
-          await this.#around.sleep(this.#around.roundTripMs);
         }
+        await sleep(this.#below(pauseMs));
       }
     };
     await Promise.all(Array.from({ length: stories }, play));
