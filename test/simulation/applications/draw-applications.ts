@@ -36,7 +36,7 @@ export function drawApplications(seed: number): SimOptions {
     copies: Math.min(copies, cores.length),
     cacheBytes: 1_048_576,
     requestTimeoutMs: reaps ? REAPING_TIMEOUT_MS : 5_000,
-    safetyMs: reaps ? 8_000 : 3_000,
+    safetyMs: reaps ? 4_000 : 2_000,
     reaping: reaps ? REAPING : null,
     // What a restarted node has missed must not be repaired before the applications meet it.
     antiEntropyIntervalMs: random.pick([2_000, 12_000]),
@@ -49,7 +49,7 @@ export function drawApplications(seed: number): SimOptions {
     network: drawLinks(random, regions, reaps ? REAPING_DISTANCE : 1),
     faults: CALM,
     ...(hasCores && withCores(random, cores)),
-    applications: { events, stories: random.integer(3, 5) },
+    applications: { events, stories: random.integer(3, 4) },
   };
 }
 

@@ -17,8 +17,9 @@ const WAIT_LIMIT_MS = 120_000;
 const POLL_MS = 50;
 /** In message lifetimes, after the grace period: four quiet ones, and a round. */
 const REAP_LIVES = 5;
-/** So that a world with short links costs no more than others. */
-const PAUSE_MS_MAX = 150;
+/** Stories pause the longer the shorter the links are, so that all worlds have about as many calls. */
+const PAUSE_MS_MAX = 1_200;
+const PAUSE_ROUND_TRIPS = 12;
 
 export class ApplicationRun {
   readonly #world: World;
@@ -33,6 +34,7 @@ export class ApplicationRun {
 
   constructor(world: World, options: ApplicationOptions) {
     const { seed, network, reaping } = world.options;
+    const roundTripMs = 2 * Math.max(...network.farMs.flat());
     this.#world = world;
     this.#options = options;
     this.#random = streamOf(seed, "applications");
@@ -45,8 +47,8 @@ export class ApplicationRun {
       random: this.#random.fork(),
       sleep: (delayMs) => sleep(world.clock, delayMs),
       prefix: "story-",
-      roundTripMs: 2 * Math.max(...network.farMs.flat()),
-      pauseMs: PAUSE_MS_MAX,
+      roundTripMs,
+      pauseMs: Math.max(0, PAUSE_MS_MAX - PAUSE_ROUND_TRIPS * roundTripMs),
       reapMs: reaping === null ? 0 : reaping.graceMs + REAP_LIVES * reaping.messageLifeMs,
       hasFaults: options.events === "faults",
       onCall: (call) => world.trace.add(world.nowMs, `${call.key}: ${describeCall(call)}`),
