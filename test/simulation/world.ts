@@ -191,7 +191,9 @@ export class World {
       trace: this.trace,
       processAt: (index) => {
         const process = this.nodes[index]?.process;
-        return process?.alive && process.node !== null && process.acceptsPeers ? process : undefined;
+        return process?.alive && process.node !== null && process.acceptsPeers
+          ? process
+          : undefined;
       },
       regionOf: (index) => this.nodes[index]?.region ?? 0,
       isLoopback: (from, to) =>

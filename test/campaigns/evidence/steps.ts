@@ -174,11 +174,13 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "simulator",
       what: `simulated clusters in the profiles ${PROFILES.join(", ")}, and some of them with machines`,
-      minutes: 31.4,
+      minutes: 36,
       needs: [],
       runs: [
         ...PROFILES.map((profile) => {
-          const isCheap = profile.endsWith("smoke") || ["channel", "full-disks"].includes(profile);
+          const isCheap =
+            profile.endsWith("smoke") ||
+            ["channel", "full-disks", "applications"].includes(profile);
           const seeds = size(isCheap ? 1_000 : 200, 2);
           // The gate runs the first seeds.
           return campaign(profile, `sim --profile ${profile} --first 1001 --seeds ${seeds}`);

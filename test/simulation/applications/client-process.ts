@@ -31,15 +31,19 @@ export function startApplication(
   const carry = async (url: string, init: RequestInit): Promise<Response> => {
     const { origin, pathname, search } = new URL(url);
     const machine = byUrl.get(origin) as SimMachine;
-    const { method = "GET", headers = {}, body = null } = init;
-    const request = new Request(url, { method, headers, body });
+    const { method = "GET", headers = {} } = init;
+    const head = new Request(url, { method, headers });
     // Both are drawn now: the order of the responses of one turn differs between runtimes.
     const thereMs = distanceMs(machine) * random.between(1, 1.5);
     const backMs = distanceMs(machine) * random.between(1, 1.5);
-    await sleep(clock, thereMs);
+    const arrived = sleep(clock, thereMs);
+    const body = init.body === undefined ? null : await new Response(init.body).bytes();
+    await arrived;
     const line = `${method} ${pathname}${search} at machine ${machine.index}`;
     world.trace.add(world.nowMs, line);
-    const reply = await listeners.serve(machine, request).finally(() => sleep(clock, backMs));
+    const reply = await listeners
+      .serve(machine, { head, body })
+      .finally(() => sleep(clock, backMs));
     world.trace.add(world.nowMs, `${reply.status} for ${line}`);
     return new Response(reply.body.byteLength === 0 ? null : reply.body, reply);
   };

@@ -1,6 +1,7 @@
 /** The listeners of a world's processes, and their orderly stop in the steps of runtimes/startup/run-node.ts. */
 import { sleep } from "../../../src/env/worker.ts";
 import type { GyreNode } from "../../../src/node.ts";
+import { received } from "../channel/arriving-bodies.ts";
 import type { SeededRandom } from "../seeded-random.ts";
 import type { SimMachine, SimNode } from "../sim-node.ts";
 import type { SimProcess } from "../sim-process.ts";
@@ -10,6 +11,12 @@ import type { World } from "../world.ts";
 const CLOSE_GRACE_MS = 5_000;
 const PEERS_SETTLE_MS = 100;
 const DRAIN_POLL_MS = 5;
+
+export interface Sent {
+  /** Without the body. */
+  readonly head: Request;
+  readonly body: Uint8Array<ArrayBuffer> | null;
+}
 
 export interface Reply {
   readonly status: number;
@@ -27,7 +34,9 @@ interface Listener {
 
 /** As Node's fetch reports it. */
 function networkError(code: string, syscall: string): TypeError {
-  return new TypeError("fetch failed", { cause: Object.assign(new Error(code), { code, syscall }) });
+  return new TypeError("fetch failed", {
+    cause: Object.assign(new Error(code), { code, syscall }),
+  });
 }
 
 export class Listeners {
@@ -52,14 +61,14 @@ export class Listeners {
   }
 
   /** Hands the request to any member that listens on the machine's address. Rejects as fetch does. */
-  serve(machine: SimMachine, request: Request): Promise<Reply> {
+  serve(machine: SimMachine, sent: Sent): Promise<Reply> {
     const open = machine.nodes.map((node) => this.#of(node)).filter(({ isOpen }) => isOpen);
     if (open.length === 0) return Promise.reject(networkError("ECONNREFUSED", "connect"));
     const { process, resets } = this.#random.pick(open);
     const { promise, resolve, reject } = Promise.withResolvers<Reply>();
     const reset = (): void => reject(networkError("ECONNRESET", "read"));
     const respond = async (): Promise<void> => {
-      const response = await this.#world.fetch(process, request);
+      const response = await this.#fetch(process, sent);
       const body = await response.arrayBuffer();
       if (process.alive) resolve({ status: response.status, headers: response.headers, body });
     };
@@ -96,6 +105,19 @@ export class Listeners {
     await this.#drain(() => listener.peerRequests === 0);
     await running.stop();
     this.kill(node);
+  }
+
+  #fetch(process: SimProcess, { head, body }: Sent): Response | Promise<Response> {
+    const world = this.#world;
+    if (body === null) return world.fetch(process, head);
+    const { request, info } = received(head, body, {
+      arrival: "whole",
+      random: this.#random,
+      process,
+    });
+    if (world.channels !== null) return world.fetch(process, request);
+    // With the bytes at hand the node reads no stream, for which runtimes need different numbers of promise jobs.
+    return (process.node as GyreNode).fetch(request, info);
   }
 
   async #drain(isDone: () => boolean): Promise<void> {

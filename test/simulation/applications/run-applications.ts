@@ -57,7 +57,9 @@ export class ApplicationRun {
 
   get totals(): { readonly operations: number; readonly acknowledged: number } {
     const { calls } = this.#workload.recorder;
-    const acknowledged = calls.filter((call) => call.kind !== "read" && call.outcome === "acknowledged");
+    const acknowledged = calls.filter(
+      (call) => call.kind !== "read" && call.outcome === "acknowledged",
+    );
     return { operations: calls.length, acknowledged: acknowledged.length };
   }
 
@@ -80,7 +82,11 @@ export class ApplicationRun {
     await world.clock.run(Math.max(endMs, world.nowMs + 300));
     isOver = true;
     await running("the stories have ended");
-    await world.clock.runUntil(() => pendingSideRow(world) === null, WAIT_LIMIT_MS, "no hint is left");
+    await world.clock.runUntil(
+      () => pendingSideRow(world) === null,
+      WAIT_LIMIT_MS,
+      "no hint is left",
+    );
     await this.#watch(this.#workload.finish())("the final reads have ended");
     this.#judge();
   }

@@ -1,4 +1,5 @@
 import type { Mutation } from "./mutation.ts";
+import { APPLICATION_MUTATIONS } from "./mutations-applications.ts";
 import { ATOMIC_MUTATIONS } from "./mutations-atomic.ts";
 import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
 import { CHANNEL_MUTATIONS } from "./mutations-channel.ts";
@@ -244,4 +245,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PARTITION_KEY_MUTATIONS,
   ...MACHINE_MUTATIONS,
   ...CHANNEL_MUTATIONS,
+  ...APPLICATION_MUTATIONS,
 ];

@@ -99,6 +99,8 @@ export class Workload {
     this.#count(`${methods.at(-1)} of a key that is ${state}`);
     const reading = this.#soon(() => this.recorder.readAll(this.#client(), key));
     await Promise.all([this.#race(() => this.#update(key, methods)), reading]);
+    // It would replace any sibling that it is not shown.
+    sure(await this.#update(key, methods));
   }
 
   async #creates(key: string, isNew: boolean): Promise<void> {
